@@ -7,18 +7,17 @@ use consensus_bench_data::child::VARIABLE;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE};
 use consensus_bench_data::output::{note, say};
 use consensus_bench_data::scenario::Scenario;
-use consensus_bench_explore::{ExploreError, Series};
+use consensus_bench_explore::{ExploreError, Series, TraceRequest};
+use consensus_bench_gate::gate::instructions::count_work;
+use consensus_bench_gate::gate::run_schedules;
+use consensus_bench_paired::measure_row_block;
+use consensus_bench_paired::request::ChildRequest;
+use consensus_bench_paired::turns::run_as_child;
+use consensus_bench_profile::{run_life_here, sample_block};
 use consensus_bench_run::block::count_flushes;
 use consensus_bench_run::run::{Limits, RunError};
 use consensus_bench_run::suite::{Suite, SuiteError};
 use thiserror::Error;
-
-use crate::gate::instructions::count_work;
-use crate::gate::run_schedules;
-use crate::life::run_life_here;
-use crate::pair::{measure_row_block, sample_block};
-use crate::part::Part;
-use crate::turns::run_as_child;
 
 /// The reason why a child process could not answer.
 #[derive(Debug, Error)]
@@ -54,7 +53,7 @@ impl AnswerError {
 
 /// Answers the parent's request and returns the exit code, or returns `None` if this process was not started as a
 /// child. Every entry point calls this with all its protocols before it parses its arguments.
-pub fn take_over(suite: &Suite) -> Option<ExitCode> {
+pub(crate) fn take_over(suite: &Suite) -> Option<ExitCode> {
     std::env::var_os(VARIABLE)?;
     Some(match handle_request(suite) {
         Ok(answer) => {
@@ -73,36 +72,47 @@ fn handle_request(suite: &Suite) -> Result<String, AnswerError> {
     // Read only one line, because a child that takes turns reads further input later.
     std::io::stdin().read_line(&mut question)?;
     Ok(match serde_json::from_str(&question)? {
-        Part::Protocols => {
+        ChildRequest::Protocols => {
             let names: Vec<&str> = suite.all().iter().map(|one| one.name.as_str()).collect();
             serde_json::to_string(&names)?
         }
-        Part::Block(block) => serde_json::to_string(&measure_row_block(suite, &block)?)?,
-        Part::Profile { block, seconds } => serde_json::to_string(&sample_block(suite, &block, seconds)?)?,
-        Part::Life(asked) => serde_json::to_string(&run_life_here(suite.get(&asked.protocol)?, &asked)?)?,
-        Part::Flushes { protocol } => {
+        ChildRequest::Block(block) => serde_json::to_string(&measure_row_block(suite, &block)?)?,
+        ChildRequest::Profile { block, seconds } => {
+            serde_json::to_string(&sample_block(suite, &block, seconds)?)?
+        }
+        ChildRequest::Life(asked) => {
+            serde_json::to_string(&run_life_here(suite.get(&asked.protocol)?, &asked)?)?
+        }
+        ChildRequest::Flushes { protocol } => {
             let pair = suite.get(&protocol)?.pair(&Scenario::named("flushes"), Limits::default());
             serde_json::to_string(&consensus_bench_run::run::isolated(&*pair.protocol, || {
                 count_flushes(&pair)
             })?)?
         }
-        Part::Count(asked) => serde_json::to_string(&count_work(suite, &asked)?)?,
-        Part::Schedules(asked) => {
+        ChildRequest::Count(asked) => serde_json::to_string(&count_work(suite, &asked)?)?,
+        ChildRequest::Schedules(asked) => {
             serde_json::to_string(&run_schedules(suite.get(&asked.protocol)?, &asked, Series::Plain)?)?
         }
-        Part::VariedSchedules(asked) => {
+        ChildRequest::VariedSchedules(asked) => {
             serde_json::to_string(&run_schedules(suite.get(&asked.protocol)?, &asked, Series::Varied(None))?)?
         }
-        Part::WideSchedules(asked) => {
+        ChildRequest::WideSchedules(asked) => {
             serde_json::to_string(&run_schedules(suite.get(&asked.protocol)?, &asked, Series::Wide(None))?)?
         }
-        Part::Trace(asked) => {
+        ChildRequest::Trace(asked) => {
+            let asked: TraceRequest = serde_json::from_value(asked)?;
             let known = suite.get(&asked.protocol)?;
             serde_json::to_string(&asked.answer(known)?)?
         }
-        Part::Turns(asked) => serde_json::to_string(&run_as_child(suite, *asked)?)?,
-        Part::Host(asked) => serde_json::to_string(&asked.serve(suite).map_err(AnswerError::Replica)?)?,
-        Part::Generator(asked) => serde_json::to_string(&asked.serve(suite).map_err(AnswerError::Replica)?)?,
-        Part::Replica(asked) => serde_json::to_string(&asked.serve(suite).map_err(AnswerError::Replica)?)?,
+        ChildRequest::Turns(asked) => serde_json::to_string(&run_as_child(suite, *asked)?)?,
+        ChildRequest::Host(asked) => {
+            serde_json::to_string(&asked.serve(suite).map_err(AnswerError::Replica)?)?
+        }
+        ChildRequest::Generator(asked) => {
+            serde_json::to_string(&asked.serve(suite).map_err(AnswerError::Replica)?)?
+        }
+        ChildRequest::Replica(asked) => {
+            serde_json::to_string(&asked.serve(suite).map_err(AnswerError::Replica)?)?
+        }
     })
 }

@@ -38,11 +38,11 @@ use consensus_bench_data::output::{check_stdout, note, printable, with_own_comma
 use consensus_bench_data::scenario;
 use consensus_bench_exchange::command::{export, import, mcp, receipt};
 use consensus_bench_explore::command as explore;
-use consensus_bench_gate::answer;
-use consensus_bench_gate::command::{block, calibrate_gate, coverage, gate, prove};
+use consensus_bench_gate::command::{calibrate_gate, coverage, gate, prove};
 use consensus_bench_history::command as history;
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
 use consensus_bench_model::command::{accuracy, check, model, quorums, validate};
+use consensus_bench_paired::command::MeasureBlock;
 use consensus_bench_profile::command as profile;
 use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::Suite;
@@ -218,14 +218,14 @@ enum Subcommands {
     CalibrateGate(calibrate_gate::CalibrateGate),
     /// Measures one block of a paired run
     #[command(hide = true)]
-    Block(block::MeasureBlock),
+    Block(MeasureBlock),
 }
 
 /// Runs the command line of a suite of protocols.
 pub fn main(suite: &Suite) -> ExitCode {
     if std::env::var_os(child::VARIABLE).is_some() {
         return match manifests::extend_suite(suite) {
-            Ok(suite) => answer::take_over(&suite).unwrap_or(ExitCode::FAILURE),
+            Ok(suite) => crate::child_requests::take_over(&suite).unwrap_or(ExitCode::FAILURE),
             Err(failure) => report_failure(failure).into(),
         };
     }

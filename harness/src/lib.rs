@@ -16,6 +16,7 @@
 
 pub mod bench;
 mod call;
+mod child_requests;
 pub mod cli;
 mod released;
 #[doc(hidden)]

@@ -28,11 +28,11 @@ use consensus_bench_data::store::{
     RunFolder, SaveReport, Store, StoreError, check_name, git_commit, note_program,
 };
 use consensus_bench_data::topology;
-use consensus_bench_gate::life::run_with_fresh_lives;
 use consensus_bench_history::{History, Retention};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::{Line, Progress, Verbosity};
 use consensus_bench_load::quantity::counted;
+use consensus_bench_paired::fresh_life::run_with_fresh_lives;
 use consensus_bench_run::hooks;
 use consensus_bench_run::job::{Admission, Job};
 use consensus_bench_run::run::Pair;

@@ -4,6 +4,7 @@
 //! line of its standard output. A bench target, whose arguments belong to Criterion, can therefore answer just like the
 //! command-line program, and a program stored with a baseline can still answer years later.
 
+mod interactive;
 mod waiting;
 
 use std::collections::BTreeMap;
@@ -20,6 +21,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use thiserror::Error;
 
+pub use self::interactive::InteractiveChild;
 use self::waiting::Running;
 pub use self::waiting::{Ended, output_of, output_with_progress};
 use crate::codes::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE};
@@ -109,14 +111,26 @@ pub fn ask_within<T: DeserializeOwned>(
     if let Some(beside) = program.parent().filter(|_| in_memory(&std::env::temp_dir()).is_some()) {
         command.env("TMPDIR", beside);
     }
-    let ended = run_to_end(command, &question, limit, program)?;
+    serde_json::from_str(&answer_of(command, &question, limit, program)?).map_err(|error| {
+        let reason = format!("its response can't be parsed ({error})");
+        ChildError::NotUnderstood { program: program.into(), reason }
+    })
+}
+
+/// Runs a suite's program like [`run_to_end`], and returns its answer or the error that its exit code stands for.
+pub fn answer_of(
+    command: Command,
+    input: &[u8],
+    limit: Duration,
+    program: &Path,
+) -> Result<String, ChildError> {
+    let ended = run_to_end(command, input, limit, program)?;
     let (program, reason) = (program.into(), ended.reason());
-    match ended.status.code() {
-        Some(code) if code == i32::from(EXIT_OK) => serde_json::from_str(&ended.answer()).map_err(|error| {
-            ChildError::NotUnderstood { program, reason: format!("its response can't be parsed ({error})") }
-        }),
-        Some(code) if code == i32::from(EXIT_USAGE) => Err(ChildError::NotUnderstood { program, reason }),
-        Some(code) if code == i32::from(EXIT_UNSAFE) => Err(ChildError::Unsafe { reason }),
+    match ended.status.code().and_then(|code| u8::try_from(code).ok()) {
+        Some(EXIT_OK) => Ok(ended.answer()),
+        // Clap also exits with this code for an unknown subcommand.
+        Some(EXIT_USAGE) => Err(ChildError::NotUnderstood { program, reason }),
+        Some(EXIT_UNSAFE) => Err(ChildError::Unsafe { reason }),
         _ => Err(ChildError::Failed { program, reason }),
     }
 }

@@ -1,15 +1,17 @@
 //! `consensus-bench block`: measures one block of a paired run and prints it as a line of JSON. This is an internal
 //! command, which another process of the harness calls.
 
-use crate::pair::{BlockSpec, measure_block};
 use clap::Args;
-use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_command::exit_codes;
+use consensus_bench_command::failure::Failure;
+use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL};
 use consensus_bench_data::machine::file_system::log_folder;
 use consensus_bench_data::output::say;
+use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
 use consensus_bench_run::run::RunError;
 use consensus_bench_run::suite::Suite;
 
-use consensus_bench_command::failure::Failure;
+use crate::{BlockSpec, PairError, measure_block};
 
 /// The arguments of `block`.
 #[derive(Args)]
@@ -46,5 +48,12 @@ impl MeasureBlock {
         let block = measure_block(registration, &spec, folder.path())?;
         say!("{}", serde_json::to_string(&block)?);
         Ok(EXIT_OK)
+    }
+}
+
+exit_codes! {
+    PairError {
+        PairError::Interrupted => EXIT_INTERRUPTED,
+        _ => EXIT_TOOL,
     }
 }

@@ -1,23 +1,25 @@
-//! The definition of matches, which are paired comparisons on one cluster: their sides, their rules and their duration.
+//! The definition of paired comparisons on one cluster: their sides, their rules and their duration.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use consensus_bench_compare::interleave::time_per_block;
 use consensus_bench_data::plan::Lifespan;
 use consensus_bench_data::scenario::{Scenario, StorageConfig, TimingConfig, TransportKind};
 use consensus_bench_load::load_kind::LoadKind;
 
-use super::judge::Rules;
-use super::quantity::Quantity;
-use crate::part::{BlockLoad, LifeRequest, RowBlock};
-use crate::policy::PairedPolicy;
+use crate::interleave::time_per_block;
+use crate::judge::Rules;
+use crate::quantity::Quantity;
+use crate::request::{BlockLoad, LifeRequest, RowBlock};
 
-pub(crate) const BASE: usize = 0;
-pub(crate) const HEAD: usize = 1;
-pub(crate) const COPY: usize = 2;
+/// The index of the base among the sides of a round.
+pub const BASE: usize = 0;
+/// The index of the head.
+pub const HEAD: usize = 1;
+/// The index of the base's copy.
+pub const COPY: usize = 2;
 /// The number of sides in screening and in confirmation. Screening only selects suspects, so it needs no control.
 pub(super) const SCREEN_SIDES: usize = 2;
 pub(super) const CONFIRM_SIDES: usize = 3;
@@ -34,7 +36,7 @@ const MIN_CONFIRM_PAIRS: usize = 14;
 /// CPU time gets up to this multiple of the usual fresh pairs. Its blocks are short, and more of them compensate for a
 /// busy machine.
 const MAX_CPU_PAIRS_FACTOR: usize = 10;
-/// The most screenings of a match that is neither clear nor a suspect. The second limit applies if its CPU time is
+/// The most screenings of a comparison that is neither clear nor a suspect. The second limit applies if its CPU time is
 /// undecided.
 const MAX_SCREENINGS: usize = 3;
 const MAX_CPU_SCREENINGS: usize = 7;
@@ -45,39 +47,39 @@ const MIN_REQUESTS: f64 = 12.0;
 /// The fewest requests for a p99. With fewer, the p99 of many blocks would miss a tail of 2 %.
 const MIN_P99_REQUESTS: f64 = 300.0;
 
-/// One side of a match.
+/// One side of a comparison.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct MatchSide {
+pub struct SideSetup {
     /// The program.
-    pub(crate) program: PathBuf,
+    pub program: PathBuf,
     /// The protocol, by the name that the program knows.
-    pub(crate) protocol: String,
+    pub protocol: String,
     /// Values for the protocol's tunables.
-    pub(crate) settings: BTreeMap<String, f64>,
+    pub settings: BTreeMap<String, f64>,
 }
 
 /// A paired comparison: a cluster, its load, the sides and the quantities to judge.
 #[derive(Clone, Debug)]
-pub(crate) struct Match {
+pub struct PairedComparison {
     /// The name in progress messages.
-    pub(crate) name: String,
+    pub name: String,
     /// The cluster.
-    pub(crate) cluster: Scenario,
+    pub cluster: Scenario,
     /// The load.
-    pub(crate) load: MatchLoad,
+    pub load: ComparisonLoad,
     /// The quantities to judge.
-    pub(crate) quantities: Vec<Quantity>,
+    pub quantities: Vec<Quantity>,
     /// The base.
-    pub(crate) base: MatchSide,
+    pub base: SideSetup,
     /// A byte-identical copy of the base's program.
-    pub(crate) copy: PathBuf,
+    pub copy: PathBuf,
     /// The head.
-    pub(crate) head: MatchSide,
+    pub head: SideSetup,
 }
 
-/// The load of a match's blocks.
+/// The load of a comparison's blocks.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum MatchLoad {
+pub enum ComparisonLoad {
     /// A load that lasts for the plan's block length.
     Timed(LoadKind),
     /// A closed loop with this many clients for the plan's block length, with all sides at once on one core. This
@@ -89,31 +91,31 @@ pub(crate) enum MatchLoad {
     Fixed(BlockLoad, f64),
 }
 
-impl Match {
+impl PairedComparison {
     /// Returns the block request for one side.
-    pub(crate) fn block_request(&self, player: &MatchSide, load: BlockLoad) -> RowBlock {
-        let MatchSide { protocol, settings, .. } = player.clone();
+    pub fn block_request(&self, setup: &SideSetup, load: BlockLoad) -> RowBlock {
+        let SideSetup { protocol, settings, .. } = setup.clone();
         RowBlock { protocol, settings, cluster: self.cluster.clone(), load, burn: 0 }
     }
 
     /// Returns the life request for one side.
-    pub(crate) fn life_request(
+    pub fn life_request(
         &self,
-        player: &MatchSide,
+        setup: &SideSetup,
         span: Lifespan,
         profiled: Option<Range<usize>>,
     ) -> LifeRequest {
-        let MatchSide { protocol, settings, .. } = player.clone();
+        let SideSetup { protocol, settings, .. } = setup.clone();
         LifeRequest { protocol, settings, cluster: self.cluster.clone(), span, profiled }
     }
 }
 
 /// The number of clients that keep a cluster as busy as its highest rate does.
-pub(crate) const SATURATING_CLIENTS: usize = 256;
+pub const SATURATING_CLIENTS: usize = 256;
 
 /// Returns two variants of a cluster, one with only sockets and one with only a log. Measured together, each cost would
 /// mask changes of the other.
-pub(crate) fn tcp_and_log_variants(cluster: &Scenario) -> [Scenario; 2] {
+pub fn tcp_and_log_variants(cluster: &Scenario) -> [Scenario; 2] {
     let mut over_tcp = Scenario { storage: StorageConfig::Memory, ..cluster.clone() };
     over_tcp.network.kind = TransportKind::Tcp;
     [over_tcp, Scenario { storage: StorageConfig::Wal, network: Default::default(), ..cluster.clone() }]
@@ -121,36 +123,52 @@ pub(crate) fn tcp_and_log_variants(cluster: &Scenario) -> [Scenario; 2] {
 
 /// Short timers for gossip. An overlay forms in ten heartbeats, which would otherwise be most of a block's time.
 /// Without a fault, the timers hardly matter.
-pub(crate) const GOSSIP_TIMING: TimingConfig =
+pub const GOSSIP_TIMING: TimingConfig =
     TimingConfig { heartbeat_ms: 10.0, election_min_ms: 300.0, election_max_ms: 600.0 };
 
 impl Quantity {
     /// Returns the quantity with the wider tolerance for servers.
-    pub(crate) fn for_servers(self) -> Quantity {
+    pub fn for_servers(self) -> Quantity {
         self.with_min_tolerance(SERVER_TOLERANCE)
     }
 }
 
-/// The rules for running and judging matches.
+/// The numbers that a user's policy sets for all comparisons.
+#[derive(Clone, Copy, Debug)]
+pub struct SamplingPolicy {
+    /// The family-wise rate of false positives among confirmed suspects.
+    pub significance: f64,
+    /// The number of pairs that screen each comparison.
+    pub screen_pairs: usize,
+    /// The number of fresh pairs that confirm each suspected change.
+    pub confirm_pairs: usize,
+    /// The length of a block, in milliseconds.
+    pub block_ms: f64,
+    /// The limit on the fraction of time that threads wait for a core. Above it, only CPU time is judged.
+    pub run_delay: f64,
+}
+
+/// The rules for running and judging comparisons.
 #[derive(Clone, Debug)]
-pub(crate) struct MatchPlan {
+pub struct SamplingPlan {
     /// Pairs, the length of blocks, and significance.
-    pub(crate) policy: PairedPolicy,
+    pub policy: SamplingPolicy,
     /// Seed of the order.
-    pub(crate) seed: u64,
+    pub seed: u64,
     /// The extra CPU time per commit that is injected into the head, as a fraction.
-    pub(crate) injected_slowdown: f64,
-    /// After this time, only matches whose CPU time is undecided are screened again.
+    pub injected_slowdown: f64,
+    /// After this time, only comparisons whose CPU time is undecided are screened again.
     pub(super) rescreen_budget: Duration,
     /// Whether any of the protocols is an external server.
     pub(super) has_servers: bool,
-    /// Whether a match also gets fresh rounds when a change merely can't be excluded.
+    /// Whether a comparison also gets fresh rounds when a change merely can't be excluded.
     pub(super) is_thorough: bool,
 }
 
-impl MatchPlan {
-    pub(crate) fn new(policy: PairedPolicy, seed: u64) -> MatchPlan {
-        MatchPlan {
+impl SamplingPlan {
+    /// Creates the usual plan for a policy.
+    pub fn new(policy: SamplingPolicy, seed: u64) -> SamplingPlan {
+        SamplingPlan {
             policy,
             seed,
             injected_slowdown: 0.0,
@@ -161,8 +179,8 @@ impl MatchPlan {
     }
 
     /// Returns the gate's variant of the plan, which takes minutes longer but leaves little undecided.
-    pub(crate) fn thorough(self) -> MatchPlan {
-        MatchPlan { is_thorough: true, ..self }
+    pub fn thorough(self) -> SamplingPlan {
+        SamplingPlan { is_thorough: true, ..self }
     }
 
     pub(super) fn rules(&self, quantity: &Quantity) -> Rules {
@@ -180,14 +198,14 @@ impl MatchPlan {
         (fewest, if is_cpu && !self.has_servers { MAX_CPU_PAIRS_FACTOR * usual } else { usual })
     }
 
-    /// Returns the most pairs with which a match is screened.
+    /// Returns the most pairs with which a comparison is screened.
     pub(super) fn max_screen_pairs(&self, is_cpu: bool) -> usize {
         let screenings = if is_cpu && !self.has_servers { MAX_CPU_SCREENINGS } else { MAX_SCREENINGS };
         screenings * self.policy.screen_pairs
     }
 
     /// Adapts the plan to servers.
-    pub(crate) fn for_servers(mut self) -> MatchPlan {
+    pub fn for_servers(mut self) -> SamplingPlan {
         self.has_servers = true;
         let policy = &mut self.policy;
         policy.block_ms = policy.block_ms.max(SERVER_BLOCK_MS);
@@ -199,9 +217,9 @@ impl MatchPlan {
     }
 
     /// Shortens the blocks to fit the budget, down to a minimum below which they would be meaningless.
-    pub(crate) fn fit_to_budget(mut self, budget: Duration, matches: &[Match]) -> MatchPlan {
+    pub fn fit_to_budget(mut self, budget: Duration, comparisons: &[PairedComparison]) -> SamplingPlan {
         const MIN_BLOCK_MS: f64 = 60.0;
-        let blocks = SCREEN_SIDES * matches.len() * self.policy.screen_pairs;
+        let blocks = SCREEN_SIDES * comparisons.len() * self.policy.screen_pairs;
         let each = time_per_block(budget, blocks).saturating_sub(START_TIME).as_secs_f64()
             / (1.0 + OVERHEAD_FRACTION);
         self.policy.block_ms =
@@ -210,25 +228,26 @@ impl MatchPlan {
         self
     }
 
-    /// Returns the estimated duration of the first screening of the matches.
-    pub(crate) fn estimated_duration(&self, matches: &[Match]) -> Duration {
+    /// Returns the estimated duration of the first screening of the comparisons.
+    pub fn estimated_duration(&self, comparisons: &[PairedComparison]) -> Duration {
         let start = if self.has_servers { SERVER_START_TIME } else { START_TIME };
-        let block =
-            |one: &Match| start + Duration::from_secs_f64(self.block_s(one) * (1.0 + OVERHEAD_FRACTION));
-        matches.iter().map(block).sum::<Duration>() * (SCREEN_SIDES * self.policy.screen_pairs) as u32
+        let block = |one: &PairedComparison| {
+            start + Duration::from_secs_f64(self.block_s(one) * (1.0 + OVERHEAD_FRACTION))
+        };
+        comparisons.iter().map(block).sum::<Duration>() * (SCREEN_SIDES * self.policy.screen_pairs) as u32
     }
 
-    /// Returns the measured duration of a match's block, in seconds.
-    pub(super) fn block_s(&self, spec: &Match) -> f64 {
+    /// Returns the measured duration of a comparison's block, in seconds.
+    pub(super) fn block_s(&self, spec: &PairedComparison) -> f64 {
         let usual = self.policy.block_ms / 1e3;
         let has_p99 = spec.quantities.iter().any(|quantity| quantity.metric == Quantity::P99.metric);
         match spec.load {
-            MatchLoad::Timed(LoadKind::Open { rate_per_s }) => {
+            ComparisonLoad::Timed(LoadKind::Open { rate_per_s }) => {
                 usual.max(if has_p99 { MIN_P99_REQUESTS } else { MIN_REQUESTS } / rate_per_s)
             }
-            MatchLoad::Timed(LoadKind::Closed { .. }) | MatchLoad::Saturated(_) => usual,
-            MatchLoad::Life(_) => LIFE_S / self.policy.screen_pairs as f64,
-            MatchLoad::Fixed(_, seconds) => seconds,
+            ComparisonLoad::Timed(LoadKind::Closed { .. }) | ComparisonLoad::Saturated(_) => usual,
+            ComparisonLoad::Life(_) => LIFE_S / self.policy.screen_pairs as f64,
+            ComparisonLoad::Fixed(_, seconds) => seconds,
         }
     }
 }

@@ -1,27 +1,27 @@
-//! Decides matches from their rounds: which are suspects, how many fresh rounds they get, and the verdicts. Comparisons
-//! of baselines, programs and protocols, and the gate, all use these pure functions.
+//! Decides comparisons from their rounds: which are suspects, how many fresh rounds they get, and the verdicts.
+//! Comparisons of baselines, programs and protocols, and the gate, all use these pure functions.
 
 use std::collections::BTreeMap;
 
-use consensus_bench_compare::interleave::{self, Look};
 use consensus_bench_data::child::ChildError;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
 use consensus_bench_run::life::{Life, Pause};
 use consensus_bench_stats::median;
+use thiserror::Error;
 
-use super::judge::{Judged, Stage, judge, pairs_to_detect, shift_of, suggests_change, suspicious};
-use super::match_plan::{BASE, COPY, HEAD, MatchPlan};
-use super::quantity::Quantity;
-use super::row_block::Readings;
-use super::verdicts::{Evidence, has_low_run_delay, judge_all};
-use crate::report::{FindingVerdict, Shift};
+use crate::comparison::{BASE, COPY, HEAD, SamplingPlan};
+use crate::interleave::{self, Look};
+use crate::judge::{
+    DecidingStage, FindingVerdict, Judged, MIN_PAIRS, Shift, judge, pairs_to_detect, shift_of,
+    suggests_change, suspicious,
+};
+use crate::quantity::Quantity;
+use crate::row_block::Readings;
+use crate::verdicts::{Evidence, has_low_run_delay, judge_all};
 
-pub(super) const INTERRUPTED: &str = "interrupted";
 /// The fraction of a suspect's change that fresh rounds must be able to detect. Chance may have inflated the first
 /// estimate.
 const DETECTABLE_FRACTION: f64 = 0.7;
-/// The signed-rank test gives no interval for fewer pairs.
-const MIN_SCREEN_PAIRS: usize = 6;
 /// With fewer fresh pairs, the confidence interval is too imprecise to clear a suspect.
 const MIN_PAIRS_TO_CLEAR: usize = 8;
 /// The smallest change to detect when the tolerance is zero. A smaller one would take hours on most machines.
@@ -32,83 +32,105 @@ const MIN_DETECTED_CHANGE: f64 = 0.01;
 const EARLY_STOP_FACTOR: f64 = 50.0;
 
 /// The blocks of one round, by side.
-pub(crate) type Round = Vec<Readings>;
+pub type RoundReadings = Vec<Readings>;
 
-/// The rounds that were measured for a match.
+/// The rounds that were measured for a comparison.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Rounds {
+pub struct Rounds {
     quantities: Vec<Quantity>,
-    pub(super) screened: Vec<Round>,
-    /// The fresh rounds, or `None` unless the match is a suspect.
-    confirmed: Option<Vec<Round>>,
-    pub(super) failed: Option<String>,
+    pub(super) screened: Vec<RoundReadings>,
+    /// The fresh rounds, or `None` unless the comparison is a suspect.
+    confirmed: Option<Vec<RoundReadings>>,
+    pub(super) failed: Option<ComparisonError>,
     /// The exit code for the head's failure or violation, or 0 without one.
     pub(super) exit_code: u8,
 }
 
-/// The result of a match.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct MatchResult {
-    /// The verdicts, by the metrics of their quantities.
-    pub(crate) metrics: BTreeMap<&'static str, Judged>,
-    /// The medians of both sides, for every metric that their blocks report.
-    pub(crate) medians: BTreeMap<&'static str, (f64, f64)>,
-    /// Whether the machine was too busy for some of its quantities.
-    pub(crate) was_busy: bool,
-    /// Any other reason why some or all verdicts are missing.
-    pub(crate) failure: Option<String>,
-    /// The exit code for the head's failure or violation, or 0 without one.
-    pub(crate) exit_code: u8,
-    /// The part of the work that its verdicts do not cover.
-    pub(crate) caveat: Option<String>,
-    /// The head's long life, with the pause that has grown most.
-    pub(super) head_life: Option<(Life, Option<Pause>)>,
+/// The reason why a comparison lacks some or all of its verdicts.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub enum ComparisonError {
+    /// The user interrupted the comparison.
+    #[error("interrupted")]
+    Interrupted,
+    /// The program of the base or its copy failed, for this reason.
+    #[error("A can't be run: {0}")]
+    Base(String),
+    /// The program of the head failed, for this reason.
+    #[error("B can't be run: {0}")]
+    Head(String),
+    /// A long life ended before the cluster had aged.
+    #[error("it commits too slowly to finish the long life within the time limit")]
+    TooSlow,
 }
 
-impl MatchResult {
-    /// Returns the outcome of a match in which a side could not be run.
-    pub(super) fn failed(side: usize, error: &ChildError) -> MatchResult {
+/// The result of a comparison.
+#[derive(Clone, Debug, Default)]
+pub struct PairedResult {
+    /// The verdicts, by the metrics of their quantities.
+    pub metrics: BTreeMap<&'static str, Judged>,
+    /// The medians of both sides, for every metric that their blocks report.
+    pub medians: BTreeMap<&'static str, (f64, f64)>,
+    /// Whether the machine was too busy for some of its quantities.
+    pub was_busy: bool,
+    /// Any other reason why some or all verdicts are missing.
+    pub failure: Option<ComparisonError>,
+    /// The exit code for the head's failure or violation, or 0 without one.
+    pub exit_code: u8,
+    /// The part of the work that its verdicts do not cover.
+    pub caveat: Option<String>,
+    /// The head's long life, with the pause that has grown most.
+    pub head_life: Option<(Life, Option<Pause>)>,
+}
+
+impl PairedResult {
+    /// Returns the outcome of a comparison in which a side could not be run.
+    pub(super) fn failed(side: usize, error: &ChildError) -> PairedResult {
         let why = match error {
-            ChildError::Interrupted => INTERRUPTED.into(),
-            error => format!("{} can't be run: {}", if side == HEAD { "B" } else { "A" }, error.reason()),
+            ChildError::Interrupted => ComparisonError::Interrupted,
+            error if side == HEAD => ComparisonError::Head(error.reason()),
+            error => ComparisonError::Base(error.reason()),
         };
         let exit_code = match error {
             ChildError::Unsafe { .. } if side == HEAD => EXIT_UNSAFE,
             ChildError::Failed { .. } | ChildError::NotStarted { .. } if side == HEAD => EXIT_TOOL,
             _ => EXIT_OK,
         };
-        MatchResult { failure: Some(why), exit_code, ..MatchResult::default() }
+        PairedResult { failure: Some(why), exit_code, ..PairedResult::default() }
     }
 }
 
-/// The verdict on one quantity for one side of a match. `judged` is `None` without enough pairs.
-pub(crate) struct QuantityVerdict<'a> {
-    /// The index of the match.
-    pub(crate) match_index: usize,
-    pub(crate) quantity: &'a Quantity,
-    pub(crate) judged: Option<Judged>,
+/// The verdict on one quantity for one side of a comparison.
+pub struct QuantityVerdict<'a> {
+    /// The index of the comparison.
+    pub comparison: usize,
+    /// The quantity.
+    pub quantity: &'a Quantity,
+    /// The verdict, or `None` without enough pairs.
+    pub judged: Option<Judged>,
 }
 
 impl Rounds {
-    pub(crate) fn new(quantities: Vec<Quantity>) -> Rounds {
+    /// Creates an empty set of rounds, in which these quantities are judged.
+    pub fn new(quantities: Vec<Quantity>) -> Rounds {
         Rounds { quantities, ..Rounds::default() }
     }
 
-    pub(crate) fn record(&mut self, stage: interleave::Stage, round: Round) {
+    /// Adds a complete round.
+    pub fn record(&mut self, stage: interleave::Stage, round: RoundReadings) {
         match stage {
             interleave::Stage::Confirm => self.confirmed.get_or_insert_default().push(round),
             _ => self.screened.push(round),
         }
     }
 
-    /// Marks the match as a suspect, so that only fresh rounds decide, even if none was completed.
+    /// Marks the comparison as a suspect, so that only fresh rounds decide, even if none was completed.
     pub(super) fn mark_suspect(&mut self) {
         self.confirmed.get_or_insert_default();
     }
 
-    /// Classifies the match by its screening rounds. When time is up, or after many rounds, only CPU time can keep it
-    /// open.
-    pub(crate) fn look(&self, plan: &MatchPlan, has_time: bool) -> Look {
+    /// Classifies the comparison by its screening rounds. When time is up, or after many rounds, only CPU time can keep
+    /// it open.
+    pub fn look(&self, plan: &SamplingPlan, has_time: bool) -> Look {
         let mut look = Look::Clear;
         for (quantity, shift) in self.screened_shifts(plan) {
             if self.is_suspect(plan, quantity, &shift) {
@@ -123,7 +145,7 @@ impl Rounds {
     }
 
     /// Returns the number of fresh rounds needed, given the spread of the screening rounds.
-    pub(crate) fn confirm_rounds_needed(&self, plan: &MatchPlan) -> usize {
+    pub fn confirm_rounds_needed(&self, plan: &SamplingPlan) -> usize {
         let suspects = self.screened_shifts(plan).filter(|(one, shift)| self.is_suspect(plan, one, shift));
         let needed = suspects.map(|(quantity, shift)| {
             let to_show =
@@ -134,9 +156,9 @@ impl Rounds {
         needed.max().unwrap_or(plan.policy.confirm_pairs)
     }
 
-    /// Returns whether the match needs no more rounds. Screening rounds predict poorly how many rounds CPU time needs,
-    /// so it gets fresh ones for as long as it is uncertain.
-    pub(super) fn is_decided(&self, plan: &MatchPlan) -> bool {
+    /// Returns whether the comparison needs no more rounds. Screening rounds predict poorly how many rounds CPU time
+    /// needs, so it gets fresh ones for as long as it is uncertain.
+    pub(super) fn is_decided(&self, plan: &SamplingPlan) -> bool {
         let is_unsure = |quantity: &Quantity| {
             let shift = shift_of(&self.evidence(plan, quantity, [BASE, HEAD]).pairs, plan.seed);
             shift.is_some_and(|shift| is_unsure(&shift, quantity.tolerance, plan.policy.significance))
@@ -149,9 +171,9 @@ impl Rounds {
 
     /// Returns whether the deciding rounds so far exclude every relevant change. Stopping at that point can't cause a
     /// false alarm.
-    fn is_cleared(&self, plan: &MatchPlan) -> bool {
+    fn is_cleared(&self, plan: &SamplingPlan) -> bool {
         let Some(fresh) = &self.confirmed else {
-            return self.screened.len() >= MIN_SCREEN_PAIRS && self.look(plan, true) == Look::Clear;
+            return self.screened.len() >= MIN_PAIRS && self.look(plan, true) == Look::Clear;
         };
         let is_cleared = |quantity: &Quantity| {
             let Evidence { pairs, rules, stage } = self.evidence(plan, quantity, [BASE, HEAD]);
@@ -165,7 +187,7 @@ impl Rounds {
 
     /// Returns whether a quantity needs fresh rounds. CPU time that stays beyond its tolerance after a second screening
     /// always does, however much it varies.
-    fn is_suspect(&self, plan: &MatchPlan, quantity: &Quantity, shift: &Shift) -> bool {
+    fn is_suspect(&self, plan: &SamplingPlan, quantity: &Quantity, shift: &Shift) -> bool {
         let rules = plan.rules(quantity);
         let stays_beyond =
             self.screened.len() > plan.policy.screen_pairs && shift.relative > quantity.tolerance;
@@ -175,34 +197,46 @@ impl Rounds {
     }
 
     /// Returns the shifts of the head in the screening rounds, and those of the copy if it is screened too.
-    fn screened_shifts(&self, plan: &MatchPlan) -> impl Iterator<Item = (&Quantity, Shift)> {
+    fn screened_shifts(&self, plan: &SamplingPlan) -> impl Iterator<Item = (&Quantity, Shift)> {
         let shift =
             |(one, side)| Some((one, shift_of(&pairs(&self.screened, one, [BASE, side]), plan.seed)?));
         self.judgeable_quantities(plan).flat_map(|one| [(one, HEAD), (one, COPY)]).filter_map(shift)
     }
 
     /// Returns whether the machine was too busy for some of the quantities.
-    pub(crate) fn was_busy(&self, plan: &MatchPlan) -> bool {
+    pub fn was_busy(&self, plan: &SamplingPlan) -> bool {
         self.judgeable_quantities(plan).count() < self.quantities.len()
     }
 
     /// Returns the pairs of a quantity for two sides in the deciding rounds, with the rules for judging them.
-    pub(crate) fn evidence(&self, plan: &MatchPlan, quantity: &Quantity, sides: [usize; 2]) -> Evidence {
+    fn evidence(&self, plan: &SamplingPlan, quantity: &Quantity, sides: [usize; 2]) -> Evidence {
         let (rounds, stage) = self.deciding_rounds();
         Evidence { pairs: pairs(rounds, quantity, sides), rules: plan.rules(quantity), stage }
     }
 
+    /// Returns whether a regression exceeds the noise that these rounds show, for a machine without noise data. The
+    /// head must also be a regression against the copy, and its smallest plausible change from the base must exceed the
+    /// copy's largest.
+    pub fn is_beyond_noise(&self, plan: &SamplingPlan, quantity: &Quantity) -> bool {
+        let [of_head, of_copy, from_copy] =
+            [[BASE, HEAD], [BASE, COPY], [COPY, HEAD]].map(|sides| self.evidence(plan, quantity, sides));
+        let shifts = [&of_head, &of_copy, &from_copy].map(|one| shift_of(&one.pairs, plan.seed));
+        let [Some(of_head), Some(of_copy), Some(beyond_copy)] = shifts else { return false };
+        judge(beyond_copy, &from_copy.rules, from_copy.stage).verdict == FindingVerdict::Regressed
+            && min_abs_change(&of_head) > max_abs_change(&of_copy)
+    }
+
     /// Returns the medians of the base and another side in the deciding rounds.
-    pub(crate) fn medians(&self, quantity: &Quantity, side: usize) -> Option<(f64, f64)> {
-        let (mut old, mut other): (Vec<f64>, Vec<f64>) =
+    pub fn medians(&self, quantity: &Quantity, side: usize) -> Option<(f64, f64)> {
+        let (mut base, mut other): (Vec<f64>, Vec<f64>) =
             pairs(self.deciding_rounds().0, quantity, [BASE, side]).into_iter().unzip();
-        median(&mut old).zip(median(&mut other))
+        median(&mut base).zip(median(&mut other))
     }
 
     /// Returns the quantities that can be judged. Those that need a quiet machine need it in both the screening and the
     /// deciding rounds.
-    fn judgeable_quantities(&self, plan: &MatchPlan) -> impl Iterator<Item = &Quantity> {
-        let is_quiet = |rounds: &[Round]| {
+    fn judgeable_quantities(&self, plan: &SamplingPlan) -> impl Iterator<Item = &Quantity> {
+        let is_quiet = |rounds: &[RoundReadings]| {
             let blocks = rounds.iter().flatten().map(|readings| &readings.block);
             rounds.is_empty() || has_low_run_delay(blocks, plan.policy.run_delay)
         };
@@ -210,16 +244,16 @@ impl Rounds {
         self.quantities.iter().filter(move |quantity| quiet || !quantity.needs_quiet)
     }
 
-    fn deciding_rounds(&self) -> (&[Round], Stage) {
+    fn deciding_rounds(&self) -> (&[RoundReadings], DecidingStage) {
         match &self.confirmed {
-            Some(confirmed) => (confirmed, Stage::Confirmed),
-            None => (&self.screened, Stage::Screened),
+            Some(confirmed) => (confirmed, DecidingStage::Confirmed),
+            None => (&self.screened, DecidingStage::Screened),
         }
     }
 
-    fn without_verdicts(&self, plan: &MatchPlan) -> MatchResult {
+    fn without_verdicts(&self, plan: &SamplingPlan) -> PairedResult {
         let medians = |quantity: Quantity| Some((quantity.metric, self.medians(&quantity, HEAD)?));
-        MatchResult {
+        PairedResult {
             metrics: BTreeMap::new(),
             medians: Quantity::ALL.into_iter().filter_map(medians).collect(),
             was_busy: self.was_busy(plan),
@@ -231,47 +265,43 @@ impl Rounds {
     }
 }
 
-/// Returns the verdicts of one side against the base for all matches. The significance level applies to all suspects
-/// together.
-pub(crate) fn decide_all<'a>(
-    all: &'a [Rounds],
-    plan: &'a MatchPlan,
-    side: usize,
-) -> Vec<QuantityVerdict<'a>> {
-    let of_match = all.iter().enumerate();
-    let asked =
-        Vec::from_iter(of_match.flat_map(|(match_index, one)| {
-            one.judgeable_quantities(plan).map(move |one| (match_index, one))
-        }));
+/// Returns the verdicts of one side against the base for all comparisons. The significance level applies to all
+/// suspects together.
+pub fn decide_all<'a>(all: &'a [Rounds], plan: &'a SamplingPlan, side: usize) -> Vec<QuantityVerdict<'a>> {
+    let of_comparison = all.iter().enumerate();
+    let asked = Vec::from_iter(
+        of_comparison
+            .flat_map(|(comparison, one)| one.judgeable_quantities(plan).map(move |one| (comparison, one))),
+    );
     let evidence =
-        asked.iter().map(|&(match_index, quantity)| all[match_index].evidence(plan, quantity, [BASE, side]));
+        asked.iter().map(|&(comparison, quantity)| all[comparison].evidence(plan, quantity, [BASE, side]));
     let judged = judge_all(&Vec::from_iter(evidence), plan.seed);
     asked
         .into_iter()
         .zip(judged)
-        .map(|((match_index, quantity), judged)| QuantityVerdict { match_index, quantity, judged })
+        .map(|((comparison, quantity), judged)| QuantityVerdict { comparison, quantity, judged })
         .collect()
 }
 
-/// Returns the results of all matches. A quantity in which the base differs from its copy is inconclusive.
-pub(super) fn judge_matches(all: &[Rounds], plan: &MatchPlan) -> Vec<MatchResult> {
-    let mut played = Vec::from_iter(all.iter().map(|rounds| rounds.without_verdicts(plan)));
+/// Returns the results of all comparisons. A quantity in which the base differs from its copy is inconclusive.
+pub(super) fn judge_comparisons(all: &[Rounds], plan: &SamplingPlan) -> Vec<PairedResult> {
+    let mut results = Vec::from_iter(all.iter().map(|rounds| rounds.without_verdicts(plan)));
     let controls = decide_all(all, plan, COPY).into_iter().map(|control| control.judged);
-    for (QuantityVerdict { match_index: index, quantity, judged }, control) in
+    for (QuantityVerdict { comparison: index, quantity, judged }, control) in
         decide_all(all, plan, HEAD).into_iter().zip(controls)
     {
-        let broke_off = all[index].failed.as_ref().is_some_and(|why| why != INTERRUPTED);
+        let broke_off = all[index].failed.as_ref().is_some_and(|why| *why != ComparisonError::Interrupted);
         match judged {
             // A side that failed or violated safety must not pass on its earlier rounds.
             Some(judged) if broke_off && judged.verdict != FindingVerdict::Regressed => {}
             Some(judged) if control.as_ref().is_some_and(is_change) => {
                 let judged = Judged { verdict: FindingVerdict::Inconclusive, ..judged };
-                played[index].metrics.insert(quantity.metric, judged);
+                results[index].metrics.insert(quantity.metric, judged);
             }
-            judged => played[index].metrics.extend(judged.map(|judged| (quantity.metric, judged))),
+            judged => results[index].metrics.extend(judged.map(|judged| (quantity.metric, judged))),
         }
     }
-    played
+    results
 }
 
 /// Returns whether a shift of CPU time needs another round. A regression must exceed its tolerance by half the distance
@@ -285,13 +315,22 @@ fn is_unsure(shift: &Shift, tolerance: f64, significance: f64) -> bool {
     !(is_significant && shift.relative.midpoint(shift.lower) > tolerance)
 }
 
+/// Returns the smallest absolute change within the confidence interval. `max_abs_change` returns the largest.
+fn min_abs_change(shift: &Shift) -> f64 {
+    if shift.lower * shift.upper <= 0.0 { 0.0 } else { shift.lower.abs().min(shift.upper.abs()) }
+}
+
+fn max_abs_change(shift: &Shift) -> f64 {
+    shift.lower.abs().max(shift.upper.abs())
+}
+
 pub(super) fn is_change(judged: &Judged) -> bool {
     matches!(judged.verdict, FindingVerdict::Regressed | FindingVerdict::Improved)
 }
 
 /// Returns a quantity's values for two sides, from the rounds in which both have it.
-fn pairs(rounds: &[Round], quantity: &Quantity, [from, to]: [usize; 2]) -> Vec<(f64, f64)> {
-    let value = |round: &Round, side: usize| round.get(side)?.metric(quantity.metric);
+fn pairs(rounds: &[RoundReadings], quantity: &Quantity, [from, to]: [usize; 2]) -> Vec<(f64, f64)> {
+    let value = |round: &RoundReadings, side: usize| round.get(side)?.metric(quantity.metric);
     rounds.iter().filter_map(|round| value(round, from).zip(value(round, to))).collect()
 }
 
@@ -301,16 +340,27 @@ fn is_cpu(quantity: &Quantity) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{BLOCK_VERSION, Block};
     use super::*;
-    use crate::policy::Policy;
+    use crate::SamplingPolicy;
+    use crate::{BLOCK_VERSION, Block};
 
-    fn plan() -> MatchPlan {
-        MatchPlan::new(Policy::shipped().unwrap().paired, 1)
+    fn plan() -> SamplingPlan {
+        let policy = SamplingPolicy {
+            significance: 0.01,
+            screen_pairs: 10,
+            confirm_pairs: 24,
+            block_ms: 150.0,
+            run_delay: 0.02,
+        };
+        SamplingPlan::new(policy, 1)
+    }
+
+    fn with_tolerance(quantity: Quantity) -> Quantity {
+        quantity.with_min_tolerance(if is_cpu(&quantity) { 0.03 } else { 0.05 })
     }
 
     /// Returns rounds in which the head takes `times` as long as the base, within half a per cent.
-    fn rounds(count: u32, times: f64, run_delay: f64) -> Vec<Round> {
+    fn rounds(count: u32, times: f64, run_delay: f64) -> Vec<RoundReadings> {
         let block = |ns: f64| Block {
             version: BLOCK_VERSION,
             cpu_ns_per_commit: Some(ns),
@@ -326,8 +376,7 @@ mod tests {
     }
 
     fn screened(times: f64, run_delay: f64) -> Rounds {
-        let policy = Policy::shipped().unwrap();
-        let quantities = Quantity::LOAD_QUANTITIES.map(|one| one.with_policy_tolerance(&policy, "p")).into();
+        let quantities = Quantity::LOAD_QUANTITIES.map(with_tolerance).into();
         Rounds { quantities, screened: rounds(10, times, run_delay), ..Rounds::default() }
     }
 
@@ -336,8 +385,8 @@ mod tests {
     }
 
     fn verdicts(all: &[Rounds]) -> [Option<FindingVerdict>; 3] {
-        let played = judge_matches(all, &plan());
-        Quantity::LOAD_QUANTITIES.map(|one| played[0].metrics.get(one.metric).map(|judged| judged.verdict))
+        let results = judge_comparisons(all, &plan());
+        Quantity::LOAD_QUANTITIES.map(|one| results[0].metrics.get(one.metric).map(|judged| judged.verdict))
     }
 
     #[test]
@@ -354,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn match_stops_once_relevant_changes_are_excluded() {
+    fn comparison_stops_once_relevant_changes_are_excluded() {
         let after = |(count, times)| Rounds { screened: rounds(count, times, 0.0), ..screened(times, 0.0) };
         let is_cleared = |first| after(first).is_cleared(&plan());
         assert_eq!([(6, 1.0), (5, 1.0), (6, 1.04), (6, 0.9)].map(is_cleared), [true, false, false, false]);
@@ -378,7 +427,7 @@ mod tests {
         let fresh = Rounds { confirmed: Some(varying(28)), ..screened(1.2, 0.0) };
         assert!(!fresh.is_decided(&plan()));
         let look = |quantity: Quantity, count| {
-            let quantities = vec![quantity.with_policy_tolerance(&Policy::shipped().unwrap(), "p")];
+            let quantities = vec![with_tolerance(quantity)];
             Rounds { quantities, screened: varying(count), ..Rounds::default() }.look(&plan(), true)
         };
         assert_eq!([look(Quantity::P50, 21), look(Quantity::P50, 35)], [Look::Open, Look::Clear]);
@@ -406,11 +455,11 @@ mod tests {
         let mut rounds = confirmed(24, 1.2, 0.0);
         rounds.confirmed.iter_mut().flatten().for_each(|round| round[COPY] = round[HEAD].clone());
         assert_eq!(verdicts(std::slice::from_ref(&rounds)), [Some(FindingVerdict::Inconclusive); 3]);
-        assert_eq!(judge_matches(&[rounds], &plan())[0].failure, None);
+        assert_eq!(judge_comparisons(&[rounds], &plan())[0].failure, None);
     }
 
     #[test]
-    fn cpu_time_has_the_tolerance_of_the_gate() {
+    fn each_quantity_has_its_own_tolerance() {
         let [cpu, _, p50] = verdicts(&[confirmed(24, 1.04, 0.0)]);
         assert_eq!((cpu, p50), (Some(FindingVerdict::Regressed), Some(FindingVerdict::Passed)));
     }
@@ -427,13 +476,13 @@ mod tests {
     fn a_busy_machine_leaves_only_cpu_time() {
         let busy = [confirmed(24, 1.2, 0.3)];
         assert_eq!(verdicts(&busy), [Some(FindingVerdict::Regressed), None, None]);
-        assert!(judge_matches(&busy, &plan())[0].was_busy);
+        assert!(judge_comparisons(&busy, &plan())[0].was_busy);
     }
 
     #[test]
     fn a_side_that_fails_after_some_rounds_does_not_pass() {
-        let failed = |why: &str| verdicts(&[Rounds { failed: Some(why.into()), ..screened(1.0, 0.0) }])[0];
-        assert_eq!(failed("B can't be run: SAFETY VIOLATION"), None);
-        assert_eq!(failed(INTERRUPTED), Some(FindingVerdict::Passed));
+        let failed = |why| verdicts(&[Rounds { failed: Some(why), ..screened(1.0, 0.0) }])[0];
+        assert_eq!(failed(ComparisonError::Head("SAFETY VIOLATION".into())), None);
+        assert_eq!(failed(ComparisonError::Interrupted), Some(FindingVerdict::Passed));
     }
 }

@@ -8,14 +8,12 @@ use std::time::Duration;
 use consensus_bench_data::child::{ChildError, ask};
 use consensus_bench_data::row::Row;
 use consensus_bench_load::progress::Progress;
-use consensus_bench_profile::{ThreadSampling, culprit, inclusive_samples};
 use consensus_bench_run::job::Job;
-use consensus_bench_run::life::{Life, simulated_life};
-use consensus_bench_run::run::{Limits, RunError, isolated};
-use consensus_bench_run::suite::Registration;
+use consensus_bench_run::life::Life;
+use consensus_bench_run::run::RunError;
 use serde::{Deserialize, Serialize};
 
-use crate::part::{LifeRequest, Part};
+use crate::request::{ChildRequest, LifeRequest};
 
 /// A life times out after this multiple of its own limit plus `TIMEOUT_MARGIN`. It may share its core with many other
 /// lives.
@@ -24,12 +22,13 @@ const TIMEOUT_MARGIN: Duration = Duration::from_secs(120);
 
 /// The answer of a process that has run a life.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct LifeResponse {
-    pub(crate) life: Life,
+pub struct LifeResponse {
+    /// The measurements.
+    pub life: Life,
     /// The number of samples in the profiled slices.
-    pub(crate) samples: u64,
+    pub samples: u64,
     /// The number of samples within each function of the code under test.
-    pub(crate) within: BTreeMap<String, u64>,
+    pub within: BTreeMap<String, u64>,
 }
 
 /// Runs a job, with each of its simulated lives in a child process. A job without lives runs as usual.
@@ -45,33 +44,7 @@ pub fn run_with_fresh_lives(job: &Job, folder: &Path, progress: &Progress) -> Ro
 }
 
 /// Asks a program to run a life.
-pub(crate) fn request_life(program: &Path, asked: LifeRequest) -> Result<LifeResponse, ChildError> {
+pub fn request_life(program: &Path, asked: LifeRequest) -> Result<LifeResponse, ChildError> {
     let limit = TIMEOUT_MARGIN + Duration::from_secs_f64(TIMEOUT_FACTOR * asked.span.limit_s);
-    ask(program, &Part::Life(Box::new(asked)), limit)
-}
-
-/// Runs the life in this process.
-pub(crate) fn run_life_here(known: &Registration, asked: &LifeRequest) -> Result<LifeResponse, RunError> {
-    isolated(&*known.protocol, || run_on_this_thread(known, asked))
-}
-
-fn run_on_this_thread(known: &Registration, asked: &LifeRequest) -> Result<LifeResponse, RunError> {
-    let registration = Registration { settings: asked.settings.clone(), ..known.clone() };
-    let (mut sampling, mut stacks) = (None, Vec::new());
-    // Ignore profiling errors, because a life without a profile still has its numbers.
-    let mut before_slice = |slice| match &asked.profiled {
-        Some(slices) if slice == slices.start => sampling = ThreadSampling::start().ok(),
-        Some(slices) if slice == slices.end => {
-            stacks = sampling.take().and_then(|one| one.stop().ok()).unwrap_or_default()
-        }
-        _ => {}
-    };
-    let mut life =
-        simulated_life(&registration.pair(&asked.cluster, Limits::default()), asked.span, &mut before_slice)?;
-    life.profiled_function = culprit(&stacks);
-    Ok(LifeResponse {
-        life,
-        samples: stacks.iter().map(|stack| stack.samples).sum(),
-        within: inclusive_samples(&stacks),
-    })
+    ask(program, &ChildRequest::Life(Box::new(asked)), limit)
 }

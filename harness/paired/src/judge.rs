@@ -4,9 +4,11 @@ use consensus_bench_data::results::Better;
 use consensus_bench_stats::{
     bootstrap_interval, hodges_lehmann, hodges_lehmann_interval, log_ratios, signed_rank_p,
 };
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
-use crate::report::{FindingVerdict, Shift};
-
+/// The signed-rank test gives no interval for fewer pairs.
+pub const MIN_PAIRS: usize = 6;
 /// The number of resamples for a bootstrap interval.
 const RESAMPLES: usize = 400;
 /// Quantiles of the normal distribution: the value that a shift must exceed for a p below 0.01, and the margin above it
@@ -32,11 +34,69 @@ pub struct Rules {
 
 /// The stage whose blocks are judged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stage {
+pub enum DecidingStage {
     /// The blocks that every benchmark gets. They alone never establish a regression.
     Screened,
     /// The fresh blocks of a suspect.
     Confirmed,
+}
+
+/// The verdict of a finding.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum FindingVerdict {
+    /// A guarantee is violated.
+    Unsafe,
+    /// Worse than before by more than the tolerance.
+    Regressed,
+    /// Better than before by more than the tolerance.
+    Improved,
+    /// Different from the committed value and not worse, so the committed value is out of date.
+    Changed,
+    /// The change declares the difference, for example by updating the committed counts, so the reviewer decides.
+    Declared,
+    /// Not worse.
+    Passed,
+    /// Inconclusive.
+    Inconclusive,
+    /// There is nothing to compare with, or the row or metric failed or no longer exists.
+    Missing,
+    /// Only the head has the row or metric.
+    New,
+}
+
+impl FindingVerdict {
+    /// Returns the name used in tables and files.
+    pub fn name(self) -> &'static str {
+        match self {
+            FindingVerdict::Unsafe => "unsafe",
+            FindingVerdict::Regressed => "regressed",
+            FindingVerdict::Improved => "improved",
+            FindingVerdict::Changed => "changed",
+            FindingVerdict::Declared => "declared",
+            FindingVerdict::Passed => "passed",
+            FindingVerdict::Inconclusive => "inconclusive",
+            FindingVerdict::Missing => "missing",
+            FindingVerdict::New => "new",
+        }
+    }
+}
+
+/// A relative change, measured block by block.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Shift {
+    /// Head divided by base, minus 1: the Hodges-Lehmann estimate over the logarithms of the pairs' ratios.
+    pub relative: f64,
+    /// Lower end of its 95 % interval.
+    pub lower: f64,
+    /// Upper end.
+    pub upper: f64,
+    /// The two-sided p-value of the signed-rank test, adjusted for the number of suspected changes.
+    pub p: f64,
+    /// Pairs of blocks.
+    pub pairs: usize,
+    /// The relative change that this many pairs with this spread detect in 80 of 100 cases.
+    pub detectable: f64,
 }
 
 /// A verdict with its evidence.
@@ -48,24 +108,42 @@ pub struct Judged {
     pub shift: Shift,
 }
 
+/// The change from the first to the second value of some pairs, on a logarithmic scale.
+pub struct LogShift {
+    /// The logarithms of the pairs' ratios.
+    pub logs: Vec<f64>,
+    /// Their Hodges-Lehmann estimate.
+    pub estimate: f64,
+    /// The interval of the signed-rank test, or `None` with fewer than [`MIN_PAIRS`] pairs.
+    pub interval: Option<(f64, f64)>,
+    /// The two-sided p-value of that test.
+    pub p: f64,
+}
+
+impl LogShift {
+    /// Estimates the change. Returns `None` without a pair of positive values.
+    pub fn new(pairs: &[(f64, f64)]) -> Option<LogShift> {
+        let logs = log_ratios(pairs);
+        let (estimate, interval) = (hodges_lehmann(&logs)?, hodges_lehmann_interval(&logs));
+        Some(LogShift { estimate, interval, p: signed_rank_p(&logs), logs })
+    }
+}
+
 /// Returns the shift from the first to the second value of the pairs, with an unadjusted p-value. Returns `None` with
 /// fewer than two pairs of positive values.
 pub fn shift_of(pairs: &[(f64, f64)], seed: u64) -> Option<Shift> {
-    let logs = log_ratios(pairs);
-    let estimate = hodges_lehmann(&logs)?;
+    let LogShift { logs, estimate, interval, p } = LogShift::new(pairs)?;
     let of_drawn = |drawn: &[&f64]| {
         let drawn: Vec<f64> = drawn.iter().copied().copied().collect();
         hodges_lehmann(&drawn).unwrap_or(estimate)
     };
-    // The signed-rank test gives no interval for fewer than six pairs.
-    let (lower, upper) =
-        hodges_lehmann_interval(&logs).or_else(|| bootstrap_interval(&logs, RESAMPLES, seed, of_drawn))?;
+    let (lower, upper) = interval.or_else(|| bootstrap_interval(&logs, RESAMPLES, seed, of_drawn))?;
     let relative = |log: f64| log.exp_m1();
     Some(Shift {
         relative: relative(estimate),
         lower: relative(lower),
         upper: relative(upper),
-        p: signed_rank_p(&logs),
+        p,
         pairs: logs.len(),
         detectable: relative(detectable(&logs)),
     })
@@ -101,9 +179,9 @@ pub(super) fn suggests_change(shift: &Shift, rules: &Rules) -> bool {
 
 /// Returns the verdict on a shift. Only the confirmation stage can report a regression or an improvement, because
 /// suspects were selected by their screening blocks.
-pub fn judge(shift: Shift, rules: &Rules, stage: Stage) -> Judged {
+pub fn judge(shift: Shift, rules: &Rules, stage: DecidingStage) -> Judged {
     let worse = worsening(&shift, rules.better);
-    let certain = stage == Stage::Confirmed && shift.p <= rules.significance;
+    let certain = stage == DecidingStage::Confirmed && shift.p <= rules.significance;
     let verdict = if certain && worse.lower > 0.0 && worse.estimate > rules.tolerance {
         FindingVerdict::Regressed
     } else if certain && worse.upper < 0.0 && -worse.estimate > rules.tolerance {
@@ -161,13 +239,13 @@ mod tests {
             .collect()
     }
 
-    fn verdict(by: f64, spread: f64, rules: &Rules, stage: Stage) -> FindingVerdict {
+    fn verdict(by: f64, spread: f64, rules: &Rules, stage: DecidingStage) -> FindingVerdict {
         judge(shift_of(&pairs(24, by, spread, 3), 1).unwrap(), rules, stage).verdict
     }
 
     #[test]
     fn only_a_change_beyond_the_tolerance_is_reported() {
-        let of = |by, spread| verdict(by, spread, &RULES, Stage::Confirmed);
+        let of = |by, spread| verdict(by, spread, &RULES, DecidingStage::Confirmed);
         assert_eq!(of(0.1, 0.01), FindingVerdict::Regressed);
         assert_eq!(of(-0.1, 0.01), FindingVerdict::Improved);
         assert_eq!(of(0.02, 0.01), FindingVerdict::Passed);
@@ -176,7 +254,7 @@ mod tests {
 
     #[test]
     fn screening_alone_reports_no_regression_or_improvement() {
-        let of = |by| verdict(by, 0.01, &RULES, Stage::Screened);
+        let of = |by| verdict(by, 0.01, &RULES, DecidingStage::Screened);
         assert_eq!(of(0.1), FindingVerdict::Inconclusive);
         assert_eq!(of(-0.1), FindingVerdict::Passed);
         let shift = |by| shift_of(&pairs(10, by, 0.01, 3), 1).unwrap();
@@ -187,8 +265,8 @@ mod tests {
     #[test]
     fn lower_throughput_is_worse() {
         let rules = Rules { better: Better::Higher, ..RULES };
-        assert_eq!(verdict(-0.1, 0.01, &rules, Stage::Confirmed), FindingVerdict::Regressed);
-        assert_eq!(verdict(0.12, 0.01, &rules, Stage::Confirmed), FindingVerdict::Improved);
+        assert_eq!(verdict(-0.1, 0.01, &rules, DecidingStage::Confirmed), FindingVerdict::Regressed);
+        assert_eq!(verdict(0.12, 0.01, &rules, DecidingStage::Confirmed), FindingVerdict::Improved);
     }
 
     #[test]

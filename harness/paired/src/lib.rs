@@ -1,41 +1,48 @@
-//! Compares two builds on a noisy machine. Processes of both builds are interleaved, each measures one block, and only
-//! the differences between neighbouring blocks are judged.
+//! The A/B engine of consensus-bench: compares a base and a head on a noisy machine. The two may be programs, protocols
+//! or settings. Their blocks are interleaved, and only the differences between neighbouring blocks are judged. A third
+//! side, a byte-identical copy of the base, shows how much of a difference is noise.
 //!
-//! A third arm, a byte-identical copy of the base, is measured too. Any difference between it and the base is noise.
+//! [`interleave`] orders the rounds, [`request`] defines what child processes are asked, [`Rounds`] and [`decide_all`]
+//! decide, and [`run_comparisons`] combines the three.
+//!
+//! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
-mod arms;
-mod blame;
 mod block;
+mod block_programs;
+pub mod command;
+mod comparison;
 mod decision;
 mod duet;
-mod error_rates;
+pub mod fresh_life;
+pub mod interleave;
 mod judge;
 mod lives;
-mod match_plan;
-mod matches;
-mod noise;
 mod pauses;
 mod quantity;
 mod released;
+pub mod request;
 mod row_block;
+mod runner;
+pub mod turns;
 mod verdicts;
 
-pub use arms::{Arm, Arms, PairError, Round, calibrate_commits, cost_of, cpu_per_commit_ns, run_round};
-pub(crate) use blame::{find_causes, sample_block};
 pub use block::{BLOCK_VERSION, Block, BlockSpec, PAIRED_METRICS, measure_block};
+pub use block_programs::{
+    BlockProgram, BlockPrograms, NamedBlocks, PairError, calibrate_commits, cost_of, cpu_per_commit_ns,
+    run_block, run_round,
+};
+pub use comparison::{
+    BASE, COPY, ComparisonLoad, GOSSIP_TIMING, HEAD, PairedComparison, SATURATING_CLIENTS, SamplingPlan,
+    SamplingPolicy, SideSetup, tcp_and_log_variants,
+};
 pub use consensus_bench_load::load::burn_ns;
 pub use consensus_bench_stats::order;
-pub(crate) use decision::{MatchResult, QuantityVerdict, Rounds, decide_all};
-pub use error_rates::{Study, StudyPlan, study_of};
-pub use judge::{Judged, Rules, Stage, judge, shift_of, suspicious};
-pub(crate) use match_plan::{
-    BASE, COPY, GOSSIP_TIMING, HEAD, Match, MatchLoad, MatchPlan, MatchSide, SATURATING_CLIENTS,
-    tcp_and_log_variants,
+pub use decision::{ComparisonError, PairedResult, QuantityVerdict, RoundReadings, Rounds, decide_all};
+pub use judge::{
+    DecidingStage, FindingVerdict, Judged, LogShift, MIN_PAIRS, Rules, Shift, judge, shift_of, suspicious,
 };
-pub(crate) use matches::{count_false_alarms, run_matches};
-pub use noise::{BenchNoise, DetectedEffect, NOISE_FILE, NOISE_SCHEMA_VERSION, Noise, NoiseError};
-pub(crate) use quantity::Quantity;
-pub use quantity::row;
+pub use quantity::Quantity;
 pub use released::{Blocks, is_quiet, pairs_of};
-pub(crate) use row_block::measure_row_block;
+pub use row_block::{Readings, WARM_UP_SHARE, measure_row_block, open_loop};
+pub use runner::{ROW_BLOCK_TIMEOUT, count_false_alarms, replay, run_comparisons};
 pub use verdicts::{Evidence, judge_all};

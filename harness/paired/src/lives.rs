@@ -12,60 +12,62 @@ use consensus_bench_load::quantity::count;
 use consensus_bench_run::life::Life;
 use protocol_core::locked;
 
-use super::decision::MatchResult;
-use super::duet::run_concurrently;
-use super::judge::Judged;
-use super::match_plan::{BASE, HEAD, Match};
-use super::pauses::{self, Pauses};
-use super::quantity::Quantity;
-use crate::life::request_life;
-use crate::report::{FindingVerdict, Shift};
+use crate::comparison::{BASE, HEAD, PairedComparison};
+use crate::decision::{ComparisonError, PairedResult};
+use crate::duet::run_concurrently;
+use crate::fresh_life::request_life;
+use crate::judge::{FindingVerdict, Judged, Shift};
+use crate::pauses::{self, Pauses};
+use crate::quantity::Quantity;
 
 const ROUNDS: usize = 3;
 /// The number of bytes by which memory must grow in addition to its tolerance.
 const MIN_GROWTH_BYTES: f64 = 16_384.0;
-/// Lives may hold gigabytes, so at most this many matches run at once.
-const MAX_CONCURRENT_MATCHES: usize = 4;
+/// Lives may hold gigabytes, so at most this many comparisons run at once.
+const MAX_CONCURRENT_COMPARISONS: usize = 4;
 
-/// Runs matches of long lives, each on its own core.
-pub(super) fn run_all(matches: &[(&Match, Lifespan)]) -> Vec<MatchResult> {
-    let mut cores = Vec::from_iter(allowed_cores().into_iter().rev().take(MAX_CONCURRENT_MATCHES).map(Some));
+/// Runs comparisons of long lives, each on its own core.
+pub(super) fn run_all(comparisons: &[(&PairedComparison, Lifespan)]) -> Vec<PairedResult> {
+    let mut cores =
+        Vec::from_iter(allowed_cores().into_iter().rev().take(MAX_CONCURRENT_COMPARISONS).map(Some));
     cores.resize(cores.len().max(1), None);
-    let (waiting, played) =
-        (Mutex::new(matches.iter().enumerate()), Mutex::new(vec![MatchResult::default(); matches.len()]));
+    let (waiting, results) = (
+        Mutex::new(comparisons.iter().enumerate()),
+        Mutex::new(vec![PairedResult::default(); comparisons.len()]),
+    );
     let next = || locked(&waiting).next();
     run_concurrently(None, &Vec::from_iter(0..cores.len()), |worker| {
         while let Some((index, &(spec, span))) = next() {
-            let found = run_match(&spec.quantities, || run_both_lives(spec, span, cores[worker]));
-            locked(&played)[index] = found;
+            let found = run_comparison(&spec.quantities, || run_both_lives(spec, span, cores[worker]));
+            locked(&results)[index] = found;
         }
     });
-    locked(&played).clone()
+    locked(&results).clone()
 }
 
 /// Runs both lives, and returns them or the side that failed.
 fn run_both_lives(
-    spec: &Match,
+    spec: &PairedComparison,
     span: Lifespan,
     core: Option<usize>,
 ) -> Result<[Life; 2], (usize, ChildError)> {
     let live = |side| {
-        let player = if side == HEAD { &spec.head } else { &spec.base };
-        let life = request_life(&player.program, spec.life_request(player, span, None))
+        let setup = if side == HEAD { &spec.head } else { &spec.base };
+        let life = request_life(&setup.program, spec.life_request(setup, span, None))
             .map_err(|error| (side, error))?
             .life;
         match life.safety.violations.first() {
             Some(reason) => Err((side, ChildError::Unsafe { reason: reason.clone() })),
             None if life.was_overloaded => {
                 let reason = "it cannot keep up with the load of a simulated long life".into();
-                Err((side, ChildError::Failed { program: player.program.clone(), reason }))
+                Err((side, ChildError::Failed { program: setup.program.clone(), reason }))
             }
             None => Ok(life),
         }
     };
     let mut lives = run_concurrently(core, &[BASE, HEAD], live);
     match (lives.remove(HEAD), lives.remove(BASE)) {
-        (Ok(new), Ok(old)) => Ok([old, new]),
+        (Ok(head), Ok(base)) => Ok([base, head]),
         // Any other failure counts against the head only if the base runs.
         (Err(failure @ (_, ChildError::Unsafe { .. })), _) | (_, Err(failure)) | (Err(failure), _) => {
             Err(failure)
@@ -73,17 +75,17 @@ fn run_both_lives(
     }
 }
 
-fn run_match(
+fn run_comparison(
     quantities: &[Quantity],
     mut round: impl FnMut() -> Result<[Life; 2], (usize, ChildError)>,
-) -> MatchResult {
-    let (mut played, mut rounds) = (MatchResult::default(), Vec::new());
+) -> PairedResult {
+    let (mut result, mut rounds) = (PairedResult::default(), Vec::new());
     while rounds.len() < ROUNDS
         && (rounds.is_empty() || quantities.iter().any(|one| needs_another_round(one, &rounds)))
     {
         match round() {
             Ok(lives) => rounds.push(lives),
-            Err((side, error)) => return MatchResult::failed(side, &error),
+            Err((side, error)) => return PairedResult::failed(side, &error),
         }
         // A time limit may have ended one life earlier.
         let slices = rounds.iter().flatten().map(|life| life.slices_ns.len()).min().unwrap_or(0);
@@ -93,32 +95,29 @@ fn run_match(
     for quantity in quantities {
         let mut seen = Vec::from_iter(rounds.iter().filter_map(|lives| values(quantity, lives)));
         if is_pause(quantity) && !seen.is_empty() {
-            let [old, new] = recurring_pauses(&rounds);
-            added = new.longest_added(&old, quantity.tolerance);
+            let [base, head] = recurring_pauses(&rounds);
+            added = head.longest_added(&base, quantity.tolerance);
             seen = vec![
-                added.map_or((old.longest_ns(), new.longest_ns()), |(pause, before)| (before, pause.ns)),
+                added.map_or((base.longest_ns(), head.longest_ns()), |(pause, before)| (before, pause.ns)),
             ];
         }
         match seen.last() {
             Some(&last) => {
-                played.metrics.insert(quantity.metric, judge_quantity(quantity, &seen, rounds.len()));
-                played.medians.insert(quantity.metric, (last.0.max(1.0), last.1));
+                result.metrics.insert(quantity.metric, judge_quantity(quantity, &seen, rounds.len()));
+                result.medians.insert(quantity.metric, (last.0.max(1.0), last.1));
             }
             // Without a counting allocator there is no memory to compare.
             None if quantity.metric == Quantity::SETTLED_HEAP.metric => {}
-            None => {
-                played.failure =
-                    Some("it commits too slowly to finish the long life within the time limit".into())
-            }
+            None => result.failure = Some(ComparisonError::TooSlow),
         }
     }
-    played.caveat = rounds.last().map(|[_, new]| new).filter(|life| life.was_cut_short()).map(|life| {
+    result.caveat = rounds.last().map(|[_, head]| head).filter(|life| life.was_cut_short()).map(|life| {
         let [lived, planned] =
             [life.commands(), life.planned_commands].map(|commands| count(commands as f64));
         format!("the time limit ended the long life, so only {lived} of its {planned} commands were compared")
     });
-    played.head_life = rounds.pop().map(|[_, new]| (new, added.map(|(pause, _)| pause)));
-    played
+    result.head_life = rounds.pop().map(|[_, head]| (head, added.map(|(pause, _)| pause)));
+    result
 }
 
 fn is_pause(quantity: &Quantity) -> bool {
@@ -140,25 +139,25 @@ fn needs_another_round(quantity: &Quantity, rounds: &[[Life; 2]]) -> bool {
     if is_pause(quantity) {
         // A stall of the base looks like a pause that has moved, so any pause that the base lacks calls for another
         // round.
-        let [old, new] = recurring_pauses(rounds);
-        return !new.missing_from(&old, quantity.tolerance).is_empty()
-            || exceeds(quantity, old.longest_ns(), new.longest_ns());
+        let [base, head] = recurring_pauses(rounds);
+        return !head.missing_from(&base, quantity.tolerance).is_empty()
+            || exceeds(quantity, base.longest_ns(), head.longest_ns());
     }
     verdict(quantity, &Vec::from_iter(rounds.iter().filter_map(|lives| values(quantity, lives))))
         != FindingVerdict::Passed
 }
 
 /// Returns a quantity of both sides in one round.
-fn values(quantity: &Quantity, [old, new]: &[Life; 2]) -> Option<(f64, f64)> {
-    let (aged, speed) = (old.old_age()?, old.computation_ns());
+fn values(quantity: &Quantity, [base, head]: &[Life; 2]) -> Option<(f64, f64)> {
+    let (aged, speed) = (base.old_age()?, base.computation_ns());
     match quantity.metric {
         _ if is_pause(quantity) => {
-            Some((Pauses::from_life(old).longest_ns(), Pauses::from_life(new).longest_ns()))
+            Some((Pauses::from_life(base).longest_ns(), Pauses::from_life(head).longest_ns()))
         }
         metric if metric == Quantity::AGED_CPU.metric => {
-            Some((old.cost_ns(aged.clone(), speed), new.cost_ns(aged, speed)))
+            Some((base.cost_ns(aged.clone(), speed), head.cost_ns(aged, speed)))
         }
-        _ => old.peak_bytes(0).zip(new.peak_bytes(0)),
+        _ => base.peak_bytes(0).zip(head.peak_bytes(0)),
     }
 }
 
@@ -203,20 +202,20 @@ mod tests {
         Life { slice_commands: 256, slices_ns, heap_bytes: vec![1e6; 1_000], ..Life::default() }
     }
 
-    fn verdicts(rounds: Vec<[Life; 2]>) -> ([FindingVerdict; 3], MatchResult) {
+    fn verdicts(rounds: Vec<[Life; 2]>) -> ([FindingVerdict; 3], PairedResult) {
         let mut rounds = rounds.into_iter();
-        let played = run_match(&Quantity::LIFE_QUANTITIES, || Ok(rounds.next().unwrap()));
+        let result = run_comparison(&Quantity::LIFE_QUANTITIES, || Ok(rounds.next().unwrap()));
         assert!(rounds.next().is_none(), "it needs every round");
-        (Quantity::LIFE_QUANTITIES.map(|quantity| played.metrics[quantity.metric].verdict), played)
+        (Quantity::LIFE_QUANTITIES.map(|quantity| result.metrics[quantity.metric].verdict), result)
     }
 
     #[test]
     fn new_pause_is_located_among_longer_shared_pauses() {
         let own = Vec::from_iter((1..20).map(|index| (50 * index, 10.0 * index as f64)));
         let pair = [life(&own, 1.0), life(&[&own[..], &[(390, 20.0)]].concat(), 1.0)];
-        let (found, played) = verdicts(vec![pair; ROUNDS]);
+        let (found, result) = verdicts(vec![pair; ROUNDS]);
         assert_eq!(found, [FindingVerdict::Regressed, FindingVerdict::Passed, FindingVerdict::Passed]);
-        assert_eq!(played.head_life.unwrap().1.unwrap().slice, 390);
+        assert_eq!(result.head_life.unwrap().1.unwrap().slice, 390);
     }
 
     #[test]
@@ -252,8 +251,8 @@ mod tests {
 
     #[test]
     fn a_cost_and_a_memory_that_grow_with_age_are_found() {
-        let new = Life { heap_bytes: vec![1.1e6; 1_000], ..life(&[], 2.0) };
-        let (found, _) = verdicts(vec![[life(&[], 1.0), new]; ROUNDS]);
+        let head = Life { heap_bytes: vec![1.1e6; 1_000], ..life(&[], 2.0) };
+        let (found, _) = verdicts(vec![[life(&[], 1.0), head]; ROUNDS]);
         assert_eq!(found, [FindingVerdict::Passed, FindingVerdict::Regressed, FindingVerdict::Regressed]);
     }
 }

@@ -6,7 +6,6 @@ use std::path::PathBuf;
 
 use consensus_bench_data::plan::Lifespan;
 use consensus_bench_data::scenario::Scenario;
-use consensus_bench_explore::TraceRequest;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::run::GeneratorPart;
 use consensus_bench_run::serve::{HostPart, ReplicaPart};
@@ -16,17 +15,19 @@ use serde_json::Value;
 /// A request for a child process.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "part", rename_all = "snake_case")]
-pub(crate) enum Part {
+pub enum ChildRequest {
     /// Lists the names of the program's protocols.
     Protocols,
-    /// Measures one block of a row, and returns a [`Block`](crate::pair::Block).
+    /// Measures one block of a row, and returns a [`Block`](crate::Block).
     Block(Box<RowBlock>),
     /// Profiles the CPU time of a block by function. Earlier versions refuse this.
+    #[allow(missing_docs)]
     Profile { block: Box<RowBlock>, seconds: f64 },
-    /// Runs one long life in virtual time, and returns [`LifeResponse`](crate::life::LifeResponse). Earlier versions
-    /// refuse this.
+    /// Runs one long life in virtual time, and returns [`LifeResponse`](crate::fresh_life::LifeResponse). Earlier
+    /// versions refuse this.
     Life(Box<LifeRequest>),
     /// Counts a protocol's sequential flushes, and returns an optional number. Earlier versions refuse this.
+    #[allow(missing_docs)]
     Flushes { protocol: String },
     /// Runs commits in virtual time under a counting tool, and returns
     /// [`CountedCommits`](consensus_bench_run::run::CountedCommits).
@@ -37,8 +38,9 @@ pub(crate) enum Part {
     VariedSchedules(Schedules),
     /// Runs wide schedules. Earlier versions refuse this.
     WideSchedules(Schedules),
-    /// Runs one schedule, and writes its trace to a file. A program sends this only to itself.
-    Trace(TraceRequest),
+    /// Runs one schedule, and writes its trace to a file. A program sends this only to itself, and the tool
+    /// `explore` defines its content.
+    Trace(Value),
     /// Performs a whole run in interleaved blocks, and returns [`TurnsResponse`](crate::turns::TurnsResponse).
     Turns(Box<TurnsRequest>),
     /// Serves one replica until the parent exits.
@@ -51,26 +53,27 @@ pub(crate) enum Part {
 
 /// A request for a row's block. The child may be an earlier version.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct RowBlock {
+pub struct RowBlock {
     /// The protocol, by its name in the suite.
-    pub(crate) protocol: String,
+    pub protocol: String,
     /// The values of tunables, which replace those of the protocol's registration.
-    pub(crate) settings: BTreeMap<String, f64>,
+    pub settings: BTreeMap<String, f64>,
     /// The cluster. Only values that differ from the defaults are sent, so that older programs still work after
     /// scenarios get a new key.
     #[serde(serialize_with = "without_defaults")]
-    pub(crate) cluster: Scenario,
+    pub cluster: Scenario,
     /// The load.
-    pub(crate) load: BlockLoad,
+    pub load: BlockLoad,
     /// The iterations of an empty loop that are added to every commit, to inject a slow-down.
     #[serde(default)]
-    pub(crate) burn: u64,
+    pub burn: u64,
 }
 
 /// The load of a block and its length, as sent to programs. Earlier versions know only `Closed` and `Open`.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum BlockLoad {
+#[allow(missing_docs)]
+pub enum BlockLoad {
     /// This many clients, each with one request in flight, until this many commands are committed.
     Closed { clients: usize, commits: u64 },
     /// A closed loop that shares its core with other processes. Waits for the core do not count. Logs are kept in
@@ -86,7 +89,7 @@ pub(crate) enum BlockLoad {
 
 impl BlockLoad {
     /// Creates a closed loop that ends after `commits`, or an open loop that ends after `seconds`.
-    pub(crate) fn new(load: LoadKind, commits: u64, seconds: f64) -> BlockLoad {
+    pub fn new(load: LoadKind, commits: u64, seconds: f64) -> BlockLoad {
         match load {
             LoadKind::Closed { clients } => BlockLoad::Closed { clients, commits },
             LoadKind::Open { rate_per_s } => BlockLoad::Open { rate_per_s, seconds },
@@ -96,41 +99,46 @@ impl BlockLoad {
 
 /// A request to run a long life.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct LifeRequest {
+pub struct LifeRequest {
     /// The protocol, by its name in the suite.
-    pub(crate) protocol: String,
-    pub(crate) settings: BTreeMap<String, f64>,
+    pub protocol: String,
+    /// The values of tunables.
+    pub settings: BTreeMap<String, f64>,
+    /// The cluster.
     #[serde(serialize_with = "without_defaults")]
-    pub(crate) cluster: Scenario,
-    pub(crate) span: Lifespan,
+    pub cluster: Scenario,
+    /// The length of the life.
+    pub span: Lifespan,
     /// The slices in which stacks are sampled.
-    pub(crate) profiled: Option<Range<usize>>,
+    pub profiled: Option<Range<usize>>,
 }
 
 /// A request to run commits under a counting tool.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct CountRequest {
+pub struct CountRequest {
     /// The protocol, by its name in the suite.
-    pub(crate) protocol: String,
-    pub(crate) commits: u64,
+    pub protocol: String,
+    /// The number of commits.
+    pub commits: u64,
 }
 
 /// A request to run seeded fault schedules.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Schedules {
+pub struct Schedules {
     /// The protocol, by its name in the suite.
-    pub(crate) protocol: String,
+    pub protocol: String,
     /// The number of Byzantine replicas. Older programs know only the key `liars`.
     #[serde(rename = "liars")]
-    pub(crate) byzantine: usize,
+    pub byzantine: usize,
     /// The seed of the first schedule. Later schedules count up from it.
-    pub(crate) first_seed: u64,
-    pub(crate) count: u64,
+    pub first_seed: u64,
+    /// The number of schedules.
+    pub count: u64,
 }
 
 /// A request to run a scenario in interleaved blocks.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct TurnsRequest {
+pub struct TurnsRequest {
     pub(crate) protocol: String,
     pub(crate) settings: BTreeMap<String, f64>,
     pub(crate) scenario: Scenario,

@@ -5,27 +5,29 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use consensus_bench_advise::trial::open_loop;
 use consensus_bench_data::machine::file_system::{folder_in_memory, log_folder};
+use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_load::load::burn;
 use consensus_bench_load::progress::Progress;
-use consensus_bench_run::block::{ROUND_LIMIT, launch_serving, require_safe};
+use consensus_bench_run::block::{ROUND_LIMIT, launch_serving, measure_open, require_safe};
 use consensus_bench_run::resources::HeapCounts;
 use consensus_bench_run::run::{Limits, Pair, RunError, complete};
 use consensus_bench_run::suite::{Registration, Suite};
 use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 
-use super::block::{BLOCK_VERSION, Block, measure_closed_block, measure_saturated_block};
-use super::quantity::Quantity;
-use crate::part::{BlockLoad, RowBlock};
+use crate::block::{BLOCK_VERSION, Block, measure_closed_block, measure_saturated_block};
+use crate::quantity::Quantity;
+use crate::request::{BlockLoad, RowBlock};
 
+/// The length of the warm-up that precedes a block, as a share of the block's length.
+pub const WARM_UP_SHARE: f64 = 0.25;
 /// The clients of a block that only fills the heap.
 const FILLING_CLIENTS: usize = 16;
 
 /// The results of a row's block. Earlier versions report only `block`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Readings {
+pub struct Readings {
     #[serde(flatten)]
     pub(super) block: Block,
     response_ns_p99: Option<f64>,
@@ -66,7 +68,7 @@ impl Readings {
 
 impl RowBlock {
     /// Returns the block's protocol on its cluster, and a folder for the logs.
-    pub(crate) fn prepare(&self, suite: &Suite) -> Result<(Pair, TempDir), RunError> {
+    pub fn prepare(&self, suite: &Suite) -> Result<(Pair, TempDir), RunError> {
         let known = suite.get(&self.protocol).map_err(|error| RunError::Failed(error.to_string()))?;
         let registration = Registration { settings: self.settings.clone(), ..known.clone() };
         let in_memory = matches!(self.load, BlockLoad::Saturated { .. }).then(folder_in_memory).flatten();
@@ -80,7 +82,7 @@ impl RowBlock {
 }
 
 /// Measures the block in this process, and checks the safety of its cluster.
-pub(crate) fn measure_row_block(suite: &Suite, spec: &RowBlock) -> Result<Readings, RunError> {
+pub fn measure_row_block(suite: &Suite, spec: &RowBlock) -> Result<Readings, RunError> {
     let (pair, folder) = spec.prepare(suite)?;
     match spec.load {
         BlockLoad::Closed { clients, commits } => {
@@ -118,6 +120,16 @@ pub(crate) fn measure_row_block(suite: &Suite, spec: &RowBlock) -> Result<Readin
             })
         }
     }
+}
+
+/// Runs an open loop at this rate on a fresh cluster, in the same way as any scenario.
+pub fn open_loop(
+    pair: &Pair,
+    rate_per_s: f64,
+    length: Duration,
+    folder: &Path,
+) -> Result<ScenarioResult, RunError> {
+    measure_open(pair, rate_per_s, length.mul_f64(WARM_UP_SHARE), length, folder)
 }
 
 /// Returns the heap size of a fresh cluster after `commits` commits, or `None` without a counting allocator.

@@ -1,14 +1,11 @@
-//! Compares base and head on many clusters in interleaved blocks. Every match gets as many pairs as it needs to exclude
-//! a change. A match that shows a change gets fresh rounds, which include a copy of the base and alone decide the
-//! verdict.
+//! Compares base and head on many clusters in interleaved blocks. Every comparison gets as many pairs as it needs to
+//! exclude a change. A comparison that shows a change gets fresh rounds, which include a copy of the base and alone
+//! decide the verdict.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
-use consensus_bench_compare::interleave::{
-    self, Design, Look, Screening, Sides, Stage, interleave, screen_and_confirm,
-};
 use consensus_bench_data::child::{ChildError, ask};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::machine::allowed_cores;
@@ -17,12 +14,15 @@ use rand::SeedableRng;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 
-use super::decision::{INTERRUPTED, MatchResult, Round, Rounds, is_change, judge_matches};
-use super::duet::run_concurrently;
-use super::match_plan::{BASE, CONFIRM_SIDES, COPY, HEAD, Match, MatchLoad, MatchPlan, SCREEN_SIDES};
-use super::row_block::Readings;
-use super::{burn_ns, lives};
-use crate::part::{BlockLoad, Part, RowBlock};
+use crate::comparison::{
+    BASE, CONFIRM_SIDES, COPY, ComparisonLoad, HEAD, PairedComparison, SCREEN_SIDES, SamplingPlan,
+};
+use crate::decision::{ComparisonError, PairedResult, RoundReadings, Rounds, is_change, judge_comparisons};
+use crate::duet::run_concurrently;
+use crate::interleave::{self, Design, Look, Screening, Sides, Stage, interleave, screen_and_confirm};
+use crate::request::{BlockLoad, ChildRequest, RowBlock};
+use crate::row_block::Readings;
+use crate::{burn_ns, lives};
 
 /// The commits of the pilot blocks that estimate the time per commit. The first is enough on slow links or disks, and
 /// the others are used while a pilot is too short.
@@ -32,74 +32,95 @@ const PILOT_BLOCKS: usize = 5;
 const MIN_PILOT_TIME: Duration = Duration::from_millis(20);
 const MIN_COMMITS: u64 = 20;
 /// The timeout of a block, which normally takes a fraction of a second.
-pub(super) const MATCH_BLOCK_TIMEOUT: Duration = Duration::from_secs(90);
+pub const ROW_BLOCK_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// A match in progress, with its calibrated load and its rounds so far.
-struct RunningMatch<'a> {
-    spec: &'a Match,
+/// A comparison in progress, with its calibrated load and its rounds so far.
+struct RunningComparison<'a> {
+    spec: &'a PairedComparison,
     load: BlockLoad,
     burn: u64,
     /// Recorded rounds, which are replayed instead of measuring new ones.
-    recorded: Option<VecDeque<Round>>,
+    recorded: Option<VecDeque<RoundReadings>>,
     /// The blocks of the other sides, if all sides of a round run at once.
     pending: BTreeMap<usize, Readings>,
     rounds: Rounds,
-    /// Whether the match needs no more rounds.
+    /// Whether the comparison needs no more rounds.
     is_decided: bool,
 }
 
-/// Runs all matches, and calls `progress` with the current step. A failed match does not affect the others, and an
-/// interrupt keeps the results so far.
-pub(crate) fn run_matches(matches: &[Match], plan: &MatchPlan, progress: impl Fn(&str)) -> Vec<MatchResult> {
-    let span_of = |spec: &Match| if let MatchLoad::Life(span) = spec.load { Some(span) } else { None };
-    let lives = Vec::from_iter(matches.iter().filter_map(|spec| Some((spec, span_of(spec)?))));
+/// Runs all comparisons, and calls `progress` with the current step. A failed comparison does not affect the others,
+/// and an interrupt keeps the results so far.
+pub fn run_comparisons(
+    comparisons: &[PairedComparison],
+    plan: &SamplingPlan,
+    progress: impl Fn(&str),
+) -> Vec<PairedResult> {
+    let span_of =
+        |spec: &PairedComparison| if let ComparisonLoad::Life(span) = spec.load { Some(span) } else { None };
+    let lives = Vec::from_iter(comparisons.iter().filter_map(|spec| Some((spec, span_of(spec)?))));
     if !lives.is_empty() {
         progress("side by side: long lives");
     }
     let mut of_lives = lives::run_all(&lives).into_iter();
-    let of_blocks =
-        matches.iter().filter(|spec| span_of(spec).is_none()).map(|spec| calibrate(spec, plan, &progress));
+    let of_blocks = comparisons
+        .iter()
+        .filter(|spec| span_of(spec).is_none())
+        .map(|spec| calibrate(spec, plan, &progress));
     let mut of_blocks = run_until_decided(of_blocks.collect(), plan, &progress).into_iter();
-    matches
+    comparisons
         .iter()
         .filter_map(|spec| if span_of(spec).is_some() { of_lives.next() } else { of_blocks.next() })
         .collect()
 }
 
-/// Records `rounds` rounds of a program against itself, and returns how many of `matches` resampled comparisons report
+/// Records `rounds` rounds of a program against itself, and returns how many of the resampled `comparisons` report
 /// a difference. The roles of the sides are shuffled in every round.
-pub(crate) fn count_false_alarms(
-    spec: &Match,
-    plan: &MatchPlan,
-    (rounds, matches): (usize, usize),
+pub fn count_false_alarms(
+    spec: &PairedComparison,
+    plan: &SamplingPlan,
+    (rounds, comparisons): (usize, usize),
     progress: impl Fn(&str),
-) -> Result<usize, String> {
+) -> Result<usize, ComparisonError> {
     let mut itself = SelfComparison { running: calibrate(spec, plan, &progress), progress: &progress };
-    let Ok(course) = interleave(&mut itself, plan.seed, 0..rounds as u64);
-    let RunningMatch { load, rounds: Rounds { screened: recorded, failed, .. }, .. } = itself.running;
-    if let Some(reason) = failed.or_else(|| course.interrupted.first().map(|_| INTERRUPTED.into())) {
+    let Ok(report) = interleave(&mut itself, plan.seed, 0..rounds as u64);
+    let RunningComparison { load, rounds: Rounds { screened: recorded, failed, .. }, .. } = itself.running;
+    if let Some(reason) = failed.or_else(|| report.interrupted.first().map(|_| ComparisonError::Interrupted))
+    {
         return Err(reason);
     }
     let mut random = ChaCha8Rng::seed_from_u64(plan.seed);
     let mut differs = 0;
-    for _ in 0..matches {
+    for _ in 0..comparisons {
         let mut drawn = recorded.clone();
         drawn.iter_mut().for_each(|round| round.shuffle(&mut random));
         drawn.shuffle(&mut random);
-        let running = RunningMatch { recorded: Some(drawn.into()), ..RunningMatch::new(spec, load) };
-        let played = run_until_decided(vec![running], plan, |_| ());
-        let mut verdicts = played.iter().flat_map(|one| one.metrics.values());
+        let results = replay(spec, load, vec![drawn], plan);
+        let mut verdicts = results.iter().flat_map(|one| one.metrics.values());
         differs += usize::from(verdicts.any(is_change));
     }
     Ok(differs)
 }
 
-/// Runs rounds until every match is decided.
+/// Decides one comparison for each series of recorded rounds, instead of measuring `load`.
+pub fn replay(
+    spec: &PairedComparison,
+    load: BlockLoad,
+    series: Vec<Vec<RoundReadings>>,
+    plan: &SamplingPlan,
+) -> Vec<PairedResult> {
+    let running = |rounds: Vec<_>| RunningComparison {
+        recorded: Some(rounds.into()),
+        ..RunningComparison::new(spec, load)
+    };
+    run_until_decided(series.into_iter().map(running).collect(), plan, |_| ())
+}
+
+/// Runs rounds until every comparison is decided.
 fn run_until_decided(
-    mut running: Vec<RunningMatch<'_>>,
-    plan: &MatchPlan,
+    mut running: Vec<RunningComparison<'_>>,
+    plan: &SamplingPlan,
     progress: impl Fn(&str),
-) -> Vec<MatchResult> {
+) -> Vec<PairedResult> {
     let policy = &plan.policy;
     let design = Design {
         comparisons: running.len(),
@@ -110,28 +131,28 @@ fn run_until_decided(
         warms_up: false,
         until: None,
     };
-    let mut matches =
-        MatchRunner { running: &mut running, plan, started: Instant::now(), progress: &progress };
-    let Ok(course) = screen_and_confirm(&mut matches, &design);
+    let mut runner =
+        ComparisonRunner { running: &mut running, plan, started: Instant::now(), progress: &progress };
+    let Ok(report) = screen_and_confirm(&mut runner, &design);
     let mut all = Vec::from_iter(running.into_iter().map(|one| one.rounds));
-    for &index in &course.interrupted {
-        all[index].failed = Some(INTERRUPTED.into());
+    for &index in &report.interrupted {
+        all[index].failed = Some(ComparisonError::Interrupted);
     }
-    for &index in &course.suspects {
+    for &index in &report.suspects {
         all[index].mark_suspect();
     }
-    judge_matches(&all, plan)
+    judge_comparisons(&all, plan)
 }
 
-/// Base, head and copy as the sides of one comparison for each match.
-struct MatchRunner<'a, 'b> {
-    running: &'a mut [RunningMatch<'b>],
-    plan: &'a MatchPlan,
+/// Base, head and copy as the sides of each comparison.
+struct ComparisonRunner<'a, 'b> {
+    running: &'a mut [RunningComparison<'b>],
+    plan: &'a SamplingPlan,
     started: Instant,
     progress: &'a dyn Fn(&str),
 }
 
-impl Sides for MatchRunner<'_, '_> {
+impl Sides for ComparisonRunner<'_, '_> {
     type Block = Readings;
     type Error = Infallible;
 
@@ -154,14 +175,14 @@ impl Sides for MatchRunner<'_, '_> {
         Ok(if running.is_decided { None } else { running.block_in_round(side, sides) })
     }
 
-    fn record(&mut self, round: interleave::Round, blocks: Round) {
+    fn record(&mut self, round: interleave::Round, blocks: RoundReadings) {
         let running = &mut self.running[round.comparison];
         running.record(round.stage, blocks);
         running.is_decided = running.rounds.is_decided(self.plan);
     }
 }
 
-impl Screening for MatchRunner<'_, '_> {
+impl Screening for ComparisonRunner<'_, '_> {
     fn look(&self, comparisons: &[usize]) -> Vec<Look> {
         let has_time = self.started.elapsed() < self.plan.rescreen_budget;
         comparisons.iter().map(|&index| self.running[index].rounds.look(self.plan, has_time)).collect()
@@ -173,9 +194,9 @@ impl Screening for MatchRunner<'_, '_> {
     }
 }
 
-/// A match whose rounds have all three sides, and are only recorded.
+/// A comparison whose rounds have all three sides, and are only recorded.
 struct SelfComparison<'a> {
-    running: RunningMatch<'a>,
+    running: RunningComparison<'a>,
     progress: &'a dyn Fn(&str),
 }
 
@@ -196,28 +217,32 @@ impl Sides for SelfComparison<'_> {
         Ok(self.running.block_in_round(side, CONFIRM_SIDES))
     }
 
-    fn record(&mut self, round: interleave::Round, blocks: Round) {
+    fn record(&mut self, round: interleave::Round, blocks: RoundReadings) {
         self.running.record(round.stage, blocks);
     }
 }
 
 /// Calibrates the number of commits per block. All sides use the same number, so that they do the same work.
-fn calibrate<'a>(spec: &'a Match, plan: &MatchPlan, progress: &impl Fn(&str)) -> RunningMatch<'a> {
+fn calibrate<'a>(
+    spec: &'a PairedComparison,
+    plan: &SamplingPlan,
+    progress: &impl Fn(&str),
+) -> RunningComparison<'a> {
     let kind = match spec.load {
-        MatchLoad::Timed(kind) => kind,
-        MatchLoad::Saturated(clients) => LoadKind::Closed { clients },
-        MatchLoad::Fixed(load, _) => return RunningMatch::new(spec, load),
-        MatchLoad::Life(_) => unreachable!("a long life is not measured in blocks"),
+        ComparisonLoad::Timed(kind) => kind,
+        ComparisonLoad::Saturated(clients) => LoadKind::Closed { clients },
+        ComparisonLoad::Fixed(load, _) => return RunningComparison::new(spec, load),
+        ComparisonLoad::Life(_) => unreachable!("a long life is not measured in blocks"),
     };
     progress(&format!("side by side: {}, measuring the time per commit", spec.name));
     let seconds = plan.block_s(spec);
-    let is_duet = matches!(spec.load, MatchLoad::Saturated(_))
+    let is_duet = matches!(spec.load, ComparisonLoad::Saturated(_))
         && [BASE, HEAD].into_iter().all(|side| supports_duets(spec, side));
     let load = |commits| match kind {
         LoadKind::Closed { clients } if is_duet => BlockLoad::Saturated { clients, commits },
         _ => BlockLoad::new(kind, commits, seconds),
     };
-    let mut running = RunningMatch::new(spec, load(MIN_COMMITS));
+    let mut running = RunningComparison::new(spec, load(MIN_COMMITS));
     if let LoadKind::Closed { .. } = kind {
         for commits in PILOT_COMMITS {
             running.load = load(commits);
@@ -245,21 +270,26 @@ fn calibrate<'a>(spec: &'a Match, plan: &MatchPlan, progress: &impl Fn(&str)) ->
 
 /// Returns whether a side's program supports blocks that share a core. With earlier versions, the sides run closed
 /// loops one after the other instead.
-fn supports_duets(spec: &Match, side: usize) -> bool {
+fn supports_duets(spec: &PairedComparison, side: usize) -> bool {
     let answer = request_block(spec, side, BlockLoad::Saturated { clients: 1, commits: 0 }, 0);
     !matches!(answer, Err(ChildError::NotUnderstood { .. }))
 }
 
-fn request_block(spec: &Match, side: usize, load: BlockLoad, burn: u64) -> Result<Readings, ChildError> {
-    let player = if side == HEAD { &spec.head } else { &spec.base };
-    let program = if side == COPY { &spec.copy } else { &player.program };
-    let block = RowBlock { burn: if side == HEAD { burn } else { 0 }, ..spec.block_request(player, load) };
-    ask(program, &Part::Block(Box::new(block)), MATCH_BLOCK_TIMEOUT)
+fn request_block(
+    spec: &PairedComparison,
+    side: usize,
+    load: BlockLoad,
+    burn: u64,
+) -> Result<Readings, ChildError> {
+    let setup = if side == HEAD { &spec.head } else { &spec.base };
+    let program = if side == COPY { &spec.copy } else { &setup.program };
+    let block = RowBlock { burn: if side == HEAD { burn } else { 0 }, ..spec.block_request(setup, load) };
+    ask(program, &ChildRequest::Block(Box::new(block)), ROW_BLOCK_TIMEOUT)
 }
 
-impl<'a> RunningMatch<'a> {
-    fn new(spec: &'a Match, load: BlockLoad) -> Self {
-        RunningMatch {
+impl<'a> RunningComparison<'a> {
+    fn new(spec: &'a PairedComparison, load: BlockLoad) -> Self {
+        RunningComparison {
             spec,
             load,
             burn: 0,
@@ -270,7 +300,7 @@ impl<'a> RunningMatch<'a> {
         }
     }
 
-    fn record(&mut self, stage: Stage, blocks: Round) {
+    fn record(&mut self, stage: Stage, blocks: RoundReadings) {
         if let Some(recorded) = &mut self.recorded {
             recorded.pop_front();
         }
@@ -298,7 +328,7 @@ impl<'a> RunningMatch<'a> {
             let answers =
                 run_concurrently(core, &all, |side| request_block(self.spec, side, self.load, self.burn));
             for (side, answer) in all.into_iter().zip(answers) {
-                match answer.map_err(|error| MatchResult::failed(side, &error)) {
+                match answer.map_err(|error| PairedResult::failed(side, &error)) {
                     Ok(readings) => drop(self.pending.insert(side, readings)),
                     Err(failed) if failed.exit_code >= self.rounds.exit_code => {
                         (self.rounds.failed, self.rounds.exit_code) = (failed.failure, failed.exit_code);
@@ -308,58 +338,5 @@ impl<'a> RunningMatch<'a> {
             }
         }
         self.pending.remove(&side).filter(|_| self.rounds.failed.is_none())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use consensus_bench_data::scenario::profile;
-    use rand::Rng;
-
-    use super::super::{Block, MatchSide, Quantity};
-    use super::*;
-    use crate::policy::Policy;
-    use crate::report::FindingVerdict;
-
-    /// The number of matches in the overview that have a closed loop.
-    const MATCHES: usize = 12;
-    const COMPARISONS: usize = 300;
-
-    /// Simulates whole comparisons of a program with itself, from the rounds that `calibrate noise --blocks` wrote to
-    /// the file `BLOCKS`. Each match uses consecutive rounds, to keep noise that lasts longer than a round.
-    #[test]
-    #[ignore = "a study: ci/study alarms"]
-    fn at_most_one_whole_comparison_in_a_hundred_raises_a_false_alarm() {
-        let file = std::fs::read(std::env::var("BLOCKS").unwrap()).unwrap();
-        let recorded: BTreeMap<String, Vec<super::super::Round>> = serde_json::from_slice(&file).unwrap();
-        let (recorded, policy) = (Vec::from_iter(recorded.into_values()), Policy::shipped().unwrap());
-        let player = MatchSide { program: "".into(), protocol: "p".into(), settings: [].into() };
-        let load = BlockLoad::Closed { clients: 1, commits: 1 };
-        let spec = Match {
-            name: "p".into(),
-            cluster: profile("quick").unwrap().remove(0),
-            load: MatchLoad::Fixed(load, 0.0),
-            quantities: Quantity::LOAD_QUANTITIES.map(|one| one.with_policy_tolerance(&policy, "p")).into(),
-            base: player.clone(),
-            copy: "".into(),
-            head: player,
-        };
-        let (plan, mut random) = (MatchPlan::new(policy.paired, 1), ChaCha8Rng::seed_from_u64(1));
-        let mut draw = |index: usize| {
-            let rounds = &recorded[index % recorded.len()];
-            let mut arms = ["base", "copy", "slower by 0"];
-            arms.shuffle(&mut random);
-            let window = rounds.iter().cycle().skip(random.random_range(0..rounds.len())).take(rounds.len());
-            let blocks = window.map(|round| arms.map(|arm| Block::clone(&round[arm]).into()).into());
-            RunningMatch { recorded: Some(blocks.collect()), ..RunningMatch::new(&spec, load) }
-        };
-        let raises_alarm = |_: &usize| {
-            let played = run_until_decided((0..MATCHES).map(&mut draw).collect(), &plan, |_| ());
-            let mut verdicts = played.iter().flat_map(|one| one.metrics.values());
-            verdicts.any(|judged| judged.verdict == FindingVerdict::Regressed)
-        };
-        let alarms = (0..COMPARISONS).filter(raises_alarm).count();
-        println!("{alarms} of {COMPARISONS} whole comparisons raised a false alarm");
-        assert!(100 * alarms <= COMPARISONS);
     }
 }

@@ -5,14 +5,14 @@
 //! allocations therefore include nothing of the other protocols. The only remaining interference is the heartbeats of
 //! waiting clusters.
 
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, BufRead};
 use std::path::Path;
-use std::process::{Child, ChildStderr, ChildStdin, Command, ExitStatus, Stdio};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::process::Command;
+use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::child::{self, Capture, die_with_parent_in_foreground};
-use consensus_bench_data::output::{say, write_stderr};
+use consensus_bench_data::child::InteractiveChild;
+use consensus_bench_data::output::say;
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Outcome, ScenarioResult};
 use consensus_bench_data::row::Row;
@@ -28,14 +28,13 @@ use consensus_bench_stats::order;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::part::{Part, TurnsRequest};
+use crate::request::{ChildRequest, TurnsRequest};
 
 /// The line that a child prints when it waits for its turn, and the parent's reply.
 const WAITING_LINE: &str = "waits for its turn";
 const CONTINUE_LINE: &str = "go";
 /// The interval at which a wait checks for an interrupt.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Returns whether these pairs of one scenario can be interleaved, which needs several protocols and a load that may
 /// pause. An overload and the phases after it may not pause. A ladder of rates pauses between its probes.
@@ -85,25 +84,8 @@ struct Participant<'a> {
     job: &'a Job,
     progress: Progress,
     _listed: Listed,
-    process: Option<ChildProcess>,
+    process: Option<InteractiveChild>,
     result: Option<Row>,
-}
-
-struct ChildProcess {
-    child: Child,
-    /// The child's standard input. Closing it asks the child to end.
-    stdin: Option<ChildStdin>,
-    lines: Receiver<String>,
-    errors: Capture,
-}
-
-/// A child's standard error, which is shown to the user as it is read.
-struct ShownErrors(ChildStderr);
-
-impl Read for ShownErrors {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.0.read(buffer).inspect(|&count| write_stderr(&buffer[..count]))
-    }
 }
 
 impl<'a> Participant<'a> {
@@ -111,7 +93,7 @@ impl<'a> Participant<'a> {
         let progress = Progress::default();
         let _listed = progress.listed_as(&job.pair.id());
         let mut participant = Participant { job, progress, _listed, process: None, result: None };
-        match ChildProcess::start(job, folder) {
+        match start_child(job, folder) {
             Ok(process) => participant.process = Some(process),
             Err(reason) => participant.fail(format!("its process can't be started: {reason}")),
         }
@@ -124,9 +106,7 @@ impl<'a> Participant<'a> {
     }
 
     fn start_turn(&mut self) {
-        let stdin = self.process.as_mut().and_then(|process| process.stdin.as_mut());
-        // Ignore write errors: `wait_for_child` notices a child that has exited.
-        stdin.map(|stdin| writeln!(stdin, "{CONTINUE_LINE}").and_then(|()| stdin.flush()).ok());
+        self.process.iter_mut().for_each(|process| process.send(CONTINUE_LINE));
     }
 
     /// Waits until the child waits for its turn again, or has its result.
@@ -136,12 +116,12 @@ impl<'a> Participant<'a> {
         let limit = 3 * self.job.pair.longest();
         let mut deadline = Instant::now() + limit;
         loop {
-            if interrupt::requested() && process.stdin.take().is_some() {
+            if interrupt::requested() && process.close_input() {
                 // The child finishes with its results so far, which takes no longer than a turn.
                 deadline = Instant::now() + limit;
             }
-            match process.lines.recv_timeout(POLL_INTERVAL) {
-                Ok(line) if line == WAITING_LINE && process.stdin.is_some() => return,
+            match process.next_line(POLL_INTERVAL) {
+                Ok(line) if line == WAITING_LINE && process.is_input_open() => return,
                 Ok(line) => {
                     if let Ok(seen) = serde_json::from_str(&line) {
                         self.progress.take_over(seen);
@@ -155,13 +135,13 @@ impl<'a> Participant<'a> {
                 Err(RecvTimeoutError::Timeout) if Instant::now() < deadline => {}
                 Err(RecvTimeoutError::Timeout) => {
                     process.end(Duration::ZERO);
-                    let output = process.errors.so_far();
+                    let output = process.errors();
                     self.fail(format!("no answer within {} s; {output}", limit.as_secs()));
                     return self.process = None;
                 }
                 Err(RecvTimeoutError::Disconnected) => {
                     let status = process.end(limit).map(|status| format!(" ({status})")).unwrap_or_default();
-                    let output = process.errors.so_far();
+                    let output = process.errors();
                     self.fail(format!("its process ended without a result{status}; {output}"));
                     return self.process = None;
                 }
@@ -170,77 +150,29 @@ impl<'a> Participant<'a> {
     }
 }
 
-impl Drop for ChildProcess {
-    fn drop(&mut self) {
-        drop(self.stdin.take());
-        self.child.kill().ok();
-        self.child.wait().ok();
-    }
-}
-
-impl ChildProcess {
-    fn start(Job { pair, placement, may_spin, .. }: &Job, folder: &Path) -> Result<ChildProcess, String> {
-        let program = std::env::current_exe().map_err(|error| error.to_string())?;
-        let part = Part::Turns(Box::new(TurnsRequest {
-            protocol: pair.name.clone(),
-            settings: pair.settings.clone(),
-            scenario: pair.scenario.clone(),
-            folder: folder.into(),
-        }));
-        let question = serde_json::to_string(&part).map_err(|error| error.to_string())?;
-        let mut command = Command::new(program);
-        die_with_parent_in_foreground(&mut command);
-        let mut child = command
-            .env(child::VARIABLE, "1")
-            .env(SPIN_VARIABLE, u8::from(*may_spin && spins()).to_string())
-            .envs(placement.hosts.iter().map(|hosts| (HOSTS, hosts)))
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .map_err(|error| error.to_string())?;
-        let mut stdin = child.stdin.take();
-        if let Some(stdin) = &mut stdin {
-            // Ignore write errors: a child that does not read the request exits, which is noticed later.
-            writeln!(stdin, "{question}").ok();
-        }
-        let (sender, lines) = channel();
-        if let Some(output) = child.stdout.take() {
-            std::thread::spawn(move || {
-                BufReader::new(output)
-                    .lines()
-                    .map_while(Result::ok)
-                    .try_for_each(|line| sender.send(line))
-                    .ok()
-            });
-        }
-        let errors = child.stderr.take().ok_or("it has no standard error")?;
-        let errors = Capture::read(ShownErrors(errors)).map_err(|error| error.to_string())?;
-        Ok(ChildProcess { child, stdin, lines, errors })
-    }
-
-    /// Gives the child `limit` to exit, kills it otherwise, and reads the rest of its standard error.
-    fn end(&mut self, limit: Duration) -> Option<ExitStatus> {
-        let deadline = Instant::now() + limit;
-        while matches!(self.child.try_wait(), Ok(None)) && Instant::now() < deadline {
-            std::thread::sleep(EXIT_POLL_INTERVAL);
-        }
-        self.child.kill().ok();
-        let status = self.child.wait().ok();
-        self.errors.after_exit();
-        status
-    }
+fn start_child(Job { pair, placement, may_spin, .. }: &Job, folder: &Path) -> io::Result<InteractiveChild> {
+    let request = ChildRequest::Turns(Box::new(TurnsRequest {
+        protocol: pair.name.clone(),
+        settings: pair.settings.clone(),
+        scenario: pair.scenario.clone(),
+        folder: folder.into(),
+    }));
+    let mut command = Command::new(std::env::current_exe()?);
+    command
+        .env(SPIN_VARIABLE, u8::from(*may_spin && spins()).to_string())
+        .envs(placement.hosts.iter().map(|hosts| (HOSTS, hosts)));
+    InteractiveChild::start(command, &request)
 }
 
 /// A child's final answer: the parts of a row that its job does not determine.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct TurnsResponse {
+pub struct TurnsResponse {
     result: ScenarioResult,
     served_nothing: bool,
 }
 
 /// Runs the pair in the child, waiting for its turn before each block.
-pub(crate) fn run_as_child(suite: &Suite, asked: TurnsRequest) -> Result<TurnsResponse, SuiteError> {
+pub fn run_as_child(suite: &Suite, asked: TurnsRequest) -> Result<TurnsResponse, SuiteError> {
     interrupt::listen_silently().ok();
     let TurnsRequest { protocol, settings, scenario, folder } = asked;
     let known = suite.get(&protocol)?;

@@ -2,16 +2,15 @@
 
 use consensus_bench_stats as stats;
 
-use super::block::Block;
-use super::judge::{Judged, Rules, Stage, judge, shift_of};
-use crate::report::Shift;
+use crate::block::Block;
+use crate::judge::{DecidingStage, Judged, Rules, Shift, judge, shift_of};
 
 /// The pairs of a benchmark, and the rules for judging them.
 pub struct Evidence {
-    /// A metric of the base and of another arm, round by round.
+    /// A metric of the base and of another side, round by round.
     pub(crate) pairs: Vec<(f64, f64)>,
     pub(crate) rules: Rules,
-    pub(crate) stage: Stage,
+    pub(crate) stage: DecidingStage,
 }
 
 /// Returns whether the median block's threads waited for a core for less than the fraction `run_delay` of the time.
@@ -27,12 +26,12 @@ pub fn judge_all(all: &[Evidence], seed: u64) -> Vec<Option<Judged>> {
     let p_of_suspects: Vec<f64> = all
         .iter()
         .zip(&shifts)
-        .filter(|(one, _)| one.stage == Stage::Confirmed)
+        .filter(|(one, _)| one.stage == DecidingStage::Confirmed)
         .map(|(_, shift)| shift.map_or(1.0, |shift| shift.p))
         .collect();
     let mut adjusted = stats::holm(&p_of_suspects).into_iter();
     let mut judged = |(one, shift): (&Evidence, Option<Shift>)| {
-        let p = if one.stage == Stage::Confirmed { adjusted.next() } else { None };
+        let p = if one.stage == DecidingStage::Confirmed { adjusted.next() } else { None };
         let shift = shift.map(|shift| Shift { p: p.unwrap_or(shift.p), ..shift })?;
         Some(judge(shift, &one.rules, one.stage))
     };

@@ -19,13 +19,13 @@ mod times;
 use std::process::ExitCode;
 
 pub use crate::call::Call;
+use crate::child_requests::take_over;
 pub use args::BenchArgs;
 pub use closed::{criterion, with_criterion};
 use consensus_bench_data::exit::with_final_code;
 use consensus_bench_data::output::note;
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::scenario::Scenario;
-use consensus_bench_gate::answer::take_over;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::{Registration, Suite};
 use criterion::BenchmarkGroup;

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::{Arg, Args};
+use consensus_bench_baseline::{RerunOptions, SideRows, USUAL_BUDGET, answer};
 use consensus_bench_compare::{ExactChange, compare_rows_exact, other_settings, row_of};
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION, unless_interrupted};
 use consensus_bench_data::output::{note, say};
@@ -12,7 +13,6 @@ use consensus_bench_data::plan::{Plans, RowOfRun};
 use consensus_bench_data::results::Better;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::store::{EXACT_BASELINE, ExactValues, Store, StoreError};
-use consensus_bench_gate::baseline::{Rematch, SideRows, USUAL_BUDGET, answer};
 use consensus_bench_gate::gate::Programs;
 use consensus_bench_gate::gate::output::OutputFormat;
 use consensus_bench_load::interrupt;
@@ -197,7 +197,7 @@ impl Compare {
         }
         let line = step_line();
         let known = |name: &str| Some(suite.get(name).ok()?.protocol.descriptor());
-        let how = Rematch { store: &store, known: &known, budget: self.budget()?, planted: self.plant };
+        let how = RerunOptions { store: &store, known: &known, budget: self.budget()?, planted: self.plant };
         let sides = [(&a, &self.a), (&b, &self.b)]
             .map(|(recorded, name)| SideRows { recorded, reference: Some(name) });
         let mut answer =

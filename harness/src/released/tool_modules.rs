@@ -65,11 +65,11 @@ pub mod export {
 #[doc(hidden)]
 pub mod gate {
     pub use consensus_bench_gate::gate::{
-        CLIENTS, Conformance, Contest, Counted, FailedTest, GateError, GateOptions, Known, Library,
-        PAIRED_METRICS, PROOF_SCHEMA_VERSION, Patch, PatchError, Programs, Proof, ProofVerdict, ProveError,
-        ProveOptions, Reference, SCHEDULES, as_typed, blocked_unmeasured, count, false_verdicts, head_target,
-        judge_contest, judge_counts, judge_safety, judge_targets, judge_values, prove, row, run_gate,
-        run_named_pair, run_pair, scenarios_of,
+        CLIENTS, Conformance, Counted, FailedTest, GateError, GateOptions, Known, Library, PAIRED_METRICS,
+        PROOF_SCHEMA_VERSION, Patch, PatchError, ProgramComparison as Contest, Programs, Proof, ProofVerdict,
+        ProveError, ProveOptions, Reference, SCHEDULES, as_typed, blocked_unmeasured, count, false_verdicts,
+        head_target, judge_counts, judge_programs as judge_contest, judge_safety, judge_targets,
+        judge_values, prove, row, run_gate, run_named_pair, run_pair, scenarios_of,
     };
 
     pub mod instructions {
@@ -171,14 +171,18 @@ pub mod model {
 
 #[doc(hidden)]
 pub mod pair {
-    pub use consensus_bench_gate::baseline::{
-        Rematch, Side, USUAL_BUDGET, compare_side_by_side, why_not_judged,
+    pub use consensus_bench_baseline::{
+        RecordedSide as Side, RerunOptions as Rematch, USUAL_BUDGET, compare_side_by_side, why_not_judged,
     };
-    pub use consensus_bench_gate::pair::{
-        Arm, Arms, BLOCK_VERSION, BenchNoise, Block, BlockSpec, Blocks, DetectedEffect, Evidence, Judged,
-        NOISE_FILE, NOISE_SCHEMA_VERSION, Noise, NoiseError, PAIRED_METRICS, PairError, Round, Rules, Stage,
-        Study, StudyPlan, burn_ns, calibrate_commits, cost_of, cpu_per_commit_ns, is_quiet, judge, judge_all,
-        measure_block, order, pairs_of, run_round, shift_of, study_of, suspicious,
+    pub use consensus_bench_gate::noise::{
+        BenchNoise, DetectedEffect, NOISE_FILE, NOISE_SCHEMA_VERSION, Noise, NoiseError, Study, StudyPlan,
+        study_of,
+    };
+    pub use consensus_bench_paired::{
+        BLOCK_VERSION, Block, BlockProgram as Arm, BlockPrograms as Arms, BlockSpec, Blocks,
+        DecidingStage as Stage, Evidence, Judged, NamedBlocks as Round, PAIRED_METRICS, PairError, Rules,
+        burn_ns, calibrate_commits, cost_of, cpu_per_commit_ns, is_quiet, judge, judge_all, measure_block,
+        order, pairs_of, run_round, shift_of, suspicious,
     };
 }
 

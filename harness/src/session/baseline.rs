@@ -1,6 +1,9 @@
 //! A run's use of baselines: it saves its results with its program, and compares itself with an earlier program by
 //! running both.
 
+use consensus_bench_baseline::{
+    OVERVIEW_BUDGET, RerunOptions, SideRows, USUAL_BUDGET, answer, reason_unusable, reason_work_is_not_judged,
+};
 use consensus_bench_command::step_line;
 use consensus_bench_compare::answer::Answer;
 use consensus_bench_compare::{Verdict, compare_rows};
@@ -9,9 +12,6 @@ use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::{note, say};
 use consensus_bench_data::plan::{RecordedRows, RunRows};
 use consensus_bench_data::row::Row;
-use consensus_bench_gate::baseline::{
-    OVERVIEW_BUDGET, Rematch, SideRows, USUAL_BUDGET, answer, reason_unusable, reason_work_is_not_judged,
-};
 use consensus_bench_report::report::page::answer_page;
 use consensus_bench_run::job::Job;
 use consensus_bench_run::suite::Suite;
@@ -99,7 +99,7 @@ impl Session {
         }
         let known = |name: &str| self.descriptors.get(name).cloned();
         let budget = if deferred.is_empty() { USUAL_BUDGET } else { OVERVIEW_BUDGET };
-        let how = Rematch { store: &self.store, known: &known, budget, planted: None };
+        let how = RerunOptions { store: &self.store, known: &known, budget, planted: None };
         let sides = [
             SideRows { recorded: baseline, reference: Some(&baseline.name) },
             SideRows { recorded: &now, reference: None },

@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::mpsc::channel;
 
 use consensus_bench_data::row::Row;
-use consensus_bench_gate::life::run_with_fresh_lives;
-use consensus_bench_gate::turns::{can_take_turns, run_in_turns};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::{Line, Progress};
+use consensus_bench_paired::fresh_life::run_with_fresh_lives;
+use consensus_bench_paired::turns::{can_take_turns, run_in_turns};
 use consensus_bench_run::job::{Admission, Job};
 
 use super::Session;

@@ -113,7 +113,7 @@ pub struct Design {
 
 /// A report of the engine's decisions, in addition to the rounds that it recorded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Course {
+pub struct ScheduleReport {
     /// The comparisons that are decided only by their fresh rounds.
     pub suspects: BTreeSet<usize>,
     /// Comparisons that Ctrl-C ended early.
@@ -125,7 +125,11 @@ pub struct Course {
 }
 
 /// Runs the rounds with these numbers as the screening stage of a single comparison.
-pub fn interleave<S: Sides>(sides: &mut S, seed: u64, numbers: Range<u64>) -> Result<Course, S::Error> {
+pub fn interleave<S: Sides>(
+    sides: &mut S,
+    seed: u64,
+    numbers: Range<u64>,
+) -> Result<ScheduleReport, S::Error> {
     let mut engine = Engine::new(sides, seed, &interrupt::requested);
     let count = numbers.end.saturating_sub(numbers.start) as usize;
     engine.run_rounds(
@@ -133,11 +137,11 @@ pub fn interleave<S: Sides>(sides: &mut S, seed: u64, numbers: Range<u64>) -> Re
         numbers.start,
         &[PlannedRounds { comparison: 0, round_duration: Duration::ZERO, count }],
     )?;
-    Ok(engine.course)
+    Ok(engine.report)
 }
 
 /// Screens all comparisons, and gives suspects fresh rounds.
-pub fn screen_and_confirm<S: Screening>(sides: &mut S, design: &Design) -> Result<Course, S::Error> {
+pub fn screen_and_confirm<S: Screening>(sides: &mut S, design: &Design) -> Result<ScheduleReport, S::Error> {
     Engine::new(sides, design.seed, &interrupt::requested).screen_and_confirm(design)
 }
 
@@ -147,12 +151,12 @@ struct Engine<'a, S> {
     is_interrupted: &'a dyn Fn() -> bool,
     /// Comparisons that get no more rounds.
     ended: BTreeSet<usize>,
-    course: Course,
+    report: ScheduleReport,
 }
 
 impl<'a, S: Sides> Engine<'a, S> {
     fn new(sides: &'a mut S, seed: u64, is_interrupted: &'a dyn Fn() -> bool) -> Self {
-        Engine { sides, seed, is_interrupted, ended: BTreeSet::new(), course: Course::default() }
+        Engine { sides, seed, is_interrupted, ended: BTreeSet::new(), report: ScheduleReport::default() }
     }
 
     /// Runs the planned rounds: one round of every comparison, then the next round of every comparison.
@@ -176,7 +180,7 @@ impl<'a, S: Sides> Engine<'a, S> {
             let measured = if (self.is_interrupted)() { Ok(None) } else { self.sides.measure(round, side) };
             // A block that Ctrl-C cut short is not a measurement, and its failure does not count.
             if (self.is_interrupted)() {
-                self.course.interrupted.insert(round.comparison);
+                self.report.interrupted.insert(round.comparison);
                 return Ok(false);
             }
             let Some(block) = measured? else { return Ok(false) };
@@ -191,7 +195,7 @@ impl<'a, S: Sides> Engine<'a, S> {
 }
 
 impl<S: Screening> Engine<'_, S> {
-    fn screen_and_confirm(mut self, design: &Design) -> Result<Course, S::Error> {
+    fn screen_and_confirm(mut self, design: &Design) -> Result<ScheduleReport, S::Error> {
         let deadline = Deadline(design.until);
         let mut all = Vec::new();
         for comparison in 0..design.comparisons {
@@ -204,24 +208,24 @@ impl<S: Screening> Engine<'_, S> {
             }
             all.push(PlannedRounds { round_duration, count: design.screen_rounds, ..one });
         }
-        self.course.left_out = deadline.drop_slowest(&mut all);
+        self.report.left_out = deadline.drop_slowest(&mut all);
         // If two stages exceed the budget, every comparison is treated as a suspect.
         let of_one_suspect = design.confirm_rounds.div_ceil(all.len().max(1));
         let screens = deadline.rounds_that_fit(&all) >= design.screen_rounds + of_one_suspect;
         if screens {
             self.screen(all.clone(), design)?;
-            all.retain(|one| self.course.suspects.contains(&one.comparison));
+            all.retain(|one| self.report.suspects.contains(&one.comparison));
         } else {
-            self.course.suspects = all.iter().map(|one| one.comparison).collect();
+            self.report.suspects = all.iter().map(|one| one.comparison).collect();
         }
         for one in &mut all {
             one.count = self.sides.rounds_to_confirm(one.comparison, design.confirm_rounds);
         }
-        self.course.shortened_to =
+        self.report.shortened_to =
             deadline.reduce_rounds(&mut all).filter(|&fewest| fewest < design.confirm_rounds);
         let first = if screens { design.max_screen_rounds as u64 } else { 0 };
         self.run_rounds(Stage::Confirm, first, &all)?;
-        Ok(self.course)
+        Ok(self.report)
     }
 
     /// Screens in several series, because a busy machine needs more rounds to exclude a change than a quiet one.
@@ -234,7 +238,7 @@ impl<S: Screening> Engine<'_, S> {
                 match look {
                     Look::Clear => {}
                     Look::Open => open.push(one),
-                    Look::Suspect => self.course.suspects.extend([one.comparison]),
+                    Look::Suspect => self.report.suspects.extend([one.comparison]),
                 }
             }
             if open.is_empty() {

@@ -74,8 +74,8 @@ fn every_side_runs_once_per_round_and_every_other_round_runs_backwards() {
 fn open_comparisons_are_screened_again_and_only_suspects_get_fresh_rounds() {
     let mut scripted =
         Scripted { looks: vec![Look::Clear, Look::Open, Look::Suspect], ..Scripted::default() };
-    let course = screen_and_confirm(&mut scripted, &DESIGN).unwrap();
-    assert_eq!(course, Course { suspects: [2].into(), ..Course::default() });
+    let report = screen_and_confirm(&mut scripted, &DESIGN).unwrap();
+    assert_eq!(report, ScheduleReport { suspects: [2].into(), ..ScheduleReport::default() });
     let numbers = |stage| [0, 1, 2].map(|comparison| scripted.numbers(comparison, stage));
     assert_eq!(numbers(Stage::Screen), [vec![0, 1], vec![0, 1, 2, 3], vec![0, 1]]);
     assert_eq!(numbers(Stage::Confirm), [vec![], vec![], vec![5, 6, 7]]);
@@ -86,8 +86,8 @@ fn open_comparisons_are_screened_again_and_only_suspects_get_fresh_rounds() {
 #[test]
 fn failed_comparison_does_not_affect_the_others() {
     let mut scripted = Scripted { looks: vec![Look::Suspect; 3], fails: Some((1, 1)), ..Scripted::default() };
-    let course = screen_and_confirm(&mut scripted, &DESIGN).unwrap();
-    assert_eq!(course.suspects, [0, 2].into());
+    let report = screen_and_confirm(&mut scripted, &DESIGN).unwrap();
+    assert_eq!(report.suspects, [0, 2].into());
     assert_eq!(scripted.numbers(1, Stage::Screen), [0]);
     assert_eq!(scripted.numbers(2, Stage::Confirm).len(), 3);
 }
@@ -97,8 +97,8 @@ fn an_interrupt_keeps_complete_rounds_and_is_no_failure() {
     let flag = Cell::new(false);
     let looks = vec![Look::Clear, Look::Suspect, Look::Suspect];
     let mut scripted = Scripted { looks, interrupts: Some((6, &flag)), ..Scripted::default() };
-    let course = Engine::new(&mut scripted, 7, &|| flag.get()).screen_and_confirm(&DESIGN).unwrap();
-    assert_eq!(course.interrupted, [1, 2].into());
+    let report = Engine::new(&mut scripted, 7, &|| flag.get()).screen_and_confirm(&DESIGN).unwrap();
+    assert_eq!(report.interrupted, [1, 2].into());
     assert_eq!([1, 2].map(|comparison| scripted.numbers(comparison, Stage::Confirm)), [[5], [5]]);
     assert_eq!(scripted.measured.iter().filter(|(round, _)| round.number >= 6).count(), 1);
 }
@@ -106,7 +106,7 @@ fn an_interrupt_keeps_complete_rounds_and_is_no_failure() {
 #[test]
 fn expired_deadline_drops_and_reports_all_comparisons() {
     let mut scripted = Scripted::default();
-    let course =
+    let report =
         screen_and_confirm(&mut scripted, &Design { until: Some(Instant::now()), ..DESIGN }).unwrap();
-    assert_eq!((course.left_out.len(), scripted.recorded.len()), (3, 0));
+    assert_eq!((report.left_out.len(), scripted.recorded.len()), (3, 0));
 }

@@ -6,10 +6,10 @@ use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::Class;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::summary::FLUSHES;
+use consensus_bench_gate::gate::output::describe_count_changes;
+use consensus_bench_gate::report::{Effect, Finding, FindingVerdict};
 
 use super::questions::OUTAGE_COLUMN;
-use crate::gate::output::describe_count_changes;
-use crate::report::{Effect, Finding, FindingVerdict};
 
 /// The rows in virtual time that belong to one line of the grid.
 pub(super) type VirtualRows<'a> = [(&'a Row, &'a ComparedRow)];

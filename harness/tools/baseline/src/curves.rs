@@ -3,33 +3,33 @@
 
 use consensus_bench_compare::answer::{Curve, CurvePoint};
 use consensus_bench_load::load_kind::LoadKind;
-
-use crate::pair::{Match, MatchLoad, MatchPlan, Quantity, run_matches};
+use consensus_bench_paired::{ComparisonLoad, PairedComparison, Quantity, SamplingPlan, run_comparisons};
 
 const RATE_FRACTIONS: [f64; 3] = [0.1, 0.4, 0.7];
 const ROUNDS: usize = 3;
 const BLOCK_MS: f64 = 80.0;
 
-/// Measures the curve of a match's cluster, whose highest rate was `highest_per_s`.
+/// Measures the curve of a comparison's cluster, whose highest rate was `highest_per_s`.
 pub(super) fn measure_curve(
-    spec: &Match,
+    spec: &PairedComparison,
     highest_per_s: f64,
-    plan: &MatchPlan,
+    plan: &SamplingPlan,
     progress: impl Fn(&str),
 ) -> Curve {
     let rates = RATE_FRACTIONS.map(|share| (share * highest_per_s).ceil());
-    let at = |rate_per_s| Match {
-        load: MatchLoad::Timed(LoadKind::Open { rate_per_s }),
+    let at = |rate_per_s| PairedComparison {
+        load: ComparisonLoad::Timed(LoadKind::Open { rate_per_s }),
         quantities: Vec::new(),
         ..spec.clone()
     };
     let mut plan = plan.clone();
     (plan.policy.screen_pairs, plan.policy.block_ms) = (ROUNDS, BLOCK_MS);
-    let points =
-        rates.into_iter().zip(run_matches(&rates.map(at), &plan, progress)).map(|(rate_per_s, played)| {
+    let points = rates.into_iter().zip(run_comparisons(&rates.map(at), &plan, progress)).map(
+        |(rate_per_s, result)| {
             let [p50_ns, p99_ns, cpu_ns] = [Quantity::P50, Quantity::P99, Quantity::CPU]
-                .map(|one| played.medians.get(one.metric).copied());
+                .map(|one| result.medians.get(one.metric).copied());
             CurvePoint { rate_per_s, p50_ns, p99_ns, cpu_ns }
-        });
+        },
+    );
     Curve { protocol: spec.base.protocol.clone(), points: points.collect() }
 }

@@ -1,5 +1,7 @@
 //! Compares results with a baseline by running both programs again, interleaved. Only these new runs decide verdicts on
 //! timings. Numbers that were stored at different times are shown without a verdict.
+//!
+//! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
 mod counts;
 mod curves;
@@ -22,13 +24,12 @@ use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::store::{Recorded, Store};
 use consensus_bench_data::task::Difference;
+use consensus_bench_gate::policy::{PolicyError, workspace_policy};
 use protocol_core::Descriptor;
 
 pub use questions::{reason_work_is_not_judged, why_not_judged};
 use rerun::Rerun;
 pub use subjects::Deferred;
-
-use crate::policy::{PolicyError, workspace_policy};
 
 /// The default time budget for the first pass over all comparisons.
 pub const USUAL_BUDGET: Duration = Duration::from_secs(120);
@@ -37,14 +38,14 @@ pub const OVERVIEW_BUDGET: Duration = Duration::from_secs(45);
 
 /// One side of a comparison: its results, and the location of the programs that produced them.
 #[derive(Clone, Copy)]
-pub struct Side<'a> {
+pub struct RecordedSide<'a> {
     /// The measured results.
     pub recorded: &'a Recorded,
     /// The reference by which the store found the results, or `None` if this process measured them.
     pub reference: Option<&'a str>,
 }
 
-/// A [`Side`] whose results are rows.
+/// A [`RecordedSide`] whose results are rows.
 #[derive(Clone, Copy)]
 pub struct SideRows<'a> {
     /// The measured rows.
@@ -54,14 +55,14 @@ pub struct SideRows<'a> {
 }
 
 /// The options for running both sides again.
-pub struct Rematch<'a> {
+pub struct RerunOptions<'a> {
     /// The store that holds the programs.
     pub store: &'a Store,
     /// A function that returns a protocol's descriptor, or `None` for an unknown protocol.
     pub known: &'a dyn Fn(&str) -> Option<Descriptor>,
     /// The time budget for the first pass over all comparisons. Nothing runs if it is zero.
     pub budget: Duration,
-    /// The extra CPU time per commit that a study injects into the second side to test detection, or `None` outside
+    /// The extra CPU time per commit that a study injects into the head to test detection, or `None` outside
     /// studies. In a study, two copies of one program are judged as different programs.
     pub planted: Option<f64>,
 }
@@ -70,56 +71,56 @@ pub struct Rematch<'a> {
 /// expected duration, and `progress` with the current step. An interrupt ends the comparison early with the results so
 /// far.
 pub fn compare_side_by_side(
-    a: Side<'_>,
-    b: Side<'_>,
-    how: &Rematch<'_>,
+    base: RecordedSide<'_>,
+    head: RecordedSide<'_>,
+    options: &RerunOptions<'_>,
     say: impl Fn(&str),
     progress: impl Fn(&str),
 ) -> Result<JudgedComparison, PolicyError> {
-    let (of_a, of_b) = (a.recorded.into(), b.recorded.into());
-    let [a, b] =
-        [(&of_a, a), (&of_b, b)].map(|(recorded, side)| SideRows { recorded, reference: side.reference });
-    Ok(answer([a, b], &[], how, say, progress)?.judged)
+    let (of_base, of_head) = (base.recorded.into(), head.recorded.into());
+    let [base, head] = [(&of_base, base), (&of_head, head)]
+        .map(|(recorded, side)| SideRows { recorded, reference: side.reference });
+    Ok(answer([base, head], &[], options, say, progress)?.judged)
 }
 
-/// Compares rows like [`compare_side_by_side`], and also returns the details behind the verdicts. Only the first side
+/// Compares rows like [`compare_side_by_side`], and also returns the details behind the verdicts. Only the base
 /// has the rows of `deferred` scenarios. If there are any, the grid has a line per protocol instead of per row.
 pub fn answer(
-    [a, b]: [SideRows<'_>; 2],
+    [base, head]: [SideRows<'_>; 2],
     deferred: &[Deferred],
-    how: &Rematch<'_>,
+    options: &RerunOptions<'_>,
     say: impl Fn(&str),
     progress: impl Fn(&str),
 ) -> Result<Answer, PolicyError> {
-    let (mut comparison, is_overview) = (compare_rows(a.recorded, b.recorded), !deferred.is_empty());
-    let (counts, outages) = virtual_time_cells(a.recorded, &comparison, is_overview);
+    let (mut comparison, is_overview) = (compare_rows(base.recorded, head.recorded), !deferred.is_empty());
+    let (counts, outages) = virtual_time_cells(base.recorded, &comparison, is_overview);
     let is_simulated = |protocol: &str| {
         outages.iter().any(|cell| cell.line == protocol && cell.column == questions::OUTAGE_COLUMN)
     };
-    let (mut subjects, mut lacking) = subjects::from_deferred(a, deferred, how.store, is_simulated);
-    let of_both = common_rows(a.recorded, b.recorded);
-    let gutted = of_both.iter().filter(|(_, old, new)| has_lost_counts(old.row, new.row));
+    let (mut subjects, mut lacking) = subjects::from_deferred(base, deferred, options.store, is_simulated);
+    let of_both = common_rows(base.recorded, head.recorded);
+    let gutted = of_both.iter().filter(|(_, base, head)| has_lost_counts(base.row, head.row));
     lacking.extend(gutted.map(|(name, ..)| format!("the counts of {name}")));
     if !lacking.is_empty() {
-        say(&format!("baseline `{}` lacks {}: save it again", a.recorded.name, lacking.join(", ")));
+        say(&format!("baseline `{}` lacks {}: save it again", base.recorded.name, lacking.join(", ")));
     }
-    if !how.budget.is_zero() {
-        subjects.extend(subjects::from_measured([a, b], &comparison, how));
+    if !options.budget.is_zero() {
+        subjects.extend(subjects::from_measured([base, head], &comparison, options));
     }
     comparison.only_in_a.retain(|name| subjects.iter().all(|subject| subject.name != *name));
     // Two stored runs may come from different machines. But a baseline that cannot judge the current run must not let
     // it pass.
-    let is_foreign = |(_, old, _): &(String, RowOfRun, RowOfRun)| {
-        !old.row.work.is_virtual() && old.run.manifest.machine.fingerprint != how.store.fingerprint
+    let is_foreign = |(_, base, _): &(String, RowOfRun, RowOfRun)| {
+        !base.row.work.is_virtual() && base.run.manifest.machine.fingerprint != options.store.fingerprint
     };
-    let is_foreign = b.reference.is_none() && of_both.iter().any(is_foreign);
+    let is_foreign = head.reference.is_none() && of_both.iter().any(is_foreign);
     let min_exit_code = if lacking.is_empty() && !is_foreign { EXIT_OK } else { EXIT_BASELINE };
     comparison.only_in_b.extend(lacking);
     let judged = JudgedComparison { comparison, side_by_side: Vec::new() };
     let mut answer =
         Answer { judged, cells: Vec::new(), curves: Vec::new(), notes: Vec::new(), min_exit_code };
-    let (policy, _) = workspace_policy(how.store, None)?;
-    let mut rerun = Rerun::new(how, &policy);
+    let (policy, _) = workspace_policy(options.store, None)?;
+    let mut rerun = Rerun::new(options, &policy);
     for subject in subjects {
         rerun.add(subject).unwrap_or_else(|not_run| answer.judged.enter(not_run));
     }
@@ -132,27 +133,28 @@ pub fn answer(
     answer.cells.splice(place..place, outages);
     answer.cells.extend(counts);
     let is_older = |side: SideRows<'_>| side.recorded.rows().any(|one| one.row.has_unrecorded_timeline());
-    if is_older(a) != is_older(b) {
+    if is_older(base) != is_older(head) {
         answer.notes.push(format!("Timelines may differ because {}.", Difference::Rules));
     }
     Ok(answer)
 }
 
 /// Returns whether a stored row lacks most of its counts. It may lack some, because later versions count more.
-fn has_lost_counts(old: &Row, new: &Row) -> bool {
-    let are_comparable = old.outcome == Outcome::Completed && old.work.is_virtual() && old.work == new.work;
-    are_comparable && 4 * old.metrics.len() < new.metrics.len()
+fn has_lost_counts(base: &Row, head: &Row) -> bool {
+    let are_comparable =
+        base.outcome == Outcome::Completed && base.work.is_virtual() && base.work == head.work;
+    are_comparable && 4 * base.metrics.len() < head.metrics.len()
 }
 
 /// Returns the cells for the counts and, in the overview, the cells for the outage and the flushes.
 fn virtual_time_cells(
-    a: &RecordedRows,
+    base: &RecordedRows,
     comparison: &Comparison,
     is_overview: bool,
 ) -> (Vec<Cell>, Vec<Cell>) {
     let compared = BTreeMap::from_iter(comparison.rows.iter().map(|row| (row.name.as_str(), row)));
     let mut lines: Vec<(String, Vec<(&Row, &ComparedRow)>)> = Vec::new();
-    for RowOfRun { row, .. } in a.rows().filter(|one| one.row.work.is_virtual()) {
+    for RowOfRun { row, .. } in base.rows().filter(|one| one.row.work.is_virtual()) {
         let Some(&found) = compared.get(name_of(row).as_str()) else { continue };
         match lines.iter_mut().find(|(protocol, _)| *protocol == row.protocol) {
             Some((_, rows)) => rows.push((row, found)),
@@ -181,3 +183,6 @@ pub fn reason_unusable(
         _ => store.program_of(&baseline.name, run, row).err().map(|error| error.to_string()),
     })
 }
+
+#[cfg(test)]
+mod tests;

@@ -5,9 +5,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use consensus_bench_data::store::{ProgramError, Store, write_with_symbols};
+use consensus_bench_gate::gate::are_stripped_identical;
 use tempfile::TempDir;
-
-use crate::gate::are_stripped_identical;
 
 /// The prepared programs. Their folder is removed on drop.
 pub(super) struct PreparedPrograms<'a> {

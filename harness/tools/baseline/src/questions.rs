@@ -10,10 +10,11 @@ use consensus_bench_data::summary::{
     HIGHEST_RATE, MEMORY_COMMANDS, OUTAGE, OWN_MEMORY, SATURATED_CPU, is_durable,
 };
 use consensus_bench_load::load_kind::LoadKind;
+use consensus_bench_paired::request::BlockLoad;
+use consensus_bench_paired::{
+    ComparisonLoad, GOSSIP_TIMING, Quantity, SATURATING_CLIENTS, tcp_and_log_variants,
+};
 use protocol_core::{Family, Order};
-
-use crate::pair::{GOSSIP_TIMING, MatchLoad, Quantity, SATURATING_CLIENTS, tcp_and_log_variants};
-use crate::part::BlockLoad;
 
 /// The range of rates at which both sides keep up with any protocol, and a short block has enough commits.
 const RATE_RANGE_PER_S: (f64, f64) = (1_000.0, 10_000.0);
@@ -36,7 +37,7 @@ pub(super) const OUTAGE_COLUMN: &str = "outage";
 /// A cluster, its load, and the quantities to judge in its blocks.
 pub(super) struct Question {
     pub(super) cluster: Scenario,
-    pub(super) load: MatchLoad,
+    pub(super) load: ComparisonLoad,
     pub(super) asked: Vec<QuantityColumn>,
 }
 
@@ -148,14 +149,14 @@ fn is_in_one_process(row: &Row) -> bool {
 
 /// Returns the load that saturates a row's cluster. The sides can share a core only if the cluster waits for neither a
 /// disk nor a slow link.
-fn saturating_load(row: &Row, clients: usize) -> MatchLoad {
+fn saturating_load(row: &Row, clients: usize) -> ComparisonLoad {
     let Scenario { network, storage, .. } = &row.scenario;
     let only_computes = network.delay_ms == 0.0
         && network.bandwidth_bytes_per_s.is_none()
         && *storage == StorageConfig::Memory;
     match only_computes && network.base_port.is_none() && is_in_one_process(row) {
-        true => MatchLoad::Saturated(clients),
-        false => MatchLoad::Timed(LoadKind::Closed { clients }),
+        true => ComparisonLoad::Saturated(clients),
+        false => ComparisonLoad::Timed(LoadKind::Closed { clients }),
     }
 }
 
@@ -165,7 +166,7 @@ fn durability_questions(row: &Row) -> Vec<Question> {
     let columns = [("over TCP", "cpu_ns_per_commit_over_tcp"), ("with log", "cpu_ns_per_commit_with_log")];
     let question = |(cluster, (column, metric))| Question {
         cluster,
-        load: MatchLoad::Saturated(SATURATING_CLIENTS),
+        load: ComparisonLoad::Saturated(SATURATING_CLIENTS),
         asked: vec![quantity_column(Quantity::CPU, column, metric)],
     };
     let mut cluster = row.scenario.cluster(CLUSTER_NAME);
@@ -179,7 +180,7 @@ fn life_question(row: &Row, span: Lifespan) -> Question {
     let columns = Quantity::LIFE_QUANTITIES.into_iter().zip(["pause", "aged CPU", MEMORY_COLUMN]);
     let asked =
         columns.map(|(quantity, column)| quantity_column(quantity, column, quantity.metric)).collect();
-    Question { cluster: row.scenario.cluster(CLUSTER_NAME), load: MatchLoad::Life(span), asked }
+    Question { cluster: row.scenario.cluster(CLUSTER_NAME), load: ComparisonLoad::Life(span), asked }
 }
 
 fn load_question<'a>(
@@ -194,7 +195,7 @@ fn load_question<'a>(
     }
     let asked =
         asked.into_iter().map(|(quantity, column)| quantity_column(quantity, column, quantity.metric));
-    Question { cluster, load: MatchLoad::Timed(load), asked: asked.collect() }
+    Question { cluster, load: ComparisonLoad::Timed(load), asked: asked.collect() }
 }
 
 fn quantity_column(quantity: Quantity, column: &str, metric: &str) -> QuantityColumn {
@@ -233,7 +234,7 @@ fn memory_question(row: &Row) -> Option<Question> {
 fn heap_question(scenario: &Scenario) -> Question {
     Question {
         cluster: scenario.cluster(CLUSTER_NAME),
-        load: MatchLoad::Fixed(BlockLoad::Heap { commits: MEMORY_COMMANDS }, HEAP_BLOCK_S),
+        load: ComparisonLoad::Fixed(BlockLoad::Heap { commits: MEMORY_COMMANDS }, HEAP_BLOCK_S),
         asked: vec![quantity_column(Quantity::MEMORY, MEMORY_COLUMN, OWN_MEMORY)],
     }
 }
@@ -253,7 +254,7 @@ fn outage_question(row: &Row) -> Option<Question> {
     Work::apart(load, [crash]).write_into(&mut cluster);
     Some(Question {
         cluster,
-        load: MatchLoad::Fixed(BlockLoad::Fault, for_s + FAULT_MARGINS_S.0 + FAULT_MARGINS_S.1),
+        load: ComparisonLoad::Fixed(BlockLoad::Fault, for_s + FAULT_MARGINS_S.0 + FAULT_MARGINS_S.1),
         asked: vec![quantity_column(Quantity::OUTAGE, OUTAGE_COLUMN, OUTAGE)],
     })
 }

@@ -9,45 +9,49 @@ use consensus_bench_data::quantity::counted;
 use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_data::store::ProgramError;
 use consensus_bench_data::summary::young_rate;
+use consensus_bench_gate::policy::{Policy, sampling_plan, with_policy_tolerance};
 use consensus_bench_load::load_kind::{self, LoadKind};
+use consensus_bench_paired::{
+    ComparisonLoad, PairedComparison, PairedResult, Quantity, SideSetup, run_comparisons,
+};
+use consensus_bench_profile::find_causes;
 use consensus_bench_run::place::are_servers;
 
 use super::programs::PreparedPrograms;
 use super::questions::Question;
 use super::subjects::RerunRow;
-use super::{Rematch, curves, verdicts};
-use crate::pair::{Match, MatchLoad, MatchPlan, MatchResult, MatchSide, Quantity, find_causes, run_matches};
-use crate::policy::Policy;
+use super::{RerunOptions, curves, verdicts};
 
 /// The most cells whose causes are profiled.
 const MAX_PROFILED: usize = 6;
 const UNREPORTED_NOTE: &str =
     "One program does not report some metrics. If it is an older version, save the baseline again.";
 
-/// All matches of a comparison.
+/// All paired comparisons of a run with its baseline.
 pub(super) struct Rerun<'a> {
-    options: &'a Rematch<'a>,
+    options: &'a RerunOptions<'a>,
     policy: &'a Policy,
     programs: PreparedPrograms<'a>,
-    matches: Vec<Match>,
-    /// The index of each match, by its debug text. Rows that differ only in aspects that blocks omit share one match.
-    match_indices: BTreeMap<String, usize>,
+    comparisons: Vec<PairedComparison>,
+    /// The index of each comparison, by its debug text. Rows that differ only in aspects that blocks omit share one
+    /// comparison.
+    comparison_indices: BTreeMap<String, usize>,
     has_servers: bool,
-    asked: Vec<(RerunRow<'a>, Vec<MatchedQuestion>)>,
+    asked: Vec<(RerunRow<'a>, Vec<IndexedQuestion>)>,
 }
 
-/// A question with the index of its match, or `None` if both sides are the same program.
-type MatchedQuestion = (Question, Option<usize>);
+/// A question with the index of its comparison, or `None` if both sides are the same program.
+type IndexedQuestion = (Question, Option<usize>);
 
 impl<'a> Rerun<'a> {
-    pub(super) fn new(options: &'a Rematch<'a>, policy: &'a Policy) -> Self {
-        let (programs, match_indices) = (PreparedPrograms::new(options.store), BTreeMap::new());
+    pub(super) fn new(options: &'a RerunOptions<'a>, policy: &'a Policy) -> Self {
+        let (programs, comparison_indices) = (PreparedPrograms::new(options.store), BTreeMap::new());
         Rerun {
             options,
             policy,
             programs,
-            matches: Vec::new(),
-            match_indices,
+            comparisons: Vec::new(),
+            comparison_indices,
             has_servers: false,
             asked: Vec::new(),
         }
@@ -72,21 +76,21 @@ impl<'a> Rerun<'a> {
         let sides = subject.sides.as_ref().map_err(|(side, error)| lost(side, error))?;
         let mut asked = Vec::new();
         for mut question in questions {
-            let index = self.add_match(&mut question, sides).map_err(|error| lost("both", &error))?;
+            let index = self.add_comparison(&mut question, sides).map_err(|error| lost("both", &error))?;
             asked.push((question, index));
         }
         self.asked.push((subject, asked));
         Ok(())
     }
 
-    fn add_match(
+    fn add_comparison(
         &mut self,
         question: &mut Question,
-        [base, head]: &[MatchSide; 2],
+        [base, head]: &[SideSetup; 2],
     ) -> Result<Option<usize>, ProgramError> {
         let are_servers = (self.options.known)(&base.protocol).is_some_and(|known| are_servers(&known));
-        let mut ready = |one: &MatchSide| {
-            Ok::<_, ProgramError>(MatchSide { program: self.programs.prepare(&one.program)?, ..one.clone() })
+        let mut ready = |one: &SideSetup| {
+            Ok::<_, ProgramError>(SideSetup { program: self.programs.prepare(&one.program)?, ..one.clone() })
         };
         let (base, head) = (ready(base)?, ready(head)?);
         let is_same =
@@ -95,15 +99,15 @@ impl<'a> Rerun<'a> {
         if is_same && !are_servers && self.options.planted.is_none() {
             return Ok(None);
         }
-        if let (MatchLoad::Saturated(clients), true) = (question.load, are_servers) {
-            question.load = MatchLoad::Timed(LoadKind::Closed { clients });
+        if let (ComparisonLoad::Saturated(clients), true) = (question.load, are_servers) {
+            question.load = ComparisonLoad::Timed(LoadKind::Closed { clients });
         }
         for asked in &mut question.asked {
-            let quantity = asked.quantity.with_policy_tolerance(self.policy, &base.protocol);
+            let quantity = with_policy_tolerance(asked.quantity, self.policy, &base.protocol);
             asked.quantity = if are_servers { quantity.for_servers() } else { quantity };
         }
         self.has_servers |= are_servers;
-        let found = Match {
+        let found = PairedComparison {
             name: base.protocol.clone(),
             cluster: question.cluster.clone(),
             load: question.load,
@@ -112,13 +116,13 @@ impl<'a> Rerun<'a> {
             base,
             head,
         };
-        Ok(Some(*self.match_indices.entry(format!("{found:?}")).or_insert_with(|| {
-            self.matches.push(found);
-            self.matches.len() - 1
+        Ok(Some(*self.comparison_indices.entry(format!("{found:?}")).or_insert_with(|| {
+            self.comparisons.push(found);
+            self.comparisons.len() - 1
         })))
     }
 
-    /// Runs all matches, and profiles the causes of regressions.
+    /// Runs all comparisons, and profiles the causes of regressions.
     pub(super) fn run(
         self,
         answer: &mut Answer,
@@ -126,20 +130,20 @@ impl<'a> Rerun<'a> {
         say: impl Fn(&str),
         progress: impl Fn(&str),
     ) {
-        let mut plan = MatchPlan::new(self.policy.paired.clone(), USUAL_SEED)
-            .fit_to_budget(self.options.budget, &self.matches);
+        let mut plan = sampling_plan(&self.policy.paired, USUAL_SEED)
+            .fit_to_budget(self.options.budget, &self.comparisons);
         plan.injected_slowdown = self.options.planted.unwrap_or_default();
         let plan = if self.has_servers { plan.for_servers() } else { plan };
-        if !self.matches.is_empty() {
+        if !self.comparisons.is_empty() {
             let (count, time) = (
-                counted(self.matches.len(), "cluster"),
-                format_estimate(plan.estimated_duration(&self.matches)),
+                counted(self.comparisons.len(), "cluster"),
+                format_estimate(plan.estimated_duration(&self.comparisons)),
             );
             say(&format!(
                 "running both programs in turn on {count}: {time}, and longer if some look different"
             ));
         }
-        let played = run_matches(&self.matches, &plan, &progress);
+        let results = run_comparisons(&self.comparisons, &plan, &progress);
         let mut profiled = Vec::new();
         for (subject, questions) in &self.asked {
             let mut ran = RanRow {
@@ -150,8 +154,9 @@ impl<'a> Rerun<'a> {
             };
             for (question, index) in questions {
                 let first = answer.cells.len();
-                add_cells(answer, &mut ran, &subject.line, question, index.map(|index| &played[index]));
-                let Some((spec, played)) = index.map(|index| (&self.matches[index], &played[index])) else {
+                add_cells(answer, &mut ran, &subject.line, question, index.map(|index| &results[index]));
+                let Some((spec, result)) = index.map(|index| (&self.comparisons[index], &results[index]))
+                else {
                     continue;
                 };
                 for (cell, asked) in answer.cells[first..].iter_mut().zip(&question.asked) {
@@ -167,7 +172,7 @@ impl<'a> Rerun<'a> {
                         progress(&format!("profiles of {}", spec.name));
                         let named =
                             subject.sides.as_ref().map_or(&spec.head.program, |[_, head]| &head.program);
-                        cell.causes = find_causes(spec, &asked.quantity, played, named);
+                        cell.causes = find_causes(spec, &asked.quantity, result, named);
                         profiled.push(cause);
                     }
                 }
@@ -187,33 +192,33 @@ fn add_cells(
     ran: &mut RanRow,
     line: &str,
     question: &Question,
-    played: Option<&MatchResult>,
+    result: Option<&PairedResult>,
 ) {
     let row = answer.judged.comparison.rows.iter_mut().find(|row| row.name == ran.name);
     let load = match question.load {
-        MatchLoad::Timed(load) => Some(load),
-        MatchLoad::Saturated(clients) => Some(LoadKind::Closed { clients }),
-        MatchLoad::Life(_) | MatchLoad::Fixed(..) => None,
+        ComparisonLoad::Timed(load) => Some(load),
+        ComparisonLoad::Saturated(clients) => Some(LoadKind::Closed { clients }),
+        ComparisonLoad::Life(_) | ComparisonLoad::Fixed(..) => None,
     };
     if let Some((row, load)) = row.zip(load) {
         row.notes.push(format!("judged: {}", describe_load(load)));
         row.notes.dedup();
     }
     for asked in &question.asked {
-        let (cell, metric) = verdicts::cell_and_metric(line, asked, played);
-        let is_unreported = metric.is_none() && played.is_some_and(|played| played.failure.is_none());
+        let (cell, metric) = verdicts::cell_and_metric(line, asked, result);
+        let is_unreported = metric.is_none() && result.is_some_and(|result| result.failure.is_none());
         if is_unreported && !answer.notes.iter().any(|note| note == UNREPORTED_NOTE) {
             answer.notes.push(UNREPORTED_NOTE.into());
         }
         answer.cells.push(cell);
         ran.metrics.extend(metric);
     }
-    answer.notes.extend(played.and_then(|played| Some(format!("{line}: {}.", played.caveat.as_ref()?))));
-    answer.min_exit_code = answer.min_exit_code.max(played.map_or(0, |played| played.exit_code));
-    ran.why_not = ran.why_not.take().or_else(|| played?.failure.clone());
+    answer.notes.extend(result.and_then(|result| Some(format!("{line}: {}.", result.caveat.as_ref()?))));
+    answer.min_exit_code = answer.min_exit_code.max(result.map_or(0, |result| result.exit_code));
+    ran.why_not = ran.why_not.take().or_else(|| Some(result?.failure.as_ref()?.to_string()));
 }
 
-/// Describes the load that a match judges.
+/// Describes the load that a comparison judges.
 fn describe_load(load: LoadKind) -> String {
     let words = load_kind::in_words(load);
     match load {

@@ -7,10 +7,10 @@ use consensus_bench_data::plan::{RowOfRun, Work};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::store::{ProgramError, Store};
 use consensus_bench_data::summary::is_durable;
+use consensus_bench_paired::SideSetup;
 
 use super::questions::{self, Question, grid_position};
-use super::{Rematch, SideRows};
-use crate::pair::MatchSide;
+use super::{RerunOptions, SideRows};
 
 /// A scenario that the overview does not measure itself, but leaves to the comparison.
 #[derive(Clone, Debug, PartialEq)]
@@ -28,26 +28,29 @@ pub(super) struct RerunRow<'a> {
     pub(super) line: String,
     pub(super) row: &'a Row,
     /// The programs of both sides. An error names the side whose program is missing.
-    pub(super) sides: Result<[MatchSide; 2], (&'static str, ProgramError)>,
+    pub(super) sides: Result<[SideSetup; 2], (&'static str, ProgramError)>,
     pub(super) questions: Result<Vec<Question>, &'static str>,
 }
 
 /// Returns the real-time rows that both sides have measured.
 pub(super) fn from_measured<'a>(
-    [a, b]: [SideRows<'a>; 2],
+    [base, head]: [SideRows<'a>; 2],
     comparison: &Comparison,
-    how: &Rematch<'_>,
+    options: &RerunOptions<'_>,
 ) -> Vec<RerunRow<'a>> {
     let compared = BTreeSet::from_iter(comparison.rows.iter().map(|row| &row.name));
-    let mut rows = common_rows(a.recorded, b.recorded);
-    rows.retain(|(name, old, _)| compared.contains(name) && !old.row.work.is_virtual());
-    let subject = |(name, old, new): (String, RowOfRun<'a>, RowOfRun<'a>)| RerunRow {
+    let mut rows = common_rows(base.recorded, head.recorded);
+    rows.retain(|(name, base_row, _)| compared.contains(name) && !base_row.row.work.is_virtual());
+    let subject = |(name, base_row, head_row): (String, RowOfRun<'a>, RowOfRun<'a>)| RerunRow {
         line: name.clone(),
         name,
-        row: old.row,
-        sides: match_side(how.store, "A", a, old)
-            .and_then(|old| Ok([old, match_side(how.store, "B", b, new)?])),
-        questions: questions::for_row(old.row, (how.known)(&old.row.protocol).map(|known| known.order)),
+        row: base_row.row,
+        sides: side_setup(options.store, "A", base, base_row)
+            .and_then(|setup| Ok([setup, side_setup(options.store, "B", head, head_row)?])),
+        questions: questions::for_row(
+            base_row.row,
+            (options.known)(&base_row.row.protocol).map(|known| known.order),
+        ),
     };
     rows.into_iter().map(subject).collect()
 }
@@ -64,18 +67,20 @@ pub(super) fn from_deferred<'a>(
     for Deferred { scenario, protocols } in deferred {
         for (protocol, settings) in protocols {
             let is_it = |one: &RowOfRun| one.row.scenario.name == *scenario && one.row.protocol == *protocol;
-            let Some(old) = baseline.recorded.rows().find(is_it) else {
+            let Some(base_row) = baseline.recorded.rows().find(is_it) else {
                 lacking.push(format!("{scenario} {protocol}"));
                 continue;
             };
-            let new = |program| MatchSide { program, protocol: protocol.clone(), settings: settings.clone() };
+            let head_setup =
+                |program| SideSetup { program, protocol: protocol.clone(), settings: settings.clone() };
             subjects.push(RerunRow {
-                name: name_of(old.row),
+                name: name_of(base_row.row),
                 line: protocol.clone(),
-                row: old.row,
-                sides: match_side(store, "A", baseline, old)
-                    .and_then(|old| Ok([old, new(current_program().map_err(|error| ("B", error))?)])),
-                questions: Ok(questions::for_overview(old.row, has_simulated_outage(protocol))),
+                row: base_row.row,
+                sides: side_setup(store, "A", baseline, base_row).and_then(|setup| {
+                    Ok([setup, head_setup(current_program().map_err(|error| ("B", error))?)])
+                }),
+                questions: Ok(questions::for_overview(base_row.row, has_simulated_outage(protocol))),
             });
         }
     }
@@ -90,18 +95,18 @@ impl RerunRow<'_> {
     }
 }
 
-fn match_side(
+fn side_setup(
     store: &Store,
     name: &'static str,
     side: SideRows<'_>,
     RowOfRun { run, row }: RowOfRun<'_>,
-) -> Result<MatchSide, (&'static str, ProgramError)> {
+) -> Result<SideSetup, (&'static str, ProgramError)> {
     let program = match side.reference {
         Some(reference) => store.program_of(reference, run, row),
         None => current_program(),
     };
     let program = program.map_err(|error| (name, error))?;
-    Ok(MatchSide { program, protocol: row.protocol.clone(), settings: row.settings.clone() })
+    Ok(SideSetup { program, protocol: row.protocol.clone(), settings: row.settings.clone() })
 }
 
 fn current_program() -> Result<std::path::PathBuf, ProgramError> {

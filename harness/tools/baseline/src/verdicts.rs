@@ -1,22 +1,22 @@
-//! Converts the results of matches to grid cells and to the verdicts of a row.
+//! Converts the results of comparisons to grid cells and to the verdicts of a row.
 
 use consensus_bench_compare::answer::{Basis, Cell};
 use consensus_bench_compare::{Change, RanMetric, Verdict};
+use consensus_bench_gate::report::FindingVerdict;
+use consensus_bench_paired::PairedResult;
 
 use super::questions::QuantityColumn;
-use crate::pair::MatchResult;
-use crate::report::FindingVerdict;
 
-/// Returns a quantity's cell, and its verdict for the row if it has one. `played` is `None` if both sides are the same
+/// Returns a quantity's cell, and its verdict for the row if it has one. `result` is `None` if both sides are the same
 /// program.
 pub(super) fn cell_and_metric(
     line: &str,
     asked: &QuantityColumn,
-    played: Option<&MatchResult>,
+    result: Option<&PairedResult>,
 ) -> (Cell, Option<RanMetric>) {
-    let (verdict, basis, pairs) = match played {
+    let (verdict, basis, pairs) = match result {
         None => (Verdict::Same, Basis::SameProgram, 0),
-        Some(played) => verdict_and_basis(asked, played),
+        Some(result) => verdict_and_basis(asked, result),
     };
     let (change, interval) = match basis {
         Basis::Blocks { change, interval, .. } => (change, interval),
@@ -35,12 +35,12 @@ pub(super) fn cell_and_metric(
 
 fn verdict_and_basis(
     QuantityColumn { quantity, .. }: &QuantityColumn,
-    played: &MatchResult,
+    result: &PairedResult,
 ) -> (Verdict, Basis, usize) {
     let (Some(judged), Some(&(before, _))) =
-        (played.metrics.get(quantity.metric), played.medians.get(quantity.metric))
+        (result.metrics.get(quantity.metric), result.medians.get(quantity.metric))
     else {
-        let was_busy = played.was_busy && quantity.needs_quiet && played.failure.is_none();
+        let was_busy = result.was_busy && quantity.needs_quiet && result.failure.is_none();
         return (Verdict::Unknown, if was_busy { Basis::Busy } else { Basis::LeftOut }, 0);
     };
     let verdict = match judged.verdict {

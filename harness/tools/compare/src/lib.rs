@@ -19,7 +19,6 @@ const ONLY_IN_BASE_NOTE: &str = "only A has it";
 
 pub mod answer;
 mod exact;
-pub mod interleave;
 mod judged;
 mod refusal;
 mod released;

@@ -1,6 +1,8 @@
 //! The file in which `calibrate noise` stores how a machine's noise affects paired verdicts. A benchmark that raised a
 //! false alarm there may not block.
 
+mod error_rates;
+
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -9,6 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+pub use self::error_rates::{Study, StudyPlan, study_of};
 use crate::policy::PairedPolicy;
 
 /// The file's name in the folder of a machine's baselines.

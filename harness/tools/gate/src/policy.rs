@@ -1,9 +1,11 @@
 //! The policy that says which findings block a change. It is a committed TOML file, which is parsed and validated
 //! before anything runs.
 
+mod paired;
 mod scenarios;
 mod workspace;
 
+pub use paired::{row, sampling_plan, with_policy_tolerance};
 pub(crate) use workspace::project_folder;
 pub use workspace::workspace_policy;
 

@@ -8,6 +8,7 @@ use consensus_bench_data::exit::{
     EXIT_BASELINE, EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION, EXIT_TOOL, EXIT_UNSAFE,
 };
 use consensus_bench_data::results::{Better, Machine};
+pub use consensus_bench_paired::{FindingVerdict, Shift};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -214,47 +215,6 @@ impl Finding {
     }
 }
 
-/// The verdict of a finding.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum FindingVerdict {
-    /// A guarantee is violated.
-    Unsafe,
-    /// Worse than before by more than the tolerance.
-    Regressed,
-    /// Better than before by more than the tolerance.
-    Improved,
-    /// Different from the committed value and not worse, so the committed value is out of date.
-    Changed,
-    /// The change declares the difference, for example by updating the committed counts, so the reviewer decides.
-    Declared,
-    /// Not worse.
-    Passed,
-    /// Inconclusive.
-    Inconclusive,
-    /// There is nothing to compare with, or the row or metric failed or no longer exists.
-    Missing,
-    /// Only the head has the row or metric.
-    New,
-}
-
-impl FindingVerdict {
-    /// Returns the name used in tables and files.
-    pub fn name(self) -> &'static str {
-        match self {
-            FindingVerdict::Unsafe => "unsafe",
-            FindingVerdict::Regressed => "regressed",
-            FindingVerdict::Improved => "improved",
-            FindingVerdict::Changed => "changed",
-            FindingVerdict::Declared => "declared",
-            FindingVerdict::Passed => "passed",
-            FindingVerdict::Inconclusive => "inconclusive",
-            FindingVerdict::Missing => "missing",
-            FindingVerdict::New => "new",
-        }
-    }
-}
-
 /// The effect of a finding on the overall verdict.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
@@ -266,23 +226,6 @@ pub enum Effect {
     Warn,
     /// The metric is not judged.
     Ignore,
-}
-
-/// A relative change, measured block by block.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Shift {
-    /// Head divided by base, minus 1: the Hodges-Lehmann estimate over the logarithms of the pairs' ratios.
-    pub relative: f64,
-    /// Lower end of its 95 % interval.
-    pub lower: f64,
-    /// Upper end.
-    pub upper: f64,
-    /// The two-sided p-value of the signed-rank test, adjusted for the number of suspected changes.
-    pub p: f64,
-    /// Pairs of blocks.
-    pub pairs: usize,
-    /// The relative change that this many pairs with this spread detect in 80 of 100 cases.
-    pub detectable: f64,
 }
 
 /// The comparison of the base with a byte-identical copy of itself, in the same run.

@@ -7,17 +7,19 @@ use super::Frame;
 const STANDARD_CRATES: [&str; 3] = ["alloc", "core", "std"];
 
 /// The packages whose folder has a different name, by the end of the folder's path.
-const PACKAGES_BY_FOLDER: [(&str, &str); 25] = [
+const PACKAGES_BY_FOLDER: [(&str, &str); 27] = [
     ("/harness", "consensus-bench"),
     ("/harness/command", "consensus-bench-command"),
     ("/harness/data", "consensus-bench-data"),
     ("/harness/features", "consensus-bench-features"),
     ("/harness/load", "consensus-bench-load"),
     ("/harness/mcp", "consensus-bench-mcp"),
+    ("/harness/paired", "consensus-bench-paired"),
     ("/harness/run", "consensus-bench-run"),
     ("/harness/stats", "consensus-bench-stats"),
     ("/harness/table", "consensus-bench-table"),
     ("/harness/tools/advise", "consensus-bench-advise"),
+    ("/harness/tools/baseline", "consensus-bench-baseline"),
     ("/harness/tools/compare", "consensus-bench-compare"),
     ("/harness/tools/exchange", "consensus-bench-exchange"),
     ("/harness/tools/explore", "consensus-bench-explore"),

@@ -10,18 +10,19 @@ use consensus_bench_data::child::ask;
 use consensus_bench_data::plan::Lifespan;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::quantity::{count, in_unit};
-use consensus_bench_profile::{ThreadSampling, inclusive_samples, stacks_of, take_profile};
+use consensus_bench_paired::fresh_life::request_life;
+use consensus_bench_paired::request::{BlockLoad, ChildRequest, RowBlock};
+use consensus_bench_paired::{
+    BASE, ComparisonLoad, HEAD, PairedComparison, PairedResult, Quantity, ROW_BLOCK_TIMEOUT, SideSetup,
+};
 use consensus_bench_run::life::{Life, Pause};
 use consensus_bench_run::run::RunError;
 use consensus_bench_run::suite::Suite;
 use serde::{Deserialize, Serialize};
 
-use super::decision::MatchResult;
-use super::match_plan::{BASE, HEAD, Match, MatchLoad, MatchSide};
-use super::matches::MATCH_BLOCK_TIMEOUT;
-use super::quantity::Quantity;
-use crate::life::request_life;
-use crate::part::{BlockLoad, Part, RowBlock};
+use crate::culprits::inclusive_samples;
+use crate::sampling::ThreadSampling;
+use crate::take::{stacks_of, take_profile};
 
 /// The seconds for which each side samples. The kernel often allows only 250 samples a second.
 const PROFILE_S: f64 = 4.0;
@@ -34,7 +35,7 @@ const MIN_RELATIVE_Z_SCORE: f64 = 0.8;
 
 /// The samples of a profile.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Samples {
+pub struct FunctionSamples {
     all: u64,
     /// The samples of the most frequently sampled functions.
     functions: BTreeMap<String, u64>,
@@ -44,38 +45,40 @@ pub(crate) struct Samples {
 }
 
 /// Profiles the load of a block in this process.
-pub(crate) fn sample_block(suite: &Suite, block: &RowBlock, seconds: f64) -> Result<Samples, RunError> {
+pub fn sample_block(suite: &Suite, block: &RowBlock, seconds: f64) -> Result<FunctionSamples, RunError> {
     let load = match block.load {
         BlockLoad::Closed { clients, .. } | BlockLoad::Saturated { clients, .. } => {
             LoadKind::Closed { clients }
         }
         BlockLoad::Open { rate_per_s, .. } => LoadKind::Open { rate_per_s },
-        BlockLoad::Heap { .. } | BlockLoad::Fault => return Ok(Samples::default()),
+        BlockLoad::Heap { .. } | BlockLoad::Fault => return Ok(FunctionSamples::default()),
     };
     let (pair, folder) = block.prepare(suite)?;
     let taken = take_profile(&pair, load.into(), Duration::from_secs_f64(seconds), folder.path());
     let taken = taken.map_err(|error| RunError::Failed(error.to_string()))?;
     let (within, profile) = (inclusive_samples(stacks_of(&taken)), taken.attribution);
     let functions = profile.functions.into_iter().map(|share| (share.of, share.samples)).collect();
-    Ok(Samples { all: profile.sampling.samples, functions, within })
+    Ok(FunctionSamples { all: profile.sampling.samples, functions, within })
 }
 
 /// Returns the causes of a quantity that got worse, one per line. `debug_program` is the head's program with its debug
 /// sections.
-pub(crate) fn find_causes(
-    spec: &Match,
+pub fn find_causes(
+    spec: &PairedComparison,
     quantity: &Quantity,
-    played: &MatchResult,
+    result: &PairedResult,
     debug_program: &Path,
 ) -> Vec<String> {
-    let grown = match (spec.load, &played.head_life) {
-        (MatchLoad::Life(span), Some((life, Some(pause)))) if quantity.metric == Quantity::PAUSE.metric => {
+    let grown = match (spec.load, &result.head_life) {
+        (ComparisonLoad::Life(span), Some((life, Some(pause))))
+            if quantity.metric == Quantity::PAUSE.metric =>
+        {
             return vec![describe_pause(pause, spec, (span, life), debug_program)];
         }
-        (MatchLoad::Life(span), Some((life, _))) if quantity.metric == Quantity::AGED_CPU.metric => {
+        (ComparisonLoad::Life(span), Some((life, _))) if quantity.metric == Quantity::AGED_CPU.metric => {
             grown_with_age(spec, span, life)
         }
-        _ if quantity.metric == Quantity::CPU.metric => grown_in_blocks(spec, played),
+        _ if quantity.metric == Quantity::CPU.metric => grown_in_blocks(spec, result),
         _ => None,
     };
     let line = |(function, ns): (String, f64)| format!("+{} per commit in {function}", in_unit(ns, "ns"));
@@ -89,7 +92,7 @@ fn span_ending_after(commands: u64, span: Lifespan) -> Lifespan {
 
 fn describe_pause(
     pause: &Pause,
-    spec: &Match,
+    spec: &PairedComparison,
     (span, life): (Lifespan, &Life),
     debug_program: &Path,
 ) -> String {
@@ -107,51 +110,55 @@ fn describe_pause(
     )
 }
 
-fn grown_with_age(spec: &Match, span: Lifespan, life: &Life) -> Option<Vec<(String, f64)>> {
+fn grown_with_age(spec: &PairedComparison, span: Lifespan, life: &Life) -> Option<Vec<(String, f64)>> {
     let aged = life.old_age()?;
     let commands = (life.slice_commands * aged.len() as u64) as f64;
-    let sample = |player: &MatchSide| {
+    let sample = |setup: &SideSetup| {
         let lived = request_life(
-            &player.program,
-            spec.life_request(player, span_ending_after(life.commands(), span), Some(aged.clone())),
+            &setup.program,
+            spec.life_request(setup, span_ending_after(life.commands(), span), Some(aged.clone())),
         )
         .ok()?;
         let ns = 1e9 * lived.samples as f64 / f64::from(ThreadSampling::PER_S) / commands;
-        Some((Samples { all: lived.samples, within: lived.within, ..Samples::default() }, ns))
+        Some((FunctionSamples { all: lived.samples, within: lived.within, ..FunctionSamples::default() }, ns))
     };
     // Run the sides one after the other, because these samples follow the wall clock.
-    let ((before, before_ns), (after, after_ns)) = (sample(&spec.base)?, sample(&spec.head)?);
-    Some(grown_functions([&before, &after], [before_ns, after_ns]))
+    let ((base, base_ns), (head, head_ns)) = (sample(&spec.base)?, sample(&spec.head)?);
+    Some(grown_functions([&base, &head], [base_ns, head_ns]))
 }
 
 /// Returns the functions that grew, or `None` if a side can't profile itself.
-fn grown_in_blocks(spec: &Match, played: &MatchResult) -> Option<Vec<(String, f64)>> {
-    let (before, _) = *played.medians.get(Quantity::CPU.metric)?;
-    let cpu_ns = [before, before * (1.0 + played.metrics.get(Quantity::CPU.metric)?.shift.relative)];
+fn grown_in_blocks(spec: &PairedComparison, result: &PairedResult) -> Option<Vec<(String, f64)>> {
+    let (base, _) = *result.medians.get(Quantity::CPU.metric)?;
+    let cpu_ns = [base, base * (1.0 + result.metrics.get(Quantity::CPU.metric)?.shift.relative)];
     let loads = match spec.load {
-        MatchLoad::Timed(load) => vec![BlockLoad::new(load, 0, PROFILE_S)],
+        ComparisonLoad::Timed(load) => vec![BlockLoad::new(load, 0, PROFILE_S)],
         // Earlier versions know only the second load.
-        MatchLoad::Saturated(clients) => {
+        ComparisonLoad::Saturated(clients) => {
             vec![BlockLoad::Saturated { clients, commits: 0 }, BlockLoad::Closed { clients, commits: 0 }]
         }
-        MatchLoad::Life(_) | MatchLoad::Fixed(..) => return None,
+        ComparisonLoad::Life(_) | ComparisonLoad::Fixed(..) => return None,
     };
     let sample = |side| {
-        let player = if side == HEAD { &spec.head } else { &spec.base };
-        let part =
-            |&load| Part::Profile { block: Box::new(spec.block_request(player, load)), seconds: PROFILE_S };
-        loads.iter().find_map(|load| ask::<Samples>(&player.program, &part(load), MATCH_BLOCK_TIMEOUT).ok())
+        let setup = if side == HEAD { &spec.head } else { &spec.base };
+        let part = |&load| ChildRequest::Profile {
+            block: Box::new(spec.block_request(setup, load)),
+            seconds: PROFILE_S,
+        };
+        loads
+            .iter()
+            .find_map(|load| ask::<FunctionSamples>(&setup.program, &part(load), ROW_BLOCK_TIMEOUT).ok())
     };
     Some(grown_functions([&sample(BASE)?, &sample(HEAD)?], cpu_ns))
 }
 
 /// Returns the functions that grew, with the added nanoseconds per commit. Functions of the code under test are
 /// preferred over all others.
-fn grown_functions([before, after]: [&Samples; 2], cpu_ns: [f64; 2]) -> Vec<(String, f64)> {
-    let among = |functions_of: fn(&Samples) -> &BTreeMap<String, u64>, is_complete: bool| {
+fn grown_functions([base, head]: [&FunctionSamples; 2], cpu_ns: [f64; 2]) -> Vec<(String, f64)> {
+    let among = |functions_of: fn(&FunctionSamples) -> &BTreeMap<String, u64>, is_complete: bool| {
         // The cost and its variance. An unlisted function may have as many samples as the least sampled function in the
         // list.
-        let cost = |samples: &Samples, function: &str, cpu_ns: f64| {
+        let cost = |samples: &FunctionSamples, function: &str, cpu_ns: f64| {
             let seen = functions_of(samples)
                 .get(function)
                 .or(functions_of(samples).values().min().filter(|_| !is_complete));
@@ -159,18 +166,17 @@ fn grown_functions([before, after]: [&Samples; 2], cpu_ns: [f64; 2]) -> Vec<(Str
             (per_sample * seen, per_sample.powi(2) * seen.max(1.0))
         };
         let growth = |function: &String| {
-            let (old, new) = (cost(before, function, cpu_ns[0]), cost(after, function, cpu_ns[1]));
-            (function.clone(), new.0 - old.0, (new.0 - old.0) / (old.1 + new.1).sqrt())
+            let (base, head) = (cost(base, function, cpu_ns[0]), cost(head, function, cpu_ns[1]));
+            (function.clone(), head.0 - base.0, (head.0 - base.0) / (base.1 + head.1).sqrt())
         };
-        let mut grown = Vec::from_iter(functions_of(after).keys().map(growth));
+        let mut grown = Vec::from_iter(functions_of(head).keys().map(growth));
         grown.sort_by(|a, b| b.2.total_cmp(&a.2));
         let least = MIN_Z_SCORE.max(MIN_RELATIVE_Z_SCORE * grown.first().map_or(0.0, |best| best.2));
         let certain =
             grown.into_iter().take(MAX_NAMED_FUNCTIONS).filter(|(.., certainty)| *certainty > least);
         Vec::from_iter(certain.map(|(function, ns, _)| (function, ns)))
     };
-    let of_author =
-        if before.within.is_empty() { Vec::new() } else { among(|samples| &samples.within, true) };
+    let of_author = if base.within.is_empty() { Vec::new() } else { among(|samples| &samples.within, true) };
     if of_author.is_empty() { among(|samples| &samples.functions, false) } else { of_author }
 }
 
@@ -178,8 +184,8 @@ fn grown_functions([before, after]: [&Samples; 2], cpu_ns: [f64; 2]) -> Vec<(Str
 mod tests {
     use super::*;
 
-    fn samples(functions: &[(&str, u64)]) -> Samples {
-        Samples {
+    fn samples(functions: &[(&str, u64)]) -> FunctionSamples {
+        FunctionSamples {
             all: 1_000,
             functions: functions.iter().map(|&(name, count)| (name.into(), count)).collect(),
             within: BTreeMap::new(),
@@ -188,19 +194,19 @@ mod tests {
 
     #[test]
     fn a_function_whose_callees_grew_is_named_and_its_callers_are_not() {
-        let within = |functions| Samples { within: samples(functions).functions, ..samples(&[]) };
-        let (before, after) =
+        let within = |functions| FunctionSamples { within: samples(functions).functions, ..samples(&[]) };
+        let (base, head) =
             (within(&[("receive", 500), ("decode", 60)]), within(&[("receive", 545), ("decode", 145)]));
-        let [(name, ns)] = &grown_functions([&before, &after], [1_000.0, 1_100.0])[..] else { panic!() };
+        let [(name, ns)] = &grown_functions([&base, &head], [1_000.0, 1_100.0])[..] else { panic!() };
         assert_eq!((name.as_str(), ns.round()), ("decode", 100.0));
     }
 
     #[test]
     fn only_growth_beyond_the_sampling_error_is_named() {
-        let before = samples(&[("step", 600), ("send", 398), ("tick", 2)]);
-        let after = samples(&[("step", 560), ("send", 350), ("audit", 90)]);
-        let [(name, ns)] = &grown_functions([&before, &after], [1_000.0, 1_100.0])[..] else { panic!() };
+        let base = samples(&[("step", 600), ("send", 398), ("tick", 2)]);
+        let head = samples(&[("step", 560), ("send", 350), ("audit", 90)]);
+        let [(name, ns)] = &grown_functions([&base, &head], [1_000.0, 1_100.0])[..] else { panic!() };
         assert_eq!((name.as_str(), ns.round()), ("audit", 97.0));
-        assert_eq!(grown_functions([&before, &before], [1_000.0, 1_010.0]), []);
+        assert_eq!(grown_functions([&base, &base], [1_000.0, 1_010.0]), []);
     }
 }

@@ -9,11 +9,11 @@ use consensus_bench_data::results::{Cell, Change, Recommendation, ScenarioResult
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::ExactPlan;
 use consensus_bench_load::load_kind::LoadKind;
+use consensus_bench_paired::MIN_PAIRS;
 use consensus_bench_run::job::deployed;
 use consensus_bench_run::run::{Limits, Pair};
 use consensus_bench_run::suite::Suite;
 
-use super::blocks::MIN_ROUNDS;
 use super::side_by_side::side_by_side_until;
 use super::{Goal, Plan, SettingValues, SideBySide, Trial, TrialError, Verdict};
 
@@ -92,7 +92,7 @@ fn trial_status(found: &SideBySide, plan: &Plan) -> Status {
         (Verdict::Undecided, Some(effect)) => Status::Inconclusive { effect, disturbed },
         // Neither a busy machine nor a lack of time is evidence against a setting.
         (_, None) if is_disturbed || found.rounds < plan.rounds => Status::Untested,
-        (_, None) if found.rounds < MIN_ROUNDS => {
+        (_, None) if found.rounds < MIN_PAIRS => {
             Status::Refused { reason: format!("{} rounds are too few for an interval", found.rounds) }
         }
         (_, None) => Status::Refused {

@@ -3,16 +3,15 @@
 use std::path::Path;
 use std::time::Duration;
 
-use consensus_bench_data::results::{Better, Class, Metric, ScenarioResult};
-use consensus_bench_run::block::{BlockShape, launch_serving, measure_closed, measure_open, require_safe};
+use consensus_bench_data::results::{Better, Class, Metric};
+use consensus_bench_paired::{WARM_UP_SHARE, open_loop};
+use consensus_bench_run::block::{BlockShape, launch_serving, measure_closed, require_safe};
 use consensus_bench_run::measure::disturbances;
 use consensus_bench_run::run::{Pair, RunError};
 use consensus_bench_stats::nearest_rank;
 
 use super::Sample;
 
-/// The length of the warm-up that precedes a block, as a share of the block's length.
-const WARM_UP_SHARE: f64 = 0.25;
 /// The commands per client in the pilot round that estimates the cluster's speed.
 const PILOT_COMMANDS_PER_CLIENT: u64 = 4;
 /// The minimum number of commands per client in a block. With fewer, some clients would be idle.
@@ -77,14 +76,4 @@ pub(super) fn sample_open_loop(
         success: metric("success_ratio").unwrap_or(0.0),
         disturbed: result.disturbed,
     })
-}
-
-/// Runs an open loop at this rate on a fresh cluster, in the same way as any scenario.
-pub fn open_loop(
-    pair: &Pair,
-    rate_per_s: f64,
-    length: Duration,
-    folder: &Path,
-) -> Result<ScenarioResult, RunError> {
-    measure_open(pair, rate_per_s, length.mul_f64(WARM_UP_SHARE), length, folder)
 }

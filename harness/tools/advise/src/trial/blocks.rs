@@ -4,14 +4,11 @@
 use std::collections::BTreeMap;
 
 use consensus_bench_data::results::{Better, Effect};
-use consensus_bench_stats::{hodges_lehmann, hodges_lehmann_interval, log_ratios, median, signed_rank_p};
+use consensus_bench_paired::{BASE, HEAD, LogShift, MIN_PAIRS};
+use consensus_bench_stats::median;
 
 use super::{P99Target, Sample, SideBySide, Trial, Verdict};
 
-/// The minimum number of rounds for a confidence interval.
-pub(super) const MIN_ROUNDS: usize = 6;
-pub(super) const BASE: usize = 0;
-pub(super) const HEAD: usize = 1;
 /// After this many rounds without a usable pair, a trial that is short of time gives up.
 const GIVE_UP_ROUNDS: usize = 3;
 /// The metric that latency targets apply to.
@@ -34,8 +31,8 @@ impl Blocks {
     /// disturbed.
     pub(super) fn wants_round(&self, planned: usize) -> bool {
         let (ran, undisturbed) = (self.rounds.len(), self.undisturbed().count());
-        let is_in_reach = undisturbed + (2 * planned).saturating_sub(ran) >= MIN_ROUNDS;
-        ran < planned || (planned >= MIN_ROUNDS && (1..MIN_ROUNDS).contains(&undisturbed) && is_in_reach)
+        let is_in_reach = undisturbed + (2 * planned).saturating_sub(ran) >= MIN_PAIRS;
+        ran < planned || (planned >= MIN_PAIRS && (1..MIN_PAIRS).contains(&undisturbed) && is_in_reach)
     }
 
     /// Returns whether the first rounds gave no undisturbed pair of values for a metric.
@@ -51,7 +48,7 @@ impl Blocks {
     /// Judges the undisturbed rounds. If they are too few, the numbers cover all rounds but lead to no verdict.
     pub(super) fn judge(&self, trial: &Trial, refused: Option<String>) -> SideBySide {
         let undisturbed = Vec::from_iter(self.undisturbed());
-        let decides = undisturbed.len() >= MIN_ROUNDS.min(self.rounds.len());
+        let decides = undisturbed.len() >= MIN_PAIRS.min(self.rounds.len());
         let counted = if decides { undisturbed } else { self.rounds.iter().collect() };
         let basis = |pairs: usize| {
             let time = if trial.is_virtual() { "virtual time" } else { "real time" };
@@ -68,7 +65,7 @@ impl Blocks {
             verdict: Verdict::Undecided,
             effect: effects.iter().find(|effect| effect.metric == goal).cloned(),
             effects,
-            p: signed_rank_p(&log_ratios(&metric_pairs(goal, &counted))),
+            p: LogShift::new(&metric_pairs(goal, &counted)).map_or(1.0, |shift| shift.p),
             rounds: self.rounds.len(),
             failed: self.failed,
             disturbed: self.disturbances(),
@@ -126,8 +123,8 @@ fn metric_pairs(metric: &str, rounds: &[&BlockPair]) -> Vec<(f64, f64)> {
 /// Returns the change's effect on a metric: the Hodges-Lehmann estimate over the logarithms of the pairs' ratios, with
 /// the interval of the signed-rank test.
 fn effect_on(metric: &str, rounds: &[&BlockPair], basis: impl Fn(usize) -> String) -> Option<Effect> {
-    let logs = log_ratios(&metric_pairs(metric, rounds));
-    let (estimate, (lower, upper)) = (hodges_lehmann(&logs)?, hodges_lehmann_interval(&logs)?);
+    let LogShift { logs, estimate, interval, .. } = LogShift::new(&metric_pairs(metric, rounds))?;
+    let (lower, upper) = interval?;
     Some(Effect {
         metric: metric.into(),
         ratio: estimate.exp(),
@@ -145,7 +142,7 @@ fn verdict(trial: &Trial, found: &SideBySide) -> Verdict {
         // Six failures in six rounds without the change, and none with it, are unlikely enough by chance for the
         // interval's confidence level.
         let only_changed_serves = found.failed == [found.rounds, 0];
-        let enough = found.rounds >= MIN_ROUNDS;
+        let enough = found.rounds >= MIN_PAIRS;
         return if only_changed_serves && enough { Verdict::Better } else { Verdict::Undecided };
     };
     // Meeting the latency target takes precedence over the goal, provided that the p99 improved significantly.

@@ -41,9 +41,9 @@ use consensus_bench_run::subject::{single_load_refusal, with_sweep_size};
 pub use advised::{goal_of, pair_of, verify};
 #[doc(hidden)]
 pub use advised::{pair_for_row, try_out};
-pub use block::open_loop;
 pub use consensus_bench_data::results::{Goal, Sample, SettingValues};
 pub use consensus_bench_load::load_kind::LoadKind;
+pub use consensus_bench_paired::open_loop;
 pub use side_by_side::{Plan, SideBySide, Verdict, side_by_side};
 pub use target::{P99Target, TargetError};
 pub use twin::{NOMINAL, TwinCosts, twin};

@@ -5,14 +5,15 @@ use std::time::{Duration, Instant};
 
 use crate::measured::Shift;
 use consensus_bench_data::results::{Better, Effect};
+use consensus_bench_paired::interleave::{Round, Sides, Stage, interleave};
+use consensus_bench_paired::{BASE, HEAD};
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::run::{Pair, RunError};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::blocks::{BASE, Blocks, HEAD, metric_median, p99_if_missed};
+use super::blocks::{Blocks, metric_median, p99_if_missed};
 use super::{P99Target, Sample, SettingValues, Trial, TrialError};
-use consensus_bench_compare::interleave::{Round, Sides, Stage, interleave};
 
 /// The factor by which a metric must get worse to count as a price of the change.
 const MIN_PRICE_FACTOR: f64 = 1.05;

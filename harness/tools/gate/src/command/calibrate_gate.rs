@@ -7,9 +7,8 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use crate::gate::policy::{PairedPolicy, Policy};
 use crate::gate::report::Tier;
 use crate::gate::{CLIENTS, PAIRED_METRICS, blocked_unmeasured, false_verdicts, row};
-use crate::pair::{
-    Arm, Arms, BenchNoise, BlockSpec, NOISE_FILE, NOISE_SCHEMA_VERSION, Noise, NoiseError, Round, Rules,
-    Study, StudyPlan, burn_ns, calibrate_commits, cpu_per_commit_ns, run_round, study_of,
+use crate::noise::{
+    BenchNoise, NOISE_FILE, NOISE_SCHEMA_VERSION, Noise, NoiseError, Study, StudyPlan, study_of,
 };
 use clap::Args;
 use clap::builder::StringValueParser;
@@ -21,6 +20,10 @@ use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_data::store::Store;
 use consensus_bench_load::interrupt;
 use consensus_bench_model::calibration::{make_room, reason_to_replace};
+use consensus_bench_paired::{
+    BlockProgram, BlockPrograms, BlockSpec, NamedBlocks, Rules, burn_ns, calibrate_commits,
+    cpu_per_commit_ns, run_round,
+};
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_stats::median;
 use consensus_bench_table::{Table, quantity};
@@ -97,7 +100,7 @@ impl CalibrateGate {
             note!("Ctrl-C will not work between blocks: {error}");
         }
         let line = step_line();
-        let mut recorded: BTreeMap<String, Vec<Round>> = BTreeMap::new();
+        let mut recorded: BTreeMap<String, Vec<NamedBlocks>> = BTreeMap::new();
         for protocol in &protocols {
             let (arms, spec) = self.arms(suite.get(protocol)?, &policy)?;
             let rounds = self.record_rounds((&arms, &spec), |what| line.set_message(what))?;
@@ -124,7 +127,7 @@ impl CalibrateGate {
     }
 
     /// Describes how often a gate would have blocked without the noise file, as on a CI service's machine.
-    fn describe_uncalibrated_gate(&self, protocol: &str, rounds: &[Round], policy: &Policy) -> String {
+    fn describe_uncalibrated_gate(&self, protocol: &str, rounds: &[NamedBlocks], policy: &Policy) -> String {
         let windows = self.windows as usize;
         let blocked = |&effect: &f64| {
             let arm = slower_arm_name(effect);
@@ -132,8 +135,8 @@ impl CalibrateGate {
                 blocked_unmeasured(protocol, rounds, [BASE, COPY, &arm], policy, (windows, USUAL_SEED))?;
             // Show the measured slowdown too: threads that never sleep do the extra work in time that they would have
             // spent polling.
-            let cpu = |round: &Round, arm: &str| round.get(arm)?.cpu_ns_per_commit;
-            let more = |round: &Round| Some(100.0 * (cpu(round, &arm)? / cpu(round, BASE)? - 1.0));
+            let cpu = |round: &NamedBlocks, arm: &str| round.get(arm)?.cpu_ns_per_commit;
+            let more = |round: &NamedBlocks| Some(100.0 * (cpu(round, &arm)? / cpu(round, BASE)? - 1.0));
             let seen = median(&mut rounds.iter().filter_map(more).collect::<Vec<f64>>());
             let seen = seen.map_or(String::new(), |seen| format!(" (measured: {seen:+.1} %)"));
             Some(format!("+{:.0} %{seen}: {blocked} of {windows} windows", 100.0 * effect))
@@ -177,7 +180,11 @@ impl CalibrateGate {
 
     /// Returns the arms and the block that they all run. Each arm is this program: the base, its copy, and one slowed
     /// version per effect.
-    fn arms(&self, registration: &Registration, policy: &Policy) -> Result<(Arms, BlockSpec), Failure> {
+    fn arms(
+        &self,
+        registration: &Registration,
+        policy: &Policy,
+    ) -> Result<(BlockPrograms, BlockSpec), Failure> {
         let (protocol, is_apart) = (registration.name.as_str(), is_program(&*registration.protocol));
         if is_apart && self.effects.iter().any(|&effect| effect > 0.0) {
             note!(
@@ -186,7 +193,7 @@ impl CalibrateGate {
         }
         let program = std::env::current_exe()
             .map_err(|error| Failure::tool(format!("can't find this program's path: {error}")))?;
-        let arm = |name: String, burn| Arm { name, program: program.clone(), burn };
+        let arm = |name: String, burn| BlockProgram { name, program: program.clone(), burn };
         let base = arm(BASE.into(), 0);
         let commits = calibrate_commits(&base, protocol, CLIENTS, policy.paired.block_ms)?;
         let spec = BlockSpec { protocol: protocol.into(), clients: CLIENTS, commits, burn: 0 };
@@ -196,14 +203,14 @@ impl CalibrateGate {
             arm(slower_arm_name(effect), iterations)
         });
         let arms = [base.clone(), arm(COPY.into(), 0)].into_iter().chain(slower).collect();
-        Ok((Arms { arms, seed: USUAL_SEED }, spec))
+        Ok((BlockPrograms { arms, seed: USUAL_SEED }, spec))
     }
 
     fn record_rounds(
         &self,
-        (arms, spec): (&Arms, &BlockSpec),
+        (arms, spec): (&BlockPrograms, &BlockSpec),
         progress: impl Fn(String),
-    ) -> Result<Vec<Round>, Failure> {
+    ) -> Result<Vec<NamedBlocks>, Failure> {
         let started = Instant::now();
         let mut rounds = Vec::new();
         for round in 0..self.rounds {
@@ -219,7 +226,7 @@ impl CalibrateGate {
         Ok(rounds)
     }
 
-    fn study(&self, protocol: &str, rounds: &[Round], policy: &Policy) -> BTreeMap<String, BenchNoise> {
+    fn study(&self, protocol: &str, rounds: &[NamedBlocks], policy: &Policy) -> BTreeMap<String, BenchNoise> {
         let slower: Vec<(String, f64)> = self.effects.iter().map(|&by| (slower_arm_name(by), by)).collect();
         let of_metric = |(metric, _, better): (&str, &str, _)| {
             let tolerance = policy.ruling(Tier::Paired, &row(protocol), metric).tolerance;

@@ -1,6 +1,5 @@
 //! The commands of this tool, and the exit codes of its errors.
 
-pub mod block;
 pub mod calibrate_gate;
 pub mod coverage;
 pub mod gate;
@@ -8,11 +7,10 @@ pub mod prove;
 
 use consensus_bench_command::exit_codes;
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE, exit_code_of_file};
-use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
 
 use crate::gate::output::OutputError;
 use crate::gate::{CoverageError, GateError, ProveError};
-use crate::pair::{NoiseError, PairError};
+use crate::noise::NoiseError;
 use crate::policy::PolicyError;
 
 exit_codes! {
@@ -24,9 +22,5 @@ exit_codes! {
     NoiseError {
         NoiseError::File(error) => exit_code_of_file(error),
         NoiseError::OtherMachine { .. } => EXIT_BASELINE,
-    }
-    PairError {
-        PairError::Interrupted => EXIT_INTERRUPTED,
-        _ => EXIT_TOOL,
     }
 }

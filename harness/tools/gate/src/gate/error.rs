@@ -8,13 +8,14 @@ use consensus_bench_data::scenario::ScenarioError;
 use consensus_bench_data::store::StoreError;
 use consensus_bench_explore::ExploreError;
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
+use consensus_bench_paired::PairError;
 use consensus_bench_run::suite::SuiteError;
 use thiserror::Error;
 
 use super::instructions_error::InstructionsError;
 use super::options::{BASE, HEAD};
 use super::source::SourceError;
-use crate::pair::{NoiseError, PairError};
+use crate::noise::NoiseError;
 use crate::policy::PolicyError;
 
 /// The reason why there is no report.

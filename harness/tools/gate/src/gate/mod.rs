@@ -38,9 +38,9 @@ mod tiers;
 mod time;
 mod values;
 
-pub use crate::pair::PAIRED_METRICS;
 pub use crate::{policy, report};
 pub use consensus_bench_data::output::as_typed;
+pub use consensus_bench_paired::PAIRED_METRICS;
 pub use counting::{Counted, Counts, count, counted_plans, reason_not_countable, scenarios_of};
 pub(crate) use coverage::{CoverageError, measure_coverage};
 pub use error::GateError;
@@ -48,8 +48,8 @@ pub use exact::judge_counts;
 pub(crate) use named::compare_programs_on;
 pub use named::{false_verdicts, run_named_pair};
 pub use options::{GateOptions, head_target};
-pub(crate) use paired::are_stripped_identical;
-pub use paired::{CLIENTS, Contest, blocked_unmeasured, judge_contest, row};
+pub use paired::are_stripped_identical;
+pub use paired::{CLIENTS, ProgramComparison, blocked_unmeasured, judge_programs, row};
 pub use prove::{
     Conformance, FailedTest, Library, PROOF_SCHEMA_VERSION, Patch, PatchError, Proof, ProofVerdict,
     ProveError, ProveOptions, SCHEDULES, prove,
@@ -57,6 +57,6 @@ pub use prove::{
 pub(crate) use run::hang_report;
 pub use run::{Programs, run_gate, run_pair};
 pub use safety::judge_safety;
-pub(crate) use safety::run_schedules;
+pub use safety::run_schedules;
 pub use targets::judge_targets;
 pub use values::{Known, Reference, judge_values};

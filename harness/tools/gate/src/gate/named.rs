@@ -7,6 +7,10 @@ use std::time::Instant;
 use consensus_bench_data::exit::{EXIT_TOOL, EXIT_UNSAFE};
 use consensus_bench_data::scenario::{Scenario, USUAL_SEED};
 use consensus_bench_load::load_kind::LoadKind;
+use consensus_bench_paired::{
+    ComparisonLoad, PairError, PairedComparison, Quantity, SamplingPlan, SideSetup, count_false_alarms,
+    run_comparisons,
+};
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::suite::{Registration, Suite};
 
@@ -16,10 +20,7 @@ use super::paired::{list_protocols, paired_finding};
 use super::run::{Programs, gate_report};
 use super::sides::io_error;
 use super::tiers::{empty_report, mark_not_run_if_empty, unfinished, violation_report};
-use crate::pair::{
-    Match, MatchLoad, MatchPlan, MatchSide, PairError, Quantity, count_false_alarms, row, run_matches,
-};
-use crate::policy::PairedPolicy;
+use crate::policy::{PairedPolicy, row, sampling_plan, with_policy_tolerance};
 use crate::report::{GateReport, Side, Tier, TierReport};
 
 const BUSY_NOTE: &str = "the machine was too busy for anything but CPU time";
@@ -33,8 +34,8 @@ pub fn run_named_pair(
     options: &GateOptions,
     progress: impl Fn(&str),
 ) -> Result<GateReport, GateError> {
-    let ruled = |quantity: Quantity| quantity.with_policy_tolerance(&options.policy, &head.name);
-    let (one, plan) = match_and_plan([base, head], scenario, &options.policy.paired, ruled)?;
+    let ruled = |quantity: Quantity| with_policy_tolerance(quantity, &options.policy, &head.name);
+    let (one, plan) = comparison_and_plan([base, head], scenario, &options.policy.paired, ruled)?;
     let side = |one: &Registration| Side {
         name: format!("{} ({})", one.name, one.protocol.descriptor().implementation),
         commit: None,
@@ -50,47 +51,47 @@ pub(crate) fn compare_programs_on(
     options: &GateOptions,
     progress: impl Fn(&str),
 ) -> Result<GateReport, GateError> {
-    let (mut matches, mut plan) = (Vec::new(), MatchPlan::new(options.policy.paired.clone(), USUAL_SEED));
+    let (mut comparisons, mut plan) = (Vec::new(), sampling_plan(&options.policy.paired, USUAL_SEED));
     let whole = |path: &Path| path.canonicalize().map_err(|source| io_error(path, source));
     let (base, head) = (whole(&programs.base)?, whole(&programs.head)?);
     let known = [list_protocols(&base, BASE)?, list_protocols(&head, HEAD)?];
     for one in
         suite.all().iter().filter(|one| known.iter().all(|side| side.contains(&(one.name.clone(), true))))
     {
-        let ruled = |quantity: Quantity| quantity.with_policy_tolerance(&options.policy, &one.name);
-        let (mut found, own_plan) = match_and_plan([one, one], scenario, &options.policy.paired, ruled)?;
+        let ruled = |quantity: Quantity| with_policy_tolerance(quantity, &options.policy, &one.name);
+        let (mut found, own_plan) = comparison_and_plan([one, one], scenario, &options.policy.paired, ruled)?;
         (found.base.program, found.copy, found.head.program) = (base.clone(), base.clone(), head.clone());
         found.name.clone_from(&one.name);
-        matches.push(found);
+        comparisons.push(found);
         plan = if is_server(&*one.protocol) { own_plan } else { plan };
     }
     let side = |path: &PathBuf| Side { name: path.display().to_string(), commit: None };
-    run_and_report(&matches, &plan, options, [&programs.base, &programs.head].map(side), progress)
+    run_and_report(&comparisons, &plan, options, [&programs.base, &programs.head].map(side), progress)
 }
 
 fn run_and_report(
-    matches: &[Match],
-    plan: &MatchPlan,
+    comparisons: &[PairedComparison],
+    plan: &SamplingPlan,
     options: &GateOptions,
     [base, head]: [Side; 2],
     progress: impl Fn(&str),
 ) -> Result<GateReport, GateError> {
     let (started, mut tier) = (Instant::now(), empty_report(Tier::Paired));
-    let all_played = run_matches(matches, plan, progress);
-    let has_violation = all_played.iter().any(|played| played.exit_code == EXIT_UNSAFE);
-    for (one, played) in matches.iter().zip(all_played) {
+    let results = run_comparisons(comparisons, plan, progress);
+    let has_violation = results.iter().any(|result| result.exit_code == EXIT_UNSAFE);
+    for (one, result) in comparisons.iter().zip(results) {
         let protocol = &one.head.protocol;
         let finding = |quantity: &Quantity| {
             let (judged, medians) =
-                (*played.metrics.get(quantity.metric)?, played.medians.get(quantity.metric));
+                (*result.metrics.get(quantity.metric)?, result.medians.get(quantity.metric));
             Some(paired_finding(&options.policy, &row(protocol), quantity, Some(judged), medians.copied()))
         };
-        match played.failure.clone() {
-            Some(reason) if played.exit_code == EXIT_UNSAFE => {
+        match result.failure.as_ref().map(ToString::to_string) {
+            Some(reason) if result.exit_code == EXIT_UNSAFE => {
                 tier.findings
                     .extend(violation_report(Tier::Paired, &row(protocol), reason, &options.policy).findings);
             }
-            Some(reason) if played.exit_code == EXIT_TOOL => {
+            Some(reason) if result.exit_code == EXIT_TOOL => {
                 let error = PairError::Failed { arm: HEAD.into(), protocol: protocol.clone(), reason };
                 if !has_violation {
                     return Err(error.into());
@@ -99,7 +100,7 @@ fn run_and_report(
             }
             why_not => {
                 tier.findings.extend(one.quantities.iter().filter_map(finding));
-                tier.notes.extend(why_not.into_iter().chain(played.was_busy.then(|| BUSY_NOTE.into())));
+                tier.notes.extend(why_not.into_iter().chain(result.was_busy.then(|| BUSY_NOTE.into())));
             }
         }
     }
@@ -108,44 +109,44 @@ fn run_and_report(
     Ok(gate_report(options, vec![mark_not_run_if_empty(tier)], Some(base), head, Vec::new()))
 }
 
-/// Compares a server with itself, in `matches` comparisons resampled from `rounds` rounds on this machine. Returns the
-/// number of false alarms, or the reason why the server can't be run.
+/// Compares a server with itself, in this many `comparisons`, resampled from `rounds` rounds on this machine. Returns
+/// the number of false alarms, or the reason why the server can't be run.
 pub fn false_verdicts(
     server: &Registration,
     scenario: &Scenario,
     policy: &PairedPolicy,
-    (rounds, matches): (usize, usize),
+    (rounds, comparisons): (usize, usize),
     progress: impl Fn(&str),
 ) -> Result<usize, String> {
     let ruled = |quantity: Quantity| quantity.with_min_tolerance(policy.tolerance);
     let (one, plan) =
-        match_and_plan([server, server], scenario, policy, ruled).map_err(|error| error.to_string())?;
-    count_false_alarms(&one, &plan, (rounds, matches), progress)
+        comparison_and_plan([server, server], scenario, policy, ruled).map_err(|error| error.to_string())?;
+    count_false_alarms(&one, &plan, (rounds, comparisons), progress).map_err(|error| error.to_string())
 }
 
-fn match_and_plan(
+fn comparison_and_plan(
     [base, head]: [&Registration; 2],
     scenario: &Scenario,
     policy: &PairedPolicy,
     ruled: impl Fn(Quantity) -> Quantity,
-) -> Result<(Match, MatchPlan), GateError> {
+) -> Result<(PairedComparison, SamplingPlan), GateError> {
     let itself = std::env::current_exe().map_err(|source| io_error("this program", source))?;
-    let player = |one: &Registration| MatchSide {
+    let setup = |one: &Registration| SideSetup {
         program: itself.clone(),
         protocol: one.name.clone(),
         settings: one.settings.clone(),
     };
     let are_servers = is_server(&*base.protocol);
     let ruled = |quantity: Quantity| ruled(if are_servers { quantity.for_servers() } else { quantity });
-    let one = Match {
+    let one = PairedComparison {
         name: format!("{} and {}", base.name, head.name),
         cluster: scenario.cluster("pair"),
-        load: MatchLoad::Timed(LoadKind::Closed { clients: scenario.clients.max(1) }),
+        load: ComparisonLoad::Timed(LoadKind::Closed { clients: scenario.clients.max(1) }),
         quantities: Quantity::LOAD_QUANTITIES.map(ruled).into(),
-        base: player(base),
+        base: setup(base),
         copy: itself.clone(),
-        head: player(head),
+        head: setup(head),
     };
-    let plan = MatchPlan::new(policy.clone(), USUAL_SEED);
+    let plan = sampling_plan(policy, USUAL_SEED);
     Ok((one, if are_servers { plan.for_servers() } else { plan }))
 }

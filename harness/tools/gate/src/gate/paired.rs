@@ -9,24 +9,25 @@ mod unmeasured;
 use std::path::Path;
 use std::process::Command;
 
-use consensus_bench_compare::interleave::{Design, Look, Round, Screening, Sides, Stage, screen_and_confirm};
 use consensus_bench_data::child::{QUICK, output_of};
 use consensus_bench_data::named_manifests;
 use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_data::store::write_stripped;
+use consensus_bench_paired::interleave::{Design, Look, Round, Screening, Sides, Stage, screen_and_confirm};
+use consensus_bench_paired::{
+    Block, BlockProgram, BlockPrograms, BlockSpec, PAIRED_METRICS, PairError, calibrate_commits, run_block,
+};
 use consensus_bench_run::run::{stoppable, time_limit};
 
-use self::judging::ContestRounds;
+use self::judging::ProtocolRounds;
 pub(super) use self::judging::paired_finding;
 pub use self::unmeasured::blocked_unmeasured;
 use super::error::GateError;
 use super::sides::BuiltPrograms;
 use super::tiers::{Gate, empty_report, status_after_skipping, violation_report};
-pub use crate::pair::row;
-use crate::pair::{
-    Arm, Arms, Block, BlockSpec, NOISE_FILE, Noise, PAIRED_METRICS, PairError, calibrate_commits,
-};
+use crate::noise::{NOISE_FILE, Noise};
 use crate::policy::Policy;
+pub use crate::policy::row;
 use crate::report::{Control, Effect, Finding, FindingVerdict, Tier, TierReport};
 
 const BASE: &str = "base";
@@ -44,7 +45,7 @@ pub const CLIENTS: usize = 64;
 
 /// A paired comparison: two programs, and the protocols to compare.
 #[derive(Clone, Debug)]
-pub struct Contest<'a> {
+pub struct ProgramComparison<'a> {
     /// The program of the base commit.
     pub base: &'a Path,
     /// A byte-identical copy of the base's program.
@@ -61,15 +62,15 @@ pub struct Contest<'a> {
     pub seed: u64,
 }
 
-impl<'a> Contest<'a> {
-    /// Creates a contest for recorded rounds, without programs or noise data.
+impl<'a> ProgramComparison<'a> {
+    /// Creates a comparison for recorded rounds, without programs or noise data.
     fn for_recorded_rounds(protocols: &'a [String], policy: &'a Policy, seed: u64) -> Self {
         let none = Path::new("");
-        Contest { base: none, copy: none, head: none, protocols, noise: None, policy, seed }
+        ProgramComparison { base: none, copy: none, head: none, protocols, noise: None, policy, seed }
     }
 }
 
-/// The result of a contest.
+/// The result of a comparison.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Outcome {
     /// A finding per protocol and metric.
@@ -96,7 +97,7 @@ impl Gate<'_> {
                     vec!["base and head are the same program, byte for byte: nothing was measured".into()];
                 Ok(TierReport { judged, notes, ..empty_report(Tier::Paired) })
             }
-            Some(built) => self.run_contest(&built, progress),
+            Some(built) => self.run_paired_tier(&built, progress),
             None => {
                 let reason = "there is no base: give one with `--base`".into();
                 self.nothing_to_compare(Tier::Paired, reason, false)
@@ -104,7 +105,7 @@ impl Gate<'_> {
         }
     }
 
-    pub(super) fn run_contest(
+    pub(super) fn run_paired_tier(
         &mut self,
         built: &BuiltPrograms,
         progress: &impl Fn(&str),
@@ -146,7 +147,7 @@ impl Gate<'_> {
         let measured = |name: &&String| self.is_reached(name);
         let both: Vec<String> =
             of_head.iter().filter(|name| of_base.contains(name)).filter(measured).cloned().collect();
-        let contest = Contest {
+        let comparison = ProgramComparison {
             base: &built.base,
             copy: &built.copy,
             head: &built.head,
@@ -155,9 +156,9 @@ impl Gate<'_> {
             policy,
             seed: USUAL_SEED,
         };
-        // The limit does not cut the contest off. The contest only uses it to plan its rounds.
+        // The limit does not cut the comparison off. The comparison only uses it to plan its rounds.
         let limit = self.time.deadline_for(Tier::Paired);
-        let found = stoppable(Some(limit), || judge_contest(&contest, progress));
+        let found = stoppable(Some(limit), || judge_programs(&comparison, progress));
         let found = match found.unwrap_or(Err(PairError::Interrupted)) {
             Err(PairError::Unsafe { arm, protocol, reason }) if arm == HEAD => {
                 return Ok((violation_report(Tier::Paired, &row(&protocol), reason, policy), 0.0));
@@ -201,7 +202,7 @@ pub(super) fn is_same_program(one: &Path, other: &Path) -> bool {
 }
 
 /// Returns whether two programs without debug sections are identical in everything that runs.
-pub(crate) fn are_stripped_identical(one: &Path, other: &Path) -> bool {
+pub fn are_stripped_identical(one: &Path, other: &Path) -> bool {
     let contents = std::fs::read(one).ok().zip(std::fs::read(other).ok());
     contents.is_some_and(|(one, other)| one == other || differ_only_in_build_ids(&one, &other))
 }
@@ -253,14 +254,18 @@ pub(super) fn list_protocols(program: &Path, side: &str) -> Result<Vec<(String, 
     Ok(protocols.iter().filter_map(listed).collect())
 }
 
-/// Measures and judges a contest. `progress` is called with the current step.
-pub fn judge_contest(contest: &Contest<'_>, progress: impl Fn(&str)) -> Result<Outcome, PairError> {
-    let policy = &contest.policy.paired;
-    let arm = |name: &str, program: &Path| Arm { name: name.into(), program: program.into(), burn: 0 };
-    let base = arm(BASE, contest.base);
-    let arms = vec![base.clone(), arm(HEAD, contest.head), arm(COPY, contest.copy)];
-    let arms = Arms { arms, seed: contest.seed };
-    let benches = ContestRounds::new(contest);
+/// Measures and judges a comparison. `progress` is called with the current step.
+pub fn judge_programs(
+    comparison: &ProgramComparison<'_>,
+    progress: impl Fn(&str),
+) -> Result<Outcome, PairError> {
+    let policy = &comparison.policy.paired;
+    let side =
+        |name: &str, program: &Path| BlockProgram { name: name.into(), program: program.into(), burn: 0 };
+    let base = side(BASE, comparison.base);
+    let arms = vec![base.clone(), side(HEAD, comparison.head), side(COPY, comparison.copy)];
+    let programs = BlockPrograms { arms, seed: comparison.seed };
+    let benches = ProtocolRounds::new(comparison);
     let mut specs = Vec::new();
     for &protocol in &benches.protocols {
         progress(&format!("paired/{protocol}: measuring the time per commit"));
@@ -269,45 +274,48 @@ pub fn judge_contest(contest: &Contest<'_>, progress: impl Fn(&str)) -> Result<O
     }
     let design = Design {
         comparisons: specs.len(),
-        seed: contest.seed,
+        seed: comparison.seed,
         screen_rounds: policy.screen_pairs,
         max_screen_rounds: policy.screen_pairs,
         confirm_rounds: policy.confirm_pairs,
         warms_up: true,
         until: time_limit(),
     };
-    let mut builds = ContestRunner { benches, arms, specs, progress: &progress };
-    let course = screen_and_confirm(&mut builds, &design)?;
-    if !course.interrupted.is_empty() {
+    let mut builds = ProgramRunner { benches, programs, specs, progress: &progress };
+    let schedule = screen_and_confirm(&mut builds, &design)?;
+    if !schedule.interrupted.is_empty() {
         return Err(PairError::Interrupted);
     }
     let mut outcome = builds.benches.outcome();
-    outcome.left_out = course.left_out.iter().map(|(index, _)| row(&builds.specs[*index].protocol)).collect();
-    outcome.notes.extend(course.left_out.iter().map(|(index, took)| {
+    outcome.left_out =
+        schedule.left_out.iter().map(|(index, _)| row(&builds.specs[*index].protocol)).collect();
+    outcome.notes.extend(schedule.left_out.iter().map(|(index, took)| {
         let (row, seconds) = (row(&builds.specs[*index].protocol), took.as_secs_f64());
         format!("{row}: not measured: a round takes {seconds:.0} s: {OUT_OF_TIME_REASON}")
     }));
     let usual = policy.confirm_pairs;
     outcome.notes.extend(
-        course.shortened_to.map(|fewest| format!("{fewest} pairs instead of {usual}: {OUT_OF_TIME_REASON}")),
+        schedule
+            .shortened_to
+            .map(|fewest| format!("{fewest} pairs instead of {usual}: {OUT_OF_TIME_REASON}")),
     );
     Ok(outcome)
 }
 
 /// Base, head and copy as the sides of one comparison for each protocol.
-struct ContestRunner<'a> {
-    benches: ContestRounds<'a>,
-    arms: Arms,
+struct ProgramRunner<'a> {
+    benches: ProtocolRounds<'a>,
+    programs: BlockPrograms,
     specs: Vec<BlockSpec>,
     progress: &'a dyn Fn(&str),
 }
 
-impl Sides for ContestRunner<'_> {
+impl Sides for ProgramRunner<'_> {
     type Block = Block;
     type Error = PairError;
 
     fn sides(&self, _: Stage) -> usize {
-        self.arms.arms.len()
+        self.programs.arms.len()
     }
 
     fn announce(&self, Round { comparison, stage, index, count, .. }: Round) {
@@ -321,7 +329,7 @@ impl Sides for ContestRunner<'_> {
     }
 
     fn measure(&mut self, round: Round, side: usize) -> Result<Option<Block>, PairError> {
-        self.arms.block(side, &self.specs[round.comparison]).map(Some)
+        run_block(&self.programs.arms[side], &self.specs[round.comparison]).map(Some)
     }
 
     fn record(&mut self, round: Round, blocks: Vec<Block>) {
@@ -329,7 +337,7 @@ impl Sides for ContestRunner<'_> {
     }
 }
 
-impl Screening for ContestRunner<'_> {
+impl Screening for ProgramRunner<'_> {
     fn look(&self, comparisons: &[usize]) -> Vec<Look> {
         comparisons.iter().map(|&index| self.benches.look(index)).collect()
     }

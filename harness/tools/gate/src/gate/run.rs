@@ -10,6 +10,7 @@ use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::store::Store;
 use consensus_bench_explore::{FINDINGS, Hang};
 use consensus_bench_load::interrupt;
+use consensus_bench_paired::PAIRED_METRICS;
 use consensus_bench_run::job::jobs_of;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
@@ -22,7 +23,6 @@ use super::paired::{aged_and_durable, row};
 use super::schedule_files::hang_finding;
 use super::sides::{BuiltPrograms, io_error};
 use super::tiers::{Gate, empty_report, is_certain_violation, mark_not_run_if_empty, not_run, unfinished};
-use crate::pair::PAIRED_METRICS;
 use crate::policy::{PolicyError, project_folder};
 use crate::report::{
     Effect, GATE_SCHEMA_VERSION, GateReport, GateVerdict, Side, Tier, TierReport, TierStatus,
@@ -146,7 +146,7 @@ pub fn run_pair(
     let side = |path: &Path| Side { name: path.display().to_string(), commit: None };
     let mut gate = Gate::from_programs(suite, store, options, built.clone());
     let started = Instant::now();
-    let mut paired = mark_not_run_if_empty(gate.run_contest(&built, &progress)?);
+    let mut paired = mark_not_run_if_empty(gate.run_paired_tier(&built, &progress)?);
     let flushes = Vec::from_iter(
         suite
             .all()

@@ -11,6 +11,7 @@ use consensus_bench_explore::{
     self as explore, ExploreError, FINDINGS, Plan, Search, Series, Survey, Sweep, check_determinism_of,
     out_of_reach,
 };
+use consensus_bench_paired::request::{ChildRequest, Schedules};
 use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::{Registration, Suite};
 use protocol_core::{LaunchError, Settings};
@@ -20,7 +21,6 @@ use super::accepted::Acceptances;
 use super::error::GateError;
 use super::schedule_files::{SafetyResults, explain_finding, replay_committed, violation_finding};
 use super::tiers::{Gate, UNREACHED_REASON, empty_report, is_certain_violation, not_run, unfinished};
-use crate::part::{Part, Schedules};
 use crate::policy::{SafetyPolicy, Shard};
 use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport, TierStatus};
 
@@ -40,7 +40,7 @@ const GROUP_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 /// The results of the schedules of one plan.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct BatchResult {
+pub struct BatchResult {
     /// The number of schedules that reached a verdict.
     pub(super) schedules: u64,
     pub(super) findings: Vec<explore::Finding>,
@@ -254,9 +254,9 @@ impl Batch {
     fn request(self, command: Command, asked: Schedules) -> Result<BatchResult, ChildError> {
         let program = PathBuf::from(command.get_program());
         let part = match self.series {
-            Series::Plain => Part::Schedules,
-            Series::Varied(_) => Part::VariedSchedules,
-            Series::Wide(_) => Part::WideSchedules,
+            Series::Plain => ChildRequest::Schedules,
+            Series::Varied(_) => ChildRequest::VariedSchedules,
+            Series::Wide(_) => ChildRequest::WideSchedules,
         };
         ask_within(command, &program, &part(asked), GROUP_TIMEOUT)
     }
@@ -418,7 +418,7 @@ fn default_plan(registration: &Registration) -> Plan {
 }
 
 /// Runs schedules in this program.
-pub(crate) fn run_schedules(
+pub fn run_schedules(
     registration: &Registration,
     asked: &Schedules,
     series: Series,

@@ -1,13 +1,12 @@
 //! Estimates how often paired verdicts are wrong on this machine, by judging windows of recorded rounds as a gate
 //! would.
 
+use consensus_bench_paired::{DecidingStage, Judged, NamedBlocks, Rules, judge, shift_of, suspicious};
 use consensus_bench_stats as stats;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::arms::Round;
-use super::judge::{Judged, Rules, Stage, judge, shift_of, suspicious};
-use super::noise::{BenchNoise, DetectedEffect};
+use super::{BenchNoise, DetectedEffect};
 use crate::report::FindingVerdict;
 
 /// The parameters for drawing and judging windows.
@@ -29,7 +28,7 @@ pub struct StudyPlan {
 #[derive(Clone, Debug)]
 pub struct Study<'a> {
     /// Rounds in the order in which they ran.
-    pub rounds: &'a [Round],
+    pub rounds: &'a [NamedBlocks],
     /// The metric's name.
     pub metric: &'a str,
     /// The arm that all others are compared with.
@@ -84,7 +83,7 @@ pub fn study_of(study: &Study<'_>, plan: &StudyPlan) -> Option<BenchNoise> {
 
 /// Returns the metric of the base and `arm` for each round, or `None` if a round lacks it.
 fn pairs_of(study: &Study<'_>, arm: &str) -> Option<Vec<(f64, f64)>> {
-    let value = |round: &Round, arm: &str| round.get(arm)?.metric(study.metric);
+    let value = |round: &NamedBlocks, arm: &str| round.get(arm)?.metric(study.metric);
     study.rounds.iter().map(|round| value(round, study.base).zip(value(round, arm))).collect()
 }
 
@@ -94,19 +93,19 @@ fn judge_window(pairs: &[(f64, f64)], plan: &StudyPlan, seed: u64) -> Option<Jud
     let (screen, confirm) = pairs.split_at(plan.screen_pairs);
     let screened = shift_of(screen, seed)?;
     if suspicious(&screened, &plan.rules) {
-        return Some(judge(shift_of(confirm, seed)?, &plan.rules, Stage::Confirmed));
+        return Some(judge(shift_of(confirm, seed)?, &plan.rules, DecidingStage::Confirmed));
     }
-    Some(judge(screened, &plan.rules, Stage::Screened))
+    Some(judge(screened, &plan.rules, DecidingStage::Screened))
 }
 
 #[cfg(test)]
 mod tests {
     use consensus_bench_data::results::Better;
 
-    use super::super::block::{BLOCK_VERSION, Block};
     use super::*;
+    use consensus_bench_paired::{BLOCK_VERSION, Block};
 
-    fn rounds(count: usize, spread: f64) -> Vec<Round> {
+    fn rounds(count: usize, spread: f64) -> Vec<NamedBlocks> {
         let mut random = ChaCha8Rng::seed_from_u64(11);
         let mut block = |factor: f64, shared: f64| {
             let noise = spread * (random.random::<f64>() - 0.5);

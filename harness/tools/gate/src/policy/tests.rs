@@ -147,3 +147,9 @@ proptest! {
         let _ = parse(&text);
     }
 }
+
+#[test]
+fn shipped_policy_tolerates_less_for_cpu_time_than_for_other_timings() {
+    let tolerance = |quantity| with_policy_tolerance(quantity, &Policy::shipped().unwrap(), "p").tolerance;
+    assert_eq!(consensus_bench_paired::Quantity::LOAD_QUANTITIES.map(tolerance), [0.03, 0.05, 0.05]);
+}

@@ -12,7 +12,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
-pub(crate) use program::count_work;
+pub use program::count_work;
 pub use summary::{Counted, Per};
 
 use consensus_bench_compare::ExactValues;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use consensus_bench_compare::ExactValues;
 use consensus_bench_data::child::{ChildError, QUICK, ask, ask_within};
+use consensus_bench_paired::request::{ChildRequest, CountRequest};
 use consensus_bench_run::run::{COUNTED_FUNCTION, CountedCommits, RunError, count_commits};
 use consensus_bench_run::suite::{Suite, SuiteError};
 use protocol_core::{LaunchError, Settings};
@@ -15,7 +16,6 @@ use serde::{Deserialize, Serialize};
 
 use super::layout;
 use super::{InstructionsError, ROW_PREFIX, has_valgrind};
-use crate::part::{CountRequest, Part};
 
 /// The number of commits that are counted, and the minimum for a protocol with slow commits.
 const MAX_COMMITS: u64 = 1_024;
@@ -31,14 +31,15 @@ const MAX_SPREAD: f64 = 0.005;
 /// The program's answer to a counting request.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum CountResponse {
+pub enum CountResponse {
+    /// The commits that were run.
     Counted(CountedCommits),
     /// The protocol has no virtual time, for this reason.
     NotSimulated(String),
 }
 
 /// Runs the counted commits in this process.
-pub(crate) fn count_work(suite: &Suite, work: &CountRequest) -> Result<CountResponse, RunError> {
+pub fn count_work(suite: &Suite, work: &CountRequest) -> Result<CountResponse, RunError> {
     let unknown = |error: SuiteError| RunError::Failed(error.to_string());
     let registration = suite.get(&work.protocol).map_err(unknown)?;
     let settings = Settings::checked(registration.settings.clone(), &registration.protocol.descriptor())?;
@@ -86,13 +87,13 @@ impl CountRequests {
 
     /// Returns the requests that another program supports. That program may come from a commit with fewer protocols.
     pub(super) fn supported_by(&self, program: &Path) -> Result<CountRequests, ChildError> {
-        let known: Vec<String> = ask(program, &Part::Protocols, QUICK)?;
+        let known: Vec<String> = ask(program, &ChildRequest::Protocols, QUICK)?;
         let work =
             self.work.iter().filter(|work| known.contains(&work.protocol)).cloned().collect::<Vec<_>>();
         if let Some(first) = work.first() {
             ask::<CountResponse>(
                 program,
-                &Part::Count(CountRequest { commits: 1, ..first.clone() }),
+                &ChildRequest::Count(CountRequest { commits: 1, ..first.clone() }),
                 COUNT_TIMEOUT,
             )?;
         }
@@ -129,7 +130,7 @@ impl CountRequests {
 /// Returns the number of commits that can be counted within `time`, or the reason why the protocol can't be counted.
 fn commits_within(program: &Path, protocol: &str, time: Duration) -> Result<Result<u64, String>, ChildError> {
     let pilot = CountRequest { protocol: protocol.into(), commits: MIN_COMMITS };
-    let counted = match ask(program, &Part::Count(pilot), COUNT_TIMEOUT)? {
+    let counted = match ask(program, &ChildRequest::Count(pilot), COUNT_TIMEOUT)? {
         CountResponse::Counted(counted) => counted,
         CountResponse::NotSimulated(why) => return Ok(Err(why)),
     };
@@ -186,12 +187,13 @@ fn count_once(
         .arg(format!("--toggle-collect=*{COUNTED_FUNCTION}*"))
         .arg(format!("--callgrind-out-file={}", file.display()))
         .arg(program);
-    let answer = ask_within(command, program, &Part::Count(work.clone()), COUNT_TIMEOUT).map_err(
-        |error| match error {
-            ChildError::Unsafe { reason } => InstructionsError::Unsafe { reason },
-            error => failed(error.reason()),
-        },
-    )?;
+    let answer =
+        ask_within(command, program, &ChildRequest::Count(work.clone()), COUNT_TIMEOUT).map_err(|error| {
+            match error {
+                ChildError::Unsafe { reason } => InstructionsError::Unsafe { reason },
+                error => failed(error.reason()),
+            }
+        })?;
     let CountResponse::Counted(counted) = answer else { return Ok(None) };
     let text = std::fs::read_to_string(&file).map_err(|error| failed(error.to_string()))?;
     match parse_total(&text) {

@@ -61,7 +61,7 @@ pub(super) fn causes(report: &GateReport) -> Vec<String> {
 }
 
 /// Returns the line for a protocol's changed counts, or `None` if none has changed.
-pub(crate) fn describe_count_changes(protocol: &str, findings: &[Finding]) -> Option<String> {
+pub fn describe_count_changes(protocol: &str, findings: &[Finding]) -> Option<String> {
     let mut findings = Vec::from_iter(findings);
     findings.sort_by_key(|finding| sort_key(finding));
     (!findings.is_empty()).then(|| Cause { tier: Tier::Exact, protocol, findings }.line())

@@ -10,18 +10,19 @@ use consensus_bench_data::plan::Lifespan;
 use consensus_bench_data::results::Better;
 use consensus_bench_data::scenario::{Scenario, USUAL_SEED};
 use consensus_bench_data::summary::FLUSHES;
+use consensus_bench_paired::request::ChildRequest;
+use consensus_bench_paired::{
+    ComparisonError, ComparisonLoad, GOSSIP_TIMING, PairedComparison, PairedResult, Quantity,
+    SATURATING_CLIENTS, SideSetup, run_comparisons, tcp_and_log_variants,
+};
+use consensus_bench_profile::find_causes;
 use consensus_bench_run::place::{is_program, is_server};
 use consensus_bench_run::suite::Registration;
 use protocol_core::Order;
 
 use super::judging::paired_finding;
 use crate::gate::sides::BuiltPrograms;
-use crate::pair::{
-    GOSSIP_TIMING, Match, MatchLoad, MatchPlan, MatchResult, MatchSide, Quantity, SATURATING_CLIENTS,
-    find_causes, run_matches, tcp_and_log_variants,
-};
-use crate::part::Part;
-use crate::policy::Policy;
+use crate::policy::{Policy, sampling_plan};
 use crate::report::{Effect, Finding, FindingVerdict, Tier};
 
 const OVER_TCP: &str = "over_tcp";
@@ -51,27 +52,27 @@ pub(super) fn judge(
     progress: &impl Fn(&str),
 ) -> (Vec<Finding>, Vec<String>) {
     let libraries = protocols.iter().filter(|one| !is_server(&*one.protocol) && !is_program(&*one.protocol));
-    let matches = Vec::from_iter(libraries.flat_map(|one| library_matches(one, built, policy)));
-    let plan = MatchPlan::new(policy.paired.clone(), USUAL_SEED)
-        .fit_to_budget(until.saturating_duration_since(Instant::now()), &matches);
+    let comparisons = Vec::from_iter(libraries.flat_map(|one| library_comparisons(one, built, policy)));
+    let plan = sampling_plan(&policy.paired, USUAL_SEED)
+        .fit_to_budget(until.saturating_duration_since(Instant::now()), &comparisons);
     let (mut findings, mut notes, mut profiled) = (Vec::new(), Vec::new(), 0);
-    for (spec, played) in matches.iter().zip(run_matches(&matches, &plan, progress)) {
-        notes.extend(played.caveat.iter().map(|caveat| format!("{}: {caveat}", spec.name)));
-        findings.extend(unfinished_finding(spec, &played, policy));
+    for (spec, result) in comparisons.iter().zip(run_comparisons(&comparisons, &plan, progress)) {
+        notes.extend(result.caveat.iter().map(|caveat| format!("{}: {caveat}", spec.name)));
+        findings.extend(unfinished_finding(spec, &result, policy));
         for quantity in &spec.quantities {
-            let Some(&judged) = played.metrics.get(quantity.metric) else { continue };
+            let Some(&judged) = result.metrics.get(quantity.metric) else { continue };
             let mut finding = paired_finding(
                 policy,
                 &spec.name,
                 quantity,
                 Some(judged),
-                played.medians.get(quantity.metric).copied(),
+                result.medians.get(quantity.metric).copied(),
             );
             if judged.verdict == FindingVerdict::Inconclusive {
                 finding.effect = Effect::Warn;
             } else if judged.verdict == FindingVerdict::Regressed && profiled < MAX_PROFILED {
                 progress(&format!("paired/{}: profiles", spec.name));
-                finding.reason = Some(find_causes(spec, quantity, &played, &built.head).join("; "))
+                finding.reason = Some(find_causes(spec, quantity, &result, &built.head).join("; "))
                     .filter(|causes| !causes.is_empty());
                 profiled += 1;
             }
@@ -91,8 +92,9 @@ pub(in crate::gate) fn judge_flushes(
     let row = format!("{WITH_LOG}/{protocol}");
     let effect =
         Some(policy.ruling(Tier::Paired, &row, FLUSHES).effect).filter(|effect| *effect != Effect::Ignore)?;
-    let count =
-        |program| ask::<Option<f64>>(program, &Part::Flushes { protocol: protocol.into() }, QUICK).ok()?;
+    let count = |program| {
+        ask::<Option<f64>>(program, &ChildRequest::Flushes { protocol: protocol.into() }, QUICK).ok()?
+    };
     let (base, head) = (count(&built.base)?, count(&built.head)?);
     let verdict = match head.total_cmp(&base) {
         Ordering::Greater => FindingVerdict::Regressed,
@@ -111,8 +113,8 @@ pub(in crate::gate) fn judge_flushes(
     })
 }
 
-/// Returns the matches of a library, named after their rows. Quantities that the policy ignores are omitted.
-fn library_matches(one: &Registration, built: &BuiltPrograms, policy: &Policy) -> Vec<Match> {
+/// Returns the comparisons of a library, named after their rows. Quantities that the policy ignores are omitted.
+fn library_comparisons(one: &Registration, built: &BuiltPrograms, policy: &Policy) -> Vec<PairedComparison> {
     let descriptor = one.protocol.descriptor();
     let cluster = Scenario { replicas: descriptor.size_for(3), ..Scenario::named("gate") };
     let [over_tcp, with_log] = tcp_and_log_variants(&match descriptor.order {
@@ -122,19 +124,19 @@ fn library_matches(one: &Registration, built: &BuiltPrograms, policy: &Policy) -
         _ => cluster.clone(),
     });
     let (saturated, limit_s) =
-        (MatchLoad::Saturated(SATURATING_CLIENTS), BLOCKS_PER_LIFE * policy.paired.block_ms / 1e3);
+        (ComparisonLoad::Saturated(SATURATING_CLIENTS), BLOCKS_PER_LIFE * policy.paired.block_ms / 1e3);
     let all = [
         (OVER_TCP, over_tcp, saturated, &[Quantity::CPU][..]),
         (WITH_LOG, with_log, saturated, &[Quantity::CPU]),
         (
             LONG_LIFE,
             cluster,
-            MatchLoad::Life(Lifespan { commands: None, limit_s }),
+            ComparisonLoad::Life(Lifespan { commands: None, limit_s }),
             &Quantity::LIFE_QUANTITIES,
         ),
     ];
-    let player = |program| MatchSide { program, protocol: one.name.clone(), settings: one.settings.clone() };
-    let of_row = |(scenario, cluster, load, quantities): (&str, Scenario, MatchLoad, &[Quantity])| {
+    let setup = |program| SideSetup { program, protocol: one.name.clone(), settings: one.settings.clone() };
+    let of_row = |(scenario, cluster, load, quantities): (&str, Scenario, ComparisonLoad, &[Quantity])| {
         let name = format!("{scenario}/{}", one.name);
         let ruled = |quantity: &Quantity| {
             let ruling = policy.ruling(Tier::Paired, &name, quantity.metric);
@@ -144,23 +146,31 @@ fn library_matches(one: &Registration, built: &BuiltPrograms, policy: &Policy) -
                 .then(|| quantity.with_min_tolerance(if is_usual { 0.0 } else { ruling.tolerance }))
         };
         let quantities = Vec::from_iter(quantities.iter().filter_map(ruled));
-        let (base, head, copy) = (player(built.base.clone()), player(built.head.clone()), built.copy.clone());
-        (!quantities.is_empty()).then_some(Match { name, cluster, load, quantities, base, copy, head })
+        let (base, head, copy) = (setup(built.base.clone()), setup(built.head.clone()), built.copy.clone());
+        (!quantities.is_empty()).then_some(PairedComparison {
+            name,
+            cluster,
+            load,
+            quantities,
+            base,
+            copy,
+            head,
+        })
     };
     all.into_iter().filter_map(of_row).collect()
 }
 
-/// Returns the finding for a match that did not finish. It blocks if the head caused the failure.
-fn unfinished_finding(spec: &Match, played: &MatchResult, policy: &Policy) -> Option<Finding> {
-    let (verdict, effect) = match played.exit_code {
+/// Returns the finding for a comparison that did not finish. It blocks if the head caused the failure.
+fn unfinished_finding(spec: &PairedComparison, result: &PairedResult, policy: &Policy) -> Option<Finding> {
+    let (verdict, effect) = match result.exit_code {
         EXIT_UNSAFE => (FindingVerdict::Unsafe, policy.safety.effect),
         EXIT_TOOL => (FindingVerdict::Missing, policy.ruling(Tier::Paired, &spec.name, "").effect),
         _ => (FindingVerdict::Inconclusive, Effect::Warn),
     };
-    let reason = played.failure.as_ref()?.replacen("A can't", "the base can't", 1).replacen(
-        "B can't",
-        "the head can't",
-        1,
-    );
+    let reason = match result.failure.as_ref()? {
+        ComparisonError::Base(reason) => format!("the base can't be run: {reason}"),
+        ComparisonError::Head(reason) => format!("the head can't be run: {reason}"),
+        error => error.to_string(),
+    };
     Some(Finding { verdict, reason: Some(reason), ..Finding::about(&spec.name, effect) })
 }

@@ -1,42 +1,43 @@
 //! Converts the verdicts of rounds to the gate's findings, applying the control and the rules for blocking. These are
 //! pure functions over blocks.
 
-use consensus_bench_compare::interleave::{Look, Stage};
-
-use super::{Contest, Outcome, row};
-use crate::pair::{
-    BASE, Block, COPY, HEAD, Judged, MatchPlan, Noise, Quantity, QuantityVerdict, Rounds, decide_all, judge,
-    shift_of,
+use consensus_bench_paired::interleave::{Look, Stage};
+use consensus_bench_paired::{
+    Block, COPY, HEAD, Judged, Quantity, QuantityVerdict, Rounds, SamplingPlan, decide_all,
 };
-use crate::policy::Policy;
-use crate::report::{Control, Effect, Finding, FindingVerdict, Shift, Tier};
 
-/// The protocols of a contest, with their rounds so far. A round has the blocks of base, head and copy, in this order.
-pub(super) struct ContestRounds<'a> {
-    contest: &'a Contest<'a>,
-    plan: MatchPlan,
+use super::{Outcome, ProgramComparison, row};
+use crate::noise::Noise;
+use crate::policy::{Policy, sampling_plan, with_policy_tolerance};
+use crate::report::{Control, Effect, Finding, FindingVerdict, Tier};
+
+/// The protocols of a comparison, with their rounds so far. A round has the blocks of base, head and copy, in this
+/// order.
+pub(super) struct ProtocolRounds<'a> {
+    comparison: &'a ProgramComparison<'a>,
+    plan: SamplingPlan,
     pub(super) protocols: Vec<&'a str>,
     rounds: Vec<Rounds>,
 }
 
-impl<'a> ContestRounds<'a> {
+impl<'a> ProtocolRounds<'a> {
     /// Sets up the benchmarks. Metrics that the policy ignores are not run, and do not count in the correction for
     /// multiple comparisons.
-    pub(super) fn new(contest: &'a Contest<'a>) -> Self {
-        let policy = contest.policy;
+    pub(super) fn new(comparison: &'a ProgramComparison<'a>) -> Self {
+        let policy = comparison.policy;
         let of_protocol = |protocol: &'a String| {
             let mut judged = Vec::from(
-                Quantity::LOAD_QUANTITIES.map(|quantity| quantity.with_policy_tolerance(policy, protocol)),
+                Quantity::LOAD_QUANTITIES.map(|quantity| with_policy_tolerance(quantity, policy, protocol)),
             );
             judged.retain(|one| {
                 policy.ruling(Tier::Paired, &row(protocol), one.metric).effect != Effect::Ignore
             });
             (!judged.is_empty()).then(|| (protocol.as_str(), Rounds::new(judged)))
         };
-        let (protocols, rounds) = contest.protocols.iter().filter_map(of_protocol).unzip();
-        ContestRounds {
-            contest,
-            plan: MatchPlan::new(policy.paired.clone(), contest.seed).thorough(),
+        let (protocols, rounds) = comparison.protocols.iter().filter_map(of_protocol).unzip();
+        ProtocolRounds {
+            comparison,
+            plan: sampling_plan(&policy.paired, comparison.seed).thorough(),
             protocols,
             rounds,
         }
@@ -74,10 +75,10 @@ impl<'a> ContestRounds<'a> {
     /// screening rounds.
     pub(super) fn outcome(&self) -> Outcome {
         let finding = |decided: &QuantityVerdict<'_>, side| {
-            let medians = self.rounds[decided.match_index].medians(decided.quantity, side);
+            let medians = self.rounds[decided.comparison].medians(decided.quantity, side);
             paired_finding(
-                self.contest.policy,
-                &row(self.protocols[decided.match_index]),
+                self.comparison.policy,
+                &row(self.protocols[decided.comparison]),
                 decided.quantity,
                 decided.judged,
                 medians,
@@ -88,14 +89,16 @@ impl<'a> ContestRounds<'a> {
         let noise_of_cpu_time =
             largest_shift(of_copy.iter().filter(|one| one.metric == Quantity::CPU.metric));
         let control = control_summary(of_copy);
-        let noise = self.contest.noise.filter(|noise| noise.is_of(&self.plan.policy));
+        let noise = self.comparison.noise.filter(|noise| noise.is_of(&self.comparison.policy.paired));
         let admitted = |decided: &QuantityVerdict<'_>| {
             let mut finding = finding(decided, HEAD);
             if !control.alarms.is_empty() {
                 finding.verdict = FindingVerdict::Inconclusive;
                 finding.reason = Some("two identical copies of the base gave different results".into());
             }
-            downgrade_if_noisy(&mut finding, noise, || self.is_beyond_noise(decided));
+            downgrade_if_noisy(&mut finding, noise, || {
+                self.rounds[decided.comparison].is_beyond_noise(&self.plan, decided.quantity)
+            });
             finding
         };
         let findings = decide_all(&self.rounds, &self.plan, HEAD).iter().map(admitted).collect();
@@ -103,7 +106,7 @@ impl<'a> ContestRounds<'a> {
     }
 
     fn notes(&self) -> Vec<String> {
-        let policy = &self.plan.policy;
+        let policy = &self.comparison.policy.paired;
         let mut notes = Vec::new();
         let busy = self.protocols.iter().zip(&self.rounds).filter(|(_, rounds)| rounds.was_busy(&self.plan));
         let busy = Vec::from_iter(busy.map(|(protocol, _)| *protocol));
@@ -114,7 +117,7 @@ impl<'a> ContestRounds<'a> {
                 100.0 * policy.run_delay
             ));
         }
-        if self.contest.noise.is_some_and(|noise| !noise.is_of(policy)) {
+        if self.comparison.noise.is_some_and(|noise| !noise.is_of(policy)) {
             notes.push(
                 "this machine's noise was measured with other settings for blocks, pairs or significance, and is not used; \
                  `cargo consensus-bench calibrate noise` measures it again"
@@ -123,27 +126,6 @@ impl<'a> ContestRounds<'a> {
         }
         notes
     }
-
-    /// Returns whether a regression exceeds the noise that these rounds show, for a machine without noise data. The
-    /// head must also be a regression against the copy, and its smallest plausible change from the base must exceed the
-    /// copy's largest.
-    fn is_beyond_noise(&self, decided: &QuantityVerdict<'_>) -> bool {
-        let [of_head, of_copy, from_copy] = [[BASE, HEAD], [BASE, COPY], [COPY, HEAD]]
-            .map(|sides| self.rounds[decided.match_index].evidence(&self.plan, decided.quantity, sides));
-        let shifts = [&of_head, &of_copy, &from_copy].map(|one| shift_of(&one.pairs, self.plan.seed));
-        let [Some(of_head), Some(of_copy), Some(beyond_copy)] = shifts else { return false };
-        judge(beyond_copy, &from_copy.rules, from_copy.stage).verdict == FindingVerdict::Regressed
-            && min_abs_change(&of_head) > max_abs_change(&of_copy)
-    }
-}
-
-/// Returns the smallest absolute change within the confidence interval. `max_abs_change` returns the largest.
-fn min_abs_change(shift: &Shift) -> f64 {
-    if shift.lower * shift.upper <= 0.0 { 0.0 } else { shift.lower.abs().min(shift.upper.abs()) }
-}
-
-fn max_abs_change(shift: &Shift) -> f64 {
-    shift.lower.abs().max(shift.upper.abs())
 }
 
 /// Converts a verdict to a finding, with the medians of both sides.
@@ -212,7 +194,8 @@ mod tests {
 
     use super::super::{BASE, COPY, HEAD};
     use super::*;
-    use crate::pair::{BLOCK_VERSION, BenchNoise, Blocks, NOISE_SCHEMA_VERSION, PAIRED_METRICS};
+    use crate::noise::{BenchNoise, NOISE_SCHEMA_VERSION};
+    use consensus_bench_paired::{BLOCK_VERSION, Blocks, PAIRED_METRICS};
 
     const PROTOCOLS: [&str; 2] = ["abd", "raft-rs"];
 
@@ -268,14 +251,20 @@ mod tests {
     fn judged_with(policy: &str, screened: &Blocks, confirmed: &Blocks, noise: Option<Noise>) -> Outcome {
         let policy = Policy::parse(Path::new("policy.toml"), policy).unwrap();
         let protocols = PROTOCOLS.map(String::from);
-        let contest =
-            Contest { noise: noise.as_ref(), ..Contest::for_recorded_rounds(&protocols, &policy, 1) };
-        replayed(&contest, screened, confirmed).outcome()
+        let comparison = ProgramComparison {
+            noise: noise.as_ref(),
+            ..ProgramComparison::for_recorded_rounds(&protocols, &policy, 1)
+        };
+        replayed(&comparison, screened, confirmed).outcome()
     }
 
-    fn replayed<'a>(contest: &'a Contest<'a>, screened: &Blocks, confirmed: &Blocks) -> ContestRounds<'a> {
+    fn replayed<'a>(
+        comparison: &'a ProgramComparison<'a>,
+        screened: &Blocks,
+        confirmed: &Blocks,
+    ) -> ProtocolRounds<'a> {
         let mut drawn = 0;
-        ContestRounds::new(contest).replay(|protocol, stage| {
+        ProtocolRounds::new(comparison).replay(|protocol, stage| {
             let rounds = &if stage == Stage::Confirm { confirmed } else { screened }[protocol];
             drawn += 1;
             [BASE, HEAD, COPY].map(|arm| rounds[drawn % rounds.len()][arm].clone()).into()
@@ -313,7 +302,7 @@ mod tests {
     fn noisy_benchmarks_get_more_rounds() {
         let policy = Policy::shipped().unwrap();
         let protocols = PROTOCOLS.map(String::from);
-        let contest = Contest::for_recorded_rounds(&protocols, &policy, 1);
+        let comparison = ProgramComparison::for_recorded_rounds(&protocols, &policy, 1);
         let calm = blocks(10, |_, _| 1.0, 0.0);
         let mut wild = calm.clone();
         for (index, round) in wild.values_mut().flatten().enumerate() {
@@ -324,14 +313,14 @@ mod tests {
                 *cost *= if up { 1.05 } else { 0.95 };
             }
         }
-        let pairs = |blocks: &Blocks| replayed(&contest, blocks, blocks).confirm_rounds_needed(1);
-        assert_eq!((pairs(&calm), ContestRounds::new(&contest).confirm_rounds_needed(1)), (24, 24));
+        let pairs = |blocks: &Blocks| replayed(&comparison, blocks, blocks).confirm_rounds_needed(1);
+        assert_eq!((pairs(&calm), ProtocolRounds::new(&comparison).confirm_rounds_needed(1)), (24, 24));
         assert!((60..=240).contains(&pairs(&wild)), "{}", pairs(&wild));
         // An obvious change needs no extra rounds, even with zero tolerance.
         let strict = policy.for_proof(1).unwrap();
-        let contest = Contest::for_recorded_rounds(&protocols, &strict, 1);
+        let comparison = ProgramComparison::for_recorded_rounds(&protocols, &strict, 1);
         let faster = blocks(10, |_, arm| if arm == HEAD { 0.8 } else { 1.0 }, 0.0);
-        assert_eq!(replayed(&contest, &faster, &faster).confirm_rounds_needed(1), 24);
+        assert_eq!(replayed(&comparison, &faster, &faster).confirm_rounds_needed(1), 24);
     }
 
     #[test]

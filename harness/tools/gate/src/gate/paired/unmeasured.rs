@@ -1,12 +1,12 @@
 //! Estimates how often a gate blocks on a machine without noise data, by resampling recorded rounds and judging them as
 //! such a gate would.
 
+use consensus_bench_paired::{Block, NamedBlocks};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::Contest;
-use super::judging::ContestRounds;
-use crate::pair::{Block, Round};
+use super::ProgramComparison;
+use super::judging::ProtocolRounds;
 use crate::policy::Policy;
 use crate::report::{Effect, FindingVerdict};
 
@@ -14,7 +14,7 @@ use crate::report::{Effect, FindingVerdict};
 /// lacks an arm. `arms` are the base, its copy and the arm that represents the head.
 pub fn blocked_unmeasured(
     protocol: &str,
-    rounds: &[Round],
+    rounds: &[NamedBlocks],
     arms: [&str; 3],
     policy: &Policy,
     (gates, seed): (usize, u64),
@@ -24,14 +24,16 @@ pub fn blocked_unmeasured(
         return None;
     }
     let [base, copy, head] = arms;
-    let in_order = |round: &Round| [base, head, copy].iter().map(|arm| round.get(*arm).cloned()).collect();
+    let in_order =
+        |round: &NamedBlocks| [base, head, copy].iter().map(|arm| round.get(*arm).cloned()).collect();
     let rounds: Vec<Vec<Block>> = rounds.iter().map(in_order).collect::<Option<_>>()?;
     let protocols = [protocol.to_string()];
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     let blocks = |gate: &usize| {
-        let contest = Contest::for_recorded_rounds(&protocols, policy, seed.wrapping_add(*gate as u64));
+        let comparison =
+            ProgramComparison::for_recorded_rounds(&protocols, policy, seed.wrapping_add(*gate as u64));
         // Sample with replacement, because with a large spread a gate needs more rounds than were recorded.
-        let outcome = ContestRounds::new(&contest)
+        let outcome = ProtocolRounds::new(&comparison)
             .replay(|_, _| rounds[random.random_range(0..rounds.len())].clone())
             .outcome();
         outcome
@@ -45,7 +47,7 @@ pub fn blocked_unmeasured(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pair::BLOCK_VERSION;
+    use consensus_bench_paired::BLOCK_VERSION;
 
     #[test]
     fn a_slower_arm_is_blocked_and_a_third_copy_is_not() {
@@ -60,7 +62,7 @@ mod tests {
                 run_delay: Some(0.0),
             }
         };
-        let rounds: Vec<Round> = (0..60)
+        let rounds: Vec<NamedBlocks> = (0..60)
             .map(|_| {
                 [("base", 1.0), ("copy", 1.0), ("again", 1.0), ("slower", 1.05)]
                     .map(|(arm, times)| (arm.to_string(), block(times)))
