@@ -16,9 +16,9 @@ use super::outcome::{ExploreError, Violation};
 use super::page::render_page;
 use super::run::{RunResult, run_watched};
 use super::running::NamedSchedule;
+use super::schedule::Timeline;
 use super::situation::{self, MAX_SITUATIONS, Situation};
 use super::story::Story;
-use super::timeline::Timeline;
 use super::watch::{MAX_ENTRIES, Watch};
 
 /// The extension of schedule files.

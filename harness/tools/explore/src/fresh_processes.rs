@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::case::Case;
 use super::outcome::ExploreError;
 use super::repeat::{REPEATED_SCHEDULES, default_plan};
-use super::timeline::Timeline;
+use super::schedule::Timeline;
 
 /// The number of new processes that repeat a schedule.
 const REPEAT_PROCESSES: usize = 2;

@@ -6,7 +6,7 @@ use protocol_core::{Descriptor, Protocol, Settings};
 
 use super::outcome::ExploreError;
 use super::run::run_timeline;
-use super::timeline::{Plan, Timeline};
+use super::schedule::{Plan, Timeline};
 
 /// The number of schedules that are run twice before counting. They cover a few kinds of faults, and take milliseconds.
 pub(super) const REPEATED_SCHEDULES: u64 = 3;

@@ -10,7 +10,7 @@ use consensus_bench_load::machine::parse_schedstat;
 use protocol_core::simulation::Witness;
 use protocol_core::{ReplicaId, Time, locked};
 
-use super::timeline::Timeline;
+use super::schedule::Timeline;
 
 /// The watchdog's polling interval.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);

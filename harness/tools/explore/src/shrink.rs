@@ -3,7 +3,7 @@
 
 use super::file::extract_numbers;
 use super::outcome::{Promise, Violation};
-use super::timeline::{Ending, Timeline};
+use super::schedule::{Ending, Timeline};
 
 /// Returns whether two violations differ only in their numbers, and in the details after their first clause.
 pub fn are_alike(one: &Violation, other: &Violation) -> bool {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use protocol_core::{Fault, MessageKind, Observation, ReplicaId, ReplicaStatus, Time};
 
 use super::event::Event;
-use super::operator::Task;
+use super::task::Task;
 
 /// If a strike's moment has not come after this long, the strike hits the leader, so that elections keep happening.
 const MOMENT_TIMEOUT: Duration = Duration::from_millis(600);

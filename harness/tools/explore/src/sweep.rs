@@ -18,8 +18,8 @@ use super::legacy::Schedule;
 use super::outcome::{ExploreError, Outcome, Promise, Violation};
 use super::repeat::{NOT_DETERMINISTIC_PREFIX, first_difference};
 use super::run::{MAX_EVENTS, RunResult, cut_off_violation, run_watched};
+use super::schedule::{Plan, Timeline};
 use super::shrink::{are_alike, minimize};
-use super::timeline::{Plan, Timeline};
 use super::watch::Watch;
 
 /// A crash that took this long counts as a hang. Each hanging program costs seconds, so a sweep stops after a few.

@@ -1,5 +1,5 @@
 //! The event runner. It runs faults of replicas, links and disks, and an operator's procedures, under a constant load
-//! in real or virtual time. A [`cycle`] runs on a [`scene`], which [`real_time`] or [`virtual_time`] provides.
+//! in real or virtual time. A [`cycle`] runs on a [`loaded_cluster`], which [`real_time`] or [`virtual_time`] provides.
 
 mod availability;
 mod cause;
@@ -7,18 +7,18 @@ mod condition;
 mod cycle;
 mod error;
 mod failover;
+mod fault_tracker;
 mod feasible;
 mod journal;
 mod judged;
 mod links;
+mod loaded_cluster;
 mod moments;
 mod operator;
 mod quorum;
 mod reach;
 mod real_load;
 mod real_time;
-mod scene;
-mod strikes;
 mod timeline;
 mod tolerance;
 mod virtual_load;

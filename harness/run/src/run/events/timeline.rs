@@ -9,10 +9,10 @@ use protocol_core::{Action, Fault, Members, Observation, ReplicaId};
 use super::super::RunError;
 use super::super::observed::has_live_leader;
 use super::error::EventError;
+use super::fault_tracker::{FaultTracker, InjectedFault};
 use super::links::HealMode;
+use super::loaded_cluster::LoadedCluster;
 use super::moments::Roster;
-use super::scene::LoadedCluster;
-use super::strikes::{FaultTracker, InjectedFault};
 use super::tolerance::Tolerance;
 use crate::measure::Succession;
 

@@ -7,7 +7,7 @@ use protocol_core::{CommandId, Fault, Order, ReplicaId};
 use super::{BUDGET_PERIOD, OBSERVE_INTERVAL, Run};
 use crate::event::Event;
 use crate::outcome::{ExploreError, Promise};
-use crate::timeline::Timeline;
+use crate::schedule::Timeline;
 
 /// Virtual time after the last fault within which every replica must have caught up and answer.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);

@@ -5,7 +5,7 @@ use protocol_core::{AppliedLog, IdSet, Observation, ReplicaId, ReplicaStatus};
 
 use super::Run;
 use crate::outcome::{Outcome, Promise};
-use crate::timeline::Timeline;
+use crate::schedule::Timeline;
 
 impl Run<'_> {
     /// Runs the final checks and returns the outcome. The violations are collected in the watch, not in the outcome.

@@ -12,7 +12,7 @@ use super::super::observed::{has_live_leader, view};
 use super::condition::ReplicaCondition;
 use super::error::EventError;
 use super::links::{HealMode, LinkConditions};
-use super::scene::{LoadedCluster, ReadProbe};
+use super::loaded_cluster::{LoadedCluster, ReadProbe};
 use crate::measure::{DiskCycle, Succession};
 
 /// A replica is probed with a read in the second half of its disk fault, but at most this long before the end.
