@@ -18,17 +18,11 @@ struct Case {
     protocol: &'static str,
     topology: &'static str,
     storage: StorageConfig,
-    load: Load,
+    load: LoadKind,
     goal: Goal,
     /// The initial settings that differ from the defaults.
     detuned: &'static [(&'static str, f64)],
     tunables: &'static [&'static str],
-}
-
-#[derive(Clone, Copy)]
-enum Load {
-    Clients(usize),
-    PerSecond(f64),
 }
 
 const CASES: [Case; 4] = [
@@ -36,7 +30,7 @@ const CASES: [Case; 4] = [
         protocol: "raft-rs",
         topology: "wan3",
         storage: StorageConfig::Memory,
-        load: Load::Clients(256),
+        load: LoadKind::Closed { clients: 256 },
         goal: Goal::MaxThroughput,
         detuned: &[("max_inflight_messages", 2.0), ("largest_proposal_commands", 8.0)],
         tunables: &["max_inflight_messages", "largest_proposal_commands"],
@@ -45,7 +39,7 @@ const CASES: [Case; 4] = [
         protocol: "pbft",
         topology: "wan3",
         storage: StorageConfig::Memory,
-        load: Load::Clients(256),
+        load: LoadKind::Closed { clients: 256 },
         goal: Goal::MaxThroughput,
         detuned: &[],
         tunables: &["window_batches", "largest_batch_commands"],
@@ -54,7 +48,7 @@ const CASES: [Case; 4] = [
         protocol: "omnipaxos",
         topology: "lan",
         storage: StorageConfig::Memory,
-        load: Load::PerSecond(40_000.0),
+        load: LoadKind::Open { rate_per_s: 40_000.0 },
         goal: Goal::MinCost,
         detuned: &[],
         tunables: &["batch_commands", "linger_us"],
@@ -63,7 +57,7 @@ const CASES: [Case; 4] = [
         protocol: "raft-rs",
         topology: "lan",
         storage: StorageConfig::Wal,
-        load: Load::PerSecond(40_000.0),
+        load: LoadKind::Open { rate_per_s: 40_000.0 },
         goal: Goal::MinCost,
         detuned: &[],
         tunables: &["linger_us", "largest_proposal_commands"],
@@ -75,8 +69,8 @@ impl Case {
         let suite = consensus_bench_suite::suite();
         let registration = suite.get(self.protocol).unwrap();
         let (clients, rates_per_s) = match self.load {
-            Load::Clients(clients) => (vec![clients], vec![]),
-            Load::PerSecond(rate) => (vec![1], vec![rate]),
+            LoadKind::Closed { clients } => (vec![clients], vec![]),
+            LoadKind::Open { rate_per_s: rate } => (vec![1], vec![rate]),
         };
         let plan = ExactPlan {
             topologies: vec![self.topology.into()],
@@ -218,7 +212,7 @@ fn ineffective_change_is_dropped_by_the_paired_comparison() {
 #[test]
 fn adapted_value_settles_within_the_latency_target() {
     for (protocol, tunable) in [("raft-rs", "linger_us"), ("omnipaxos", "linger_us"), ("abd", "linger_us")] {
-        let case = Case { protocol, load: Load::PerSecond(8_000.0), ..CASES[2] };
+        let case = Case { protocol, load: LoadKind::Open { rate_per_s: 8_000.0 }, ..CASES[2] };
         let options = LiveOptions {
             tunable: Some(tunable.into()),
             target: "p99<4ms".parse().unwrap(),
@@ -269,7 +263,7 @@ fn quorums_that_are_named_are_searched_though_most_values_break_their_constraint
     let case = Case {
         protocol: "abd",
         topology: "wan5",
-        load: Load::Clients(8),
+        load: LoadKind::Closed { clients: 8 },
         tunables: &["read_quorum", "write_quorum"],
         ..CASES[0]
     };

@@ -3,10 +3,12 @@
 
 use std::str::FromStr;
 
+use consensus_bench_load::load_kind::LoadKind;
+
 use crate::results::declared::Quantity;
 use crate::results::key::{Key, Part, Variant};
 use crate::results::metrics::RUNG_CPU;
-use crate::results::{CellLoad, Knob, OF, OUTSIDE_STALLS};
+use crate::results::{Knob, OF, OUTSIDE_STALLS};
 
 const VARIANTS: [Variant; 5] =
     [Variant::Plain, Variant::OutsideStalls, Variant::OverFloor, Variant::Lowest, Variant::Highest];
@@ -76,10 +78,10 @@ fn parse_part(prefix: &str) -> Part {
     let numbered = if let Some((before, clients)) = split_numbered_suffix(prefix, "clients") {
         match split_numbered_suffix(before, "replicas") {
             Some(("", replicas)) => Some(Part::Loop { replicas, clients }),
-            _ => cell(before, CellLoad::Clients(clients)),
+            _ => cell(before, LoadKind::Closed { clients }),
         }
     } else if let Some((before, rate)) = split_numbered_suffix(prefix, "rate") {
-        cell(before, CellLoad::RatePerS(rate))
+        cell(before, LoadKind::Open { rate_per_s: rate })
     } else if let Some(("", replicas)) = split_numbered_suffix(prefix, "replicas") {
         Some(Part::Size(replicas))
     } else if let Some(("", count)) = split_numbered_suffix(prefix, "groups") {
@@ -125,9 +127,9 @@ mod tests {
             Part::Groups(1_000),
             Part::Size(5),
             Part::Loop { replicas: 3, clients: 64 },
-            cell("far_follower", CellLoad::Clients(1)),
-            cell("東京_2", CellLoad::RatePerS(2_500.0)),
-            cell("my_replicas_3_clients_1", CellLoad::Clients(8)),
+            cell("far_follower", LoadKind::Closed { clients: 1 }),
+            cell("東京_2", LoadKind::Open { rate_per_s: 2_500.0 }),
+            cell("my_replicas_3_clients_1", LoadKind::Closed { clients: 8 }),
             Part::Host("user@node_max-2".into()),
         ]
     }
@@ -178,7 +180,7 @@ mod tests {
 
     #[test]
     fn names_are_those_of_released_versions() {
-        let cell = Part::Cell { place: "lan".into(), replicas: 3, load: CellLoad::Clients(1) };
+        let cell = Part::Cell { place: "lan".into(), replicas: 3, load: LoadKind::Closed { clients: 1 } };
         let outage = Key::new("unavailability_ns").at(Part::Episode("crash_leader".into()));
         let p99 = Key::new("response_ns_p99");
         for (key, name) in [

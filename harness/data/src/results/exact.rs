@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use consensus_bench_load::load_kind::LoadKind;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::key::{Key, Part};
-use super::{CellLoad, ClusterConduct, Metric, ScenarioResult};
+use super::{ClusterConduct, Metric, ScenarioResult};
 
 /// The counts and latencies of every combination in virtual time. They are the same on every machine.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -78,8 +79,8 @@ impl ExactCell {
     /// Returns the cell's `Part`, given the name of its topology in metrics.
     fn part_at(&self, place: &str) -> Part {
         let load = match self.offered_per_s {
-            Some(rate) => CellLoad::RatePerS(rate),
-            None => CellLoad::Clients(self.clients),
+            Some(rate_per_s) => LoadKind::Open { rate_per_s },
+            None => LoadKind::Closed { clients: self.clients },
         };
         Part::Cell { place: place.into(), replicas: self.replicas, load }
     }

@@ -3,8 +3,10 @@
 
 use std::fmt;
 
+use consensus_bench_load::load_kind::LoadKind;
+
 use super::declared::Quantity;
-use super::{CellLoad, Class, Knob, Metric, OF, OUTSIDE_STALLS};
+use super::{Class, Knob, Metric, OF, OUTSIDE_STALLS};
 
 /// The structured form of a metric's name. `Display` writes the name.
 #[derive(Clone, Debug, PartialEq)]
@@ -47,7 +49,7 @@ pub enum Part {
         /// The size of its cluster.
         replicas: usize,
         /// Its load.
-        load: CellLoad,
+        load: LoadKind,
     },
     /// The cells of all sizes that a law of growth is fitted to.
     Growth {
@@ -189,10 +191,10 @@ impl Part {
             Part::Groups(count) => format!("groups_{count}"),
             Part::Size(replicas) => format!("replicas_{replicas}"),
             Part::Loop { replicas, clients } => format!("replicas_{replicas}_clients_{clients}"),
-            Part::Cell { place, replicas, load: CellLoad::Clients(clients) } => {
+            Part::Cell { place, replicas, load: LoadKind::Closed { clients } } => {
                 format!("{place}_replicas_{replicas}_clients_{clients}")
             }
-            Part::Cell { place, replicas, load: CellLoad::RatePerS(rate) } => {
+            Part::Cell { place, replicas, load: LoadKind::Open { rate_per_s: rate } } => {
                 format!("{place}_replicas_{replicas}_rate_{rate:.0}")
             }
             Part::Growth { place, clients } => format!("{place}_clients_{clients}"),
