@@ -10,6 +10,7 @@ pub mod block {
     pub use crate::run::flushes::count_flushes;
     pub use crate::run::open::{OpenClients, OpenLoad, check_book};
 }
+pub mod control;
 pub mod costs;
 mod deployed;
 mod gossip;

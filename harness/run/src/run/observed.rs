@@ -2,11 +2,6 @@
 
 use protocol_core::Observation;
 
-/// Returns whether there is a leader and it is running.
-pub(super) fn has_live_leader(now: &Observation) -> bool {
-    now.leader.is_some_and(|leader| now.replicas.get(leader.index()).is_some_and(|one| one.live))
-}
-
 /// Returns the highest number of commands that any non-Byzantine replica has delivered.
 pub(super) fn max_delivered(now: &Observation) -> u64 {
     now.replicas

@@ -3,6 +3,7 @@
 use std::array;
 use std::time::Duration;
 
+use consensus_bench_data::plan::all_links;
 use consensus_bench_run::run::bears_faults;
 use protocol_core::{Behaviour, Descriptor, Fault, Protocol, ReplicaId, Settings};
 use rand::seq::SliceRandom;
@@ -281,18 +282,16 @@ impl TimelineBuilder {
         let (from, to) = (self.replica(), self.replica());
         let halves = self.random.random_range(0..1u64 << self.replicas.min(63));
         let shape = self.random.random_range(0..4);
-        for a in 0..self.replicas {
-            for b in (0..self.replicas).filter(|&b| b != a) {
-                let side = |replica: u32| halves >> replica.min(63) & 1;
-                let cut = match shape {
-                    0 => (a, b) == (from, to),
-                    1 => (a, b) == (from, to) || (b, a) == (from, to),
-                    2 => a == from || b == from,
-                    _ => side(a) != side(b),
-                };
-                if cut {
-                    self.push(at_us, Fault::Cut { from: ReplicaId(a), to: ReplicaId(b) });
-                }
+        for (ReplicaId(a), ReplicaId(b)) in all_links(self.replicas as usize) {
+            let side = |replica: u32| halves >> replica.min(63) & 1;
+            let cut = match shape {
+                0 => (a, b) == (from, to),
+                1 => (a, b) == (from, to) || (b, a) == (from, to),
+                2 => a == from || b == from,
+                _ => side(a) != side(b),
+            };
+            if cut {
+                self.push(at_us, Fault::Cut { from: ReplicaId(a), to: ReplicaId(b) });
             }
         }
         let until_us = self.draw_end_us(at_us, away_us);

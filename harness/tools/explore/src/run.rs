@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use consensus_bench_load::workload::Workload;
+use consensus_bench_run::control::{RunState, update_run_states};
 use consensus_bench_run::run::{isolated, simulate};
 use consensus_bench_run::safety::Registers;
 use protocol_core::simulation::Trace;
@@ -165,8 +166,7 @@ struct Run<'a> {
     durability_tests_left: usize,
     /// The replicas that held the last write that was on too few disks.
     suspect_holders: Option<Vec<ReplicaId>>,
-    down: Vec<bool>,
-    paused: Vec<bool>,
+    run_states: Vec<RunState>,
     /// Whether each replica's disk was ever made to fail a flush.
     may_stop: Vec<bool>,
     submitted: u64,
@@ -223,8 +223,7 @@ impl<'a> Run<'a> {
             simulation,
             operator: Operator::new(schedule.replicas),
             members: ReplicaId::all(schedule.replicas).collect(),
-            down: vec![false; schedule.replicas],
-            paused: vec![false; schedule.replicas],
+            run_states: vec![RunState::Running; schedule.replicas],
             may_stop: vec![false; schedule.replicas],
             submitted: 0,
             acknowledged: IdSet::default(),
@@ -246,7 +245,7 @@ impl<'a> Run<'a> {
         // Model clients that do not know the latest leader, and may read from an outdated replica.
         let may_stray =
             self.asks_any_replica || self.registers.as_ref().is_some_and(|registers| registers.is_read(id));
-        let asked = ReplicaId((id.0 / ANY_REPLICA_ONE_IN % self.down.len() as u64) as u32);
+        let asked = ReplicaId((id.0 / ANY_REPLICA_ONE_IN % self.run_states.len() as u64) as u32);
         self.submit_to((may_stray && id.0.is_multiple_of(ANY_REPLICA_ONE_IN)).then_some(asked), at);
     }
 
@@ -295,7 +294,7 @@ impl<'a> Run<'a> {
 
     /// Runs the simulation, and meanwhile compares the replicas and applies strikes.
     fn run_until(&mut self, until: Time) -> Result<(), ExploreError> {
-        let mut leader = None;
+        self.operator.timer.forget_leader();
         while self.simulation.now() < until && !self.is_at_limit() {
             self.renew_limit();
             let observe_at = (self.simulation.now() + self.observe_interval).min(until);
@@ -305,8 +304,8 @@ impl<'a> Run<'a> {
                 self.simulation.run_until(observe_at);
             }
             let now = self.observe();
-            if self.striker.is_some() && std::mem::replace(&mut leader, now.leader) != now.leader {
-                self.operator.retry_now();
+            if self.striker.is_some() {
+                self.operator.timer.see_leader(now.leader);
             }
             self.operator.request_members(&now, &mut *self.simulation);
             self.strike(now)?;
@@ -319,7 +318,7 @@ impl<'a> Run<'a> {
         if let Some(holders) = self.suspect_holders.take().filter(|_| self.durability_tests_left > 0) {
             self.durability_tests_left -= 1;
             return striker
-                .test_durability(at, &holders, self.down.len())
+                .test_durability(at, &holders, self.run_states.len())
                 .into_iter()
                 .try_for_each(|event| self.apply_event(event));
         }
@@ -340,7 +339,8 @@ impl<'a> Run<'a> {
         }
         let command = self.workload.command(id);
         let holds = |id: &ReplicaId| self.simulation.has_flushed(*id, command.encoded()) != Some(false);
-        let holders = Vec::from_iter(ReplicaId::all(self.down.len()).filter(holds).take(self.min_holders));
+        let holders =
+            Vec::from_iter(ReplicaId::all(self.run_states.len()).filter(holds).take(self.min_holders));
         self.suspect_holders = (holders.len() < self.min_holders).then_some(holders);
     }
 
@@ -367,17 +367,17 @@ impl<'a> Run<'a> {
     /// the crash before a restart.
     fn applies(&self, fault: Fault) -> bool {
         match fault {
-            Fault::Crash(id) | Fault::Corrupt(id, _) => !self.down[id.index()],
-            Fault::Restart(id) => self.down[id.index()],
-            Fault::Pause(id) => !self.down[id.index()] && !self.paused[id.index()],
-            Fault::Resume(id) => self.paused[id.index()],
+            Fault::Crash(id) | Fault::Corrupt(id, _) => self.run_states[id.index()] != RunState::Down,
+            Fault::Restart(id) => self.run_states[id.index()] == RunState::Down,
+            Fault::Pause(id) => self.run_states[id.index()] == RunState::Running,
+            Fault::Resume(id) => self.run_states[id.index()] == RunState::Paused,
             Fault::Cut { .. } | Fault::Degrade { .. } | Fault::Heal => true,
         }
     }
 
     fn inject(&mut self, fault: Fault) -> Result<(), ExploreError> {
         if fault == Fault::Heal {
-            let all = ReplicaId::all(self.down.len());
+            let all = ReplicaId::all(self.run_states.len());
             all.for_each(|replica| drop(self.simulation.break_disk(replica, DiskFault::Heal)));
         }
         match (fault, self.simulation.inject(fault)) {
@@ -392,15 +392,9 @@ impl<'a> Run<'a> {
             }
             (_, injected) => injected?,
         }
-        match fault {
-            Fault::Crash(id) => (self.down[id.index()], self.paused[id.index()]) = (true, false),
-            Fault::Restart(id) => self.down[id.index()] = false,
-            Fault::Pause(id) => self.paused[id.index()] = true,
-            Fault::Resume(id) => self.paused[id.index()] = false,
-            Fault::Corrupt(id, _) => {
-                self.watch.invariants.iter_mut().for_each(|invariants| invariants.mark_byzantine(id))
-            }
-            Fault::Cut { .. } | Fault::Degrade { .. } | Fault::Heal => {}
+        update_run_states(&mut self.run_states, Action::Fault(fault));
+        if let (Fault::Corrupt(id, _), Some(invariants)) = (fault, &mut self.watch.invariants) {
+            invariants.mark_byzantine(id);
         }
         Ok(())
     }
@@ -473,10 +467,10 @@ impl<'a> Run<'a> {
     /// Marks replicas that stopped by themselves as down. That is a violation, unless their disk failed a flush.
     fn record_stopped(&mut self, observation: &Observation) {
         for (replica, status) in observation.replicas.iter().enumerate() {
-            if status.live || self.down[replica] {
+            if status.live || self.run_states[replica] == RunState::Down {
                 continue;
             }
-            (self.down[replica], self.paused[replica]) = (true, false);
+            self.run_states[replica] = RunState::Down;
             if !self.may_stop[replica] {
                 let why = panics::take_latest()
                     .or_else(|| status.failure.clone())

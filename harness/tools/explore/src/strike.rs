@@ -3,6 +3,8 @@
 use std::fmt;
 use std::time::Duration;
 
+use consensus_bench_data::plan::all_links;
+use consensus_bench_run::control::live_leader;
 use protocol_core::{Fault, MessageKind, Observation, ReplicaId, ReplicaStatus, Time};
 
 use super::event::Event;
@@ -62,7 +64,7 @@ impl Moment {
     /// Returns the replica at which this moment occurred between two observations.
     fn replica(self, before: &Observation, now: &Observation) -> Option<ReplicaId> {
         let is_live = |id: &ReplicaId| now.replicas[id.index()].live;
-        let leader = now.leader.filter(is_live);
+        let leader = live_leader(now);
         let count: fn(&ReplicaStatus) -> u64 = match self {
             Moment::Election => {
                 return leader.filter(|_| now.leader != before.leader || now.view > before.view);
@@ -88,12 +90,8 @@ impl StrikeFault {
         let behind = |places: u32| ReplicaId((id.0 + places) % replicas as u32);
         let all = || ReplicaId::all(replicas);
         let cut_off = |side: &[ReplicaId]| {
-            let links = all().flat_map(|from| all().map(move |to| (from, to)));
-            let cut = links.filter(|(from, to)| side.contains(from) != side.contains(to));
-            (
-                Vec::from_iter(cut.map(|(from, to)| Event::Fault(Fault::Cut { from, to }))),
-                fault_events([Fault::Heal]),
-            )
+            let cut = all_links(replicas).filter(|(from, to)| side.contains(from) != side.contains(to));
+            (fault_events(cut.map(|(from, to)| Fault::Cut { from, to })), fault_events([Fault::Heal]))
         };
         match self {
             StrikeFault::Isolate => cut_off(&[id]),

@@ -1,9 +1,10 @@
-//! The simulated operator, who changes the membership while faults occur.
+//! An operator's tasks, such as membership changes, which are requested while faults occur and never waited for.
 
 use std::fmt;
 use std::time::Duration;
 
-use protocol_core::{Change, Members, Observation, Protocol, ReplicaId, Simulation, Time};
+use consensus_bench_run::control::{RequestTimer, can_change_members, can_move_leader};
+use protocol_core::{Change, Members, Observation, Protocol, ReplicaId, Simulation};
 use serde::{Deserialize, Serialize};
 
 /// The interval at which a membership request is repeated.
@@ -27,11 +28,11 @@ impl Task {
     pub(super) const ALL: [Task; 4] = [Task::Add, Task::Remove, Task::MoveLeader, Task::Compact];
 
     pub(super) fn is_supported(self, protocol: &dyn Protocol) -> bool {
-        protocol.supports(&match self {
-            Task::Add | Task::Remove => Change::Members(Members::new()),
-            Task::MoveLeader => Change::Leader(ReplicaId(0)),
-            Task::Compact => Change::Compact { state_bytes: STATE_BYTES },
-        })
+        match self {
+            Task::Add | Task::Remove => can_change_members(protocol),
+            Task::MoveLeader => can_move_leader(protocol),
+            Task::Compact => protocol.supports(&Change::Compact { state_bytes: STATE_BYTES }),
+        }
     }
 }
 
@@ -52,7 +53,7 @@ pub(super) struct Operator {
     /// The desired members, or `None` until the first removal.
     wanted: Option<Members>,
     min_members: usize,
-    next_request_at: Time,
+    pub(super) timer: RequestTimer,
 }
 
 impl Operator {
@@ -61,7 +62,7 @@ impl Operator {
             all: ReplicaId::all(replicas).collect(),
             wanted: None,
             min_members: replicas,
-            next_request_at: Time(0),
+            timer: RequestTimer::default(),
         }
     }
 
@@ -80,11 +81,6 @@ impl Operator {
             }
             Task::Compact => drop(simulation.change(id, Change::Compact { state_bytes: STATE_BYTES })),
         }
-    }
-
-    /// Makes the next follow-up repeat the request, because a new leader does not know the desired members.
-    pub(super) fn retry_now(&mut self) {
-        self.next_request_at = Time(0);
     }
 
     /// Returns the smallest number of members that the operator has ever requested.
@@ -107,8 +103,7 @@ impl Operator {
         let Some(wanted) = &self.wanted else { return true };
         let Some(leader) = now.leader else { return false };
         // Ask even if the leader has these members, because it may still be working on another change.
-        if simulation.now() >= self.next_request_at {
-            self.next_request_at = simulation.now() + RETRY_INTERVAL;
+        if self.timer.poll(simulation.now().0, RETRY_INTERVAL) {
             simulation.change(leader, Change::Members(wanted.clone())).ok();
         }
         simulation.standing(leader).has_members(wanted, self.all.len())

@@ -9,7 +9,7 @@ mod work;
 
 pub use deployment::{CardRate, Deployment};
 pub use episode::{Clock, Episode, EventLoad, TIMELINE};
-pub use event::{Event, EventKind, ExclusiveFault, Line, nanos};
+pub use event::{Event, EventKind, ExclusiveFault, Line, all_links, nanos};
 pub use named::Named;
 pub use work::{Lifespan, Work, disk_faults, joining_events, member_changes};
 

@@ -11,7 +11,7 @@ use consensus_bench_data::row::{CycleRecord, Demand, Strike, joined};
 use protocol_core::{Fault, Observation, ReplicaId};
 
 use super::super::RunError;
-use super::super::observed::{has_live_leader, max_delivered, view};
+use super::super::observed::{max_delivered, view};
 use super::error::EventError;
 use super::fault_tracker::InjectedFault;
 use super::loaded_cluster::LoadedCluster;
@@ -19,6 +19,7 @@ use super::moments::moments;
 use super::operator::{CompletedProcedure, Operator};
 use super::timeline::Timeline;
 use super::tolerance::Tolerance;
+use crate::control::live_leader;
 use crate::measure::{CyclePeriods, DiskCycle, FaultMarks, ProcedureCosts, Succession};
 use crate::safety::{conflicts, stopped};
 
@@ -86,7 +87,8 @@ impl CycleSpec {
         let leader_rotates =
             wait_undisturbed(timeline, Duration::from_nanos(nanos(episode.load.before_s)) + self.offset)?;
         let limit = timeline.cluster.config().limit;
-        let before = wait(timeline, None, limit, |_, now| (tolerance.leaderless || has_live_leader(now), 0))?;
+        let before =
+            wait(timeline, None, limit, |_, now| (tolerance.leaderless || live_leader(now).is_some(), 0))?;
         let before = before.ok_or(RunError::NoLeader(limit))?;
         let zero_ns = timeline.start(leader_rotates, &before);
         let mut steps: Vec<CompletedProcedure> = Vec::new();

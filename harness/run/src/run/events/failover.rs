@@ -8,7 +8,8 @@ use consensus_bench_load::load::Ended;
 use protocol_core::Observation;
 use serde_json::{Value, json};
 
-use super::super::observed::{has_live_leader, view};
+use super::super::observed::view;
+use crate::control::live_leader;
 use crate::measure::{FaultMarks, Succession};
 
 /// The time shown before the fault and after the first answer.
@@ -31,7 +32,7 @@ pub(super) struct StateHistory(RefCell<Vec<(u64, ClusterState)>>);
 impl StateHistory {
     pub(super) fn record(&self, at_ns: u64, now: &Observation) {
         let live: Vec<bool> = now.replicas.iter().map(|one| one.live).collect();
-        let leader = now.leader.filter(|_| has_live_leader(now)).map(|leader| leader.index());
+        let leader = live_leader(now).map(|leader| leader.index());
         let state = ClusterState { leader, term: view(now), live };
         let mut seen = self.0.borrow_mut();
         if seen.last().is_none_or(|(_, last)| *last != state) {

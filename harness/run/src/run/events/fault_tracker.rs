@@ -8,11 +8,12 @@ use consensus_bench_data::plan::{Event, EventKind, ExclusiveFault};
 use protocol_core::{Action, DiskSeen, Fault, Observation, ReplicaId};
 
 use super::super::RunError;
-use super::super::observed::{has_live_leader, view};
+use super::super::observed::view;
 use super::condition::ReplicaCondition;
 use super::error::EventError;
 use super::links::{HealMode, LinkConditions};
 use super::loaded_cluster::{LoadedCluster, ReadProbe};
+use crate::control::live_leader;
 use crate::measure::{DiskCycle, Succession};
 
 /// A replica is probed with a read in the second half of its disk fault, but at most this long before the end.
@@ -98,7 +99,7 @@ impl InjectedFault {
     }
 
     fn is_replaced(&self, now: &Observation) -> bool {
-        has_live_leader(now) && now.leader.is_some_and(|leader| !self.hit.contains(&leader))
+        live_leader(now).is_some_and(|leader| !self.hit.contains(&leader))
     }
 }
 

@@ -4,10 +4,12 @@
 //! In real time an action takes a while. A fault counts from the end of the action that injects it until the start of
 //! the action that lifts it, so a slow machine only shortens the recorded faults.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
-use protocol_core::{Action, DiskFault, Fault, Members, ReplicaId};
+use protocol_core::{Action, Fault, Members, ReplicaId};
+
+use crate::control::{RunState, update_run_states};
 
 /// The states of one cluster since its start. Times are in nanoseconds on the cluster's clock.
 pub(super) struct Journal {
@@ -30,25 +32,19 @@ pub(super) struct ClusterState {
     cut: BTreeSet<(ReplicaId, ReplicaId)>,
     /// The links that lose every message.
     dead: BTreeSet<(ReplicaId, ReplicaId)>,
-    pub(super) stopped: BTreeMap<ReplicaId, Stop>,
+    pub(super) run_states: Vec<RunState>,
     /// The numbers of members that the cluster may have had so far. A replica that is behind may still use any of them.
     pub(super) sizes: BTreeSet<usize>,
-}
-
-/// The reason why a replica does not run.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Stop {
-    Down,
-    Paused,
 }
 
 impl Journal {
     /// Creates the journal of a cluster without faults. `senders_cut` says whether replicas may be processes that drop
     /// the messages of their cut links themselves.
     pub(super) fn new(replicas: usize, senders_cut: bool) -> Journal {
+        let (run_states, sizes) = (vec![RunState::Running; replicas], [replicas].into());
         Journal {
             replicas,
-            states: vec![(0, ClusterState { sizes: [replicas].into(), ..ClusterState::default() })],
+            states: vec![(0, ClusterState { run_states, sizes, ..ClusterState::default() })],
             cycles: Vec::new(),
             members: ReplicaId::all(replicas).collect(),
             senders_cut,
@@ -121,8 +117,8 @@ impl ClusterState {
             Action::Fault(Fault::Degrade { from, to, loss, .. }) if loss < 1.0 => {
                 self.dead.remove(&(from, to));
             }
-            Action::Fault(Fault::Restart(id) | Fault::Resume(id)) => {
-                self.stopped.remove(&id);
+            Action::Fault(Fault::Restart(_) | Fault::Resume(_)) => {
+                update_run_states(&mut self.run_states, action)
             }
             _ => {}
         }
@@ -132,20 +128,14 @@ impl ClusterState {
     fn impose(&mut self, action: Action, senders_cut: bool) {
         match action {
             Action::Fault(Fault::Cut { from, .. } | Fault::Degrade { from, .. })
-                if senders_cut && self.stopped.get(&from) == Some(&Stop::Paused) => {}
+                if senders_cut && self.run_states[from.index()] == RunState::Paused => {}
             Action::Fault(Fault::Cut { from, to }) => {
                 self.cut.insert((from, to));
             }
             Action::Fault(Fault::Degrade { from, to, loss, .. }) if loss >= 1.0 => {
                 self.dead.insert((from, to));
             }
-            Action::Fault(Fault::Crash(id)) | Action::Disk(id, DiskFault::PowerFailure) => {
-                self.stopped.insert(id, Stop::Down);
-            }
-            Action::Fault(Fault::Pause(id)) => {
-                self.stopped.insert(id, Stop::Paused);
-            }
-            _ => {}
+            _ => update_run_states(&mut self.run_states, action),
         }
     }
 }

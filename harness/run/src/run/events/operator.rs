@@ -5,15 +5,16 @@ use std::time::Duration;
 
 use consensus_bench_data::plan::Event;
 use consensus_bench_data::scenario::Procedure;
-use protocol_core::{Change, ChangeError, Fault, Members, Observation, Protocol, ReplicaId, Standing};
+use protocol_core::{Change, ChangeError, Fault, Observation, Protocol, ReplicaId, Standing};
 
 use super::super::RunError;
-use super::super::observed::{has_live_leader, max_delivered};
+use super::super::observed::max_delivered;
 use super::error::{EventError, failed};
 use super::timeline::Timeline;
+use crate::control::{RequestTimer, can_change_members, can_move_leader, live_leader};
 
 /// The time after which a change that has not taken effect is requested again.
-const RETRY_INTERVAL_NS: u64 = 50_000_000;
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// A fault follows the start of a change by one to four times this delay, depending on the cycle, so that it hits
 /// different steps of the change.
 const FAULT_DELAY_STEP: Duration = Duration::from_micros(400);
@@ -29,8 +30,8 @@ pub(super) fn is_supported(procedure: Procedure, protocol: &dyn Protocol) -> boo
     compacts
         && match procedure {
             Procedure::Return(_) => true,
-            Procedure::MoveLeader => protocol.supports(&Change::Leader(ReplicaId(0))),
-            _ => protocol.supports(&Change::Members(Members::new())),
+            Procedure::MoveLeader => can_move_leader(protocol),
+            _ => can_change_members(protocol),
         }
 }
 
@@ -180,7 +181,7 @@ impl Operator {
         timeline.pass(FAULT_DELAY_STEP * (1 + timeline.cycle as u32 % 4))?;
         faults.into_iter().try_for_each(|fault| timeline.inject(fault))?;
         self.wait(timeline, "no other replica became leader", |_, now| {
-            Ok(has_live_leader(now) && now.leader != Some(leader))
+            Ok(live_leader(now).is_some_and(|new| new != leader))
         })
         .map(drop)
     }
@@ -189,8 +190,7 @@ impl Operator {
     fn roles(&self, timeline: &mut Timeline) -> Result<(ReplicaId, ReplicaId), EventError> {
         let mut roles = None;
         self.wait(timeline, "there was no leader", |timeline, now| {
-            let leader =
-                now.leader.filter(|leader| has_live_leader(now) && timeline.members.contains(leader));
+            let leader = live_leader(now).filter(|leader| timeline.members.contains(leader));
             let follows = |&&id: &&ReplicaId| Some(id) != leader && now.replicas[id.index()].live;
             roles = leader
                 .zip(timeline.members.iter().rev().filter(follows).cycle().nth(timeline.cycle).copied());
@@ -213,7 +213,7 @@ impl Operator {
         Ok(())
     }
 
-    /// Requests a change until `is_done`. A new leader is asked immediately, and the same leader again periodically.
+    /// Requests a change until `is_done`.
     fn request_change(
         &self,
         timeline: &mut Timeline,
@@ -221,15 +221,14 @@ impl Operator {
         change: Change,
         is_done: impl Fn(ReplicaId, &Standing) -> bool,
     ) -> Result<(), EventError> {
-        let mut asked = None;
+        let mut timer = RequestTimer::default();
         let asking = |timeline: &mut Timeline, now: &Observation| {
-            let Some(leader) = now.leader.filter(|_| has_live_leader(now)) else { return Ok(false) };
+            let Some(leader) = live_leader(now) else { return Ok(false) };
             if is_done(leader, &timeline.cluster.standing(leader)?) {
                 return Ok(true);
             }
-            let now_ns = timeline.cluster.now_ns();
-            if asked.is_none_or(|(id, at_ns)| id != leader || now_ns >= at_ns + RETRY_INTERVAL_NS) {
-                asked = Some((leader, now_ns));
+            timer.see_leader(Some(leader));
+            if timer.poll(timeline.cluster.now_ns(), RETRY_INTERVAL) {
                 match timeline.cluster.change(leader, change.clone())? {
                     // The replicas that the change needs will be back when the faults are over.
                     Err(ChangeError::Down(_) | ChangeError::NoQuorum { .. }) if timeline.is_busy() => {}

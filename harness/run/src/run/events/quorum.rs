@@ -13,8 +13,9 @@ use consensus_bench_load::quantity::{counted, in_unit};
 use protocol_core::ReplicaId;
 
 use super::cycle::ObservedCycle;
-use super::journal::{ClusterState, Journal, Stop};
+use super::journal::{ClusterState, Journal};
 use super::tolerance::Tolerance;
+use crate::control::RunState;
 
 /// Returns a violation for each replica that acknowledged without a quorum. `cycles` are those that completed, and
 /// `seed` is given in virtual time.
@@ -83,11 +84,12 @@ fn missing_quorum(
     let answered = spread(backwards, replicas, by, |id| id == by, |state, from, to| state.is_open(to, from));
     let mut absent: BTreeMap<Absence, Vec<u32>> = BTreeMap::new();
     for id in ReplicaId::all(replicas) {
-        let stop = states.iter().map(|state| state.stopped.get(&id).copied()).reduce(Option::and).flatten();
+        let own = states.iter().map(|state| state.run_states[id.index()]);
+        let stop = own.reduce(|so_far, next| if so_far == RunState::Running { so_far } else { next });
         let absence = match (got[id.index()], answered[id.index()], stop) {
             (Some(from_start), Some(from_end), _) if from_start + from_end < states.len() => continue,
-            (.., Some(Stop::Down)) => Absence::Down,
-            (.., Some(Stop::Paused)) => Absence::Paused,
+            (.., Some(RunState::Down)) => Absence::Down,
+            (.., Some(RunState::Paused)) => Absence::Paused,
             (None, None, _) => Absence::CutOff,
             (None, Some(_), _) => Absence::CannotReceive,
             (Some(_), ..) => Absence::CannotAnswer,
@@ -117,7 +119,7 @@ fn spread<'a>(
     for (position, state) in states.enumerate() {
         let mut to_visit = Vec::from_iter(ReplicaId::all(replicas).filter(|id| has_arrived[id.index()]));
         while let Some(from) = to_visit.pop() {
-            if from == by || !state.stopped.contains_key(&from) {
+            if from == by || state.run_states[from.index()] == RunState::Running {
                 since[from.index()].get_or_insert(position);
             }
             // Messages that a replica sent before it stopped may still arrive.

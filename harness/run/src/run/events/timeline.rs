@@ -7,13 +7,13 @@ use consensus_bench_data::plan::{Event, ExclusiveFault};
 use protocol_core::{Action, Fault, Members, Observation, ReplicaId};
 
 use super::super::RunError;
-use super::super::observed::has_live_leader;
 use super::error::EventError;
 use super::fault_tracker::{FaultTracker, InjectedFault};
 use super::links::HealMode;
 use super::loaded_cluster::LoadedCluster;
 use super::moments::Roster;
 use super::tolerance::Tolerance;
+use crate::control::live_leader;
 use crate::measure::Succession;
 
 /// The polling interval for replicas that may still stop because of a failed flush.
@@ -242,11 +242,7 @@ impl<'a> Timeline<'a> {
     }
 
     fn leader(&self, now: &Observation) -> Option<ReplicaId> {
-        if self.tolerance.leaderless {
-            Some(ReplicaId(0))
-        } else {
-            now.leader.filter(|_| has_live_leader(now))
-        }
+        if self.tolerance.leaderless { Some(ReplicaId(0)) } else { live_leader(now) }
     }
 
     /// Returns whether a pending fault has waited too long for its replicas. It keeps waiting as long as another fault

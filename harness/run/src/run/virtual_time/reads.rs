@@ -9,6 +9,7 @@ use protocol_core::{Change, Fault, MessageKind, ReplicaId, Settings, SimulationS
 use super::super::{Pair, RunError};
 use super::clients::VirtualClients;
 use super::simulated::NEVER;
+use crate::control::can_move_leader;
 use crate::measure::Latencies;
 use crate::reading::{Reading, read_modes};
 
@@ -43,8 +44,8 @@ pub(super) fn measure_read_costs(
         safety.include(counted.safety);
     }
     let descriptor = pair.protocol.descriptor();
-    let can_hand_over = pair.protocol.supports(&Change::Leader(ReplicaId(0)))
-        && (descriptor.tolerates)(spec.replicas, &spec.settings) > 0;
+    let can_hand_over =
+        can_move_leader(&*pair.protocol) && (descriptor.tolerates)(spec.replicas, &spec.settings) > 0;
     if let Some(way) = read_modes(&descriptor).first().filter(|_| can_hand_over) {
         let mut clients = warm_clients(pair, spec, way)?;
         metrics.extend(
