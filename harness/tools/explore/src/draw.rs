@@ -11,8 +11,8 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::event::{DiskCondition, Event, TimedEvent};
+use super::operator::Task;
 use super::schedule::{Conditions, Plan, Timeline};
-use super::task::Task;
 
 /// The largest clock skew. Real clocks are off by about 100 ppm, but a larger skew finds bugs sooner.
 const MAX_SKEW_PPM: i64 = 50_000;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use protocol_core::{DiskFault, Fault, ReplicaId};
 
-use super::task::Task;
+use super::operator::Task;
 
 /// A fault or an operator task.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -12,12 +12,12 @@ use protocol_core::{Fault, ReplicaId, View};
 
 use super::case::Case;
 use super::event::{DiskCondition, Event, TimedEvent};
+use super::operator::Task;
 use super::schedule::{
     ANY_REPLICA_SENTENCE, Conditions, DURABILITY_TEST_SENTENCE, Ending, Timeline, Variation,
 };
 use super::situation::{LEADER_SENTENCE, MAX_SITUATIONS, NO_LEADER_SENTENCE, Situation};
 use super::strike::{Moment, Strike, StrikeFault};
-use super::task::Task;
 
 /// The latest format. Format 2 adds situations. A file without any is written as format 1, which earlier programs can
 /// read too.

@@ -8,10 +8,10 @@ use protocol_core::simulation::{Step, Witness};
 use protocol_core::{Family, Operation, Order, Protocol, Settings, SimulationSpec, Time};
 
 use super::memory;
+use super::operator::Task;
 use super::panics;
 use super::schedule::Plan;
 use super::sweep::{Search, Series};
-use super::task::Task;
 use super::wide::{FIRST_LONG_RUN, is_long_run};
 
 /// The time after which a new cluster has a leader, and therefore an inner state to show.

@@ -13,12 +13,12 @@ use protocol_core::{Behaviour, Descriptor, DiskFault, Fault, Protocol, ReplicaId
 use serde::{Deserialize, Serialize};
 
 use super::event::{DiskCondition, Event, TimedEvent};
+use super::operator::Task;
 use super::outcome::{ExploreError, Outcome};
 use super::repeat::first_difference;
 use super::run::{RunResult, run_timeline};
 use super::schedule::{Conditions, Plan, Timeline};
 use super::shrink::minimize;
-use super::task::Task;
 
 /// The replica number that represents the operator in an [`Action`].
 const OPERATOR: u32 = u32::MAX;

@@ -15,9 +15,9 @@ use protocol_core::{
     CommandId, Operation, Order, Protocol, Role, Settings, SimulationSpec, StorageSpec, Tunable,
 };
 
+use super::operator::Task;
 use super::outcome::ExploreError;
 use super::schedule::Timeline;
-use super::task::Task;
 
 /// The prefix of the violation's message.
 pub(super) const MEMORY_GROWTH_PREFIX: &str = "memory grows without bound";

@@ -20,12 +20,12 @@ use super::event::{DiskCondition, Event, TimedEvent};
 use super::history::EntryKind;
 use super::invariants::Invariants;
 use super::memory;
+use super::operator::Operator;
 use super::outcome::{ExploreError, Outcome, Promise, Violation};
 use super::panics;
 use super::schedule::{Ending, Timeline};
 use super::situation::Situation;
 use super::strike::Striker;
-use super::task::Operator;
 use super::watch::{Blame, Watch};
 
 /// The interval at which running replicas are compared. A restart forgets the commands applied before it, so a

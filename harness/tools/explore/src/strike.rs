@@ -8,7 +8,7 @@ use consensus_bench_run::control::live_leader;
 use protocol_core::{Fault, MessageKind, Observation, ReplicaId, ReplicaStatus, Time};
 
 use super::event::Event;
-use super::task::Task;
+use super::operator::Task;
 
 /// If a strike's moment has not come after this long, the strike hits the leader, so that elections keep happening.
 const MOMENT_TIMEOUT: Duration = Duration::from_millis(600);

@@ -16,10 +16,10 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::event::Event;
+use super::operator::Task;
 use super::panics;
 use super::schedule::{Plan, TIMING, Timeline, Variation};
 use super::strike::{Moment, Strike, StrikeFault};
-use super::task::Task;
 
 /// The cluster sizes to draw from. Common sizes are repeated to make them more likely.
 const CLUSTER_SIZES: [usize; 12] = [1, 2, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7];

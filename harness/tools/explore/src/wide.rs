@@ -11,9 +11,9 @@ use rand_chacha::ChaCha8Rng;
 
 use super::event::{Event, TimedEvent};
 use super::memory;
+use super::operator::Task;
 use super::schedule::{Ending, Plan, Timeline, Variation};
 use super::strike::{Moment, StrikeFault};
-use super::task::Task;
 
 /// The stream of random numbers that other schedules do not use.
 const WIDE_STREAM: u64 = 5;

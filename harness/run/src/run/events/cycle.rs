@@ -16,7 +16,7 @@ use super::error::EventError;
 use super::fault_tracker::InjectedFault;
 use super::loaded_cluster::LoadedCluster;
 use super::moments::moments;
-use super::operator::{CompletedProcedure, Operator};
+use super::procedures::{CompletedProcedure, Operator};
 use super::timeline::Timeline;
 use super::tolerance::Tolerance;
 use crate::control::live_leader;

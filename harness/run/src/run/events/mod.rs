@@ -14,7 +14,7 @@ mod judged;
 mod links;
 mod loaded_cluster;
 mod moments;
-mod operator;
+mod procedures;
 mod quorum;
 mod reach;
 mod real_load;
@@ -54,7 +54,7 @@ pub(super) fn refusal(
     place: Option<Place>,
     episode: &Episode,
 ) -> Result<Option<String>, RunError> {
-    let is_unsupported = |procedure| !operator::is_supported(procedure, &*pair.protocol);
+    let is_unsupported = |procedure| !procedures::is_supported(procedure, &*pair.protocol);
     if let Some(event) = episode.events.iter().find(|event| event.procedure().is_some_and(is_unsupported)) {
         return Ok(Some(episode.about(event, "unsupported by its adapter")));
     }

@@ -27,7 +27,7 @@ use super::journal::Journal;
 use super::judged::{ClusterRun, EvaluatedCycles};
 use super::links::HealMode;
 use super::loaded_cluster::{LoadedCluster, ReadProbe, WatchConfig};
-use super::operator::state_transfer_time;
+use super::procedures::state_transfer_time;
 use super::quorum::false_acknowledgements;
 use super::real_load::under_load;
 use super::tolerance::Tolerance;
