@@ -16,7 +16,7 @@ use super::error::EventError;
 use super::fault_tracker::InjectedFault;
 use super::loaded_cluster::LoadedCluster;
 use super::moments::moments;
-use super::procedures::{CompletedProcedure, Operator};
+use super::procedures::{CompletedProcedure, state_transfer_time};
 use super::timeline::Timeline;
 use super::tolerance::Tolerance;
 use crate::control::live_leader;
@@ -67,7 +67,9 @@ impl CycleSpec {
         cluster: &mut dyn LoadedCluster,
         tolerance: &Tolerance,
     ) -> Result<ObservedCycle, EventError> {
-        let mut timeline = Timeline::new(cluster, tolerance, self.index);
+        let for_state = state_transfer_time(tolerance.episode.state_bytes(), self.bandwidth);
+        let step_limit = cluster.config().limit + for_state;
+        let mut timeline = Timeline::new(cluster, tolerance, self.index, step_limit);
         let mut seen = self.watch(&mut timeline);
         // A procedure may hang because replicas have diverged.
         if matches!(seen, Err(EventError::Run(_)))
@@ -81,8 +83,7 @@ impl CycleSpec {
 
     fn watch(self, timeline: &mut Timeline) -> Result<ObservedCycle, EventError> {
         let (tolerance, episode) = (timeline.tolerance, timeline.tolerance.episode);
-        let operator = Operator::new(timeline, self.bandwidth);
-        let planned = operator.prepare(timeline)?;
+        let planned = timeline.prepare_procedures()?;
         let calm_ns = timeline.cluster.now_ns();
         let leader_rotates =
             wait_undisturbed(timeline, Duration::from_nanos(nanos(episode.load.before_s)) + self.offset)?;
@@ -96,13 +97,13 @@ impl CycleSpec {
             timeline.pass(Duration::from_nanos(
                 (zero_ns + episode.span_ns(&one.event).start).saturating_sub(timeline.cluster.now_ns()),
             ))?;
-            steps.push(operator.execute(timeline, &one)?);
+            steps.push(timeline.execute(&one)?);
         }
         timeline.finish()?;
         let record = cycle_record(timeline, &steps, zero_ns);
         let (caught_up_ns, watched_ns, after) = recover(timeline)?;
         compare_logs(timeline)?;
-        operator.stop_non_members(timeline)?;
+        timeline.stop_non_members()?;
         let over = &timeline.faults.over;
         // On a timeline, the record marks such a fault instead, so that the other events keep their numbers.
         if !episode.is_timeline() && over.iter().any(InjectedFault::affected_no_flush) {

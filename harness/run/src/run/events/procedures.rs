@@ -1,5 +1,4 @@
-//! A simulated operator that carries out [`Procedure`]s on a cluster under load, while the timeline's faults begin and
-//! end.
+//! Carries out an operator's [`Procedure`]s on a cluster under load, while the timeline's faults begin and end.
 
 use std::time::Duration;
 
@@ -62,32 +61,22 @@ pub(super) struct CompletedProcedure {
     pub(super) leader_cpu_ns: Option<u64>,
 }
 
-pub(super) struct Operator {
-    /// The time limit for each step, counted from when no fault is in force or pending.
-    limit: Duration,
-}
-
-impl Operator {
-    pub(super) fn new(timeline: &Timeline, bandwidth: Option<f64>) -> Operator {
-        let for_state = state_transfer_time(timeline.tolerance.episode.state_bytes(), bandwidth);
-        Operator { limit: timeline.cluster.config().limit + for_state }
-    }
-
+impl Timeline<'_> {
     /// Takes down the replicas that will join, return or be replaced, and gives the others their state.
-    pub(super) fn prepare(&self, timeline: &mut Timeline) -> Result<Vec<PreparedProcedure>, EventError> {
-        let episode = timeline.tolerance.episode;
+    pub(super) fn prepare_procedures(&mut self) -> Result<Vec<PreparedProcedure>, EventError> {
+        let episode = self.tolerance.episode;
         let plan = |&event: &Event| {
             Some(PreparedProcedure { event, procedure: event.procedure()?, away: None, dead: None })
         };
         let mut planned: Vec<PreparedProcedure> = episode.events.iter().filter_map(plan).collect();
         if !planned.is_empty() {
-            self.catch_up(timeline)?;
+            self.catch_up()?;
         }
         for one in planned.iter_mut().filter(|one| one.procedure.needs_spare()) {
-            let (_, spare) = self.roles(timeline)?;
-            timeline.members.remove(&spare);
-            self.set_members(timeline)?;
-            timeline.inject(Fault::Crash(spare))?;
+            let (_, spare) = self.leader_and_follower()?;
+            self.members.remove(&spare);
+            self.set_members()?;
+            self.inject(Fault::Crash(spare))?;
             one.away = Some(spare);
         }
         for one in &mut planned {
@@ -96,57 +85,53 @@ impl Operator {
                 Procedure::Return(_) => &mut one.away,
                 _ => continue,
             };
-            let (_, follower) = self.roles(timeline)?;
-            timeline.inject(Fault::Crash(*down.insert(follower)))?;
+            let (_, follower) = self.leader_and_follower()?;
+            self.inject(Fault::Crash(*down.insert(follower)))?;
         }
         if let Some(state_bytes) = episode.state_bytes() {
-            timeline.pass(Duration::from_secs_f64(episode.load.before_s))?;
-            for id in running_members(timeline)? {
-                self.compact(timeline, id, state_bytes)?;
+            self.pass(Duration::from_secs_f64(episode.load.before_s))?;
+            for id in self.running_members()? {
+                self.compact(id, state_bytes)?;
             }
         }
         Ok(planned)
     }
 
-    pub(super) fn execute(
-        &self,
-        timeline: &mut Timeline,
-        planned: &PreparedProcedure,
-    ) -> Result<CompletedProcedure, EventError> {
+    pub(super) fn execute(&mut self, planned: &PreparedProcedure) -> Result<CompletedProcedure, EventError> {
         let PreparedProcedure { event, procedure, away, dead } = *planned;
-        let (leader, follower) = self.roles(timeline)?;
-        let cpu_before = timeline.cluster.cpu_ns(leader);
+        let (leader, follower) = self.leader_and_follower()?;
+        let cpu_before = self.cluster.cpu_ns(leader);
         // The start-up time of a process is not a property of the protocol, so it is not timed.
-        away.map_or(Ok(()), |id| timeline.inject(Fault::Restart(id)))?;
-        let began_ns = timeline.cluster.now_ns();
+        away.map_or(Ok(()), |id| self.inject(Fault::Restart(id)))?;
+        let began_ns = self.cluster.now_ns();
         let replica = away.unwrap_or(if procedure == Procedure::RemoveLeader { leader } else { follower });
         match procedure {
             Procedure::MoveLeader => {
                 let has_moved = |leader, _: &Standing| leader == replica;
-                self.request_change(timeline, "the leader did not move", Change::Leader(replica), has_moved)?;
+                self.request_change("the leader did not move", Change::Leader(replica), has_moved)?;
             }
             Procedure::RemoveFollower | Procedure::RemoveLeader => {
-                timeline.members.remove(&replica);
-                self.set_members(timeline)?;
+                self.members.remove(&replica);
+                self.set_members()?;
             }
             Procedure::Return(_) => {}
             _ => {
-                timeline.members.retain(|&id| Some(id) != dead);
-                timeline.members.insert(replica);
-                self.inject_during_change(timeline, procedure, leader)?;
-                self.set_members(timeline)?;
+                self.members.retain(|&id| Some(id) != dead);
+                self.members.insert(replica);
+                self.inject_during_change(procedure, leader)?;
+                self.set_members()?;
             }
         }
         if let Some(state_bytes) = procedure.state_bytes() {
-            self.wait(timeline, "no snapshot arrived", |timeline, _| {
+            self.wait("no snapshot arrived", |timeline, _| {
                 Ok(timeline.cluster.standing(replica)?.state_bytes == state_bytes)
             })?;
-            self.catch_up(timeline)?;
+            self.catch_up()?;
         }
-        let (done_ns, cpu_after) = (timeline.cluster.now_ns(), timeline.cluster.cpu_ns(leader));
+        let (done_ns, cpu_after) = (self.cluster.now_ns(), self.cluster.cpu_ns(leader));
         match procedure {
-            Procedure::AddWithCrash => timeline.inject(Fault::Restart(leader))?,
-            Procedure::AddWithCut => timeline.inject(Fault::Heal)?,
+            Procedure::AddWithCrash => self.inject(Fault::Restart(leader))?,
+            Procedure::AddWithCut => self.inject(Fault::Heal)?,
             _ => {}
         }
         let leader_cpu_ns = cpu_after.zip(cpu_before).map(|(after, before)| after.saturating_sub(before));
@@ -154,21 +139,16 @@ impl Operator {
     }
 
     /// Stops the replicas that were removed. They receive no more commands, so the safety check must not expect any.
-    pub(super) fn stop_non_members(&self, timeline: &mut Timeline) -> Result<(), EventError> {
-        let (now, members) = (timeline.cluster.observe()?, timeline.members.clone());
+    pub(super) fn stop_non_members(&mut self) -> Result<(), EventError> {
+        let (now, members) = (self.cluster.observe()?, self.members.clone());
         let mut others = ReplicaId::all(now.replicas.len())
             .filter(|id| !members.contains(id) && now.replicas[id.index()].live);
-        others.try_for_each(|id| timeline.inject(Fault::Crash(id)))
+        others.try_for_each(|id| self.inject(Fault::Crash(id)))
     }
 
     /// Begins the change and then crashes or cuts off the leader, for the procedures that include such a fault.
-    fn inject_during_change(
-        &self,
-        timeline: &mut Timeline,
-        procedure: Procedure,
-        leader: ReplicaId,
-    ) -> Result<(), EventError> {
-        let others = ReplicaId::all(timeline.tolerance.episode.replicas()).filter(|&id| id != leader);
+    fn inject_during_change(&mut self, procedure: Procedure, leader: ReplicaId) -> Result<(), EventError> {
+        let others = ReplicaId::all(self.tolerance.episode.replicas()).filter(|&id| id != leader);
         let faults = match procedure {
             Procedure::AddWithCrash => vec![Fault::Crash(leader)],
             Procedure::AddWithCut => others
@@ -176,47 +156,45 @@ impl Operator {
                 .collect(),
             _ => return Ok(()),
         };
-        timeline.begin_member_change();
-        timeline.cluster.change(leader, Change::Members(timeline.members.clone()))?.map_err(failed)?;
-        timeline.pass(FAULT_DELAY_STEP * (1 + timeline.cycle as u32 % 4))?;
-        faults.into_iter().try_for_each(|fault| timeline.inject(fault))?;
-        self.wait(timeline, "no other replica became leader", |_, now| {
+        self.begin_member_change();
+        self.cluster.change(leader, Change::Members(self.members.clone()))?.map_err(failed)?;
+        self.pass(FAULT_DELAY_STEP * (1 + self.cycle as u32 % 4))?;
+        faults.into_iter().try_for_each(|fault| self.inject(fault))?;
+        self.wait("no other replica became leader", |_, now| {
             Ok(live_leader(now).is_some_and(|new| new != leader))
         })
         .map(drop)
     }
 
     /// Returns the leader, and the running follower that this cycle selects.
-    fn roles(&self, timeline: &mut Timeline) -> Result<(ReplicaId, ReplicaId), EventError> {
+    fn leader_and_follower(&mut self) -> Result<(ReplicaId, ReplicaId), EventError> {
         let mut roles = None;
-        self.wait(timeline, "there was no leader", |timeline, now| {
+        self.wait("there was no leader", |timeline, now| {
             let leader = live_leader(now).filter(|leader| timeline.members.contains(leader));
             let follows = |&&id: &&ReplicaId| Some(id) != leader && now.replicas[id.index()].live;
             roles = leader
                 .zip(timeline.members.iter().rev().filter(follows).cycle().nth(timeline.cycle).copied());
             Ok(roles.is_some())
         })?;
-        Ok(roles.ok_or(RunError::NoLeader(self.limit))?)
+        Ok(roles.ok_or(RunError::NoLeader(self.step_limit))?)
     }
 
     /// Requests the wanted members, and waits until one of them is the leader and has applied the change.
-    fn set_members(&self, timeline: &mut Timeline) -> Result<(), EventError> {
-        let (wanted, replicas) = (timeline.members.clone(), timeline.tolerance.episode.replicas());
-        timeline.begin_member_change();
+    fn set_members(&mut self) -> Result<(), EventError> {
+        let (wanted, replicas) = (self.members.clone(), self.tolerance.episode.replicas());
+        self.begin_member_change();
         self.request_change(
-            timeline,
             "the members did not change",
             Change::Members(wanted.clone()),
             |leader, standing| wanted.contains(&leader) && standing.has_members(&wanted, replicas),
         )?;
-        timeline.finish_member_change();
+        self.finish_member_change();
         Ok(())
     }
 
     /// Requests a change until `is_done`.
     fn request_change(
-        &self,
-        timeline: &mut Timeline,
+        &mut self,
         failure: &str,
         change: Change,
         is_done: impl Fn(ReplicaId, &Standing) -> bool,
@@ -237,57 +215,54 @@ impl Operator {
             }
             Ok(false)
         };
-        self.wait(timeline, failure, asking).map(drop)
+        self.wait(failure, asking).map(drop)
     }
 
     /// Gives a replica its state, and waits until saving the state no longer delays the replica.
-    fn compact(&self, timeline: &mut Timeline, id: ReplicaId, state_bytes: u64) -> Result<(), EventError> {
+    fn compact(&mut self, id: ReplicaId, state_bytes: u64) -> Result<(), EventError> {
         // The replica may still be saving a snapshot from the previous replica.
-        self.wait_for_progress(timeline, id)?;
-        timeline.cluster.change(id, Change::Compact { state_bytes })?.map_err(failed)?;
-        self.wait(timeline, "no snapshot was taken", |timeline, _| {
-            Ok(timeline.cluster.standing(id)?.compactions > 0)
-        })?;
-        self.wait_for_progress(timeline, id)
+        self.wait_for_progress(id)?;
+        self.cluster.change(id, Change::Compact { state_bytes })?.map_err(failed)?;
+        self.wait("no snapshot was taken", |timeline, _| Ok(timeline.cluster.standing(id)?.compactions > 0))?;
+        self.wait_for_progress(id)
     }
 
     /// Waits until a replica has applied new commands several times, because the first may have been flushed long ago.
-    fn wait_for_progress(&self, timeline: &mut Timeline, id: ReplicaId) -> Result<(), EventError> {
+    fn wait_for_progress(&mut self, id: ReplicaId) -> Result<(), EventError> {
         (0..3).try_for_each(|_| {
-            let most = max_delivered(&timeline.cluster.observe()?);
+            let most = max_delivered(&self.cluster.observe()?);
             let has_more =
                 |_: &mut Timeline, now: &Observation| Ok(now.replicas[id.index()].delivered > most);
-            self.wait(timeline, "a member applied nothing new", has_more).map(drop)
+            self.wait("a member applied nothing new", has_more).map(drop)
         })
     }
 
     /// Waits until every running member that is not silenced has applied as much as the most advanced replica has now.
-    fn catch_up(&self, timeline: &mut Timeline) -> Result<(), EventError> {
-        let (most, members) = (max_delivered(&timeline.cluster.observe()?), running_members(timeline)?);
+    fn catch_up(&mut self) -> Result<(), EventError> {
+        let (most, members) = (max_delivered(&self.cluster.observe()?), self.running_members()?);
         let all_have = |timeline: &mut Timeline, now: &Observation| {
             Ok(members
                 .iter()
                 .all(|&id| now.replicas[id.index()].delivered >= most || timeline.is_silenced(id)))
         };
-        self.wait(timeline, "members did not catch up", all_have).map(drop)
+        self.wait("members did not catch up", all_have).map(drop)
     }
 
     fn wait(
-        &self,
-        timeline: &mut Timeline,
+        &mut self,
         failure: &str,
         mut holds: impl FnMut(&mut Timeline, &Observation) -> Result<bool, EventError>,
     ) -> Result<Observation, EventError> {
-        let (began_ns, limit) = (timeline.cluster.now_ns(), self.limit);
+        let (began_ns, limit) = (self.cluster.now_ns(), self.step_limit);
         let mut calm_ns = began_ns;
         loop {
-            let now = timeline.cluster.observe()?;
-            if holds(timeline, &now)? {
+            let now = self.cluster.observe()?;
+            if holds(self, &now)? {
                 return Ok(now);
             }
-            let now_ns = timeline.cluster.now_ns();
+            let now_ns = self.cluster.now_ns();
             // A fault may stop a replica, and delay a step for as long as the fault lasts.
-            if timeline.is_busy() {
+            if self.is_busy() {
                 calm_ns = now_ns;
             } else if let Some(why) = crate::safety::stopped(&now) {
                 return Err(RunError::ReplicaStopped(why).into());
@@ -295,18 +270,13 @@ impl Operator {
             if Duration::from_nanos(now_ns - calm_ns) >= limit {
                 return Err(failed(format!("{failure} within {limit:.0?}")));
             }
-            timeline.pass(
-                timeline
-                    .cluster
-                    .config()
-                    .operator_poll_interval
-                    .max(Duration::from_nanos(now_ns - began_ns) / POLL_BACKOFF_DIVISOR),
-            )?;
+            let backoff = Duration::from_nanos(now_ns - began_ns) / POLL_BACKOFF_DIVISOR;
+            self.pass(self.cluster.config().operator_poll_interval.max(backoff))?;
         }
     }
-}
 
-fn running_members(timeline: &Timeline) -> Result<Vec<ReplicaId>, RunError> {
-    let now = timeline.cluster.observe()?;
-    Ok(timeline.members.iter().copied().filter(|id| now.replicas[id.index()].live).collect())
+    fn running_members(&self) -> Result<Vec<ReplicaId>, RunError> {
+        let now = self.cluster.observe()?;
+        Ok(self.members.iter().copied().filter(|id| now.replicas[id.index()].live).collect())
+    }
 }

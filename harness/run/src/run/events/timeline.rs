@@ -26,6 +26,8 @@ pub(super) struct Timeline<'a> {
     /// The index of the repetition. Each repetition affects different followers, because some are better placed than
     /// others.
     pub(super) cycle: usize,
+    /// The time limit for each step of a procedure, counted from when no fault is in force or pending.
+    pub(super) step_limit: Duration,
     /// The replicas that should currently be members.
     pub(super) members: Members,
     pub(super) faults: FaultTracker,
@@ -60,6 +62,7 @@ impl<'a> Timeline<'a> {
         cluster: &'a mut dyn LoadedCluster,
         tolerance: &'a Tolerance<'a>,
         cycle: usize,
+        step_limit: Duration,
     ) -> Self {
         let episode = tolerance.episode;
         let members: Members = ReplicaId::all(episode.replicas()).collect();
@@ -69,6 +72,7 @@ impl<'a> Timeline<'a> {
             cluster,
             tolerance,
             cycle,
+            step_limit,
             members,
             faults: FaultTracker::new(episode.replicas(), heal_mode),
             missed: Vec::new(),
