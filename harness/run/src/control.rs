@@ -1,4 +1,4 @@
-//! The parts of controlling a cluster that the event runner and `explore` share. They are not exported to programs.
+//! The queries and the state with which the event runner and `explore` control a cluster. Programs cannot use them.
 
 use std::time::Duration;
 
@@ -7,6 +7,16 @@ use protocol_core::{Action, Change, DiskFault, Fault, Members, Observation, Prot
 /// Returns the leader, or `None` if there is none or it is not running.
 pub fn live_leader(now: &Observation) -> Option<ReplicaId> {
     now.leader.filter(|leader| now.replicas.get(leader.index()).is_some_and(|one| one.live))
+}
+
+/// Returns the highest number of commands that any non-Byzantine replica has delivered.
+pub(crate) fn max_delivered(now: &Observation) -> u64 {
+    now.replicas.iter().filter(|one| !one.corrupted).map(|one| one.delivered).max().unwrap_or(0)
+}
+
+/// Returns the highest known view as a number.
+pub(crate) fn view(now: &Observation) -> u64 {
+    now.view.map_or(0, |view| view.0)
 }
 
 /// Returns whether a protocol changes its members on request.

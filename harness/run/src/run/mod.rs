@@ -9,7 +9,6 @@ mod job;
 pub(crate) mod life;
 mod live;
 pub(crate) mod needs;
-mod observed;
 mod real_time;
 mod virtual_time;
 

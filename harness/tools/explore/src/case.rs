@@ -14,9 +14,9 @@ use super::history::{LinkedEntry, link_causes};
 use super::memory::MEMORY_GROWTH_PREFIX;
 use super::outcome::{ExploreError, Violation};
 use super::page::render_page;
-use super::run::{RunResult, run_watched};
+use super::run::{ScheduleResult, run_watched};
 use super::running::NamedSchedule;
-use super::schedule::Timeline;
+use super::schedule::FaultSchedule;
 use super::situation::{self, MAX_SITUATIONS, Situation};
 use super::story::Story;
 use super::watch::{MAX_ENTRIES, Watch};
@@ -33,7 +33,7 @@ pub struct Case {
     pub protocol: String,
     /// The given settings and the randomly drawn ones.
     pub(super) settings: BTreeMap<String, f64>,
-    pub(super) timeline: Timeline,
+    pub(super) schedule: FaultSchedule,
     /// The state of the cluster before each moment with faults, in the run that violated a guarantee.
     pub(super) situations: Vec<Situation>,
 }
@@ -60,10 +60,10 @@ pub struct ExplanationFiles {
 }
 
 impl Case {
-    pub(super) fn new(name: &str, protocol: &Descriptor, given: &Settings, mut timeline: Timeline) -> Case {
-        let settings = timeline.settings(protocol, given).values().clone();
-        timeline.variation.iter_mut().for_each(|variation| variation.settings.clear());
-        Case { protocol: name.into(), settings, timeline, situations: Vec::new() }
+    pub(super) fn new(name: &str, protocol: &Descriptor, given: &Settings, mut drawn: FaultSchedule) -> Case {
+        let settings = drawn.settings(protocol, given).values().clone();
+        drawn.variation.iter_mut().for_each(|variation| variation.settings.clear());
+        Case { protocol: name.into(), settings, schedule: drawn, situations: Vec::new() }
     }
 
     /// Returns the case with the situations that were observed in `run`.
@@ -72,7 +72,7 @@ impl Case {
     }
 
     pub(super) fn into_parts(self) -> NamedSchedule {
-        (self.protocol, self.settings, self.timeline)
+        (self.protocol, self.settings, self.schedule)
     }
 
     /// Reads a schedule file. An error is a single line that names the file.
@@ -89,12 +89,12 @@ impl Case {
 
     /// Returns the series and the seed, as in `wide_seed=7`.
     pub fn seed_label(&self) -> String {
-        let series = match &self.timeline.variation {
+        let series = match &self.schedule.variation {
             Some(variation) if variation.is_wide => "wide_",
             Some(_) => "varied_",
             None => "",
         };
-        format!("{series}seed={}", self.timeline.seed)
+        format!("{series}seed={}", self.schedule.seed)
     }
 
     /// Writes the schedule file, with the first violation as a comment at the top.
@@ -105,12 +105,12 @@ impl Case {
 
     /// Returns the cluster size, and the settings that were given or drawn.
     pub(super) fn size_and_settings(&self) -> (usize, BTreeMap<String, f64>) {
-        (self.timeline.replicas, self.settings.clone())
+        (self.schedule.replicas, self.settings.clone())
     }
 
     /// Returns the number of faults and the number of commands.
     pub fn counts(&self) -> (usize, usize) {
-        (self.timeline.events.len() + self.timeline.strikes.len(), self.timeline.commands_us.len())
+        (self.schedule.events.len() + self.schedule.strikes.len(), self.schedule.commands_us.len())
     }
 
     /// Runs the case once. The settings of the registration override those of the case.
@@ -143,25 +143,25 @@ impl Case {
         watch: Watch,
         on: &Registration,
         trace: Option<&Trace>,
-    ) -> Result<(RunResult, Watch), ExploreError> {
+    ) -> Result<(ScheduleResult, Watch), ExploreError> {
         let descriptor = on.protocol.descriptor();
-        check_size(&descriptor, self.timeline.replicas)?;
+        check_size(&descriptor, self.schedule.replicas)?;
         let settings = self.settings.clone().into_iter().chain(on.settings.clone()).collect();
         let settings = Settings::checked(settings, &descriptor)?;
         let has_behaviours = !descriptor.particulars.behaviours.is_empty();
         self.check_byzantine(if has_behaviours {
-            (descriptor.tolerates)(self.timeline.replicas, &settings)
+            (descriptor.tolerates)(self.schedule.replicas, &settings)
         } else {
             0
         })?;
         let mut watch =
-            watch.with_hang_detection(|| (on.name.clone(), settings.values().clone(), self.timeline.clone()));
-        let ran = run_watched(&*on.protocol, &settings, &self.timeline, trace, &mut watch)?;
+            watch.with_hang_detection(|| (on.name.clone(), settings.values().clone(), self.schedule.clone()));
+        let ran = run_watched(&*on.protocol, &settings, &self.schedule, trace, &mut watch)?;
         Ok((ran, watch))
     }
 
     fn check_byzantine(&self, tolerated: usize) -> Result<(), LaunchError> {
-        match self.timeline.byzantine().len() {
+        match self.schedule.byzantine().len() {
             count if count > tolerated => Err(LaunchError::Settings(format!(
                 "the schedule makes {count} replicas Byzantine, but this cluster tolerates {tolerated}"
             ))),
@@ -192,7 +192,7 @@ impl Explained {
             diagram: beside.with_extension("html"),
             trace: beside.with_extension("trace"),
         };
-        let page = render_page(&title, case.timeline.replicas, &self.history, story, &case.to_text());
+        let page = render_page(&title, case.schedule.replicas, &self.history, story, &case.to_text());
         write_in_new_folder(&written.diagram, &page)?;
         let steps =
             self.history.iter().map(|entry| format!("{} {}\n", entry.format_prefix(), entry.describe()));

@@ -10,9 +10,9 @@ use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::event::{DiskCondition, Event, TimedEvent};
+use super::event::{DiskCondition, ScheduleEvent, TimedEvent};
 use super::operator::Task;
-use super::schedule::{Conditions, Plan, Timeline};
+use super::schedule::{Conditions, FaultSchedule, Plan};
 
 /// The largest clock skew. Real clocks are off by about 100 ppm, but a larger skew finds bugs sooner.
 const MAX_SKEW_PPM: i64 = 50_000;
@@ -20,10 +20,10 @@ const MAX_SKEW_PPM: i64 = 50_000;
 const MAJORITY_CRASH_PROBABILITY: f64 = 0.15;
 const MAX_MAJORITY_DOWNTIME_US: f64 = 200_000.0;
 
-impl Timeline {
+impl FaultSchedule {
     /// Draws faults of replicas, links and disks.
-    pub(super) fn draw(plan: &Plan) -> Timeline {
-        let mut draw = TimelineBuilder {
+    pub(super) fn draw(plan: &Plan) -> FaultSchedule {
+        let mut draw = ScheduleBuilder {
             random: ChaCha8Rng::seed_from_u64(plan.seed),
             replicas: plan.replicas as u32,
             horizon_us: plan.horizon_ms * 1_000,
@@ -40,13 +40,13 @@ impl Timeline {
             (0..plan.commands).map(|_| draw.random.random_range(0..=draw.horizon_us)).collect();
         commands_us.sort_unstable();
         draw.faults();
-        let TimelineBuilder { mut events, horizon_us, .. } = draw;
+        let ScheduleBuilder { mut events, horizon_us, .. } = draw;
         events.extend(byzantine_events(plan));
         events.extend(disk_events(plan));
         events.retain(|timed| timed.at_us < horizon_us);
         events.sort_by_key(|timed| timed.at_us);
         let (seed, replicas) = (plan.seed, plan.replicas);
-        Timeline {
+        FaultSchedule {
             seed,
             replicas,
             conditions,
@@ -67,12 +67,15 @@ impl Timeline {
         settings: &Settings,
         plan: &Plan,
         seed: u64,
-    ) -> Timeline {
-        let mut schedule = Timeline::draw(&Plan { seed, ..*plan });
+    ) -> FaultSchedule {
+        let mut schedule = FaultSchedule::draw(&Plan { seed, ..*plan });
         if !bears_faults(protocol, plan.replicas, settings) {
             schedule.events.retain(|timed| {
                 use Fault::{Crash, Cut, Restart};
-                !matches!(timed.event, Event::Fault(Crash(_) | Restart(_) | Cut { .. }) | Event::Disk(..))
+                !matches!(
+                    timed.event,
+                    ScheduleEvent::Fault(Crash(_) | Restart(_) | Cut { .. }) | ScheduleEvent::Disk(..)
+                )
             });
         }
         schedule
@@ -85,9 +88,9 @@ impl Timeline {
         settings: &Settings,
         plan: &Plan,
         seed: u64,
-    ) -> Timeline {
-        let mut schedule = Timeline::draw_tolerated(&protocol.descriptor(), settings, plan, seed);
-        let is_supported = |timed: &TimedEvent| matches!(timed.event, Event::Operator(task, _) if task.is_supported(protocol));
+    ) -> FaultSchedule {
+        let mut schedule = FaultSchedule::draw_tolerated(&protocol.descriptor(), settings, plan, seed);
+        let is_supported = |timed: &TimedEvent| matches!(timed.event, ScheduleEvent::Task(task, _) if task.is_supported(protocol));
         schedule.events.extend(operator_events(&Plan { seed, ..*plan }).into_iter().filter(is_supported));
         schedule.events.sort_by_key(|timed| timed.at_us);
         schedule
@@ -103,7 +106,7 @@ fn operator_events(plan: &Plan) -> Vec<TimedEvent> {
     let tasks = if plan.liars == 0 && random.random_bool(0.5) { random.random_range(1..=30) } else { 0 };
     let timed = |_| {
         let task = Task::ALL[random.random_range(0..Task::ALL.len())];
-        let event = Event::Operator(task, ReplicaId(random.random_range(0..plan.replicas as u32)));
+        let event = ScheduleEvent::Task(task, ReplicaId(random.random_range(0..plan.replicas as u32)));
         TimedEvent { at_us: random.random_range(0..(plan.horizon_ms * 1_000).max(1)), event }
     };
     (0..tasks).map(timed).collect()
@@ -125,10 +128,7 @@ fn byzantine_events(plan: &Plan) -> Vec<TimedEvent> {
             // The first behaviour starts early, so that most of the run has a Byzantine replica.
             let latest = if turn == 0 { plan.horizon_ms * 100 } else { plan.horizon_ms * 1_000 };
             let at_us = random.random_range(0..latest.max(1));
-            events.push(TimedEvent {
-                at_us,
-                event: Event::Fault(Fault::Corrupt(ReplicaId(replica), behaviour)),
-            });
+            events.push(ScheduleEvent::Fault(Fault::Corrupt(ReplicaId(replica), behaviour)).at(at_us));
         }
     }
     events
@@ -154,16 +154,10 @@ fn disk_events(plan: &Plan) -> Vec<TimedEvent> {
             _ => DiskCondition::FailingOnce,
         };
         for replica in ReplicaId::all(plan.replicas).filter(|replica| all || replica.0 == one) {
-            events.push(TimedEvent { at_us, event: Event::Disk(replica, disk) });
-            events.push(TimedEvent {
-                at_us: at_us + lasts_us,
-                event: Event::Disk(replica, DiskCondition::Healthy),
-            });
+            events.push(ScheduleEvent::Disk(replica, disk).at(at_us));
+            events.push(ScheduleEvent::Disk(replica, DiskCondition::Healthy).at(at_us + lasts_us));
             // The replica may have stopped because of a failed flush.
-            events.push(TimedEvent {
-                at_us: at_us + lasts_us + 1,
-                event: Event::Fault(Fault::Restart(replica)),
-            });
+            events.push(ScheduleEvent::Fault(Fault::Restart(replica)).at(at_us + lasts_us + 1));
         }
     }
     events
@@ -175,7 +169,7 @@ fn pick_behaviour<'a>(behaviours: &'a [Behaviour], random: &mut ChaCha8Rng) -> O
 }
 
 /// The state of a schedule that is being drawn.
-struct TimelineBuilder {
+struct ScheduleBuilder {
     random: ChaCha8Rng,
     replicas: u32,
     horizon_us: u64,
@@ -184,7 +178,7 @@ struct TimelineBuilder {
     back_at_us: Vec<u64>,
 }
 
-impl TimelineBuilder {
+impl ScheduleBuilder {
     /// Draws a value that is as likely to lie between 1 and 10 as between 10 and 100.
     fn log_uniform(&mut self, low: f64, high: f64) -> f64 {
         low * (high / low).powf(self.random.random_range(0.0..1.0))
@@ -236,7 +230,7 @@ impl TimelineBuilder {
     }
 
     fn push(&mut self, at_us: u64, fault: Fault) {
-        self.events.push(TimedEvent { at_us, event: Event::Fault(fault) });
+        self.events.push(ScheduleEvent::Fault(fault).at(at_us));
     }
 
     fn replica(&mut self) -> u32 {
@@ -323,32 +317,34 @@ mod tests {
 
     #[test]
     fn the_seed_determines_the_schedule() {
-        assert_eq!(Timeline::draw(&plan(3)), Timeline::draw(&plan(3)));
-        assert_ne!(Timeline::draw(&plan(3)), Timeline::draw(&plan(4)));
+        assert_eq!(FaultSchedule::draw(&plan(3)), FaultSchedule::draw(&plan(3)));
+        assert_ne!(FaultSchedule::draw(&plan(3)), FaultSchedule::draw(&plan(4)));
     }
 
     #[test]
     fn a_schedule_is_in_order_and_within_its_bounds() {
         for seed in 0..300 {
-            let schedule = Timeline::draw(&plan(seed));
+            let schedule = FaultSchedule::draw(&plan(seed));
             assert!(schedule.events.is_sorted_by_key(|timed| timed.at_us), "seed {seed}");
             assert!(schedule.commands_us.is_sorted(), "seed {seed}");
             for timed in &schedule.events {
                 match timed.event {
-                    Event::Fault(fault) => assert_eq!(fault.check(5), Ok(()), "seed {seed}: {timed}"),
-                    Event::Disk(id, _) | Event::Operator(_, id) => assert!(id.0 < 5, "seed {seed}: {timed}"),
+                    ScheduleEvent::Fault(fault) => assert_eq!(fault.check(5), Ok(()), "seed {seed}: {timed}"),
+                    ScheduleEvent::Disk(id, _) | ScheduleEvent::Task(_, id) => {
+                        assert!(id.0 < 5, "seed {seed}: {timed}")
+                    }
                 }
                 assert!(timed.at_us < schedule.horizon_us, "seed {seed}: {timed}");
             }
             assert!(schedule.clock_skew_ppm.iter().all(|skew| skew.abs() <= MAX_SKEW_PPM), "seed {seed}");
         }
-        let fifo = |seed| Timeline::draw(&Plan { fifo: true, ..plan(seed) }).conditions.fifo;
+        let fifo = |seed| FaultSchedule::draw(&Plan { fifo: true, ..plan(seed) }).conditions.fifo;
         assert!((0..100).all(fifo));
     }
 
     #[test]
     fn every_kind_of_fault_is_drawn() {
-        let text: String = (0..50).map(|seed| Timeline::draw(&plan(seed)).to_string()).collect();
+        let text: String = (0..50).map(|seed| FaultSchedule::draw(&plan(seed)).to_string()).collect();
         for kind in
             ["crash", "restart", "pause", "resume", "cut", "degrade", "heal", "in any order", "in order"]
         {
@@ -358,15 +354,15 @@ mod tests {
 
     #[test]
     fn byzantine_replicas_use_listed_behaviours_and_change_nothing_else() {
-        let honest = Timeline::draw(&plan(5));
+        let honest = FaultSchedule::draw(&plan(5));
         let with_byzantine =
             Plan { liars: 2, behaviours: &[Behaviour::Silent, Behaviour::Replay], ..plan(5) };
-        let mut schedule = Timeline::draw(&with_byzantine);
+        let mut schedule = FaultSchedule::draw(&with_byzantine);
         let corrupted: Vec<(u32, Behaviour)> = schedule
             .events
             .iter()
             .filter_map(|timed| match timed.event {
-                Event::Fault(Fault::Corrupt(replica, behaviour)) => Some((replica.0, behaviour)),
+                ScheduleEvent::Fault(Fault::Corrupt(replica, behaviour)) => Some((replica.0, behaviour)),
                 _ => None,
             })
             .collect();
@@ -375,7 +371,7 @@ mod tests {
         replicas.dedup();
         assert_eq!(replicas.len(), 2);
         assert!(corrupted.iter().all(|entry| with_byzantine.behaviours.contains(&entry.1)));
-        schedule.events.retain(|timed| !matches!(timed.event, Event::Fault(Fault::Corrupt(..))));
+        schedule.events.retain(|timed| !matches!(timed.event, ScheduleEvent::Fault(Fault::Corrupt(..))));
         assert_eq!(schedule, honest);
     }
 }

@@ -9,13 +9,13 @@ use super::operator::Task;
 
 /// A fault or an operator task.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Event {
+pub(super) enum ScheduleEvent {
     /// A fault of a replica or a link. [`Fault::Heal`] heals all disks too.
     Fault(Fault),
     /// A replica's disk changes its condition.
     Disk(ReplicaId, DiskCondition),
     /// The operator begins a task.
-    Operator(Task, ReplicaId),
+    Task(Task, ReplicaId),
 }
 
 /// The condition of a disk in a schedule.
@@ -42,11 +42,17 @@ impl DiskCondition {
     }
 }
 
+impl ScheduleEvent {
+    pub(super) fn at(self, at_us: u64) -> TimedEvent {
+        TimedEvent { at_us, event: self }
+    }
+}
+
 /// An event and its time, in microseconds since the start.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct TimedEvent {
     pub(super) at_us: u64,
-    pub(super) event: Event,
+    pub(super) event: ScheduleEvent,
 }
 
 impl fmt::Display for TimedEvent {
@@ -56,11 +62,11 @@ impl fmt::Display for TimedEvent {
 }
 
 /// The alternate form (`{:#}`) is used in schedule files, and does not round.
-impl fmt::Display for Event {
+impl fmt::Display for ScheduleEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
-            Event::Operator(task, ReplicaId(replica)) => write!(f, "{task} {replica}"),
-            Event::Disk(ReplicaId(replica), disk) => match disk {
+            ScheduleEvent::Task(task, ReplicaId(replica)) => write!(f, "{task} {replica}"),
+            ScheduleEvent::Disk(ReplicaId(replica), disk) => match disk {
                 DiskCondition::Stalled => write!(f, "the disk of {replica} stalls"),
                 DiskCondition::Slow(by) if f.alternate() => {
                     write!(f, "flushes of {replica} take {:.3} ms more", by.as_micros() as f64 / 1e3)
@@ -70,7 +76,7 @@ impl fmt::Display for Event {
                 DiskCondition::FailingOnce => write!(f, "the next flush of {replica} fails"),
                 DiskCondition::Failing => write!(f, "all flushes of {replica} fail"),
             },
-            Event::Fault(fault) => match fault {
+            ScheduleEvent::Fault(fault) => match fault {
                 Fault::Crash(id) => write!(f, "crash {}", id.0),
                 Fault::Restart(id) => write!(f, "restart {}", id.0),
                 Fault::Pause(id) => write!(f, "pause {}", id.0),

@@ -11,13 +11,13 @@ use consensus_bench_data::output::quoted;
 use protocol_core::{Fault, ReplicaId, View};
 
 use super::case::Case;
-use super::event::{DiskCondition, Event, TimedEvent};
+use super::event::{DiskCondition, ScheduleEvent, TimedEvent};
 use super::operator::Task;
 use super::schedule::{
-    ANY_REPLICA_SENTENCE, Conditions, DURABILITY_TEST_SENTENCE, Ending, Timeline, Variation,
+    ANY_REPLICA_SENTENCE, Conditions, DURABILITY_TEST_SENTENCE, Ending, FaultSchedule, Variation,
 };
 use super::situation::{LEADER_SENTENCE, MAX_SITUATIONS, NO_LEADER_SENTENCE, Situation};
-use super::strike::{Moment, Strike, StrikeFault};
+use super::strike::{Strike, StrikeFault, Trigger};
 
 /// The latest format. Format 2 adds situations. A file without any is written as format 1, which earlier programs can
 /// read too.
@@ -33,8 +33,8 @@ const DOCS_HINT: &str = "docs/reference/schedules.md lists the sentences";
 
 impl Case {
     pub(super) fn to_text(&self) -> String {
-        let Timeline { seed, replicas, fsync_us, horizon_us, .. } = self.timeline;
-        let Conditions { delay_us, jitter_us, loss, duplication, fifo } = self.timeline.conditions;
+        let FaultSchedule { seed, replicas, fsync_us, horizon_us, .. } = self.schedule;
+        let Conditions { delay_us, jitter_us, loss, duplication, fifo } = self.schedule.conditions;
         let ms = |us: u64| format!("{:.3} ms", us as f64 / 1e3);
         let format = if self.situations.is_empty() { 1 } else { LATEST_FORMAT };
         let mut lines = vec![format!("format {format}"), format!("protocol {}", self.protocol)];
@@ -47,17 +47,17 @@ impl Case {
             (if fifo { "links keep their order" } else { "links reorder" }).into(),
             format!("flushes take {}", ms(fsync_us)),
         ]);
-        let skews = self.timeline.clock_skew_ppm.iter().enumerate().filter(|(_, ppm)| **ppm != 0);
+        let skews = self.schedule.clock_skew_ppm.iter().enumerate().filter(|(_, ppm)| **ppm != 0);
         lines.extend(skews.map(|(replica, ppm)| format!("the clock of {replica} is off by {ppm} ppm")));
-        if let Some(variation) = &self.timeline.variation {
+        if let Some(variation) = &self.schedule.variation {
             lines.push(VARIED_SENTENCE.into());
             lines.extend(variation.sentences().map(String::from));
         }
         lines.push(String::new());
-        lines.extend(self.timeline.strikes.iter().map(|strike| format!("strike {strike}")));
-        let commands = self.timeline.commands_us.iter().enumerate();
+        lines.extend(self.schedule.strikes.iter().map(|strike| format!("strike {strike}")));
+        let commands = self.schedule.commands_us.iter().enumerate();
         let commands = commands.map(|(id, &at_us)| (at_us, format!("command # {id}")));
-        let events = self.timeline.events.iter().map(|timed| (timed.at_us, format!("{:#}", timed.event)));
+        let events = self.schedule.events.iter().map(|timed| (timed.at_us, format!("{:#}", timed.event)));
         let mut timed = Vec::from_iter(commands.chain(events).chain([(horizon_us, "all faults end".into())]));
         timed.sort_by_key(|(at_us, _)| *at_us);
         lines.extend(timed.into_iter().map(|(at_us, what)| format!("{:>13}  {what}", ms(at_us))));
@@ -111,7 +111,7 @@ impl Parser {
     const REQUIRED_SENTENCES: [&str; 4] = ["format #", "protocol", "replicas #", "# ms all faults end"];
 
     fn new() -> Parser {
-        let timeline = Timeline {
+        let schedule = FaultSchedule {
             seed: 0,
             replicas: 0,
             conditions: Conditions { delay_us: 1_000, jitter_us: 0, loss: 0.0, duplication: 0.0, fifo: true },
@@ -127,7 +127,7 @@ impl Parser {
             case: Case {
                 protocol: String::new(),
                 settings: BTreeMap::new(),
-                timeline,
+                schedule,
                 situations: Vec::new(),
             },
             seen_sentences: BTreeSet::new(),
@@ -161,13 +161,13 @@ impl Parser {
                 self.mark_seen(&format!("setting {name}"))
             }
             ("seed", seed) => {
-                self.case.timeline.seed =
+                self.case.schedule.seed =
                     seed.parse().map_err(|_| "the seed must be a whole number, 0 or more")?;
                 self.mark_seen("seed")
             }
             ("strike", strike) => {
                 let strike = parse_strike(strike)?;
-                self.case.timeline.strikes.push(strike);
+                self.case.schedule.strikes.push(strike);
                 self.variation_mut();
                 Ok(())
             }
@@ -176,7 +176,7 @@ impl Parser {
     }
 
     fn variation_mut(&mut self) -> &mut Variation {
-        self.case.timeline.variation.get_or_insert_default()
+        self.case.schedule.variation.get_or_insert_default()
     }
 
     fn parse_sentence(&mut self, line: &str) -> Result<(), String> {
@@ -185,32 +185,32 @@ impl Parser {
             return self.mark_seen("ending");
         }
         let (shape, numbers) = extract_numbers(line);
-        let timeline = &mut self.case.timeline;
+        let schedule = &mut self.case.schedule;
         match (shape.as_str(), &numbers[..]) {
             ("format #", &[version]) if check_integer(version, 1.0, LATEST_FORMAT as f64).is_ok() => {}
             ("format #", _) => {
                 return Err(format!("this program reads the formats 1 to {LATEST_FORMAT}: update it"));
             }
             ("replicas #", &[count]) => {
-                timeline.replicas = check_integer(count, 1.0, MAX_REPLICAS)? as usize;
-                timeline.clock_skew_ppm = vec![0; timeline.replicas];
+                schedule.replicas = check_integer(count, 1.0, MAX_REPLICAS)? as usize;
+                schedule.clock_skew_ppm = vec![0; schedule.replicas];
             }
             ("links take # ms and up to # ms more", &[delay, jitter]) => {
-                timeline.conditions.delay_us = ms_to_us(check_range(delay, MIN_DELAY_MS, MAX_TIME_MS)?)?;
-                timeline.conditions.jitter_us = ms_to_us(jitter)?;
+                schedule.conditions.delay_us = ms_to_us(check_range(delay, MIN_DELAY_MS, MAX_TIME_MS)?)?;
+                schedule.conditions.jitter_us = ms_to_us(jitter)?;
             }
             ("links lose # % and repeat # %", &[loss, repeats]) => {
-                (timeline.conditions.loss, timeline.conditions.duplication) =
+                (schedule.conditions.loss, schedule.conditions.duplication) =
                     (percent_to_share(loss)?, percent_to_share(repeats)?);
             }
             ("links keep their order" | "links reorder", _) => {
-                timeline.conditions.fifo = shape != "links reorder";
+                schedule.conditions.fifo = shape != "links reorder";
                 return self.mark_seen("order");
             }
-            ("flushes take # ms", &[time]) => timeline.fsync_us = ms_to_us(time)?,
+            ("flushes take # ms", &[time]) => schedule.fsync_us = ms_to_us(time)?,
             ("the clock of # is off by # ppm", &[id, ppm]) => {
-                let id = check_replica_id(id, timeline.replicas)?;
-                timeline.clock_skew_ppm[id.index()] =
+                let id = check_replica_id(id, schedule.replicas)?;
+                schedule.clock_skew_ppm[id.index()] =
                     check_integer(ppm, -MAX_FILE_SKEW_PPM, MAX_FILE_SKEW_PPM)? as i64;
                 return self.mark_seen(&format!("clock {id}"));
             }
@@ -220,7 +220,7 @@ impl Parser {
             (LEADER_SENTENCE | NO_LEADER_SENTENCE, [leader @ .., acknowledged]) => {
                 let count = |number| check_integer(number, 0.0, u64::MAX as f64).map(|number| number as u64);
                 let leader = match *leader {
-                    [id, term] => Some((check_replica_id(id, timeline.replicas)?, View(count(term)?))),
+                    [id, term] => Some((check_replica_id(id, schedule.replicas)?, View(count(term)?))),
                     _ => None,
                 };
                 self.case.situations.push(Situation { leader, acknowledged: count(*acknowledged)? });
@@ -231,14 +231,14 @@ impl Parser {
                     )),
                 };
             }
-            ("# ms all faults end", &[at]) => timeline.horizon_us = ms_to_us(at)?,
+            ("# ms all faults end", &[at]) => schedule.horizon_us = ms_to_us(at)?,
             ("# ms command", &[at]) => {
-                timeline.commands_us.push(ms_to_us(at)?);
+                schedule.commands_us.push(ms_to_us(at)?);
                 return Ok(());
             }
             (timed, [at, numbers @ ..]) if timed.starts_with("# ms ") => {
-                let event = parse_event(&timed["# ms ".len()..], numbers, timeline.replicas)?;
-                timeline.events.push(TimedEvent { at_us: ms_to_us(*at)?, event });
+                let event = parse_event(&timed["# ms ".len()..], numbers, schedule.replicas)?;
+                schedule.events.push(TimedEvent { at_us: ms_to_us(*at)?, event });
                 return Ok(());
             }
             _ => return Err(format!("unknown sentence; {DOCS_HINT}")),
@@ -252,12 +252,12 @@ impl Parser {
         {
             return Err(format!("it lacks the line `{}`; {DOCS_HINT}", missing.replace('#', "N")));
         }
-        let timeline = &mut self.case.timeline;
-        timeline.commands_us.sort_unstable();
-        timeline.events.sort_by_key(|timed| timed.at_us);
+        let schedule = &mut self.case.schedule;
+        schedule.commands_us.sort_unstable();
+        schedule.events.sort_by_key(|timed| timed.at_us);
         let last_us =
-            timeline.events.last().map(|timed| timed.at_us).max(timeline.commands_us.last().copied());
-        match last_us.filter(|&last_us| last_us > timeline.horizon_us) {
+            schedule.events.last().map(|timed| timed.at_us).max(schedule.commands_us.last().copied());
+        match last_us.filter(|&last_us| last_us > schedule.horizon_us) {
             Some(last_us) => Err(format!(
                 "its step at {} ms comes after `all faults end`: move one of them",
                 last_us as f64 / 1e3
@@ -267,7 +267,7 @@ impl Parser {
     }
 }
 
-fn parse_event(shape: &str, numbers: &[f64], replicas: usize) -> Result<Event, String> {
+fn parse_event(shape: &str, numbers: &[f64], replicas: usize) -> Result<ScheduleEvent, String> {
     let id = |number| check_replica_id(number, replicas);
     let link = |from, to| match (id(from)?, id(to)?) {
         (from, to) if from == to => Err("a link must connect two different replicas".to_string()),
@@ -275,29 +275,29 @@ fn parse_event(shape: &str, numbers: &[f64], replicas: usize) -> Result<Event, S
     };
     let task = Task::ALL.into_iter().find(|task| shape == format!("{task} #"));
     Ok(match (shape, numbers, task) {
-        (_, &[one], Some(task)) => Event::Operator(task, id(one)?),
-        ("crash #", &[one], _) => Event::Fault(Fault::Crash(id(one)?)),
-        ("restart #", &[one], _) => Event::Fault(Fault::Restart(id(one)?)),
-        ("pause #", &[one], _) => Event::Fault(Fault::Pause(id(one)?)),
-        ("resume #", &[one], _) => Event::Fault(Fault::Resume(id(one)?)),
-        ("heal all links and disks", ..) => Event::Fault(Fault::Heal),
+        (_, &[one], Some(task)) => ScheduleEvent::Task(task, id(one)?),
+        ("crash #", &[one], _) => ScheduleEvent::Fault(Fault::Crash(id(one)?)),
+        ("restart #", &[one], _) => ScheduleEvent::Fault(Fault::Restart(id(one)?)),
+        ("pause #", &[one], _) => ScheduleEvent::Fault(Fault::Pause(id(one)?)),
+        ("resume #", &[one], _) => ScheduleEvent::Fault(Fault::Resume(id(one)?)),
+        ("heal all links and disks", ..) => ScheduleEvent::Fault(Fault::Heal),
         ("cut # to #", &[from, to], _) => {
-            link(from, to).map(|(from, to)| Event::Fault(Fault::Cut { from, to }))?
+            link(from, to).map(|(from, to)| ScheduleEvent::Fault(Fault::Cut { from, to }))?
         }
         ("degrade # to #: # ms later, # % lost", &[from, to, later, loss], _) => {
             let ((from, to), extra_delay) = (link(from, to)?, Duration::from_micros(ms_to_us(later)?));
-            Event::Fault(Fault::Degrade { from, to, extra_delay, loss: percent_to_share(loss)? })
+            ScheduleEvent::Fault(Fault::Degrade { from, to, extra_delay, loss: percent_to_share(loss)? })
         }
-        ("the disk of # stalls", &[one], _) => Event::Disk(id(one)?, DiskCondition::Stalled),
-        ("the disk of # recovers", &[one], _) => Event::Disk(id(one)?, DiskCondition::Healthy),
-        ("the next flush of # fails", &[one], _) => Event::Disk(id(one)?, DiskCondition::FailingOnce),
-        ("all flushes of # fail", &[one], _) => Event::Disk(id(one)?, DiskCondition::Failing),
+        ("the disk of # stalls", &[one], _) => ScheduleEvent::Disk(id(one)?, DiskCondition::Stalled),
+        ("the disk of # recovers", &[one], _) => ScheduleEvent::Disk(id(one)?, DiskCondition::Healthy),
+        ("the next flush of # fails", &[one], _) => ScheduleEvent::Disk(id(one)?, DiskCondition::FailingOnce),
+        ("all flushes of # fail", &[one], _) => ScheduleEvent::Disk(id(one)?, DiskCondition::Failing),
         ("flushes of # take # ms more", &[one, more], _) => {
-            Event::Disk(id(one)?, DiskCondition::Slow(Duration::from_micros(ms_to_us(more)?)))
+            ScheduleEvent::Disk(id(one)?, DiskCondition::Slow(Duration::from_micros(ms_to_us(more)?)))
         }
         (make, &[one], _) if make.starts_with("make # ") => {
             let behaviour = behaviour::named(&make["make # ".len()..]).map_err(|error| error.to_string())?;
-            Event::Fault(Fault::Corrupt(id(one)?, behaviour))
+            ScheduleEvent::Fault(Fault::Corrupt(id(one)?, behaviour))
         }
         _ => return Err(format!("unknown step; {DOCS_HINT}")),
     })
@@ -323,9 +323,9 @@ fn parse_strike(words: &str) -> Result<Strike, String> {
     let faults = simple
         .into_iter()
         .chain([StrikeFault::IsolateWith(places), StrikeFault::IsolateWithLast(places)])
-        .chain(Task::ALL.map(|task| StrikeFault::Operator(task, places)));
+        .chain(Task::ALL.map(|task| StrikeFault::Task(task, places)));
     let mut all =
-        faults.flat_map(|fault| Moment::ALL.map(|moment| Strike { wait_us, moment, fault, lasts_us }));
+        faults.flat_map(|fault| Trigger::ALL.map(|trigger| Strike { wait_us, trigger, fault, lasts_us }));
     all.find(|strike| extract_numbers(&strike.to_string()).0 == shape)
         .ok_or(format!("unknown strike; {DOCS_HINT}"))
 }
@@ -371,10 +371,8 @@ mod tests {
 
     fn drawn(seed: u64) -> Case {
         let plan = Plan { seed, replicas: 7, liars: 2, behaviours: &Behaviour::LIES, ..Plan::default() };
-        let mut timeline = Timeline::draw(&plan);
-        timeline.events.extend(
-            Task::ALL.map(|task| TimedEvent { at_us: 5_000_000, event: Event::Operator(task, ReplicaId(2)) }),
-        );
+        let mut schedule = FaultSchedule::draw(&plan);
+        schedule.events.extend(Task::ALL.map(|task| ScheduleEvent::Task(task, ReplicaId(2)).at(5_000_000)));
         let lasting = [
             StrikeFault::Isolate,
             StrikeFault::IsolateWith(3),
@@ -382,20 +380,20 @@ mod tests {
             StrikeFault::Crash,
             StrikeFault::Pause,
         ];
-        let at_once = [StrikeFault::Reboot, StrikeFault::RebootAll, StrikeFault::Operator(Task::Remove, 4)];
-        let (moment, lasts_us) = (Moment::ALL[seed as usize % 5], seed.checked_sub(10));
-        timeline.strikes.extend(lasting.map(|fault| Strike { wait_us: seed, moment, fault, lasts_us }));
-        timeline.strikes.extend(at_once.map(|fault| Strike { wait_us: 0, moment, fault, lasts_us: None }));
+        let at_once = [StrikeFault::Reboot, StrikeFault::RebootAll, StrikeFault::Task(Task::Remove, 4)];
+        let (trigger, lasts_us) = (Trigger::ALL[seed as usize % 5], seed.checked_sub(10));
+        schedule.strikes.extend(lasting.map(|fault| Strike { wait_us: seed, trigger, fault, lasts_us }));
+        schedule.strikes.extend(at_once.map(|fault| Strike { wait_us: 0, trigger, fault, lasts_us: None }));
         let ending = [Ending::Recovery, Ending::BareMajority, Ending::LongRun][seed as usize % 3];
         let (tests_durability, is_wide) = (seed.is_multiple_of(2), seed > 20);
-        timeline.variation = Some(Variation { settings: BTreeMap::new(), tests_durability, is_wide, ending });
+        schedule.variation = Some(Variation { settings: BTreeMap::new(), tests_durability, is_wide, ending });
         let leaders = [None, Some((ReplicaId(2), View(seed)))];
         let situations =
             leaders.map(|leader| Situation { leader, acknowledged: seed })[..seed as usize % 3].into();
         Case {
             protocol: "raft-rs".into(),
             settings: [("max_size_bytes".into(), 0.25)].into(),
-            timeline,
+            schedule,
             situations,
         }
     }
@@ -412,7 +410,7 @@ mod tests {
     #[test]
     fn parser_accepts_irregular_whitespace_and_comments() {
         let case = Case::parse(SHORT).unwrap();
-        assert_eq!((case.counts(), case.timeline.horizon_us), ((1, 1), 9_000));
+        assert_eq!((case.counts(), case.schedule.horizon_us), ((1, 1), 9_000));
         let untidy = SHORT.replace(' ', " \t\u{a0}").replace('\n', "  # why\r\n\r\n");
         assert_eq!(Case::parse(&untidy).unwrap(), case);
     }

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::case::Case;
 use super::outcome::ExploreError;
 use super::repeat::{REPEATED_SCHEDULES, default_plan};
-use super::schedule::Timeline;
+use super::schedule::FaultSchedule;
 
 /// The number of new processes that repeat a schedule.
 const REPEAT_PROCESSES: usize = 2;
@@ -105,8 +105,8 @@ pub fn check_determinism_of(on: &Registration) -> Result<Option<String>, Explore
     let (protocol, descriptor) = (&*on.protocol, on.protocol.descriptor());
     let settings = Settings::checked(on.settings.clone(), &descriptor)?;
     let difference = |seed| {
-        let timeline = Timeline::for_protocol(protocol, &settings, &default_plan(&descriptor), seed);
-        Case::new(&on.name, &descriptor, &settings, timeline).first_difference(on).transpose()
+        let schedule = FaultSchedule::for_protocol(protocol, &settings, &default_plan(&descriptor), seed);
+        Case::new(&on.name, &descriptor, &settings, schedule).first_difference(on).transpose()
     };
     (0..REPEATED_SCHEDULES).find_map(difference).transpose()
 }

@@ -37,9 +37,9 @@ impl Hang {
         };
         let what =
             format!("replica {replica} hangs at {:.3} ms: one step does not end{place}", at.0 as f64 / 1e6);
-        let (protocol, settings, timeline) = running.schedule.clone();
+        let (protocol, settings, schedule) = running.schedule.clone();
         Hang {
-            case: Case { protocol, settings, timeline, situations: Vec::new() },
+            case: Case { protocol, settings, schedule, situations: Vec::new() },
             violation: Violation { promise: Promise::Health, what },
         }
     }

@@ -6,7 +6,7 @@ use consensus_bench_data::output::printable;
 use protocol_core::simulation::{Passed, Step};
 use protocol_core::{Answered, Fault, Members, MessageKind, Operation, ReplicaId, Time, View};
 
-use super::event::Event;
+use super::event::ScheduleEvent;
 
 /// An entry of the history, with its time.
 #[derive(Clone, Debug, PartialEq)]
@@ -19,7 +19,7 @@ pub(super) struct Entry {
 pub(super) enum EntryKind {
     Step(ReplicaId, Step),
     /// The schedule's events at one instant.
-    Events(Vec<Event>),
+    Events(Vec<ScheduleEvent>),
     /// The schedule drops the messages in flight to or from a replica.
     MessagesDropped(ReplicaId),
     /// The leader has applied this membership.
@@ -206,11 +206,11 @@ impl LinkedEntry {
 }
 
 /// Describes the events. Consecutive cuts, as in a partition, share one word "cut".
-fn describe_events(events: &[Event]) -> String {
+fn describe_events(events: &[ScheduleEvent]) -> String {
     let mut words = String::new();
     let mut follows_a_cut = false;
     for event in events {
-        let cut = if let Event::Fault(Fault::Cut { from, to }) = event {
+        let cut = if let ScheduleEvent::Fault(Fault::Cut { from, to }) = event {
             Some(format!("{from}→{to}"))
         } else {
             None

@@ -1,5 +1,5 @@
-//! The released types and functions for schedules, and their conversion to and from the [`Timeline`] that is drawn, run
-//! and shrunk.
+//! The released types and functions for schedules, and their conversion to and from the [`FaultSchedule`] that is
+//! drawn, run and shrunk.
 //!
 //! [`Action`] cannot get new variants, because released programs may match it exhaustively. A disk is therefore encoded
 //! as a replica's link to itself, and an operator task as a link from [`OPERATOR`]. No other file depends on this
@@ -12,12 +12,12 @@ use consensus_bench_data::behaviour;
 use protocol_core::{Behaviour, Descriptor, DiskFault, Fault, Protocol, ReplicaId, Settings, SimulationSpec};
 use serde::{Deserialize, Serialize};
 
-use super::event::{DiskCondition, Event, TimedEvent};
+use super::event::{DiskCondition, ScheduleEvent, TimedEvent};
 use super::operator::Task;
 use super::outcome::{ExploreError, Outcome};
 use super::repeat::first_difference;
-use super::run::{RunResult, run_timeline};
-use super::schedule::{Conditions, Plan, Timeline};
+use super::run::{ScheduleResult, run_schedule};
+use super::schedule::{Conditions, FaultSchedule, Plan};
 use super::shrink::minimize;
 
 /// The replica number that represents the operator in an [`Action`].
@@ -108,13 +108,13 @@ pub fn run(
     settings: &Settings,
     schedule: &Schedule,
 ) -> Result<Outcome, ExploreError> {
-    run_timeline(protocol, settings, &schedule.into(), None).map(RunResult::into_outcome)
+    run_schedule(protocol, settings, &schedule.into(), None).map(ScheduleResult::into_outcome)
 }
 
 /// Removes the parts of a schedule that are not needed for `fails` to hold, in at most `budget` runs.
 pub fn shrink(schedule: &Schedule, budget: usize, mut fails: impl FnMut(&Schedule) -> bool) -> Shrunk {
-    let (timeline, runs) = minimize(schedule.into(), budget, |candidate| fails(&candidate.into()));
-    Shrunk { schedule: (&timeline).into(), runs }
+    let (inner, runs) = minimize(schedule.into(), budget, |candidate| fails(&candidate.into()));
+    Shrunk { schedule: (&inner).into(), runs }
 }
 
 /// Runs a schedule twice. Returns a message with the first event that differs, or `None` if both runs are the same.
@@ -131,24 +131,24 @@ impl Schedule {
     /// two orders of magnitude, because some bugs appear only when other faults are absent (swarm testing, Groce et
     /// al., 2012).
     pub fn draw(plan: &Plan) -> Schedule {
-        (&Timeline::draw(plan)).into()
+        (&FaultSchedule::draw(plan)).into()
     }
 
     /// Draws a schedule that the protocol tolerates. Crashes, cuts and disk faults are left out if the protocol
     /// guarantees nothing under them.
     pub fn borne(protocol: &Descriptor, settings: &Settings, plan: &Plan, seed: u64) -> Schedule {
-        (&Timeline::draw_tolerated(protocol, settings, plan, seed)).into()
+        (&FaultSchedule::draw_tolerated(protocol, settings, plan, seed)).into()
     }
 
     /// Draws a schedule that the protocol tolerates, and adds the operator tasks that it supports, such as membership
     /// changes and snapshots.
     pub fn of(protocol: &dyn Protocol, settings: &Settings, plan: &Plan, seed: u64) -> Schedule {
-        (&Timeline::for_protocol(protocol, settings, plan, seed)).into()
+        (&FaultSchedule::for_protocol(protocol, settings, plan, seed)).into()
     }
 
     /// Returns the specification of the simulated cluster.
     pub fn spec(&self, settings: &Settings) -> SimulationSpec {
-        Timeline::from(self).spec(settings)
+        FaultSchedule::from(self).spec(settings)
     }
 
     /// Returns the number of steps and commands, which shrinking reduces.
@@ -160,9 +160,9 @@ impl Schedule {
 impl Action {
     /// Returns the affected replica and its disk fault, or `None` if this is not a disk fault.
     pub fn of_disk(self) -> Option<(ReplicaId, DiskFault)> {
-        match Event::from(self) {
-            Event::Disk(replica, disk) => Some((replica, disk.fault())),
-            Event::Fault(_) | Event::Operator(..) => None,
+        match ScheduleEvent::from(self) {
+            ScheduleEvent::Disk(replica, disk) => Some((replica, disk.fault())),
+            ScheduleEvent::Fault(_) | ScheduleEvent::Task(..) => None,
         }
     }
 
@@ -186,15 +186,15 @@ impl Action {
     }
 }
 
-impl From<Action> for Event {
-    fn from(action: Action) -> Event {
+impl From<Action> for ScheduleEvent {
+    fn from(action: Action) -> ScheduleEvent {
         match action {
             Action::Degrade { from: OPERATOR, to, extra_delay_us: number, .. }
                 if number < Task::ALL.len() as u64 =>
             {
-                Event::Operator(Task::ALL[number as usize], ReplicaId(to))
+                ScheduleEvent::Task(Task::ALL[number as usize], ReplicaId(to))
             }
-            Action::Cut { from, to } if from == to => Event::Disk(ReplicaId(to), DiskCondition::Stalled),
+            Action::Cut { from, to } if from == to => Self::Disk(ReplicaId(to), DiskCondition::Stalled),
             Action::Degrade { from, to, extra_delay_us, loss } if from == to => {
                 let disk = match loss {
                     0.0 if extra_delay_us == 0 => DiskCondition::Healthy,
@@ -202,15 +202,15 @@ impl From<Action> for Event {
                     1.0 => DiskCondition::Failing,
                     _ => DiskCondition::FailingOnce,
                 };
-                Event::Disk(ReplicaId(to), disk)
+                ScheduleEvent::Disk(ReplicaId(to), disk)
             }
-            _ => Event::Fault(action.fault()),
+            _ => ScheduleEvent::Fault(action.fault()),
         }
     }
 }
 
-impl From<Event> for Action {
-    fn from(event: Event) -> Action {
+impl From<ScheduleEvent> for Action {
+    fn from(event: ScheduleEvent) -> Action {
         let degrade = |from, to, extra_delay: Duration, loss| Action::Degrade {
             from,
             to,
@@ -218,15 +218,15 @@ impl From<Event> for Action {
             loss,
         };
         match event {
-            Event::Operator(task, id) => degrade(OPERATOR, id.0, Duration::from_micros(task as u64), 0.0),
-            Event::Disk(ReplicaId(id), disk) => match disk {
+            ScheduleEvent::Task(task, id) => degrade(OPERATOR, id.0, Duration::from_micros(task as u64), 0.0),
+            ScheduleEvent::Disk(ReplicaId(id), disk) => match disk {
                 DiskCondition::Stalled => Action::Cut { from: id, to: id },
                 DiskCondition::Slow(by) => degrade(id, id, by, 0.0),
                 DiskCondition::Failing => degrade(id, id, Duration::ZERO, 1.0),
                 DiskCondition::FailingOnce => degrade(id, id, Duration::ZERO, 0.5),
                 DiskCondition::Healthy => degrade(id, id, Duration::ZERO, 0.0),
             },
-            Event::Fault(fault) => match fault {
+            ScheduleEvent::Fault(fault) => match fault {
                 Fault::Crash(id) => Action::Crash { replica: id.0 },
                 Fault::Restart(id) => Action::Restart { replica: id.0 },
                 Fault::Pause(id) => Action::Pause { replica: id.0 },
@@ -246,12 +246,12 @@ impl From<&Step> for TimedEvent {
     }
 }
 
-impl From<&Schedule> for Timeline {
-    fn from(schedule: &Schedule) -> Timeline {
+impl From<&Schedule> for FaultSchedule {
+    fn from(schedule: &Schedule) -> FaultSchedule {
         let &Schedule { seed, replicas, conditions, fsync_us, horizon_us, .. } = schedule;
         let (clock_skew_ppm, commands_us) = (schedule.clock_skew_ppm.clone(), schedule.commands_us.clone());
         let events = schedule.steps.iter().map(TimedEvent::from).collect();
-        Timeline {
+        FaultSchedule {
             seed,
             replicas,
             conditions,
@@ -266,12 +266,12 @@ impl From<&Schedule> for Timeline {
     }
 }
 
-impl From<&Timeline> for Schedule {
-    fn from(timeline: &Timeline) -> Schedule {
-        let &Timeline { seed, replicas, conditions, fsync_us, horizon_us, .. } = timeline;
-        let (clock_skew_ppm, commands_us) = (timeline.clock_skew_ppm.clone(), timeline.commands_us.clone());
+impl From<&FaultSchedule> for Schedule {
+    fn from(inner: &FaultSchedule) -> Schedule {
+        let &FaultSchedule { seed, replicas, conditions, fsync_us, horizon_us, .. } = inner;
+        let (clock_skew_ppm, commands_us) = (inner.clock_skew_ppm.clone(), inner.commands_us.clone());
         let step = |&TimedEvent { at_us, event }: &TimedEvent| Step { at_us, action: event.into() };
-        let steps = timeline.events.iter().map(step).collect();
+        let steps = inner.events.iter().map(step).collect();
         Schedule { seed, replicas, conditions, fsync_us, clock_skew_ppm, commands_us, steps, horizon_us }
     }
 }
@@ -295,8 +295,8 @@ enum WrittenStep {
 impl From<Step> for WrittenStep {
     fn from(Step { at_us, action }: Step) -> Self {
         match action.into() {
-            Event::Operator(change, ReplicaId(replica)) => WrittenStep::Task { at_us, change, replica },
-            Event::Fault(_) | Event::Disk(..) => WrittenStep::Fault { at_us, action },
+            ScheduleEvent::Task(change, ReplicaId(replica)) => WrittenStep::Task { at_us, change, replica },
+            ScheduleEvent::Fault(_) | ScheduleEvent::Disk(..) => WrittenStep::Fault { at_us, action },
         }
     }
 }
@@ -305,7 +305,7 @@ impl From<WrittenStep> for Step {
     fn from(written: WrittenStep) -> Self {
         match written {
             WrittenStep::Task { at_us, change, replica } => {
-                Step { at_us, action: Event::Operator(change, ReplicaId(replica)).into() }
+                Step { at_us, action: ScheduleEvent::Task(change, ReplicaId(replica)).into() }
             }
             WrittenStep::Fault { at_us, action } => Step { at_us, action },
         }
@@ -320,7 +320,7 @@ impl fmt::Display for Step {
 
 impl fmt::Display for Schedule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        Timeline::from(self).fmt(f)
+        FaultSchedule::from(self).fmt(f)
     }
 }
 
@@ -332,15 +332,14 @@ mod tests {
     fn every_event_survives_the_released_types_and_json() {
         for seed in 0..50 {
             let plan = Plan { seed, replicas: 7, liars: 2, behaviours: &Behaviour::LIES, ..Plan::default() };
-            let mut timeline = Timeline::draw(&plan);
-            let tasks =
-                Task::ALL.map(|task| TimedEvent { at_us: 7, event: Event::Operator(task, ReplicaId(2)) });
-            timeline.events.extend(tasks);
-            let json = serde_json::to_string(&Schedule::from(&timeline)).unwrap();
+            let mut inner = FaultSchedule::draw(&plan);
+            let tasks = Task::ALL.map(|task| ScheduleEvent::Task(task, ReplicaId(2)).at(7));
+            inner.events.extend(tasks);
+            let json = serde_json::to_string(&Schedule::from(&inner)).unwrap();
             assert!(json.contains(r#"{"at_us":7,"change":"remove","replica":2}"#), "{json}");
             let read: Schedule = serde_json::from_str(&json).unwrap();
-            assert_eq!(read.steps, Schedule::from(&timeline).steps, "seed {seed}");
-            assert_eq!(Timeline::from(&read).events, timeline.events, "seed {seed}");
+            assert_eq!(read.steps, Schedule::from(&inner).steps, "seed {seed}");
+            assert_eq!(FaultSchedule::from(&read).events, inner.events, "seed {seed}");
         }
     }
 
@@ -358,7 +357,7 @@ mod tests {
             (degrade(0, 2_000, 0.5), "degrade 0 to 1: 2.000 ms later, 50 % lost"),
         ] {
             assert!(Step { at_us: 0, action }.to_string().ends_with(meaning), "{meaning}");
-            assert_eq!(Action::from(Event::from(action)), action);
+            assert_eq!(Action::from(ScheduleEvent::from(action)), action);
         }
     }
 }

@@ -17,7 +17,7 @@ use protocol_core::{
 
 use super::operator::Task;
 use super::outcome::ExploreError;
-use super::schedule::Timeline;
+use super::schedule::FaultSchedule;
 
 /// The prefix of the violation's message.
 pub(super) const MEMORY_GROWTH_PREFIX: &str = "memory grows without bound";
@@ -57,7 +57,7 @@ pub(super) fn skip_reason(protocol: &dyn Protocol) -> Option<&'static str> {
 pub(super) fn find_growth(
     protocol: &dyn Protocol,
     settings: &Settings,
-    schedule: &Timeline,
+    schedule: &FaultSchedule,
 ) -> Result<Option<String>, ExploreError> {
     let descriptor = protocol.descriptor();
     let mut values = settings.values().clone();

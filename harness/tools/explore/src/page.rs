@@ -7,7 +7,7 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 use protocol_core::simulation::Step;
 use protocol_core::{Fault, ReplicaId};
 
-use super::event::Event;
+use super::event::ScheduleEvent;
 use super::history::{EntryKind, LinkedEntry, is_routine};
 use super::story::{Story, short_description};
 
@@ -174,11 +174,11 @@ impl<'a> Diagram<'a> {
                         if entry.is_claim_to_lead() { ReplicaState::Leading } else { ReplicaState::Running };
                 }
                 EntryKind::Events(events) => events.iter().for_each(|event| match *event {
-                    Event::Fault(Fault::Crash(id)) if id == replica => state = ReplicaState::Down,
-                    Event::Fault(Fault::Pause(id)) if id == replica => {
+                    ScheduleEvent::Fault(Fault::Crash(id)) if id == replica => state = ReplicaState::Down,
+                    ScheduleEvent::Fault(Fault::Pause(id)) if id == replica => {
                         (before_pause, state) = (state, ReplicaState::Paused)
                     }
-                    Event::Fault(Fault::Resume(id)) if id == replica => state = before_pause,
+                    ScheduleEvent::Fault(Fault::Resume(id)) if id == replica => state = before_pause,
                     _ => {}
                 }),
                 _ => {}

@@ -5,8 +5,8 @@ use protocol_core::simulation::Trace;
 use protocol_core::{Descriptor, Protocol, Settings};
 
 use super::outcome::ExploreError;
-use super::run::run_timeline;
-use super::schedule::{Plan, Timeline};
+use super::run::run_schedule;
+use super::schedule::{FaultSchedule, Plan};
 
 /// The number of schedules that are run twice before counting. They cover a few kinds of faults, and take milliseconds.
 pub(super) const REPEATED_SCHEDULES: u64 = 3;
@@ -17,11 +17,11 @@ pub(super) const NOT_DETERMINISTIC_PREFIX: &str = "this replica is not determini
 pub(super) fn first_difference(
     protocol: &dyn Protocol,
     settings: &Settings,
-    schedule: &Timeline,
+    schedule: &FaultSchedule,
 ) -> Result<Option<String>, ExploreError> {
     let traces = [Trace::default(), Trace::default()];
     for trace in &traces {
-        run_timeline(protocol, settings, schedule, Some(trace))?;
+        run_schedule(protocol, settings, schedule, Some(trace))?;
     }
     Ok(traces[0].difference(&traces[1]))
 }
@@ -36,7 +36,7 @@ pub fn varied_differs_again(
     first_difference(
         protocol,
         settings,
-        &Timeline::varied(protocol, settings, (replicas, plan.fifo), plan.seed),
+        &FaultSchedule::varied(protocol, settings, (replicas, plan.fifo), plan.seed),
     )
 }
 
@@ -45,7 +45,7 @@ pub fn varied_differs_again(
 pub fn not_deterministic(protocol: &dyn Protocol, settings: &Settings) -> Option<String> {
     let plan = default_plan(&protocol.descriptor());
     (0..REPEATED_SCHEDULES).find_map(|seed| {
-        let schedule = Timeline::for_protocol(protocol, settings, &plan, seed);
+        let schedule = FaultSchedule::for_protocol(protocol, settings, &plan, seed);
         first_difference(protocol, settings, &schedule).ok().flatten()
     })
 }

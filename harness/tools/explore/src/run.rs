@@ -16,16 +16,16 @@ use protocol_core::{
     Protocol, ReplicaId, ReplicaStatus, Settings, Simulation, Slot, Time,
 };
 
-use super::event::{DiskCondition, Event, TimedEvent};
+use super::event::{DiskCondition, ScheduleEvent, TimedEvent};
 use super::history::EntryKind;
 use super::invariants::Invariants;
 use super::memory;
 use super::operator::Operator;
 use super::outcome::{ExploreError, Outcome, Promise, Violation};
 use super::panics;
-use super::schedule::{Ending, Timeline};
+use super::schedule::{Ending, FaultSchedule};
 use super::situation::Situation;
-use super::strike::Striker;
+use super::strike::StrikeQueue;
 use super::watch::{Blame, Watch};
 
 /// The interval at which running replicas are compared. A restart forgets the commands applied before it, so a
@@ -47,13 +47,14 @@ const ANY_REPLICA_ONE_IN: u64 = 2;
 const MAX_DURABILITY_TESTS: usize = 2;
 
 /// The result of a run.
-pub(super) struct RunResult {
+#[derive(Default)]
+pub(super) struct ScheduleResult {
     pub(super) outcome: Outcome,
     /// Whether the run reached the event limit. Its violations are still real, but without any it has no verdict.
     pub(super) is_cut_off: bool,
 }
 
-impl RunResult {
+impl ScheduleResult {
     /// Returns the outcome, with a violation added if the run has no verdict. This is for callers that treat an outcome
     /// without violations as a pass.
     pub(super) fn into_outcome(mut self) -> Outcome {
@@ -71,12 +72,12 @@ pub(super) fn cut_off_violation() -> Violation {
 }
 
 /// Runs a schedule, ends all faults, and checks the final state of clients and replicas. `trace` records every event.
-pub(super) fn run_timeline(
+pub(super) fn run_schedule(
     protocol: &dyn Protocol,
     settings: &Settings,
-    schedule: &Timeline,
+    schedule: &FaultSchedule,
     trace: Option<&Trace>,
-) -> Result<RunResult, ExploreError> {
+) -> Result<ScheduleResult, ExploreError> {
     run_watched(protocol, settings, schedule, trace, &mut Watch::for_violations())
 }
 
@@ -85,25 +86,25 @@ pub(super) fn run_timeline(
 pub(super) fn run_watched(
     protocol: &dyn Protocol,
     settings: &Settings,
-    schedule: &Timeline,
+    schedule: &FaultSchedule,
     trace: Option<&Trace>,
     watch: &mut Watch,
-) -> Result<RunResult, ExploreError> {
+) -> Result<ScheduleResult, ExploreError> {
     isolated(protocol, || run_on_this_thread(protocol, settings, schedule, trace, watch))
 }
 
 fn run_on_this_thread(
     protocol: &dyn Protocol,
     settings: &Settings,
-    schedule: &Timeline,
+    schedule: &FaultSchedule,
     trace: Option<&Trace>,
     watch: &mut Watch,
-) -> Result<RunResult, ExploreError> {
+) -> Result<ScheduleResult, ExploreError> {
     watch.running.iter().for_each(|running| running.move_to_this_thread());
     let witness = watch.witness.clone();
-    let whole = || -> Result<RunResult, ExploreError> {
+    let whole = || -> Result<ScheduleResult, ExploreError> {
         let settings = with_reads(protocol, &schedule.settings(&protocol.descriptor(), settings));
-        let mut run = Run::start(protocol, &settings, schedule, trace, watch)?;
+        let mut run = ScheduleRun::start(protocol, &settings, schedule, trace, watch)?;
         run.run_events(schedule)?;
         let tolerates = |members| (protocol.descriptor().tolerates)(members, &settings);
         let is_overloaded =
@@ -111,7 +112,7 @@ fn run_on_this_thread(
         let is_cut_off = is_overloaded || run.is_at_limit() || !run.recover(schedule)?;
         // Disable the watchdog: the history checks and the long run take a long time without any step.
         run.watch.running = None;
-        Ok(RunResult { outcome: run.judge(schedule, is_cut_off), is_cut_off })
+        Ok(ScheduleResult { outcome: run.judge(schedule, is_cut_off), is_cut_off })
     };
     // The long run has no witness, whose records would count as the cluster's memory.
     let long_run = || match schedule.ending() {
@@ -121,7 +122,7 @@ fn run_on_this_thread(
     let both = || -> Result<_, ExploreError> { Ok((witness.during(whole)?, long_run()?)) };
     let (mut ran, unhealthy) = match panics::catch(both) {
         Ok(ran) => ran?,
-        Err(crash) => (RunResult { outcome: Outcome::default(), is_cut_off: false }, Some(crash.to_string())),
+        Err(crash) => (ScheduleResult::default(), Some(crash.to_string())),
     };
     if let Some(what) = unhealthy {
         watch.check_new_steps();
@@ -146,7 +147,7 @@ fn with_reads(protocol: &dyn Protocol, settings: &Settings) -> Settings {
     }
 }
 
-struct Run<'a> {
+struct ScheduleRun<'a> {
     watch: &'a mut Watch,
     order: Order,
     /// The mix of reads and writes, or `None` if commands only append.
@@ -159,7 +160,7 @@ struct Run<'a> {
     /// The members that were last recorded in the history.
     members: Members,
     /// The source of strikes. It is `None` for a plain schedule, and once all faults have ended.
-    striker: Option<Striker>,
+    strikes: Option<StrikeQueue>,
     observe_interval: Duration,
     /// The number of disks that must hold a write when it is acknowledged: one more than the replicas that may fail.
     min_holders: usize,
@@ -185,14 +186,14 @@ struct Run<'a> {
     next_budget_at: Option<Time>,
 }
 
-impl<'a> Run<'a> {
+impl<'a> ScheduleRun<'a> {
     fn start(
         protocol: &dyn Protocol,
         settings: &Settings,
-        schedule: &Timeline,
+        schedule: &FaultSchedule,
         trace: Option<&Trace>,
         watch: &'a mut Watch,
-    ) -> Result<Run<'a>, ExploreError> {
+    ) -> Result<ScheduleRun<'a>, ExploreError> {
         let descriptor = protocol.descriptor();
         let promised = descriptor.order != Order::Eventual;
         let mut simulation = simulate(protocol, &schedule.spec(settings))?;
@@ -202,7 +203,7 @@ impl<'a> Run<'a> {
         // Each schedule uses different payloads.
         let workload = Workload::of(&descriptor, settings, 0).with_payload(&schedule.seed.to_le_bytes());
         watch.invariants = Some(Invariants::new(&descriptor, &workload, schedule.replicas));
-        let mut run = Run {
+        let mut run = ScheduleRun {
             watch,
             order: descriptor.order,
             mix: match descriptor.order {
@@ -211,7 +212,7 @@ impl<'a> Run<'a> {
                 Order::Reads | Order::Eventual => Some(Mix::of_registers(settings)),
             },
             asks_any_replica: schedule.is_wide(),
-            striker: variation.map(|_| Striker::new(&schedule.strikes)),
+            strikes: variation.map(|_| StrikeQueue::new(&schedule.strikes)),
             observe_interval: if schedule.strikes.is_empty() { OBSERVE_INTERVAL } else { delay },
             min_holders: (descriptor.tolerates)(schedule.replicas, settings) + 1,
             durability_tests_left: if variation.is_some_and(|one| one.tests_durability) {
@@ -277,7 +278,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    fn run_events(&mut self, schedule: &Timeline) -> Result<(), ExploreError> {
+    fn run_events(&mut self, schedule: &FaultSchedule) -> Result<(), ExploreError> {
         for &TimedEvent { at_us, event } in &schedule.events {
             self.run_until(time_from_us(at_us))?;
             if self.is_at_limit() {
@@ -286,7 +287,7 @@ impl<'a> Run<'a> {
             self.apply_event(event)?;
         }
         self.run_until(time_from_us(schedule.horizon_us))?;
-        (self.striker, self.durability_tests_left, self.observe_interval) = (None, 0, OBSERVE_INTERVAL);
+        (self.strikes, self.durability_tests_left, self.observe_interval) = (None, 0, OBSERVE_INTERVAL);
         // Recovery uses the last event budget.
         self.next_budget_at = None;
         Ok(())
@@ -304,7 +305,7 @@ impl<'a> Run<'a> {
                 self.simulation.run_until(observe_at);
             }
             let now = self.observe();
-            if self.striker.is_some() {
+            if self.strikes.is_some() {
                 self.operator.timer.see_leader(now.leader);
             }
             self.operator.request_members(&now, &mut *self.simulation);
@@ -314,15 +315,13 @@ impl<'a> Run<'a> {
     }
 
     fn strike(&mut self, now: Observation) -> Result<(), ExploreError> {
-        let (Some(striker), at) = (&mut self.striker, self.simulation.now()) else { return Ok(()) };
+        let (Some(strikes), at) = (&mut self.strikes, self.simulation.now()) else { return Ok(()) };
         if let Some(holders) = self.suspect_holders.take().filter(|_| self.durability_tests_left > 0) {
             self.durability_tests_left -= 1;
-            return striker
-                .test_durability(at, &holders, self.run_states.len())
-                .into_iter()
-                .try_for_each(|event| self.apply_event(event));
+            let faults = strikes.test_durability(at, &holders, self.run_states.len());
+            return faults.into_iter().try_for_each(|fault| self.apply_fault(fault));
         }
-        let due = striker.poll(at, now);
+        let due = strikes.poll(at, now);
         // If the simulation cannot drop messages, the rest of the strike still applies.
         if let Some(id) = due.silenced.filter(|&id| self.simulation.act(Action::LoseMessages(id)).is_ok()) {
             self.watch.record(at, || EntryKind::MessagesDropped(id));
@@ -344,16 +343,20 @@ impl<'a> Run<'a> {
         self.suspect_holders = (holders.len() < self.min_holders).then_some(holders);
     }
 
-    fn apply_event(&mut self, event: Event) -> Result<(), ExploreError> {
+    fn apply_fault(&mut self, fault: Fault) -> Result<(), ExploreError> {
+        self.apply_event(ScheduleEvent::Fault(fault))
+    }
+
+    fn apply_event(&mut self, event: ScheduleEvent) -> Result<(), ExploreError> {
         let before = Situation::from_observation(&self.observe(), self.acknowledged.len());
-        if matches!(event, Event::Fault(fault) if !self.applies(fault)) {
+        if matches!(event, ScheduleEvent::Fault(fault) if !self.applies(fault)) {
             return Ok(());
         }
         self.watch.record_event(self.simulation.now(), event, before);
         match event {
-            Event::Fault(fault) => self.inject(fault)?,
-            Event::Operator(task, replica) => self.operator.begin(task, replica, &mut *self.simulation),
-            Event::Disk(replica, disk) => {
+            ScheduleEvent::Fault(fault) => self.inject(fault)?,
+            ScheduleEvent::Task(task, replica) => self.operator.begin(task, replica, &mut *self.simulation),
+            ScheduleEvent::Disk(replica, disk) => {
                 self.may_stop[replica.index()] |=
                     matches!(disk, DiskCondition::Failing | DiskCondition::FailingOnce);
                 // If the simulation has no disk faults, the rest of the schedule still applies.

@@ -10,7 +10,7 @@ use protocol_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::event::{Event, TimedEvent};
+use super::event::{ScheduleEvent, TimedEvent};
 use super::strike::Strike;
 
 /// The timers of schedules. They are short compared with the horizon, so that leaders change often, and long compared
@@ -77,7 +77,7 @@ pub struct Conditions {
 
 /// The complete description of one run. Times are in microseconds.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Timeline {
+pub(super) struct FaultSchedule {
     /// The seed for the random numbers of links and replicas.
     pub(super) seed: u64,
     pub(super) replicas: usize,
@@ -141,7 +141,7 @@ impl Variation {
     }
 }
 
-impl Timeline {
+impl FaultSchedule {
     pub(super) fn is_wide(&self) -> bool {
         self.variation.as_ref().is_some_and(|variation| variation.is_wide)
     }
@@ -153,7 +153,7 @@ impl Timeline {
     /// Returns the replicas that become Byzantine at some time.
     pub(super) fn byzantine(&self) -> BTreeSet<ReplicaId> {
         let corrupted = |timed: &TimedEvent| match timed.event {
-            Event::Fault(Fault::Corrupt(replica, _)) => Some(replica),
+            ScheduleEvent::Fault(Fault::Corrupt(replica, _)) => Some(replica),
             _ => None,
         };
         self.events.iter().filter_map(corrupted).collect()
@@ -191,7 +191,7 @@ impl Timeline {
     }
 }
 
-impl fmt::Display for Timeline {
+impl fmt::Display for FaultSchedule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Conditions { delay_us, jitter_us, loss, duplication, fifo } = self.conditions;
         let order = if fifo { "in order" } else { "in any order" };

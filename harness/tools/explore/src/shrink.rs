@@ -3,7 +3,7 @@
 
 use super::file::extract_numbers;
 use super::outcome::{Promise, Violation};
-use super::schedule::{Ending, Timeline};
+use super::schedule::{Ending, FaultSchedule};
 
 /// Returns whether two violations differ only in their numbers, and in the details after their first clause.
 pub fn are_alike(one: &Violation, other: &Violation) -> bool {
@@ -20,11 +20,11 @@ pub fn are_alike(one: &Violation, other: &Violation) -> bool {
 /// Removes the parts of a schedule that are not needed for `fails` to hold, in at most `budget` runs. Returns the
 /// smallest failing schedule found, and the number of runs.
 pub(super) fn minimize(
-    timeline: Timeline,
+    schedule: FaultSchedule,
     budget: usize,
-    fails: impl FnMut(&Timeline) -> bool,
-) -> (Timeline, usize) {
-    let mut shrinker = Shrinker { best: timeline, runs: 0, budget, fails };
+    fails: impl FnMut(&FaultSchedule) -> bool,
+) -> (FaultSchedule, usize) {
+    let mut shrinker = Shrinker { best: schedule, runs: 0, budget, fails };
     loop {
         let size = shrinker.best.size();
         shrinker.remove_chunks(|schedule| &mut schedule.strikes);
@@ -40,15 +40,15 @@ pub(super) fn minimize(
 }
 
 struct Shrinker<F> {
-    best: Timeline,
+    best: FaultSchedule,
     runs: usize,
     budget: usize,
     fails: F,
 }
 
-impl<F: FnMut(&Timeline) -> bool> Shrinker<F> {
+impl<F: FnMut(&FaultSchedule) -> bool> Shrinker<F> {
     /// Keeps the candidate if it fails too, and returns whether it was kept.
-    fn attempt(&mut self, candidate: Timeline) -> bool {
+    fn attempt(&mut self, candidate: FaultSchedule) -> bool {
         if self.runs >= self.budget || candidate == self.best {
             return false;
         }
@@ -62,7 +62,7 @@ impl<F: FnMut(&Timeline) -> bool> Shrinker<F> {
 
     /// Tries to remove halves of a list, then quarters, down to single items. Starts at the end, because items after a
     /// failure are never needed.
-    fn remove_chunks<T>(&mut self, list: impl Fn(&mut Timeline) -> &mut Vec<T>) {
+    fn remove_chunks<T>(&mut self, list: impl Fn(&mut FaultSchedule) -> &mut Vec<T>) {
         let mut chunk = list(&mut self.best).len().div_ceil(2);
         while chunk > 0 {
             let mut end = list(&mut self.best).len();
@@ -84,7 +84,7 @@ impl<F: FnMut(&Timeline) -> bool> Shrinker<F> {
             candidate.variation.as_mut().map(|variation| variation.settings.remove(name));
             self.attempt(candidate);
         }
-        let calmer: [fn(&mut Timeline); 7] = [
+        let calmer: [fn(&mut FaultSchedule); 7] = [
             |schedule| {
                 schedule.variation.iter_mut().for_each(|variation| variation.ending = Ending::Recovery)
             },

@@ -17,8 +17,8 @@ use super::case::Case;
 use super::legacy::Schedule;
 use super::outcome::{ExploreError, Outcome, Promise, Violation};
 use super::repeat::{NOT_DETERMINISTIC_PREFIX, first_difference};
-use super::run::{MAX_EVENTS, RunResult, cut_off_violation, run_watched};
-use super::schedule::{Plan, Timeline};
+use super::run::{MAX_EVENTS, ScheduleResult, cut_off_violation, run_watched};
+use super::schedule::{FaultSchedule, Plan};
 use super::shrink::{are_alike, minimize};
 use super::watch::Watch;
 
@@ -279,25 +279,25 @@ impl Search<'_> {
             finding.violations.push(Violation { promise: Promise::Health, what });
             return Ok(None);
         }
-        let is_kept = |ran: &RunResult| {
+        let is_kept = |ran: &ScheduleResult| {
             let firsts = ran.outcome.violations.first().zip(finding.violations.first());
             firsts.is_some_and(|(now, found)| are_alike(now, found))
         };
         let mut events_left = effort.events / if is_program(self.protocol) { PIPE_SLOWDOWN } else { 1 };
-        let fails = |candidate: &Timeline| {
+        let fails = |candidate: &FaultSchedule| {
             let started = Instant::now();
             let Some(Ok(ran)) = (events_left > 0).then(|| self.run_one(candidate)) else { return false };
             let spent = if has_hung(&ran.outcome, started.elapsed()) { u64::MAX } else { ran.outcome.events };
             events_left = events_left.saturating_sub(spent.max(MIN_EVENTS_PER_RUN));
             is_kept(&ran).then(|| progress(candidate.size())).is_some()
         };
-        let (timeline, _) = minimize(schedule, effort.runs, fails);
-        let violations = self.run_one(&timeline)?.outcome.violations;
-        match timeline.variation {
-            None => finding.shrunk = Some((Schedule::from(&timeline), violations)),
-            Some(_) => drop(survey.shrunk_varied.insert(finding.seed, (timeline.to_string(), violations))),
+        let (shrunk, _) = minimize(schedule, effort.runs, fails);
+        let violations = self.run_one(&shrunk)?.outcome.violations;
+        match shrunk.variation {
+            None => finding.shrunk = Some((Schedule::from(&shrunk), violations)),
+            Some(_) => drop(survey.shrunk_varied.insert(finding.seed, (shrunk.to_string(), violations))),
         }
-        Ok(Some(self.make_case(timeline)))
+        Ok(Some(self.make_case(shrunk)))
     }
 
     /// Runs the sweep's seeds, and shrinks the first finding of each kind.
@@ -315,24 +315,23 @@ impl Search<'_> {
         Ok(survey)
     }
 
-    fn draw(&self, seed: u64) -> Timeline {
+    fn draw(&self, seed: u64) -> FaultSchedule {
+        let (protocol, settings, fifo) = (self.protocol, self.settings, self.plan.fifo);
         match self.series {
-            Series::Plain => Timeline::for_protocol(self.protocol, self.settings, &self.plan, seed),
-            Series::Varied(size) => {
-                Timeline::varied(self.protocol, self.settings, (size, self.plan.fifo), seed)
-            }
-            Series::Wide(size) => Timeline::wide(self.protocol, self.settings, (size, self.plan.fifo), seed),
+            Series::Plain => FaultSchedule::for_protocol(protocol, settings, &self.plan, seed),
+            Series::Varied(size) => FaultSchedule::varied(protocol, settings, (size, fifo), seed),
+            Series::Wide(size) => FaultSchedule::wide(protocol, settings, (size, fifo), seed),
         }
     }
 
-    fn run_one(&self, schedule: &Timeline) -> Result<RunResult, ExploreError> {
+    fn run_one(&self, schedule: &FaultSchedule) -> Result<ScheduleResult, ExploreError> {
         let mut watch =
             Watch::for_violations().with_hang_detection(|| self.make_case(schedule.clone()).into_parts());
         run_watched(self.protocol, self.settings, schedule, None, &mut watch)
     }
 
-    fn make_case(&self, timeline: Timeline) -> Case {
-        Case::new(self.name, &self.protocol.descriptor(), self.settings, timeline)
+    fn make_case(&self, schedule: FaultSchedule) -> Case {
+        Case::new(self.name, &self.protocol.descriptor(), self.settings, schedule)
     }
 }
 
@@ -346,10 +345,10 @@ impl Totals {
     fn add(
         &mut self,
         (index, seed): (u64, u64),
-        ran: Result<RunResult, ExploreError>,
+        ran: Result<ScheduleResult, ExploreError>,
         took: Duration,
     ) -> bool {
-        let RunResult { outcome, is_cut_off } = match ran {
+        let ScheduleResult { outcome, is_cut_off } = match ran {
             Ok(ran) => ran,
             Err(error) => {
                 // A lower seed may still be running on another thread, and its error takes precedence.

@@ -9,17 +9,17 @@ use std::collections::BTreeMap;
 
 use consensus_bench_run::run::bears_faults;
 use protocol_core::{
-    Descriptor, Operation, Order, Protocol, Role, Settings, Situation, StorageSpec, Tunable,
+    Descriptor, Fault, Operation, Order, Protocol, Role, Settings, Situation, StorageSpec, Tunable,
 };
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::event::Event;
+use super::event::ScheduleEvent;
 use super::operator::Task;
 use super::panics;
-use super::schedule::{Plan, TIMING, Timeline, Variation};
-use super::strike::{Moment, Strike, StrikeFault};
+use super::schedule::{FaultSchedule, Plan, TIMING, Variation};
+use super::strike::{Strike, StrikeFault, Trigger};
 
 /// The cluster sizes to draw from. Common sizes are repeated to make them more likely.
 const CLUSTER_SIZES: [usize; 12] = [1, 2, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7];
@@ -29,14 +29,14 @@ const STRIKES: usize = 40;
 /// The stream of random numbers that plain schedules do not use.
 const VARIED_STREAM: u64 = 4;
 
-impl Timeline {
+impl FaultSchedule {
     /// Draws a varied schedule. Given settings and a given cluster size are kept.
     pub(super) fn varied(
         protocol: &dyn Protocol,
         settings: &Settings,
         (replicas, fifo): (Option<usize>, bool),
         seed: u64,
-    ) -> Timeline {
+    ) -> FaultSchedule {
         let descriptor = protocol.descriptor();
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         random.set_stream(VARIED_STREAM);
@@ -51,25 +51,24 @@ impl Timeline {
         let plan =
             Plan { seed, replicas, commands, horizon_ms: HORIZON_MS, fifo, liars: byzantine, behaviours };
 
-        let mut timeline = Timeline::for_protocol(protocol, settings, &plan, seed);
+        let mut schedule = FaultSchedule::for_protocol(protocol, settings, &plan, seed);
         // A strike must happen before the messages of its moment arrive, so the cluster is inspected once per link
         // delay.
-        timeline.conditions.delay_us = random.random_range(1_000..=4_000);
+        schedule.conditions.delay_us = random.random_range(1_000..=4_000);
         // With one command in each batch, slower disks would overload the cluster.
-        timeline.fsync_us = random.random_range(500..=6_000);
+        schedule.fsync_us = random.random_range(500..=6_000);
         let burst = *[1, 1, 3, 10].choose(&mut random).unwrap_or(&1);
-        timeline.commands_us.chunks_mut(burst).for_each(|burst| burst.fill(burst[0]));
+        schedule.commands_us.chunks_mut(burst).for_each(|burst| burst.fill(burst[0]));
         let can_fail = descriptor.order != Order::Set && bears_faults(&descriptor, replicas, settings);
         let has_strikes = can_fail && random.random_bool(0.8);
         if has_strikes && random.random_bool(0.7) {
             // Faults at random times would end and mask the strikes.
-            let stays = |event| {
-                matches!(event, Event::Operator(..) | Event::Fault(protocol_core::Fault::Corrupt(..)))
-            };
-            timeline.events.retain(|timed| stays(timed.event));
+            let stays =
+                |event| matches!(event, ScheduleEvent::Task(..) | ScheduleEvent::Fault(Fault::Corrupt(..)));
+            schedule.events.retain(|timed| stays(timed.event));
         }
         if has_strikes {
-            timeline.strikes = draw_strikes(protocol, &plan, &mut random);
+            schedule.strikes = draw_strikes(protocol, &plan, &mut random);
         }
         let tests_durability = can_fail && byzantine == 0 && random.random_bool(0.5);
         let mut drawn = draw_tunables(&descriptor, settings, replicas, &mut random);
@@ -78,9 +77,9 @@ impl Timeline {
             // ahead of the others.
             drawn.remove(StorageSpec::COMPACTION.name);
         }
-        timeline.variation = Some(Variation { tests_durability, ..Variation::default() });
-        timeline.try_settings(protocol, settings, drawn);
-        timeline
+        schedule.variation = Some(Variation { tests_durability, ..Variation::default() });
+        schedule.try_settings(protocol, settings, drawn);
+        schedule
     }
 
     /// Uses `drawn` as the schedule's settings, unless the library rejects them, which can happen even if its
@@ -160,26 +159,26 @@ fn unusual_value(tunable: &Tunable, random: &mut ChaCha8Rng) -> Option<f64> {
 
 /// Draws strikes from a few kinds of faults and a few kinds of moments.
 fn draw_strikes(protocol: &dyn Protocol, plan: &Plan, random: &mut ChaCha8Rng) -> Vec<Strike> {
-    use StrikeFault::{Crash, Isolate, IsolateWith, Operator, Pause, Reboot, RebootAll};
+    use StrikeFault::{Crash, Isolate, IsolateWith, Pause, Reboot, RebootAll};
     let mut faults = vec![Isolate, Isolate, Crash, Crash, IsolateWith(0), Reboot, RebootAll, Pause];
     // Removing members would reduce the number of Byzantine replicas that the cluster tolerates.
     let tasks = Task::ALL.into_iter().filter(|task| plan.liars == 0 && task.is_supported(protocol));
-    faults.extend(tasks.map(|task| Operator(task, 0)));
-    let (kinds_of_faults, kinds_of_moments) = (random.random_range(1..=4), random.random_range(1..=3));
+    faults.extend(tasks.map(|task| StrikeFault::Task(task, 0)));
+    let (kinds_of_faults, kinds_of_triggers) = (random.random_range(1..=4), random.random_range(1..=3));
     let faults = Vec::from_iter(faults.choose_multiple(random, kinds_of_faults).copied());
-    let moments = Vec::from_iter(Moment::ALL.choose_multiple(random, kinds_of_moments).copied());
+    let triggers = Vec::from_iter(Trigger::ALL.choose_multiple(random, kinds_of_triggers).copied());
     let longest_wait_us = *[0, 0, 20_000, 300_000].choose(random).unwrap_or(&0);
     let longest_us = *[None, None, Some(20_000), Some(800_000)].choose(random).unwrap_or(&None);
     let strike = |_| {
         let places = random.random_range(0..plan.replicas as u32);
         let fault = match *faults.choose(random)? {
             IsolateWith(_) => IsolateWith(places),
-            Operator(task, _) => Operator(task, places),
+            StrikeFault::Task(task, _) => StrikeFault::Task(task, places),
             fault => fault,
         };
         Some(Strike {
             wait_us: random.random_range(0..=longest_wait_us),
-            moment: *moments.choose(random)?,
+            trigger: *triggers.choose(random)?,
             fault,
             lasts_us: longest_us.map(|longest_us| random.random_range(0..longest_us)),
         })

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use protocol_core::simulation::{Seen, Witness};
 use protocol_core::{ReplicaId, Time};
 
-use super::event::Event;
+use super::event::ScheduleEvent;
 use super::history::{Entry, EntryKind};
 use super::invariants::{BlamedViolation, Invariants};
 use super::outcome::{Promise, Violation};
@@ -88,7 +88,7 @@ impl Watch {
     }
 
     /// Records an event and the situation before it. Events of one instant share an entry.
-    pub(super) fn record_event(&mut self, at: Time, event: Event, before: Situation) {
+    pub(super) fn record_event(&mut self, at: Time, event: ScheduleEvent, before: Situation) {
         if self.violations.is_empty() && self.situations.last().is_none_or(|(then, _)| *then != at) {
             self.situations.push((at, before));
         }

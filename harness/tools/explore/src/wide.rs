@@ -9,11 +9,11 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::event::{Event, TimedEvent};
+use super::event::ScheduleEvent;
 use super::memory;
 use super::operator::Task;
-use super::schedule::{Ending, Plan, Timeline, Variation};
-use super::strike::{Moment, StrikeFault};
+use super::schedule::{Ending, FaultSchedule, Plan, Variation};
+use super::strike::{Strike, StrikeFault, Trigger};
 
 /// The stream of random numbers that other schedules do not use.
 const WIDE_STREAM: u64 = 5;
@@ -32,26 +32,26 @@ pub(super) fn is_long_run(seed: u64) -> bool {
     seed % ONE_LONG_RUN_IN == FIRST_LONG_RUN
 }
 
-impl Timeline {
+impl FaultSchedule {
     /// Draws a wide schedule. Given settings and a given cluster size are kept.
     pub(super) fn wide(
         protocol: &dyn Protocol,
         settings: &Settings,
         (replicas, fifo): (Option<usize>, bool),
         seed: u64,
-    ) -> Timeline {
+    ) -> FaultSchedule {
         let descriptor = protocol.descriptor();
         if is_long_run(seed) && memory::skip_reason(protocol).is_none() {
             let replicas = replicas.unwrap_or(descriptor.size_for(Plan::default().replicas));
             let nothing = Plan { seed, replicas, commands: 0, horizon_ms: 0, fifo, ..Plan::default() };
             let variation = Variation { is_wide: true, ending: Ending::LongRun, ..Variation::default() };
-            return Timeline { variation: Some(variation), ..Timeline::draw(&nothing) };
+            return FaultSchedule { variation: Some(variation), ..FaultSchedule::draw(&nothing) };
         }
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         random.set_stream(WIDE_STREAM);
-        let mut timeline =
-            Timeline { seed, ..Timeline::varied(protocol, settings, (replicas, fifo), random.random()) };
-        let variation = timeline.variation.get_or_insert_default();
+        let mut schedule = FaultSchedule::varied(protocol, settings, (replicas, fifo), random.random());
+        schedule.seed = seed;
+        let variation = schedule.variation.get_or_insert_default();
         (variation.is_wide, variation.ending) = (true, Ending::BareMajority);
         if descriptor.fault_model == FaultModel::Byzantine {
             // Protocols that trust a snapshot only if several replicas have it stall when a single running replica is
@@ -63,35 +63,33 @@ impl Timeline {
             let value = values.choose(&mut random).filter(|_| random.random_bool(0.5));
             drawn.extend(value.map(|&value| (tunable.name.into(), value)));
         }
-        let can_keep_learners = descriptor.lists(&Change::LASTING_LEARNERS) && timeline.replicas > MIN_VOTERS;
+        let can_keep_learners = descriptor.lists(&Change::LASTING_LEARNERS) && schedule.replicas > MIN_VOTERS;
         if can_keep_learners && random.random_bool(0.4) {
             drawn.insert(Change::LASTING_LEARNERS.name.into(), 1.0);
-            let learners = random.random_range(1..=timeline.replicas - MIN_VOTERS);
-            timeline.keep_learners(learners as u32);
+            let learners = random.random_range(1..=schedule.replicas - MIN_VOTERS);
+            schedule.keep_learners(learners as u32);
             if descriptor.lists(&Operation::READ_PERCENT_OF_LOG) && random.random_bool(0.5) {
                 drawn.insert(Operation::READ_PERCENT_OF_LOG.name.into(), 50.0);
                 drawn.remove(Operation::LOG_READS.name);
-                timeline.outlast_elections();
+                schedule.outlast_elections();
             }
         }
         drawn.retain(|name, _| !settings.values().contains_key(name));
-        timeline.try_settings(protocol, settings, drawn);
-        timeline
+        schedule.try_settings(protocol, settings, drawn);
+        schedule
     }
 
     /// Makes the last replicas permanent learners, and changes every second strike to cut its replica off together with
     /// them.
     fn keep_learners(&mut self, learners: u32) {
         let changes_members = |task| matches!(task, Task::Add | Task::Remove);
-        self.events.retain(|timed| !matches!(timed.event, Event::Operator(task, _) if changes_members(task)));
+        self.events
+            .retain(|timed| !matches!(timed.event, ScheduleEvent::Task(task, _) if changes_members(task)));
         let last = ReplicaId::all(self.replicas).skip(self.replicas - learners as usize);
-        self.events.extend(
-            last.map(|id| TimedEvent { at_us: LEARNERS_FROM_US, event: Event::Operator(Task::Remove, id) }),
-        );
+        self.events.extend(last.map(|id| ScheduleEvent::Task(Task::Remove, id).at(LEARNERS_FROM_US)));
         self.events.sort_by_key(|timed| timed.at_us);
-        self.strikes.retain(
-            |strike| !matches!(strike.fault, StrikeFault::Operator(task, _) if changes_members(task)),
-        );
+        self.strikes
+            .retain(|strike| !matches!(strike.fault, StrikeFault::Task(task, _) if changes_members(task)));
         self.strikes
             .iter_mut()
             .skip(1)
@@ -104,8 +102,8 @@ impl Timeline {
     fn outlast_elections(&mut self) {
         self.strikes.retain(|strike| matches!(strike.fault, StrikeFault::IsolateWithLast(_)));
         for (index, strike) in self.strikes.iter_mut().enumerate() {
-            let after_us = if index == 0 { 2 * LEARNERS_FROM_US } else { LONG_CUT_US };
-            (strike.wait_us, strike.moment, strike.lasts_us) = (after_us, Moment::Commit, Some(LONG_CUT_US));
+            let wait_us = if index == 0 { 2 * LEARNERS_FROM_US } else { LONG_CUT_US };
+            *strike = Strike { wait_us, trigger: Trigger::Commit, lasts_us: Some(LONG_CUT_US), ..*strike };
         }
     }
 }

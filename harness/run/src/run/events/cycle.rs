@@ -11,7 +11,6 @@ use consensus_bench_data::row::{CycleRecord, Demand, Strike, joined};
 use protocol_core::{Fault, Observation, ReplicaId};
 
 use super::super::RunError;
-use super::super::observed::{max_delivered, view};
 use super::error::EventError;
 use super::fault_tracker::InjectedFault;
 use super::loaded_cluster::LoadedCluster;
@@ -19,7 +18,7 @@ use super::moments::moments;
 use super::procedures::{CompletedProcedure, state_transfer_time};
 use super::timeline::Timeline;
 use super::tolerance::Tolerance;
-use crate::control::live_leader;
+use crate::control::{live_leader, max_delivered, view};
 use crate::measure::{CyclePeriods, DiskCycle, FaultMarks, ProcedureCosts, Succession};
 use crate::safety::{conflicts, stopped};
 

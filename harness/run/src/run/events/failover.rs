@@ -8,8 +8,7 @@ use consensus_bench_load::load::Ended;
 use protocol_core::Observation;
 use serde_json::{Value, json};
 
-use super::super::observed::view;
-use crate::control::live_leader;
+use crate::control::{live_leader, view};
 use crate::measure::{FaultMarks, Succession};
 
 /// The time shown before the fault and after the first answer.
@@ -19,7 +18,7 @@ const MAX_REQUESTS: usize = 20_000;
 
 /// The part of an observation that the trace shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct ClusterState {
+struct TracedState {
     leader: Option<usize>,
     term: u64,
     live: Vec<bool>,
@@ -27,13 +26,13 @@ struct ClusterState {
 
 /// The observed states of the cluster, each with the time at which it was first seen.
 #[derive(Debug, Default)]
-pub(super) struct StateHistory(RefCell<Vec<(u64, ClusterState)>>);
+pub(super) struct StateHistory(RefCell<Vec<(u64, TracedState)>>);
 
 impl StateHistory {
     pub(super) fn record(&self, at_ns: u64, now: &Observation) {
         let live: Vec<bool> = now.replicas.iter().map(|one| one.live).collect();
         let leader = live_leader(now).map(|leader| leader.index());
-        let state = ClusterState { leader, term: view(now), live };
+        let state = TracedState { leader, term: view(now), live };
         let mut seen = self.0.borrow_mut();
         if seen.last().is_none_or(|(_, last)| *last != state) {
             seen.push((at_ns, state));

@@ -8,12 +8,11 @@ use consensus_bench_data::plan::{Event, EventKind, ExclusiveFault};
 use protocol_core::{Action, DiskSeen, Fault, Observation, ReplicaId};
 
 use super::super::RunError;
-use super::super::observed::view;
 use super::condition::ReplicaCondition;
 use super::error::EventError;
 use super::links::{HealMode, LinkConditions};
 use super::loaded_cluster::{LoadedCluster, ReadProbe};
-use crate::control::live_leader;
+use crate::control::{live_leader, view};
 use crate::measure::{DiskCycle, Succession};
 
 /// A replica is probed with a read in the second half of its disk fault, but at most this long before the end.

@@ -15,7 +15,7 @@ use crate::control::{RunState, update_run_states};
 pub(super) struct Journal {
     pub(super) replicas: usize,
     /// The states, each with its start. The first starts at zero.
-    states: Vec<(u64, ClusterState)>,
+    states: Vec<(u64, FaultState)>,
     /// The index of each cycle, with the time from which its events count.
     cycles: Vec<(usize, u64)>,
     /// The members that were requested last.
@@ -28,7 +28,7 @@ pub(super) struct Journal {
 
 /// The faults that are certainly in force.
 #[derive(Clone, Default)]
-pub(super) struct ClusterState {
+pub(super) struct FaultState {
     cut: BTreeSet<(ReplicaId, ReplicaId)>,
     /// The links that lose every message.
     dead: BTreeSet<(ReplicaId, ReplicaId)>,
@@ -44,7 +44,7 @@ impl Journal {
         let (run_states, sizes) = (vec![RunState::Running; replicas], [replicas].into());
         Journal {
             replicas,
-            states: vec![(0, ClusterState { run_states, sizes, ..ClusterState::default() })],
+            states: vec![(0, FaultState { run_states, sizes, ..FaultState::default() })],
             cycles: Vec::new(),
             members: ReplicaId::all(replicas).collect(),
             senders_cut,
@@ -93,18 +93,18 @@ impl Journal {
     }
 
     /// Returns the states from index `first` to index `last`.
-    pub(super) fn states(&self, first: usize, last: usize) -> Vec<&ClusterState> {
+    pub(super) fn states(&self, first: usize, last: usize) -> Vec<&FaultState> {
         self.states[first..=last].iter().map(|(_, state)| state).collect()
     }
 
-    fn change(&mut self, at_ns: u64, change: impl FnOnce(&mut ClusterState)) {
+    fn change(&mut self, at_ns: u64, change: impl FnOnce(&mut FaultState)) {
         let mut state = self.states[self.index_at(at_ns)].1.clone();
         change(&mut state);
         self.states.push((at_ns, state));
     }
 }
 
-impl ClusterState {
+impl FaultState {
     /// Returns whether a link may pass messages.
     pub(super) fn is_open(&self, from: ReplicaId, to: ReplicaId) -> bool {
         !self.cut.contains(&(from, to)) && !self.dead.contains(&(from, to))

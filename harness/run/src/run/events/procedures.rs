@@ -7,10 +7,9 @@ use consensus_bench_data::scenario::Procedure;
 use protocol_core::{Change, ChangeError, Fault, Observation, Protocol, ReplicaId, Standing};
 
 use super::super::RunError;
-use super::super::observed::max_delivered;
 use super::error::{EventError, failed};
 use super::timeline::Timeline;
-use crate::control::{RequestTimer, can_change_members, can_move_leader, live_leader};
+use crate::control::{RequestTimer, can_change_members, can_move_leader, live_leader, max_delivered};
 
 /// The time after which a change that has not taken effect is requested again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);

@@ -13,7 +13,7 @@ use consensus_bench_load::quantity::{counted, in_unit};
 use protocol_core::ReplicaId;
 
 use super::cycle::ObservedCycle;
-use super::journal::{ClusterState, Journal};
+use super::journal::{FaultState, Journal};
 use super::tolerance::Tolerance;
 use crate::control::RunState;
 
@@ -72,13 +72,13 @@ fn describe_time(journal: &Journal, at_ns: u64, seed: Option<u64>) -> String {
 fn missing_quorum(
     tolerance: &Tolerance,
     replicas: usize,
-    states: &[&ClusterState],
+    states: &[&FaultState],
     request: &SentRequest,
 ) -> Option<String> {
     let by = request.route.acknowledged_by?;
     let quorum = states.last()?.sizes.iter().map(|&size| tolerance.quorum(size, request.is_read)).min()??;
     let has_command = |id| id == by || request.route.was_resubmitted;
-    let got = spread(states.iter().copied(), replicas, by, has_command, ClusterState::is_open);
+    let got = spread(states.iter().copied(), replicas, by, has_command, FaultState::is_open);
     // The last chance to answer is the first in a run backwards in time, over reversed links.
     let backwards = states.iter().rev().copied();
     let answered = spread(backwards, replicas, by, |id| id == by, |state, from, to| state.is_open(to, from));
@@ -108,11 +108,11 @@ fn missing_quorum(
 /// Returns for each replica the position of the first state in which it can act on a message that the `sources` have.
 /// The replica `by` counts as running, because it answered.
 fn spread<'a>(
-    states: impl Iterator<Item = &'a ClusterState>,
+    states: impl Iterator<Item = &'a FaultState>,
     replicas: usize,
     by: ReplicaId,
     sources: impl Fn(ReplicaId) -> bool,
-    is_open: impl Fn(&ClusterState, ReplicaId, ReplicaId) -> bool,
+    is_open: impl Fn(&FaultState, ReplicaId, ReplicaId) -> bool,
 ) -> Vec<Option<usize>> {
     let (mut has_arrived, mut since) =
         (Vec::from_iter(ReplicaId::all(replicas).map(sources)), vec![None; replicas]);

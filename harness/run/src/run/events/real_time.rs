@@ -18,7 +18,6 @@ use protocol_core::{
     ReplicaId, Standing, patient,
 };
 
-use super::super::observed::max_delivered;
 use super::super::{Pair, RunError, Stage};
 use super::cycle::{CycleSpec, ObservedCycle};
 use super::error::{EventError, failed};
@@ -31,7 +30,7 @@ use super::procedures::state_transfer_time;
 use super::quorum::false_acknowledgements;
 use super::real_load::under_load;
 use super::tolerance::Tolerance;
-use crate::control::live_leader;
+use crate::control::{live_leader, max_delivered};
 use crate::measure::FaultMarks;
 use crate::place::is_server;
 use crate::run::core_use::CoreUse;
@@ -191,9 +190,8 @@ fn restart_all(stage: &Stage, config: WatchConfig) -> Result<(), EventError> {
         running.iter().try_for_each(|&id| perform(stage, vec![Action::Fault(fault(id))]))?;
     }
     let began = Instant::now();
-    let are_back = |now: &Observation| {
-        live_leader(now).is_some() && running.iter().all(|id| now.replicas[id.index()].live)
-    };
+    let all_run = |now: &Observation| running.iter().all(|id| now.replicas[id.index()].live);
+    let are_back = |now: &Observation| live_leader(now).is_some() && all_run(now);
     while !are_back(&stage.observe()?) && began.elapsed() < config.limit {
         if let Some(why) = safety::stopped(&stage.observe()?) {
             return Err(RunError::ReplicaStopped(why).into());

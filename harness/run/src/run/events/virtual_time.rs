@@ -11,7 +11,6 @@ use protocol_core::{
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::super::observed::max_delivered;
 use super::super::{Pair, RunError};
 use super::cycle::CycleSpec;
 use super::error::EventError;
@@ -22,6 +21,7 @@ use super::loaded_cluster::{LoadedCluster, WatchConfig};
 use super::quorum::false_acknowledgements;
 use super::tolerance::Tolerance;
 use super::virtual_load::VirtualLoad;
+use crate::control::max_delivered;
 use crate::measure::procedure_floor;
 use crate::run::virtual_time::simulate;
 use crate::run::virtual_time::simulated::{spec, uniform_delay};

@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use protocol_core::{CommandId, Fault, Order, ReplicaId};
 
-use super::{BUDGET_PERIOD, OBSERVE_INTERVAL, Run};
-use crate::event::Event;
+use super::{BUDGET_PERIOD, OBSERVE_INTERVAL, ScheduleRun};
 use crate::outcome::{ExploreError, Promise};
-use crate::schedule::Timeline;
+use crate::schedule::FaultSchedule;
 
 /// Virtual time after the last fault within which every replica must have caught up and answer.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -18,12 +17,12 @@ const PROBE_DELAY: Duration = Duration::from_secs(1);
 /// The number of probes for registers, where only a read shows the final value of a key.
 const REGISTER_PROBES: u64 = 16;
 
-impl Run<'_> {
+impl ScheduleRun<'_> {
     /// Crashes as many replicas as may fail, the leader first, and ends all other faults. The remaining replicas must
     /// answer new commands. Returns whether the check reached a verdict.
     pub(super) fn check_bare_majority(
         &mut self,
-        schedule: &Timeline,
+        schedule: &FaultSchedule,
         tolerates: impl Fn(usize) -> usize,
     ) -> Result<bool, ExploreError> {
         let byzantine = schedule.byzantine();
@@ -39,15 +38,15 @@ impl Run<'_> {
         if away.is_empty() || self.order == Order::Set {
             return Ok(true);
         }
-        away.iter().try_for_each(|&id| self.apply_event(Event::Fault(Fault::Crash(id))))?;
-        self.apply_event(Event::Fault(Fault::Heal))?;
-        up.iter().try_for_each(|&id| self.apply_event(Event::Fault(Fault::Resume(id))))?;
+        away.iter().try_for_each(|&id| self.apply_fault(Fault::Crash(id)))?;
+        self.apply_fault(Fault::Heal)?;
+        up.iter().try_for_each(|&id| self.apply_fault(Fault::Resume(id)))?;
         let mut end = self.simulation.now() + RECOVERY_TIMEOUT;
         let (mut probe_at, mut pause) = (self.simulation.now() + PROBE_DELAY, PROBE_DELAY);
         let (mut rounds, mut progress, mut extensions) = (Vec::new(), self.progress(), 0);
         while !self.is_at_limit() && self.watch.violations.is_empty() {
             // Restart replicas that learn only now that a flush had failed.
-            up.iter().try_for_each(|&id| self.apply_event(Event::Fault(Fault::Restart(id))))?;
+            up.iter().try_for_each(|&id| self.apply_fault(Fault::Restart(id)))?;
             self.simulation.run_until(self.simulation.now() + 10 * OBSERVE_INTERVAL);
             let (leader, now) = (self.observe().leader.filter(|id| up.contains(id)), self.simulation.now());
             let is_answered =
@@ -88,12 +87,12 @@ impl Run<'_> {
 
     /// Ends all faults, and waits until commands are answered and all replicas have caught up. Returns whether the
     /// check reached a verdict within the event limit.
-    pub(super) fn recover(&mut self, schedule: &Timeline) -> Result<bool, ExploreError> {
-        self.apply_event(Event::Fault(Fault::Heal))?;
+    pub(super) fn recover(&mut self, schedule: &FaultSchedule) -> Result<bool, ExploreError> {
+        self.apply_fault(Fault::Heal)?;
         self.operator.add_all();
         for replica in ReplicaId::all(schedule.replicas) {
-            self.apply_event(Event::Fault(Fault::Resume(replica)))?;
-            self.apply_event(Event::Fault(Fault::Restart(replica)))?;
+            self.apply_fault(Fault::Resume(replica))?;
+            self.apply_fault(Fault::Restart(replica))?;
         }
         let (mut end, mut progress) = (self.simulation.now() + RECOVERY_TIMEOUT, None);
         self.run_until(self.simulation.now() + PROBE_DELAY)?;
@@ -106,7 +105,7 @@ impl Run<'_> {
             // replica that can't restart would be retried for ever.
             let all = ReplicaId::all(schedule.replicas);
             for replica in all.filter(|_| !self.watch.is_violated(Promise::Health)).collect::<Vec<_>>() {
-                self.apply_event(Event::Fault(Fault::Restart(replica)))?;
+                self.apply_fault(Fault::Restart(replica))?;
             }
             let observation = self.observe();
             let mut replicas = observation.replicas.iter().filter(|replica| !replica.corrupted);

@@ -3,13 +3,13 @@
 use consensus_bench_run::safety::{self, Claims};
 use protocol_core::{AppliedLog, IdSet, Observation, ReplicaId, ReplicaStatus};
 
-use super::Run;
+use super::ScheduleRun;
 use crate::outcome::{Outcome, Promise};
-use crate::schedule::Timeline;
+use crate::schedule::FaultSchedule;
 
-impl Run<'_> {
+impl ScheduleRun<'_> {
     /// Runs the final checks and returns the outcome. The violations are collected in the watch, not in the outcome.
-    pub(super) fn judge(&mut self, schedule: &Timeline, is_cut_off: bool) -> Outcome {
+    pub(super) fn judge(&mut self, schedule: &FaultSchedule, is_cut_off: bool) -> Outcome {
         self.watch.check_new_steps();
         let (mut logs, observation) = (self.simulation.audit(), self.simulation.observe());
         // A restart makes a Byzantine replica honest, and its library may then complain about messages that the replica
