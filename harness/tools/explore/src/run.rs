@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use consensus_bench_load::workload::Workload;
+use consensus_bench_run::control::{RunState, update_run_states};
 use consensus_bench_run::run::{isolated, simulate};
 use consensus_bench_run::safety::Registers;
 use protocol_core::simulation::Trace;
@@ -15,16 +16,16 @@ use protocol_core::{
     Protocol, ReplicaId, ReplicaStatus, Settings, Simulation, Slot, Time,
 };
 
-use super::event::{DiskCondition, Event, TimedEvent};
+use super::event::{DiskCondition, ScheduleEvent, TimedEvent};
 use super::history::EntryKind;
 use super::invariants::Invariants;
 use super::memory;
 use super::operator::Operator;
 use super::outcome::{ExploreError, Outcome, Promise, Violation};
 use super::panics;
+use super::schedule::{Ending, FaultSchedule};
 use super::situation::Situation;
-use super::strike::Striker;
-use super::timeline::{Ending, Timeline};
+use super::strike::StrikeQueue;
 use super::watch::{Blame, Watch};
 
 /// The interval at which running replicas are compared. A restart forgets the commands applied before it, so a
@@ -46,13 +47,14 @@ const ANY_REPLICA_ONE_IN: u64 = 2;
 const MAX_DURABILITY_TESTS: usize = 2;
 
 /// The result of a run.
-pub(super) struct RunResult {
+#[derive(Default)]
+pub(super) struct ScheduleResult {
     pub(super) outcome: Outcome,
     /// Whether the run reached the event limit. Its violations are still real, but without any it has no verdict.
     pub(super) is_cut_off: bool,
 }
 
-impl RunResult {
+impl ScheduleResult {
     /// Returns the outcome, with a violation added if the run has no verdict. This is for callers that treat an outcome
     /// without violations as a pass.
     pub(super) fn into_outcome(mut self) -> Outcome {
@@ -70,12 +72,12 @@ pub(super) fn cut_off_violation() -> Violation {
 }
 
 /// Runs a schedule, ends all faults, and checks the final state of clients and replicas. `trace` records every event.
-pub(super) fn run_timeline(
+pub(super) fn run_schedule(
     protocol: &dyn Protocol,
     settings: &Settings,
-    schedule: &Timeline,
+    schedule: &FaultSchedule,
     trace: Option<&Trace>,
-) -> Result<RunResult, ExploreError> {
+) -> Result<ScheduleResult, ExploreError> {
     run_watched(protocol, settings, schedule, trace, &mut Watch::for_violations())
 }
 
@@ -84,25 +86,25 @@ pub(super) fn run_timeline(
 pub(super) fn run_watched(
     protocol: &dyn Protocol,
     settings: &Settings,
-    schedule: &Timeline,
+    schedule: &FaultSchedule,
     trace: Option<&Trace>,
     watch: &mut Watch,
-) -> Result<RunResult, ExploreError> {
+) -> Result<ScheduleResult, ExploreError> {
     isolated(protocol, || run_on_this_thread(protocol, settings, schedule, trace, watch))
 }
 
 fn run_on_this_thread(
     protocol: &dyn Protocol,
     settings: &Settings,
-    schedule: &Timeline,
+    schedule: &FaultSchedule,
     trace: Option<&Trace>,
     watch: &mut Watch,
-) -> Result<RunResult, ExploreError> {
+) -> Result<ScheduleResult, ExploreError> {
     watch.running.iter().for_each(|running| running.move_to_this_thread());
     let witness = watch.witness.clone();
-    let whole = || -> Result<RunResult, ExploreError> {
+    let whole = || -> Result<ScheduleResult, ExploreError> {
         let settings = with_reads(protocol, &schedule.settings(&protocol.descriptor(), settings));
-        let mut run = Run::start(protocol, &settings, schedule, trace, watch)?;
+        let mut run = ScheduleRun::start(protocol, &settings, schedule, trace, watch)?;
         run.run_events(schedule)?;
         let tolerates = |members| (protocol.descriptor().tolerates)(members, &settings);
         let is_overloaded =
@@ -110,7 +112,7 @@ fn run_on_this_thread(
         let is_cut_off = is_overloaded || run.is_at_limit() || !run.recover(schedule)?;
         // Disable the watchdog: the history checks and the long run take a long time without any step.
         run.watch.running = None;
-        Ok(RunResult { outcome: run.judge(schedule, is_cut_off), is_cut_off })
+        Ok(ScheduleResult { outcome: run.judge(schedule, is_cut_off), is_cut_off })
     };
     // The long run has no witness, whose records would count as the cluster's memory.
     let long_run = || match schedule.ending() {
@@ -120,7 +122,7 @@ fn run_on_this_thread(
     let both = || -> Result<_, ExploreError> { Ok((witness.during(whole)?, long_run()?)) };
     let (mut ran, unhealthy) = match panics::catch(both) {
         Ok(ran) => ran?,
-        Err(crash) => (RunResult { outcome: Outcome::default(), is_cut_off: false }, Some(crash.to_string())),
+        Err(crash) => (ScheduleResult::default(), Some(crash.to_string())),
     };
     if let Some(what) = unhealthy {
         watch.check_new_steps();
@@ -145,7 +147,7 @@ fn with_reads(protocol: &dyn Protocol, settings: &Settings) -> Settings {
     }
 }
 
-struct Run<'a> {
+struct ScheduleRun<'a> {
     watch: &'a mut Watch,
     order: Order,
     /// The mix of reads and writes, or `None` if commands only append.
@@ -158,15 +160,14 @@ struct Run<'a> {
     /// The members that were last recorded in the history.
     members: Members,
     /// The source of strikes. It is `None` for a plain schedule, and once all faults have ended.
-    striker: Option<Striker>,
+    strikes: Option<StrikeQueue>,
     observe_interval: Duration,
     /// The number of disks that must hold a write when it is acknowledged: one more than the replicas that may fail.
     min_holders: usize,
     durability_tests_left: usize,
     /// The replicas that held the last write that was on too few disks.
     suspect_holders: Option<Vec<ReplicaId>>,
-    down: Vec<bool>,
-    paused: Vec<bool>,
+    run_states: Vec<RunState>,
     /// Whether each replica's disk was ever made to fail a flush.
     may_stop: Vec<bool>,
     submitted: u64,
@@ -185,14 +186,14 @@ struct Run<'a> {
     next_budget_at: Option<Time>,
 }
 
-impl<'a> Run<'a> {
+impl<'a> ScheduleRun<'a> {
     fn start(
         protocol: &dyn Protocol,
         settings: &Settings,
-        schedule: &Timeline,
+        schedule: &FaultSchedule,
         trace: Option<&Trace>,
         watch: &'a mut Watch,
-    ) -> Result<Run<'a>, ExploreError> {
+    ) -> Result<ScheduleRun<'a>, ExploreError> {
         let descriptor = protocol.descriptor();
         let promised = descriptor.order != Order::Eventual;
         let mut simulation = simulate(protocol, &schedule.spec(settings))?;
@@ -202,7 +203,7 @@ impl<'a> Run<'a> {
         // Each schedule uses different payloads.
         let workload = Workload::of(&descriptor, settings, 0).with_payload(&schedule.seed.to_le_bytes());
         watch.invariants = Some(Invariants::new(&descriptor, &workload, schedule.replicas));
-        let mut run = Run {
+        let mut run = ScheduleRun {
             watch,
             order: descriptor.order,
             mix: match descriptor.order {
@@ -211,7 +212,7 @@ impl<'a> Run<'a> {
                 Order::Reads | Order::Eventual => Some(Mix::of_registers(settings)),
             },
             asks_any_replica: schedule.is_wide(),
-            striker: variation.map(|_| Striker::new(&schedule.strikes)),
+            strikes: variation.map(|_| StrikeQueue::new(&schedule.strikes)),
             observe_interval: if schedule.strikes.is_empty() { OBSERVE_INTERVAL } else { delay },
             min_holders: (descriptor.tolerates)(schedule.replicas, settings) + 1,
             durability_tests_left: if variation.is_some_and(|one| one.tests_durability) {
@@ -223,8 +224,7 @@ impl<'a> Run<'a> {
             simulation,
             operator: Operator::new(schedule.replicas),
             members: ReplicaId::all(schedule.replicas).collect(),
-            down: vec![false; schedule.replicas],
-            paused: vec![false; schedule.replicas],
+            run_states: vec![RunState::Running; schedule.replicas],
             may_stop: vec![false; schedule.replicas],
             submitted: 0,
             acknowledged: IdSet::default(),
@@ -246,7 +246,7 @@ impl<'a> Run<'a> {
         // Model clients that do not know the latest leader, and may read from an outdated replica.
         let may_stray =
             self.asks_any_replica || self.registers.as_ref().is_some_and(|registers| registers.is_read(id));
-        let asked = ReplicaId((id.0 / ANY_REPLICA_ONE_IN % self.down.len() as u64) as u32);
+        let asked = ReplicaId((id.0 / ANY_REPLICA_ONE_IN % self.run_states.len() as u64) as u32);
         self.submit_to((may_stray && id.0.is_multiple_of(ANY_REPLICA_ONE_IN)).then_some(asked), at);
     }
 
@@ -278,7 +278,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    fn run_events(&mut self, schedule: &Timeline) -> Result<(), ExploreError> {
+    fn run_events(&mut self, schedule: &FaultSchedule) -> Result<(), ExploreError> {
         for &TimedEvent { at_us, event } in &schedule.events {
             self.run_until(time_from_us(at_us))?;
             if self.is_at_limit() {
@@ -287,7 +287,7 @@ impl<'a> Run<'a> {
             self.apply_event(event)?;
         }
         self.run_until(time_from_us(schedule.horizon_us))?;
-        (self.striker, self.durability_tests_left, self.observe_interval) = (None, 0, OBSERVE_INTERVAL);
+        (self.strikes, self.durability_tests_left, self.observe_interval) = (None, 0, OBSERVE_INTERVAL);
         // Recovery uses the last event budget.
         self.next_budget_at = None;
         Ok(())
@@ -295,7 +295,7 @@ impl<'a> Run<'a> {
 
     /// Runs the simulation, and meanwhile compares the replicas and applies strikes.
     fn run_until(&mut self, until: Time) -> Result<(), ExploreError> {
-        let mut leader = None;
+        self.operator.timer.forget_leader();
         while self.simulation.now() < until && !self.is_at_limit() {
             self.renew_limit();
             let observe_at = (self.simulation.now() + self.observe_interval).min(until);
@@ -305,8 +305,8 @@ impl<'a> Run<'a> {
                 self.simulation.run_until(observe_at);
             }
             let now = self.observe();
-            if self.striker.is_some() && std::mem::replace(&mut leader, now.leader) != now.leader {
-                self.operator.retry_now();
+            if self.strikes.is_some() {
+                self.operator.timer.see_leader(now.leader);
             }
             self.operator.request_members(&now, &mut *self.simulation);
             self.strike(now)?;
@@ -315,15 +315,13 @@ impl<'a> Run<'a> {
     }
 
     fn strike(&mut self, now: Observation) -> Result<(), ExploreError> {
-        let (Some(striker), at) = (&mut self.striker, self.simulation.now()) else { return Ok(()) };
+        let (Some(strikes), at) = (&mut self.strikes, self.simulation.now()) else { return Ok(()) };
         if let Some(holders) = self.suspect_holders.take().filter(|_| self.durability_tests_left > 0) {
             self.durability_tests_left -= 1;
-            return striker
-                .test_durability(at, &holders, self.down.len())
-                .into_iter()
-                .try_for_each(|event| self.apply_event(event));
+            let faults = strikes.test_durability(at, &holders, self.run_states.len());
+            return faults.into_iter().try_for_each(|fault| self.apply_fault(fault));
         }
-        let due = striker.poll(at, now);
+        let due = strikes.poll(at, now);
         // If the simulation cannot drop messages, the rest of the strike still applies.
         if let Some(id) = due.silenced.filter(|&id| self.simulation.act(Action::LoseMessages(id)).is_ok()) {
             self.watch.record(at, || EntryKind::MessagesDropped(id));
@@ -340,20 +338,25 @@ impl<'a> Run<'a> {
         }
         let command = self.workload.command(id);
         let holds = |id: &ReplicaId| self.simulation.has_flushed(*id, command.encoded()) != Some(false);
-        let holders = Vec::from_iter(ReplicaId::all(self.down.len()).filter(holds).take(self.min_holders));
+        let holders =
+            Vec::from_iter(ReplicaId::all(self.run_states.len()).filter(holds).take(self.min_holders));
         self.suspect_holders = (holders.len() < self.min_holders).then_some(holders);
     }
 
-    fn apply_event(&mut self, event: Event) -> Result<(), ExploreError> {
+    fn apply_fault(&mut self, fault: Fault) -> Result<(), ExploreError> {
+        self.apply_event(ScheduleEvent::Fault(fault))
+    }
+
+    fn apply_event(&mut self, event: ScheduleEvent) -> Result<(), ExploreError> {
         let before = Situation::from_observation(&self.observe(), self.acknowledged.len());
-        if matches!(event, Event::Fault(fault) if !self.applies(fault)) {
+        if matches!(event, ScheduleEvent::Fault(fault) if !self.applies(fault)) {
             return Ok(());
         }
         self.watch.record_event(self.simulation.now(), event, before);
         match event {
-            Event::Fault(fault) => self.inject(fault)?,
-            Event::Operator(task, replica) => self.operator.begin(task, replica, &mut *self.simulation),
-            Event::Disk(replica, disk) => {
+            ScheduleEvent::Fault(fault) => self.inject(fault)?,
+            ScheduleEvent::Task(task, replica) => self.operator.begin(task, replica, &mut *self.simulation),
+            ScheduleEvent::Disk(replica, disk) => {
                 self.may_stop[replica.index()] |=
                     matches!(disk, DiskCondition::Failing | DiskCondition::FailingOnce);
                 // If the simulation has no disk faults, the rest of the schedule still applies.
@@ -367,17 +370,17 @@ impl<'a> Run<'a> {
     /// the crash before a restart.
     fn applies(&self, fault: Fault) -> bool {
         match fault {
-            Fault::Crash(id) | Fault::Corrupt(id, _) => !self.down[id.index()],
-            Fault::Restart(id) => self.down[id.index()],
-            Fault::Pause(id) => !self.down[id.index()] && !self.paused[id.index()],
-            Fault::Resume(id) => self.paused[id.index()],
+            Fault::Crash(id) | Fault::Corrupt(id, _) => self.run_states[id.index()] != RunState::Down,
+            Fault::Restart(id) => self.run_states[id.index()] == RunState::Down,
+            Fault::Pause(id) => self.run_states[id.index()] == RunState::Running,
+            Fault::Resume(id) => self.run_states[id.index()] == RunState::Paused,
             Fault::Cut { .. } | Fault::Degrade { .. } | Fault::Heal => true,
         }
     }
 
     fn inject(&mut self, fault: Fault) -> Result<(), ExploreError> {
         if fault == Fault::Heal {
-            let all = ReplicaId::all(self.down.len());
+            let all = ReplicaId::all(self.run_states.len());
             all.for_each(|replica| drop(self.simulation.break_disk(replica, DiskFault::Heal)));
         }
         match (fault, self.simulation.inject(fault)) {
@@ -392,15 +395,9 @@ impl<'a> Run<'a> {
             }
             (_, injected) => injected?,
         }
-        match fault {
-            Fault::Crash(id) => (self.down[id.index()], self.paused[id.index()]) = (true, false),
-            Fault::Restart(id) => self.down[id.index()] = false,
-            Fault::Pause(id) => self.paused[id.index()] = true,
-            Fault::Resume(id) => self.paused[id.index()] = false,
-            Fault::Corrupt(id, _) => {
-                self.watch.invariants.iter_mut().for_each(|invariants| invariants.mark_byzantine(id))
-            }
-            Fault::Cut { .. } | Fault::Degrade { .. } | Fault::Heal => {}
+        update_run_states(&mut self.run_states, Action::Fault(fault));
+        if let (Fault::Corrupt(id, _), Some(invariants)) = (fault, &mut self.watch.invariants) {
+            invariants.mark_byzantine(id);
         }
         Ok(())
     }
@@ -473,10 +470,10 @@ impl<'a> Run<'a> {
     /// Marks replicas that stopped by themselves as down. That is a violation, unless their disk failed a flush.
     fn record_stopped(&mut self, observation: &Observation) {
         for (replica, status) in observation.replicas.iter().enumerate() {
-            if status.live || self.down[replica] {
+            if status.live || self.run_states[replica] == RunState::Down {
                 continue;
             }
-            (self.down[replica], self.paused[replica]) = (true, false);
+            self.run_states[replica] = RunState::Down;
             if !self.may_stop[replica] {
                 let why = panics::take_latest()
                     .or_else(|| status.failure.clone())

@@ -13,8 +13,9 @@ use consensus_bench_load::quantity::{counted, in_unit};
 use protocol_core::ReplicaId;
 
 use super::cycle::ObservedCycle;
-use super::journal::{ClusterState, Journal, Stop};
+use super::journal::{FaultState, Journal};
 use super::tolerance::Tolerance;
+use crate::control::RunState;
 
 /// Returns a violation for each replica that acknowledged without a quorum. `cycles` are those that completed, and
 /// `seed` is given in virtual time.
@@ -71,23 +72,24 @@ fn describe_time(journal: &Journal, at_ns: u64, seed: Option<u64>) -> String {
 fn missing_quorum(
     tolerance: &Tolerance,
     replicas: usize,
-    states: &[&ClusterState],
+    states: &[&FaultState],
     request: &SentRequest,
 ) -> Option<String> {
     let by = request.route.acknowledged_by?;
     let quorum = states.last()?.sizes.iter().map(|&size| tolerance.quorum(size, request.is_read)).min()??;
     let has_command = |id| id == by || request.route.was_resubmitted;
-    let got = spread(states.iter().copied(), replicas, by, has_command, ClusterState::is_open);
+    let got = spread(states.iter().copied(), replicas, by, has_command, FaultState::is_open);
     // The last chance to answer is the first in a run backwards in time, over reversed links.
     let backwards = states.iter().rev().copied();
     let answered = spread(backwards, replicas, by, |id| id == by, |state, from, to| state.is_open(to, from));
     let mut absent: BTreeMap<Absence, Vec<u32>> = BTreeMap::new();
     for id in ReplicaId::all(replicas) {
-        let stop = states.iter().map(|state| state.stopped.get(&id).copied()).reduce(Option::and).flatten();
+        let own = states.iter().map(|state| state.run_states[id.index()]);
+        let stop = own.reduce(|so_far, next| if so_far == RunState::Running { so_far } else { next });
         let absence = match (got[id.index()], answered[id.index()], stop) {
             (Some(from_start), Some(from_end), _) if from_start + from_end < states.len() => continue,
-            (.., Some(Stop::Down)) => Absence::Down,
-            (.., Some(Stop::Paused)) => Absence::Paused,
+            (.., Some(RunState::Down)) => Absence::Down,
+            (.., Some(RunState::Paused)) => Absence::Paused,
             (None, None, _) => Absence::CutOff,
             (None, Some(_), _) => Absence::CannotReceive,
             (Some(_), ..) => Absence::CannotAnswer,
@@ -106,18 +108,18 @@ fn missing_quorum(
 /// Returns for each replica the position of the first state in which it can act on a message that the `sources` have.
 /// The replica `by` counts as running, because it answered.
 fn spread<'a>(
-    states: impl Iterator<Item = &'a ClusterState>,
+    states: impl Iterator<Item = &'a FaultState>,
     replicas: usize,
     by: ReplicaId,
     sources: impl Fn(ReplicaId) -> bool,
-    is_open: impl Fn(&ClusterState, ReplicaId, ReplicaId) -> bool,
+    is_open: impl Fn(&FaultState, ReplicaId, ReplicaId) -> bool,
 ) -> Vec<Option<usize>> {
     let (mut has_arrived, mut since) =
         (Vec::from_iter(ReplicaId::all(replicas).map(sources)), vec![None; replicas]);
     for (position, state) in states.enumerate() {
         let mut to_visit = Vec::from_iter(ReplicaId::all(replicas).filter(|id| has_arrived[id.index()]));
         while let Some(from) = to_visit.pop() {
-            if from == by || !state.stopped.contains_key(&from) {
+            if from == by || state.run_states[from.index()] == RunState::Running {
                 since[from.index()].get_or_insert(position);
             }
             // Messages that a replica sent before it stopped may still arrive.

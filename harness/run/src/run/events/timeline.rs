@@ -7,13 +7,13 @@ use consensus_bench_data::plan::{Event, ExclusiveFault};
 use protocol_core::{Action, Fault, Members, Observation, ReplicaId};
 
 use super::super::RunError;
-use super::super::observed::has_live_leader;
 use super::error::EventError;
+use super::fault_tracker::{FaultTracker, InjectedFault};
 use super::links::HealMode;
+use super::loaded_cluster::LoadedCluster;
 use super::moments::Roster;
-use super::scene::LoadedCluster;
-use super::strikes::{FaultTracker, InjectedFault};
 use super::tolerance::Tolerance;
+use crate::control::live_leader;
 use crate::measure::Succession;
 
 /// The polling interval for replicas that may still stop because of a failed flush.
@@ -26,6 +26,8 @@ pub(super) struct Timeline<'a> {
     /// The index of the repetition. Each repetition affects different followers, because some are better placed than
     /// others.
     pub(super) cycle: usize,
+    /// The time limit for each step of a procedure, counted from when no fault is in force or pending.
+    pub(super) step_limit: Duration,
     /// The replicas that should currently be members.
     pub(super) members: Members,
     pub(super) faults: FaultTracker,
@@ -60,6 +62,7 @@ impl<'a> Timeline<'a> {
         cluster: &'a mut dyn LoadedCluster,
         tolerance: &'a Tolerance<'a>,
         cycle: usize,
+        step_limit: Duration,
     ) -> Self {
         let episode = tolerance.episode;
         let members: Members = ReplicaId::all(episode.replicas()).collect();
@@ -69,6 +72,7 @@ impl<'a> Timeline<'a> {
             cluster,
             tolerance,
             cycle,
+            step_limit,
             members,
             faults: FaultTracker::new(episode.replicas(), heal_mode),
             missed: Vec::new(),
@@ -242,11 +246,7 @@ impl<'a> Timeline<'a> {
     }
 
     fn leader(&self, now: &Observation) -> Option<ReplicaId> {
-        if self.tolerance.leaderless {
-            Some(ReplicaId(0))
-        } else {
-            now.leader.filter(|_| has_live_leader(now))
-        }
+        if self.tolerance.leaderless { Some(ReplicaId(0)) } else { live_leader(now) }
     }
 
     /// Returns whether a pending fault has waited too long for its replicas. It keeps waiting as long as another fault
