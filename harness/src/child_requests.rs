@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use consensus_bench_data::child::VARIABLE;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE};
 use consensus_bench_data::output::{note, say};
-use consensus_bench_data::scenario::Scenario;
+use consensus_bench_data::plan::Plan;
 use consensus_bench_explore::{ExploreError, Series, TraceRequest};
 use consensus_bench_gate::gate::instructions::count_work;
 use consensus_bench_gate::gate::run_schedules;
@@ -16,6 +16,7 @@ use consensus_bench_paired::turns::run_as_child;
 use consensus_bench_profile::{run_life_here, sample_block};
 use consensus_bench_run::block::count_flushes;
 use consensus_bench_run::run::{Limits, RunError};
+use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::{Suite, SuiteError};
 use thiserror::Error;
 
@@ -84,9 +85,9 @@ fn handle_request(suite: &Suite) -> Result<String, AnswerError> {
             serde_json::to_string(&run_life_here(suite.get(&asked.protocol)?, &asked)?)?
         }
         ChildRequest::Flushes { protocol } => {
-            let pair = suite.get(&protocol)?.pair(&Scenario::named("flushes"), Limits::default());
-            serde_json::to_string(&consensus_bench_run::run::isolated(&*pair.protocol, || {
-                count_flushes(&pair)
+            let job = job_of(suite.get(&protocol)?, &Plan::named("flushes"), Limits::default());
+            serde_json::to_string(&consensus_bench_run::run::isolated(&*job.protocol, || {
+                count_flushes(&job)
             })?)?
         }
         ChildRequest::Count(asked) => serde_json::to_string(&count_work(suite, &asked)?)?,

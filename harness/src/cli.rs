@@ -25,6 +25,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use consensus_bench_run::place::is_server;
 
 use baseline::BaselineCommand;
 use calibrate::CalibrateCommand;
@@ -32,10 +33,9 @@ use consensus_bench_advise::command::{explain, tune};
 use consensus_bench_command::{
     Format, Source, admit, age, budget, failure, lists, overrides, settings, step_line, store,
 };
-use consensus_bench_data::child;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_USAGE, final_code, with_final_code};
 use consensus_bench_data::output::{check_stdout, note, printable, with_own_command};
-use consensus_bench_data::scenario;
+use consensus_bench_data::{child, scenario};
 use consensus_bench_exchange::command::{export, import, mcp, receipt};
 use consensus_bench_explore::command as explore;
 use consensus_bench_gate::command::{calibrate_gate, coverage, gate, prove};
@@ -49,8 +49,6 @@ use consensus_bench_run::suite::Suite;
 use consensus_bench_table::fit_terminal;
 use failure::Failure;
 use protocol_core::LaunchError;
-
-use crate::place::is_server;
 
 /// Benchmarks for distributed consensus protocols.
 #[derive(Parser)]

@@ -13,36 +13,40 @@ mod trials;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::sync::OnceLock;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use consensus_bench_data::analysis::analysis_of;
 use consensus_bench_data::exit::{
     EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, print_violations, unless_interrupted,
 };
-use consensus_bench_data::machine;
+use consensus_bench_data::files::write_results;
 use consensus_bench_data::output::{has_failed, note, printable, say};
-use consensus_bench_data::plan::{Plan, PlannedRun, RecordedRows, RunPlans};
-use consensus_bench_data::results::{Knob, Manifest, Outcome, RunResults, SCHEMA_VERSION};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::plan::Plan;
+use consensus_bench_data::results::{Knob, Manifest, Outcome, SCHEMA_VERSION};
+use consensus_bench_data::row::{Row, Run};
 use consensus_bench_data::store::{
-    RunFolder, SaveReport, Store, StoreError, check_name, git_commit, note_program,
+    Recorded, RunFolder, SaveReport, Store, StoreError, check_name, git_commit, note_program,
 };
-use consensus_bench_data::topology;
+use consensus_bench_data::{machine, topology};
 use consensus_bench_history::{History, Retention};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::{Line, Progress, Verbosity};
 use consensus_bench_load::quantity::counted;
 use consensus_bench_paired::fresh_life::run_with_fresh_lives;
+use consensus_bench_released::pair::Pair;
+use consensus_bench_released::results::RunResults;
 use consensus_bench_run::hooks;
 use consensus_bench_run::job::{Admission, Job};
-use consensus_bench_run::run::Pair;
+use consensus_bench_run::place::typed_arguments;
+use consensus_bench_run::settle::scaled_job_of;
+use consensus_bench_run::suite::Registration;
 use overview::Overview;
 use pace::WriteThrottle;
 use protocol_core::Descriptor;
 use thiserror::Error;
 
 use crate::call::Call;
-use crate::place::typed_arguments;
 
 /// An error that prevents a run from starting.
 #[derive(Debug, Error)]
@@ -101,11 +105,12 @@ pub struct Session {
     history: Option<History>,
     label: String,
     options: SessionOptions,
-    baseline: Option<RecordedRows>,
+    baseline: Option<Recorded>,
     /// Whether the run started with a baseline. The comparison takes the value out of `baseline`.
     has_baseline: bool,
-    results: RunResults,
-    plans: RunPlans,
+    results: Run,
+    /// The run as programs read it, which is converted when they ask for it.
+    released: OnceLock<RunResults>,
     throttle: WriteThrottle,
     /// The descriptors of the protocols that ran, by name, for the advice.
     descriptors: BTreeMap<String, Descriptor>,
@@ -135,7 +140,7 @@ impl Session {
         if let Some(name) = &baselines.save {
             check_name(name).map_err(SessionError::Baseline)?;
         }
-        let baseline = match baselines.compare.as_deref().map(|name| store.baseline_rows(name)) {
+        let baseline = match baselines.compare.as_deref().map(|name| store.load_baseline(name)) {
             None => None,
             Some(Ok(recorded)) => Some(recorded),
             Some(Err(error @ StoreError::UnknownBaseline { .. })) if baselines.lenient => {
@@ -144,7 +149,7 @@ impl Session {
             }
             Some(Err(error)) => return Err(SessionError::Baseline(error)),
         };
-        let results = RunResults {
+        let results = Run {
             schema_version: SCHEMA_VERSION,
             run_id: String::new(),
             started_unix_s: SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_secs()),
@@ -157,8 +162,9 @@ impl Session {
                 client_placement: "with the leader: latency holds no hop between client and replica".into(),
                 topologies: BTreeMap::new(),
             },
-            results: Vec::new(),
+            rows: Vec::new(),
             analysis: None,
+            refused: Vec::new(),
         };
         Ok(Session {
             store,
@@ -169,7 +175,7 @@ impl Session {
             has_baseline: baseline.is_some(),
             baseline,
             results,
-            plans: RunPlans::default(),
+            released: OnceLock::new(),
             throttle: WriteThrottle::start(),
             descriptors: BTreeMap::new(),
             details: false,
@@ -208,7 +214,7 @@ impl Session {
     /// unless writing would take too large a share of the run's time. If the pair can't run, a one-line refusal is
     /// printed and there is no result.
     pub fn run(&mut self, id: &str, pair: &Pair) {
-        let admission = Admission::of([(id.into(), pair.clone().into())], &self.store.home);
+        let admission = Admission::of([(id.into(), pair.into())], &self.store.home);
         self.record_refusals(&admission);
         admission.admitted.iter().for_each(|(id, job)| self.run_job(id, job));
     }
@@ -217,19 +223,17 @@ impl Session {
     /// are missing.
     fn record_refusals(&mut self, admission: &Admission) {
         admission.refusals().iter().for_each(|line| note!("{}", printable(line)));
-        self.plans.refused.extend(admission.refused.iter().cloned());
+        self.run_mut().refused.extend(admission.refused.iter().cloned());
         if admission.exceeds_machine {
             self.exit_code = self.exit_code.max(EXIT_USAGE);
         }
     }
 
-    /// Returns the job with its load scaled to suit its protocol, or with the load that the baseline used.
-    pub(crate) fn scale_load(&self, job: Job, plan: &Plan) -> Job {
+    /// Creates a job whose load is scaled to suit its protocol, or is the load that the baseline used.
+    pub(crate) fn scaled_job(&self, protocol: &Registration, plan: &Plan) -> Job {
         let rows = self.baseline.iter().flat_map(|baseline| &baseline.runs).flat_map(|run| &run.rows);
-        let mut earlier =
-            rows.filter(|row| row.protocol == job.pair.name && row.scenario.name == plan.scenario.name);
-        let earlier = earlier.next_back().map(|row| &row.scenario);
-        job.scaled(plan, earlier, &self.store.home)
+        let mut earlier = rows.filter(|row| row.protocol == protocol.name && row.plan.name == plan.name);
+        scaled_job_of(protocol, plan, earlier.next_back().map(|row| &row.plan), &self.store.home)
     }
 
     /// Returns the folder for logs and results.
@@ -238,12 +242,11 @@ impl Session {
     }
 
     fn run_job(&mut self, id: &str, job: &Job) {
-        let pair = &job.pair;
         let folder = match self.folder() {
             Ok(folder) => folder,
             Err(error) => return self.failed(id, &error.to_string()),
         };
-        if let Err(error) = hooks::before(pair, &folder.path) {
+        if let Err(error) = hooks::before(job, &folder.path) {
             self.stopped = true;
             return self.failed(id, &format!("{error}\nthe remaining benchmarks are skipped"));
         }
@@ -257,29 +260,26 @@ impl Session {
 
     /// Records the row that a job produced, and runs the job's post hooks.
     fn record_row(&mut self, id: &str, job: &Job, folder: &RunFolder, mut row: Row) {
-        let pair = &job.pair;
         self.run_doubled(id, job, folder, &mut row);
-        self.plans.enter(&row);
-        let result = &row.result;
-        match &result.outcome {
+        match &row.outcome {
             Outcome::Unsafe => {
-                print_violations(id, &result.safety.violations);
+                print_violations(id, &row.safety.violations);
                 self.exit_code = EXIT_UNSAFE;
             }
             Outcome::Failed { reason } => self.failed(id, reason),
             Outcome::Completed | Outcome::Interrupted => {}
         }
-        if result.phases.iter().any(|phase| phase.histograms.is_empty()) {
+        if row.phases.iter().any(|phase| phase.histograms.is_empty()) {
             self.failed(id, "its numbers are kept, but not all of its histograms, see above");
         }
-        self.results.results.push(result.clone());
-        self.descriptors.insert(pair.name.clone(), pair.protocol.descriptor());
+        self.run_mut().rows.push(row.clone());
+        self.descriptors.insert(job.name.clone(), job.protocol.descriptor());
         // Hooks are given the path of the results.
-        if self.throttle.is_due() || !pair.scenario.hooks.post.is_empty() {
+        if self.throttle.is_due() || !job.plan.hooks.post.is_empty() {
             self.write(id, folder);
         }
         self.add_to_history(id, &row);
-        if let Err(error) = hooks::after(pair, &folder.path, &folder.results_path(), result) {
+        if let Err(error) = hooks::after(job, &folder.path, &folder.results_path(), &row) {
             self.failed(id, &error.to_string());
         }
     }
@@ -287,12 +287,12 @@ impl Session {
     /// Copies custom topologies into the run's manifest, because their files may change or may be missing on other
     /// machines.
     fn record_topologies(&mut self, job: &Job) {
-        for name in job.work.topologies() {
+        for name in job.plan.work.topologies() {
             // An unreadable topology fails its job, which reports the error.
             if topology::built_in(name).is_err()
                 && let Ok(read) = topology::resolve(name)
             {
-                self.results.manifest.topologies.insert(name.into(), read);
+                self.run_mut().manifest.topologies.insert(name.into(), read);
             }
         }
     }
@@ -310,8 +310,7 @@ impl Session {
                 }
             }
         }
-        let recorded =
-            self.history.as_mut().map(|history| history.record_row(&self.results, row, &retention));
+        let recorded = self.history.as_mut().map(|history| history.record(&self.results, row, &retention));
         if let Some(Err(error)) = recorded {
             self.failed(id, &format!("history: {error}"));
         }
@@ -325,12 +324,22 @@ impl Session {
 
     /// Returns the results so far.
     pub fn results(&self) -> &RunResults {
-        &self.results
+        self.released.get_or_init(|| self.results.clone().into())
     }
 
     /// Returns the rows so far.
-    pub(crate) fn rows(&self) -> Vec<Row> {
-        self.plans.rows(&self.results)
+    pub(crate) fn rows(&self) -> &[Row] {
+        &self.results.rows
+    }
+
+    /// Returns the run so far.
+    pub(crate) fn current_run(&self) -> &Run {
+        &self.results
+    }
+
+    fn run_mut(&mut self) -> &mut Run {
+        self.released.take();
+        &mut self.results
     }
 
     /// Ends the run: writes the final results, prints the tables and handles the baselines. Returns the exit code.
@@ -338,7 +347,7 @@ impl Session {
         let mut reported = None;
         if let Some(folder) = self.folder.clone() {
             self.results.complete = !self.is_over();
-            self.results.analysis = Some(analysis_of(&self.rows()));
+            self.results.analysis = Some(analysis_of(self.rows()));
             self.write("results", &folder);
             if self.details || !self.only_compares() {
                 self.show(&folder);
@@ -369,18 +378,14 @@ impl Session {
                 folder
             }
         };
-        self.results.run_id.clone_from(&folder.id);
+        self.run_mut().run_id.clone_from(&folder.id);
         self.folder = Some(folder.clone());
         Ok(folder)
     }
 
-    fn planned(&self) -> PlannedRun<'_> {
-        PlannedRun { run: &self.results, plans: &self.plans }
-    }
-
     fn write(&mut self, id: &str, folder: &RunFolder) {
         let begin = Instant::now();
-        if let Err(error) = self.planned().write(&folder.results_path()) {
+        if let Err(error) = write_results(&folder.results_path(), &self.results) {
             self.failed(id, &error.to_string());
         }
         self.throttle.record_write(begin);

@@ -7,7 +7,7 @@ use consensus_bench::results::Outcome;
 use consensus_bench::run::Limits;
 use consensus_bench::suite::Suite;
 use consensus_bench_data::plan::Plans;
-use consensus_bench_run::suite::job_of;
+use consensus_bench_run::settle::job_of;
 use protocol_core::{
     Cluster, Descriptor, LaunchError, LaunchSpec, Protocol, Quorums, Settings, Simulation, SimulationSpec,
     Timing,

@@ -5,7 +5,7 @@ use consensus_bench::results::{NumberKind, Outcome};
 use consensus_bench::run::Limits;
 use consensus_bench_data::plan::{EventKind, Plans};
 use consensus_bench_data::row::{CycleRecord, Demand, Row, Strike};
-use consensus_bench_run::suite::job_of;
+use consensus_bench_run::settle::job_of;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;

@@ -11,7 +11,7 @@ use super::store;
 
 /// Checks the jobs before any of them starts. Fails if none can run.
 pub fn admit(jobs: Vec<Job>) -> Result<Admission, Failure> {
-    let admission = Admission::of(jobs.into_iter().map(|job| (job.pair.id(), job)), &store().home);
+    let admission = Admission::of(jobs.into_iter().map(|job| (job.id(), job)), &store().home);
     match &admission.refusals()[..] {
         _ if !admission.admitted.is_empty() => Ok(admission),
         [] => Err(Failure::usage("there is no protocol to run")),
@@ -47,7 +47,7 @@ pub fn single_job(suite: &Suite, plan: Plan) -> Result<Job, Failure> {
     if let [(_, first), _, ..] = &admitted[..] {
         return Err(Failure::usage(format!(
             "the scenario has reads: choose one read mode, as in `{}`",
-            first.pair.name
+            first.name
         )));
     }
     Ok(admitted.remove(0).1)

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use clap::Args;
 use consensus_bench_data::output::note;
-use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::scenario::{PhaseKind, StorageConfig, TransportKind};
-use consensus_bench_run::run::Pair;
+use consensus_bench_data::plan::Plan;
+use consensus_bench_data::scenario::{StorageConfig, TransportKind};
+use consensus_bench_run::job::Job;
+use consensus_bench_run::settle::resize::{resized, set_cycles, set_rate, set_replicas, speed_up};
 
 use super::failure::Failure;
 use super::help;
@@ -63,41 +64,24 @@ impl Overrides {
         if let Some(cycles) = self.cycles {
             set_cycles(plan, cycles as usize);
         }
-        match self.size.map(|size| plan.resized(size)) {
+        match self.size.map(|size| resized(plan, size)) {
             Some(Some(sized)) => *plan = sized,
             Some(None) => {
-                note!(
-                    "{}: this scenario has no state size or groups, so --size changes nothing",
-                    plan.scenario.name
-                )
+                note!("{}: this scenario has no state size or groups, so --size changes nothing", plan.name)
             }
             None => {}
         }
-        // These kinds of work have their own cluster sizes, which `--replicas` must replace too.
-        plan.change_work(|work| match (work, self.replicas) {
-            (Work::Scalability(sweep), Some(replicas)) => sweep.replicas = vec![replicas],
-            (Work::Exact(plan), Some(replicas)) => plan.replicas = vec![replicas],
-            _ => {}
-        });
-        let scenario = &mut plan.scenario;
-        let network = &mut scenario.network;
+        if let Some(replicas) = self.replicas {
+            set_replicas(plan, replicas);
+        }
+        let network = &mut plan.network;
         network.kind = self.network.unwrap_or(network.kind);
         network.delay_ms = self.delay_ms.unwrap_or(network.delay_ms);
         network.base_port = self.base_port.or(network.base_port);
-        scenario.storage = self.storage.unwrap_or(scenario.storage);
-        scenario.replicas = self.replicas.unwrap_or(scenario.replicas);
-        scenario.seed = self.seed.unwrap_or(scenario.seed);
-        if self.speed.is_some() && scenario.phases.is_empty() {
-            note!("{}: it has no phases, so --speed changes nothing", scenario.name);
-        }
-        let speed = self.speed.unwrap_or(1.0);
-        for phase in &mut scenario.phases {
-            phase.rate_per_s *= speed;
-            phase.duration_s /= speed;
-            if let Some(ramp) = &mut phase.ramp {
-                ramp.increment_per_s *= speed;
-                ramp.interval_s /= speed;
-            }
+        plan.storage = self.storage.unwrap_or(plan.storage);
+        plan.seed = self.seed.unwrap_or(plan.seed);
+        if let Some(speed) = self.speed {
+            speed_up(plan, speed);
         }
         if let Some(rate) = self.rate {
             set_rate(plan, rate);
@@ -106,12 +90,12 @@ impl Overrides {
 
     /// Fails if a flag has no effect for every pair. Otherwise prints a warning for each pair on which a flag has no
     /// effect.
-    pub fn check<'a>(&self, pairs: impl IntoIterator<Item = &'a Pair>) -> Result<(), Failure> {
-        let pairs = Vec::from_iter(pairs);
-        let of_pair = |pair: &&Pair| Some(format!("{}: {}", pair.name, self.ineffective_flag(pair)?));
-        let idle: Vec<String> = pairs.iter().filter_map(of_pair).collect();
+    pub fn check<'a>(&self, jobs: impl IntoIterator<Item = &'a Job>) -> Result<(), Failure> {
+        let jobs = Vec::from_iter(jobs);
+        let of_pair = |job: &&Job| Some(format!("{}: {}", job.name, self.ineffective_flag(job)?));
+        let idle: Vec<String> = jobs.iter().filter_map(of_pair).collect();
         match idle.first() {
-            Some(first) if idle.len() == pairs.len() => Err(Failure::usage(first)),
+            Some(first) if idle.len() == jobs.len() => Err(Failure::usage(first)),
             _ => {
                 idle.iter().collect::<BTreeSet<_>>().iter().for_each(|line| note!("{line}"));
                 Ok(())
@@ -121,15 +105,15 @@ impl Overrides {
 
     /// Returns a message that names a flag without effect on this pair and gives the reason, or `None` if there is no
     /// such flag.
-    fn ineffective_flag(&self, pair: &Pair) -> Option<&'static str> {
-        let (is_server, has_port) = (is_server(&*pair.protocol), self.base_port.is_some());
+    fn ineffective_flag(&self, job: &Job) -> Option<&'static str> {
+        let (is_server, has_port) = (is_server(&*job.protocol), self.base_port.is_some());
         if is_server && self.network == Some(TransportKind::Channel) {
             return Some("servers talk over sockets, so `--network channel` changes nothing: leave it out");
         }
         if is_server && has_port {
             return Some("servers get free ports, so `--base-port` changes nothing: leave it out");
         }
-        let is_channel = pair.scenario.network.kind == TransportKind::Channel;
+        let is_channel = job.plan.network.kind == TransportKind::Channel;
         let reason = "channels have no ports, so `--base-port` changes nothing: add `--network tcp`";
         (has_port && is_channel).then_some(reason)
     }
@@ -156,42 +140,6 @@ impl Overrides {
     }
 }
 
-/// Scales all phases so that the first steady phase, or else the fastest phase, has this rate.
-fn set_rate(plan: &mut Plan, rate_per_s: f64) {
-    let phases = &mut plan.scenario.phases;
-    let steady = phases.iter().find(|phase| phase.kind == PhaseKind::Steady).map(|phase| phase.rate_per_s);
-    let own = steady
-        .or_else(|| phases.iter().map(|phase| phase.rate_per_s).reduce(f64::max))
-        .filter(|own| *own > 0.0);
-    let factor = rate_per_s / own.unwrap_or(rate_per_s);
-    for phase in phases {
-        phase.rate_per_s *= factor;
-        phase.ramp.iter_mut().for_each(|ramp| ramp.increment_per_s *= factor);
-    }
-    if own.is_some() || matches!(plan.work, Work::Events { .. }) {
-        // The scenario's description usually names its own rate.
-        plan.scenario.about = format!("at {rate_per_s} requests/s, set by --rate");
-    }
-    let name = plan.scenario.name.clone();
-    plan.change_work(|work| match work {
-        Work::Events { load, .. } => load.rate_per_s = rate_per_s,
-        _ if own.is_none() => note!("{name}: it has no fixed rate, so --rate changes nothing"),
-        _ => {}
-    });
-}
-
-/// Sets the number of cycles for every event, including events that specify their own.
-fn set_cycles(plan: &mut Plan, cycles: usize) {
-    let name = plan.scenario.name.clone();
-    plan.change_work(|work| match work {
-        Work::Events { load, faults, .. } => {
-            load.repeats = cycles;
-            faults.iter_mut().for_each(|event| event.cycles = None);
-        }
-        _ => note!("{name}: it has no faults, so --cycles changes nothing"),
-    });
-}
-
 #[cfg(test)]
 mod tests {
     use consensus_bench_data::plan::Plans;
@@ -209,7 +157,7 @@ mod tests {
         let phase = |kind, rate| {
             format!("[[scenario.phase]]\nkind = '{kind}'\nduration_s = 1\nrate_per_s = {rate}\n")
         };
-        let phases = slowed(&(phase("steady", 1_000) + &phase("stress", 3_000))).scenario.phases;
+        let phases = slowed(&(phase("steady", 1_000) + &phase("stress", 3_000))).phases;
         assert_eq!(
             Vec::from_iter(phases.iter().map(|phase| (phase.rate_per_s, phase.duration_s))),
             [(20.0, 1.0), (60.0, 1.0)]
@@ -217,7 +165,7 @@ mod tests {
         let faults = slowed(
             "[scenario.measure]\nkind = 'fault_tolerance'\nfault = [{ kind = 'cut', target = 'leader' }]",
         );
-        assert_eq!(faults.work.episodes(&faults.scenario)[0].load.rate_per_s, 20.0);
+        assert_eq!(faults.episodes()[0].load.rate_per_s, 20.0);
     }
 
     #[test]
@@ -227,7 +175,7 @@ mod tests {
         let cycles_of = |kind: &str, own: &str| {
             let mut plan = Plans::parse("test", &(text.replace("KIND", kind) + own)).unwrap().all.remove(0);
             Overrides { cycles: Some(2), ..Overrides::default() }.apply(&mut plan);
-            plan.work.episodes(&plan.scenario)[0].repeats
+            plan.episodes()[0].repeats
         };
         assert_eq!(cycles_of("fault_tolerance", "cycles = 9\n"), 2);
         assert_eq!(cycles_of("virtual_fault_tolerance", ""), 2);

@@ -18,7 +18,8 @@ use thiserror::Error;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::output::printable;
-use crate::results::{RunResults, SCHEMA_VERSION};
+use crate::results::SCHEMA_VERSION;
+use crate::row::Run;
 use crate::text::to_utf_8;
 
 pub use leftovers::{hold, hold_until_the_end, remove_leftovers};
@@ -88,12 +89,12 @@ pub enum FileError {
 ///
 /// Results that could not be read back are refused; JSON has no infinity, for example. An error now costs less than a
 /// baseline that fails to load weeks later.
-pub fn write_results(path: &Path, results: &RunResults) -> Result<(), FileError> {
-    write_readable_results(path, results)
+pub fn write_results(path: &Path, run: &Run) -> Result<(), FileError> {
+    write_readable_results(path, run)
 }
 
-/// Writes results like `write_results`, together with the other content of their file.
-pub(crate) fn write_readable_results(path: &Path, results: &impl Serialize) -> Result<(), FileError> {
+/// Writes anything that is serialized as a results file, with the checks of [`write_results`].
+pub fn write_readable_results(path: &Path, results: &impl Serialize) -> Result<(), FileError> {
     let refused = |reason| FileError::NotReadableBack { path: path.into(), reason };
     let mut bytes = serde_json::to_vec_pretty(results).map_err(|error| refused(error.to_string()))?;
     bytes.push(b'\n');
@@ -114,7 +115,7 @@ pub struct Document {
 }
 
 /// A run's `results.json`.
-pub(crate) const RESULTS_DOCUMENT: Document = Document { what: "results of a run", version: SCHEMA_VERSION };
+pub const RESULTS_DOCUMENT: Document = Document { what: "results of a run", version: SCHEMA_VERSION };
 /// The file that the command `receipt` writes.
 pub const RECEIPT: Document = Document { what: "receipt", version: 2 };
 
@@ -231,12 +232,12 @@ fn read_bytes(path: &Path) -> Result<Vec<u8>, FileError> {
 }
 
 /// Reads the results of a run.
-pub fn read_results(path: &Path) -> Result<RunResults, FileError> {
+pub fn read_results(path: &Path) -> Result<Run, FileError> {
     RESULTS_DOCUMENT.read(path)
 }
 
 /// Parses the results of a run. `path` is used in error messages.
-pub fn parse_results(path: &Path, text: &[u8]) -> Result<RunResults, FileError> {
+pub fn parse_results(path: &Path, text: &[u8]) -> Result<Run, FileError> {
     RESULTS_DOCUMENT.parse(path, text)
 }
 
@@ -252,7 +253,7 @@ mod tests {
     use crate::results::{Metric, Outcome};
     use crate::text::as_saved;
 
-    fn sample() -> RunResults {
+    fn sample() -> Run {
         parse_results(Path::new("sample.json"), SAMPLE).unwrap()
     }
 
@@ -308,7 +309,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("results.json");
         let mut results = sample();
-        results.results[0].metrics[0].value = f64::NAN;
+        results.rows[0].metrics[0].value = f64::NAN;
         let error = write_results(&path, &results).unwrap_err().to_string();
         assert!(
             error.contains("not written, because it could not be read back: invalid type: null"),
@@ -342,7 +343,7 @@ mod tests {
             let [run_id, command, setting, violation] = strings;
             results.run_id = run_id;
             results.manifest.command = vec![command];
-            let result = &mut results.results[0];
+            let result = &mut results.rows[0];
             result.outcome = outcome;
             result.safety.violations = vec![violation];
             result.settings = [(setting, numbers.first().map_or(0.0, |number| number.0))].into();

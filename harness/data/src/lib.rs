@@ -10,6 +10,7 @@ pub mod codes;
 pub mod exit;
 pub mod files;
 pub mod findings;
+pub mod inner;
 pub mod machine;
 /// The keys of metrics. They are internal to the harness and not exported to programs.
 pub mod metric {
@@ -22,21 +23,17 @@ pub mod output;
 /// Plans, which describe a run as files and flags specify it. They are internal to the harness and not exported to
 /// programs.
 pub mod plan {
-    pub use crate::released::stored_work::StoredWork;
     pub use crate::results::topic::{Topic, groups_in};
     pub use crate::scenario::file::Plans;
+    pub use crate::scenario::placement::{generators, placement_of, use_generators, use_hosts};
     pub use crate::scenario::plan::*;
-    pub use crate::scenario::released::placement::{generators, placement_of, use_generators, use_hosts};
-    pub use crate::scenario::released::work::scenario_of;
-    pub use crate::store::plans::{PlannedRun, Refused, RunPlans};
-    pub use crate::store::rows::{RecordedRows, RowOfRun, RunRows};
 }
 pub mod quantity;
-mod released;
 pub mod results;
 pub mod row;
 pub mod scenario;
 pub mod store;
+pub mod stored;
 pub mod summary;
 pub mod task;
 pub mod text;

@@ -72,7 +72,7 @@ pub fn printable(text: &str) -> String {
 }
 
 /// Deserializes a string and makes it printable. It is used for descriptions, which many tables and pages show.
-pub(crate) fn read_printable<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+pub fn read_printable<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     String::deserialize(deserializer).map(|text| printable(&text))
 }
 

@@ -1,6 +1,6 @@
 //! Results as plain data: the content of `results.json`, all of which is readable without this program.
 //!
-//! The JSON Schema of [`RunResults`] is committed as `harness/results.schema.json`.
+//! The JSON Schema of [`ResultsFile`](crate::stored::ResultsFile) is committed as `harness/results.schema.json`.
 
 mod advice;
 mod conduct;
@@ -56,33 +56,13 @@ pub use throughput::{CurvePoint, Knee, KneeLimit, ThroughputSummary};
 pub use trial::{Goal, Sample, SettingValues};
 pub use verdict::{Verdict, Writes, allows_loss, is_only_loss, may_lose_writes, verdict_of};
 
-use crate::scenario::{PhaseKind, Scenario};
+use crate::scenario::PhaseKind;
 use crate::topology::Topology;
 
 /// The separator between a metric's name and the generator or host that it belongs to.
 pub const OF: char = '@';
-/// Version of the schema of [`RunResults`]. Files of a later version are refused.
+/// Version of the schema of [`ResultsFile`](crate::stored::ResultsFile). Files of a later version are refused.
 pub const SCHEMA_VERSION: u32 = 3;
-
-/// One run: one manifest, and a result for every pair of protocol and scenario.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct RunResults {
-    /// The [`SCHEMA_VERSION`] of the program that wrote the file.
-    pub schema_version: u32,
-    /// The name of the run's folder. Run ids sort chronologically.
-    pub run_id: String,
-    /// Start, in seconds since 1970.
-    pub started_unix_s: u64,
-    /// Whether the run finished. It is false during the run and after an interruption.
-    pub complete: bool,
-    /// The information needed to repeat the run.
-    pub manifest: Manifest,
-    /// One result per protocol and scenario, in the order in which they ran.
-    pub results: Vec<ScenarioResult>,
-    /// The comparison of the protocols; none until the run ends.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub analysis: Option<Analysis>,
-}
 
 /// The information that all results of a run share.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -120,62 +100,6 @@ pub struct Machine {
     pub kernel: String,
     /// Compiler version.
     pub rustc: String,
-}
-
-/// The result of one protocol in one scenario.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct ScenarioResult {
-    /// Protocol.
-    pub protocol: String,
-    /// The library that implements the protocol, with its version.
-    pub implementation: String,
-    /// The protocol's family, which groups protocols by design.
-    pub family: String,
-    /// The guarantee that clients get. Only rows with the same guarantee are ranked against each other. Empty in older
-    /// results.
-    #[serde(default)]
-    pub promise: String,
-    /// The definition of a commit for this protocol.
-    pub commit_means: String,
-    /// The quorum sizes of the protocol's steps, for each cluster size of the scenario. Empty in older results.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub quorums: Vec<ClusterQuorums>,
-    /// The complete scenario as it ran.
-    pub scenario: Scenario,
-    /// Settings that differ from the protocol's defaults.
-    pub settings: BTreeMap<String, f64>,
-    /// The failure-detection times that were used.
-    pub timing: TimingUsed,
-    /// The outcome of the measurement.
-    pub outcome: Outcome,
-    /// The reasons why the wall-clock numbers are unreliable; empty if the run was undisturbed.
-    pub disturbed: Vec<String>,
-    /// The safety check.
-    pub safety: Safety,
-    /// The metrics of the measured phase; empty if the outcome withholds them.
-    pub metrics: Vec<Metric>,
-    /// All phases, in order.
-    pub phases: Vec<PhaseResult>,
-    /// The duration of one `fdatasync` of a small append on the logs' disk; none without logs.
-    pub fsync: Option<FsyncCalibration>,
-    /// The results of the throughput measurement.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub throughput: Option<ThroughputSummary>,
-    /// The results of the scalability measurement.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub scalability: Option<Scalability>,
-    /// The behaviour of the cluster in the measured phase.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub conduct: Option<ClusterConduct>,
-    /// The exact counts from virtual time.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub exact: Option<ExactResult>,
-    /// The results of the fault-tolerance measurement.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub faults: Vec<FaultResult>,
-    /// The run's resource use and bottlenecks.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub resources: Option<ResourceUse>,
 }
 
 /// Failure-detection times, in milliseconds.
@@ -340,48 +264,4 @@ pub struct FsyncCalibration {
     pub p99_ns: u64,
     /// The number of flushes measured.
     pub n: u64,
-}
-
-impl ScenarioResult {
-    /// Returns the row's name in tables, which includes the network and the storage.
-    pub fn row_name(&self) -> String {
-        format!("{} [{}, {}]", self.protocol, self.network_name(), self.scenario.storage.name())
-    }
-
-    /// Returns the name of the transport.
-    pub fn network_name(&self) -> &'static str {
-        self.scenario.network_name()
-    }
-
-    /// Removes all numbers of a run that was unsafe or did not finish. The entries of individual faults remain without
-    /// their metrics, because they show which fault was the cause.
-    pub fn withhold(&mut self) {
-        self.metrics.clear();
-        self.phases.clear();
-        self.throughput = None;
-        self.scalability = None;
-        self.resources = None;
-        self.conduct = None;
-        self.exact = None;
-        self.faults.iter_mut().for_each(|fault| fault.metrics.clear());
-    }
-
-    /// Returns the number of acknowledged commands that were lost or applied twice under faults. Returns `None` if no
-    /// fault was injected, or if the number is unknown because [reads missed
-    /// some](ScenarioResult::reads_missed_writes).
-    pub fn commands_lost(&self) -> Option<u64> {
-        let given = self.faults.iter().filter(|fault| !fault.cycles.is_empty());
-        let lost = given.map(|fault| fault.lost + fault.applied_twice).reduce(|all, one| all + one);
-        lost.filter(|&lost| lost > 0 || !self.reads_missed_writes())
-    }
-
-    /// Returns whether register reads missed acknowledged writes. Such writes may be either late or lost.
-    pub fn reads_missed_writes(&self) -> bool {
-        self.safety.registers.is_some_and(|registers| registers.violated_keys > 0)
-    }
-
-    /// Returns the measured phase's metric with this name.
-    pub fn metric(&self, name: &str) -> Option<&Metric> {
-        self.metrics.iter().find(|metric| metric.name == name)
-    }
 }

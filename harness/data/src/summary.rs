@@ -3,7 +3,8 @@
 
 use crate::results::key::Part;
 use crate::results::metrics::RUNG_CPU;
-use crate::results::{CurvePoint, Metric, Number, ScenarioResult};
+use crate::results::{CurvePoint, Metric, Number};
+use crate::row::Row;
 use crate::scenario::{StorageConfig, TransportKind};
 
 /// The highest rate that meets the latency target.
@@ -51,14 +52,14 @@ pub const AVAILABILITY: &str = "crash_leader_availability_ratio";
 pub const MEMORY_COMMANDS: u64 = 10_000;
 
 /// Returns whether a result's replicas have sockets and a log on disk.
-pub fn is_durable(result: &ScenarioResult) -> bool {
-    result.scenario.network.kind == TransportKind::Tcp && result.scenario.storage == StorageConfig::Wal
+pub fn is_durable(row: &Row) -> bool {
+    row.plan.network.kind == TransportKind::Tcp && row.plan.storage == StorageConfig::Wal
 }
 
 /// Returns the highest rate of clusters that are seconds old, which is what other short measurements compare with.
-pub fn young_rate(result: &ScenarioResult) -> Option<Number> {
-    let mut highest = result.number(HIGHEST_RATE)?;
-    highest.metric.value = result.metric(YOUNG_RATE).map_or(highest.metric.value, |young| young.value);
+pub fn young_rate(row: &Row) -> Option<Number> {
+    let mut highest = row.number(HIGHEST_RATE)?;
+    highest.metric.value = row.metric(YOUNG_RATE).map_or(highest.metric.value, |young| young.value);
     Some(highest)
 }
 
@@ -68,8 +69,8 @@ pub fn cpu_of_rung(rate_per_s: f64, cpu_ns: f64, probes: usize) -> Metric {
 }
 
 /// Returns the CPU time per commit at a point of a result's curve, in nanoseconds.
-pub fn cpu_at(result: &ScenarioResult, point: &CurvePoint) -> Option<f64> {
-    result.metric(&rung_metric_name(point.offered_per_s)).map(|metric| metric.value)
+pub fn cpu_at(row: &Row, point: &CurvePoint) -> Option<f64> {
+    row.metric(&rung_metric_name(point.offered_per_s)).map(|metric| metric.value)
 }
 
 fn rung_metric_name(rate_per_s: f64) -> String {
@@ -78,8 +79,8 @@ fn rung_metric_name(rate_per_s: f64) -> String {
 
 /// Returns the peak resident memory, if the replicas are separate processes. A library shares its process with the
 /// harness, whose records make up most of the resident memory.
-pub fn resident_memory(result: &ScenarioResult) -> Option<Number> {
+pub fn resident_memory(row: &Row) -> Option<Number> {
     // The messages of servers are not counted.
-    let is_server = result.metric("messages_per_commit").is_none();
-    result.number("rss_bytes_max").filter(|_| is_server || result.has_replica_processes())
+    let is_server = row.metric("messages_per_commit").is_none();
+    row.number("rss_bytes_max").filter(|_| is_server || row.plan.placement.place.is_some())
 }

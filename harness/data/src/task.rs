@@ -9,10 +9,11 @@ use serde_json::{Map, Value, json};
 use thiserror::Error;
 
 use crate::files::digest;
+use crate::plan::Plan;
 use crate::results::topic::Topic;
 use crate::row::Row;
 use crate::scenario::plan::{Event, TIMELINE, Work};
-use crate::scenario::{Hooks, Procedure, Scenario, Target};
+use crate::scenario::{Hooks, Procedure, Target};
 use crate::topology::{self, Topology};
 
 /// The work that a protocol was asked to do, in a canonical form: two tasks are equal exactly when the work is equal.
@@ -75,13 +76,13 @@ impl Row {
         if sets_keys && !has_registers && read_percent == 0.0 {
             workload.entry(Operation::KEYS.name).or_insert(Operation::KEYS.default);
         }
-        let mut scenario = canonical_scenario(&self.scenario, &self.work);
-        if let Some(deployment) = &self.deployment {
+        let mut scenario = canonical_scenario(&self.plan);
+        if let Some(deployment) = &self.plan.deployment {
             scenario["deployment"] = json!(deployment);
         }
         Task {
             scenario,
-            events: canonical_events(&self.work),
+            events: canonical_events(&self.plan.work),
             read_percent,
             workload,
             has_unrecorded_timeline: self.has_unrecorded_timeline(),
@@ -98,19 +99,19 @@ impl Row {
     /// a row cannot be shown to have done the same work as any row of another run.
     pub fn has_lost_its_timeline(&self) -> bool {
         self.faults.iter().any(|fault| fault.fault == TIMELINE)
-            && self.episodes().iter().all(|episode| episode.name != TIMELINE)
+            && self.plan.episodes().iter().all(|episode| episode.name != TIMELINE)
     }
 
     /// Returns the row's topic, which determines its tables.
     pub fn topic(&self) -> Topic {
-        if self.has_lost_its_timeline() { Topic::Events } else { Topic::of_work(&self.work) }
+        if self.has_lost_its_timeline() { Topic::Events } else { Topic::of_work(&self.plan.work) }
     }
 
     /// Returns whether both rows had the same events in every episode that they share, regardless of rates, cluster
     /// sizes and repetitions.
     pub fn had_same_events(&self, other: &Row) -> bool {
         let events = |row: &Row| {
-            let mut work = row.work.clone();
+            let mut work = row.plan.work.clone();
             if let Work::Events { faults, timeline, .. } = &mut work {
                 faults
                     .iter_mut()
@@ -128,7 +129,7 @@ impl Row {
     /// Returns a digest of the row's task, for files that hold no plans. It includes the links of topology files, which
     /// `of_file` reads.
     pub fn task_digest(&self, of_file: impl Fn(&str) -> Option<Topology>) -> String {
-        let files = self.work.topologies().into_iter().filter(|name| topology::built_in(name).is_err());
+        let files = self.plan.work.topologies().into_iter().filter(|name| topology::built_in(name).is_err());
         let links: Vec<Topology> = files.filter_map(of_file).map(|one| links_of(&one)).collect();
         let mut all = json!({ "task": self.task(), "links": links });
         all.sort_all_objects();
@@ -156,13 +157,12 @@ pub fn links_of(topology: &Topology) -> Topology {
     Topology { name: String::new(), about: String::new(), source: String::new(), ..topology.clone() }
 }
 
-fn canonical_scenario(scenario: &Scenario, work: &Work) -> Value {
-    let mut scenario = Scenario { target: Target::default(), hooks: Hooks::default(), ..scenario.clone() };
-    match work {
-        Work::Events { load, .. } => Work::apart(load.clone(), []).write_into(&mut scenario),
-        _ => work.write_into(&mut scenario),
+fn canonical_scenario(plan: &Plan) -> Value {
+    let mut plan = Plan { target: Target::default(), hooks: Hooks::default(), ..plan.as_measured() };
+    if let Work::Events { faults, .. } = &mut plan.work {
+        faults.clear();
     }
-    json!(scenario.as_measured())
+    json!(plan)
 }
 
 fn canonical_events(work: &Work) -> Value {
@@ -240,9 +240,18 @@ pub(crate) mod tests {
             "[[scenario]]\nname = 's'\nstorage = 'wal'\n[scenario.measure]\nkind = 'virtual_fault_tolerance'\n{keys}"
         );
         let plan = Plans::parse("s.toml", &text).unwrap().all.remove(0);
-        let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results.remove(0);
-        result.scenario = plan.scenario;
-        Row { work: plan.work, ..Row::from(result) }
+        let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows.remove(0);
+        result.plan = plan;
+        result
+    }
+
+    /// Returns the row as it is read from a file that has only its result.
+    pub(crate) fn without_plan(row: &Row) -> Row {
+        serde_json::from_value(json!(row)).unwrap()
+    }
+
+    pub(crate) fn with_work(row: &Row, work: Work) -> Row {
+        Row { plan: Plan { work, ..row.plan.clone() }, ..row.clone() }
     }
 
     fn task_difference(a: &Row, b: &Row) -> Option<String> {
@@ -285,7 +294,7 @@ pub(crate) mod tests {
             let found = task_difference(&usual, &row(&keys)).unwrap();
             assert!(found.ends_with(expected), "{found}");
         }
-        let groups = |count| Row { work: Work::Groups { counts: vec![count] }, ..usual.clone() };
+        let groups = |count| with_work(&usual, Work::Groups { counts: vec![count] });
         assert_eq!(
             task_difference(&groups(1), &groups(2)).unwrap(),
             "its events or sizes differ: groups[0] 1 ≠ 2"
@@ -313,7 +322,7 @@ pub(crate) mod tests {
     fn result_without_its_plan_loses_its_timeline() {
         let mut planned = row(&format!("event = [{CRASH}]"));
         planned.faults = vec![FaultResult::empty(TIMELINE.into(), true)];
-        assert!(!planned.has_lost_its_timeline() && Row::from(planned.result).has_lost_its_timeline());
+        assert!(!planned.has_lost_its_timeline() && without_plan(&planned).has_lost_its_timeline());
     }
 
     /// Users commit digests, so a changed digest for the same task would make their gates ask for new counts.
@@ -321,7 +330,7 @@ pub(crate) mod tests {
     fn task_digest_is_stable_and_covers_topology_links() {
         let mut row = row(&format!("event = [{CRASH}]"));
         assert_eq!(row.task_digest(|_| None), "9d11c8fdb678ad9a6dc14456d5ac2e23");
-        *row.work.topologies_mut()[0] = "maps/ours.toml".into();
+        *row.plan.work.topologies_mut()[0] = "maps/ours.toml".into();
         let over = |name: &'static str| row.task_digest(|_| topology::built_in(name).ok());
         assert_ne!(over("lan"), over("wan3"));
     }

@@ -1,6 +1,7 @@
 //! Decides from its confidence interval whether a measured value meets a threshold.
 
-use crate::results::{Metric, NumberKind, ScenarioResult};
+use crate::results::{Metric, NumberKind};
+use crate::row::Row;
 
 /// Wall-clock numbers are unreliable if a generator sent less than this share of the offered load.
 pub const ACHIEVED_AT_LEAST: f64 = 0.995;
@@ -20,8 +21,8 @@ pub enum Kept {
 
 /// Returns whether a result's metric is within `[least, most]`, in the metric's unit. A value without an interval is
 /// treated as a point. A bound is treated as an interval that is open on its other side.
-pub fn kept(result: &ScenarioResult, metric: &Metric, least: f64, most: f64) -> Kept {
-    let number = result.number_of(metric);
+pub fn kept(row: &Row, metric: &Metric, least: f64, most: f64) -> Kept {
+    let number = row.number_of(metric);
     // A throughput that is limited by the offered rate is judged as measured, because the scenario asks for no more.
     // Samples that are too few to estimate a percentile still show on which side of a limit it lies.
     let is_offered = number.kind == NumberKind::AtLeast && metric.name == "throughput_per_s";
@@ -29,7 +30,7 @@ pub fn kept(result: &ScenarioResult, metric: &Metric, least: f64, most: f64) -> 
         true => (metric.lower.unwrap_or(metric.value), metric.upper.unwrap_or(metric.value)),
         false => number.ends(),
     };
-    if !result.disturbed.is_empty() {
+    if !row.disturbed.is_empty() {
         Kept::Unknown
     } else if upper <= most && lower >= least {
         Kept::Yes
@@ -49,7 +50,7 @@ mod tests {
 
     #[test]
     fn overlapping_interval_or_disturbed_run_is_inconclusive() {
-        let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results.remove(0);
+        let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows.remove(0);
         result.disturbed.clear();
         let like = result.metric("cpu_ns_per_commit").unwrap();
         let metric = |lower, value, upper| Metric { lower, value, upper, ..like.clone() };
@@ -58,7 +59,7 @@ mod tests {
         assert_eq!([of(0.0, 11.0), of(0.0, 10.5), of(0.0, 8.9)], [Kept::Yes, Kept::Unknown, Kept::No]);
         assert_eq!([of(9.0, 20.0), of(9.5, 20.0), of(12.0, 20.0)], [Kept::Yes, Kept::Unknown, Kept::No]);
         assert_eq!(kept(&result, &metric(None, 10.0, None), 0.0, 9.9), Kept::No);
-        let disturbed = ScenarioResult { disturbed: vec!["noise".into()], ..result.clone() };
+        let disturbed = Row { disturbed: vec!["noise".into()], ..result.clone() };
         assert_eq!(kept(&disturbed, &whole, 0.0, 8.9), Kept::Unknown);
     }
 }

@@ -2,10 +2,12 @@
 
 use std::path::Path;
 
+use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::Better;
-use consensus_bench_data::scenario::Scenario;
 use consensus_bench_run::block::{BlockShape, ROUND_LIMIT, launch_serving, measure_closed, require_safe};
-use consensus_bench_run::run::{ClosedStage, Limits, Pair, RunError};
+use consensus_bench_run::job::Job;
+use consensus_bench_run::run::{ClosedStage, Limits, RunError};
+use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::Registration;
 use consensus_bench_stats as stats;
 use protocol_core::Order;
@@ -76,25 +78,25 @@ pub fn measure_block(
     spec: &BlockSpec,
     folder: &Path,
 ) -> Result<Block, RunError> {
-    let pair = registration.pair(&Scenario::named("commit"), Limits::default());
-    if pair.protocol.descriptor().order == Order::Set {
+    let job = job_of(registration, &Plan::named("commit"), Limits::default());
+    if job.protocol.descriptor().order == Order::Set {
         return Err(RunError::Failed(
             "gossip does not guarantee delivery, so a closed loop might never finish".into(),
         ));
     }
-    measure_closed_block(&pair, spec.clients, spec.commits, spec.burn, folder)
+    measure_closed_block(&job, spec.clients, spec.commits, spec.burn, folder)
 }
 
 /// Launches the pair's cluster, and warms it up for a block of this many commits.
 fn launch_and_warm_up(
-    pair: &Pair,
+    job: &Job,
     clients: usize,
     commits: u64,
     burn: u64,
     folder: &Path,
 ) -> Result<ClosedStage, RunError> {
-    let scenario = Scenario { timeout_ms: TIMEOUT_MS, ..pair.scenario.clone() };
-    let closed = launch_serving(pair, &scenario, folder)?;
+    let scenario = Plan { timeout_ms: TIMEOUT_MS, ..job.plan.clone() };
+    let closed = launch_serving(job, &scenario, folder)?;
     closed.burn(burn);
     closed.round(clients, (commits / WARM_UP_DIVISOR).max(1), ROUND_LIMIT)?;
     Ok(closed)
@@ -102,13 +104,13 @@ fn launch_and_warm_up(
 
 /// Measures a block of this many commits on the pair's cluster, with logs in `folder`.
 pub(super) fn measure_closed_block(
-    pair: &Pair,
+    job: &Job,
     clients: usize,
     commits: u64,
     burn: u64,
     folder: &Path,
 ) -> Result<Block, RunError> {
-    let closed = launch_and_warm_up(pair, clients, commits, burn, folder)?;
+    let closed = launch_and_warm_up(job, clients, commits, burn, folder)?;
     let part = BlockShape::round(clients, (commits / PARTS as u64).max(1));
     let mut parts = measure_closed(&closed, BlockShape { rounds: PARTS, ..part })?;
     let alone = BlockShape::round(1, (commits / SINGLE_CLIENT_DIVISOR).max(1));
@@ -132,13 +134,13 @@ pub(super) fn measure_closed_block(
 
 /// Measures a closed loop that shares its core with the other sides of its round. It has no response time.
 pub(super) fn measure_saturated_block(
-    pair: &Pair,
+    job: &Job,
     clients: usize,
     commits: u64,
     burn: u64,
     folder: &Path,
 ) -> Result<Block, RunError> {
-    let closed = launch_and_warm_up(pair, clients, commits, burn, folder)?;
+    let closed = launch_and_warm_up(job, clients, commits, burn, folder)?;
     let measured = measure_closed(&closed, BlockShape::round(clients, commits))?;
     require_safe(&closed.check()?)?;
     let (cpu_ns_per_commit, wall_ns) = (measured.cpu_ns_per_commit(), 1e9 / measured.throughput_per_s());

@@ -5,8 +5,8 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use consensus_bench_data::plan::Lifespan;
-use consensus_bench_data::scenario::{Scenario, StorageConfig, TimingConfig, TransportKind};
+use consensus_bench_data::plan::{Lifespan, Plan};
+use consensus_bench_data::scenario::{StorageConfig, TimingConfig, TransportKind};
 use consensus_bench_load::load_kind::LoadKind;
 
 use crate::interleave::time_per_block;
@@ -64,7 +64,7 @@ pub struct PairedComparison {
     /// The name in progress messages.
     pub name: String,
     /// The cluster.
-    pub cluster: Scenario,
+    pub cluster: Plan,
     /// The load.
     pub load: ComparisonLoad,
     /// The quantities to judge.
@@ -115,10 +115,10 @@ pub const SATURATING_CLIENTS: usize = 256;
 
 /// Returns two variants of a cluster, one with only sockets and one with only a log. Measured together, each cost would
 /// mask changes of the other.
-pub fn tcp_and_log_variants(cluster: &Scenario) -> [Scenario; 2] {
-    let mut over_tcp = Scenario { storage: StorageConfig::Memory, ..cluster.clone() };
+pub fn tcp_and_log_variants(cluster: &Plan) -> [Plan; 2] {
+    let mut over_tcp = Plan { storage: StorageConfig::Memory, ..cluster.clone() };
     over_tcp.network.kind = TransportKind::Tcp;
-    [over_tcp, Scenario { storage: StorageConfig::Wal, network: Default::default(), ..cluster.clone() }]
+    [over_tcp, Plan { storage: StorageConfig::Wal, network: Default::default(), ..cluster.clone() }]
 }
 
 /// Short timers for gossip. An overlay forms in ten heartbeats, which would otherwise be most of a block's time.

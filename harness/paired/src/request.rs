@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::PathBuf;
 
-use consensus_bench_data::plan::Lifespan;
-use consensus_bench_data::scenario::Scenario;
+use consensus_bench_data::plan::{Lifespan, Plan};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::run::GeneratorPart;
 use consensus_bench_run::serve::{HostPart, ReplicaPart};
@@ -61,7 +60,7 @@ pub struct RowBlock {
     /// The cluster. Only values that differ from the defaults are sent, so that older programs still work after
     /// scenarios get a new key.
     #[serde(serialize_with = "without_defaults")]
-    pub cluster: Scenario,
+    pub cluster: Plan,
     /// The load.
     pub load: BlockLoad,
     /// The iterations of an empty loop that are added to every commit, to inject a slow-down.
@@ -106,7 +105,7 @@ pub struct LifeRequest {
     pub settings: BTreeMap<String, f64>,
     /// The cluster.
     #[serde(serialize_with = "without_defaults")]
-    pub cluster: Scenario,
+    pub cluster: Plan,
     /// The length of the life.
     pub span: Lifespan,
     /// The slices in which stacks are sampled.
@@ -141,17 +140,17 @@ pub struct Schedules {
 pub struct TurnsRequest {
     pub(crate) protocol: String,
     pub(crate) settings: BTreeMap<String, f64>,
-    pub(crate) scenario: Scenario,
+    pub(crate) scenario: Plan,
     /// The folder for histograms and logs.
     pub(crate) folder: PathBuf,
 }
 
-fn without_defaults<S: Serializer>(scenario: &Scenario, serializer: S) -> Result<S::Ok, S::Error> {
-    let to_value = |scenario: &Scenario| serde_json::to_value(scenario).map_err(serde::ser::Error::custom);
-    let usual = Scenario::named(&scenario.name);
-    let mut value = to_value(scenario)?;
+fn without_defaults<S: Serializer>(plan: &Plan, serializer: S) -> Result<S::Ok, S::Error> {
+    let to_value = |plan: &Plan| serde_json::to_value(plan).map_err(serde::ser::Error::custom);
+    let usual = Plan::named(&plan.name);
+    let mut value = to_value(plan)?;
     remove_equal_entries(&mut value, &to_value(&usual)?);
-    value["name"] = scenario.name.clone().into();
+    value["name"] = plan.name.clone().into();
     value.serialize(serializer)
 }
 

@@ -6,12 +6,14 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use consensus_bench_data::machine::file_system::{folder_in_memory, log_folder};
-use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::row::Row;
 use consensus_bench_load::load::burn;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_run::block::{ROUND_LIMIT, launch_serving, measure_open, require_safe};
+use consensus_bench_run::job::Job;
 use consensus_bench_run::resources::HeapCounts;
-use consensus_bench_run::run::{Limits, Pair, RunError, complete};
+use consensus_bench_run::run::{Limits, RunError, complete};
+use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::{Registration, Suite};
 use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
@@ -68,7 +70,7 @@ impl Readings {
 
 impl RowBlock {
     /// Returns the block's protocol on its cluster, and a folder for the logs.
-    pub fn prepare(&self, suite: &Suite) -> Result<(Pair, TempDir), RunError> {
+    pub fn prepare(&self, suite: &Suite) -> Result<(Job, TempDir), RunError> {
         let known = suite.get(&self.protocol).map_err(|error| RunError::Failed(error.to_string()))?;
         let registration = Registration { settings: self.settings.clone(), ..known.clone() };
         let in_memory = matches!(self.load, BlockLoad::Saturated { .. }).then(folder_in_memory).flatten();
@@ -77,25 +79,25 @@ impl RowBlock {
             path: std::env::temp_dir(),
             source,
         })?;
-        Ok((registration.pair(&self.cluster, Limits::default()), folder))
+        Ok((job_of(&registration, &self.cluster, Limits::default()), folder))
     }
 }
 
 /// Measures the block in this process, and checks the safety of its cluster.
 pub fn measure_row_block(suite: &Suite, spec: &RowBlock) -> Result<Readings, RunError> {
-    let (pair, folder) = spec.prepare(suite)?;
+    let (job, folder) = spec.prepare(suite)?;
     match spec.load {
         BlockLoad::Closed { clients, commits } => {
-            measure_closed_block(&pair, clients, commits, spec.burn, folder.path()).map(Readings::from)
+            measure_closed_block(&job, clients, commits, spec.burn, folder.path()).map(Readings::from)
         }
         // A request without commits only checks that this program supports such blocks.
         BlockLoad::Saturated { commits: 0, .. } => Ok(Readings::empty()),
         BlockLoad::Saturated { clients, commits } => {
-            measure_saturated_block(&pair, clients, commits, spec.burn, folder.path()).map(Readings::from)
+            measure_saturated_block(&job, clients, commits, spec.burn, folder.path()).map(Readings::from)
         }
         BlockLoad::Open { rate_per_s, seconds } => {
             let length = Duration::from_secs_f64(seconds);
-            let measure = || open_loop(&pair, rate_per_s, length, folder.path());
+            let measure = || open_loop(&job, rate_per_s, length, folder.path());
             let result = while_burning_cpu(spec.burn as f64 * rate_per_s, measure)?;
             let metric = |name: &str| result.metric(name).map(|metric| metric.value);
             let block = Block {
@@ -109,10 +111,10 @@ pub fn measure_row_block(suite: &Suite, spec: &RowBlock) -> Result<Readings, Run
             Ok(Readings { response_ns_p99, ..block.into() })
         }
         BlockLoad::Heap { commits } => {
-            Ok(Readings { own_heap_bytes: heap_after(&pair, commits, folder.path())?, ..Readings::empty() })
+            Ok(Readings { own_heap_bytes: heap_after(&job, commits, folder.path())?, ..Readings::empty() })
         }
         BlockLoad::Fault => {
-            let result = complete(pair.run(folder.path(), &Progress::default()))?;
+            let result = complete(job.run_sleeping(folder.path(), &Progress::default()))?;
             let cycle = result.faults.iter().flat_map(|fault| &fault.cycles).next();
             Ok(Readings {
                 unavailability_ns: cycle.map(|one| one.unavailability_ns as f64),
@@ -123,19 +125,14 @@ pub fn measure_row_block(suite: &Suite, spec: &RowBlock) -> Result<Readings, Run
 }
 
 /// Runs an open loop at this rate on a fresh cluster, in the same way as any scenario.
-pub fn open_loop(
-    pair: &Pair,
-    rate_per_s: f64,
-    length: Duration,
-    folder: &Path,
-) -> Result<ScenarioResult, RunError> {
-    measure_open(pair, rate_per_s, length.mul_f64(WARM_UP_SHARE), length, folder)
+pub fn open_loop(job: &Job, rate_per_s: f64, length: Duration, folder: &Path) -> Result<Row, RunError> {
+    measure_open(job, rate_per_s, length.mul_f64(WARM_UP_SHARE), length, folder)
 }
 
 /// Returns the heap size of a fresh cluster after `commits` commits, or `None` without a counting allocator.
-fn heap_after(pair: &Pair, commits: u64, folder: &Path) -> Result<Option<f64>, RunError> {
+fn heap_after(job: &Job, commits: u64, folder: &Path) -> Result<Option<f64>, RunError> {
     let before = HeapCounts::now();
-    let closed = launch_serving(pair, &pair.scenario, folder)?;
+    let closed = launch_serving(job, &job.plan, folder)?;
     closed.round(FILLING_CLIENTS, commits, ROUND_LIMIT)?;
     // The check waits until every replica has all commits.
     require_safe(&closed.check()?)?;

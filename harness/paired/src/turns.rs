@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 
 use consensus_bench_data::child::InteractiveChild;
 use consensus_bench_data::output::say;
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::results::{Outcome, ScenarioResult};
+use consensus_bench_data::plan::{Plan, Work, placement_of};
+use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::Row;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::Turns;
@@ -22,7 +22,7 @@ use consensus_bench_load::progress::{Listed, Progress};
 use consensus_bench_load::spin::{SPIN_VARIABLE, spins};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::place::{HOSTS, is_server};
-use consensus_bench_run::run::{Limits, Pair};
+use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::{Suite, SuiteError};
 use consensus_bench_stats::order;
 use serde::{Deserialize, Serialize};
@@ -36,28 +36,28 @@ const CONTINUE_LINE: &str = "go";
 /// The interval at which a wait checks for an interrupt.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Returns whether these pairs of one scenario can be interleaved, which needs several protocols and a load that may
+/// Returns whether these jobs of one scenario can be interleaved, which needs several protocols and a load that may
 /// pause. An overload and the phases after it may not pause. A ladder of rates pauses between its probes.
-pub fn can_take_turns(pairs: &[(String, Job)]) -> bool {
-    let may_pause = |Job { pair: Pair { protocol, scenario, .. }, work, .. }: &Job| match work {
+pub fn can_take_turns(jobs: &[(String, Job)]) -> bool {
+    let may_pause = |Job { protocol, plan, .. }: &Job| match plan.work {
         // A waiting server is not idle enough to let another server reach its highest rate.
         Work::Throughput(_) => {
-            !is_server(&**protocol) && scenario.hooks.is_empty() && scenario.network.base_port.is_none()
+            !is_server(&**protocol) && plan.hooks.is_empty() && plan.network.base_port.is_none()
         }
-        _ => scenario.can_take_turns(),
+        _ => plan.can_take_turns(),
     };
     // Multiple generators coordinate their sending among themselves.
-    pairs.len() > 1 && pairs.iter().all(|(_, job)| job.placement.generators.is_none() && may_pause(job))
+    jobs.len() > 1 && jobs.iter().all(|(_, job)| job.plan.placement.generators.is_none() && may_pause(job))
 }
 
 /// Runs the pairs of one scenario interleaved, and returns each row with the index of its pair. A child's failure is
 /// recorded in its row.
-pub fn run_in_turns(pairs: &[(String, Job)], folder: &Path, progress: &Progress) -> Vec<(usize, Row)> {
+pub fn run_in_turns(jobs: &[(String, Job)], folder: &Path, progress: &Progress) -> Vec<(usize, Row)> {
     let mut participants: Vec<Participant<'_>> =
-        pairs.iter().map(|(_, job)| Participant::start(job, folder)).collect();
+        jobs.iter().map(|(_, job)| Participant::start(job, folder)).collect();
     progress.step("starting all clusters");
     participants.iter_mut().for_each(Participant::wait_for_child);
-    let seed = participants.first().map_or(0, |participant| participant.job.pair.scenario.seed);
+    let seed = participants.first().map_or(0, |participant| participant.job.plan.seed);
     for round in 0.. {
         if participants.iter().all(|participant| participant.result.is_some()) {
             break;
@@ -65,7 +65,7 @@ pub fn run_in_turns(pairs: &[(String, Job)], folder: &Path, progress: &Progress)
         for index in order(participants.len(), round, seed) {
             let participant = &mut participants[index];
             if participant.result.is_none() {
-                progress.step(&format!("{}, round {}", participant.job.pair.name, round + 1));
+                progress.step(&format!("{}, round {}", participant.job.name, round + 1));
                 participant.start_turn();
                 // The child also computes its result before the next child's turn.
                 participant.wait_for_child();
@@ -91,7 +91,7 @@ struct Participant<'a> {
 impl<'a> Participant<'a> {
     fn start(job: &'a Job, folder: &Path) -> Self {
         let progress = Progress::default();
-        let _listed = progress.listed_as(&job.pair.id());
+        let _listed = progress.listed_as(&job.id());
         let mut participant = Participant { job, progress, _listed, process: None, result: None };
         match start_child(job, folder) {
             Ok(process) => participant.process = Some(process),
@@ -101,8 +101,7 @@ impl<'a> Participant<'a> {
     }
 
     fn fail(&mut self, reason: String) {
-        self.result =
-            Some(self.job.row(ScenarioResult { outcome: Outcome::Failed { reason }, ..self.job.blank() }));
+        self.result = Some(Row { outcome: Outcome::Failed { reason }, ..self.job.blank() });
     }
 
     fn start_turn(&mut self) {
@@ -113,7 +112,7 @@ impl<'a> Participant<'a> {
     fn wait_for_child(&mut self) {
         let Some(process) = &mut self.process else { return };
         // A child has its own timeouts, with specific messages. This one is for a process that hangs.
-        let limit = 3 * self.job.pair.longest();
+        let limit = 3 * self.job.longest();
         let mut deadline = Instant::now() + limit;
         loop {
             if interrupt::requested() && process.close_input() {
@@ -126,7 +125,7 @@ impl<'a> Participant<'a> {
                     if let Ok(seen) = serde_json::from_str(&line) {
                         self.progress.take_over(seen);
                     } else if let Ok(TurnsResponse { result, served_nothing }) = serde_json::from_str(&line) {
-                        self.result = Some(Row { served_nothing, ..self.job.row(result) });
+                        self.result = Some(Row { plan: self.job.plan.clone(), served_nothing, ..result });
                         // The child removes its logs and exits.
                         process.end(limit);
                         return self.process = None;
@@ -150,42 +149,43 @@ impl<'a> Participant<'a> {
     }
 }
 
-fn start_child(Job { pair, placement, may_spin, .. }: &Job, folder: &Path) -> io::Result<InteractiveChild> {
+fn start_child(job: &Job, folder: &Path) -> io::Result<InteractiveChild> {
     let request = ChildRequest::Turns(Box::new(TurnsRequest {
-        protocol: pair.name.clone(),
-        settings: pair.settings.clone(),
-        scenario: pair.scenario.clone(),
+        protocol: job.name.clone(),
+        settings: job.settings.clone(),
+        scenario: job.plan.clone(),
         folder: folder.into(),
     }));
     let mut command = Command::new(std::env::current_exe()?);
     command
-        .env(SPIN_VARIABLE, u8::from(*may_spin && spins()).to_string())
-        .envs(placement.hosts.iter().map(|hosts| (HOSTS, hosts)));
+        .env(SPIN_VARIABLE, u8::from(job.may_spin && spins()).to_string())
+        .envs(job.plan.placement.hosts.iter().map(|hosts| (HOSTS, hosts)));
     InteractiveChild::start(command, &request)
 }
 
 /// A child's final answer: the parts of a row that its job does not determine.
 #[derive(Serialize, Deserialize)]
 pub struct TurnsResponse {
-    result: ScenarioResult,
+    result: Row,
     served_nothing: bool,
 }
 
-/// Runs the pair in the child, waiting for its turn before each block.
+/// Runs the job in the child, waiting for its turn before each block.
 pub fn run_as_child(suite: &Suite, asked: TurnsRequest) -> Result<TurnsResponse, SuiteError> {
     interrupt::listen_silently().ok();
     let TurnsRequest { protocol, settings, scenario, folder } = asked;
     let known = suite.get(&protocol)?;
-    let pair = Pair {
+    let job = Job {
         name: known.name.clone(),
         protocol: known.protocol.clone(),
-        scenario,
+        plan: Plan { placement: placement_of(&known.name), ..scenario },
         settings,
+        may_spin: true,
         limits: Limits::default().for_start_of(known.protocol.slowest_start()),
     };
     let progress = Progress::default();
-    let row = Job::from(pair).run_in_turns(&folder, Box::new(ChildTurns(progress.clone())), &progress);
-    Ok(TurnsResponse { result: row.result, served_nothing: row.served_nothing })
+    let row = job.run_in_turns(&folder, Box::new(ChildTurns(progress.clone())), &progress);
+    Ok(TurnsResponse { served_nothing: row.served_nothing, result: row })
 }
 
 /// The child's side of taking turns. It waits for the parent, and reports the load's progress to it.

@@ -3,13 +3,15 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use consensus_bench_data::plan::{Plan, Refused, Where, Work};
+use consensus_bench_data::plan::{Plan, Where, Work};
 use consensus_bench_data::results::NO_OP;
+use consensus_bench_data::row::Refused;
 
-use crate::pair::{Job, Limits};
+use crate::job::{Job, Limits};
 use crate::place::{is_program, is_server};
 use crate::run::needs::Needs;
-use crate::suite::{Registration, Suite, SuiteError, checked_job, job_of};
+use crate::settle::checked_job;
+use crate::suite::{Registration, Suite, SuiteError};
 
 /// Returns a job for every protocol under every plan, ordered by plan. Jobs use the plan's place, and a plan with reads
 /// gets a job for each read mode. A size, payload or setting that a protocol does not support is an error.
@@ -23,23 +25,22 @@ pub fn jobs_of(suite: &Suite, plans: &[Plan], limits: Limits) -> Result<Vec<Job>
     Ok(jobs)
 }
 
-/// Returns the job that measures the instrument's floor beside a suite's protocols, or `None` if the plan has no such
+/// Returns the protocol that measures the instrument's floor beside a suite's protocols, or `None` if the plan has no such
 /// row.
-pub fn floor_of(suite: &Suite, plan: &Plan, limits: Limits) -> Option<Job> {
+pub fn floor_of<'a>(suite: &'a Suite, plan: &Plan) -> Option<&'a Registration> {
     let is_here = |one: &Registration| {
         !is_server(&*one.protocol) && !is_program(&*one.protocol) && one.place().is_none()
     };
     let is_wanted = has_floor(plan) && suite.all().iter().any(is_here);
-    suite.get(NO_OP).ok().filter(|_| is_wanted).map(|no_op| job_of(no_op, plan, limits))
+    suite.get(NO_OP).ok().filter(|_| is_wanted)
 }
 
 /// Returns whether the plan's table has a row for the instrument's floor, which requires a constant load in this
 /// process.
 fn has_floor(plan: &Plan) -> bool {
-    let scenario = &plan.scenario;
     matches!(plan.work, Work::Load | Work::Latency | Work::Resources)
-        && scenario.phases.iter().all(|phase| phase.ramp.is_none())
-        && scenario.hooks.is_empty()
+        && plan.phases.iter().all(|phase| phase.ramp.is_none())
+        && plan.hooks.is_empty()
         && plan.read_percent.is_none()
         && plan.placement == Where::default()
 }
@@ -80,11 +81,7 @@ impl Admission {
                 }
                 Err(reason) => {
                     admission.exceeds_machine |= is_possible;
-                    admission.refused.push(Refused {
-                        scenario: job.pair.scenario.name,
-                        protocol: job.pair.name,
-                        reason,
-                    });
+                    admission.refused.push(Refused { scenario: job.plan.name, protocol: job.name, reason });
                 }
             }
         }
@@ -96,9 +93,9 @@ impl Admission {
     /// before a request, which would favour libraries over the other rows of their table.
     fn equalize_spinning(&mut self) {
         let elsewhere = self.admitted.iter().filter(|(_, job)| !job.is_in_this_process());
-        let sleeping = BTreeSet::from_iter(elsewhere.map(|(_, job)| job.pair.scenario.name.clone()));
+        let sleeping = BTreeSet::from_iter(elsewhere.map(|(_, job)| job.plan.name.clone()));
         for (_, job) in &mut self.admitted {
-            job.may_spin &= !sleeping.contains(&job.pair.scenario.name);
+            job.may_spin &= !sleeping.contains(&job.plan.name);
         }
     }
 

@@ -5,54 +5,26 @@ use std::any::Any;
 use std::sync::Arc;
 use std::time::Duration;
 
-use consensus_bench_data::plan::{Deployment, Plan, Work};
-use consensus_bench_data::scenario::TimingConfig;
+use consensus_bench_data::plan::{Deployment, Plan};
 use consensus_bench_data::topology::{self, Topology};
 use protocol_core::simulation::Machines;
 use protocol_core::{
     Change, Costs, Descriptor, LaunchError, Protocol, Settings, Simulation, SimulationSpec, Timing,
 };
 
-/// The longest assumed one-way delay. A longer delay would give timeouts above a scenario's limit.
-const MAX_ONE_WAY_DELAY: Duration = Duration::from_secs(10);
-
-/// Returns the protocol to use in virtual time, placed on the machines of `deployment` if there is one.
-pub fn deployed(
-    protocol: Arc<dyn Protocol>,
-    deployment: Option<&Deployment>,
-    work: &Work,
-) -> Arc<dyn Protocol> {
-    let Some(deployment) = deployment.cloned() else { return protocol };
-    let topology = work.topologies().first().and_then(|name| topology::resolve(name).ok());
+/// Returns the protocol to use in virtual time, placed on the machines of the plan's deployment if it has one.
+pub(crate) fn deployed(protocol: Arc<dyn Protocol>, plan: &Plan) -> Arc<dyn Protocol> {
+    let Some(deployment) = plan.deployment.clone() else { return protocol };
+    let topology = plan.work.topologies().first().and_then(|name| topology::resolve(name).ok());
     Arc::new(DeployedProtocol { protocol, deployment, topology })
-}
-
-/// Lengthens the default timeouts of closed loops, so that a heartbeat can queue on its network card behind a copy of
-/// every open command for every peer. Otherwise the run would measure an overloaded leader's elections instead of its
-/// bandwidth.
-pub(crate) fn extend_timeouts_for_backlog(plan: &mut Plan) {
-    let card = plan.deployment.as_ref().and_then(Deployment::card).filter(|_| plan.scenario.timing.is_none());
-    let (Some(card), Work::Exact(exact)) = (card, &plan.work) else { return };
-    let [clients, replicas] = [&exact.clients, &exact.replicas].map(|all| all.last().copied().unwrap_or(1));
-    let bytes = clients * plan.scenario.payload_bytes * replicas.saturating_sub(1);
-    let backlog = Duration::from_secs_f64(bytes as f64 / card.outgoing.min(card.incoming));
-    let known = exact.topologies.iter().filter_map(|name| topology::resolve(name).ok());
-    let one_way = known.map(|one| one.largest_one_way(replicas)).max().unwrap_or_default();
-    let stretched = Timing::for_delay((one_way + backlog / 2).min(MAX_ONE_WAY_DELAY));
-    if stretched.heartbeat >= Timing::for_delay(one_way).heartbeat * 2 {
-        let [heartbeat_ms, election_min_ms, election_max_ms] =
-            [stretched.heartbeat, stretched.election_min, stretched.election_max]
-                .map(|time| time.as_millis() as f64);
-        plan.scenario.timing = Some(TimingConfig { heartbeat_ms, election_min_ms, election_max_ms });
-    }
 }
 
 /// Returns a hint to append to the reason for a failure. Timeouts are not lengthened for faults or for a topology's
 /// links, so a backlog may outlast them.
-pub(crate) fn hint_after_failure(deployment: Option<&Deployment>, work: &Work) -> &'static str {
+pub(crate) fn hint_after_failure(Plan { deployment, work, .. }: &Plan) -> &'static str {
     let has_limited_links =
         |name: &str| topology::resolve(name).is_ok_and(|topology| topology.bandwidth_bytes_per_s.is_some());
-    if deployment.and_then(Deployment::card).and(work.event_load()).is_some() {
+    if deployment.as_ref().and_then(Deployment::card).and(work.event_load()).is_some() {
         "; catching up may have filled a network card for longer than the time-outs: try a lower rate or a longer \
          `[scenario.timing]`"
     } else if work.topologies().iter().any(|name| has_limited_links(name)) {

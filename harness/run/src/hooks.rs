@@ -5,13 +5,14 @@ use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
 use consensus_bench_data::output::printable;
-use consensus_bench_data::results::{Outcome, ScenarioResult};
+use consensus_bench_data::results::Outcome;
+use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::Hooks;
 use consensus_bench_load::interrupt;
 use protocol_live::{Ending, Supervised};
 use thiserror::Error;
 
-use crate::run::Pair;
+use crate::job::Job;
 
 /// The reason why a hook failed. The message summarises the hook's output, which is not shown anywhere else.
 #[derive(Debug, Error)]
@@ -43,20 +44,20 @@ pub enum HookError {
     Interrupted { when: &'static str, command: String },
 }
 
-/// Runs the commands before a pair, in order, until one fails.
-pub fn before(pair: &Pair, folder: &Path) -> Result<(), HookError> {
-    let hooks = &pair.scenario.hooks;
+/// Runs the commands before a job, in order, until one fails.
+pub fn before(job: &Job, folder: &Path) -> Result<(), HookError> {
+    let hooks = &job.plan.hooks;
     hooks.pre.iter().try_for_each(|command| {
         run("pre", command, hooks, &interrupt::requested, |process| {
-            set_environment(process, pair, folder);
+            set_environment(process, job, folder);
         })
     })
 }
 
-/// Runs all commands after a pair whose results are in `results`, and returns the first failure.
-pub fn after(pair: &Pair, folder: &Path, results: &Path, result: &ScenarioResult) -> Result<(), HookError> {
-    let hooks = &pair.scenario.hooks;
-    let outcome = match &result.outcome {
+/// Runs all commands after a job whose results are in `results`, and returns the first failure.
+pub fn after(job: &Job, folder: &Path, results: &Path, row: &Row) -> Result<(), HookError> {
+    let hooks = &job.plan.hooks;
+    let outcome = match &row.outcome {
         Outcome::Completed => "completed",
         Outcome::Interrupted => "interrupted",
         Outcome::Failed { .. } => "failed",
@@ -68,18 +69,18 @@ pub fn after(pair: &Pair, folder: &Path, results: &Path, result: &ScenarioResult
     let mut ended = Ok(());
     for command in &hooks.post {
         ended = ended.and(run("post", command, hooks, &is_interrupted, |process| {
-            set_environment(process, pair, folder);
+            set_environment(process, job, folder);
             process.env("CONSENSUS_BENCH_RESULTS", results).env("CONSENSUS_BENCH_OUTCOME", outcome);
         }));
     }
     ended
 }
 
-fn set_environment(process: &mut Command, pair: &Pair, folder: &Path) {
+fn set_environment(process: &mut Command, job: &Job, folder: &Path) {
     process
         .env("CONSENSUS_BENCH_RUN_FOLDER", folder)
-        .env("CONSENSUS_BENCH_SCENARIO", &pair.scenario.name)
-        .env("CONSENSUS_BENCH_PROTOCOL", &pair.name);
+        .env("CONSENSUS_BENCH_SCENARIO", &job.plan.name)
+        .env("CONSENSUS_BENCH_PROTOCOL", &job.name);
 }
 
 fn run(

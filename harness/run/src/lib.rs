@@ -13,32 +13,23 @@ pub mod block {
 pub mod control;
 pub mod costs;
 mod deployed;
-mod gossip;
 pub mod histogram_log;
 pub mod hooks;
 pub mod host;
-/// Jobs: protocols under plans. They are for the crates of the harness, and not exported to programs.
-pub mod job {
-    pub use crate::admission::{Admission, floor_of, jobs_of, suite_for};
-    pub use crate::deployed::deployed;
-    pub use crate::pair::Job;
-    pub use crate::run::needs::Needs;
-    pub use crate::suite::job_of;
-}
+pub mod job;
 /// Long-life runs. They are for the crates of the harness, and not exported to programs.
 pub mod life {
     pub use crate::run::life::{Life, Pause, simulated_life};
 }
 pub mod manifests;
 pub mod measure;
-pub mod pair;
 pub mod place;
 pub mod reading;
-mod released;
+pub mod released;
 pub mod resources;
 pub mod run;
 pub mod safety;
-mod scaling;
 pub mod serve;
+pub mod settle;
 pub mod subject;
 pub mod suite;

@@ -1,18 +1,6 @@
 //! Decides whether one cluster under a load without faults, as trials and profiles use it, represents a plan.
 
-use consensus_bench_data::plan::{Plan, Work};
-
-/// Sets a sweep's `clients` to its largest client count, and its `replicas` to its size if it has only one. Otherwise
-/// these keys would hold values that the sweep never runs.
-pub fn with_sweep_size(mut plan: Plan) -> Plan {
-    if let Work::Scalability(sweep) = &plan.work {
-        plan.scenario.clients = sweep.clients.iter().copied().max().unwrap_or(plan.scenario.clients);
-        if let [replicas] = sweep.replicas[..] {
-            plan.scenario.replicas = replicas;
-        }
-    }
-    plan
-}
+use consensus_bench_data::plan::Work;
 
 /// Returns the reason, with a remedy, why one cluster under a load without faults does not represent this work, or
 /// `None` if it does. `measurement` names the intended use in the message, as in "a trial".

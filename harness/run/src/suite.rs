@@ -5,22 +5,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use consensus_bench_data::plan::{Event, Plan, Where, Work};
-use consensus_bench_data::scenario::{ExactPlan, Scenario, Sweep, TransportKind};
+use consensus_bench_data::plan::Plan;
 use consensus_bench_load::no_op::{NO_OP, NoOp};
 use consensus_bench_load::reference::{REFERENCE, Reference};
-use protocol_core::{
-    Descriptor, LaunchError, Operation, Order, Protocol, Settings, SimulationSpec, check_payload, check_size,
-};
+use protocol_core::{LaunchError, Operation, Protocol, Settings, SimulationSpec};
 use protocol_live::Service;
 use thiserror::Error;
 
-use crate::deployed::{deployed, extend_timeouts_for_backlog};
-use crate::gossip::adapt_to_gossip;
-use crate::pair::{Job, Limits, Pair};
 use crate::place::{Place, protocol_at};
 use crate::reading::{Reading, read_modes};
-use crate::released::registered_placement;
 
 /// A registered protocol.
 #[derive(Clone)]
@@ -354,36 +347,21 @@ impl Suite {
         Ok(self)
     }
 
-    /// Returns every protocol under every scenario, ordered by scenario. A protocol that does not support a scenario's
-    /// cluster size gets its next larger size, and its results say so. Clusters and commands that are too large for a
-    /// protocol are refused before anything runs.
-    pub fn pairs(&self, scenarios: &[Scenario], limits: Limits) -> Result<Vec<Pair>, SuiteError> {
-        let plans: Vec<Plan> = scenarios.iter().cloned().map(Plan::from).collect();
-        let all = plans.iter().flat_map(|plan| self.registered.iter().map(move |one| (plan, one)));
-        all.map(|(plan, one)| Ok(checked_job(one, plan, limits)?.pair)).collect()
-    }
-
-    /// Describes the scenarios' cluster sizes that are skipped because they are too large for a protocol, one line
-    /// each.
-    pub fn sizes_left_out(&self, scenarios: &[Scenario]) -> Vec<String> {
-        scenarios.iter().flat_map(|scenario| self.sizes_left_out_of(&scenario.clone().into())).collect()
-    }
-
     /// Describes the skipped cluster sizes of one plan.
     #[doc(hidden)]
-    pub fn sizes_left_out_of(&self, Plan { scenario, work, .. }: &Plan) -> Vec<String> {
+    pub fn sizes_left_out_of(&self, plan: &Plan) -> Vec<String> {
         let mut lines = Vec::new();
         for one in &self.registered {
             let protocol = one.protocol.descriptor();
             let (fit, too_large): (Vec<usize>, Vec<usize>) =
-                work.sizes(scenario).into_iter().partition(|&size| protocol.fits(protocol.size_for(size)));
+                plan.sizes().into_iter().partition(|&size| protocol.fits(protocol.size_for(size)));
             let too_large: Vec<String> = too_large.iter().map(usize::to_string).collect();
             if !fit.is_empty() && !too_large.is_empty() {
                 let (name, most) = (&one.name, protocol.cluster_sizes.1);
                 let which = too_large.join(", ");
                 lines.push(format!(
                     "{}/{name}: skipping {which} replicas: the protocol supports at most {most}",
-                    scenario.name
+                    plan.name
                 ));
             }
         }
@@ -404,7 +382,7 @@ impl Registration {
     /// Returns the place of the replicas, or `None` if they are threads of this process.
     #[doc(hidden)]
     pub fn place(&self) -> Option<Place> {
-        registered_placement(&self.name).place
+        Place::in_name(&self.name)
     }
 
     /// Checks that the protocol can run in virtual time. The error gives the reason if it cannot.
@@ -412,78 +390,4 @@ impl Registration {
         let smallest = self.protocol.descriptor().size_for(3);
         self.protocol.simulate(&SimulationSpec::uniform(smallest, Duration::ZERO, 1)).map(drop)
     }
-
-    /// Pairs the protocol with a scenario, rounding cluster sizes up to sizes that the protocol supports.
-    pub fn pair(&self, scenario: &Scenario, limits: Limits) -> Pair {
-        job_of(self, &scenario.clone().into(), limits).pair
-    }
-}
-
-/// Creates the job of a protocol under a plan, rounding cluster sizes up to sizes that the protocol supports.
-#[doc(hidden)]
-pub fn job_of(one: &Registration, plan: &Plan, limits: Limits) -> Job {
-    let mut plan = round_cluster_sizes(&one.protocol.descriptor(), plan.clone());
-    if one.protocol.descriptor().order == Order::Set {
-        adapt_to_gossip(&mut plan);
-    } else {
-        extend_timeouts_for_backlog(&mut plan);
-    }
-    let Plan { mut scenario, work, deployment, placement, .. } = plan;
-    let own = registered_placement(&one.name);
-    let placement = Where {
-        place: own.place,
-        hosts: placement.hosts.or(own.hosts),
-        generators: placement.generators.or(own.generators),
-    };
-    // Processes cannot communicate through in-memory channels.
-    if placement.place.is_some() && !work.is_virtual() {
-        scenario.network.kind = TransportKind::Tcp;
-    }
-    let limits = limits.for_start_of(one.protocol.slowest_start());
-    let (name, settings) = (one.name.clone(), one.settings.clone());
-    let protocol = deployed(one.protocol.clone(), deployment.as_ref(), &work);
-    Job {
-        pair: Pair { name, protocol, scenario, settings, limits },
-        work,
-        deployment,
-        placement,
-        may_spin: true,
-    }
-}
-
-/// Creates the job, or fails if the protocol does not support the plan's sizes, payloads or settings.
-pub(crate) fn checked_job(one: &Registration, plan: &Plan, limits: Limits) -> Result<Job, SuiteError> {
-    let (protocol, job) = (one.protocol.descriptor(), job_of(one, plan, limits));
-    let scenario = &job.pair.scenario;
-    job.work.sizes(scenario).into_iter().try_for_each(|replicas| check_size(&protocol, replicas))?;
-    check_payload(&protocol, scenario.payload_bytes)
-        .map_err(|source| SuiteError::Payload { scenario: scenario.name.clone(), source })?;
-    job.pair.check_settings()?;
-    Ok(job)
-}
-
-/// Rounds every cluster size up to a size that the protocol supports, and removes duplicates. If there are several
-/// sizes, those that are too large are dropped. A size of 0 is a mistake, and is left unchanged.
-fn round_cluster_sizes(protocol: &Descriptor, mut plan: Plan) -> Plan {
-    let raise = |size: &mut usize| *size = if *size == 0 { 0 } else { protocol.size_for(*size) };
-    let fits = |size: usize| size == 0 || protocol.fits(size);
-    raise(&mut plan.scenario.replicas);
-    plan.change_work(|work| match work {
-        Work::Scalability(Sweep { replicas, .. }) | Work::Exact(ExactPlan { replicas, .. }) => {
-            replicas.iter_mut().for_each(raise);
-            replicas.dedup();
-            if replicas.iter().any(|&size| protocol.fits(size)) {
-                replicas.retain(|&size| fits(size));
-            }
-        }
-        Work::Events { faults, .. } => {
-            faults.iter_mut().filter_map(|event| event.replicas.as_mut()).for_each(raise);
-            let fits = |event: &Event| event.replicas.is_none_or(fits);
-            if faults.iter().any(fits) {
-                faults.retain(fits);
-            }
-        }
-        _ => {}
-    });
-    plan
 }

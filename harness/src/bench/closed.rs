@@ -8,10 +8,12 @@ use std::time::{Duration, SystemTime};
 use consensus_bench_data::exit::{EXIT_UNSAFE, final_code, print_violations};
 use consensus_bench_data::machine::file_system::log_folder;
 use consensus_bench_data::output::{say, write_stderr};
-use consensus_bench_data::scenario::Scenario;
+use consensus_bench_data::plan::Plan;
 use consensus_bench_load::interrupt;
 use consensus_bench_run::block::CoreUse;
-use consensus_bench_run::run::{ClosedStage, Limits, Pair};
+use consensus_bench_run::job::Job;
+use consensus_bench_run::run::{ClosedStage, Limits};
+use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::Suite;
 use criterion::measurement::WallTime;
 use criterion::{BenchmarkGroup, BenchmarkId, Criterion, PlottingBackend, Throughput};
@@ -76,17 +78,11 @@ pub(super) struct ClosedLoops<'a> {
 
 impl ClosedLoops<'_> {
     /// Times every protocol in a scenario with each of these numbers of clients, and prints the results.
-    pub(super) fn run(
-        &mut self,
-        session: &mut Session,
-        suite: &Suite,
-        scenario: &Scenario,
-        clients: &[usize],
-    ) {
+    pub(super) fn run(&mut self, session: &mut Session, suite: &Suite, plan: &Plan, clients: &[usize]) {
         let is_measuring = is_measuring(self.args);
         let shows_output = shows_output(self.args, &self.criterion_flags);
         // All protocols share one group, so that Criterion's pages show them side by side.
-        let mut group = self.criterion.benchmark_group(&scenario.name);
+        let mut group = self.criterion.benchmark_group(&plan.name);
         group.throughput(Throughput::Elements(1));
         let (mut times, mut without, mut reading) = (Vec::new(), Vec::new(), BTreeSet::new());
         let mut disturbed = Vec::new();
@@ -94,20 +90,20 @@ impl ClosedLoops<'_> {
             // Skip gossip: a closed loop waits for every response, and an update may miss a replica permanently.
             if protocol.protocol.descriptor().order == Order::Set {
                 let id = |clients: &usize| {
-                    format!("{}/{}/{}", scenario.name, protocol.name, clients_parameter(*clients))
+                    format!("{}/{}/{}", plan.name, protocol.name, clients_parameter(*clients))
                 };
                 if clients.iter().any(|clients| self.args.wants(&id(clients))) {
                     without.push(protocol.name.as_str());
                 }
                 continue;
             }
-            let pair = protocol.pair(scenario, Limits::default());
+            let job = job_of(protocol, &plan, Limits::default());
             let mut waited = Vec::new();
             for &clients in clients {
                 let parameter = clients_parameter(clients);
-                let id = [scenario.name.as_str(), &protocol.name, &parameter];
+                let id = [plan.name.as_str(), &protocol.name, &parameter];
                 let started = SystemTime::now();
-                match closed_loop(&mut group, self.args, &pair, clients, shows_output) {
+                match closed_loop(&mut group, self.args, &job, clients, shows_output) {
                     Ok(share) => waited.push(share),
                     Err(reason) => {
                         session.failed(&id.join("/"), &reason);
@@ -126,7 +122,7 @@ impl ClosedLoops<'_> {
                 }
                 if protocol.protocol.descriptor().family == Family::Quorum {
                     let reads = Operation::READ_PERCENT;
-                    let percent = pair.settings.get(reads.name).copied().unwrap_or(reads.default);
+                    let percent = job.settings.get(reads.name).copied().unwrap_or(reads.default);
                     reading.insert(format!(
                         "{}: {percent} % of the requests are reads, which count as commits",
                         protocol.name
@@ -136,12 +132,11 @@ impl ClosedLoops<'_> {
                     self.samples.shown_baseline.as_ref().and_then(|name| self.samples.stored_time(id, name));
                 times.push(LoopTiming { protocol: protocol.name.clone(), clients, time, stored });
             }
-            disturbed.extend(
-                CoreUse::disturbance(&waited, scenario).map(|why| format!("* {}: {why}", protocol.name)),
-            );
+            disturbed
+                .extend(CoreUse::disturbance(&waited, plan).map(|why| format!("* {}: {why}", protocol.name)));
         }
         run_captured(shows_output, || group.finish());
-        let table = times_table(&scenario.name, &times, self.samples.shown_baseline.as_deref());
+        let table = times_table(&plan.name, &times, self.samples.shown_baseline.as_deref());
         // Criterion's own output already has these numbers.
         if !table.is_empty() && !shows_output {
             say!("{table}");
@@ -203,9 +198,9 @@ pub(super) fn checked_round(
 }
 
 /// Launches a cluster with its clients, and verifies it with a short round of commands.
-pub(super) fn launch_checked(pair: &Pair, folder: &std::path::Path) -> Result<ClosedStage, String> {
-    let stage = ClosedStage::launch(pair, &pair.scenario, folder).map_err(|error| error.to_string())?;
-    checked_round(&stage, 1, PROBE_COMMANDS, pair.limits.start)?;
+pub(super) fn launch_checked(job: &Job, folder: &std::path::Path) -> Result<ClosedStage, String> {
+    let stage = ClosedStage::launch(job, &job.plan, folder).map_err(|error| error.to_string())?;
+    checked_round(&stage, 1, PROBE_COMMANDS, job.limits.start)?;
     Ok(stage)
 }
 
@@ -214,22 +209,22 @@ pub(super) fn launch_checked(pair: &Pair, folder: &std::path::Path) -> Result<Cl
 pub(super) fn closed_loop(
     group: &mut BenchmarkGroup<'_, WallTime>,
     args: &BenchArgs,
-    pair: &Pair,
+    job: &Job,
     clients: usize,
     shows_output: bool,
 ) -> Result<f64, String> {
-    let id = format!("{}/{}/{}", pair.scenario.name, pair.name, clients_parameter(clients));
+    let id = format!("{}/{}/{}", job.plan.name, job.name, clients_parameter(clients));
     let wanted = !args.list && args.wants(&id);
     let logs = log_folder().map_err(|error| format!("folder for logs: {error}"))?;
     // Launch the cluster outside the benchmark, because Criterion would count the launch as the first sample.
-    let stage = if wanted { Some(launch_checked(pair, logs.path())?) } else { None };
+    let stage = if wanted { Some(launch_checked(job, logs.path())?) } else { None };
     if args.profile && stage.as_ref().is_some_and(|closed| !closed.stage().cluster().processes().is_empty()) {
         let why = "`--profile-time` samples this process only, and the replicas run in other processes";
         return Err(format!("{why}: attach `perf record -p` to those"));
     }
     let core_use = || stage.as_ref().map(|closed| CoreUse::of(&**closed.stage().cluster()));
     let before = core_use();
-    time_rounds(group, (&pair.name, clients), shows_output, |commands| {
+    time_rounds(group, (&job.name, clients), shows_output, |commands| {
         let Some(stage) = &stage else {
             unreachable!("Criterion runs only benchmarks that match the filter")
         };

@@ -127,7 +127,7 @@ mod tests {
             .unwrap();
             let args = BenchArgs::parse(["--bench", filter].map(String::from)).unwrap();
             let (pieces, stood_in) = select_pieces(vec![own], &suite, &args, earlier);
-            (Vec::from_iter(pieces.into_iter().map(|piece| piece.plan.scenario.name)).join(" "), stood_in)
+            (Vec::from_iter(pieces.into_iter().map(|piece| piece.plan.name)).join(" "), stood_in)
         };
         assert_eq!(run("cost", "no-op", None), ("cost".into(), Vec::new()));
         assert_eq!(run("cost", "no_op", None).0, "");

@@ -25,8 +25,8 @@ pub use closed::{criterion, with_criterion};
 use consensus_bench_data::exit::with_final_code;
 use consensus_bench_data::output::note;
 use consensus_bench_data::plan::Plan;
-use consensus_bench_data::scenario::Scenario;
 use consensus_bench_run::run::Limits;
+use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::{Registration, Suite};
 use criterion::BenchmarkGroup;
 use criterion::measurement::WallTime;
@@ -66,8 +66,8 @@ pub fn commit_closed_loop(
     clients: usize,
 ) -> Result<(), String> {
     let scenario = commit_scenario().map_err(|error| error.to_string())?;
-    let scenario = Scenario { name: name.into(), ..scenario };
-    closed::closed_loop(group, args, &protocol.pair(&scenario, Limits::default()), clients, true).map(drop)
+    let scenario = Plan { name: name.into(), ..scenario };
+    closed::closed_loop(group, args, &job_of(protocol, &scenario, Limits::default()), clients, true).map(drop)
 }
 
 /// Runs the named scenarios. For a load scenario, Criterion first times a closed loop with the scenario's clients. The

@@ -11,8 +11,10 @@ use std::time::{Duration, SystemTime};
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, with_final_code};
 use consensus_bench_data::machine::file_system::log_folder;
 use consensus_bench_data::output::say;
-use consensus_bench_data::scenario::Scenario;
-use consensus_bench_run::run::{Limits, Pair};
+use consensus_bench_data::plan::Plan;
+use consensus_bench_run::job::Job;
+use consensus_bench_run::run::Limits;
+use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_stats::{hodges_lehmann, hodges_lehmann_interval, log_ratios, order};
 use consensus_bench_table::Table;
@@ -21,10 +23,9 @@ use criterion::measurement::WallTime;
 use criterion::{BenchmarkGroup, SamplingMode, Throughput};
 
 use super::args::{BenchArgs, CriterionFlags};
-use super::closed::configured_criterion;
 use super::closed::{
-    SAMPLE_TIMEOUT, checked_round, clients_parameter, is_measuring, launch_checked, run_captured,
-    shows_output, time_rounds,
+    SAMPLE_TIMEOUT, checked_round, clients_parameter, configured_criterion, is_measuring, launch_checked,
+    run_captured, shows_output, time_rounds,
 };
 use super::piece::commit_scenario;
 use super::samples::{SampleStore, TimeEstimate};
@@ -63,7 +64,7 @@ fn measure_overhead(suite: &Suite, clients: usize, bare: &[Bare]) -> u8 {
     });
     let (args, criterion_flags) = (BenchArgs::from_env(), CriterionFlags::from_env());
     let scenario = match commit_scenario() {
-        Ok(scenario) => Scenario { name: GROUP.into(), ..scenario },
+        Ok(scenario) => Plan { name: GROUP.into(), ..scenario },
         Err(error) => return usage_error(&error),
     };
     let samples = SampleStore::new(&args, &criterion_flags);
@@ -104,7 +105,7 @@ struct OverheadBench<'a> {
     protocol: &'a Registration,
     clients: usize,
     bare: &'a Bare<'a>,
-    scenario: &'a Scenario,
+    scenario: &'a Plan,
     args: &'a BenchArgs,
 }
 
@@ -124,8 +125,8 @@ impl OverheadBench<'_> {
         samples: &SampleStore,
         shows_output: bool,
     ) -> Result<OverheadRow, String> {
-        let pair = self.protocol.pair(self.scenario, Limits::default());
-        let names = [format!("bare-{}", pair.name), pair.name.clone()];
+        let job = job_of(self.protocol, &self.scenario, Limits::default());
+        let names = [format!("bare-{}", job.name), job.name.clone()];
         let parameter = clients_parameter(self.clients);
         let ids = names.each_ref().map(|name| [self.scenario.name.as_str(), name, &parameter]);
         let wanted = ids.map(|id| !self.args.list && self.args.wants(&id.join("/")));
@@ -136,7 +137,7 @@ impl OverheadBench<'_> {
         for (side, id) in ids.iter().enumerate() {
             let started = SystemTime::now();
             let sides = [in_turns || side == 0, in_turns || side == 1].map(|runs| runs && wanted[side]);
-            pairs.extend(self.benchmark(group, (&pair, &names[side]), side, sides, shows_output)?);
+            pairs.extend(self.benchmark(group, (&job, &names[side]), side, sides, shows_output)?);
             if !(wanted[side] && is_measuring(self.args)) {
                 continue;
             }
@@ -144,13 +145,13 @@ impl OverheadBench<'_> {
             samples.save(*id)?;
             let stored = samples.shown_baseline.as_ref().and_then(|name| samples.stored_time(*id, name));
             times[side] =
-                Some(LoopTiming { protocol: pair.name.clone(), clients: self.clients, time, stored });
+                Some(LoopTiming { protocol: job.name.clone(), clients: self.clients, time, stored });
         }
         let [mut bare, mut adapter] = times;
         // Criterion measured one side after the other, so its times would contradict the ratio.
-        estimate_from_blocks(&mut bare, pairs.iter().map(|pair| pair.0));
-        estimate_from_blocks(&mut adapter, pairs.iter().map(|pair| pair.1));
-        Ok(OverheadRow { protocol: pair.name, bare, adapter, pairs })
+        estimate_from_blocks(&mut bare, pairs.iter().map(|job| job.0));
+        estimate_from_blocks(&mut adapter, pairs.iter().map(|job| job.1));
+        Ok(OverheadRow { protocol: job.name, bare, adapter, pairs })
     }
 
     /// Lets Criterion time one side while the other side is interleaved with it. Returns the times of the pairs of
@@ -158,14 +159,14 @@ impl OverheadBench<'_> {
     fn benchmark(
         &self,
         group: &mut BenchmarkGroup<'_, WallTime>,
-        (pair, name): (&Pair, &str),
+        (job, name): (&Job, &str),
         side: usize,
         runs: [bool; 2],
         shows_output: bool,
     ) -> Result<Vec<(f64, f64)>, String> {
         let logs = log_folder().map_err(|error| format!("folder for logs: {error}"))?;
         let mut bare = runs[0].then(|| (self.bare.launch)());
-        let adapter = if runs[1] { Some(launch_checked(pair, logs.path())?) } else { None };
+        let adapter = if runs[1] { Some(launch_checked(job, logs.path())?) } else { None };
         let mut blocks: Vec<(u64, [f64; 2])> = Vec::new();
         time_rounds(group, (name, self.clients), shows_output, |commands| {
             let mut took = [Duration::ZERO; 2];
@@ -230,7 +231,7 @@ mod tests {
     fn overhead_ratio_is_robust_to_drift_and_outliers() {
         // The machine gradually becomes four times as slow, and one block of the adapter stalls.
         let mut pairs: Vec<(f64, f64)> =
-            (0..40).map(|pair| f64::from(1 + pair / 10)).map(|slow| (100.0 * slow, 125.0 * slow)).collect();
+            (0..40).map(|job| f64::from(1 + job / 10)).map(|slow| (100.0 * slow, 125.0 * slow)).collect();
         pairs[7].1 *= 50.0;
         assert_eq!(format_ratio(&pairs).unwrap(), "1.25 [1.25 to 1.25]");
         assert_eq!(format_ratio(&pairs[..3]), None, "too few for an interval");

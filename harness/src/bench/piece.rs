@@ -1,7 +1,7 @@
 //! The pieces of a bench target. A piece is a scenario with its protocols.
 
-use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::scenario::{self, Scenario, ScenarioError};
+use consensus_bench_data::plan::{Plan, Plans, Work};
+use consensus_bench_data::scenario::ScenarioError;
 use consensus_bench_run::job::suite_for;
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
 use protocol_core::Order;
@@ -54,14 +54,14 @@ impl Piece {
     }
 
     pub(super) fn commit(suite: &Suite) -> Result<Piece, SetupError> {
-        Piece::new(commit_scenario()?.into(), suite, ClosedLoopMode::CommitOnly)
+        Piece::new(commit_scenario()?, suite, ClosedLoopMode::CommitOnly)
     }
 
     /// Returns the client count of each closed loop.
     pub(super) fn clients(&self) -> Vec<usize> {
         match self.closed {
             ClosedLoopMode::CommitOnly => COMMIT_CLIENTS.into(),
-            ClosedLoopMode::Scenario if self.plan.work == Work::Load => vec![self.plan.scenario.clients],
+            ClosedLoopMode::Scenario if self.plan.work == Work::Load => vec![self.plan.clients],
             ClosedLoopMode::Scenario | ClosedLoopMode::Off => Vec::new(),
         }
     }
@@ -76,7 +76,7 @@ impl Piece {
         let has_loops = protocol.protocol.descriptor().order != Order::Set;
         let loops = self.clients().into_iter().filter(|_| has_loops).map(clients_parameter);
         let row = (self.has_rows() && !args.profile).then(|| self.plan.work.id().to_string());
-        loops.chain(row).map(|last| format!("{}/{}/{last}", self.plan.scenario.name, protocol.name)).collect()
+        loops.chain(row).map(|last| format!("{}/{}/{last}", self.plan.name, protocol.name)).collect()
     }
 
     /// Returns the ids of this piece's benchmarks that match the filter.
@@ -86,7 +86,6 @@ impl Piece {
     }
 }
 
-pub(super) fn commit_scenario() -> Result<Scenario, ScenarioError> {
-    let scenarios = scenario::parse("commit.toml", include_str!("commit.toml"))?;
-    scenario::find(&scenarios, "commit").cloned()
+pub(super) fn commit_scenario() -> Result<Plan, ScenarioError> {
+    Plans::parse("commit.toml", include_str!("commit.toml"))?.take("commit")
 }

@@ -8,9 +8,11 @@ use consensus_bench_data::store::check_name;
 use consensus_bench_history::{HistoryError, Retention};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Verbosity;
-use consensus_bench_run::job::{Admission, Job, floor_of, job_of};
+use consensus_bench_run::job::{Admission, floor_of};
 use consensus_bench_run::run::Limits;
-use consensus_bench_run::suite::Suite;
+use consensus_bench_run::settle::job_of;
+use consensus_bench_run::settle::shorten::for_test;
+use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_table::fit_terminal;
 
 use super::args::{BenchArgs, CriterionFlags};
@@ -84,7 +86,7 @@ impl BenchTarget {
         for piece in &pieces {
             let clients = piece.clients();
             if !clients.is_empty() && !session.is_over() {
-                loops.run(&mut session, &piece.suite, &piece.plan.scenario, &clients);
+                loops.run(&mut session, &piece.suite, &piece.plan, &clients);
             }
             if piece.has_rows() && !session.defer(&piece.plan, &piece.suite) {
                 measure(&mut session, &args, piece);
@@ -98,8 +100,7 @@ impl BenchTarget {
         let is_relied_on = matching::required_filter(&args).is_some()
             || args.baseline.is_some()
             || args.save_baseline.is_some();
-        let ran_nothing =
-            !(has_loops || session.only_compares() || args.list) && session.results().results.is_empty();
+        let ran_nothing = !(has_loops || session.only_compares() || args.list) && session.rows().is_empty();
         match session.finish() {
             EXIT_OK if is_relied_on && ran_nothing && !is_served => report_error(
                 &"every requested benchmark is refused, so nothing ran; choose other protocols",
@@ -133,23 +134,23 @@ fn measure(session: &mut Session, args: &BenchArgs, Piece { plan, suite, .. }: &
     if args.profile || session.is_over() {
         return;
     }
-    let plan = if args.test { plan.brief() } else { plan.clone() };
-    let with_id = |job: Job| (format!("{}/{}", job.pair.id(), plan.work.id()), job);
-    let jobs = suite.all().iter().map(|protocol| with_id(job_of(protocol, &plan, Limits::default())));
-    let mut wanted = Vec::from_iter(jobs.filter(|(id, _)| args.wants(id)));
+    let plan = if args.test { for_test(plan) } else { plan.clone() };
+    let id_of = |protocol: &Registration| format!("{}/{}/{}", plan.name, protocol.name, plan.work.id());
+    let mut wanted = Vec::from_iter(suite.all().iter().filter(|protocol| args.wants(&id_of(protocol))));
+    if args.list {
+        return wanted.iter().for_each(|protocol| say!("{}: benchmark", id_of(protocol)));
+    }
     // The instrument's floor is part of every table, whichever protocols are selected. It is omitted for tools that run
     // single benchmarks.
-    if !(wanted.is_empty() || args.list || args.test || args.exact.is_some()) {
-        wanted.extend(floor_of(suite, &plan, Limits::default()).map(with_id));
+    if !(wanted.is_empty() || args.test || args.exact.is_some()) {
+        wanted.extend(floor_of(suite, &plan));
     }
-    if !(args.list || args.test) && has_quick_loads() {
-        wanted = wanted.into_iter().map(|(id, job)| (id, session.scale_load(job, &plan))).collect();
-    }
-    if args.list {
-        wanted.iter().for_each(|(id, _)| say!("{id}: benchmark"));
-    } else {
-        session.run_admitted(&Admission::of(wanted, session.home()));
-    }
+    let job = |protocol| match !args.test && has_quick_loads() {
+        true => session.scaled_job(protocol, &plan),
+        false => job_of(protocol, &plan, Limits::default()),
+    };
+    let jobs = Vec::from_iter(wanted.into_iter().map(|protocol| (id_of(protocol), job(protocol))));
+    session.run_admitted(&Admission::of(jobs, session.home()));
 }
 
 pub(super) fn usage_error(error: &dyn std::fmt::Display) -> u8 {

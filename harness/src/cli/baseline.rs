@@ -6,7 +6,6 @@ use clap::Subcommand;
 use clap::builder::StringValueParser;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::output::{note, report_error, say};
-use consensus_bench_data::plan::PlannedRun;
 use consensus_bench_gate::gate::instructions::{InstructionsError, measure, measure_suite};
 use consensus_bench_gate::gate::source::workspace;
 use consensus_bench_gate::gate::{GateError, head_target};
@@ -87,12 +86,10 @@ pub(super) fn baseline(suite: &Suite, command: BaselineCommand) -> Result<u8, Fa
             }
         }
         BaselineCommand::Save { name, run } => {
-            let plans = store.plans(&run)?;
             for results in &store.load(&run)?.runs {
-                let saved =
-                    store.save_planned_baseline(&name, &PlannedRun { run: results, plans: &plans })?;
+                let saved = store.save_baseline(&name, results)?;
                 print_saved(&name, &saved);
-                let Some(first) = results.results.first() else { continue };
+                let Some(first) = results.rows.first() else { continue };
                 let lacks_program =
                     |why| format!("baseline `{name}`: the numbers are saved, but not the program: {why}");
                 let keep = |program: PathBuf| store.keep_program(&name, results, &saved, &program);
@@ -105,7 +102,7 @@ pub(super) fn baseline(suite: &Suite, command: BaselineCommand) -> Result<u8, Fa
         }
         BaselineCommand::Show { name } => {
             let rows: Vec<_> =
-                store.baseline_rows(&name)?.runs.into_iter().flat_map(|run| run.rows).collect();
+                store.load_baseline(&name)?.runs.into_iter().flat_map(|run| run.rows).collect();
             say!("{}", full_tables(&rows));
         }
         BaselineCommand::Promote { name } => {

@@ -5,19 +5,20 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::{Arg, Args};
-use consensus_bench_baseline::{RerunOptions, SideRows, USUAL_BUDGET, answer};
+use consensus_bench_baseline::{RecordedSide, RerunOptions, USUAL_BUDGET, answer};
 use consensus_bench_compare::{ExactChange, compare_rows_exact, other_settings, row_of};
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION, unless_interrupted};
 use consensus_bench_data::output::{note, say};
-use consensus_bench_data::plan::{Plans, RowOfRun};
+use consensus_bench_data::plan::Plans;
 use consensus_bench_data::results::Better;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::row::{Row, RowOfRun};
 use consensus_bench_data::store::{EXACT_BASELINE, ExactValues, Store, StoreError};
 use consensus_bench_gate::gate::Programs;
 use consensus_bench_gate::gate::output::OutputFormat;
 use consensus_bench_load::interrupt;
 use consensus_bench_run::run::Limits;
-use consensus_bench_run::suite::{Suite, job_of};
+use consensus_bench_run::settle::job_of;
+use consensus_bench_run::suite::Suite;
 use protocol_core::Operation;
 
 use super::failure::Failure;
@@ -191,7 +192,7 @@ impl Compare {
             let other = &self.a;
             return Err(Failure::usage(format!("name the committed counts first: `compare exact {other}`")));
         }
-        let (a, b) = (store.rows(&self.a)?.0, store.rows(&self.b)?.0);
+        let (a, b) = (store.locate(&self.a)?.0, store.locate(&self.b)?.0);
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will lose what was measured: {error}");
         }
@@ -199,7 +200,7 @@ impl Compare {
         let known = |name: &str| Some(suite.get(name).ok()?.protocol.descriptor());
         let how = RerunOptions { store: &store, known: &known, budget: self.budget()?, planted: self.plant };
         let sides = [(&a, &self.a), (&b, &self.b)]
-            .map(|(recorded, name)| SideRows { recorded, reference: Some(name) });
+            .map(|(recorded, name)| RecordedSide { recorded, reference: Some(name) });
         let mut answer =
             answer(sides, &[], &how, |text| note!("{text}"), |step| line.set_message(step.to_string()))?;
         line.finish_and_clear();
@@ -227,7 +228,7 @@ impl Compare {
     }
 
     fn compare_with_exact(&self, suite: &Suite, store: &Store) -> Result<u8, Failure> {
-        let (recorded, _) = store.rows(&self.b)?;
+        let (recorded, _) = store.locate(&self.b)?;
         let (committed, built_in) = (store.exact_baseline()?, Plans::of_profile("quick")?);
         let rows = recorded
             .rows()
@@ -277,15 +278,12 @@ fn difference_from_committed(
         return other_settings(row, &usual);
     }
     other_settings(row, &usual).or_else(|| {
-        let mut plan = built_in.all.iter().find(|plan| plan.scenario.name == row.scenario.name)?.clone();
+        let mut plan = built_in.all.iter().find(|plan| plan.name == row.plan.name)?.clone();
         // Counts of other seeds are committed too, in rows of their own.
-        plan.scenario.seed = row.scenario.seed;
+        plan.seed = row.plan.seed;
         // A protocol that does not support the scenario's cluster size runs with another size.
-        if let Some(job) = registration.map(|one| job_of(one, &plan, Limits::default())) {
-            (plan.scenario, plan.work) = (job.pair.scenario, job.work);
-        }
-        let mut expected = Row { work: plan.work, deployment: plan.deployment, ..row.clone() };
-        expected.scenario = plan.scenario;
+        let plan = registration.map_or(plan.clone(), |one| job_of(one, &plan, Limits::default()).plan);
+        let expected = Row { plan, ..row.clone() };
         Some(expected.task().difference(&row.task())?.to_string())
     })
 }

@@ -2,8 +2,8 @@
 
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::output::{say, with_own_command};
+use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::{ClusterQuorums, guarantee_in_words, quorums_in_words};
-use consensus_bench_data::scenario::Scenario;
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_table::labelled;
 use protocol_core::{Order, Settings};
@@ -18,7 +18,7 @@ pub(super) fn list(
     source: &Source,
     format: Format,
 ) -> Result<u8, Failure> {
-    let scenarios = Vec::from_iter(source.plans()?.all.into_iter().map(|plan| plan.scenario));
+    let scenarios = source.plans()?.all;
     let names = empty_if_all(protocols, |name| suite.get(name).is_ok());
     let named = suite.select(names)?;
     match format {
@@ -43,9 +43,9 @@ pub(super) fn list(
     Ok(EXIT_OK)
 }
 
-fn print_scenarios(scenarios: &[Scenario]) {
+fn print_scenarios(plans: &[Plan]) {
     say!("\nScenarios\n");
-    print_names(scenarios.iter().map(|one| (one.name.as_str(), one.about.as_str())));
+    print_names(plans.iter().map(|one| (one.name.as_str(), one.about.as_str())));
 }
 
 /// Prints names with their descriptions in two columns.
@@ -92,7 +92,7 @@ fn listed_quorums(registration: &Registration) -> Vec<ClusterQuorums> {
     ClusterQuorums::of(&protocol, &registration.settings, [3, 5].map(|replicas| protocol.size_for(replicas)))
 }
 
-fn list_json(suite: &Suite, scenarios: &[Scenario]) -> serde_json::Value {
+fn list_json(suite: &Suite, plans: &[Plan]) -> serde_json::Value {
     let protocols: Vec<_> = suite
         .all()
         .iter()
@@ -119,5 +119,5 @@ fn list_json(suite: &Suite, scenarios: &[Scenario]) -> serde_json::Value {
             })
         })
         .collect();
-    serde_json::json!({ "protocols": protocols, "scenarios": scenarios })
+    serde_json::json!({ "protocols": protocols, "scenarios": plans })
 }

@@ -10,12 +10,12 @@ use std::path::Path;
 use consensus_bench_data::named_manifests::{self, NamedManifest, Referent};
 use consensus_bench_gate::gate::as_typed;
 use consensus_bench_run::manifests::{self, read};
+use consensus_bench_run::place::start_again;
 use consensus_bench_run::suite::Suite;
 use protocol_program::Program;
 
 use super::failure::Failure;
 use super::step_line;
-use crate::place::start_again;
 
 /// The file name of the manifest in a folder.
 const MANIFEST_FILE: &str = "protocol.toml";

@@ -5,15 +5,18 @@ use std::path::PathBuf;
 
 use clap::builder::StringValueParser;
 use clap::{Args, ValueEnum};
-use consensus_bench_advise::advice::advise_rows;
-use consensus_bench_advise::trial::{Plan, pair_for_row, try_out};
+use consensus_bench_advise::advice::{advise, carry_over, rank};
+use consensus_bench_advise::code_advice;
+use consensus_bench_advise::kept_advice::{background_of, on_code, read, write};
+use consensus_bench_advise::text::{markdown, text};
+use consensus_bench_advise::trial::{TrialLength, job_of_row, try_out};
 use consensus_bench_command::ExitCode;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_UNSAFE};
+use consensus_bench_data::findings::{Background, CODE_RULES};
 use consensus_bench_data::machine;
 use consensus_bench_data::output::{note, say};
-use consensus_bench_data::plan::RunRows;
 use consensus_bench_data::results::{Advice, Outcome};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::row::{Row, Run};
 use consensus_bench_data::store::{Store, git_commit};
 use consensus_bench_load::interrupt;
 use consensus_bench_profile::ProfileFiles;
@@ -22,10 +25,6 @@ use consensus_bench_run::suite::Suite;
 use super::failure::Failure;
 use super::lists::Trimmed;
 use super::{step_line, store};
-use crate::advice::{
-    Background, CODE_RULES, background_of, carry_over, code_advice, markdown, on_code, rank, read, text,
-    write,
-};
 use crate::call::newest_runs;
 
 /// The maximum number of runs or profiles searched for a protocol's newest one.
@@ -97,7 +96,7 @@ impl Recommend {
         &self,
         suite: &Suite,
         store: &Store,
-        RunRows { run, rows }: &RunRows,
+        run @ Run { rows, .. }: &Run,
         folder: Option<PathBuf>,
         tried: &mut Result<(), Failure>,
     ) -> Result<Advice, Failure> {
@@ -106,7 +105,7 @@ impl Recommend {
             Some(folder) => background_of(folder, run, store),
             None => Background::default(),
         };
-        let mut advice = advise_rows(rows, known, &background);
+        let mut advice = advise(rows, known, &background);
         if let Some(folder) = &folder {
             advice.recommendations.extend(on_code(folder, run, store));
             rank(&mut advice.recommendations);
@@ -137,13 +136,14 @@ impl Recommend {
         let mut left = self.verify.unwrap_or(0);
         for index in 0..advice.recommendations.len() {
             let one = &advice.recommendations[index];
-            let measured =
-                |result: &&Row| (&result.protocol, &result.scenario.name) == (&one.protocol, &one.scenario);
+            let measured = |row: &&Row| (&row.protocol, &row.plan.name) == (&one.protocol, &one.scenario);
             let is_next = left > 0 && self.is_selected(&one.protocol);
-            let Some(result) = rows.iter().find(measured).filter(|_| is_next) else { continue };
-            let Some(pair) = pair_for_row(result, one.cell.as_ref(), suite) else { continue };
+            let Some(row) = rows.iter().find(measured).filter(|_| is_next) else { continue };
+            let Some(pair) = job_of_row(row, one.cell.as_ref(), suite, Default::default()) else {
+                continue;
+            };
             line.set_message(format!("trying {} on {}", one.rule, pair.id()));
-            let plan = Plan::of(&pair);
+            let plan = TrialLength::of(&pair);
             let mut one = one.clone();
             let was_tried = try_out(&mut one, pair, &plan, None);
             if interrupt::requested()
@@ -187,11 +187,7 @@ impl Recommend {
     }
 
     /// Calls [`runs`](Recommend::runs) for the requested or newest runs. Returns an empty list if only profiles exist.
-    fn runs_or_profiles(
-        &self,
-        suite: &Suite,
-        store: &Store,
-    ) -> Result<Vec<(RunRows, Option<PathBuf>)>, Failure> {
+    fn runs_or_profiles(&self, suite: &Suite, store: &Store) -> Result<Vec<(Run, Option<PathBuf>)>, Failure> {
         if self.run.is_some() {
             return self.runs(suite, store, self.run.iter().cloned().collect());
         }
@@ -208,11 +204,11 @@ impl Recommend {
             runs => runs?,
         };
         // A later profile shows that a failed protocol works again. Folder names sort by time.
-        for (RunRows { run, rows }, _) in &mut runs {
+        for (run, _) in &mut runs {
             let works_since =
                 |name: &String| profiles.iter().any(|(id, protocol)| protocol == name && *id > run.run_id);
-            rows.retain(|one| !(matches!(one.outcome, Outcome::Failed { .. }) && works_since(&one.protocol)));
-            run.results = rows.iter().map(|row| row.result.clone()).collect();
+            run.rows
+                .retain(|one| !(matches!(one.outcome, Outcome::Failed { .. }) && works_since(&one.protocol)));
         }
         Ok(runs)
     }
@@ -223,7 +219,7 @@ impl Recommend {
         let mut ids = newest_runs(store);
         let has = |id: &String, name: &String| {
             let runs = store.locate(id).map(|(found, _)| found.runs).unwrap_or_default();
-            runs.iter().flat_map(|run| &run.results).any(|one| one.protocol == *name)
+            runs.iter().flat_map(|run| &run.rows).any(|one| one.protocol == *name)
         };
         let folders = store.run_folders();
         let mut earlier = Vec::from_iter(
@@ -245,17 +241,17 @@ impl Recommend {
         suite: &Suite,
         store: &Store,
         named: Vec<String>,
-    ) -> Result<Vec<(RunRows, Option<PathBuf>)>, Failure> {
+    ) -> Result<Vec<(Run, Option<PathBuf>)>, Failure> {
         let mut runs = Vec::new();
         for run in &named {
-            let (found, folder) = store.rows(run).map_err(Failure::no_run)?;
-            let with_folder = |one: RunRows| {
-                let folder = folder.clone().or_else(|| store.folder_of(&one.run));
+            let (found, folder) = store.locate(run).map_err(Failure::no_run)?;
+            let with_folder = |one: Run| {
+                let folder = folder.clone().or_else(|| store.folder_of(&one));
                 (one, folder)
             };
             runs.extend(found.runs.into_iter().map(with_folder));
         }
-        let has = |run: &RunRows, name: &String| run.rows.iter().any(|one| one.protocol == *name);
+        let has = |run: &Run, name: &String| run.rows.iter().any(|one| one.protocol == *name);
         if let Some(absent) = self.protocol.iter().find(|name| !runs.iter().any(|(run, _)| has(run, name))) {
             suite.get(absent)?;
             let runs = named.join(", ");

@@ -9,13 +9,13 @@ use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::{note, say, with_own_command};
 use consensus_bench_load::interrupt;
+use consensus_bench_run::place::{Overheard, Unknown, overhear_all};
 use consensus_bench_run::suite::Suite;
 use consensus_bench_stats::zipf_exponent;
 use protocol_core::Operation;
 
 use super::age;
 use super::failure::Failure;
-use crate::place::{Overheard, Unknown, overhear_all};
 
 /// The maximum number of phases, which keeps the scenario readable.
 const MAX_PHASES: usize = 60;
@@ -162,10 +162,10 @@ fn format_scenario(all: &Overheard, summary: &str, again: &str) -> String {
 mod tests {
     use std::time::Duration;
 
-    use consensus_bench_data::scenario;
+    use consensus_bench_data::plan::Plans;
 
     use super::*;
-    use crate::place::Heard;
+    use consensus_bench_run::place::Heard;
 
     #[test]
     fn recorded_traffic_becomes_a_scenario_with_its_rates() {
@@ -194,11 +194,12 @@ mod tests {
             again.ends_with("--file load.toml --protocol etcd-registers --set read_percent=75 --set keys=8 --set keys_skew=0"),
             "{again}"
         );
-        let scenarios = scenario::parse(
+        let scenarios = Plans::parse(
             "load.toml",
             &format_scenario(&all, &(summary(&all) + &describe_skipped(&unknown)), &again),
         )
-        .unwrap();
+        .unwrap()
+        .all;
         assert!(
             format_scenario(&all, &describe_skipped(&unknown), "")
                 .contains("3 more could not be parsed and were skipped: 3 EVALSHA")
@@ -207,7 +208,7 @@ mod tests {
         assert_eq!((rates, scenarios[0].payload_bytes), (vec![100.0, 100.0, 1.0, 400.0], 101));
         let long = Overheard { per_second: vec![7; 100_000], ..Overheard::default() };
         assert!(
-            scenario::parse("load.toml", &format_scenario(&long, "", "")).unwrap()[0].phases.len()
+            Plans::parse("load.toml", &format_scenario(&long, "", "")).unwrap().all[0].phases.len()
                 <= MAX_PHASES
         );
     }

@@ -10,8 +10,6 @@ use clap::builder::StringValueParser;
 use consensus_bench_data::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::{note, printable, quoted, say};
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::plan::StoredWork;
 use consensus_bench_data::store::lock_file_of;
 use consensus_bench_data::topology;
 use consensus_bench_exchange::receipt::{Finding, Receipt, ReceiptRow};
@@ -53,7 +51,7 @@ impl Reproduce {
             .map_err(|error| Failure::tool(format!("can't create a temporary folder: {error}")))?;
         let jobs = claimed.rows.iter().map(|row| self.rebuild_job(&claimed, row, suite, folder.path()));
         let admission = self.admit(jobs.collect::<Result<_, _>>()?)?;
-        check_costs(&Vec::from_iter(admission.admitted.iter().map(|(_, job)| job.pair.clone())))?;
+        check_costs(&Vec::from_iter(admission.admitted.iter().map(|(_, job)| job.clone())))?;
         // Older receipts have rows for jobs that did not run.
         let is_admitted = |row: &ReceiptRow| admission.admitted.iter().any(|(id, _)| *id == row.id());
         claimed.rows.retain(|row| row.safety.submitted > 0 || is_admitted(row));
@@ -63,7 +61,7 @@ impl Reproduce {
         }
         let mut session = Session::start("reproduce", SessionOptions::default())?;
         session.run_admitted(&admission);
-        let mut found = Receipt::of_rows(session.results(), &session.rows());
+        let mut found = Receipt::of(session.current_run());
         let ended = session.finish();
         if interrupt::requested() {
             return Ok(ended);
@@ -139,14 +137,14 @@ impl Reproduce {
         suite: &Suite,
         folder: &Path,
     ) -> Result<Job, Failure> {
-        if !row.scenario.hooks.is_empty() {
+        if !row.plan.hooks.is_empty() {
             return Err(self.refusal("it has hooks, which `receipt` never writes; ask for the original"));
         }
-        let plan = Plan::from(row.scenario.clone());
-        let work = row.plan.as_ref().map_or(Some(plan.work.clone()), |stored| stored.under(&plan.scenario));
-        let mut work =
-            work.ok_or_else(|| self.refusal("a row's plan contradicts its scenario; ask for the original"))?;
-        for name in work.topologies_mut().into_iter().filter(|name| topology::built_in(name).is_err()) {
+        let mut plan = row.plan.clone();
+        if row.work.as_ref().is_some_and(|stored| !stored.restore(&mut plan)) {
+            return Err(self.refusal("a row's plan contradicts its scenario; ask for the original"));
+        }
+        for name in plan.work.topologies_mut().into_iter().filter(|name| topology::built_in(name).is_err()) {
             let kept = receipt.manifest.topologies.iter().enumerate().find(|(_, (known, _))| *known == name);
             let kept = kept.and_then(|(index, (_, topology))| Some((index, toml::to_string(topology).ok()?)));
             let (index, text) = kept.ok_or_else(|| {
@@ -156,8 +154,6 @@ impl Reproduce {
             write_atomically(&path, text.as_bytes())?;
             *name = path.display().to_string();
         }
-        let plan =
-            Plan { deployment: row.plan.as_ref().and_then(StoredWork::deployment), ..plan.with_work(work) };
         plan.check(&self.file.display().to_string())?;
         let one = suite.select(std::slice::from_ref(&row.protocol)).map_err(|error| {
             let made_by = receipt.manifest.command.first().and_then(|command| Path::new(command).file_name());
@@ -170,7 +166,7 @@ impl Reproduce {
             ))
         })?;
         let mut job = jobs_of(&one.with_settings(&row.settings)?, &[plan], Limits::default())?.remove(0);
-        job.pair.settings = row.settings.clone();
+        job.settings = row.settings.clone();
         Ok(job)
     }
 

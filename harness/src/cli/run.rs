@@ -12,7 +12,9 @@ use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Verbosity;
 use consensus_bench_model::calibration::check_costs;
 use consensus_bench_run::job::{Job, floor_of, jobs_of, suite_for};
-use consensus_bench_run::run::{Limits, MOST_GENERATORS, Pair};
+use consensus_bench_run::place::Place;
+use consensus_bench_run::run::{Limits, MOST_GENERATORS};
+use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::{Suite, SuiteError};
 use protocol_core::check_size;
 
@@ -21,7 +23,6 @@ use super::failure::Failure;
 use super::lists::{Trimmed, empty_if_all};
 use super::overrides::Overrides;
 use super::{Format, Source, age, help, live, settings};
-use crate::place::Place;
 use crate::session::{Baselines, Report, Session, SessionOptions};
 
 #[derive(Args)]
@@ -99,9 +100,9 @@ impl Run {
         let suite = settings::applied(suite, &self.protocol, self.settings_file.as_deref(), &self.settings)?;
         let plans = self.plans()?;
         let admission = admit(self.jobs(&suite, &plans)?)?;
-        let pairs: Vec<Pair> = admission.admitted.iter().map(|(_, job)| job.pair.clone()).collect();
-        self.overrides.check(&pairs)?;
-        check_costs(&pairs)?;
+        let jobs: Vec<Job> = admission.admitted.iter().map(|(_, job)| job.clone()).collect();
+        self.overrides.check(&jobs)?;
+        check_costs(&jobs)?;
         let options = self.session_options()?;
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will lose results: {error}");
@@ -119,12 +120,11 @@ impl Run {
         let knobs = Knob::ALL.into_iter().filter(|knob| knobs.is_some_and(|knobs| knobs.contains(knob)));
         let mut session =
             session.with_fail_on_regression(self.fail_on_regression).with_doubled_knobs(knobs.collect());
-        for plan in
-            plans.iter().filter(|plan| plan.placement.generators.is_some() && plan.scenario.phases.is_empty())
+        for plan in plans.iter().filter(|plan| plan.placement.generators.is_some() && plan.phases.is_empty())
         {
             note!(
                 "{}: it has no phases, so its load is sent by this process instead of by generators",
-                plan.scenario.name
+                plan.name
             );
         }
         if !self.quiet {
@@ -149,9 +149,12 @@ impl Run {
             jobs.extend(jobs_of(suite, std::slice::from_ref(plan), Limits::default())?);
             // The floor is added only when all protocols run. Users who name protocols can name the floor too.
             let is_all = empty_if_all(&self.protocol, |name| suite.get(name).is_ok()).is_empty();
-            jobs.extend(floor_of(suite, plan, Limits::default()).filter(|_| is_all));
+            jobs.extend(
+                floor_of(suite, plan).filter(|_| is_all).map(|floor| job_of(floor, plan, Limits::default())),
+            );
         }
-        let takes_hosts = |job: &Job| matches!(job.placement.place, Some(Place::Ssh | Place::Kubernetes));
+        let takes_hosts =
+            |job: &Job| matches!(job.plan.placement.place, Some(Place::Ssh | Place::Kubernetes));
         if plans.iter().any(|plan| plan.placement.hosts.is_some()) && !jobs.iter().any(takes_hosts) {
             return Err(Failure::usage(
                 "nothing runs on the hosts of `--hosts`: add `--place ssh`, or name protocols as in `raft-rs@ssh`",
@@ -189,7 +192,7 @@ impl Run {
     /// Returns the chosen scenarios with the command line's overrides applied.
     fn plans(&self) -> Result<Vec<Plan>, Failure> {
         let file = self.source.plans()?;
-        let is_known = |name: &str| file.all.iter().any(|plan| plan.scenario.name == name);
+        let is_known = |name: &str| file.all.iter().any(|plan| plan.name == name);
         let mut chosen = match empty_if_all(&self.scenario, is_known) {
             [] => file.take_all(),
             names => names.iter().map(|name| file.take(name)).collect::<Result<_, _>>()?,

@@ -2,9 +2,8 @@
 
 #[doc(hidden)]
 pub mod analysis {
-    pub use consensus_bench_data::analysis::{
-        Rounds, are_peers, compare_protocols, is_same_scenario, rankings, scalability,
-    };
+    pub use consensus_bench_data::analysis::{Rounds, scalability};
+    pub use consensus_bench_released::results::{are_peers, compare_protocols, is_same_scenario, rankings};
 }
 
 #[doc(hidden)]
@@ -28,9 +27,9 @@ pub mod exit {
 pub mod files {
     pub use consensus_bench_data::files::{
         Document, FileError, SAMPLE, Writing, file_name, has_no_reader, hold, hold_until_the_end,
-        is_standard_output, is_written_into, parse_results, read_results, remove_leftovers, write_atomically,
-        write_results,
+        is_standard_output, is_written_into, remove_leftovers, write_atomically,
     };
+    pub use consensus_bench_released::results::{parse_results, read_results, write_results};
 }
 
 #[doc(hidden)]
@@ -42,7 +41,8 @@ pub mod histogram_log {
 
 #[doc(hidden)]
 pub mod hooks {
-    pub use consensus_bench_run::hooks::{HookError, after, before};
+    pub use consensus_bench_released::pair::{after, before};
+    pub use consensus_bench_run::hooks::HookError;
 }
 
 #[doc(hidden)]
@@ -85,13 +85,13 @@ pub mod machine {
 
 #[doc(hidden)]
 pub mod measure {
+    pub use consensus_bench_released::pair::{conduct_of_phase, derived_metrics};
     pub use consensus_bench_run::measure::{
         ACHIEVED_AT_LEAST, Churn, DiskCycle, Dissemination, ExactRecord, FaultMarks, Latencies, LinkTimes,
-        Looks, OF, RUN_DELAY_AT_MOST, Steadiness, Succession, conduct, conduct_of_phase, derived_metrics,
-        disk_metrics, dissemination_metrics, disturbances, exact_metrics, fault_cycle, fault_metrics,
-        fault_metrics_of_scenario, generator_kept_up, growth_fits, growth_metrics, interval,
-        keep_one_timeline, latency_metrics, phase_metrics, read_metrics, succession_metrics,
-        virtual_disk_metrics, virtual_fault_metrics,
+        Looks, OF, RUN_DELAY_AT_MOST, Steadiness, Succession, conduct, disk_metrics, dissemination_metrics,
+        disturbances, exact_metrics, fault_cycle, fault_metrics, fault_metrics_of_scenario,
+        generator_kept_up, growth_fits, growth_metrics, interval, keep_one_timeline, latency_metrics,
+        phase_metrics, read_metrics, succession_metrics, virtual_disk_metrics, virtual_fault_metrics,
     };
 }
 
@@ -126,12 +126,12 @@ pub mod quantity {
 
 #[doc(hidden)]
 pub mod run {
+    pub use consensus_bench_released::pair::{Pair, complete, live_real, live_virtual};
     pub use consensus_bench_run::run::{
         Adapt, COUNTED_FUNCTION, ClosedStage, CountedCommits, CountedHeap, GeneratorPart, Limits,
-        LiveInterval, LiveLoad, Load, MOST_GENERATORS, Pair, RunError, Stage, Stopped, VirtualCluster,
-        VirtualOpenLoop, VirtualRecord, await_first_commit, bears_faults, complete, count_commits,
-        generators, live_real, live_virtual, simulate, simulation_spec, stoppable, time_limit,
-        use_generators,
+        LiveInterval, LiveLoad, Load, MOST_GENERATORS, RunError, Stage, Stopped, VirtualCluster,
+        VirtualOpenLoop, VirtualRecord, await_first_commit, bears_faults, count_commits, generators,
+        simulate, simulation_spec, stoppable, time_limit, use_generators,
     };
 }
 
@@ -170,19 +170,22 @@ pub mod stats {
 #[doc(hidden)]
 pub mod store {
     pub use consensus_bench_data::store::{
-        BaselineEntry, EXACT_BASELINE, ExactValues, NotSaved, Place, ProgramError, RESULTS_FILE, Recorded,
-        RunFolder, SaveReport, Store, StoreError, check_name, git_commit, lock_file_of, note_program,
-        reason_not_to_compare, row_of, write_stripped,
+        BaselineEntry, EXACT_BASELINE, ExactValues, NotSaved, Place, ProgramError, RESULTS_FILE, RunFolder,
+        SaveReport, StoreError, check_name, git_commit, lock_file_of, note_program, write_stripped,
     };
+    pub use consensus_bench_released::store::{Recorded, Store, reason_not_to_compare, row_of};
 }
 
 #[doc(hidden)]
 pub mod table {
+    pub use consensus_bench_released::table::{
+        Sheet, SheetLine, election_time_out, faults_not_measured, missing_numbers, resources_table,
+        response_notes, scalability_table, scenario_table, search_ended_by, sheet_of, sheet_of_rows,
+        sheet_table, sheets_of_rows, shows_numbers,
+    };
     pub use consensus_bench_table::{
-        Cell, DiskSights, NO_BREAK, QUEUEING_MARK, Sheet, SheetLine, Table, election_time_out, empty_table,
-        faults_not_measured, fit_terminal, held_back, labelled, legend, lines_of, markdown_text,
-        missing_numbers, ranking_table, resources_table, response_notes, scalability_table, scenario_table,
-        search_ended_by, sheet_of, sheet_of_rows, sheet_table, sheets_of_rows, shows_numbers, wrapped,
+        Cell, DiskSights, NO_BREAK, QUEUEING_MARK, Table, empty_table, fit_terminal, held_back, labelled,
+        legend, lines_of, markdown_text, ranking_table, wrapped,
     };
 
     pub mod advice {
@@ -198,7 +201,8 @@ pub mod table {
 
 #[doc(hidden)]
 pub mod threshold {
-    pub use consensus_bench_data::threshold::{ACHIEVED_AT_LEAST, Kept, RUN_DELAY_AT_MOST, kept};
+    pub use consensus_bench_data::threshold::{ACHIEVED_AT_LEAST, Kept, RUN_DELAY_AT_MOST};
+    pub use consensus_bench_released::results::kept;
 }
 
 #[doc(hidden)]

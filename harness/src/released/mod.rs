@@ -27,28 +27,29 @@ pub mod results {
         Knob, KnownMetric, Machine, Manifest, MemoryLevel, Metric, NO_OP, NotFitted, NotRanked, Number,
         NumberKind, OF, OF_FAULTS, OF_GROUPS, OF_PHASES, OF_PROGRAMS, OF_SIZES, OUTSIDE_STALLS, Outcome,
         PhaseResult, Place, Places, Qualified, Ranking, Ratio, Recommendation, RegisterCheck, ReplicaConduct,
-        Resource, ResourceSample, ResourceUse, RunResults, SCHEMA_VERSION, STALLED_SHARE, Safety, Sample,
-        Scalability, ScalabilityCell, ScenarioResult, SettingValues, Severity, Status, Symptom,
-        THROTTLED_SHARE, THROUGH_PIPE, ThroughputSummary, TimingUsed, UslFit, Verdict, Withheld, Writes,
-        guarantee_in_words, head_of, is_only_loss, left_out, may_leave_out, may_lose_writes, outside_or_all,
-        quorums_in_words, shown_as, verdict_of,
+        Resource, ResourceSample, ResourceUse, SCHEMA_VERSION, STALLED_SHARE, Safety, Sample, Scalability,
+        ScalabilityCell, SettingValues, Severity, Status, Symptom, THROTTLED_SHARE, THROUGH_PIPE,
+        ThroughputSummary, TimingUsed, UslFit, Verdict, Withheld, Writes, guarantee_in_words, head_of,
+        is_only_loss, left_out, may_leave_out, may_lose_writes, outside_or_all, quorums_in_words, shown_as,
     };
+    pub use consensus_bench_released::results::{RunResults, ScenarioResult, verdict_of};
 }
 
 /// Scenarios as plain data, which are parsed from TOML and validated before anything runs.
 pub mod scenario {
     pub use consensus_bench_data::scenario::{
         Arrivals, CostsConfig, DiskTrouble, ExactPlan, FaultConfig, FaultKind, FaultPlan, FaultTarget, Hooks,
-        KneeSearch, MOST_GENERATORS, Measure, NamedCosts, NetworkConfig, Phase, PhaseKind, Place,
-        PlannedFault, Procedure, Ramp, Scenario, ScenarioError, Series, StorageConfig, Sweep, Target,
-        TimingConfig, TransportKind, USUAL_SEED, VirtualFaultPlan, Where, WorkCosts, find, parse, profile,
-        read, read_with_place, use_profile, usual_profile,
+        KneeSearch, MOST_GENERATORS, NamedCosts, NetworkConfig, Phase, PhaseKind, Place, PlannedFault,
+        Procedure, Ramp, ScenarioError, Series, StorageConfig, Sweep, Target, TimingConfig, TransportKind,
+        USUAL_SEED, VirtualFaultPlan, Where, WorkCosts, use_profile, usual_profile,
+    };
+    pub use consensus_bench_released::scenario::{
+        Measure, Scenario, find, parse, profile, read, read_with_place,
     };
 }
 
 /// The registry: protocols by name, each with its configuration.
 pub mod suite {
-    pub use consensus_bench_run::suite::{
-        Microbenchmark, Primitive, Registration, Suite, SuiteError, job_of,
-    };
+    pub use consensus_bench_run::settle::job_of;
+    pub use consensus_bench_run::suite::{Microbenchmark, Primitive, Registration, Suite, SuiteError};
 }

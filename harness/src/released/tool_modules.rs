@@ -2,20 +2,23 @@
 
 #[doc(hidden)]
 pub mod advice {
-    pub use consensus_bench_advise::advice::{advise, carry_over, is_defect, rank};
+    pub use consensus_bench_advise::advice::{carry_over, is_defect, rank};
     pub use consensus_bench_advise::explain::{page, pages};
-    pub use consensus_bench_advise::kept_advice::{ADVICE_FILE, background_of, on_code, read, write};
+    pub use consensus_bench_advise::kept_advice::{ADVICE_FILE, read, write};
     pub use consensus_bench_advise::text::{markdown, text};
-    pub use consensus_bench_advise::trial::{goal_of, pair_of, verify};
+    pub use consensus_bench_advise::trial::goal_of;
     pub use consensus_bench_data::findings::{
         Background, CODE_RULES, CONNECTIONS, DISK_RULES, Facts, Finding, GENERATOR_LIMITED, Knob, NOT_SERVED,
-        PROXY, Places, RULES, Rule, UNBATCHED, bottlenecks, find,
+        PROXY, Places, RULES, Rule, UNBATCHED, find,
     };
+    pub use consensus_bench_released::advice::advise;
+    pub use consensus_bench_released::advice::{background_of, on_code};
+    pub use consensus_bench_released::results::bottlenecks;
+    pub use consensus_bench_released::trial::{pair_of, verify};
 
     pub mod code_advice {
-        pub use consensus_bench_advise::code_advice::{
-            WORTH_A_LOOK, in_a_line, of_newest, of_profile, source,
-        };
+        pub use consensus_bench_advise::code_advice::{WORTH_A_LOOK, of_profile, source};
+        pub use consensus_bench_released::advice::{in_a_line, of_newest};
     }
 }
 
@@ -23,27 +26,33 @@ pub mod advice {
 pub mod calibration {
     pub use consensus_bench_model::calibration::{
         COSTS_FILE, Calibration, CalibrationError, CostModel, Design, FittedCell, MachineTimes,
-        ProtocolCosts, SCHEMA_VERSION, WorkCosts, check_costs, costs_path, fit, is_not_simulated, make_room,
-        measure_flushes, measure_machine, measure_primitive, measure_protocol, measure_rare_flushes,
-        of_this_machine, parse, read, read_for, reason_to_replace, slowness, whole_costs, within, write,
+        ProtocolCosts, SCHEMA_VERSION, WorkCosts, fit, is_not_simulated, make_room, measure_flushes,
+        measure_machine, measure_primitive, measure_protocol, measure_rare_flushes, of_this_machine, parse,
+        read, read_for, reason_to_replace, slowness, whole_costs, within, write,
     };
+    pub use consensus_bench_released::pair::check_costs;
+    pub use consensus_bench_released::store::costs_path;
 }
 
 #[doc(hidden)]
 pub mod compare {
     pub use consensus_bench_compare::{
         Change, ComparedMetric, ComparedRow, Comparison, ExactChange, ExactComparison, ExactValues,
-        JudgedComparison, RanMetric, RanRow, Reading, RefusedRow, Row, SettingDifference, Verdict, compare,
-        compare_exact, compare_run_exact, paired_rows, row_of, same_scenario,
+        JudgedComparison, RanMetric, RanRow, Reading, RefusedRow, SettingDifference, Verdict, compare_exact,
     };
+    pub use consensus_bench_released::compare::{
+        Row, compare, compare_run_exact, paired_rows, same_scenario,
+    };
+    pub use consensus_bench_released::store::row_of;
 }
 
 #[doc(hidden)]
 pub mod expectation {
     pub use consensus_bench_model::expectation::{
-        Expected, HostSurvey, OUTAGE_WITHIN, RATE_WITHIN, Survey, Times, against, expected, keep,
-        longest_flush, outage_of_stall,
+        Expected, HostSurvey, OUTAGE_WITHIN, RATE_WITHIN, Survey, Times, expected, keep, longest_flush,
+        outage_of_stall,
     };
+    pub use consensus_bench_released::model::against;
 }
 
 #[doc(hidden)]
@@ -58,18 +67,22 @@ pub mod explore {
 #[doc(hidden)]
 pub mod export {
     pub use consensus_bench_exchange::export::{
-        Export, ExportError, ExportedFile, Remark, ToolFormat, escaped, export,
+        Export, ExportError, ExportedFile, Remark, ToolFormat, escaped,
     };
+    pub use consensus_bench_released::exchange::export;
 }
 
 #[doc(hidden)]
 pub mod gate {
     pub use consensus_bench_gate::gate::{
-        CLIENTS, Conformance, Counted, FailedTest, GateError, GateOptions, Known, Library, PAIRED_METRICS,
+        CLIENTS, Conformance, FailedTest, GateError, GateOptions, Known, Library, PAIRED_METRICS,
         PROOF_SCHEMA_VERSION, Patch, PatchError, ProgramComparison as Contest, Programs, Proof, ProofVerdict,
-        ProveError, ProveOptions, Reference, SCHEDULES, as_typed, blocked_unmeasured, count, false_verdicts,
-        head_target, judge_counts, judge_programs as judge_contest, judge_safety, judge_targets,
-        judge_values, prove, row, run_gate, run_named_pair, run_pair, scenarios_of,
+        ProveError, ProveOptions, Reference, SCHEDULES, as_typed, blocked_unmeasured,
+        judge_programs as judge_contest, judge_safety, judge_values, row,
+    };
+    pub use consensus_bench_released::gate::{
+        Counted, count, false_verdicts, head_target, judge_counts, judge_targets, prove, run_gate,
+        run_named_pair, run_pair, scenarios_of,
     };
 
     pub mod instructions {
@@ -101,18 +114,21 @@ pub mod gate {
     }
 
     pub mod source {
-        pub use consensus_bench_gate::gate::source::{Repository, SourceError, Worktree, workspace};
+        pub use consensus_bench_gate::gate::source::{Repository, SourceError, Worktree};
+        pub use consensus_bench_released::gate::workspace;
     }
 }
 
 #[doc(hidden)]
 pub mod history {
     pub use consensus_bench_history::{
-        AllSeries, Change, DEFAULT_NAMESPACE, DEFAULT_RETENTION, DEFAULT_SIGNIFICANCE, Direction, Entry,
-        EntryId, ExportFormat, Filter, History, HistoryError, KEEP_FOR_VARIABLE, MOST_OBSERVATIONS,
-        NAMESPACE_VARIABLE, Observation, Point, Prune, Pruned, Retention, Series, SeriesOptions, Summary,
-        TRIAL_RETENTION, Trend, Trends, TrialConditions, TrialEntry, before, check_namespace, metrics_of,
-        now_unix_ms, timestamp,
+        Change, DEFAULT_NAMESPACE, DEFAULT_RETENTION, DEFAULT_SIGNIFICANCE, Direction, EntryId, ExportFormat,
+        Filter, HistoryError, KEEP_FOR_VARIABLE, MOST_OBSERVATIONS, NAMESPACE_VARIABLE, Observation, Point,
+        Prune, Pruned, Retention, SeriesOptions, Summary, TRIAL_RETENTION, TrialConditions, TrialEntry,
+        before, check_namespace, now_unix_ms, timestamp,
+    };
+    pub use consensus_bench_released::history::{
+        AllSeries, Entry, History, Series, Trend, Trends, metrics_of,
     };
 }
 
@@ -136,9 +152,8 @@ pub mod model {
     }
 
     pub mod cells {
-        pub use consensus_bench_model::model::cells::{
-            Cell, Load, Measured, Surroundings, cells, falls_behind,
-        };
+        pub use consensus_bench_model::model::cells::{Cell, Load, Measured, Surroundings, falls_behind};
+        pub use consensus_bench_released::model::cells;
     }
 
     pub mod closed {
@@ -171,9 +186,7 @@ pub mod model {
 
 #[doc(hidden)]
 pub mod pair {
-    pub use consensus_bench_baseline::{
-        RecordedSide as Side, RerunOptions as Rematch, USUAL_BUDGET, compare_side_by_side, why_not_judged,
-    };
+    pub use consensus_bench_baseline::USUAL_BUDGET;
     pub use consensus_bench_gate::noise::{
         BenchNoise, DetectedEffect, NOISE_FILE, NOISE_SCHEMA_VERSION, Noise, NoiseError, Study, StudyPlan,
         study_of,
@@ -184,6 +197,7 @@ pub mod pair {
         burn_ns, calibrate_commits, cost_of, cpu_per_commit_ns, is_quiet, judge, judge_all, measure_block,
         order, pairs_of, run_round, shift_of, suspicious,
     };
+    pub use consensus_bench_released::gate::{Rematch, Side, compare_side_by_side, why_not_judged};
 }
 
 #[doc(hidden)]
@@ -195,14 +209,16 @@ pub mod profile {
         Origin, PLACES_FILE, PROFILE_FOLDER, PROFILE_SCHEMA_VERSION, PhaseWait, Places, ProfileError,
         ProfileFiles, Profiled, ProfiledLoad, RuntimeUse, Sampled, Samples, Sampling, SamplingError,
         SamplingFacts, SeenCauses, SeenHeap, Sensitivity, Share, Size, Stack, TakenProfile, Waits,
-        WatchedLoad, Work, allocations_of, allocations_text, attribute, attribution_text, difference,
-        difference_text, over_floor, profile_text, profiles_of, run_load, take_profile, watch_load,
+        WatchedLoad, Work, allocations_text, attribute, attribution_text, difference, difference_text,
+        over_floor, profile_text,
+    };
+    pub use consensus_bench_released::profile::{
+        allocations_of, profiles_of, run_load, take_profile, watch_load,
     };
 
     pub mod code_advice {
-        pub use consensus_bench_advise::code_advice::{
-            WORTH_A_LOOK, in_a_line, of_newest, of_profile, source,
-        };
+        pub use consensus_bench_advise::code_advice::{WORTH_A_LOOK, of_profile, source};
+        pub use consensus_bench_released::advice::{in_a_line, of_newest};
     }
 }
 
@@ -217,9 +233,10 @@ pub mod quorum_choice {
 #[doc(hidden)]
 pub mod receipt {
     pub use consensus_bench_exchange::receipt::{
-        Bounded, Checked, Compared, Comparison, Expectation, Finding, Holds, Kind, MACHINE_MARGIN, Receipt,
-        ReceiptRow, TIME_MARGIN, TRAFFIC_MARGIN, Tally, Value, digest,
+        Bounded, Checked, Compared, Comparison, Expectation, Finding, Holds, Kind, MACHINE_MARGIN,
+        TIME_MARGIN, TRAFFIC_MARGIN, Tally, Value, digest,
     };
+    pub use consensus_bench_released::exchange::{Receipt, ReceiptRow};
 }
 
 #[doc(hidden)]
@@ -227,11 +244,11 @@ pub mod report {
     pub use consensus_bench_report::report::DEFAULT_FILE;
 
     pub mod brief {
-        pub use consensus_bench_report::released::brief_tables;
+        pub use consensus_bench_released::report::brief_tables;
     }
 
     pub mod charts {
-        pub use consensus_bench_report::released::cards;
+        pub use consensus_bench_released::report::cards;
         pub use consensus_bench_report::report::charts::{Card, ChartData, MOST_POINTS, View, draw};
 
         pub mod axes {
@@ -257,7 +274,7 @@ pub mod report {
     }
 
     pub mod data {
-        pub use consensus_bench_report::released::{files, json};
+        pub use consensus_bench_released::report::{files, json};
     }
 
     pub mod identity {
@@ -267,25 +284,25 @@ pub mod report {
     }
 
     pub mod material {
-        pub use consensus_bench_report::released::{Material, Rows};
+        pub use consensus_bench_released::report::{Material, Rows};
         pub use consensus_bench_report::report::material::{Percentiles, RunProfile, TRENDS_OF};
     }
 
     pub mod page {
-        pub use consensus_bench_report::released::{compare_page, page};
+        pub use consensus_bench_released::report::{compare_page, page};
         pub use consensus_bench_report::report::page::MOST_BYTES;
     }
 
     pub mod story {
-        pub use consensus_bench_report::released::{families, is_rising, shown, step_in_words};
+        pub use consensus_bench_released::report::{Family, family_table};
+        pub use consensus_bench_released::report::{families, is_rising, shown, step_in_words};
         pub use consensus_bench_report::report::story::{
-            Board, Cell, Column, Family, Group, Held, Matrix, ProtocolStory, Row, Story, Targets,
-            family_table, ordinal,
+            Board, BoardRow as Row, Cell, Column, Group, Held, Matrix, ProtocolStory, Story, Targets, ordinal,
         };
     }
 
     pub mod terminal {
-        pub use consensus_bench_report::released::{is_by_family, summary};
+        pub use consensus_bench_released::report::{is_by_family, summary};
         pub use consensus_bench_report::report::terminal::{colours, sparkline};
     }
 }
@@ -293,9 +310,11 @@ pub mod report {
 #[doc(hidden)]
 pub mod trial {
     pub use consensus_bench_advise::trial::{
-        Goal, LoadKind, NOMINAL, P99Target, Plan, Sample, SettingValues, SideBySide, TargetError, Trial,
-        TrialError, TwinCosts, Verdict, goal_of, open_loop, pair_of, side_by_side, simulation_of, twin,
-        verify,
+        Goal, LoadKind, NOMINAL, P99Target, Sample, SettingValues, SideBySide, TargetError, TrialError,
+        TrialLength as Plan, Verdict, goal_of,
+    };
+    pub use consensus_bench_released::trial::{
+        Trial, TwinCosts, open_loop, pair_of, side_by_side, simulation_of, twin, verify,
     };
 }
 
@@ -303,14 +322,15 @@ pub mod trial {
 pub mod tune {
     pub use consensus_bench_advise::tune::{
         Changed, Dimension, Finalist, LiveOptions, LiveRun, Proposal, SearchClock, Searched, Space,
-        SpaceError, Tried, TuneError, TuneOptions, Tuning, conditions, live, search, simulated, this_program,
-        tune,
+        SpaceError, Tried, TuneError, TuneOptions, Tuning, this_program,
     };
+    pub use consensus_bench_released::trial::{conditions, live, search, simulated, tune};
 }
 
 #[doc(hidden)]
 pub mod validate {
     pub use consensus_bench_model::validate::{
-        Comparison, Effort, Load, LoadKind, Quantity, Validation, loads, markdown, text, validate,
+        Comparison, Effort, LoadKind, Quantity, Validation, markdown, text,
     };
+    pub use consensus_bench_released::model::{Load, loads, validate};
 }

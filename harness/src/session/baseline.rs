@@ -2,7 +2,7 @@
 //! running both.
 
 use consensus_bench_baseline::{
-    OVERVIEW_BUDGET, RerunOptions, SideRows, USUAL_BUDGET, answer, reason_unusable, reason_work_is_not_judged,
+    OVERVIEW_BUDGET, RecordedSide, RerunOptions, USUAL_BUDGET, answer, reason_unusable, why_not_judged,
 };
 use consensus_bench_command::step_line;
 use consensus_bench_compare::answer::Answer;
@@ -10,8 +10,8 @@ use consensus_bench_compare::{Verdict, compare_rows};
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_UNSAFE, EXIT_USAGE, record_violation};
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::{note, say};
-use consensus_bench_data::plan::{RecordedRows, RunRows};
 use consensus_bench_data::row::Row;
+use consensus_bench_data::store::Recorded;
 use consensus_bench_report::report::page::answer_page;
 use consensus_bench_run::job::Job;
 use consensus_bench_run::suite::Suite;
@@ -51,15 +51,13 @@ impl Session {
     pub(super) fn check_against_baseline(&mut self, jobs: &[(String, Job)]) -> bool {
         let Some(baseline) = self.baseline.as_ref().filter(|_| !self.is_overview()) else { return true };
         let is_run = |row: &Row| {
-            jobs.iter()
-                .any(|(_, job)| job.pair.scenario.name == row.scenario.name && job.pair.name == row.protocol)
+            jobs.iter().any(|(_, job)| job.plan.name == row.plan.name && job.name == row.protocol)
         };
         if let Some(why) = reason_unusable(&self.store, baseline, is_run) {
             note!("baseline `{}`: timings will get no verdict: {why}", baseline.name);
         }
-        let all = jobs.iter().map(|(_, job)| (&job.pair.scenario, &job.work));
-        let mut unjudged: Vec<_> =
-            all.filter_map(|(one, work)| Some((&one.name, reason_work_is_not_judged(one, work)?))).collect();
+        let all = jobs.iter().map(|(_, job)| &job.plan);
+        let mut unjudged: Vec<_> = all.filter_map(|one| Some((&one.name, why_not_judged(one)?))).collect();
         unjudged.dedup();
         for (name, why) in unjudged {
             if self.fails_on_regression && self.options.call.is_none() {
@@ -81,13 +79,13 @@ impl Session {
         }
     }
 
-    fn compare_with(&mut self, baseline: &RecordedRows) {
+    fn compare_with(&mut self, baseline: &Recorded) {
         let deferred = self.overview.as_ref().map(|overview| overview.deferred.clone()).unwrap_or_default();
-        let mut run = RunRows::new(self.results.clone(), &self.plans);
+        let mut run = self.results.clone();
         // An overview that is also saved has rows for the deferred scenarios. Drop them, because the comparison judges
         // those scenarios by blocks.
-        run.rows.retain(|row| deferred.iter().all(|one| one.scenario != row.scenario.name));
-        let now = RecordedRows { name: "this run".into(), runs: vec![run] };
+        run.rows.retain(|row| deferred.iter().all(|one| one.scenario != row.plan.name));
+        let now = Recorded { name: "this run".into(), runs: vec![run] };
         // The overview reports rows that the baseline lacks in its answer instead.
         let needs_a_row = !(self.options.baselines.lenient || self.is_overview());
         if needs_a_row && compare_rows(baseline, &now).rows.is_empty() {
@@ -101,8 +99,8 @@ impl Session {
         let budget = if deferred.is_empty() { USUAL_BUDGET } else { OVERVIEW_BUDGET };
         let how = RerunOptions { store: &self.store, known: &known, budget, planted: None };
         let sides = [
-            SideRows { recorded: baseline, reference: Some(&baseline.name) },
-            SideRows { recorded: &now, reference: None },
+            RecordedSide { recorded: baseline, reference: Some(&baseline.name) },
+            RecordedSide { recorded: &now, reference: None },
         ];
         let line = step_line();
         let found =
@@ -151,7 +149,7 @@ impl Session {
     }
 
     fn save(&mut self, name: &str) {
-        let report = match self.store.save_planned_baseline(name, &self.planned()) {
+        let report = match self.store.save_baseline(name, &self.results) {
             Ok(report) => report,
             Err(error) => return self.failed("save-baseline", &error.to_string()),
         };

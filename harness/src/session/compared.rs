@@ -23,7 +23,7 @@ impl Session {
         if !self.check_against_baseline(jobs) {
             return;
         }
-        for of_scenario in jobs.chunk_by(|(_, a), (_, b)| a.pair.scenario.name == b.pair.scenario.name) {
+        for of_scenario in jobs.chunk_by(|(_, a), (_, b)| a.plan.name == b.plan.name) {
             if self.is_over() {
                 break;
             }
@@ -53,7 +53,7 @@ impl Session {
         run: impl FnOnce(&[(String, Job)], &Path, &Progress) -> Vec<(usize, Row)>,
     ) {
         let Some((_, first)) = jobs.first() else { return };
-        let name = &first.pair.scenario.name;
+        let name = &first.plan.name;
         let folder = match self.folder() {
             Ok(folder) => folder,
             Err(error) => return self.failed(name, &error.to_string()),
@@ -75,7 +75,7 @@ impl Session {
 /// excludes its run delay. Jobs with hooks expect to run alone.
 fn can_run_in_parallel(jobs: &[(String, Job)]) -> bool {
     let fits =
-        |job: &Job| (job.work.is_virtual() || job.has_simulated_life()) && job.pair.scenario.hooks.is_empty();
+        |job: &Job| (job.plan.work.is_virtual() || job.has_simulated_life()) && job.plan.hooks.is_empty();
     jobs.len() > 1 && jobs.iter().all(|(_, job)| fits(job))
 }
 

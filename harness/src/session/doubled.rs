@@ -1,7 +1,8 @@
 //! Runs every row again with the benchmark's knobs doubled, and reports which numbers changed with them.
 
 use consensus_bench_data::output::{printable, say};
-use consensus_bench_data::results::{FOLLOWS_MARK, Knob, Metric, Number, ScenarioResult};
+use consensus_bench_data::results::{FOLLOWS_MARK, Knob, Metric, Number};
+use consensus_bench_data::row::Row;
 use consensus_bench_data::store::RunFolder;
 use consensus_bench_load::progress::{Line, Progress};
 use consensus_bench_model::doubling::mark_knob_dependent_metrics;
@@ -21,25 +22,19 @@ impl Session {
 
     /// Marks the numbers of a result that change when a knob is doubled. If a doubled run fails, the whole run fails,
     /// because the row's numbers would otherwise appear to have been checked.
-    pub(super) fn run_doubled(
-        &mut self,
-        id: &str,
-        job: &Job,
-        folder: &RunFolder,
-        result: &mut ScenarioResult,
-    ) {
-        if self.knobs.is_empty() || !(shows_numbers(result) || result.commands_lost().is_some()) {
+    pub(super) fn run_doubled(&mut self, id: &str, job: &Job, folder: &RunFolder, row: &mut Row) {
+        if self.knobs.is_empty() || !(shows_numbers(row) || row.commands_lost().is_some()) {
             return;
         }
         let progress = Progress::default();
         let line = Line::show(&format!("{id}, doubled"), &progress, self.options.verbosity);
-        let found = mark_knob_dependent_metrics(job, result, &self.knobs, (&folder.path, &progress));
+        let found = mark_knob_dependent_metrics(job, row, &self.knobs, (&folder.path, &progress));
         drop(line);
         for (knob, why) in &found.failed {
             self.failed(id, &format!("with {} doubled: {why}", knob.in_words()));
         }
         if found.failed.is_empty() && !self.is_over() {
-            self.plans.note_doubled(result, found.tried);
+            row.doubled = Some(found.tried);
         }
     }
 
@@ -49,10 +44,10 @@ impl Session {
             return;
         }
         say!("\nWith each benchmark parameter doubled ({FOLLOWS_MARK} marks a result that changed with it):");
-        for result in &self.results.results {
+        for result in &self.results.rows {
             let mut lines =
                 Vec::from_iter(self.knobs.iter().filter_map(|&knob| self.describe_changes(result, knob)));
-            match self.plans.doubled_in(result) {
+            match result.doubled.as_deref() {
                 None => lines.push("not checked with every knob".into()),
                 Some([]) => lines.push("its scenario has none of these knobs".into()),
                 Some(tried) if lines.is_empty() => {
@@ -61,20 +56,20 @@ impl Session {
                 }
                 Some(_) => {}
             }
-            let label = printable(&format!("  {}/{}: ", result.scenario.name, result.protocol));
+            let label = printable(&format!("  {}/{}: ", result.plan.name, result.protocol));
             lines.iter().for_each(|line| say!("{}", labelled(&label, line)));
         }
     }
 
-    fn describe_changes(&self, result: &ScenarioResult, knob: Knob) -> Option<String> {
+    fn describe_changes(&self, row: &Row, knob: Knob) -> Option<String> {
         let change = |doubled: &Metric| {
             let (name, _) = Knob::in_name(&doubled.name).filter(|(_, of)| *of == knob)?;
-            let own = result.headline(name).map(|metric| metric.value);
-            let value = own.or(result.commands_lost().map(|lost| lost as f64))?;
+            let own = row.headline(name).map(|metric| metric.value);
+            let value = own.or(row.commands_lost().map(|lost| lost as f64))?;
             let shown = |value| Number::of(&Metric { value, n: 0, ..doubled.clone() }).value_text();
             Some(format!("{name} {} → {}", shown(value), shown(doubled.value)))
         };
-        let mut changes = Vec::from_iter(result.metrics.iter().filter_map(change));
+        let mut changes = Vec::from_iter(row.metrics.iter().filter_map(change));
         let more = if self.details { 0 } else { changes.len().saturating_sub(MAX_LISTED_CHANGES) };
         changes.truncate(changes.len() - more);
         let more = if more > 0 { format!(" and {more} more (--verbose lists them)") } else { String::new() };

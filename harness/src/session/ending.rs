@@ -2,10 +2,11 @@
 
 use std::path::PathBuf;
 
-use consensus_bench_advise::advice::advise_rows;
+use consensus_bench_advise::advice::advise;
+use consensus_bench_advise::{code_advice, kept_advice};
 use consensus_bench_data::files::write_atomically;
+use consensus_bench_data::findings::Background;
 use consensus_bench_data::output::say;
-use consensus_bench_data::plan::RunRows;
 use consensus_bench_data::results::{NO_OP, Outcome, THROUGH_PIPE};
 use consensus_bench_data::store::{RunFolder, StoreError};
 use consensus_bench_model::expectation::against;
@@ -13,19 +14,18 @@ use consensus_bench_report::report::brief::tables_with_new_notes;
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::page::page;
 use consensus_bench_report::report::{DEFAULT_FILE, terminal};
+use consensus_bench_run::place::are_servers;
 use consensus_bench_run::subject::single_load_refusal;
-use consensus_bench_table::{full_tables, ranking_table, read_notes, results_of};
+use consensus_bench_table::{full_tables, ranking_table, read_notes};
 
 use super::{Report, Session};
-use crate::advice::{self, Background, code_advice};
-use crate::place::are_servers;
 
 impl Session {
     /// Prints the results.
     pub(super) fn show(&mut self, folder: &RunFolder) {
         match self.options.report {
             Report::Tables if self.details => {
-                say!("\n{}", full_tables(&self.rows()));
+                say!("\n{}", full_tables(self.rows()));
                 let ranking = self.results.analysis.as_ref().map(ranking_table).unwrap_or_default();
                 if !ranking.is_empty() {
                     say!("\n{ranking}");
@@ -33,7 +33,7 @@ impl Session {
                 say!("results: {}", folder.path.display());
             }
             Report::Tables => self.show_new_rows(),
-            Report::Json => match serde_json::to_string_pretty(&self.planned()) {
+            Report::Json => match serde_json::to_string_pretty(&self.results) {
                 Ok(json) => say!("{json}"),
                 Err(error) => self.failed("results as JSON", &error.to_string()),
             },
@@ -49,13 +49,13 @@ impl Session {
         if self.details || self.only_compares() || self.options.report != Report::Tables {
             return;
         }
-        let rows = self.rows().split_off(self.shown_rows);
+        let rows = self.rows()[self.shown_rows..].to_vec();
         self.shown_rows += rows.len();
         let mut rows = Vec::from_iter(&rows);
         if let Some(overview) = &self.overview {
-            rows.retain(|row| !overview.summarised.contains(&row.scenario.name.as_str()));
+            rows.retain(|row| !overview.summarised.contains(&row.plan.name.as_str()));
             // The overview's summary prints these notes, so mark them as already printed.
-            self.printed_notes.extend(read_notes(&results_of(&rows)));
+            self.printed_notes.extend(read_notes(&rows));
         }
         if !rows.is_empty() {
             // Under `cargo bench` no blank line is needed, because cargo has just printed the target's name.
@@ -67,8 +67,8 @@ impl Session {
     /// Writes the advice beside the results, where the HTML report reads it. The run has no profile yet at this point.
     pub(super) fn write_advice(&mut self, folder: &RunFolder) {
         let known = |name: &str| self.descriptors.get(name).cloned();
-        let advice = advise_rows(&self.rows(), known, &Background::default());
-        if let Err(error) = advice::write(&folder.path, &advice) {
+        let advice = advise(self.rows(), known, &Background::default());
+        if let Err(error) = kept_advice::write(&folder.path, &advice) {
             self.failed("advice", &error.to_string());
         }
     }
@@ -77,8 +77,7 @@ impl Session {
     /// run's material and the path of the combined report, or of the run's own if there is none. If a report can't be
     /// written, the run fails but keeps its other outputs.
     pub(super) fn write_reports(&mut self, folder: &RunFolder) -> Option<(Material, PathBuf)> {
-        let material =
-            Material::of_run(&self.store, RunRows::new(self.results.clone(), &self.plans), &folder.path);
+        let material = Material::of_run(&self.store, self.results.clone(), &folder.path);
         let path = folder.path.join(DEFAULT_FILE);
         if let Err(error) = write_atomically(&path, page(&material).as_bytes()) {
             self.failed("report", &error.to_string());
@@ -115,7 +114,7 @@ impl Session {
             material = self.with_measured_advice(material, &path);
         }
         say!("\n{}", terminal::summary(&material, terminal::colours()));
-        for line in against(&self.store.home, &self.results.results) {
+        for line in against(&self.store.home, &self.results.rows) {
             say!("{line}");
         }
         if !terminal::is_by_family(&material) {
@@ -128,14 +127,16 @@ impl Session {
     /// profiled.
     fn print_code_advice(&self) {
         let manifest = &self.results.manifest;
-        let rows = self.plans.rows(&self.results);
+        let rows = self.rows();
         let measured: Vec<(&str, &str)> = rows
             .iter()
-            .filter(|one| !one.work.is_virtual() && single_load_refusal(&one.work, "a profile").is_none())
-            .filter(|one| one.placement.place.is_none() && one.protocol != NO_OP)
+            .filter(|one| {
+                !one.plan.work.is_virtual() && single_load_refusal(&one.plan.work, "a profile").is_none()
+            })
+            .filter(|one| one.plan.placement.place.is_none() && one.protocol != NO_OP)
             .filter(|one| one.outcome == Outcome::Completed && one.metric(THROUGH_PIPE).is_none())
             .filter(|one| self.descriptors.get(&one.protocol).is_some_and(|of| !are_servers(of)))
-            .map(|one| (one.scenario.name.as_str(), one.protocol.as_str()))
+            .map(|one| (one.plan.name.as_str(), one.protocol.as_str()))
             .collect();
         let build = (manifest.commit.as_deref(), manifest.machine.fingerprint.as_str());
         if let Some(line) = code_advice::in_a_line(&self.store, build, &measured) {

@@ -11,8 +11,8 @@ use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::plan::Plan;
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::page::page;
-use consensus_bench_run::job::job_of;
 use consensus_bench_run::run::Limits;
+use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::Suite;
 
 use super::Session;
@@ -65,11 +65,8 @@ impl Session {
         let is_judged_by_blocks = self.has_baseline && !plan.work.is_virtual();
         let Some(overview) = self.overview.as_mut().filter(|_| is_judged_by_blocks) else { return false };
         let jobs = suite.all().iter().map(|protocol| job_of(protocol, plan, Limits::default()));
-        let protocols =
-            jobs.filter(|job| job.refusal().is_none()).map(|job| (job.pair.name, job.pair.settings));
-        overview
-            .deferred
-            .push(Deferred { scenario: plan.scenario.name.clone(), protocols: protocols.collect() });
+        let protocols = jobs.filter(|job| job.refusal().is_none()).map(|job| (job.name, job.settings));
+        overview.deferred.push(Deferred { scenario: plan.name.clone(), protocols: protocols.collect() });
         self.only_compares()
     }
 

@@ -3,10 +3,13 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use consensus_bench_advise::trial::pair_of;
-use consensus_bench_data::plan::{RunRows, Work};
-use consensus_bench_data::results::{Outcome, RunResults, ScenarioResult};
-use consensus_bench_data::row::Row;
+use consensus_bench_advise::advice::rank;
+use consensus_bench_advise::kept_advice;
+use consensus_bench_advise::kept_advice::on_code;
+use consensus_bench_advise::trial::job_of_row;
+use consensus_bench_data::plan::Work;
+use consensus_bench_data::results::Outcome;
+use consensus_bench_data::row::{Row, Run};
 use consensus_bench_data::summary::{HIGHEST_RATE, YOUNG_RATE};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::progress::{Line, Progress};
@@ -20,7 +23,6 @@ use protocol_core::Order;
 
 use super::Session;
 use super::extra_error::ExtraError;
-use crate::advice::{self, on_code, rank};
 
 const PROFILE_TIME: Duration = Duration::from_millis(1_300);
 /// The minimum number of clients, which keeps a cluster busy. An idle cluster spends its CPU time on wake-ups.
@@ -44,37 +46,37 @@ impl Session {
         &self,
         suite: &Suite,
         material: &Material,
-        run: &RunResults,
-        result: &ScenarioResult,
+        run: &Run,
+        row: &Row,
     ) -> Result<(), ExtraError> {
-        let pair = pair_of(result, None, suite, Limits::default());
-        let Some(pair) = pair.filter(|pair| !is_server(&*pair.protocol)) else { return Ok(()) };
+        let job = job_of_row(row, None, suite, Limits::default());
+        let Some(job) = job.filter(|job| !is_server(&*job.protocol)) else { return Ok(()) };
         let Some(folder) = self.store.folder_of(run) else { return Ok(()) };
-        let load = saturating_load(material, result, pair.protocol.descriptor().order);
+        let load = saturating_load(material, row, job.protocol.descriptor().order);
         let line =
-            Line::show(&format!("profile of {}", pair.name), &Progress::default(), self.options.verbosity);
+            Line::show(&format!("profile of {}", job.name), &Progress::default(), self.options.verbosity);
         let own_folder = self.store.create_run("profile")?.path;
-        take_profile(&pair, load.into(), PROFILE_TIME, &own_folder)?.write(&own_folder)?;
+        take_profile(&job, load.into(), PROFILE_TIME, &own_folder)?.write(&own_folder)?;
         drop(line);
-        let mut kept = advice::read(&folder)?.unwrap_or_default();
+        let mut kept = kept_advice::read(&folder)?.unwrap_or_default();
         kept.recommendations
-            .extend(on_code(&folder, run, &self.store).into_iter().filter(|one| one.protocol == pair.name));
+            .extend(on_code(&folder, run, &self.store).into_iter().filter(|one| one.protocol == job.name));
         rank(&mut kept.recommendations);
-        Ok(advice::write(&folder, &kept)?)
+        Ok(kept_advice::write(&folder, &kept)?)
     }
 }
 
 /// Returns the row whose cluster is profiled: the first completed load scenario with the most clients.
-fn row_to_profile<'a>(material: &'a Material, protocol: &str) -> Option<(&'a RunResults, &'a Row)> {
-    let rows = material.runs.iter().flat_map(|RunRows { run, rows }| rows.iter().map(move |row| (run, row)));
-    rows.filter(|(_, result)| result.protocol == protocol && result.placement.place.is_none())
-        .filter(|(_, result)| result.work == Work::Load && result.outcome == Outcome::Completed)
-        .min_by_key(|(_, result)| Reverse(result.scenario.clients))
+fn row_to_profile<'a>(material: &'a Material, protocol: &str) -> Option<(&'a Run, &'a Row)> {
+    let rows = material.runs.iter().flat_map(|run @ Run { rows, .. }| rows.iter().map(move |row| (run, row)));
+    rows.filter(|(_, result)| result.protocol == protocol && result.plan.placement.place.is_none())
+        .filter(|(_, result)| result.plan.work == Work::Load && result.outcome == Outcome::Completed)
+        .min_by_key(|(_, result)| Reverse(result.plan.clients))
 }
 
 /// Returns a load that saturates the cluster. Gossip has no closed loop, so it gets its highest sustained rate, or else
 /// the highest throughput in its other results.
-fn saturating_load(material: &Material, result: &ScenarioResult, order: Order) -> LoadKind {
+fn saturating_load(material: &Material, result: &Row, order: Order) -> LoadKind {
     let highest = |metric: &str| {
         let rows = material.results().filter(|row| row.protocol == result.protocol);
         let rates = rows.filter_map(|row| Some(row.metric(metric)?.value));
@@ -86,7 +88,7 @@ fn saturating_load(material: &Material, result: &ScenarioResult, order: Order) -
                 highest(YOUNG_RATE).or_else(|| highest(HIGHEST_RATE)).or_else(|| highest("throughput_per_s"));
             LoadKind::Open { rate_per_s: rate.unwrap_or(1.0).round() }
         }
-        _ => LoadKind::Closed { clients: result.scenario.clients.max(MIN_CLIENTS) },
+        _ => LoadKind::Closed { clients: result.plan.clients.max(MIN_CLIENTS) },
     }
 }
 
@@ -100,11 +102,11 @@ mod tests {
     fn profile_uses_a_saturating_load() {
         let stored = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/report-run/results.json");
         let mut run = read_results(stored.as_ref()).unwrap();
-        let mut idle = run.results[0].clone();
-        (idle.scenario.name, idle.scenario.clients) = ("low_load".into(), 1);
-        run.results.insert(0, idle.clone());
-        let material = Material::of_runs("", vec![RunRows::new(run, &Default::default())]);
-        assert_eq!(row_to_profile(&material, "raft-rs").unwrap().1.scenario.name, "stress");
+        let mut idle = run.rows[0].clone();
+        (idle.plan.name, idle.plan.clients) = ("low_load".into(), 1);
+        run.rows.insert(0, idle.clone());
+        let material = Material::of_runs("", vec![run]);
+        assert_eq!(row_to_profile(&material, "raft-rs").unwrap().1.plan.name, "stress");
         assert_eq!(saturating_load(&material, &idle, Order::Total), LoadKind::Closed { clients: 64 });
         // The highest rate of the stored run is 8.4/s.
         assert_eq!(saturating_load(&material, &idle, Order::Set), LoadKind::Open { rate_per_s: 8.0 });

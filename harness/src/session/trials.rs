@@ -2,10 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use consensus_bench_advise::trial::{Plan, TrialError, goal_of, pair_for_row, try_out};
-use consensus_bench_data::plan::{RunRows, Work};
-use consensus_bench_data::results::{Change, Outcome, Recommendation, RunResults, Status};
-use consensus_bench_data::row::Row;
+use consensus_bench_advise::advice::rank;
+use consensus_bench_advise::kept_advice;
+use consensus_bench_advise::trial::{TrialError, TrialLength, goal_of, job_of_row, try_out};
+use consensus_bench_data::plan::Work;
+use consensus_bench_data::results::{Change, Outcome, Recommendation, Status};
+use consensus_bench_data::row::{Row, Run};
 use consensus_bench_load::progress::{Line, Progress};
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::story::families;
@@ -14,10 +16,9 @@ use consensus_bench_run::suite::Suite;
 
 use super::Session;
 use super::extra_error::ExtraError;
-use crate::advice::{self, rank};
 
 /// The plan of a trial, with the fewest rounds that give a confidence interval. Disturbed rounds are repeated.
-const TRIAL_PLAN: Plan = Plan { rounds: 6, block: Duration::from_millis(100), seed: 1 };
+const TRIAL_PLAN: TrialLength = TrialLength { rounds: 6, block: Duration::from_millis(100), seed: 1 };
 
 impl Session {
     /// Runs a trial of each family's most promising setting, and stores the outcome with its run. No round starts after
@@ -38,14 +39,14 @@ impl Session {
         &self,
         suite: &Suite,
         one: &Recommendation,
-        (run, result): (&RunResults, &Row),
+        (run, result): (&Run, &Row),
         until: Instant,
     ) -> Result<(), ExtraError> {
-        let pair = pair_for_row(result, one.cell.as_ref(), suite);
+        let pair = job_of_row(result, one.cell.as_ref(), suite, Default::default());
         // Skip servers, which would take seconds to start for every block.
         let Some(pair) = pair.filter(|pair| !is_server(&*pair.protocol)) else { return Ok(()) };
         let Some(folder) = self.store.folder_of(run) else { return Ok(()) };
-        let mut kept = advice::read(&folder)?.unwrap_or_default();
+        let mut kept = kept_advice::read(&folder)?.unwrap_or_default();
         let Some(stored) = kept.recommendations.iter_mut().find(|stored| *stored == one) else {
             return Ok(());
         };
@@ -57,7 +58,7 @@ impl Session {
         };
         drop(line);
         rank(&mut kept.recommendations);
-        Ok(advice::write(&folder, &kept)?)
+        Ok(kept_advice::write(&folder, &kept)?)
     }
 }
 
@@ -66,18 +67,20 @@ impl Session {
 fn trial_candidate<'a>(
     material: &'a Material,
     protocol: &str,
-) -> Option<(&'a Recommendation, &'a RunResults, &'a Row)> {
+) -> Option<(&'a Recommendation, &'a Run, &'a Row)> {
     let all = material.advice.iter().flat_map(|advice| &advice.recommendations);
     all.filter(|one| one.protocol == protocol && one.status == Status::Untested)
         .filter(|one| matches!(one.change, Change::Setting { .. }))
         .filter(|one| goal_of(&one.rule, one.cell.as_ref()).is_some())
         .find_map(|one| {
-            let mut rows =
-                material.runs.iter().flat_map(|RunRows { run, rows }| rows.iter().map(move |row| (run, row)));
+            let mut rows = material
+                .runs
+                .iter()
+                .flat_map(|run @ Run { rows, .. }| rows.iter().map(move |row| (run, row)));
             let (run, row) =
-                rows.find(|(_, row)| row.protocol == protocol && row.scenario.name == one.scenario)?;
+                rows.find(|(_, row)| row.protocol == protocol && row.plan.name == one.scenario)?;
             let is_one_load =
-                !matches!(row.work, Work::Events { .. } | Work::Groups { .. } | Work::LongLife(_));
+                !matches!(row.plan.work, Work::Events { .. } | Work::Groups { .. } | Work::LongLife(_));
             (is_one_load && row.outcome == Outcome::Completed).then_some((one, run, row))
         })
 }
@@ -109,7 +112,8 @@ mod tests {
     #[test]
     fn no_time_is_spent_on_advice_that_no_trial_can_confirm() {
         let stored = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/report-run/results.json");
-        let mut material = Material::of_runs("", vec![RunRows::read(stored.as_ref()).unwrap()]);
+        let mut material =
+            Material::of_runs("", vec![consensus_bench_data::files::read_results(stored.as_ref()).unwrap()]);
         let worthwhile = setting("unbatched-commands", "raft-rs", "resources");
         let recommendations = vec![
             setting("unbatched-commands", "pbft", "resources"),

@@ -1,5 +1,6 @@
 //! The table of disk faults, with a row per fault and protocol, in real and in virtual time.
 
+use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::plan::Topic;
 use consensus_bench_data::results::{FaultResult, Metric, Number};
 use consensus_bench_data::row::Row;
@@ -35,9 +36,9 @@ pub(super) const DISKS: Sheet = Sheet {
     lines: |result| fault_lines(result, (&[Topic::Disks], "stopped_share"), cells),
 };
 
-fn cells(result: &Row, fault: &FaultResult) -> Vec<Option<String>> {
-    let seen = DiskSights::from_row(result, fault);
-    let available = fault_number(result, fault, "availability_ratio").map(|number| number.value_text());
+fn cells(row: &Row, fault: &FaultResult) -> Vec<Option<String>> {
+    let seen = DiskSights::in_row(row, fault);
+    let available = fault_number(row, fault, "availability_ratio").map(|number| number.value_text());
     vec![
         seen.unavailable,
         available,
@@ -70,8 +71,9 @@ impl DiskSights {
     }
 
     /// Describes a measured fault, using its row to qualify the numbers.
-    pub(crate) fn from_row(result: &Row, fault: &FaultResult) -> Self {
-        DiskSights::from_numbers(fault, |name| fault_number(result, fault, name))
+    pub fn in_row(row: &impl ToInner<Row>, fault: &FaultResult) -> Self {
+        let row = &*row.to_inner();
+        DiskSights::from_numbers(fault, |name| fault_number(row, fault, name))
     }
 
     fn from_numbers(fault: &FaultResult, number: impl Fn(&str) -> Option<Number>) -> Self {

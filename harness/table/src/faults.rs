@@ -1,7 +1,7 @@
 //! The table of fault tolerance, with a row per fault and protocol.
 
 use consensus_bench_data::plan::TIMELINE;
-use consensus_bench_data::results::{FaultResult, ScenarioResult};
+use consensus_bench_data::results::FaultResult;
 use consensus_bench_data::row::Row;
 
 use super::Table;
@@ -24,25 +24,25 @@ const HEADS: [&str; 11] = [
 
 /// Renders the faults of all rows. Returns an empty string if there are none.
 pub fn faults_table(rows: &[&Row]) -> String {
-    let Some(first) = rows.iter().find(|result| !result.faults.is_empty()) else { return String::new() };
+    let Some(first) = rows.iter().find(|row| !row.faults.is_empty()) else { return String::new() };
     let mut table = Table::new(&HEADS);
     let mut notes = Vec::new();
     for name in fault_names(rows) {
-        for result in rows {
-            let Some(fault) = result.faults.iter().find(|fault| fault.fault == name) else { continue };
+        for row in rows {
+            let Some(fault) = row.faults.iter().find(|fault| fault.fault == name) else { continue };
             // A protocol without any measured fault gets only a note below the table.
-            if result.faults.iter().any(|fault| fault.not_measured.is_none()) {
-                table.add_row(row(result, fault));
+            if row.faults.iter().any(|fault| fault.not_measured.is_none()) {
+                table.add_row(cells(row, fault));
             }
-            notes.extend(tolerance_note(result, fault));
-            notes.extend(restart_note(result, fault));
-            notes.extend(worst_outage_note(result, fault));
+            notes.extend(tolerance_note(row, fault));
+            notes.extend(restart_note(row, fault));
+            notes.extend(worst_outage_note(row, fault));
         }
     }
-    notes.extend(rows.iter().flat_map(|result| faults_not_measured(result)));
+    notes.extend(rows.iter().flat_map(|row| faults_not_measured(row)));
     let cycles = first.faults.iter().map(|fault| fault.cycles.len()).max().unwrap_or(0);
-    let measured = |result: &&&Row| result.faults.iter().any(|fault| fault.not_measured.is_none());
-    let lost: Vec<String> = rows.iter().filter(measured).map(|result| safety_summary(result)).collect();
+    let measured = |row: &&&Row| row.faults.iter().any(|fault| fault.not_measured.is_none());
+    let lost: Vec<String> = rows.iter().filter(measured).map(|row| safety_summary(row)).collect();
     let legend = format!(
         "Medians of up to {cycles} cycles, timed from the start of the fault (from its end if a majority fails).\n\
          Outage: the longest time without a commit, during or after the fault. Available: the share of the fault's time with\n\
@@ -95,8 +95,8 @@ pub(super) fn fault_names<'a>(rows: &[&'a Row]) -> Vec<&'a str> {
     names
 }
 
-fn row(result: &Row, fault: &FaultResult) -> Vec<String> {
-    let number = |name: &str| fault_number(result, fault, name);
+fn cells(row: &Row, fault: &FaultResult) -> Vec<String> {
+    let number = |name: &str| fault_number(row, fault, name);
     let time = |name: &str| match number(name) {
         Some(number) => with_cycle_count(number.value_text(), &number, fault).replace(" (", "\n("),
         None => NOTHING.into(),
@@ -104,7 +104,7 @@ fn row(result: &Row, fault: &FaultResult) -> Vec<String> {
     let name = if fault.tolerated { fault.fault.clone() } else { format!("{} !", fault.fault) };
     vec![
         name,
-        result.protocol.clone(),
+        row.protocol.clone(),
         format_with_bounds(number("unavailability_ns")),
         format_value(number("availability_ratio")),
         time("new_leader_ns"),
@@ -118,8 +118,8 @@ fn row(result: &Row, fault: &FaultResult) -> Vec<String> {
 }
 
 /// Returns the note for a measured fault that exceeds the protocol's tolerance, or `None` for any other fault.
-pub(super) fn tolerance_note(result: &Row, fault: &FaultResult) -> Option<String> {
-    let about = format!("{}, {}", fault.fault, result.protocol);
+pub(super) fn tolerance_note(row: &Row, fault: &FaultResult) -> Option<String> {
+    let about = format!("{}, {}", fault.fault, row.protocol);
     if fault.tolerated || fault.not_measured.is_some() {
         return None;
     }
@@ -128,11 +128,11 @@ pub(super) fn tolerance_note(result: &Row, fault: &FaultResult) -> Option<String
     let became = match acknowledged {
         0 if has_reads_apart => "it stopped, and acknowledged no write until the fault ended".into(),
         0 => "it stopped, and acknowledged nothing until the fault ended".into(),
-        _ if !result.safety.violations.is_empty() => {
+        _ if !row.safety.violations.is_empty() => {
             "SAFETY: acknowledged commands with too many replicas faulty".into()
         }
         // The row's count covers the whole timeline.
-        _ if result.has_unrecorded_timeline() => {
+        _ if row.has_unrecorded_timeline() => {
             "the results do not record when requests were acknowledged".into()
         }
         _ => format!(
@@ -144,31 +144,31 @@ pub(super) fn tolerance_note(result: &Row, fault: &FaultResult) -> Option<String
 }
 
 /// Returns a note on how long the restart from the log took.
-fn restart_note(result: &Row, fault: &FaultResult) -> Option<String> {
+fn restart_note(row: &Row, fault: &FaultResult) -> Option<String> {
     let took = fault.metrics.iter().find(|metric| metric.name == "restart_ns")?;
     Some(format!(
         "{}, {}: the restart took {}",
         fault.fault,
-        result.protocol,
+        row.protocol,
         quantity::in_unit(took.value, "ns")
     ))
 }
 
 /// Returns a note on the p90 and the longest outage, if the fault was injected often enough.
-fn worst_outage_note(result: &Row, fault: &FaultResult) -> Option<String> {
+fn worst_outage_note(row: &Row, fault: &FaultResult) -> Option<String> {
     let [most, longest] = ["unavailability_ns_p90", "unavailability_ns_max"].map(|name| fault.number(name));
     let [most, longest] = [most?, longest?].map(|number| number.value_text());
     let count = fault.cycles.len();
     Some(format!(
         "{}, {}: the p90 of {count} outages is {most}, and the longest is {longest}",
-        fault.fault, result.protocol
+        fault.fault, row.protocol
     ))
 }
 
 /// Lists the faults that were not measured, with one line per reason.
-pub fn faults_not_measured(result: &ScenarioResult) -> Vec<String> {
+pub fn faults_not_measured(row: &Row) -> Vec<String> {
     let mut reasons: Vec<(&str, Vec<&str>)> = Vec::new();
-    for fault in &result.faults {
+    for fault in &row.faults {
         let Some(why) = &fault.not_measured else { continue };
         match reasons.iter_mut().find(|(known, _)| known == why) {
             Some((_, names)) => names.push(&fault.fault),
@@ -176,25 +176,25 @@ pub fn faults_not_measured(result: &ScenarioResult) -> Vec<String> {
         }
     }
     let line = |(why, names): (&str, Vec<&str>)| {
-        let all = names.len() == result.faults.len() && names.len() > 1;
+        let all = names.len() == row.faults.len() && names.len() > 1;
         let which = if all { "no fault".into() } else { format!("{} not", names.join(", ")) };
-        format!("{}: {which} measured: {why}", result.protocol)
+        format!("{}: {which} measured: {why}", row.protocol)
     };
     reasons.into_iter().map(line).collect()
 }
 
 /// Summarizes how many of a row's acknowledged commands were lost or applied twice, over all its faults.
-pub(super) fn safety_summary(result: &Row) -> String {
-    let sum = |of: fn(&FaultResult) -> u64| result.faults.iter().map(of).sum::<u64>();
-    let cycles: usize = result.faults.iter().map(|fault| fault.cycles.len()).sum();
-    if result.commands_lost().is_none() && result.reads_missed_writes() {
-        return format!("{}: reads missed acknowledged writes, in {cycles} faults", result.row_name());
+pub(super) fn safety_summary(row: &Row) -> String {
+    let sum = |of: fn(&FaultResult) -> u64| row.faults.iter().map(of).sum::<u64>();
+    let cycles: usize = row.faults.iter().map(|fault| fault.cycles.len()).sum();
+    if row.commands_lost().is_none() && row.reads_missed_writes() {
+        return format!("{}: reads missed acknowledged writes, in {cycles} faults", row.row_name());
     }
     format!(
         "{}: {} of {} acknowledged commands lost, {} applied twice, in {cycles} faults",
-        result.row_name(),
+        row.row_name(),
         sum(|fault| fault.lost),
-        result.safety.acknowledged,
+        row.safety.acknowledged,
         sum(|fault| fault.applied_twice)
     )
 }

@@ -1,8 +1,8 @@
 //! The full tables of a run: for each scenario a heading, the tables of its layout, and the notes.
 
+use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::Scenario;
 
 use crate::column::Column;
 use crate::grouping::{NAME_CLASH_WARNING, by_table, share_a_table};
@@ -23,7 +23,7 @@ pub fn full_tables(rows: &[Row]) -> String {
     let tables = by_table(rows, |a, b| heading(a) == heading(b));
     let shown = |(index, rows): (usize, &Vec<&Row>)| {
         let is_namesake =
-            |other: &&Row| other.scenario.name == rows[0].scenario.name && !share_a_table(other, rows[0]);
+            |other: &&Row| other.plan.name == rows[0].plan.name && !share_a_table(other, rows[0]);
         let warning =
             tables[..index].iter().flatten().any(is_namesake).then(|| format!("\n{NAME_CLASH_WARNING}"));
         format!("{}{}\n{}{}", heading(rows[0]), warning.unwrap_or_default(), render_body(rows), notes(rows))
@@ -39,7 +39,7 @@ fn render_body(rows: &[&Row]) -> String {
 }
 
 fn heading(row: &Row) -> String {
-    let scenario = &row.scenario;
+    let scenario = &row.plan;
     let about = if scenario.about.is_empty() { String::new() } else { format!(": {}", scenario.about) };
     let mut heading = format!("{}{about}\n{}", scenario.name, Layout::of(&[row]).conditions);
     if let Some(phase) = scenario.measured_phase().and_then(|index| scenario.phases.get(index)) {
@@ -51,8 +51,8 @@ fn heading(row: &Row) -> String {
 }
 
 /// Describes the links' delay, jitter, loss, duplication and bandwidth. Returns an empty string for ideal links.
-fn describe_links(scenario: &Scenario) -> String {
-    let network = &scenario.network;
+fn describe_links(plan: &Plan) -> String {
+    let network = &plan.network;
     let mut traits = Vec::new();
     if network.delay_ms > 0.0 {
         traits.push(format!("{} ms delay", network.delay_ms));
@@ -117,11 +117,11 @@ mod tests {
         let mut results = sample();
         results[1].metrics.retain(|metric| metric.name != "cpu_ns_per_commit");
         let mut low = results[0].clone();
-        low.scenario.name = "low_load".into();
-        low.scenario.about.clear();
-        low.scenario.phases[1].ramp = None;
-        low.scenario.network.delay_ms = 0.5;
-        low.scenario.network.loss = 0.01;
+        low.plan.name = "low_load".into();
+        low.plan.about.clear();
+        low.plan.phases[1].ramp = None;
+        low.plan.network.delay_ms = 0.5;
+        low.plan.network.loss = 0.01;
         low.settings.clear();
         results.push(low);
         let shown = full_tables(&results);
@@ -146,7 +146,7 @@ mod tests {
             "command 12 was acknowledged and is gone".into(),
         ];
         let mut failed = sample().remove(1);
-        failed.scenario.storage = StorageConfig::Wal;
+        failed.plan.storage = StorageConfig::Wal;
         failed.outcome = Outcome::Failed { reason: "no leader within 10 s".into() };
         let mut unchecked = sample().remove(1);
         unchecked.protocol = "hasty".into();
@@ -160,7 +160,7 @@ mod tests {
         let said = |promises: [&str; 2], commits: [&str; 2]| {
             let mut rows = sample();
             for (row, (promise, commit)) in rows.iter_mut().zip(promises.into_iter().zip(commits)) {
-                (row.result.promise, row.result.commit_means) = (promise.into(), commit.into());
+                (row.promise, row.commit_means) = (promise.into(), commit.into());
             }
             notes::guarantee_notes(&[&rows[0], &rows[1]])
         };

@@ -18,8 +18,8 @@ pub fn distinct<'a>(names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
 /// Returns whether two rows have the same scenario name and kind of work, and the same events in episodes of the same
 /// name.
 pub fn share_a_table(a: &Row, b: &Row) -> bool {
-    let kind = |row: &Row| (discriminant(&row.work), row.work.is_virtual(), row.topic());
-    a.scenario.name == b.scenario.name && kind(a) == kind(b) && a.had_same_events(b)
+    let kind = |row: &Row| (discriminant(&row.plan.work), row.plan.work.is_virtual(), row.topic());
+    a.plan.name == b.plan.name && kind(a) == kind(b) && a.had_same_events(b)
 }
 
 /// Groups rows into tables, in order of first appearance. `also` is an additional condition for two rows to share a

@@ -55,7 +55,7 @@ impl Layout {
     pub fn of(rows: &[&Row]) -> Layout {
         let Some(&first) = rows.first() else { return Layout::default() };
         let shown = &Vec::from_iter(crate::shown_rows(rows));
-        match &first.work {
+        match &first.plan.work {
             Work::Load => loads::load(first, shown),
             Work::Latency => loads::latency(first, shown),
             Work::Resources => loads::resources(first, shown),
@@ -77,22 +77,19 @@ impl Headline {
 
 /// Returns the scenario's description, or `otherwise` if it has none.
 fn description_or(row: &Row, otherwise: &str) -> String {
-    if row.scenario.about.is_empty() { otherwise.into() } else { row.scenario.about.clone() }
+    if row.plan.about.is_empty() { otherwise.into() } else { row.plan.about.clone() }
 }
 
 /// Describes the cluster and the requests of an open loop.
 fn describe_open_loop(row: &Row) -> String {
-    let arrivals = match row.scenario.arrivals {
+    let arrivals = match row.plan.arrivals {
         Arrivals::Constant => "constant",
         Arrivals::Poisson => "Poisson",
     };
-    format!(
-        "{} replicas, {}-byte payloads, {arrivals} arrivals",
-        row.scenario.replicas, row.scenario.payload_bytes
-    )
+    format!("{} replicas, {}-byte payloads, {arrivals} arrivals", row.plan.replicas, row.plan.payload_bytes)
 }
 
 /// Describes the requests of work that defines its own cluster sizes and loads.
 fn describe_closed_loop(row: &Row) -> String {
-    format!("{}-byte payloads, closed loop", row.scenario.payload_bytes)
+    format!("{}-byte payloads, closed loop", row.plan.payload_bytes)
 }

@@ -5,7 +5,7 @@
 //!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
-use consensus_bench_data::results::{Outcome, ScenarioResult, verdict_of};
+use consensus_bench_data::results::{Outcome, verdict_of};
 use consensus_bench_data::row::Row;
 
 mod column;
@@ -24,7 +24,6 @@ mod numbers;
 mod parts;
 mod phases;
 mod ranking;
-mod released;
 #[cfg(test)]
 mod samples;
 mod scalability;
@@ -41,10 +40,8 @@ pub use faults::faults_not_measured;
 pub use model::{Cell, Table, empty_table, lines_of, markdown_text};
 pub use numbers::{QUEUEING_MARK, legend, response_notes};
 pub use ranking::ranking_table;
-pub use released::{
-    SheetLine, scenario_table, search_ended_by, sheet_of, sheet_of_rows, sheet_table, sheets_of_rows,
-};
 pub use scalability::scalability_table;
+pub use series::sheet_for_topic;
 pub use sheet::Sheet;
 pub use width::{NO_BREAK, fit_terminal, labelled, wrapped};
 mod resources;
@@ -76,12 +73,6 @@ pub(crate) fn shown_rows<'a>(rows: &[&'a Row]) -> impl Iterator<Item = &'a Row> 
 #[doc(hidden)]
 pub use throughput::young_rate_note;
 
-/// Returns the results of the rows, for released functions that do not need the plans.
-#[doc(hidden)]
-pub fn results_of<'a>(rows: &[&'a Row]) -> Vec<&'a ScenarioResult> {
-    rows.iter().map(|row| &row.result).collect()
-}
-
 /// The reason why a result's numbers are not shown.
 enum OmissionReason {
     /// The safety check failed, or did not run.
@@ -93,23 +84,23 @@ enum OmissionReason {
 }
 
 /// Returns the reason why a result's numbers must not be shown, or `None` if they may be.
-fn omission_reason(result: &ScenarioResult) -> Option<OmissionReason> {
-    if let Some(why) = result.exact.as_ref().and_then(|exact| exact.not_simulated.clone()) {
+fn omission_reason(row: &Row) -> Option<OmissionReason> {
+    if let Some(why) = row.exact.as_ref().and_then(|exact| exact.not_simulated.clone()) {
         return Some(OmissionReason::NotMeasured(why));
     }
-    match &result.outcome {
+    match &row.outcome {
         // Each fault runs on its own cluster, so its numbers are valid even if another fault's run failed.
-        Outcome::Unsafe | Outcome::Failed { .. } if has_measured_fault(result) => None,
+        Outcome::Unsafe | Outcome::Failed { .. } if has_measured_fault(row) => None,
         // Older versions stored no numbers for a documented loss of writes.
-        Outcome::Unsafe if verdict_of(result).is_documented_loss() => {
+        Outcome::Unsafe if verdict_of(row).is_documented_loss() => {
             Some(OmissionReason::Withheld("writes were lost, as documented"))
         }
         Outcome::Unsafe => Some(OmissionReason::Withheld("safety violation")),
         Outcome::Failed { reason } => Some(OmissionReason::Failed(reason.clone())),
-        Outcome::Completed | Outcome::Interrupted if !result.safety.violations.is_empty() => {
+        Outcome::Completed | Outcome::Interrupted if !row.safety.violations.is_empty() => {
             Some(OmissionReason::Withheld("safety violation"))
         }
-        Outcome::Completed | Outcome::Interrupted if !result.safety.checked => {
+        Outcome::Completed | Outcome::Interrupted if !row.safety.checked => {
             Some(OmissionReason::Withheld("safety was not checked"))
         }
         Outcome::Completed | Outcome::Interrupted => None,
@@ -127,18 +118,18 @@ impl OmissionReason {
     }
 }
 
-fn has_measured_fault(result: &ScenarioResult) -> bool {
-    result.faults.iter().any(|fault| fault.not_measured.is_none() && !fault.metrics.is_empty())
+fn has_measured_fault(row: &Row) -> bool {
+    row.faults.iter().any(|fault| fault.not_measured.is_none() && !fault.metrics.is_empty())
 }
 
 /// Returns whether a result's numbers may be shown.
-pub fn shows_numbers(result: &ScenarioResult) -> bool {
-    omission_reason(result).is_none()
+pub fn shows_numbers(row: &Row) -> bool {
+    omission_reason(row).is_none()
 }
 
 /// Describes why a result has no numbers to show, or returns `None` if it has some.
-pub fn missing_numbers(result: &ScenarioResult) -> Option<String> {
-    omission_reason(result).map(|reason| match reason {
+pub fn missing_numbers(row: &Row) -> Option<String> {
+    omission_reason(row).map(|reason| match reason {
         OmissionReason::Withheld(why) => format!("withheld: {why}"),
         OmissionReason::Failed(why) => format!("failed: {why}"),
         OmissionReason::NotMeasured(why) => format!("not measured: {why}"),

@@ -13,16 +13,17 @@ const UNSHARED_LINKS_NOTE: &str = "Links do not share bandwidth, and client traf
 
 /// Describes a row's deployment, and warns if links without a shared network card are unrealistically fast.
 pub fn machines_note(row: &Row) -> Option<String> {
-    let has_card = row.deployment.as_ref().is_some_and(|deployment| deployment.card().is_some());
+    let has_card = row.plan.deployment.as_ref().is_some_and(|deployment| deployment.card().is_some());
     let has_limit =
         |name: &&str| topology::resolve(name).is_ok_and(|known| known.bandwidth_bytes_per_s.is_some());
-    let warning =
-        (!has_card && row.work.topologies().iter().any(has_limit)).then(|| UNSHARED_LINKS_NOTE.to_string());
+    let warning = (!has_card && row.plan.work.topologies().iter().any(has_limit))
+        .then(|| UNSHARED_LINKS_NOTE.to_string());
     // State the timeouts, because they may have been raised to allow for the network card's backlog.
-    let is_stated = has_card && row.scenario.timing.is_some() && row.work.event_load().is_none();
+    let is_stated = has_card && row.plan.timing.is_some() && row.plan.work.event_load().is_none();
     let time_outs =
         election_time_out(row).filter(|_| is_stated).map(|span| format!("Election time-outs are {span}"));
-    row.deployment
+    row.plan
+        .deployment
         .iter()
         .map(describe_deployment)
         .chain(time_outs)
@@ -34,7 +35,7 @@ pub fn machines_note(row: &Row) -> Option<String> {
 /// Returns a warning if too few commits were counted. When counting begins and ends, each client has a command in
 /// flight, so the relative error is up to clients ÷ commits.
 fn few_commits_warning(row: &Row) -> Option<String> {
-    let (Some(_), Work::Exact(plan)) = (&row.deployment, &row.work) else { return None };
+    let (Some(_), Work::Exact(plan)) = (&row.plan.deployment, &row.plan.work) else { return None };
     let clients = *plan.clients.iter().max()? as u64;
     (plan.commits < MIN_COMMITS_PER_CLIENT * clients).then(|| {
         let (error, enough) = (100 * clients / plan.commits.max(1), MIN_COMMITS_PER_CLIENT * clients);

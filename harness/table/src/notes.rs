@@ -1,14 +1,14 @@
 //! The notes below a scenario's table, which list whatever disturbed, invalidated or changed its rows.
 
 use consensus_bench_data::results::{
-    ELECTION_WINDOW, NO_OP, OF_PROGRAMS, Outcome, RegisterCheck, ScenarioResult, THROUGH_PIPE,
-    guarantee_in_words, quorums_in_words, verdict_of,
+    ELECTION_WINDOW, NO_OP, OF_PROGRAMS, Outcome, RegisterCheck, THROUGH_PIPE, guarantee_in_words,
+    quorums_in_words, verdict_of,
 };
 use consensus_bench_data::row::Row;
 
 use super::quantity::{self, NOTHING};
 use super::timeline::{describe_timeline, timeline_departures};
-use super::{legend, missing_numbers, omission_reason, response_notes, results_of, shown_rows};
+use super::{legend, missing_numbers, omission_reason, response_notes, shown_rows};
 
 const CPU_PER_COMMIT_NOTE: &str = "CPU time per commit holds at this rate only: it is mostly wake-ups at a low rate, and 1 ÷ rate on a saturated core.";
 
@@ -16,7 +16,7 @@ const CPU_PER_COMMIT_NOTE: &str = "CPU time per commit holds at this rate only: 
 pub(super) fn notes(rows: &[&Row]) -> String {
     let mut notes = String::new();
     let mut note = |line: String| notes += &format!("\n{line}");
-    let loads = rows[0].work.needs_phases() && !rows[0].scenario.phases.is_empty();
+    let loads = rows[0].plan.work.needs_phases() && !rows[0].plan.phases.is_empty();
     let shown = Vec::from_iter(shown_rows(rows));
     let numbers = shown.iter().flat_map(|row| row.sound_metrics().map(|metric| row.number_of(metric)));
     legend(&Vec::from_iter(numbers)).into_iter().for_each(&mut note);
@@ -25,7 +25,7 @@ pub(super) fn notes(rows: &[&Row]) -> String {
         if shown.iter().any(|row| row.metric("cpu_ns_per_commit").is_some()) {
             note(CPU_PER_COMMIT_NOTE.into());
         }
-        response_notes(&results_of(&shown)).into_iter().for_each(&mut note);
+        response_notes(&shown).into_iter().for_each(&mut note);
         let batches: Vec<String> = rows.iter().filter_map(|result| format_batch_sizes(result)).collect();
         if !batches.is_empty() {
             note(format!("Commands per proposal, messages per wake-up: {}", batches.join("; ")));
@@ -34,7 +34,7 @@ pub(super) fn notes(rows: &[&Row]) -> String {
     if loads || rows.iter().any(|result| !result.faults.is_empty()) {
         timing_notes(rows).into_iter().for_each(&mut note);
     }
-    read_notes(&results_of(&shown)).into_iter().for_each(&mut note);
+    read_notes(&shown).into_iter().for_each(&mut note);
     crate::machines_note(rows[0]).into_iter().for_each(&mut note);
     for result in rows {
         let name = result.row_name();
@@ -96,11 +96,10 @@ pub(super) fn notes(rows: &[&Row]) -> String {
 /// Returns notes on the rows' guarantees and on their definitions of a commit, where these differ. Adapters describe a
 /// commit in their own words, so only the guarantee determines whether rows can be ranked together.
 pub(super) fn guarantee_notes(rows: &[&Row]) -> Vec<String> {
-    let rows = &results_of(rows);
-    let promise = |result: &ScenarioResult| {
-        (!result.promise.is_empty() && result.protocol != NO_OP).then(|| guarantee_in_words(&result.promise))
+    let promise = |row: &Row| {
+        (!row.promise.is_empty() && row.protocol != NO_OP).then(|| guarantee_in_words(&row.promise))
     };
-    let commit = |result: &ScenarioResult| Some(guarantee_in_words(&result.commit_means));
+    let commit = |row: &Row| Some(guarantee_in_words(&row.commit_means));
     let lists = [
         ("These rows have different guarantees", group_by_text(rows, promise)),
         ("A commit means", group_by_text(rows, commit)),
@@ -114,24 +113,23 @@ pub(super) fn guarantee_notes(rows: &[&Row]) -> Vec<String> {
 }
 
 /// Formats a row's election timeout, which determines most outages. Returns `None` for protocols without elections.
-pub fn election_time_out(result: &ScenarioResult) -> Option<String> {
-    let [own_min, own_max] = ELECTION_WINDOW.map(|name| result.metric(name).map(|metric| metric.value / 1e6));
-    let ends =
-        [own_min.unwrap_or(result.timing.election_min_ms), own_max.unwrap_or(result.timing.election_max_ms)];
-    let elects = result.quorums.iter().all(|quorums| !quorums.steps.contains_key("write"));
-    (ends[1] > 0.0 && elects && result.family != "gossip").then(|| format_range_ms(ends))
+pub fn election_time_out(row: &Row) -> Option<String> {
+    let [own_min, own_max] = ELECTION_WINDOW.map(|name| row.metric(name).map(|metric| metric.value / 1e6));
+    let ends = [own_min.unwrap_or(row.timing.election_min_ms), own_max.unwrap_or(row.timing.election_max_ms)];
+    let elects = row.quorums.iter().all(|quorums| !quorums.steps.contains_key("write"));
+    (ends[1] > 0.0 && elects && row.family != "gossip").then(|| format_range_ms(ends))
 }
 
 /// Returns notes on the rows that count reads as commits, with one line for each share of reads. This matters because a
 /// read costs less than a write.
-pub fn read_notes(rows: &[&ScenarioResult]) -> Vec<String> {
-    let percent = |result: &ScenarioResult| {
-        let mut of_faults = result.faults.iter().flat_map(|fault| &fault.metrics);
+pub fn read_notes(rows: &[&Row]) -> Vec<String> {
+    let percent = |row: &Row| {
+        let mut of_faults = row.faults.iter().flat_map(|fault| &fault.metrics);
         let counted = match of_faults.any(|metric| metric.name == "reads_unavailability_ns") {
             true => "; outages refer to writes",
             false => ", which count as commits",
         };
-        Some(format!("{} % of the requests are reads{counted}", result.read_percent()?))
+        Some(format!("{} % of the requests are reads{counted}", row.read_percent()?))
     };
     let line = |(said, names)| format!("{names}: {said}");
     group_by_text(rows, percent).into_iter().map(line).collect()
@@ -147,20 +145,19 @@ pub fn held_back(share: f64) -> String {
 
 /// Returns notes on the quorum size of each step. Protocols with the same quorums share a line.
 pub(super) fn quorum_notes(rows: &[&Row]) -> Vec<String> {
-    let words =
-        |result: &ScenarioResult| (!result.quorums.is_empty()).then(|| quorums_in_words(&result.quorums));
-    let said = group_by_text(&results_of(rows), words).into_iter();
+    let words = |row: &Row| (!row.quorums.is_empty()).then(|| quorums_in_words(&row.quorums));
+    let said = group_by_text(rows, words).into_iter();
     said.map(|(words, names)| format!("Quorums of {names}, in replicas: {words}")).collect()
 }
 
 /// Returns notes on heartbeat intervals and election timeouts. These may differ between rows, because servers have
 /// their own.
 fn timing_notes(rows: &[&Row]) -> Vec<String> {
-    let words = |result: &ScenarioResult| {
-        let elections = election_time_out(result).map(|span| format!(", elections after {span} of silence"));
-        Some(format!("heartbeats every {} ms{}", result.timing.heartbeat_ms, elections.unwrap_or_default()))
+    let words = |row: &Row| {
+        let elections = election_time_out(row).map(|span| format!(", elections after {span} of silence"));
+        Some(format!("heartbeats every {} ms{}", row.timing.heartbeat_ms, elections.unwrap_or_default()))
     };
-    let said = group_by_text(&results_of(rows), words);
+    let said = group_by_text(rows, words);
     if let [(words, _)] = &said[..] {
         return vec![format!("Failure detection: {words}")];
     }
@@ -168,10 +165,7 @@ fn timing_notes(rows: &[&Row]) -> Vec<String> {
 }
 
 /// Groups protocols by the text that `words` returns for them. Returns each text with the protocols' names.
-fn group_by_text(
-    rows: &[&ScenarioResult],
-    words: impl Fn(&ScenarioResult) -> Option<String>,
-) -> Vec<(String, String)> {
+fn group_by_text(rows: &[&Row], words: impl Fn(&Row) -> Option<String>) -> Vec<(String, String)> {
     let mut said: Vec<(String, Vec<&str>)> = Vec::new();
     for result in rows {
         let Some(words) = words(result) else { continue };
@@ -208,11 +202,11 @@ fn describe_linearizability(found: &RegisterCheck) -> String {
 
 /// Formats a row's commands per proposal and messages per wake-up. A library with its own runtime reports only the
 /// former.
-fn format_batch_sizes(result: &Row) -> Option<String> {
-    let shown = |name: &str| result.metric(name).map(|metric| quantity::count(metric.value));
-    let commands = shown("commands_per_proposal").filter(|_| omission_reason(result).is_none())?;
+fn format_batch_sizes(row: &Row) -> Option<String> {
+    let shown = |name: &str| row.metric(name).map(|metric| quantity::count(metric.value));
+    let commands = shown("commands_per_proposal").filter(|_| omission_reason(row).is_none())?;
     let messages = shown("messages_per_wake_up").unwrap_or_else(|| NOTHING.into());
-    Some(format!("{} {commands}, {messages}", result.protocol))
+    Some(format!("{} {commands}, {messages}", row.protocol))
 }
 
 #[cfg(test)]

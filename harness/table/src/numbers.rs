@@ -1,7 +1,7 @@
 //! Formats numbers for cells, and the legends that explain their symbols.
 
 use consensus_bench_data::metric::{Key, Part};
-use consensus_bench_data::results::{FOLLOWS_MARK, FaultResult, NO_OP, Number, NumberKind, ScenarioResult};
+use consensus_bench_data::results::{FOLLOWS_MARK, FaultResult, NO_OP, Number, NumberKind};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::PhaseKind;
 
@@ -45,7 +45,7 @@ pub fn legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<String> 
 }
 
 /// Returns notes on the response times of these rows, such as which are mostly queueing and what the floor is.
-pub fn response_notes(rows: &[&ScenarioResult]) -> Vec<String> {
+pub fn response_notes(rows: &[&Row]) -> Vec<String> {
     let queueing = rows.iter().filter_map(|row| Some(format!("{} ({})", row.protocol, row.queueing()?)));
     let queueing = Vec::from_iter(queueing).join(", ");
     let mut notes = Vec::new();
@@ -67,7 +67,7 @@ pub fn response_notes(rows: &[&ScenarioResult]) -> Vec<String> {
     if let Some(most) = spun.max_by(f64::total_cmp) {
         let most = quantity::in_unit(most, "ns");
         // The table of a stress scenario shows no CPU time.
-        if rows.iter().flat_map(|row| &row.scenario.phases).all(|phase| phase.kind != PhaseKind::Stress) {
+        if rows.iter().flat_map(|row| &row.plan.phases).all(|phase| phase.kind != PhaseKind::Stress) {
             notes.push(format!("CPU time excludes the spinning before each request: {most} at most"));
         }
         // Within one run either all rows spin or none does, but a table may hold rows of several runs.
@@ -84,11 +84,9 @@ pub fn response_notes(rows: &[&ScenarioResult]) -> Vec<String> {
 
 /// Returns a note if a row could not sustain its constant load. Its response times then reflect the overload rather
 /// than the protocol.
-fn overload_note(row: &ScenarioResult) -> Option<String> {
-    let phase =
-        row.scenario.phases.get(row.scenario.measured_phase()?).filter(|phase| phase.ramp.is_none())?;
-    let success =
-        row.metric("success_ratio").filter(|success| success.value < row.scenario.target.success)?;
+fn overload_note(row: &Row) -> Option<String> {
+    let phase = row.plan.phases.get(row.plan.measured_phase()?).filter(|phase| phase.ramp.is_none())?;
+    let success = row.metric("success_ratio").filter(|success| success.value < row.plan.target.success)?;
     Some(format!(
         "{} can't sustain {}: {} of the requests succeeded, and its times include failed requests",
         row.protocol,
@@ -124,8 +122,8 @@ pub(super) fn format_value(number: Option<Number>) -> String {
 }
 
 /// Returns a metric of one of a row's faults, or `None` if the fault was not measured.
-pub(super) fn fault_number(result: &Row, fault: &FaultResult, name: &str) -> Option<Number> {
-    let in_row = result.number(&Key::of(name).at(Part::Episode(fault.fault.clone())).name());
+pub(super) fn fault_number(row: &Row, fault: &FaultResult, name: &str) -> Option<Number> {
+    let in_row = row.number(&Key::of(name).at(Part::Episode(fault.fault.clone())).name());
     in_row.or_else(|| fault.number(name)).filter(|_| fault.not_measured.is_none())
 }
 

@@ -13,26 +13,26 @@ const HEADS: [&str; 8] = ["protocol", "phase", "seconds", "offered/s", "commits/
 
 /// Renders one line per phase. Rows are skipped unless they have a steady phase and a stress or recovery phase.
 pub fn phases_table(rows: &[&Row]) -> String {
-    let has = |result: &Row, kind| result.phases.iter().any(|phase| phase.phase == kind);
+    let has = |row: &Row, kind| row.phases.iter().any(|phase| phase.phase == kind);
     let rows: Vec<&Row> = shown_rows(rows)
-        .filter(|result| has(result, PhaseKind::Stress) || has(result, PhaseKind::Recovery))
-        .filter(|result| has(result, PhaseKind::Steady))
+        .filter(|row| has(row, PhaseKind::Stress) || has(row, PhaseKind::Recovery))
+        .filter(|row| has(row, PhaseKind::Steady))
         .collect();
     if rows.is_empty() {
         return String::new();
     }
     let mut table = Table::new(&HEADS);
-    for result in &rows {
-        table.add_rows(result.phases.iter().map(|phase| row(result, phase)));
+    for row in &rows {
+        table.add_rows(row.phases.iter().map(|phase| cells(row, phase)));
     }
-    let findings: Vec<String> = rows.iter().map(|result| describe_stress_result(result)).collect();
+    let findings: Vec<String> = rows.iter().map(|row| describe_stress_result(row)).collect();
     format!("Phases\n{}\n{}", table.terminal(), findings.join("\n"))
 }
 
-fn row(result: &Row, phase: &PhaseResult) -> Vec<String> {
+fn cells(row: &Row, phase: &PhaseResult) -> Vec<String> {
     let metric = |name: &str| phase.metrics.iter().find(|metric| metric.name == name);
     let count = |name: &str| metric(name).map_or_else(|| NOTHING.into(), |one| quantity::count(one.value));
-    let time = |name: &str| format_value(phase.headline(name).map(|metric| result.number_of(metric)));
+    let time = |name: &str| format_value(phase.headline(name).map(|metric| row.number_of(metric)));
     let offered = phase.intervals.iter().map(|interval| interval.offered_per_s);
     let (low, high) =
         offered.fold((f64::INFINITY, 0.0), |(low, high): (f64, f64), rate| (low.min(rate), high.max(rate)));
@@ -42,7 +42,7 @@ fn row(result: &Row, phase: &PhaseResult) -> Vec<String> {
         false => format!("{} to {}", quantity::count(low), quantity::count(high)),
     };
     vec![
-        result.row_name(),
+        row.row_name(),
         phase.phase.name().into(),
         format!("{:.1}", phase.duration_s),
         offered,
@@ -53,16 +53,16 @@ fn row(result: &Row, phase: &PhaseResult) -> Vec<String> {
     ]
 }
 
-fn describe_stress_result(result: &Row) -> String {
-    let target = &result.scenario.target;
-    let broke = match result.metric("breaking_point_per_s") {
+fn describe_stress_result(row: &Row) -> String {
+    let target = &row.plan.target;
+    let broke = match row.metric("breaking_point_per_s") {
         Some(point) => format!(
             "breaks at {}/s (sustained {}/s)",
             quantity::count(point.value),
             quantity::count(point.lower.unwrap_or(0.0))
         ),
         None => {
-            let stress = result.phases.iter().filter(|phase| phase.phase == PhaseKind::Stress);
+            let stress = row.phases.iter().filter(|phase| phase.phase == PhaseKind::Stress);
             let intervals: Vec<&Interval> = stress.flat_map(|phase| &phase.intervals).collect();
             let sent = intervals.iter().take_while(|interval| generator_kept_up(interval));
             let highest = sent.map(|interval| interval.offered_per_s).fold(0.0, f64::max);
@@ -71,8 +71,8 @@ fn describe_stress_result(result: &Row) -> String {
             format!("did not break up to {}/s{limit}", quantity::count(highest))
         }
     };
-    let recovers = result.phases.iter().any(|phase| phase.phase == PhaseKind::Recovery);
-    let back = match result.metric("recovery_ns") {
+    let recovers = row.phases.iter().any(|phase| phase.phase == PhaseKind::Recovery);
+    let back = match row.metric("recovery_ns") {
         Some(time) => format!(
             "; p99 back within 10 % of steady {} to {} after the overload",
             quantity::in_unit(time.value, "ns"),
@@ -83,7 +83,7 @@ fn describe_stress_result(result: &Row) -> String {
     };
     format!(
         "{}: {broke} by p99 ≤ {} ms and {} success{back}",
-        result.row_name(),
+        row.row_name(),
         target.response_p99_ms,
         quantity::share(target.success)
     )

@@ -1,6 +1,7 @@
 //! The tables of resource usage, per second and per commit, with the bottlenecks.
 
-use consensus_bench_data::results::{Bottleneck, MemoryLevel, ScenarioResult};
+use consensus_bench_data::results::{Bottleneck, MemoryLevel};
+use consensus_bench_data::row::Row;
 use consensus_bench_data::summary::{MEMORY_COMMANDS, OWN_MEMORY};
 
 use super::numbers::{format_with_bounds, render_wide_table};
@@ -26,7 +27,7 @@ const PER_COMMIT_HEADS: [&str; 7] =
 
 /// Renders the resource usage of one scenario's rows as two tables, with the bottlenecks below. Returns an empty string
 /// if there are no rows.
-pub fn resources_table(rows: &[&ScenarioResult]) -> String {
+pub fn resources_table(rows: &[&Row]) -> String {
     if rows.is_empty() {
         return String::new();
     }
@@ -53,11 +54,7 @@ pub fn resources_table(rows: &[&ScenarioResult]) -> String {
     text
 }
 
-fn render_table(
-    heads: &[&str],
-    rows: &[&ScenarioResult],
-    cells: fn(&ScenarioResult) -> Vec<String>,
-) -> String {
+fn render_table(heads: &[&str], rows: &[&Row], cells: fn(&Row) -> Vec<String>) -> String {
     let mut table = Vec::new();
     for result in rows {
         let mut row = vec![result.row_name()];
@@ -71,42 +68,42 @@ fn render_table(
     render_wide_table(heads, &table)
 }
 
-fn per_second_cells(result: &ScenarioResult) -> Vec<String> {
+fn per_second_cells(row: &Row) -> Vec<String> {
     vec![
-        format_without_unit(result, "cpu_process_cores"),
-        format_without_unit(result, "cluster_thread_cores"),
-        format_without_unit(result, "generator_thread_cores"),
-        format_without_unit(result, "rss_bytes_max"),
-        format_without_unit(result, OWN_MEMORY),
-        format_without_unit(result, "memory_growth_bytes_per_s"),
-        format_without_unit(result, "transport_bytes_per_s"),
-        format_without_unit(result, "log_bytes_per_s"),
-        format_without_unit(result, "syncs_per_s"),
+        format_without_unit(row, "cpu_process_cores"),
+        format_without_unit(row, "cluster_thread_cores"),
+        format_without_unit(row, "generator_thread_cores"),
+        format_without_unit(row, "rss_bytes_max"),
+        format_without_unit(row, OWN_MEMORY),
+        format_without_unit(row, "memory_growth_bytes_per_s"),
+        format_without_unit(row, "transport_bytes_per_s"),
+        format_without_unit(row, "log_bytes_per_s"),
+        format_without_unit(row, "syncs_per_s"),
     ]
 }
 
-fn per_commit_cells(result: &ScenarioResult) -> Vec<String> {
+fn per_commit_cells(row: &Row) -> Vec<String> {
     vec![
-        format_with_bounds(result.number("cpu_ns_per_commit")),
-        format_without_unit(result, "allocations_per_commit"),
-        format_without_unit(result, "allocated_bytes_per_commit"),
-        format_without_unit(result, "bytes_per_commit"),
-        format_without_unit(result, "syncs_per_commit"),
-        format_without_unit(result, "log_bytes_per_commit"),
+        format_with_bounds(row.number("cpu_ns_per_commit")),
+        format_without_unit(row, "allocations_per_commit"),
+        format_without_unit(row, "allocated_bytes_per_commit"),
+        format_without_unit(row, "bytes_per_commit"),
+        format_without_unit(row, "syncs_per_commit"),
+        format_without_unit(row, "log_bytes_per_commit"),
     ]
 }
 
 /// Formats a number without its unit, which is in the heading.
-fn format_without_unit(result: &ScenarioResult, name: &str) -> String {
-    let mut number = result.number(name);
+fn format_without_unit(row: &Row, name: &str) -> String {
+    let mut number = row.number(name);
     number.iter_mut().for_each(|number| number.metric.unit.clear());
     format_with_bounds(number)
 }
 
 /// Returns the notes for a row, starting with its bottlenecks.
-fn notes(result: &ScenarioResult) -> Vec<String> {
-    let name = result.row_name();
-    let (None, Some(resources)) = (omission_reason(result), &result.resources) else { return Vec::new() };
+fn notes(row: &Row) -> Vec<String> {
+    let name = row.row_name();
+    let (None, Some(resources)) = (omission_reason(row), &row.resources) else { return Vec::new() };
     let mut notes = Vec::new();
     if resources.bottlenecks.is_empty() {
         notes.push(format!("{name}: no known bottleneck"));
@@ -133,15 +130,15 @@ mod tests {
 
     use super::*;
 
-    fn sample() -> Vec<ScenarioResult> {
-        files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results
+    fn sample() -> Vec<Row> {
+        files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows
     }
 
     /// The name, value and confidence interval of a metric.
     type Number = (&'static str, f64, Option<(f64, f64)>);
 
-    fn with_metrics(mut result: ScenarioResult, metrics: &[Number]) -> ScenarioResult {
-        result.metrics.extend(metrics.iter().map(|&(name, value, bounds)| Metric {
+    fn with_metrics(mut row: Row, metrics: &[Number]) -> Row {
+        row.metrics.extend(metrics.iter().map(|&(name, value, bounds)| Metric {
             name: name.into(),
             value,
             lower: bounds.map(|bounds| bounds.0),
@@ -151,7 +148,7 @@ mod tests {
             class: Class::Wall,
             n: 60,
         }));
-        result
+        row
     }
 
     #[test]

@@ -8,12 +8,7 @@ use consensus_bench_data::row::Row;
 
 /// Returns the rows of the sample run.
 pub(crate) fn rows() -> Vec<Row> {
-    files::parse_results(Path::new("sample"), files::SAMPLE)
-        .unwrap()
-        .results
-        .into_iter()
-        .map(Row::from)
-        .collect()
+    files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows
 }
 
 /// Returns the first sample row, as if it had run this `measure` of a scenario file.
@@ -21,6 +16,6 @@ pub(crate) fn planned(measure: &str) -> Row {
     let text = format!("[[scenario]]\nname = 'planned'\nstorage = 'wal'\nmeasure = {measure}");
     let plan = Plans::parse("s.toml", &text).unwrap().all.remove(0);
     let mut row = rows().remove(0);
-    (row.result.scenario, row.work) = (plan.scenario, plan.work);
+    row.plan = plan;
     row
 }

@@ -64,7 +64,7 @@ pub fn sheets_for_topic(topic: Topic) -> Vec<&'static Sheet> {
 }
 
 /// Returns the sheet that covers a whole topic, or `None` if the topic uses another kind of table.
-pub(crate) fn sheet_for_topic(topic: Topic) -> Option<&'static Sheet> {
+pub fn sheet_for_topic(topic: Topic) -> Option<&'static Sheet> {
     match topic {
         Topic::Disks => Some(&DISKS),
         Topic::Members => Some(&MEMBERS),
@@ -88,9 +88,9 @@ pub fn render_sheet(sheet: &Sheet, rows: &[&Row]) -> Option<String> {
 pub(super) fn series_table(sheet: &Sheet, rows: &[&Row]) -> String {
     let mut parts =
         Vec::from_iter(render_sheet(sheet, rows).map(|table| format!("{table}\n{}", sheet.legend)));
-    parts.extend(rows.iter().flat_map(|result| faults_not_measured(result)));
-    let measured = |result: &&&Row| result.faults.iter().any(|fault| fault.not_measured.is_none());
-    parts.extend(rows.iter().filter(measured).map(|result| safety_summary(result)));
+    parts.extend(rows.iter().flat_map(|row| faults_not_measured(row)));
+    let measured = |row: &&&Row| row.faults.iter().any(|fault| fault.not_measured.is_none());
+    parts.extend(rows.iter().filter(measured).map(|row| safety_summary(row)));
     parts.join("\n")
 }
 
@@ -100,9 +100,9 @@ pub(crate) fn extra_sheet_tables(rows: &[&Row]) -> String {
     Vec::from_iter(sheets_for_topic(Topic::Events).into_iter().filter_map(shown)).join("\n\n")
 }
 
-fn membership_cells(result: &Row, fault: &FaultResult) -> Vec<Option<String>> {
+fn membership_cells(row: &Row, fault: &FaultResult) -> Vec<Option<String>> {
     let metric = |name: &str| fault.metrics.iter().find(|metric| metric.name == name);
-    let number = |name: &str| fault_number(result, fault, name);
+    let number = |name: &str| fault_number(row, fault, name);
     let shown = |name: &str| number(name).map(|number| number.value_text());
     let times = ["changed_ns_floor", "unavailability_ns", "response_ns_p99_before", "response_ns_p99_during"];
     let costs = ["messages_per_change", "messages_per_change_floor", "snapshot_bytes_sent", "leader_cpu_ns"];
@@ -118,9 +118,9 @@ fn membership_cells(result: &Row, fault: &FaultResult) -> Vec<Option<String>> {
         .collect()
 }
 
-fn group_lines(result: &Row) -> Vec<Line> {
+fn group_lines(row: &Row) -> Vec<Line> {
     let line = |count: u64| {
-        let metric = |name: &str| result.metric(&Part::Groups(count).name_of(name));
+        let metric = |name: &str| row.metric(&Part::Groups(count).name_of(name));
         let of_all = |name: &str| metric(name).map(|each| each.value * count as f64);
         let cores = of_all("idle_cpu_ns_per_group_and_s").map(|ns| format!("needs {:.1} cores", ns / 1e9));
         let memory = |verb: &str, name: &str| Some(format!("{verb} {}", in_unit(of_all(name)?, "bytes")));
@@ -130,10 +130,10 @@ fn group_lines(result: &Row) -> Vec<Line> {
             .filter(|_| metric("busy_response_ns_p50").is_none());
         let cells: Vec<_> = OF_GROUPS
             .iter()
-            .map(|known| Some(result.number_of(metric(known.name)?).to_string()))
+            .map(|known| Some(row.number_of(metric(known.name)?).to_string()))
             .chain([too_large])
             .collect();
         cells.iter().any(Option::is_some).then(|| (count.to_string(), cells))
     };
-    groups_in(result).into_iter().filter_map(line).collect()
+    groups_in(row).into_iter().filter_map(line).collect()
 }

@@ -50,18 +50,18 @@ pub fn filled(sheet: &Sheet, rows: &[&Row]) -> (Vec<&'static str>, Vec<FilledLin
 
 /// Returns a line for each measured episode that has one of these topics or has the given metric.
 pub(super) fn fault_lines(
-    result: &Row,
+    row: &Row,
     (topics, metric): (&[Topic], &str),
     cells: fn(&Row, &FaultResult) -> Vec<Option<String>>,
 ) -> Vec<Line> {
-    let episodes = result.episodes();
+    let episodes = row.plan.episodes();
     let belongs = |fault: &FaultResult| {
         let episode = episodes.iter().find(|episode| episode.name == fault.fault && episode.name != TIMELINE);
         episode.is_some_and(|episode| topics.contains(&Topic::of_events(&episode.events)))
             || fault.metrics.iter().any(|one| one.name == metric)
     };
-    let measured = result.faults.iter().filter(|fault| fault.not_measured.is_none() && belongs(fault));
-    measured.map(|fault| (fault.fault.clone(), cells(result, fault))).collect()
+    let measured = row.faults.iter().filter(|fault| fault.not_measured.is_none() && belongs(fault));
+    measured.map(|fault| (fault.fault.clone(), cells(row, fault))).collect()
 }
 
 /// Describes the safety violation found after a fault, if any.

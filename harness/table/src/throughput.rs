@@ -14,10 +14,10 @@ const CURVE_HEADS: [&str; 8] =
     ["protocol", "offered", "achieved", "success", "p50", "p99", "CPU/commit", "target"];
 
 /// Returns the limit that ended the search for the highest rate, or `None` if the system under test was the limit.
-pub fn limit_of_search(result: &Row) -> Option<&'static str> {
-    let knee = result.throughput.as_ref()?.knee;
+pub fn limit_of_search(row: &Row) -> Option<&'static str> {
+    let knee = row.throughput.as_ref()?.knee;
     // An external cluster may have a rate limit below the scenario's highest rate.
-    let is_limited = match &result.work {
+    let is_limited = match &row.plan.work {
         Work::Throughput(search) => knee.sustainable_per_s < Some(search.highest_per_s),
         _ => false,
     };
@@ -53,20 +53,19 @@ pub fn throughput_table(rows: &[&Row]) -> String {
     )
 }
 
-fn summary_row(result: &Row, found: &ThroughputSummary) -> Vec<String> {
+fn summary_row(row: &Row, found: &ThroughputSummary) -> Vec<String> {
     let knee = &found.knee;
     let rate = |name: &str, value: Option<f64>| {
-        let metric =
-            result.metric(name).cloned().or(value.map(|value| Metric::measured(name, value, None, 1)));
-        metric.map_or_else(|| NOTHING.into(), |metric| result.number_of(&metric).to_string())
+        let metric = row.metric(name).cloned().or(value.map(|value| Metric::measured(name, value, None, 1)));
+        metric.map_or_else(|| NOTHING.into(), |metric| row.number_of(&metric).to_string())
     };
     let broke = |rate| format!("{}: not sustained", quantity::count(rate));
-    let why_not = match limit_of_search(result) {
+    let why_not = match limit_of_search(row) {
         Some(why) => why.into(),
         None => knee.broke_at_per_s.map_or_else(|| NOTHING.into(), broke),
     };
     vec![
-        result.row_name(),
+        row.row_name(),
         quantity::count(found.average_per_s),
         rate("maximum_per_s", Some(found.maximum_per_s)),
         rate("optimal_per_s", found.optimal_per_s),

@@ -23,25 +23,24 @@ const HEADS: [&str; 10] = [
 
 /// Renders the faults of all rows. Returns an empty string if there are none.
 pub fn virtual_faults_table(rows: &[&Row]) -> String {
-    let Some(first) = rows.iter().find(|result| !result.faults.is_empty()) else { return String::new() };
+    let Some(first) = rows.iter().find(|row| !row.faults.is_empty()) else { return String::new() };
     let mut table = Table::new(&HEADS);
     let mut notes = Vec::new();
     for name in fault_names(rows) {
-        for result in rows {
-            let Some(fault) = result.faults.iter().find(|fault| fault.fault == name) else { continue };
+        for row in rows {
+            let Some(fault) = row.faults.iter().find(|fault| fault.fault == name) else { continue };
             // A protocol without any measured fault gets only a note below the table.
-            if result.faults.iter().any(|fault| fault.not_measured.is_none()) {
-                table.add_row(row(result, fault));
+            if row.faults.iter().any(|fault| fault.not_measured.is_none()) {
+                table.add_row(cells(row, fault));
             }
-            notes.extend(tolerance_note(result, fault));
+            notes.extend(tolerance_note(row, fault));
         }
     }
-    notes.extend(rows.iter().flat_map(|result| faults_not_measured(result)));
-    let seeds =
-        rows.iter().flat_map(|result| &result.faults).map(|fault| fault.cycles.len()).max().unwrap_or(0);
-    let measured = |result: &&&Row| result.faults.iter().any(|fault| fault.not_measured.is_none());
-    let verdicts = rows.iter().filter(measured).map(|result| safety_summary(result));
-    let mut parts = vec![table.terminal(), legend(seeds, first.scenario.timeout_ms)];
+    notes.extend(rows.iter().flat_map(|row| faults_not_measured(row)));
+    let seeds = rows.iter().flat_map(|row| &row.faults).map(|fault| fault.cycles.len()).max().unwrap_or(0);
+    let measured = |row: &&&Row| row.faults.iter().any(|fault| fault.not_measured.is_none());
+    let verdicts = rows.iter().filter(measured).map(|row| safety_summary(row));
+    let mut parts = vec![table.terminal(), legend(seeds, first.plan.timeout_ms)];
     parts.extend(fault_lengths(rows, &fault_names(rows)));
     parts.extend(cluster_size_note(first));
     parts.extend(notes);
@@ -62,15 +61,15 @@ fn legend(seeds: usize, timeout_ms: f64) -> String {
 
 /// Returns a note on the faults whose cluster size differs from the scenario's.
 fn cluster_size_note(row: &Row) -> Option<String> {
-    let episodes = row.episodes().into_iter().filter(|episode| episode.members != row.scenario.replicas);
+    let episodes = row.plan.episodes().into_iter().filter(|episode| episode.members != row.plan.replicas);
     let others = Vec::from_iter(episodes.map(|episode| format!("{} of {}", episode.name, episode.members)));
     (!others.is_empty()).then(|| format!("Faults with a different cluster size: {}", others.join(", ")))
 }
 
-fn row(result: &Row, fault: &FaultResult) -> Vec<String> {
+fn cells(row: &Row, fault: &FaultResult) -> Vec<String> {
     let measured = fault.not_measured.is_none();
     let metric = |name: &str| fault.metrics.iter().find(|metric| measured && metric.name == name);
-    let time = |name: &str| match fault_number(result, fault, name) {
+    let time = |name: &str| match fault_number(row, fault, name) {
         Some(number) => with_cycle_count(number.value_text(), &number, fault).replace(" (", "\n("),
         None => NOTHING.into(),
     };
@@ -79,7 +78,7 @@ fn row(result: &Row, fault: &FaultResult) -> Vec<String> {
     let name = if fault.tolerated { fault.fault.clone() } else { format!("{} !", fault.fault) };
     vec![
         name,
-        result.protocol.clone(),
+        row.protocol.clone(),
         time("unavailability_ns_min"),
         time("unavailability_ns"),
         time("unavailability_ns_max"),
@@ -93,8 +92,9 @@ fn row(result: &Row, fault: &FaultResult) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::plan::Plans;
     use consensus_bench_data::results::{FaultCycle, Metric};
-    use consensus_bench_data::scenario;
+
     use consensus_bench_run::measure::virtual_fault_metrics;
 
     use super::*;
@@ -140,9 +140,7 @@ mod tests {
             fault("crash_majority", false, &[700, 701, 790]),
             fault("partial_connectivity_leader", true, &[900, 1_700, 9_000]),
         ];
-        let scenarios = scenario::profile("quick").unwrap();
-        results[0].scenario = scenario::find(&scenarios, "virtual_fault_tolerance").unwrap().clone();
-        results[0].work = (&results[0].scenario).into();
+        results[0].plan = Plans::of_profile("quick").unwrap().take("virtual_fault_tolerance").unwrap();
         results[1].faults = vec![FaultResult {
             not_measured: Some("seed 1: Pause is unsupported".into()),
             ..fault("crash_leader", true, &[])

@@ -30,7 +30,7 @@ pub fn virtual_load_table(rows: &[&Row]) -> String {
         return String::new();
     }
     // Only deployments have network cards.
-    let columns = HEADS.len() - usize::from(rows.iter().all(|row| row.deployment.is_none()));
+    let columns = HEADS.len() - usize::from(rows.iter().all(|row| row.plan.deployment.is_none()));
     let mut table = Table::new(&HEADS[..columns]);
     table.add_rows(cells.into_iter().map(|row| row[..columns].to_vec()));
     let legend = "Virtual time, with the scenario's costs of work. Times are measured at clients. In an open \

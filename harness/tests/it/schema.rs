@@ -5,7 +5,7 @@ use std::path::Path;
 use consensus_bench::files;
 use consensus_bench::gate::report::{GateReport, GateVerdict};
 use consensus_bench::profile::Attribution;
-use consensus_bench_data::plan::PlannedRun;
+use consensus_bench_data::stored::ResultsFile;
 use serde_json::{Value, json};
 
 /// A gate report of schema version 1. It is never regenerated, because later versions must still read it.
@@ -18,7 +18,7 @@ const STORED_PROFILE: &str = include_str!("profile-v1.json");
 const UPDATE: &str = "UPDATE_SCHEMA";
 
 fn schema() -> Value {
-    schemars::schema_for!(PlannedRun).to_value()
+    schemars::schema_for!(ResultsFile).to_value()
 }
 
 fn gate_schema() -> Value {

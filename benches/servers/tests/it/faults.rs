@@ -8,7 +8,7 @@ use consensus_bench::run::Limits;
 use consensus_bench::scenario;
 use consensus_bench::suite::Suite;
 use consensus_bench_data::plan::Plans;
-use consensus_bench_run::suite::job_of;
+use consensus_bench_run::settle::job_of;
 use protocol_core::Protocol;
 use protocol_live::Server;
 
@@ -151,7 +151,7 @@ fn acknowledging_without_a_quorum_is_detected_when_faults_overlap() {
         // The mock's nodes share one log, so the leader waits for no follower.
         let suite = Suite::of([Arc::new(Mock::ordering(Slip::None)) as Arc<_>]).unwrap();
         let job = job_of(&suite.all()[0], &Plans::parse("test", &text).unwrap().all[0], Limits::default());
-        job.run(tempfile::tempdir().unwrap().path(), &Progress::default()).result.outcome
+        job.run(tempfile::tempdir().unwrap().path(), &Progress::default()).outcome
     };
     assert_eq!([outcome(0.3), outcome(1.0)], [Outcome::Unsafe, Outcome::Completed]);
 }

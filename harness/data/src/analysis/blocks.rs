@@ -1,6 +1,7 @@
 //! Pairs the blocks of two rows that were measured under the same load, for a paired comparison.
 
-use crate::results::{Interval, ScenarioResult};
+use crate::results::Interval;
+use crate::row::Row;
 
 /// The maximum share of blocks that may be dropped for a zero or missing value. Beyond it the rest no longer represents
 /// the phase: a row that stalled for a while would be judged only by the time in which it ran.
@@ -9,11 +10,7 @@ const MAX_DROPPED_SHARE: f64 = 0.1;
 /// Returns the metric's values in the blocks of the measured phase, pairing the blocks of both rows by offset. Returns
 /// `None` if blocks don't have the metric, or if the rows did not run under the same load, for example because an
 /// adaptive ramp diverged or the blocks differ.
-pub(super) fn pairs(
-    first: &ScenarioResult,
-    second: &ScenarioResult,
-    metric: &str,
-) -> Option<Vec<(f64, f64)>> {
+pub(super) fn pairs(first: &Row, second: &Row, metric: &str) -> Option<Vec<(f64, f64)>> {
     let value = block_metric(metric)?;
     let (first, second) = (measured_blocks(first)?, measured_blocks(second)?);
     let same_load = |(a, b): (&Interval, &Interval)| {
@@ -29,8 +26,8 @@ pub(super) fn pairs(
     (left_out as f64 <= MAX_DROPPED_SHARE * first.len() as f64).then_some(pairs)
 }
 
-fn measured_blocks(row: &ScenarioResult) -> Option<&[Interval]> {
-    let phase = row.phases.get(row.scenario.measured_phase()?)?;
+fn measured_blocks(row: &Row) -> Option<&[Interval]> {
+    let phase = row.phases.get(row.plan.measured_phase()?)?;
     Some(&phase.intervals)
 }
 

@@ -2,7 +2,8 @@
 //! cross.
 
 use super::Group;
-use crate::results::{Crossing, CurveComparison, CurveOutcome, CurvePoint, ScenarioResult};
+use crate::results::{Crossing, CurveComparison, CurveOutcome, CurvePoint};
+use crate::row::Row;
 
 /// Curves that differ by less than this share count as equal. A single probe's percentile is hardly more precise, and
 /// nearly equal curves would otherwise cross at every probe.
@@ -17,10 +18,10 @@ const LATENCIES: [(&str, LatencyFn); 2] =
 
 /// Compares every pair of the group's rows that have curves, for each latency.
 pub(super) fn comparisons(group: &Group) -> Vec<CurveComparison> {
-    let rows: Vec<(&ScenarioResult, &[CurvePoint])> = group
+    let rows: Vec<(&Row, &[CurvePoint])> = group
         .rows
         .iter()
-        .filter_map(|row| Some((&row.result, row.throughput.as_ref()?.curve.as_slice())))
+        .filter_map(|&row| Some((row, row.throughput.as_ref()?.curve.as_slice())))
         .filter(|(_, curve)| !curve.is_empty())
         .collect();
     let mut comparisons = Vec::new();

@@ -1,9 +1,9 @@
 //! Analyses that combine several measurements: throughput by cluster size and clients, and comparisons between
 //! protocols.
 
-use crate::results::{Analysis, Cost, Costs, NotRanked, Ranking, ScenarioResult};
+use crate::plan::Plan;
+use crate::results::{Analysis, Cost, Costs, NotRanked, Ranking};
 use crate::row::Row;
-use crate::scenario::Scenario;
 use crate::store::reason_not_to_compare;
 use crate::task::Difference;
 
@@ -11,12 +11,10 @@ mod blocks;
 mod curves;
 mod effort;
 mod ranking;
-mod released;
 mod scalability;
 
 use effort::ExtraWork;
 
-pub use released::{are_peers, compare_protocols, is_same_scenario, rankings};
 pub use scalability::{Rounds, scalability};
 
 /// The names of the metrics for costs per commit.
@@ -53,7 +51,7 @@ pub fn are_peer_rows(a: &Row, b: &Row) -> bool {
 }
 
 fn have_same_requirements(a: &Row, b: &Row) -> bool {
-    a.scenario.name == b.scenario.name && a.promise == b.promise && a.scenario.target == b.scenario.target
+    a.plan.name == b.plan.name && a.promise == b.promise && a.plan.target == b.plan.target
 }
 
 /// The rows of one scenario that have the same guarantee and ran with the same load, cluster, network and storage.
@@ -71,8 +69,8 @@ impl Group<'_> {
         self.rows.len() + self.not_ranked.len()
     }
 
-    fn scenario(&self) -> &Scenario {
-        &self.first.scenario
+    fn scenario(&self) -> &Plan {
+        &self.first.plan
     }
 
     fn network(&self) -> String {
@@ -132,7 +130,7 @@ fn costs(group: &Group) -> Vec<Costs> {
         let values = group.rows.iter().filter_map(|row| row.metric(name)).map(|metric| metric.value);
         values.min_by(f64::total_cmp)
     };
-    let cost = |row: &ScenarioResult, name: &str| {
+    let cost = |row: &Row, name: &str| {
         let metric = row.metric(name)?;
         Some(Cost {
             metric: name.into(),

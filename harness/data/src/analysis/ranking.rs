@@ -7,8 +7,9 @@ use consensus_bench_stats as stats;
 use super::{Group, blocks};
 use crate::metric::{Key, Kind, Part};
 use crate::results::{
-    Basis, Better, Class, Metric, NotRanked, NumberKind, Place, Ranking, Ratio, ScenarioResult, THROUGH_PIPE,
+    Basis, Better, Class, Metric, NotRanked, NumberKind, Place, Ranking, Ratio, THROUGH_PIPE,
 };
+use crate::row::Row;
 
 /// The ranked metrics, in order.
 const RANKED_METRICS: [&str; 10] = [
@@ -55,7 +56,7 @@ fn ranked_names(group: &Group) -> Vec<String> {
 
 /// A row's value for a metric, with its uncertainty.
 struct Entry<'a> {
-    row: &'a ScenarioResult,
+    row: &'a Row,
     metric: Metric,
     /// Whether the interval is a bracket, whose lower end met the latency target and whose upper end did not.
     bracket: bool,
@@ -71,7 +72,7 @@ impl Entry<'_> {
 }
 
 /// Returns the row's value for a metric, or the reason why it has no value that can be ranked.
-fn entry<'a>(row: &'a ScenarioResult, name: &str) -> Result<Entry<'a>, String> {
+fn entry<'a>(row: &'a Row, name: &str) -> Result<Entry<'a>, String> {
     let missing = || {
         let part = Key::of(name).part;
         let fault = row.faults.iter().find(|fault| part == Part::Episode(fault.fault.clone()));
@@ -111,7 +112,7 @@ fn exclude_differing_timeouts(entries: &mut Vec<Entry>, not_ranked: &mut Vec<Not
 
 fn ranking(group: &Group, name: &str) -> Option<Ranking> {
     let (mut entries, mut not_ranked) = (Vec::new(), Vec::new());
-    let is_piped = |row: &ScenarioResult| row.metric(THROUGH_PIPE).is_some();
+    let is_piped = |row: &Row| row.metric(THROUGH_PIPE).is_some();
     let are_all_piped = group.rows.iter().all(|row| is_piped(row));
     for row in &group.rows {
         match entry(row, name) {

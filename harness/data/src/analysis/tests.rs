@@ -8,23 +8,18 @@ use crate::results::{
 };
 
 /// Returns a row with neither metrics nor blocks.
-fn row(protocol: &str) -> ScenarioResult {
-    let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results.remove(0);
+fn row(protocol: &str) -> Row {
+    let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows.remove(0);
     result.protocol = protocol.into();
     result.metrics.clear();
     result.phases[1].intervals.clear();
     result
 }
 
-fn with_metric(
-    mut result: ScenarioResult,
-    name: &str,
-    value: f64,
-    ends: Option<(f64, f64)>,
-) -> ScenarioResult {
+fn with_metric(mut row: Row, name: &str, value: f64, ends: Option<(f64, f64)>) -> Row {
     let better =
         if name.ends_with("per_s") || name == "success_ratio" { Better::Higher } else { Better::Lower };
-    result.metrics.push(Metric {
+    row.metrics.push(Metric {
         name: name.into(),
         value,
         lower: ends.map(|ends| ends.0),
@@ -34,11 +29,11 @@ fn with_metric(
         class: Class::Wall,
         n: 10_000,
     });
-    result
+    row
 }
 
 /// Gives a row blocks at one offered rate, with these median latencies.
-fn with_blocks(mut result: ScenarioResult, p50_ns: &[u64]) -> ScenarioResult {
+fn with_blocks(mut row: Row, p50_ns: &[u64]) -> Row {
     let block = |(index, p50_ns): (usize, &u64)| Interval {
         start_s: index as f64,
         duration_s: 1.0,
@@ -56,8 +51,8 @@ fn with_blocks(mut result: ScenarioResult, p50_ns: &[u64]) -> ScenarioResult {
         syncs: 0,
         reached: 1.0,
     };
-    result.phases[1].intervals = p50_ns.iter().enumerate().map(block).collect();
-    result
+    row.phases[1].intervals = p50_ns.iter().enumerate().map(block).collect();
+    row
 }
 
 /// Returns ten block values that differ from each other by more than 10 %, all scaled by `factor`.
@@ -67,13 +62,13 @@ fn blocks(factor: f64) -> Vec<u64> {
         .into()
 }
 
-fn latency(protocol: &str, value: f64, ends: (f64, f64)) -> ScenarioResult {
+fn latency(protocol: &str, value: f64, ends: (f64, f64)) -> Row {
     with_metric(row(protocol), "response_ns_p50", value, Some(ends))
 }
 
 /// Returns the ranking of `rows`, and asserts that there is exactly one.
-fn ranking(rows: &[ScenarioResult]) -> Ranking {
-    let mut analysis = compare_protocols(rows);
+fn ranking(rows: &[Row]) -> Ranking {
+    let mut analysis = analysis_of(rows);
     assert_eq!(analysis.rankings.len(), 1, "{analysis:?}");
     analysis.rankings.remove(0)
 }
@@ -136,8 +131,8 @@ fn blocks_under_another_load_or_with_gaps_are_not_paired() {
     assert_eq!(basis(|blocks| blocks[3..5].iter_mut().for_each(|block| block.p50_ns = 0)), Basis::Intervals);
 
     // Four blocks are too few for a verdict.
-    let short = |result: &ScenarioResult| {
-        let mut short = result.clone();
+    let short = |row: &Row| {
+        let mut short = row.clone();
         short.phases[1].intervals.truncate(4);
         short
     };
@@ -146,8 +141,8 @@ fn blocks_under_another_load_or_with_gaps_are_not_paired() {
 
 #[test]
 fn every_block_metric_is_read_from_the_blocks() {
-    let fill = |mut result: ScenarioResult, factor: f64| {
-        for block in &mut result.phases[1].intervals {
+    let fill = |mut row: Row, factor: f64| {
+        for block in &mut row.phases[1].intervals {
             block.succeeded = (900.0 / factor) as u64;
             block.failed = block.sent - block.succeeded;
             block.p99_ns = (1e6 * factor) as u64;
@@ -155,7 +150,7 @@ fn every_block_metric_is_read_from_the_blocks() {
             (block.cpu_ns, block.messages) = (Some(per_commit(9_000.0)), per_commit(100.0));
             (block.bytes, block.syncs) = (per_commit(4_000.0), per_commit(50.0));
         }
-        result
+        row
     };
     let lower = [
         "response_ns_p50",
@@ -167,16 +162,16 @@ fn every_block_metric_is_read_from_the_blocks() {
     ];
     let higher = ["throughput_per_s", "success_ratio"];
     let side = |name: &str, factor: f64| {
-        let mut result = fill(with_blocks(row(name), &blocks(factor)), factor);
+        let mut row = fill(with_blocks(row(name), &blocks(factor)), factor);
         for metric in lower {
-            result = with_metric(result, metric, factor, None);
+            row = with_metric(row, metric, factor, None);
         }
         for metric in higher {
-            result = with_metric(result, metric, 0.9 / factor, None);
+            row = with_metric(row, metric, 0.9 / factor, None);
         }
-        result
+        row
     };
-    let found = compare_protocols(&[side("a", 1.0), side("b", 2.0)]).rankings;
+    let found = analysis_of(&[side("a", 1.0), side("b", 2.0)]).rankings;
     assert_eq!(found.len(), lower.len() + higher.len());
     for ranking in found {
         let expected = if ranking.better == Better::Higher { 0.5 } else { 2.0 };
@@ -253,18 +248,18 @@ fn unranked_rows_have_a_reason() {
 #[test]
 fn only_rows_of_the_same_scenario_are_compared() {
     let a = latency("a", 10.0, (9.0, 11.0));
-    assert_eq!(compare_protocols(std::slice::from_ref(&a)), Analysis::default());
+    assert_eq!(analysis_of(std::slice::from_ref(&a)), Analysis::default());
     let mut larger = latency("b", 20.0, (19.0, 21.0));
-    larger.scenario.replicas = 5;
+    larger.plan.replicas = 5;
     let mut durable = latency("b", 20.0, (19.0, 21.0));
-    durable.scenario.storage = crate::scenario::StorageConfig::Wal;
-    assert_eq!(compare_protocols(&[a.clone(), larger, durable.clone()]), Analysis::default());
+    durable.plan.storage = crate::scenario::StorageConfig::Wal;
+    assert_eq!(analysis_of(&[a.clone(), larger, durable.clone()]), Analysis::default());
 
     let mut described = latency("b", 20.0, (19.0, 21.0));
-    described.scenario.about = "in other words".into();
+    described.plan.about = "in other words".into();
     let mut other = latency("c", 20.0, (19.0, 21.0));
-    other.scenario.storage = crate::scenario::StorageConfig::Wal;
-    let found = compare_protocols(&[a, durable, described, other]).rankings;
+    other.plan.storage = crate::scenario::StorageConfig::Wal;
+    let found = analysis_of(&[a, durable, described, other]).rankings;
     let storages: Vec<&str> = found.iter().map(|ranking| ranking.storage.as_str()).collect();
     assert_eq!(storages, ["memory", "wal"]);
 }
@@ -287,9 +282,9 @@ fn disturbed_rows_are_noted_and_other_timeouts_excluded() {
 fn rows_with_different_guarantees_are_ranked_separately() {
     let of = |name: &str, promise: &str| {
         let row = with_metric(row(name), "crash_leader_unavailability_ns", 10.0, None);
-        ScenarioResult { promise: promise.into(), ..row }
+        Row { promise: promise.into(), ..row }
     };
-    let found = compare_protocols(&[of("a", "much"), of("b", "little"), of("c", "much"), of("d", "none")]);
+    let found = analysis_of(&[of("a", "much"), of("b", "little"), of("c", "much"), of("d", "none")]);
     let places =
         |ranking: &Ranking| ranking.places.iter().map(|place| place.protocol.clone()).collect::<Vec<_>>();
     let ranked: Vec<(&str, usize)> =
@@ -301,8 +296,8 @@ fn rows_with_different_guarantees_are_ranked_separately() {
 fn rows_that_do_other_work_are_not_ranked_against_each_other() {
     let of = |name: &str, implementation: &str, settings: &[(&str, f64)]| {
         let mut row = with_metric(row(name), "crash_leader_unavailability_ns", 10.0, None);
-        row.scenario.storage = crate::scenario::StorageConfig::Wal;
-        ScenarioResult {
+        row.plan.storage = crate::scenario::StorageConfig::Wal;
+        Row {
             family: protocol_core::Family::Byzantine.name().into(),
             implementation: implementation.into(),
             settings: settings.iter().map(|&(name, value)| (name.into(), value)).collect(),
@@ -310,13 +305,13 @@ fn rows_that_do_other_work_are_not_ranked_against_each_other() {
         }
     };
     let short = |name: &str| name.split(' ').next().unwrap().to_string();
-    let ranked = |rows: &[ScenarioResult]| -> Vec<Vec<String>> {
+    let ranked = |rows: &[Row]| -> Vec<Vec<String>> {
         let lines = |ranking: &Ranking| {
             let left =
                 ranking.not_ranked.iter().map(|row| format!("{}: {}", short(&row.protocol), row.reason));
             ranking.places.iter().map(|place| short(&place.protocol)).chain(left).collect()
         };
-        rankings(rows).iter().map(lines).collect()
+        rankings_of(rows).iter().map(lines).collect()
     };
     let (a, b) = (of("a", "codes", &[]), of("b", "Ed25519", &[("client_signatures_flag", 0.0)]));
     let (c, d) = (of("c", "Ed25519", &[]), of("d", "codes", &[("client_signatures_flag", 1.0)]));
@@ -330,7 +325,7 @@ fn rows_that_do_other_work_are_not_ranked_against_each_other() {
     let compacts = "f: its log is compacted every 128 MiB, but the logs of the ranked rows every 64 MiB";
     let mut rows = [a, same, rare];
     assert_eq!(ranked(&rows), [["a", "e", compacts]]);
-    rows.iter_mut().for_each(|row| row.scenario.storage = crate::scenario::StorageConfig::Memory);
+    rows.iter_mut().for_each(|row| row.plan.storage = crate::scenario::StorageConfig::Memory);
     assert_eq!(ranked(&rows), [["a", "e", "f"]], "no log is compacted in memory");
 }
 
@@ -342,13 +337,13 @@ fn all_zero_and_directionless_metrics_are_not_ranked() {
         result.metrics[1].better = Better::Neither;
         result
     };
-    assert!(compare_protocols(&[of("a", 0.0), of("b", 0.0)]).rankings.is_empty());
+    assert!(analysis_of(&[of("a", 0.0), of("b", 0.0)]).rankings.is_empty());
     let found = ranking(&[of("a", 0.0), of("b", 0.3)]);
     assert_eq!(order(&found), [("a", 1, false), ("b", 2, false)]);
     assert_eq!(found.places[1].ratio_to_best, None);
 }
 
-fn with_knee(protocol: &str, held: Option<f64>, broke: Option<f64>, limit: KneeLimit) -> ScenarioResult {
+fn with_knee(protocol: &str, held: Option<f64>, broke: Option<f64>, limit: KneeLimit) -> Row {
     let mut result = row(protocol);
     if let Some(held) = held {
         result = with_metric(result, "sustainable_per_s", held, None);
@@ -417,7 +412,7 @@ fn outages_and_best_rates_are_ranked_per_part() {
     }
     let mut b = with_metric(row("b"), "crash_unavailability_ns", 2e6, Some((1.9e6, 2.1e6)));
     b.faults = vec![fault("crash", None), fault("crash_leader", Some("it has no leader"))];
-    let found = compare_protocols(&[a, b]).rankings;
+    let found = analysis_of(&[a, b]).rankings;
     let names: Vec<&str> = found.iter().map(|ranking| ranking.metric.as_str()).collect();
     assert_eq!(names, ["crash_leader_unavailability_ns", "crash_unavailability_ns", "replicas_3_best_per_s"]);
     assert_eq!(found[0].not_ranked[0].reason, "not measured: it has no leader");
@@ -431,7 +426,7 @@ fn costs_are_absolute_and_relative_to_the_cheapest() {
         let result = with_metric(row(name), "syncs_per_commit", syncs, None);
         with_metric(result, "cpu_ns_per_commit", cpu, Some((cpu - 1.0, cpu + 1.0)))
     };
-    let found = compare_protocols(&[of("a", 9_000.0, 0.5), of("b", 6_000.0, 0.0), row("c")]).costs;
+    let found = analysis_of(&[of("a", 9_000.0, 0.5), of("b", 6_000.0, 0.0), row("c")]).costs;
     assert_eq!(found.len(), 2, "a row without costs has no line: {found:?}");
     let (a, b) = (&found[0].costs, &found[1].costs);
     assert_eq!(
@@ -466,7 +461,7 @@ fn curves_are_compared_pairwise_and_the_analysis_round_trips() {
         with_knee("c", Some(90.0), Some(95.0), KneeLimit::Target),
         with_blocks(latency("d", 125_000.0, (95_000.0, 155_000.0)), &blocks(1.0)),
     ];
-    let analysis = compare_protocols(&rows);
+    let analysis = analysis_of(&rows);
     assert_eq!(analysis.crossings.len(), 2, "{:?}", analysis.crossings);
     let (p50, p99) = (&analysis.crossings[0], &analysis.crossings[1]);
     assert_eq!((p50.metric.as_str(), p50.from_per_s, p50.to_per_s), ("response_ns_p50", 1_000.0, 3_000.0));
@@ -484,7 +479,7 @@ fn other_timelines_are_named_and_not_ranked() {
     let under = |protocol: &str, at_s: &str| {
         let mut row = planned(&format!("event = [{}]", CRASH.replace("0.5", at_s)));
         let result = latency(protocol, 100.0, (90.0, 110.0));
-        row.result = ScenarioResult { scenario: row.scenario.clone(), ..result };
+        row = Row { plan: row.plan.clone(), ..result };
         row
     };
     let found = rankings_of(&[under("a", "0.5"), under("later", "0.6"), under("b", "0.5")]);

@@ -7,10 +7,10 @@ use protocol_core::{Descriptor, Order, Role};
 
 use super::faults::outage_after_crash;
 use super::tunables::{Knob, knobs};
+use crate::inner::ToInner;
 use crate::metric::{Part, part_of};
 use crate::results::{
-    Cell, CellLoad, ClusterConduct, Evidence, ExactCell, Metric, Outcome, ScenarioResult, ThroughputSummary,
-    TimingUsed,
+    Cell, CellLoad, ClusterConduct, Evidence, ExactCell, Metric, Outcome, ThroughputSummary, TimingUsed,
 };
 use crate::row::Row;
 use crate::scenario::StorageConfig;
@@ -136,11 +136,12 @@ pub struct Background {
 impl Facts {
     /// Returns all sets of facts of a result. Without the protocol's `descriptor`, the facts include no tunables.
     pub fn of_result(
-        result: &ScenarioResult,
+        row: &impl ToInner<Row>,
         descriptor: Option<&Descriptor>,
         background: &Background,
     ) -> Vec<Facts> {
-        Facts::from_row(&result.clone().into(), descriptor, background)
+        let row = &*row.to_inner();
+        Facts::from_row(&row.clone().into(), descriptor, background)
     }
 
     pub(super) fn from_row(
@@ -148,7 +149,7 @@ impl Facts {
         descriptor: Option<&Descriptor>,
         background: &Background,
     ) -> Vec<Facts> {
-        let key = (row.protocol.clone(), row.scenario.name.clone());
+        let key = (row.protocol.clone(), row.plan.name.clone());
         let known = Facts {
             work_shares: background.work_shares.get(&key).cloned().unwrap_or_default(),
             places: background.places.get(&key).cloned().unwrap_or_default(),
@@ -159,11 +160,11 @@ impl Facts {
             let not_served = row.served_nothing.then(|| reason.clone());
             return vec![Facts {
                 not_served,
-                cell: slowest_cell(&row.work),
+                cell: slowest_cell(&row.plan.work),
                 ..known.with_planned_links(row)
             }];
         }
-        match row.exact.as_ref().filter(|_| row.work.event_load().is_none()) {
+        match row.exact.as_ref().filter(|_| row.plan.work.event_load().is_none()) {
             Some(exact) => exact
                 .cells
                 .iter()
@@ -175,7 +176,7 @@ impl Facts {
 
     /// Returns the facts that all cells share.
     fn from_scenario(row: &Row, descriptor: Option<&Descriptor>) -> Facts {
-        let (result, scenario) = (&row.result, &row.scenario);
+        let (result, scenario) = (row, &row.plan);
         Facts {
             source: "the run".into(),
             implementation: result.implementation.clone(),
@@ -185,7 +186,8 @@ impl Facts {
             order: descriptor.map(|descriptor| descriptor.order),
             knobs: descriptor.map(|descriptor| knobs(descriptor, &result.settings)).unwrap_or_default(),
             timing: Some(result.timing),
-            keeps_own_timing: !row.work.is_virtual() && result.timing != TimingUsed::of(scenario.timing()),
+            keeps_own_timing: !row.plan.work.is_virtual()
+                && result.timing != TimingUsed::of(scenario.timing()),
             bandwidth_bytes_per_s: scenario.network.bandwidth_bytes_per_s,
             recovery_ns: outage_after_crash(row),
             ..Facts::default()
@@ -194,11 +196,10 @@ impl Facts {
 
     /// Adds the link delays from the scenario, for a run that does not report its cluster's behaviour.
     fn with_planned_links(self, row: &Row) -> Facts {
-        let scenario = &row.scenario;
-        let round_trip_ns_max = match &row.work {
-            Work::Exact(_) => {
-                slowest_cell(&row.work).and_then(|cell| slowest_round_trip_ns(&cell.topology, cell.replicas))
-            }
+        let scenario = &row.plan;
+        let round_trip_ns_max = match &row.plan.work {
+            Work::Exact(_) => slowest_cell(&row.plan.work)
+                .and_then(|cell| slowest_round_trip_ns(&cell.topology, cell.replicas)),
             Work::Events { load: EventLoad { clock: Clock::Virtual { topology, .. }, .. }, .. } => {
                 slowest_round_trip_ns(topology, scenario.replicas)
             }
@@ -250,13 +251,12 @@ impl Facts {
     }
 
     fn with_phase(self, row: &Row, usual: Option<&BTreeMap<String, f64>>) -> Facts {
-        let result = &row.result;
-        let value = metric_lookup(&result.metrics);
-        let measured = result.scenario.measured_phase().and_then(|index| result.phases.get(index));
-        let latency = |name: &str| result.headline(name).map(|metric| metric.value);
+        let value = metric_lookup(&row.metrics);
+        let measured = row.plan.measured_phase().and_then(|index| row.phases.get(index));
+        let latency = |name: &str| row.headline(name).map(|metric| metric.value);
         let (rate, p50) = (value("throughput_per_s"), latency("response_ns_p50"));
-        let throughput = result.throughput.as_ref();
-        let known = match &result.conduct {
+        let throughput = row.throughput.as_ref();
+        let known = match &row.conduct {
             Some(conduct) => self.with_conduct(conduct),
             None => self.with_planned_links(row),
         };
@@ -274,21 +274,21 @@ impl Facts {
             cpu_machine_share: value("cpu_machine_share"),
             cpu_process_cores: value("cpu_process_cores"),
             cluster_thread_cores: value("cluster_thread_cores"),
-            memory_growth_lower_bytes_per_s: result
+            memory_growth_lower_bytes_per_s: row
                 .metric("memory_growth_bytes_per_s")
                 .and_then(|metric| metric.lower),
             // Prefer the phase's own run delay, which is exact; samples cover only the periods that lie within the
             // phase. Waiting for a core is not a symptom if the machine's stalls are excluded from the numbers. Waiting
             // for the next period of a CPU quota is a separate symptom.
-            run_delay_share: match result.left_out_share().or(result.throttled_share()) {
-                Some(_) if result.disturbed.is_empty() => None,
+            run_delay_share: match row.left_out_share().or(row.throttled_share()) {
+                Some(_) if row.disturbed.is_empty() => None,
                 _ => value("run_delay_ratio").or_else(|| value("run_delay_share")),
             },
             achieved_over_offered: value("achieved_over_offered"),
             maximum_per_s: throughput.map(|summary| summary.maximum_per_s),
             optimal_per_s: throughput.and_then(best_sustained_rate),
             allocations_usual: usual.and_then(|usual| usual.get("allocations_per_commit")).copied(),
-            ..known.with_costs(&result.metrics)
+            ..known.with_costs(&row.metrics)
         }
     }
 

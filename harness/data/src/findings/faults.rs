@@ -21,7 +21,7 @@ pub(super) fn measured_episodes(row: &Row) -> impl Iterator<Item = (Episode, &Fa
         let found = row.faults.iter().find(|fault| fault.fault == episode.name)?;
         Some((episode, found))
     };
-    row.episodes().into_iter().filter_map(with_results)
+    row.plan.episodes().into_iter().filter_map(with_results)
 }
 
 /// Returns a metric of an episode. A value that is not finite counts as absent.

@@ -14,7 +14,7 @@ use std::cmp::Reverse;
 
 use protocol_core::Descriptor;
 
-pub use crate::released::failure::NOT_SERVED;
+pub use crate::stored::failure::NOT_SERVED;
 pub use facts::{Background, Facts, Places};
 pub use finding::{Finding, by_arithmetic};
 pub use rules::{
@@ -27,12 +27,12 @@ use rules::{
     idle_after_failure, is_affordable_linger, long_life, quota_exhausted, stalled_leader, unbatched,
 };
 
-use crate::results::{Bottleneck, Change, Confidence, ScenarioResult};
+use crate::results::{Bottleneck, Change, Confidence};
 use crate::row::Row;
 
 /// Returns the bottlenecks of a result, the most severe first. If the generator fell behind, only that is reported.
-pub fn bottlenecks(result: &ScenarioResult, descriptor: Option<&Descriptor>) -> Vec<Bottleneck> {
-    let mut found: Vec<Bottleneck> = findings(&result.clone().into(), descriptor, &Background::default())
+pub fn bottlenecks(row: &Row, descriptor: Option<&Descriptor>) -> Vec<Bottleneck> {
+    let mut found: Vec<Bottleneck> = findings(&row.clone().into(), descriptor, &Background::default())
         .iter()
         .map(Finding::bottleneck)
         .collect();

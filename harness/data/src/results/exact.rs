@@ -7,7 +7,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::key::{Key, Part};
-use super::{ClusterConduct, Metric, ScenarioResult};
+use super::{ClusterConduct, Metric};
+use crate::row::Row;
 
 /// The counts and latencies of every combination in virtual time. They are the same on every machine.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -71,7 +72,7 @@ impl ExactCell {
     }
 
     /// Returns the prefix of the cell's metric names in the result's list, assuming a built-in topology.
-    /// [`ScenarioResult::prefix_of`] works for all topologies.
+    /// [`Row::prefix_of`] works for all topologies.
     pub fn prefix(&self) -> String {
         self.part_at(&sanitize_name(&self.topology)).prefix()
     }
@@ -92,7 +93,7 @@ impl ExactCell {
     }
 }
 
-impl ScenarioResult {
+impl Row {
     /// Returns the prefix of a cell's metric names in this result's list.
     pub fn prefix_of(&self, cell: &ExactCell) -> String {
         part_of(self, cell).prefix()
@@ -100,13 +101,13 @@ impl ScenarioResult {
 }
 
 /// Returns the part under which a result lists the metrics of one of its cells.
-pub fn part_of(result: &ScenarioResult, cell: &ExactCell) -> Part {
-    let cells = result.exact.as_ref().map_or(&[][..], |exact| &exact.cells);
+pub fn part_of(row: &Row, cell: &ExactCell) -> Part {
+    let cells = row.exact.as_ref().map_or(&[][..], |exact| &exact.cells);
     let place = |cell: &ExactCell| (cell.topology.clone(), cell.replicas, cell.clients, cell.offered_per_s);
     let listed = || {
         // Metrics are listed in the order of their cells.
         let before = cells.iter().take_while(|one| place(one) != place(cell));
-        let first = result.metrics.get(before.map(|one| one.metrics.len()).sum::<usize>())?;
+        let first = row.metrics.get(before.map(|one| one.metrics.len()).sum::<usize>())?;
         let Part::Cell { place, .. } = Key::of(&first.name).part else { return None };
         let part = cell.part_at(&place);
         (part.listed(cell.metrics.first()?).name == first.name).then_some(part)
@@ -190,7 +191,7 @@ mod tests {
 
     #[test]
     fn cell_metrics_are_found_under_their_stored_names() {
-        let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results.remove(0);
+        let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows.remove(0);
         let metrics = result.metrics[..2].to_vec();
         let cell = |topology: &str, clients| ExactCell {
             topology: topology.into(),

@@ -2,7 +2,8 @@
 
 use super::declared::Kind;
 use super::key::{Key, Part, Variant};
-use super::{Metric, PhaseResult, ScenarioResult};
+use super::{Metric, PhaseResult};
+use crate::row::Row;
 
 /// The name suffix of a latency that excludes the requests in flight during a stall of the machine.
 pub const OUTSIDE_STALLS: &str = "_outside_stalls";
@@ -60,7 +61,7 @@ fn headline<'a>(metrics: &'a [Metric], name: &str) -> Option<&'a Metric> {
     outside_or_all(outside, named(metrics, name), left_out)
 }
 
-impl ScenarioResult {
+impl Row {
     /// Returns the metric as headline tables, latency targets and rankings use it. For a response time this is the
     /// value outside the machine's stalls, if available, because the protocol does not cause those stalls.
     pub fn headline(&self, name: &str) -> Option<&Metric> {
@@ -93,7 +94,7 @@ impl ScenarioResult {
 }
 
 impl PhaseResult {
-    /// See [`ScenarioResult::headline`].
+    /// See [`Row::headline`].
     pub fn headline(&self, name: &str) -> Option<&Metric> {
         headline(&self.metrics, name)
     }
@@ -107,8 +108,8 @@ mod tests {
     use crate::files;
 
     /// Returns a result with a latency outside stalls that excludes the share `left_out` of the requests.
-    fn result(left_out: f64) -> (ScenarioResult, Metric, Metric) {
-        let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results.remove(0);
+    fn result(left_out: f64) -> (Row, Metric, Metric) {
+        let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows.remove(0);
         let all = result.metric("response_ns_p99").unwrap().clone();
         assert_eq!(result.headline("response_ns_p99"), Some(&all));
         assert_eq!(result.left_out_share(), None);

@@ -17,7 +17,8 @@ use serde::{Deserialize, Serialize};
 
 use super::declared::{Form, Kind};
 use super::key::{Key, Part};
-use super::{Class, KneeLimit, Knob, Metric, ScenarioResult};
+use super::{Class, KneeLimit, Knob, Metric};
+use crate::row::Row;
 use crate::scenario::plan::{Clock, Work};
 
 /// A percentile above the median needs this many samples beyond it.
@@ -220,7 +221,7 @@ fn samples_beyond(form: Form, samples: f64) -> Option<f64> {
     Some(samples * f64::from(10_000 - below) / 10_000.0)
 }
 
-impl ScenarioResult {
+impl Row {
     /// Returns the [headline](ScenarioResult::headline) metric with this name as a classified number.
     pub fn number(&self, name: &str) -> Option<Number> {
         self.headline(name).map(|metric| self.number_of(metric))
@@ -236,16 +237,16 @@ impl ScenarioResult {
         let of_fault = of_fault.and_then(|fault| fault.number(&key.name_in_part()));
         let mut number = of_fault.unwrap_or_else(|| self.classify_by_load(metric));
         number.metric.name.clone_from(&metric.name);
-        let timeout_ns = self.scenario.timeout_ms * 1e6;
+        let timeout_ns = self.plan.timeout_ms * 1e6;
         let is_percentile = matches!(key.quantity.form, Form::Percentile(_) | Form::CyclePercentile);
         // Histograms keep three digits.
         let timed_out =
             key.quantity.kind == Kind::Response && is_percentile && metric.value >= 0.999 * timeout_ns;
-        if timed_out && number.kind.is_value() && !matches!(Work::from(&self.scenario), Work::Exact(_)) {
+        if timed_out && number.kind.is_value() && !matches!(self.plan.work, Work::Exact(_)) {
             number =
                 number.into_bound(NumberKind::AtLeast, timeout_ns, "requests ran into the client's time-out");
         }
-        if let Some(load) = Work::from(&self.scenario).event_load().filter(|load| load.clock == Clock::Real) {
+        if let Some(load) = self.plan.work.event_load().filter(|load| load.clock == Clock::Real) {
             let samples = load.rate_per_s * load.before_s * metric.n as f64;
             if key.is("response_ns_p99_before") && samples / 100.0 < FEWEST_BEYOND {
                 number = number.into_absent(TOO_FEW_SAMPLES);
@@ -297,7 +298,7 @@ impl ScenarioResult {
 
     /// Returns whether the measured phase of an open loop ended without a backlog or failures.
     fn kept_up(&self, success: f64) -> bool {
-        let phase = self.scenario.measured_phase().and_then(|index| self.phases.get(index));
+        let phase = self.plan.measured_phase().and_then(|index| self.phases.get(index));
         let intervals = phase.map_or(&[][..], |phase| &phase.intervals);
         let (sent, succeeded) =
             intervals.iter().fold((0, 0), |sum, one| (sum.0 + one.sent, sum.1 + one.succeeded));
@@ -326,7 +327,7 @@ impl ScenarioResult {
     fn saturation(&self) -> Option<f64> {
         // The messages of servers are not counted.
         let is_library = self.metric("messages_per_commit").is_some();
-        let shares_a_thread = is_library && !self.has_replica_processes();
+        let shares_a_thread = is_library && self.plan.placement.place.is_none();
         let busy = self.requests_in_stage(self.metric_value("cpu_ns_per_commit")?)?.min(1.0);
         let in_protocol = self.requests_in_stage(self.metric_value("response_ns_p50")?)?;
         (shares_a_thread && busy >= SATURATED_UTILISATION && in_protocol >= 1.0).then_some(busy)

@@ -2,9 +2,9 @@
 
 use protocol_core::{Family, Operation};
 
-use super::ScenarioResult;
+use crate::row::Row;
 
-impl ScenarioResult {
+impl Row {
     /// Returns the percentage of requests that were reads, or `None` if all were writes. Register protocols read by
     /// default.
     #[doc(hidden)]

@@ -1,7 +1,7 @@
 //! The topic of a plan's work, which determines its tables.
 
-use super::ScenarioResult;
 use super::key::{Key, Part};
+use crate::row::Row;
 use crate::scenario::plan::{Event, EventKind, Work};
 
 /// The subject of a scenario's rows.
@@ -49,9 +49,9 @@ impl Topic {
 }
 
 /// Returns the numbers of groups for which a result has metrics, in ascending order.
-pub fn groups_in(result: &ScenarioResult) -> Vec<u64> {
+pub fn groups_in(row: &Row) -> Vec<u64> {
     let count = |name: &str| if let Part::Groups(count) = Key::of(name).part { Some(count) } else { None };
     let counts: std::collections::BTreeSet<u64> =
-        result.metrics.iter().filter_map(|metric| count(&metric.name)).collect();
+        row.metrics.iter().filter_map(|metric| count(&metric.name)).collect();
     counts.into_iter().collect()
 }

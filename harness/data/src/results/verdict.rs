@@ -5,7 +5,8 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::{Outcome, Safety, ScenarioResult};
+use super::{Outcome, Safety};
+use crate::row::Row;
 use crate::scenario::DiskTrouble;
 
 const REDIS_DOCS: &str = "https://redis.io/docs/latest/operate/oss_and_stack/management/sentinel/";
@@ -82,28 +83,28 @@ pub struct Writes {
 }
 
 /// Returns the verdict for a row of this or an older version.
-pub fn verdict_of(result: &ScenarioResult) -> Verdict {
-    let safety = &result.safety;
+pub fn verdict_of(row: &Row) -> Verdict {
+    let safety = &row.safety;
     let writes = Writes {
         submitted: safety.submitted,
         acknowledged: safety.acknowledged,
         lost: safety.lost,
-        timeout: Duration::try_from_secs_f64(result.scenario.timeout_ms / 1e3).unwrap_or_default(),
+        timeout: Duration::try_from_secs_f64(row.plan.timeout_ms / 1e3).unwrap_or_default(),
     };
-    let documented = ONE_NODE_GUARANTEES.contains(&result.promise.as_str()).then(|| {
-        match product_name(&result.implementation) {
+    let documented = ONE_NODE_GUARANTEES.contains(&row.promise.as_str()).then(|| {
+        match product_name(&row.implementation) {
             // Valkey uses the Redis adapter, under a name that the user chooses.
-            "redis" if result.protocol.to_lowercase().contains("valkey") => VALKEY_DOCS,
+            "redis" if row.protocol.to_lowercase().contains("valkey") => VALKEY_DOCS,
             "redis" => REDIS_DOCS,
             _ => MANIFEST_SOURCE,
         }
     });
-    let is_flagged = result.outcome == Outcome::Unsafe || !safety.violations.is_empty();
-    if let Some(source) = documented.filter(|_| is_allowed_loss(result)) {
+    let is_flagged = row.outcome == Outcome::Unsafe || !safety.violations.is_empty();
+    if let Some(source) = documented.filter(|_| is_allowed_loss(row)) {
         return Verdict::LostAsDocumented { writes, source };
     }
     if is_flagged {
-        let promise = GUARANTEE_DOCS.iter().find(|(name, _)| *name == product_name(&result.implementation));
+        let promise = GUARANTEE_DOCS.iter().find(|(name, _)| *name == product_name(&row.implementation));
         return Verdict::BrokePromise { writes, source: promise.map(|&(_, page)| page) };
     }
     match safety.registers {
@@ -146,9 +147,9 @@ pub fn is_only_loss(safety: &Safety) -> bool {
 
 /// Returns whether writes were lost, all losses occurred under faults that allow them, and the check found nothing
 /// else.
-fn is_allowed_loss(result: &ScenarioResult) -> bool {
-    let allowed = result.faults.iter().filter(|fault| allows_loss(&result.promise, &fault.fault));
-    is_only_loss(&result.safety) && allowed.map(|fault| fault.lost).sum::<u64>() == result.safety.lost
+fn is_allowed_loss(row: &Row) -> bool {
+    let allowed = row.faults.iter().filter(|fault| allows_loss(&row.promise, &fault.fault));
+    is_only_loss(&row.safety) && allowed.map(|fault| fault.lost).sum::<u64>() == row.safety.lost
 }
 
 fn product_name(implementation: &str) -> &str {
@@ -250,14 +251,14 @@ mod tests {
     use crate::results::{FaultResult, RegisterCheck};
 
     /// Returns a row with a loss as older versions stored it: unsafe, with a violation for each of these replicas.
-    fn row_with_loss(implementation: &str, fault: &str, replicas: &[u32]) -> ScenarioResult {
-        let mut row = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results.remove(0);
+    fn row_with_loss(implementation: &str, fault: &str, replicas: &[u32]) -> Row {
+        let mut row = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows.remove(0);
         let violation = |id| format!("{fault}: replica {id}{LOSS_MARKER}command 1, 2, 3, 4, 5 and 543 more");
         row.implementation = implementation.into();
         if implementation.starts_with("redis 7") {
             row.promise = ONE_NODE_GUARANTEES[0].into();
         }
-        row.scenario.timeout_ms = 20_000.0;
+        row.plan.timeout_ms = 20_000.0;
         row.outcome = Outcome::Unsafe;
         row.faults = vec![FaultResult { lost: 548, ..FaultResult::empty(fault.into(), true) }];
         row.safety = Safety {
@@ -282,12 +283,9 @@ mod tests {
                  depends on the clients' time-out of 20 s)"
             )
         );
-        let new = ScenarioResult {
-            outcome: Outcome::Completed,
-            ..row_with_loss("redis 7.0.15", "pause_leader", &[])
-        };
+        let new = Row { outcome: Outcome::Completed, ..row_with_loss("redis 7.0.15", "pause_leader", &[]) };
         assert_eq!(verdict_of(&new), verdict_of(&old));
-        let valkey = ScenarioResult { protocol: "redis-valkey".into(), ..old };
+        let valkey = Row { protocol: "redis-valkey".into(), ..old };
         assert_eq!(verdict_of(&valkey).source(), Some(VALKEY_DOCS));
     }
 
@@ -328,10 +326,7 @@ mod tests {
 
     #[test]
     fn a_row_without_findings_is_kept_only_if_it_was_checked() {
-        let mut row = ScenarioResult {
-            outcome: Outcome::Completed,
-            ..row_with_loss("redis 7.0.15", "cut_leader", &[])
-        };
+        let mut row = Row { outcome: Outcome::Completed, ..row_with_loss("redis 7.0.15", "cut_leader", &[]) };
         (row.safety.lost, row.faults[0].lost) = (0, 0);
         assert_eq!(
             verdict_of(&row).to_string(),

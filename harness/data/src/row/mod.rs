@@ -1,49 +1,132 @@
-//! Rows, which jobs produce and all tools read. This module is internal to the harness and not exported to programs.
+//! Rows, which jobs produce and all tools read, and the runs that they belong to.
 
 mod record;
+mod run;
 
-use std::ops::{Deref, DerefMut};
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 pub use record::{CycleRecord, Demand, EpisodeRecord, Moment, Record, Strike, joined};
+pub use run::{Refused, RowOfRun, Run};
 
-use crate::results::ScenarioResult;
-use crate::scenario::plan::{Deployment, Episode, Where, Work};
+use crate::plan::Plan;
+use crate::results::{
+    ClusterConduct, ClusterQuorums, ExactResult, FaultResult, FsyncCalibration, Knob, Metric, Outcome,
+    PhaseResult, ResourceUse, Safety, Scalability, ThroughputSummary, TimingUsed,
+};
 
-/// The outcome of one protocol under one plan: the planned work, the record of events, and the result. A row
-/// dereferences to its result.
-#[derive(Clone, Debug, PartialEq)]
+/// The outcome of one protocol under one plan.
+///
+/// A row is serialized as an entry of `results` in a results file. The module `stored` writes the rest beside it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(remote = "Self")]
+#[schemars(rename = "ScenarioResult", description = "The result of one protocol in one scenario.")]
 pub struct Row {
-    /// The numbers, with the protocol and the scenario.
-    pub result: ScenarioResult,
-    /// The work that was planned for the clusters.
-    pub work: Work,
-    /// The machines of the simulated clusters, if the plan specified any.
-    pub deployment: Option<Deployment>,
-    /// The placement of the replicas. A stored row has the place, but not the hosts and generators.
-    pub placement: Where,
+    /// Protocol.
+    pub protocol: String,
+    /// The library that implements the protocol, with its version.
+    pub implementation: String,
+    /// The protocol's family, which groups protocols by design.
+    pub family: String,
+    /// The guarantee that clients get. Only rows with the same guarantee are ranked against each other. Empty in older
+    /// results.
+    #[serde(default)]
+    pub promise: String,
+    /// The definition of a commit for this protocol.
+    pub commit_means: String,
+    /// The quorum sizes of the protocol's steps, for each cluster size of the scenario. Empty in older results.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub quorums: Vec<ClusterQuorums>,
+    /// The complete scenario as it ran.
+    #[serde(rename = "scenario")]
+    pub plan: Plan,
+    /// Settings that differ from the protocol's defaults.
+    pub settings: BTreeMap<String, f64>,
+    /// The failure-detection times that were used.
+    pub timing: TimingUsed,
+    /// The outcome of the measurement.
+    pub outcome: Outcome,
+    /// The reasons why the wall-clock numbers are unreliable; empty if the run was undisturbed.
+    pub disturbed: Vec<String>,
+    /// The safety check.
+    pub safety: Safety,
+    /// The metrics of the measured phase; empty if the outcome withholds them.
+    pub metrics: Vec<Metric>,
+    /// All phases, in order.
+    pub phases: Vec<PhaseResult>,
+    /// The duration of one `fdatasync` of a small append on the logs' disk; none without logs.
+    pub fsync: Option<FsyncCalibration>,
+    /// The results of the throughput measurement.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub throughput: Option<ThroughputSummary>,
+    /// The results of the scalability measurement.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scalability: Option<Scalability>,
+    /// The behaviour of the cluster in the measured phase.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub conduct: Option<ClusterConduct>,
+    /// The exact counts from virtual time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exact: Option<ExactResult>,
+    /// The results of the fault-tolerance measurement.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub faults: Vec<FaultResult>,
+    /// The run's resource use and bottlenecks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resources: Option<ResourceUse>,
     /// The record of events. It is empty for work without events, and in older files.
+    #[serde(skip)]
     pub record: Record,
     /// Whether the job failed because its cluster committed nothing or a server never became ready.
+    #[serde(skip)]
     pub served_nothing: bool,
+    /// The knobs that were doubled in reruns, or `None` if the row was not checked with all requested knobs.
+    #[serde(skip)]
+    pub doubled: Option<Vec<Knob>>,
 }
 
 impl Row {
-    /// Returns the planned episodes. The list is empty for work without events.
-    pub fn episodes(&self) -> Vec<Episode> {
-        self.work.episodes(&self.result.scenario)
+    /// Returns the row's name in tables, which includes the network and the storage.
+    pub fn row_name(&self) -> String {
+        format!("{} [{}, {}]", self.protocol, self.network_name(), self.plan.storage.name())
     }
-}
 
-impl Deref for Row {
-    type Target = ScenarioResult;
-
-    fn deref(&self) -> &ScenarioResult {
-        &self.result
+    /// Returns the name of the transport.
+    pub fn network_name(&self) -> &'static str {
+        self.plan.network_name()
     }
-}
 
-impl DerefMut for Row {
-    fn deref_mut(&mut self) -> &mut ScenarioResult {
-        &mut self.result
+    /// Removes all numbers of a run that was unsafe or did not finish. The entries of individual faults remain without
+    /// their metrics, because they show which fault was the cause.
+    pub fn withhold(&mut self) {
+        self.metrics.clear();
+        self.phases.clear();
+        self.throughput = None;
+        self.scalability = None;
+        self.resources = None;
+        self.conduct = None;
+        self.exact = None;
+        self.faults.iter_mut().for_each(|fault| fault.metrics.clear());
+    }
+
+    /// Returns the number of acknowledged commands that were lost or applied twice under faults. Returns `None` if no
+    /// fault was injected, or if the number is unknown because [reads missed
+    /// some](Row::reads_missed_writes).
+    pub fn commands_lost(&self) -> Option<u64> {
+        let given = self.faults.iter().filter(|fault| !fault.cycles.is_empty());
+        let lost = given.map(|fault| fault.lost + fault.applied_twice).reduce(|all, one| all + one);
+        lost.filter(|&lost| lost > 0 || !self.reads_missed_writes())
+    }
+
+    /// Returns whether register reads missed acknowledged writes. Such writes may be either late or lost.
+    pub fn reads_missed_writes(&self) -> bool {
+        self.safety.registers.is_some_and(|registers| registers.violated_keys > 0)
+    }
+
+    /// Returns the measured phase's metric with this name.
+    pub fn metric(&self, name: &str) -> Option<&Metric> {
+        self.metrics.iter().find(|metric| metric.name == name)
     }
 }

@@ -5,7 +5,8 @@ use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, Error, ValueDeserializer};
 
-use super::plan::{Event, Line, Plan, Work};
+use super::plan::{Event, Line, Work};
+use crate::plan::Plan;
 use crate::text::Lines;
 
 /// The lists `fault` and `event` of all scenarios of a file.

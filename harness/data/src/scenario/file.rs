@@ -8,12 +8,12 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::event_lines::EventLines;
-use super::plan::{Plan, Where};
+use super::plan::Where;
 use super::tables::ScenarioTable;
 use super::topologies::Topologies;
-use super::{Place, Scenario, ScenarioError};
+use super::{Place, ScenarioError};
 use crate::output::{note, printable};
-use crate::scenario::released::work::scenario_of;
+use crate::plan::Plan;
 use crate::{text, topology};
 
 /// The maximum number of generators. A higher number would be a mistake on one machine, and also exceeds any list of
@@ -85,8 +85,9 @@ impl Plans {
 
     /// Returns the plan of the scenario with this name, and prints its hint.
     pub fn take(&self, name: &str) -> Result<Plan, ScenarioError> {
-        let plan = self.all.iter().find(|plan| plan.scenario.name == name);
-        let plan = plan.ok_or_else(|| unknown_scenario(name, self.all.iter().map(|plan| &plan.scenario)))?;
+        let plan = self.all.iter().find(|plan| plan.name == name);
+        let plan =
+            plan.ok_or_else(|| ScenarioError::unknown(name, self.all.iter().map(|plan| plan.name.as_str())))?;
         self.hints.iter().filter(|(known, _)| known == name).for_each(|hint| self.print_hint(hint));
         Ok(plan.clone())
     }
@@ -100,64 +101,22 @@ impl Plans {
     fn print_hint(&self, (name, hint): &(String, String)) {
         note!("{}: scenario `{name}` {hint}", printable(&self.source));
     }
-
-    /// Converts the plans to scenarios, and fails if a `Scenario` cannot represent a plan. Plans that were added to the
-    /// presets later are skipped instead, because programs that read a preset's file must keep working.
-    fn into_scenarios(mut self) -> Result<Vec<Scenario>, ScenarioError> {
-        if self.all.len() > 1 {
-            let is_addition =
-                |plan: &Plan| ["long_life", "virtual_absence"].contains(&plan.scenario.name.as_str());
-            self.all.retain(|plan| !is_addition(plan) || scenario_of(plan.clone(), "").is_ok());
-        }
-        self.all.into_iter().map(|plan| scenario_of(plan, &self.source)).collect()
-    }
 }
 
 pub(super) fn known_profiles() -> String {
     BUILT_IN.map(|(name, _)| name).join(", ")
 }
 
-/// Returns the scenarios of a built-in profile.
-pub fn profile(name: &str) -> Result<Vec<Scenario>, ScenarioError> {
-    Plans::of_profile(name)?.into_scenarios()
-}
-
-/// Reads the scenarios of a file. Paths in the file are relative to the file.
-pub fn read(path: &Path) -> Result<Vec<Scenario>, ScenarioError> {
-    let (scenarios, at) = read_with_place(path)?;
-    if at != Where::default() {
-        note!("{}: `place`, `hosts` and `generators` apply only to `run --file`", path.display());
+impl ScenarioError {
+    /// Returns the error for a name that is not among the `known` scenarios.
+    pub fn unknown<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> ScenarioError {
+        let mut known = Vec::from_iter(known).join(", ");
+        // Users easily pass a file name in place of a scenario's name.
+        if name.ends_with(".toml") {
+            known += &format!("; for the scenarios of a file: --file {name}");
+        }
+        ScenarioError::UnknownScenario { name: name.into(), known }
     }
-    Ok(scenarios)
-}
-
-/// Reads the scenarios of a file, together with their placement.
-pub fn read_with_place(path: &Path) -> Result<(Vec<Scenario>, Where), ScenarioError> {
-    let plans = Plans::read(path)?;
-    let placement = plans.all.first().map(|plan| plan.placement.clone()).unwrap_or_default();
-    Ok((plans.into_scenarios()?, placement))
-}
-
-/// Returns the scenario with this name.
-pub fn find<'a>(scenarios: &'a [Scenario], name: &str) -> Result<&'a Scenario, ScenarioError> {
-    scenarios
-        .iter()
-        .find(|scenario| scenario.name == name)
-        .ok_or_else(|| unknown_scenario(name, scenarios.iter()))
-}
-
-fn unknown_scenario<'a>(name: &str, scenarios: impl Iterator<Item = &'a Scenario>) -> ScenarioError {
-    let mut known = scenarios.map(|scenario| scenario.name.as_str()).collect::<Vec<_>>().join(", ");
-    // Users easily pass a file name in place of a scenario's name.
-    if name.ends_with(".toml") {
-        known += &format!("; for the scenarios of a file: --file {name}");
-    }
-    ScenarioError::UnknownScenario { name: name.into(), known }
-}
-
-/// Parses and checks scenarios. `file` is the name of their source in error messages.
-pub fn parse(file: &str, text: &str) -> Result<Vec<Scenario>, ScenarioError> {
-    Plans::parse(file, text)?.into_scenarios()
 }
 
 fn parse_in(folder: Option<&Path>, file: &str, text: &str) -> Result<Plans, ScenarioError> {
@@ -183,11 +142,11 @@ fn parse_in(folder: Option<&Path>, file: &str, text: &str) -> Result<Plans, Scen
         let (mut plan, hint) = table.into_plan(placement.clone()).map_err(refused)?;
         if let Some(folder) = folder {
             let beside = |reference: &mut String| *reference = topology::rebase_reference(folder, reference);
-            plan.change_work(|work| work.topologies_mut().into_iter().for_each(beside));
+            plan.work.topologies_mut().into_iter().for_each(beside);
         }
         lines.assign_lines(index, &mut plan);
         plan.check_with(file, &topologies)?;
-        let name = plan.scenario.name.clone();
+        let name = plan.name.clone();
         // Results, logs and baselines are keyed by name, so one of two scenarios with the same name would be lost.
         if !names.insert(name.clone()) {
             return Err(refused(format!("two scenarios are called `{name}`: rename one of them")));
@@ -202,12 +161,20 @@ fn parse_in(folder: Option<&Path>, file: &str, text: &str) -> Result<Plans, Scen
 mod tests {
     use super::*;
 
+    fn parse(file: &str, text: &str) -> Result<Vec<Plan>, ScenarioError> {
+        Ok(Plans::parse(file, text)?.all)
+    }
+
+    fn read(path: &Path) -> Result<Vec<Plan>, ScenarioError> {
+        Ok(Plans::read(path)?.all)
+    }
+
     const MINIMAL_FILE: &str = "[[scenario]]\nname = \"a\"\n[[scenario.phase]]\nkind = \"steady\"\nduration_s = 1\nrate_per_s = 10\n";
 
     #[test]
     fn the_built_in_profiles_hold_the_same_scenarios() {
         let names = |profile_name| -> Vec<String> {
-            profile(profile_name).unwrap().into_iter().map(|scenario| scenario.name).collect()
+            Plans::of_profile(profile_name).unwrap().all.into_iter().map(|scenario| scenario.name).collect()
         };
         assert_eq!(names("quick")[..3], ["low_load", "high_load", "stress"]);
         assert_eq!(names("quick"), names("full"));
@@ -347,14 +314,14 @@ mod tests {
         };
         let map = write("map.toml", "name = \"ours\"\nregions = [\"here\"]\none_way_ms = [[1]]\n");
         let read_one = |path: &Path| read(path).unwrap().remove(0);
-        assert_eq!(read_one(&over("map.toml")).measure.topologies(), [map.to_str().unwrap()]);
-        assert_eq!(read_one(&over(map.to_str().unwrap())).measure.topologies(), [map.to_str().unwrap()]);
+        assert_eq!(read_one(&over("map.toml")).work.topologies(), [map.to_str().unwrap()]);
+        assert_eq!(read_one(&over(map.to_str().unwrap())).work.topologies(), [map.to_str().unwrap()]);
         // A built-in name takes precedence over a file of that name in the same folder.
         write("lan", "");
-        assert_eq!(read_one(&over("lan")).measure.topologies(), ["lan"]);
+        assert_eq!(read_one(&over("lan")).work.topologies(), ["lan"]);
         // Tests run in the package's folder. A path that is valid relative to the working directory stays unchanged.
         let from_here = "../topologies/wan5.toml";
-        assert_eq!(read_one(&over(from_here)).measure.topologies(), [from_here]);
+        assert_eq!(read_one(&over(from_here)).work.topologies(), [from_here]);
         let missing = read(&over("no-map.toml")).unwrap_err().to_string();
         assert!(missing.contains(folder.path().join("no-map.toml").to_str().unwrap()), "{missing}");
     }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use super::CostsConfig;
 
 /// Rejects all keys, for kinds that have none. Serde would otherwise silently ignore the keys of other kinds.
-pub(crate) fn no_more_keys<'de, D: Deserializer<'de>>(deserializer: D) -> Result<(), D::Error> {
+pub fn no_more_keys<'de, D: Deserializer<'de>>(deserializer: D) -> Result<(), D::Error> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct Nothing {}

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use super::check::Checker;
-use super::plan::{Clock, Deployment, Episode, Event, EventKind, EventLoad, Named, Plan, Work};
+use super::plan::{Clock, Deployment, Episode, Event, EventKind, EventLoad, Named, Work};
 use super::topologies::Topologies;
-use super::{FaultKind, FaultTarget, Procedure, Scenario, ScenarioError, StorageConfig};
+use super::{FaultKind, FaultTarget, Procedure, ScenarioError, StorageConfig};
 use crate::output::escape_value;
+use crate::plan::Plan;
 
 /// The maximum number of requests in one real-time episode. The completion of each request is stored in 24 bytes.
 const MAX_TRACED_REQUESTS: f64 = 2e8;
@@ -23,7 +24,7 @@ impl Plan {
 
     /// Checks the plan like [`Plan::check`], with the topologies that earlier plans have read.
     pub(super) fn check_with(&self, source: &str, topologies: &Topologies) -> CheckResult {
-        let (scenario, name) = (&self.scenario, escape_value(&self.scenario.name));
+        let (scenario, name) = (self, escape_value(&self.name));
         let checker = Checker { file: source, scenario: &name, topologies };
         checker.check(scenario, &self.work)?;
         checker.check_range("read_percent", self.read_percent.unwrap_or(0.0), 0.0, 100.0, "0 to 100")?;
@@ -33,7 +34,7 @@ impl Plan {
             Work::Events { load, faults, timeline } => {
                 let lists = EventChecker { checker: &checker, scenario, load: load.clone() };
                 lists.check(faults, timeline)?;
-                self.work.episodes(scenario).iter().try_for_each(|episode| lists.check_episode(episode))
+                self.episodes().iter().try_for_each(|episode| lists.check_episode(episode))
             }
             _ => Ok(()),
         }
@@ -92,7 +93,7 @@ fn check_groups(checker: &Checker, counts: &[u64]) -> CheckResult {
 
 struct EventChecker<'a> {
     checker: &'a Checker<'a>,
-    scenario: &'a Scenario,
+    scenario: &'a Plan,
     load: EventLoad,
 }
 

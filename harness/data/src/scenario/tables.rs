@@ -8,17 +8,17 @@ use super::measure::{
     default_topology, default_virtual_clients, default_virtual_fault_rate, no_more_keys,
 };
 use super::plan::{
-    Clock, Deployment, Event, EventLoad, Plan, Where, Work, disk_faults, joining_events, member_changes,
+    Clock, Deployment, Event, EventLoad, Where, Work, disk_faults, joining_events, member_changes,
 };
 use super::{
-    Arrivals, ExactPlan, Hooks, KneeSearch, NetworkConfig, Phase, Scenario, StorageConfig, Sweep, Target,
-    TimingConfig,
+    Arrivals, ExactPlan, Hooks, KneeSearch, NetworkConfig, Phase, StorageConfig, Sweep, Target, TimingConfig,
 };
 use crate::output::{escape_value, read_printable};
-use crate::scenario::released::series::implied_series_hint;
-use crate::scenario::released::work::without_redundant_keys;
+use crate::plan::Plan;
+use crate::stored::measure::without_redundant_keys;
+use crate::stored::series::implied_series_hint;
 
-/// `[[scenario]]`. [`Scenario`] explains the keys and has their defaults.
+/// `[[scenario]]`. [`Plan`] explains the keys and has their defaults.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ScenarioTable {
@@ -114,8 +114,8 @@ impl ScenarioTable {
             .measure
             .into_work()
             .map_err(|reason| format!("scenario `{}`: {reason}", escape_value(&self.name)))?;
-        let usual = Scenario::named(&self.name);
-        let mut scenario = Scenario {
+        let usual = Plan::named(&self.name);
+        let mut plan = Plan {
             about: if self.about.is_empty() { work.description() } else { self.about },
             replicas: self.replicas.unwrap_or(usual.replicas),
             payload_bytes: self.payload_bytes.unwrap_or(usual.payload_bytes),
@@ -130,17 +130,16 @@ impl ScenarioTable {
             hooks: self.hooks.unwrap_or(usual.hooks),
             timing: self.timing,
             phases: self.phase,
+            work,
+            read_percent: self.read_percent,
+            deployment: self.deployment,
+            placement,
             ..usual
         };
-        scenario.phases.iter_mut().for_each(Phase::settle_duration);
-        work.write_into(&mut scenario);
+        plan.phases.iter_mut().for_each(Phase::settle_duration);
         // A scenario that lists neither events nor groups may imply them.
-        let is_stated =
-            work.events().next().is_some() || matches!(work, Work::Groups { .. } | Work::LongLife(_));
-        let hint = implied_series_hint(&scenario).filter(|_| !is_stated && !lists_sizes);
-        let work = if hint.is_some() { Work::from(&scenario) } else { work };
-        let (read_percent, deployment) = (self.read_percent, self.deployment);
-        Ok((Plan { scenario, work, read_percent, deployment, placement }, hint))
+        let hint = implied_series_hint(&plan).filter(|_| !lists_sizes);
+        Ok((if hint.is_some() { plan.with_implied_work() } else { plan }, hint))
     }
 }
 
@@ -256,16 +255,6 @@ mod tests {
     }
 
     #[test]
-    fn generated_timeline_description_is_updated_on_resize() {
-        let measure =
-            "kind = 'virtual_fault_tolerance', event = [{ kind = 'join', state_mb = 4, at_s = 0.3 }]";
-        let mut plan = plans("s", measure).unwrap().all.remove(0);
-        assert_eq!(plan.resized(7).unwrap().scenario.about, "join_7mb at 0.3 s");
-        plan.scenario.about = "a new member".into();
-        assert_eq!(plan.resized(7).unwrap().scenario.about, "a new member");
-    }
-
-    #[test]
     fn a_stated_kind_wins_over_the_name() {
         for (name, measure, expected) in [
             ("disks_5_members", "kind = 'virtual_disks'", disk_faults()),
@@ -296,13 +285,6 @@ mod tests {
         assert!(
             ["quick", "full", "servers"].iter().all(|name| Plans::of_profile(name).unwrap().hints.is_empty())
         );
-    }
-
-    #[test]
-    fn plan_that_a_scenario_cannot_represent_is_refused() {
-        let text = "[[scenario]]\nname = 'disks_5_members'\nstorage = 'wal'\nmeasure.kind = 'disks'";
-        let error = crate::scenario::parse("s.toml", text).unwrap_err().to_string();
-        assert!(error.contains("its events or sizes can't be used here"), "{error}");
     }
 
     #[test]

@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use super::plans::{PlannedRun, RunPlans};
 use super::{EXACT_BASELINE, Recorded, Store, StoreError, folder_error, is_safe_name, list_names};
 use crate::files::{self, remove_leftovers};
-use crate::results::{Outcome, RunResults, ScenarioResult, verdict_of};
+use crate::results::{Outcome, verdict_of};
+use crate::row::{Row, Run};
 
 /// A baseline that [`Store::load_baseline`] finds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,19 +65,12 @@ impl Store {
     /// Saves the completed results of a run as a local baseline, one file per result.
     ///
     /// Rows with the same name are replaced, and the baseline's other rows are kept.
-    pub fn save_baseline(&self, name: &str, run: &RunResults) -> Result<SaveReport, StoreError> {
-        self.save_planned_baseline(name, &PlannedRun { run, plans: &RunPlans::default() })
-    }
-
-    /// Saves a run as a local baseline, together with the plan of each row.
-    #[doc(hidden)]
-    pub fn save_planned_baseline(&self, name: &str, planned: &PlannedRun) -> Result<SaveReport, StoreError> {
-        let PlannedRun { run, plans } = *planned;
+    pub fn save_baseline(&self, name: &str, run: &Run) -> Result<SaveReport, StoreError> {
         check_name(name)?;
         let folder = self.local_baselines().join(name);
         remove_leftovers(&folder);
         let (mut report, mut known) = (SaveReport::default(), BTreeSet::new());
-        for result in &run.results {
+        for result in &run.rows {
             let path = folder.join(file_name(result));
             let reason = match reason_not_to_compare(result) {
                 // The second row would overwrite the first.
@@ -86,11 +79,11 @@ impl Store {
             };
             match reason {
                 Some(reason) => {
-                    let row = format!("{} {}", result.scenario.name, result.row_name());
+                    let row = format!("{} {}", result.plan.name, result.row_name());
                     report.not_saved.push(NotSaved { row, reason });
                 }
                 None => {
-                    write_row(&path, &single_result_run(run, result), &plans.for_result(result))?;
+                    write_row(&path, &single_result_run(run, result))?;
                     known.insert(path.clone());
                     report.saved.push(path);
                 }
@@ -105,17 +98,6 @@ impl Store {
         let folder = self.baseline_folder(name).ok_or_else(|| self.unknown_baseline(name))?;
         let runs = row_files(&folder)?.iter().map(|path| read_row(path)).collect::<Result<_, _>>()?;
         Ok(Recorded { name: name.into(), runs })
-    }
-
-    /// Loads the plans of a baseline's rows.
-    #[doc(hidden)]
-    pub fn plans_of_baseline(&self, name: &str) -> Result<RunPlans, StoreError> {
-        let folder = self.baseline_folder(name).ok_or_else(|| self.unknown_baseline(name))?;
-        let mut all = RunPlans::default();
-        for path in row_files(&folder)? {
-            all.extend(RunPlans::read(&path)?);
-        }
-        Ok(all)
     }
 
     /// Lists the local baselines and this machine's committed ones, including hidden ones, sorted by name.
@@ -147,16 +129,15 @@ impl Store {
             return Err(self.unknown_baseline(name));
         }
         // Check all rows before copying the first one.
-        let rows = paths.iter().map(|path| Ok((self.read_own_row(path)?, RunPlans::read(path)?)));
-        let rows = rows.collect::<Result<Vec<_>, StoreError>>()?;
+        let rows = paths.iter().map(|path| self.read_own_row(path)).collect::<Result<Vec<_>, _>>()?;
         let copies: Vec<PathBuf> =
             paths.iter().filter_map(|path| path.file_name()).map(|name| committed.join(name)).collect();
-        copies.iter().zip(&rows).try_for_each(|(copy, (row, plans))| write_row(copy, row, plans))?;
+        copies.iter().zip(&rows).try_for_each(|(copy, row)| write_row(copy, row))?;
         Ok(copies)
     }
 
     /// Reads a row and checks that this machine measured it, because the committed folder is named after the machine.
-    fn read_own_row(&self, path: &Path) -> Result<RunResults, StoreError> {
+    fn read_own_row(&self, path: &Path) -> Result<Run, StoreError> {
         let row = read_row(path)?;
         let measured_on = &row.manifest.machine.fingerprint;
         if *measured_on == self.fingerprint {
@@ -229,41 +210,42 @@ pub fn check_name(name: &str) -> Result<(), StoreError> {
 }
 
 /// Returns the name of a row's file. Like the row's name, it includes the network and the storage.
-pub fn file_name(result: &ScenarioResult) -> String {
-    let scenario = &result.scenario;
-    let (network, storage) = (result.network_name(), scenario.storage.name());
-    files::file_name(&format!("{}.{}.{network}-{storage}", scenario.name, result.protocol), "json")
+pub fn file_name(row: &Row) -> String {
+    let scenario = &row.plan;
+    let (network, storage) = (row.network_name(), scenario.storage.name());
+    files::file_name(&format!("{}.{}.{network}-{storage}", scenario.name, row.protocol), "json")
 }
 
 /// Returns a copy of `run` with only one result. It avoids cloning the other results, because a run may have thousands.
-fn single_result_run(run: &RunResults, result: &ScenarioResult) -> RunResults {
-    let mut result = result.clone();
+fn single_result_run(run: &Run, row: &Row) -> Run {
+    let mut row = Row { doubled: None, ..row.clone() };
     // Comparisons use only metrics, so the resource samples are not saved in baselines.
-    if let Some(resources) = &mut result.resources {
+    if let Some(resources) = &mut row.resources {
         resources.samples.clear();
     }
-    RunResults {
+    Run {
         schema_version: run.schema_version,
         run_id: run.run_id.clone(),
         started_unix_s: run.started_unix_s,
         complete: true,
         manifest: run.manifest.clone(),
-        results: vec![result],
+        rows: vec![row],
         analysis: None,
+        refused: Vec::new(),
     }
 }
 
 /// Returns the reason why a result cannot be compared or saved in a baseline, or `None` if it can.
-pub fn reason_not_to_compare(result: &ScenarioResult) -> Option<String> {
-    if let Some(reason) = result.exact.as_ref().and_then(|exact| exact.not_simulated.as_ref()) {
+pub fn reason_not_to_compare(row: &Row) -> Option<String> {
+    if let Some(reason) = row.exact.as_ref().and_then(|exact| exact.not_simulated.as_ref()) {
         return Some(format!("it was not measured: {reason}"));
     }
-    match &result.outcome {
-        Outcome::Completed if !result.safety.checked => Some("its safety was not checked".into()),
-        Outcome::Unsafe if verdict_of(result).is_documented_loss() => {
+    match &row.outcome {
+        Outcome::Completed if !row.safety.checked => Some("its safety was not checked".into()),
+        Outcome::Unsafe if verdict_of(row).is_documented_loss() => {
             Some("it lost writes, as documented".into())
         }
-        Outcome::Completed if !result.safety.violations.is_empty() => Some("it violated safety".into()),
+        Outcome::Completed if !row.safety.violations.is_empty() => Some("it violated safety".into()),
         Outcome::Completed => None,
         Outcome::Interrupted => Some("it was interrupted".into()),
         Outcome::Failed { reason } => Some(format!("it failed: {reason}")),
@@ -277,17 +259,17 @@ fn row_files(folder: &Path) -> Result<Vec<PathBuf>, StoreError> {
     Ok(names.iter().filter(|name| name.ends_with(".json")).map(|name| folder.join(name)).collect())
 }
 
-fn read_row(path: &Path) -> Result<RunResults, StoreError> {
+fn read_row(path: &Path) -> Result<Run, StoreError> {
     let run = files::read_results(path)?;
-    match run.results.len() {
+    match run.rows.len() {
         1 => Ok(run),
         found => Err(StoreError::NotOneResult { path: path.into(), found }),
     }
 }
 
-fn write_row(path: &Path, run: &RunResults, plans: &RunPlans) -> Result<(), StoreError> {
+fn write_row(path: &Path, run: &Run) -> Result<(), StoreError> {
     if let Some(folder) = path.parent() {
         std::fs::create_dir_all(folder).map_err(|source| folder_error("make", folder, source))?;
     }
-    Ok(PlannedRun { run, plans }.write(path)?)
+    Ok(files::write_results(path, run)?)
 }

@@ -6,8 +6,10 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use crate::files::{self, Document, FileError};
+use crate::inner::ToInner;
 use crate::metric::{Key, Variant};
-use crate::results::{Class, ScenarioResult};
+use crate::results::Class;
+use crate::row::Row;
 use crate::scenario::USUAL_SEED;
 
 /// The schema version of [`ExactValues`]. A file without `tasks` stays at version 1, which older programs can read.
@@ -41,15 +43,16 @@ impl From<BTreeMap<String, BTreeMap<String, f64>>> for ExactValues {
 
 impl ExactValues {
     /// Collects the exact metrics of all rows in the form stored in files; see [`ExactValues::without_zeros`].
-    pub fn of<'a>(results: impl IntoIterator<Item = &'a ScenarioResult>) -> Self {
+    pub fn of<'a, R: ToInner<Row> + 'a>(results: impl IntoIterator<Item = &'a R>) -> Self {
         ExactValues::with_zeros(results).without_zeros()
     }
 
     /// Collects the exact metrics including zeros, so that a count that rises from zero is judged as worse rather than
     /// as new. Ratios to floors are omitted, because they follow from the other metrics.
-    pub fn with_zeros<'a>(results: impl IntoIterator<Item = &'a ScenarioResult>) -> Self {
+    pub fn with_zeros<'a, R: ToInner<Row> + 'a>(results: impl IntoIterator<Item = &'a R>) -> Self {
         let mut rows: BTreeMap<String, BTreeMap<String, f64>> = BTreeMap::new();
         for result in results {
+            let result = &*result.to_inner();
             let reported = |name: &str| Key::of(name).variant != Variant::OverFloor;
             let exact =
                 result.metrics.iter().filter(|metric| metric.class == Class::Exact && reported(&metric.name));
@@ -155,8 +158,8 @@ impl FromIterator<(String, String, f64)> for ExactValues {
 }
 
 /// Returns the name of a result's row.
-pub fn row_of(result: &ScenarioResult) -> String {
-    let (scenario, protocol) = (&result.scenario, &result.protocol);
+pub fn row_of(row: &Row) -> String {
+    let (scenario, protocol) = (&row.plan, &row.protocol);
     match scenario.seed {
         USUAL_SEED => format!("{}/{protocol}", scenario.name),
         seed => format!("{}/{protocol}/seed={seed}", scenario.name),

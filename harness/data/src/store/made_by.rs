@@ -11,7 +11,7 @@ use super::{ProgramError, Store};
 use crate::child::{TOOL_TIMEOUT, output_of};
 use crate::files::{Document, write_atomically};
 use crate::output::report_error;
-use crate::results::RunResults;
+use crate::row::Run;
 
 /// The name of the note's file in a run's folder.
 const NOTE_FILE: &str = "made-by.json";
@@ -43,7 +43,7 @@ pub fn note_program(folder: &Path) {
 
 impl Store {
     /// Returns the path of the program that produced a run, if the program is unchanged.
-    pub fn program_of_run(&self, run: &RunResults) -> Result<PathBuf, ProgramError> {
+    pub fn program_of_run(&self, run: &Run) -> Result<PathBuf, ProgramError> {
         let folder = self.folder_of(run).ok_or(ProgramError::NoNote)?;
         let note: ProgramNote =
             NOTE_DOCUMENT.read(&folder.join(NOTE_FILE)).map_err(|_| ProgramError::NoNote)?;

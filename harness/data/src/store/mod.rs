@@ -8,14 +8,12 @@ use thiserror::Error;
 
 use crate::caller::folder_of_caller;
 use crate::files::{self, FileError, hold_until_the_end};
-use crate::results::RunResults;
+use crate::row::{RowOfRun, Run};
 
 mod baselines;
 mod exact_values;
 mod made_by;
-pub(crate) mod plans;
 mod programs;
-pub(crate) mod rows;
 mod run_folder;
 mod strip;
 
@@ -62,7 +60,14 @@ pub struct Recorded {
     /// The display name: a run's id, a baseline's name, or a path.
     pub name: String,
     /// The results, each under the manifest it was measured with.
-    pub runs: Vec<RunResults>,
+    pub runs: Vec<Run>,
+}
+
+impl Recorded {
+    /// Returns all rows, in the order in which they ran.
+    pub fn rows(&self) -> impl Iterator<Item = RowOfRun<'_>> {
+        self.runs.iter().flat_map(|run| run.rows.iter().map(move |row| RowOfRun { run, row }))
+    }
 }
 
 /// An error in storing or finding results. The message is one line that includes the remedy.
@@ -222,11 +227,11 @@ impl Store {
     }
 
     /// Returns the newest run with readable results. Runs that were killed before they wrote any are skipped.
-    pub fn latest(&self) -> Result<RunResults, StoreError> {
+    pub fn latest(&self) -> Result<Run, StoreError> {
         Ok(self.latest_with_folder()?.0)
     }
 
-    fn latest_with_folder(&self) -> Result<(RunResults, PathBuf), StoreError> {
+    fn latest_with_folder(&self) -> Result<(Run, PathBuf), StoreError> {
         let readable = |id: &String| {
             let folder = self.home.join(id);
             Some((files::read_results(&folder.join(RESULTS_FILE)).ok()?, folder))
@@ -283,7 +288,7 @@ impl Store {
     }
 
     /// Returns the folder of a run, or `None` if it no longer exists or the run's id is invalid.
-    pub fn folder_of(&self, run: &RunResults) -> Option<PathBuf> {
+    pub fn folder_of(&self, run: &Run) -> Option<PathBuf> {
         let folder = self.home.join(&run.run_id);
         (run_folder::is_id(&run.run_id) && folder.join(RESULTS_FILE).is_file()).then_some(folder)
     }

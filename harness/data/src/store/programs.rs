@@ -18,8 +18,7 @@ use super::strip::{Symbols, stripped};
 use super::{BaselineEntry, Place, SaveReport, Store, list_names};
 use crate::child::{ChildError, query_protocols};
 use crate::files::{self, Document, FileError, hold, remove_leftovers, write_atomically};
-use crate::results::{RunResults, ScenarioResult};
-use crate::scenario::plan::Work;
+use crate::row::{Row, Run};
 use crate::text::parse_age;
 
 /// The environment variable that sets how long a program is kept after its last use, such as `30d`. The default is 90
@@ -111,15 +110,10 @@ impl ProgramError {
 
 impl Store {
     /// Returns the program that measured a result, which [`Store::load`] found under `reference`.
-    pub fn program_of(
-        &self,
-        reference: &str,
-        run: &RunResults,
-        result: &ScenarioResult,
-    ) -> Result<PathBuf, ProgramError> {
+    pub fn program_of(&self, reference: &str, run: &Run, row: &Row) -> Result<PathBuf, ProgramError> {
         let is_baseline = !Path::new(reference).exists() && self.baseline_folder(reference).is_some();
         match is_baseline {
-            true => self.program_of_row(reference, &file_name(result)),
+            true => self.program_of_row(reference, &file_name(row)),
             false => self.program_of_run(run),
         }
     }
@@ -132,13 +126,13 @@ impl Store {
     pub fn keep_program(
         &self,
         baseline: &str,
-        run: &RunResults,
+        run: &Run,
         saved: &SaveReport,
         program: &Path,
     ) -> Result<(), ProgramError> {
         // Counts of virtual time are compared for equality, and need no program.
-        let is_virtual = |result: &ScenarioResult| Work::from(&result.scenario).is_virtual();
-        if saved.saved.is_empty() || run.results.iter().all(is_virtual) {
+        let is_virtual = |row: &Row| row.plan.work.is_virtual();
+        if saved.saved.is_empty() || run.rows.iter().all(is_virtual) {
             return Ok(());
         }
         let age = age_limit(crate::caller::variable(KEEP_PROGRAMS_VARIABLE))?;

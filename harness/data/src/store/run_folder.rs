@@ -6,7 +6,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use super::{RESULTS_FILE, StoreError, folder_error, list_names};
 use crate::files::{self, hold_until_the_end, remove_leftovers};
-use crate::results::RunResults;
+use crate::inner::ToInner;
+use crate::row::Run;
 
 /// Length of `20261121T114500.123Z`.
 const TIMESTAMP_LENGTH: usize = 20;
@@ -72,8 +73,9 @@ impl RunFolder {
     }
 
     /// Writes the results so far, atomically.
-    pub fn write_results(&self, results: &RunResults) -> Result<(), StoreError> {
-        Ok(files::write_results(&self.results_path(), results)?)
+    pub fn write_results(&self, run: &impl ToInner<Run>) -> Result<(), StoreError> {
+        let run = &*run.to_inner();
+        Ok(files::write_results(&self.results_path(), run)?)
     }
 }
 

@@ -3,9 +3,10 @@ use std::fs;
 use proptest::prelude::*;
 
 use super::*;
-use crate::results::{Outcome, ScenarioResult};
+use crate::results::Outcome;
+use crate::row::Row;
 
-fn run() -> RunResults {
+fn run() -> Run {
     files::parse_results(Path::new("sample"), files::SAMPLE).unwrap()
 }
 
@@ -125,11 +126,11 @@ fn baseline_is_saved_and_replaced_row_by_row() {
     // A later run replaces its own rows only.
     let mut second = run();
     second.run_id = "20261122T000000.000Z-again".into();
-    second.results.truncate(1);
+    second.rows.truncate(1);
     store.save_baseline("main", &second).unwrap();
     let loaded = store.load_baseline("main").unwrap();
     let of: Vec<_> =
-        loaded.runs.iter().map(|run| (run.results[0].protocol.as_str(), run.run_id.as_str())).collect();
+        loaded.runs.iter().map(|run| (run.rows[0].protocol.as_str(), run.run_id.as_str())).collect();
     assert_eq!(of, [("openraft", first.run_id.as_str()), ("raft-rs", second.run_id.as_str())]);
     assert_eq!(loaded.runs[1], second);
     assert_eq!(store.load("main").unwrap(), loaded);
@@ -140,8 +141,8 @@ fn only_completed_results_are_saved_and_the_others_named() {
     let folder = scratch();
     let store = store(&folder);
     let mut run = run();
-    let like = run.results[0].clone();
-    run.results = [
+    let like = run.rows[0].clone();
+    run.rows = [
         Outcome::Interrupted,
         Outcome::Failed { reason: "no leader after 10 s".into() },
         Outcome::Unsafe,
@@ -149,11 +150,11 @@ fn only_completed_results_are_saved_and_the_others_named() {
         Outcome::Completed,
     ]
     .into_iter()
-    .map(|outcome| ScenarioResult { outcome, ..like.clone() })
+    .map(|outcome| Row { outcome, ..like.clone() })
     .collect();
     let mut unchecked = like.clone();
     unchecked.safety.checked = false;
-    run.results.push(unchecked);
+    run.rows.push(unchecked);
 
     let report = store.save_baseline("main", &run).unwrap();
     assert_eq!(report.saved.len(), 1);
@@ -176,14 +177,14 @@ fn rows_are_saved_and_found_whatever_they_are_called() {
     let folder = scratch();
     let store = store(&folder);
     let mut run = run();
-    run.results[0].protocol = "../raft".into();
-    run.results[1].scenario.name = "n".repeat(240);
+    run.rows[0].protocol = "../raft".into();
+    run.rows[1].plan.name = "n".repeat(240);
     let report = store.save_baseline("main", &run).unwrap();
     assert_eq!((report.saved.len(), report.not_saved.len()), (2, 0));
     assert!(report.saved.iter().all(|path| path.parent() == Some(&store.home.join("baselines/main"))));
     let loaded = store.load_baseline("main").unwrap();
-    let found = |result: &ScenarioResult| loaded.runs.iter().any(|run| run.results[0] == *result);
-    assert!(run.results.iter().all(found));
+    let found = |row: &Row| loaded.runs.iter().any(|run| run.rows[0] == *row);
+    assert!(run.rows.iter().all(found));
 }
 
 #[test]

@@ -7,6 +7,7 @@ mod machine_times;
 
 use std::time::Duration;
 
+use consensus_bench_data::inner::ToInner;
 use protocol_core::simulation::on_fresh_thread;
 use protocol_core::{Costs, LaunchError, SharedCores, SimulationSpec};
 use schemars::JsonSchema;
@@ -23,7 +24,7 @@ use consensus_bench_data::results::Machine;
 use consensus_bench_data::scenario::{CostsConfig, ExactPlan, NamedCosts, WorkCosts};
 use consensus_bench_data::store::Store;
 
-use crate::pair::Pair;
+use crate::job::Job;
 
 /// The schema version of [`Calibration`]. Files of a later version are refused, and files of an earlier version are
 /// upgraded when they are read.
@@ -140,12 +141,13 @@ pub struct CostModel {
 }
 
 impl CostModel {
-    /// Returns the model that `plan` requests for the pair's protocol, or an error if its costs were not measured. A
+    /// Returns the model that `plan` requests for the job's protocol, or an error if its costs were not measured. A
     /// protocol that cannot be simulated gets no costs, and its run reports the reason.
-    pub fn of_pair(pair: &Pair, plan: &ExactPlan) -> Result<CostModel, CalibrationError> {
+    pub fn of_pair(job: &impl ToInner<Job>, plan: &ExactPlan) -> Result<CostModel, CalibrationError> {
+        let job = &*job.to_inner();
         if plan.costs.is_calibrated() {
             let smallest = plan.replicas.first().copied().unwrap_or(1);
-            let (protocol, spec) = (&*pair.protocol, &SimulationSpec::uniform(smallest, Duration::ZERO, 1));
+            let (protocol, spec) = (&*job.protocol, &SimulationSpec::uniform(smallest, Duration::ZERO, 1));
             // The trial must not use up random numbers of this thread, which later simulations draw.
             let tried = on_fresh_thread(|| {
                 let tried = protocol.simulate(spec).map(drop);
@@ -156,7 +158,7 @@ impl CostModel {
                 return Ok(CostModel::default());
             }
         }
-        CostModel::of(plan, &pair.name)
+        CostModel::of(plan, &job.name)
     }
 
     /// Returns the model that `plan` requests for the named protocol.
@@ -175,11 +177,11 @@ impl CostModel {
     }
 }
 
-/// Checks, before anything runs, that every pair that needs calibrated costs has them.
-pub fn check_costs(pairs: &[Pair]) -> Result<(), CalibrationError> {
-    for pair in pairs {
-        if let Work::Exact(plan) = &Work::from(&pair.scenario) {
-            CostModel::of_pair(pair, plan)?;
+/// Checks, before anything runs, that every job that needs calibrated costs has them.
+pub fn check_costs(jobs: &[Job]) -> Result<(), CalibrationError> {
+    for job in jobs {
+        if let Work::Exact(plan) = &job.plan.work {
+            CostModel::of_pair(job, plan)?;
         }
     }
     Ok(())

@@ -1,9 +1,11 @@
 //! Metrics relative to the latency target: throughput, steadiness, the breaking point and recovery.
 
+use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::{
-    CurvePoint, Interval, Knee, KneeLimit, Metric, PhaseResult, ScenarioResult, ThroughputSummary,
+    CurvePoint, Interval, Knee, KneeLimit, Metric, PhaseResult, ThroughputSummary,
 };
-use consensus_bench_data::scenario::{PhaseKind, Scenario, Target};
+use consensus_bench_data::row::Row;
+use consensus_bench_data::scenario::{PhaseKind, Target};
 use consensus_bench_load::load::{BlockCounts, PhaseRecord};
 
 /// The share of the offered load that the generator must reach to count as keeping up. Sending the rest late only
@@ -59,30 +61,26 @@ impl Steadiness {
 }
 
 /// Adds the metrics that depend on several phases: the throughput summary, the breaking point and the recovery time.
-pub fn derived_metrics(
-    scenario: &Scenario,
-    knee: Option<(Knee, Vec<CurvePoint>)>,
-    result: &mut ScenarioResult,
-) {
+pub fn derived_metrics(plan: &Plan, knee: Option<(Knee, Vec<CurvePoint>)>, row: &mut Row) {
     if let Some((knee, curve)) = knee {
-        let measured = scenario.measured_phase().and_then(|index| result.phases.get(index));
+        let measured = plan.measured_phase().and_then(|index| row.phases.get(index));
         let intervals = measured.map_or(&[][..], |phase| &phase.intervals);
-        let summary = throughput_summary(intervals, &scenario.target, knee, curve);
-        result.metrics.extend(summary_metrics(&summary));
-        result.throughput = Some(summary);
+        let summary = throughput_summary(intervals, &plan.target, knee, curve);
+        row.metrics.extend(summary_metrics(&summary));
+        row.throughput = Some(summary);
     }
     let mut found = Vec::new();
-    for phase in &result.phases {
-        let before = result.phases.iter().take_while(|other| !std::ptr::eq(*other, phase));
+    for phase in &row.phases {
+        let before = row.phases.iter().take_while(|other| !std::ptr::eq(*other, phase));
         found.push(match phase.phase {
-            PhaseKind::Stress => breaking_point(&phase.intervals, &scenario.target),
-            PhaseKind::Recovery => recovery(phase, steady_p99(before), &scenario.target),
+            PhaseKind::Stress => breaking_point(&phase.intervals, &plan.target),
+            PhaseKind::Recovery => recovery(phase, steady_p99(before), &plan.target),
             _ => None,
         });
     }
-    for (phase, metric) in result.phases.iter_mut().zip(found) {
+    for (phase, metric) in row.phases.iter_mut().zip(found) {
         phase.metrics.extend(metric.clone());
-        result.metrics.extend(metric);
+        row.metrics.extend(metric);
     }
 }
 
@@ -96,10 +94,9 @@ fn meets_target(interval: &Interval, target: &Target) -> bool {
 
 /// Returns how long the stress phase missed the latency target at its end, if it did. This determines the size of the
 /// backlog.
-pub fn overloaded_ns(result: &ScenarioResult) -> Option<f64> {
-    let intervals = &result.phases.iter().find(|phase| phase.phase == PhaseKind::Stress)?.intervals;
-    let missed =
-        intervals.iter().rev().take_while(|interval| !meets_target(interval, &result.scenario.target));
+pub fn overloaded_ns(row: &Row) -> Option<f64> {
+    let intervals = &row.phases.iter().find(|phase| phase.phase == PhaseKind::Stress)?.intervals;
+    let missed = intervals.iter().rev().take_while(|interval| !meets_target(interval, &row.plan.target));
     missed.map(|interval| interval.duration_s * 1e9).reduce(|sum, ns| sum + ns)
 }
 

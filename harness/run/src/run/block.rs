@@ -5,14 +5,16 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use consensus_bench_data::machine::{CpuTimes, run_delay_ns};
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::results::{Safety, ScenarioResult};
-use consensus_bench_data::scenario::{Hooks, Phase, PhaseKind, Scenario};
+use consensus_bench_data::plan::{Plan, Work};
+use consensus_bench_data::results::Safety;
+use consensus_bench_data::row::Row;
+use consensus_bench_data::scenario::{Hooks, Phase, PhaseKind};
 use consensus_bench_load::progress::Progress;
 use consensus_bench_stats::median;
 use protocol_core::ProcessUse;
 
-use super::{ClosedStage, Pair, RunError, complete};
+use super::{ClosedStage, RunError, complete};
+use crate::job::Job;
 
 /// A round may take this long before the cluster counts as hung.
 pub const ROUND_LIMIT: Duration = Duration::from_secs(60);
@@ -107,9 +109,9 @@ impl MeasuredBlock {
 }
 
 /// Launches a cluster with its closed loop and waits for the first commit, which implies a leader.
-pub fn launch_serving(pair: &Pair, scenario: &Scenario, folder: &Path) -> Result<ClosedStage, RunError> {
-    let closed = ClosedStage::launch(pair, scenario, folder)?;
-    closed.round(1, 1, pair.limits.start)?;
+pub fn launch_serving(job: &Job, plan: &Plan, folder: &Path) -> Result<ClosedStage, RunError> {
+    let closed = ClosedStage::start(job, plan, folder)?;
+    closed.round(1, 1, job.limits.start)?;
     Ok(closed)
 }
 
@@ -141,12 +143,12 @@ pub fn measure_closed(closed: &ClosedStage, shape: BlockShape) -> Result<Measure
 
 /// Measures a block of an open loop on a fresh cluster. It runs like any scenario, including the safety check.
 pub fn measure_open(
-    pair: &Pair,
+    job: &Job,
     rate_per_s: f64,
     warm_up: Duration,
     length: Duration,
     folder: &Path,
-) -> Result<ScenarioResult, RunError> {
+) -> Result<Row, RunError> {
     let phase = |kind, time: Duration| Phase {
         kind,
         duration_s: time.as_secs_f64(),
@@ -154,14 +156,14 @@ pub fn measure_open(
         rate_per_s,
         ramp: None,
     };
-    let mut scenario = Scenario {
+    let plan = Plan {
+        work: Work::Load,
         phases: vec![phase(PhaseKind::WarmUp, warm_up), phase(PhaseKind::Steady, length)],
         // Hooks run only for runs whose results are kept.
         hooks: Hooks::default(),
-        ..pair.scenario.clone()
+        ..job.plan.clone()
     };
-    Work::Load.write_into(&mut scenario);
-    complete(Pair { scenario, ..pair.clone() }.run(folder, &Progress::default()))
+    complete(Job { plan, ..job.clone() }.run_sleeping(folder, &Progress::default()))
 }
 
 /// Turns the violations of a safety check into an error.

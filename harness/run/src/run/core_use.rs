@@ -2,7 +2,8 @@
 
 use std::time::Instant;
 
-use consensus_bench_data::scenario::{Scenario, StorageConfig};
+use consensus_bench_data::plan::Plan;
+use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
 use consensus_bench_load::machine::{CpuTimes, Threads};
 use consensus_bench_load::quantity;
@@ -12,9 +13,9 @@ use crate::resources::{CLUSTER_THREAD, GENERATOR_THREAD};
 
 /// Returns the largest acceptable share of time in which a cluster waits for its core. The kernel threads that write
 /// its log look like other programs, and take a few per cent.
-pub(super) fn max_wait_share(scenario: &Scenario) -> f64 {
+pub(super) fn max_wait_share(plan: &Plan) -> f64 {
     const MAX_SHARE_WITH_LOG: f64 = 0.12;
-    if scenario.storage == StorageConfig::Wal { MAX_SHARE_WITH_LOG } else { RUN_DELAY_AT_MOST }
+    if plan.storage == StorageConfig::Wal { MAX_SHARE_WITH_LOG } else { RUN_DELAY_AT_MOST }
 }
 
 /// A reading of the threads' times. The kernel forgets a thread that has ended, so the cluster must be running at both
@@ -58,9 +59,9 @@ impl CoreUse {
 
     /// Returns the reason to mark a row as disturbed, or `None` if the mean of its measurements' waiting `shares` is
     /// acceptable.
-    pub fn disturbance(shares: &[f64], scenario: &Scenario) -> Option<String> {
+    pub fn disturbance(shares: &[f64], plan: &Plan) -> Option<String> {
         let mean = shares.iter().sum::<f64>() / shares.len().max(1) as f64;
-        (mean > max_wait_share(scenario)).then(|| {
+        (mean > max_wait_share(plan)).then(|| {
             format!("other programs used the cluster's core for {} of the time", quantity::share(mean))
         })
     }
@@ -72,12 +73,12 @@ mod tests {
 
     #[test]
     fn row_is_disturbed_above_two_percent_waiting_time() {
-        let in_memory = Scenario::named("row");
+        let in_memory = Plan::named("row");
         assert_eq!(CoreUse::disturbance(&[], &in_memory), None);
         assert_eq!(CoreUse::disturbance(&[0.0, 0.03], &in_memory), None);
         assert!(CoreUse::disturbance(&[0.0, 0.1], &in_memory).unwrap().contains("for 5"));
         assert_eq!(
-            CoreUse::disturbance(&[0.0, 0.1], &Scenario { storage: StorageConfig::Wal, ..in_memory }),
+            CoreUse::disturbance(&[0.0, 0.1], &Plan { storage: StorageConfig::Wal, ..in_memory }),
             None
         );
     }

@@ -1,14 +1,15 @@
 //! The share of its machine that a cluster uses. The machine's own counters would include every other program.
 
 use consensus_bench_data::metric::Key;
-use consensus_bench_data::results::{Metric, ScenarioResult};
+use consensus_bench_data::results::Metric;
+use consensus_bench_data::row::Row;
 
 /// Returns the CPU time of all replicas as a share of their hosts' cores, or of `cores_here` if they run on this
 /// machine. Returns `None` unless resources were sampled.
-pub(super) fn cluster_cpu_share(result: &ScenarioResult, cores_here: usize) -> Option<Metric> {
-    result.resources.as_ref()?;
-    let (cpu, rate) = (result.metric("cpu_ns_per_commit")?, result.metric("throughput_per_s")?);
-    let hosts = result.metrics.iter().filter(|metric| Key::of(&metric.name).is("cores"));
+pub(super) fn cluster_cpu_share(row: &Row, cores_here: usize) -> Option<Metric> {
+    row.resources.as_ref()?;
+    let (cpu, rate) = (row.metric("cpu_ns_per_commit")?, row.metric("throughput_per_s")?);
+    let hosts = row.metrics.iter().filter(|metric| Key::of(&metric.name).is("cores"));
     let cores = hosts.map(|host| host.value).reduce(|all, one| all + one).unwrap_or(cores_here as f64);
     let share = |ns: f64| ns * rate.value / 1e9 / cores;
     let bounds = cpu.lower.map(share).zip(cpu.upper.map(share));
@@ -25,7 +26,7 @@ mod tests {
 
     #[test]
     fn a_cluster_is_charged_with_its_own_cpu_time_on_its_own_hosts() {
-        let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results.remove(0);
+        let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows.remove(0);
         let metric = |name: &str, value| Metric::measured(name, value, None, 1);
         result.metrics = vec![
             metric("cpu_ns_per_commit", 25_000.0),

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 
 use consensus_bench_data::machine::{CpuTimes, free_memory_bytes, reservable_memory_bytes};
 use consensus_bench_data::metric::Part;
-use consensus_bench_data::results::{Metric, Outcome, Safety, ScenarioResult};
+use consensus_bench_data::results::{Metric, Outcome, Safety};
+use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{NetworkConfig, StorageConfig};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{ClosedLoop, ClosedLoopError};
@@ -16,9 +17,10 @@ use consensus_bench_load::quantity::in_unit;
 use consensus_bench_stats::nearest_rank;
 use protocol_core::{Cluster, LaunchError, Order};
 
+use super::RunError;
 use super::core_use::CoreUse;
-use super::{Pair, RunError};
 use crate::host::Host;
+use crate::job::Job;
 use crate::place::is_server;
 use crate::resources::{HeapCounts, resident_bytes_in_use};
 use crate::safety::{Claims, settle_and_check};
@@ -41,63 +43,58 @@ const MAX_THREAD_SHARE: f64 = 0.9;
 /// The time limit for each step, for all groups together.
 const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Returns the reason why a pair cannot run in groups, or `None` if it can.
-pub(super) fn refusal(pair: &Pair) -> Option<&'static str> {
-    let scenario = &pair.scenario;
+/// Returns the reason why a job cannot run in groups, or `None` if it can.
+pub(super) fn refusal(job: &Job) -> Option<&'static str> {
+    let scenario = &job.plan;
     let is_plain = scenario.network == NetworkConfig::default() && scenario.storage == StorageConfig::Memory;
-    if pair.protocol.descriptor().order == Order::Set {
+    if job.protocol.descriptor().order == Order::Set {
         return Some("gossip is not run in groups");
     }
     let why = "groups need a library that runs in this process, with channels and in-memory logs: remove network, storage and place";
-    (is_server(&*pair.protocol) || !is_plain).then_some(why)
+    (is_server(&*job.protocol) || !is_plain).then_some(why)
 }
 
 /// Estimates the memory of `count` groups from a few groups. Returns an error if they do not fit this machine.
-pub(super) fn estimate_memory(pair: &Pair, count: u64) -> Result<f64, String> {
+pub(super) fn estimate_memory(job: &Job, count: u64) -> Result<f64, String> {
     if count <= SAMPLE_GROUPS as u64 {
         return Ok(0.0);
     }
     // A protocol that does not start fails again in the run, which reports the reason.
-    let Ok(estimate) = Groups::launch(pair).and_then(|mut groups| groups.estimate(count as usize)) else {
+    let Ok(estimate) = Groups::launch(job).and_then(|mut groups| groups.estimate(count as usize)) else {
         return Ok(0.0);
     };
     estimate.refusal_reason.map_or(Ok(estimate.memory_bytes), Err)
 }
 
 /// Measures each number of groups. If a number does not fit this machine, only the needs of one group are reported.
-pub(super) fn run(
-    pair: &Pair,
-    counts: &[u64],
-    progress: &Progress,
-    result: &mut ScenarioResult,
-) -> Result<(), RunError> {
+pub(super) fn run(job: &Job, counts: &[u64], progress: &Progress, row: &mut Row) -> Result<(), RunError> {
     let mut waited = Vec::new();
     for &count in counts {
         if interrupt::requested() {
-            result.outcome = Outcome::Interrupted;
+            row.outcome = Outcome::Interrupted;
             break;
         }
         progress.step(&format!("{count} groups"));
-        let mut groups = Groups::launch(pair)?;
+        let mut groups = Groups::launch(job)?;
         let before = CoreUse::of(&**groups.host.cluster());
         let metrics = match groups.estimate(count as usize)? {
-            GroupEstimate { refusal_reason: Some(why), .. } if result.metrics.is_empty() => {
+            GroupEstimate { refusal_reason: Some(why), .. } if row.metrics.is_empty() => {
                 return Err(RunError::Failed(why));
             }
             GroupEstimate { refusal_reason: Some(_), metrics, .. } => metrics,
             GroupEstimate { refusal_reason: None, .. } => groups.measure(count as usize, progress)?,
         };
         waited.push(CoreUse::of(&**groups.host.cluster()).share_waited_since(&before));
-        groups.check_and_stop(&mut result.safety)?;
-        result.metrics.extend(metrics.iter().map(|metric| Part::Groups(count).listed(metric)));
+        groups.check_and_stop(&mut row.safety)?;
+        row.metrics.extend(metrics.iter().map(|metric| Part::Groups(count).listed(metric)));
     }
-    result.disturbed.extend(CoreUse::disturbance(&waited, &pair.scenario));
+    row.disturbed.extend(CoreUse::disturbance(&waited, &job.plan));
     Ok(())
 }
 
 /// Clusters on one thread, each with its clients.
 struct Groups<'a> {
-    pair: &'a Pair,
+    job: &'a Job,
     clusters: Vec<Arc<dyn Cluster>>,
     loops: Vec<Arc<ClosedLoop>>,
     host: Host,
@@ -119,11 +116,11 @@ struct GroupEstimate {
 
 impl<'a> Groups<'a> {
     /// Launches the first group.
-    fn launch(pair: &'a Pair) -> Result<Self, RunError> {
-        let spec = pair.launch_spec(&pair.scenario, Path::new(""))?;
-        let host = Host::launch(pair.protocol.clone(), spec, pair.limits.start)?;
+    fn launch(job: &'a Job) -> Result<Self, RunError> {
+        let spec = job.launch_spec(&job.plan, Path::new(""))?;
+        let host = Host::launch(job.protocol.clone(), spec, job.limits.start)?;
         let mut groups = Groups {
-            pair,
+            job,
             clusters: vec![host.cluster().clone()],
             loops: Vec::new(),
             host,
@@ -138,8 +135,8 @@ impl<'a> Groups<'a> {
 
     /// Launches further groups up to `count`, and commits one command in each.
     fn grow_to(&mut self, count: usize) -> Result<(), RunError> {
-        let Groups { pair, clusters, loops, host, .. } = self;
-        let (protocol, spec) = (pair.protocol.clone(), pair.launch_spec(&pair.scenario, Path::new(""))?);
+        let Groups { job, clusters, loops, host, .. } = self;
+        let (protocol, spec) = (job.protocol.clone(), job.launch_spec(&job.plan, Path::new(""))?);
         let new = clusters.len()..count;
         let launching = async move {
             let mut launched = Vec::new();
@@ -151,7 +148,7 @@ impl<'a> Groups<'a> {
         clusters.extend(host.call("launch of all groups", STEP_TIMEOUT, launching)??);
         let known = loops.len();
         for cluster in &clusters[known..] {
-            let (runtime, workload) = (host.runtime().clone(), pair.workload()?);
+            let (runtime, workload) = (host.runtime().clone(), job.workload()?);
             loops.push(Arc::new(ClosedLoop::of_workload(cluster.clone(), runtime, workload, STEP_TIMEOUT)));
         }
         host.call("first commands", STEP_TIMEOUT, send_one_to_each(loops[known..].to_vec()))??;
@@ -220,14 +217,14 @@ impl<'a> Groups<'a> {
         let (busy, idle) = self.host.call(
             "work of a group",
             STEP_TIMEOUT,
-            run_busy_and_idle(self.loops.clone(), self.pair.scenario.clients),
+            run_busy_and_idle(self.loops.clone(), self.job.plan.clients),
         )??;
         metrics.extend([percentiles("busy", &busy), percentiles("idle", &idle)].concat());
         Ok(metrics)
     }
 
     fn check_and_stop(self, safety: &mut Safety) -> Result<(), RunError> {
-        let limits = self.pair.limits;
+        let limits = self.job.limits;
         for (cluster, clients) in self.clusters.into_iter().zip(&self.loops) {
             let claims = Claims { submitted: clients.submitted(), acknowledged: clients.acknowledged() };
             let is_first = Arc::ptr_eq(&cluster, self.host.cluster());

@@ -7,9 +7,7 @@ use std::time::Duration;
 
 use consensus_bench_data::machine::file_system::in_memory;
 use consensus_bench_data::plan::{Episode, Lifespan, Work};
-use consensus_bench_data::results::{
-    ClusterQuorums, ExactResult, FaultResult, Metric, NO_OP, Outcome, ScenarioResult, THROUGH_PIPE,
-};
+use consensus_bench_data::results::{ExactResult, FaultResult, Metric, NO_OP, Outcome, THROUGH_PIPE};
 use consensus_bench_data::row::{Record, Row};
 use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_load::interrupt;
@@ -21,44 +19,50 @@ use protocol_live::COUNT_FLUSHES;
 use super::cpu_share::cluster_cpu_share;
 use super::life::{self, Life};
 use super::real_time::phases::PhaseRunner;
-use super::{Pair, RunError, Stopped, events, groups, isolated, real_time, try_launch, virtual_time};
+use super::{RunError, Stopped, events, groups, isolated, real_time, try_launch, virtual_time};
 use crate::deployed::hint_after_failure;
 use crate::host::HostError;
+use crate::job::Job;
 use crate::measure::fault_metrics_of_scenario;
-use crate::pair::Job;
 use crate::place::{is_external, is_program, is_server};
 
 impl Job {
     /// Runs the job, writing histograms and logs to `folder`. Every failure, including a panic of the adapter, is
     /// reported in the outcome, and the cluster is always stopped.
     pub fn run(&self, folder: &Path, progress: &Progress) -> Row {
-        match self.work.is_virtual() {
-            true => isolated(&*self.pair.protocol, || self.run_on_this_thread(folder, progress)),
+        match self.plan.work.is_virtual() {
+            true => isolated(&*self.protocol, || self.run_on_this_thread(folder, progress)),
             false => self.run_on_this_thread(folder, progress),
         }
     }
 
     fn run_on_this_thread(&self, folder: &Path, progress: &Progress) -> Row {
-        let pair = &self.pair;
-        self.run_guarded(folder, |result, record| match &self.work {
-            Work::Groups { counts } => groups::run(pair, counts, progress, result),
-            Work::Events { .. } => {
-                events::run(pair, self.placement.place, &self.episodes(), folder, progress, result, record)
-            }
+        self.run_guarded(folder, |result, record| match &self.plan.work {
+            Work::Groups { counts } => groups::run(self, counts, progress, result),
+            Work::Events { .. } => events::run(
+                self,
+                self.plan.placement.place,
+                &self.plan.episodes(),
+                folder,
+                progress,
+                result,
+                record,
+            ),
             Work::LongLife(span) => {
                 let live =
-                    |span, _| isolated(&*pair.protocol, || life::simulated_life(pair, span, &mut |_| ()));
+                    |span, _| isolated(&*self.protocol, || life::simulated_life(self, span, &mut |_| ()));
                 life::run(self, *span, folder, progress, live, (result, record))
             }
             Work::Scalability(sweep) => real_time::sweep::run(self, sweep, folder, progress, result),
-            Work::Exact(plan) => virtual_time::exact::run(pair, plan, progress, result),
+            Work::Exact(plan) => virtual_time::exact::run(self, plan, progress, result),
             Work::Load | Work::Latency | Work::Resources | Work::Throughput(_) => {
                 PhaseRunner { job: self, folder, progress }.run(None, result)
             }
         })
     }
 
-    /// Runs the job with threads that sleep between requests, as in [`Pair::run`].
+    /// Runs the job with threads that sleep between requests, as they did when costs and noise were
+    /// calibrated.
     pub fn run_sleeping(&self, folder: &Path, progress: &Progress) -> Row {
         Job { may_spin: false, ..self.clone() }.run(folder, progress)
     }
@@ -78,7 +82,7 @@ impl Job {
         progress: &Progress,
         live: impl FnMut(Lifespan, Option<usize>) -> Result<Life, RunError>,
     ) -> Row {
-        let Work::LongLife(span) = self.work else { return self.run(folder, progress) };
+        let Work::LongLife(span) = self.plan.work else { return self.run(folder, progress) };
         self.run_guarded(folder, |result, record| {
             life::run(self, span, folder, progress, live, (result, record))
         })
@@ -86,13 +90,13 @@ impl Job {
 
     /// Returns whether the job is a long life that runs in virtual time, as it does for a library in this process.
     pub fn has_simulated_life(&self) -> bool {
-        let protocol = &*self.pair.protocol;
+        let protocol = &*self.protocol;
         let smallest = SimulationSpec::uniform(protocol.descriptor().size_for(3), Duration::ZERO, 1);
         let is_refused = || matches!(try_launch(protocol, &smallest), Err(LaunchError::NotSimulated { .. }));
         // Virtual time has neither sockets nor a disk.
-        let scenario = &self.pair.scenario;
+        let scenario = &self.plan;
         let is_plain = scenario.network == Default::default() && scenario.storage == StorageConfig::Memory;
-        matches!(self.work, Work::LongLife(_))
+        matches!(self.plan.work, Work::LongLife(_))
             && self.is_in_this_process()
             && is_plain
             && !catch_unwind(AssertUnwindSafe(is_refused)).unwrap_or(false)
@@ -100,13 +104,8 @@ impl Job {
 
     /// Returns whether the replicas and the generator are threads of this process.
     pub(crate) fn is_in_this_process(&self) -> bool {
-        let is_library = !is_server(&*self.pair.protocol) && !is_program(&*self.pair.protocol);
-        is_library && self.placement.place.is_none() && self.placement.generators.is_none()
-    }
-
-    /// Returns the job's episodes. The list is empty for work without events.
-    pub fn episodes(&self) -> Vec<Episode> {
-        self.work.episodes(&self.pair.scenario)
+        let is_library = !is_server(&*self.protocol) && !is_program(&*self.protocol);
+        is_library && self.plan.placement.place.is_none() && self.plan.placement.generators.is_none()
     }
 
     /// Returns the reason why this job is refused, or `None` if it can run. A job is also refused if its numbers would
@@ -121,16 +120,16 @@ impl Job {
     }
 
     fn find_refusal(&self) -> Result<Option<String>, RunError> {
-        let (pair, protocol) = (&self.pair, &*self.pair.protocol);
-        let is_placed = self.placement.place.is_some() || self.placement.generators.is_some();
-        if is_program(protocol) && (is_placed || matches!(self.work, Work::Groups { .. })) {
+        let protocol = &*self.protocol;
+        let is_placed = self.plan.placement.place.is_some() || self.plan.placement.generators.is_some();
+        if is_program(protocol) && (is_placed || matches!(self.plan.work, Work::Groups { .. })) {
             let why = "a replica program runs as one cluster in one child process, without a place, generators or groups";
             return Ok(Some(why.into()));
         }
-        if self.work.is_virtual() {
+        if self.plan.work.is_virtual() {
             let smallest = SimulationSpec::uniform(protocol.descriptor().size_for(3), Duration::ZERO, 1);
             match try_launch(protocol, &smallest) {
-                Err(_) if self.placement.place.is_some() && !is_server(protocol) => {
+                Err(_) if self.plan.placement.place.is_some() && !is_server(protocol) => {
                     return Ok(Some("virtual time runs in this process: remove `place` or `--place`".into()));
                 }
                 Err(error @ LaunchError::NotSimulated { .. }) => return Err(error.into()),
@@ -140,8 +139,8 @@ impl Job {
         if let Some(why) = self.generators_refusal()? {
             return Ok(Some(why.into()));
         }
-        match &self.work {
-            Work::Groups { .. } => Ok(groups::refusal(pair).map(String::from)),
+        match &self.plan.work {
+            Work::Groups { .. } => Ok(groups::refusal(self).map(String::from)),
             Work::Events { .. } if protocol.descriptor().name == NO_OP => Ok(Some(
                 "it can't run faults or membership changes; use `reference`, which has a configurable outage".into(),
             )),
@@ -156,25 +155,25 @@ impl Job {
     }
 
     fn generators_refusal(&self) -> Result<Option<&'static str>, RunError> {
-        Ok(if self.placement.generators.is_none() {
+        Ok(if self.plan.placement.generators.is_none() {
             None
-        } else if self.placement.place.is_none() && !is_server(&*self.pair.protocol) {
+        } else if self.plan.placement.place.is_none() && !is_server(&*self.protocol) {
             Some("several generators need replicas in processes of their own: add `--place processes`")
-        } else if self.pair.scenario.phases.is_empty() {
+        } else if self.plan.phases.is_empty() {
             // Only loads with phases use generators.
             None
         } else {
             let why = "several generators can't send reads, because checking reads needs a single clock: remove the reads";
-            self.pair.registers()?.map(|_| why)
+            self.registers()?.map(|_| why)
         })
     }
 
     /// Refuses the job if none of its episodes can run. Otherwise the results name the episodes that did not run.
     fn events_refusal(&self) -> Result<Option<String>, RunError> {
         let (mut first, mut runs) = (None, false);
-        for episode in self.episodes() {
-            let why = events::refusal(&self.pair, self.placement.place, &episode)?;
-            let size = check_size(&self.pair.protocol.descriptor(), episode.replicas());
+        for episode in self.plan.episodes() {
+            let why = events::refusal(self, self.plan.placement.place, &episode)?;
+            let size = check_size(&self.protocol.descriptor(), episode.replicas());
             if let (None, Err(error)) = (&why, size) {
                 let (name, members) = (&episode.name, episode.members);
                 return Ok(Some(format!(
@@ -187,35 +186,16 @@ impl Job {
         Ok(first.filter(|_| !runs))
     }
 
-    /// Returns the empty result from which a run starts.
-    pub fn blank(&self) -> ScenarioResult {
-        let Pair { protocol, settings, scenario, .. } = &self.pair;
-        let quorums = ClusterQuorums::of(&protocol.descriptor(), settings, self.work.sizes(scenario));
-        ScenarioResult { quorums, ..self.pair.blank() }
-    }
-
-    /// Wraps a result of this job in a row, without a record of events.
-    pub fn row(&self, result: ScenarioResult) -> Row {
-        Row {
-            result,
-            work: self.work.clone(),
-            deployment: self.deployment.clone(),
-            placement: self.placement.clone(),
-            record: Record::default(),
-            served_nothing: false,
-        }
-    }
-
     /// Returns the result for a caller that runs the job although it is refused.
-    fn refused_result(&self, why: String) -> ScenarioResult {
+    fn refused_row(&self, why: String) -> Row {
         let not_run = |episode: Episode| FaultResult {
             not_measured: Some(why.clone()),
             ..FaultResult::empty(episode.name, true)
         };
         let exact = ExactResult { not_simulated: Some(why.clone()), ..ExactResult::default() };
-        ScenarioResult {
-            faults: self.episodes().into_iter().map(not_run).collect(),
-            exact: self.work.is_virtual().then_some(exact),
+        Row {
+            faults: self.plan.episodes().into_iter().map(not_run).collect(),
+            exact: self.plan.work.is_virtual().then_some(exact),
             outcome: Outcome::Failed { reason: format!("not run: {why}") },
             ..self.blank()
         }
@@ -224,10 +204,10 @@ impl Job {
     fn run_guarded(
         &self,
         folder: &Path,
-        measure: impl FnOnce(&mut ScenarioResult, &mut Record) -> Result<(), RunError>,
+        measure: impl FnOnce(&mut Row, &mut Record) -> Result<(), RunError>,
     ) -> Row {
         if let Some(why) = self.refusal() {
-            return self.row(self.refused_result(why));
+            return self.refused_row(why);
         }
         let (mut result, mut record) = (self.blank(), Record::default());
         let mut served_nothing = false;
@@ -238,7 +218,7 @@ impl Job {
             // An interrupted run has not failed.
             Ok(Err(_)) if interrupt::requested() => result.outcome = Outcome::Interrupted,
             Ok(Err(RunError::Settings(error @ LaunchError::NotSimulated { .. }))) => {
-                return self.row(self.refused_result(error.to_string()));
+                return self.refused_row(error.to_string());
             }
             Ok(Err(error)) => {
                 served_nothing = self.served_nothing(&error);
@@ -252,7 +232,7 @@ impl Job {
             },
         }
         if !has_panicked && let Outcome::Failed { reason } = &mut result.outcome {
-            reason.push_str(hint_after_failure(self.deployment.as_ref(), &self.work));
+            reason.push_str(hint_after_failure(&self.plan));
         }
         if !result.safety.violations.is_empty() {
             result.outcome = Outcome::Unsafe;
@@ -262,33 +242,33 @@ impl Job {
             Outcome::Completed | Outcome::Interrupted => {}
         }
         result.disturbed.extend(self.in_memory_log_warning(folder));
-        let is_real = result.outcome == Outcome::Completed && !self.work.is_virtual();
+        let is_real = result.outcome == Outcome::Completed && !self.plan.work.is_virtual();
         // Outages are shown beside the election timeout, in real and virtual time, and even if other faults failed.
         if is_real || result.faults.iter().any(|fault| !fault.metrics.is_empty()) {
-            result.metrics.extend(self.pair.own_election_window());
+            result.metrics.extend(self.own_election_window());
         }
         if is_real {
             let cores = std::thread::available_parallelism().map_or(1, usize::from);
             result.metrics.extend(cluster_cpu_share(&result, cores));
-            let is_piped = is_program(&*self.pair.protocol);
+            let is_piped = is_program(&*self.protocol);
             result.metrics.extend(is_piped.then(|| Metric::measured(THROUGH_PIPE, 1.0, None, 1)));
         }
-        if is_server(&*self.pair.protocol) {
+        if is_server(&*self.protocol) {
             self.remove_unmeasured_metrics(&mut result);
         }
-        Row { record, served_nothing, ..self.row(result) }
+        Row { record, served_nothing, ..result }
     }
 
     /// Removes metrics that are not measured for servers. Log bytes are never counted, and flushes only on request.
-    fn remove_unmeasured_metrics(&self, result: &mut ScenarioResult) {
-        let counts_flushes = self.pair.settings.get(COUNT_FLUSHES.name).is_some_and(|flag| *flag != 0.0);
+    fn remove_unmeasured_metrics(&self, row: &mut Row) {
+        let counts_flushes = self.settings.get(COUNT_FLUSHES.name).is_some_and(|flag| *flag != 0.0);
         let is_counted = |metric: &Metric| match metric.name.as_str() {
             "syncs_per_s" | "syncs_per_commit" => counts_flushes,
             "log_bytes_per_s" | "log_bytes_per_commit" => false,
             _ => true,
         };
-        result.metrics.retain(is_counted);
-        result.phases.iter_mut().for_each(|phase| phase.metrics.retain(is_counted));
+        row.metrics.retain(is_counted);
+        row.phases.iter_mut().for_each(|phase| phase.metrics.retain(is_counted));
     }
 
     /// Returns whether an error means that the cluster served nothing. A server's launch includes its first election,
@@ -296,15 +276,15 @@ impl Job {
     fn served_nothing(&self, error: &RunError) -> bool {
         match error {
             RunError::NoFirstCommit(_) | RunError::NotServed(_) | RunError::Stalled(_) => true,
-            RunError::Host(HostError::Launch(LaunchError::Library(_))) => is_server(&*self.pair.protocol),
+            RunError::Host(HostError::Launch(LaunchError::Library(_))) => is_server(&*self.protocol),
             _ => false,
         }
     }
 
     /// Returns a warning if the logs are on an in-memory file system, where flushes cost nothing.
     fn in_memory_log_warning(&self, folder: &Path) -> Option<String> {
-        let scenario = &self.pair.scenario;
-        let writes = scenario.storage == StorageConfig::Wal && !self.work.is_virtual();
+        let scenario = &self.plan;
+        let writes = scenario.storage == StorageConfig::Wal && !self.plan.work.is_virtual();
         let kind = in_memory(folder).filter(|_| writes)?;
         Some(format!(
             "logs are on {kind}, which is in memory, so an fsync costs nothing: set CONSENSUS_BENCH_HOME to a \
@@ -315,11 +295,11 @@ impl Job {
 
 /// Removes the numbers of a run that was unsafe or did not finish. The faults keep theirs, because each had its own
 /// cluster and safety check, which another fault's failure does not invalidate.
-fn withhold_all_but_faults(result: &mut ScenarioResult) {
-    let faults = std::mem::take(&mut result.faults);
-    result.withhold();
-    result.metrics = fault_metrics_of_scenario(&faults);
-    result.faults = faults;
+fn withhold_all_but_faults(row: &mut Row) {
+    let faults = std::mem::take(&mut row.faults);
+    row.withhold();
+    row.metrics = fault_metrics_of_scenario(&faults);
+    row.faults = faults;
 }
 
 fn panic_message(panic: &(dyn Any + Send)) -> String {

@@ -12,7 +12,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::open::{OpenLoad, check_book};
-use super::{Pair, RunError, Stage, VirtualCluster, VirtualOpenLoop};
+use super::{RunError, Stage, VirtualCluster, VirtualOpenLoop};
+use crate::job::Job;
 use crate::measure::phase_metrics;
 
 /// A load, and the tunable that is changed during it.
@@ -57,13 +58,13 @@ pub type Adapt = dyn FnMut(&LiveInterval) -> f64 + Send;
 
 /// Runs the load in real time.
 pub fn live_real(
-    pair: &Pair,
+    job: &Job,
     load: &LiveLoad,
     folder: &Path,
     mut adapt: Box<Adapt>,
 ) -> Result<Vec<LiveInterval>, RunError> {
-    let stage = Stage::launch(pair, &pair.scenario, folder)?;
-    let (open, plan) = (OpenLoad::of(pair)?, *load);
+    let stage = Stage::start(job, &job.plan, folder)?;
+    let (open, plan) = (OpenLoad::of(job)?, *load);
     let running = stage.start_load(move |cluster| {
         cluster.set_live(plan.tunable, plan.start)?;
         let clients = open.start(cluster)?;
@@ -100,28 +101,28 @@ pub fn live_real(
         Ok((clients.finish(), intervals))
     })?;
     let lasts = Duration::from_secs_f64(2.0 * load.interval_s * load.intervals as f64);
-    let limit = lasts + pair.scenario.timeout() * 2 + pair.limits.start + pair.limits.grace;
+    let limit = lasts + job.plan.timeout() * 2 + job.limits.start + job.limits.grace;
     let (book, intervals) = running.wait(limit).map_err(|error| stage.cause_of(error))?;
     intervals_if_safe(check_book(&stage, &book)?, intervals)
 }
 
 /// Runs the load in virtual time, where each interval's requests end before the next interval begins.
 pub fn live_virtual(
-    pair: &Pair,
+    job: &Job,
     spec: &SimulationSpec,
     load: &LiveLoad,
     adapt: &mut dyn FnMut(&LiveInterval) -> f64,
 ) -> Result<Vec<LiveInterval>, RunError> {
-    let mut cluster = VirtualCluster::start(&*pair.protocol, spec, pair.scenario.payload_bytes)?;
+    let mut cluster = VirtualCluster::start(&*job.protocol, spec, job.plan.payload_bytes)?;
     let (mut value, mut intervals) = (load.start, Vec::with_capacity(load.intervals));
     for index in 0..load.intervals {
         cluster.set_live(load.tunable, value)?;
         let record = cluster.open(&VirtualOpenLoop {
-            arrivals: pair.scenario.arrivals,
+            arrivals: job.plan.arrivals,
             rate_per_s: load.rate_per_s,
             duration_s: load.interval_s,
-            timeout: pair.scenario.timeout(),
-            seed: pair.scenario.seed.wrapping_add(index as u64),
+            timeout: job.plan.timeout(),
+            seed: job.plan.seed.wrapping_add(index as u64),
             lateness: None,
         });
         let at = |quantile| nearest_rank(&record.response_ns, quantile).map_or(f64::NAN, |ns| ns as f64);

@@ -15,6 +15,7 @@ mod virtual_time;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use consensus_bench_data::row::Record;
 use protocol_core::{
     Descriptor, FaultError, LaunchError, LaunchSpec, LiveError, Settings, Situation, StorageSpec, Timing,
 };
@@ -32,25 +33,23 @@ pub use virtual_time::{
 };
 pub(crate) use virtual_time::{flushes, try_launch};
 
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::results::{
-    ClusterQuorums, ELECTION_WINDOW, Metric, Outcome, Safety, ScenarioResult, TimingUsed,
-};
-use consensus_bench_data::scenario::{Scenario, StorageConfig};
+use consensus_bench_data::plan::Plan;
+use consensus_bench_data::results::{ClusterQuorums, ELECTION_WINDOW, Metric, Outcome, Safety, TimingUsed};
+use consensus_bench_data::row::Row;
+use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_data::topology::{self, Topology, TopologyError};
-use consensus_bench_load::load::{ClosedLoopError, Turns};
-use consensus_bench_load::progress::Progress;
+use consensus_bench_load::load::ClosedLoopError;
 use consensus_bench_load::workload::Workload;
 
 use crate::costs::CalibrationError;
 use crate::histogram_log::LogError;
 use crate::host::HostError;
-use crate::pair::Job;
-pub use crate::pair::{Limits, Pair};
+use crate::job::Job;
+pub use crate::job::Limits;
 use crate::safety::Registers;
 pub use consensus_bench_data::scenario::MOST_GENERATORS;
 
-/// The reason why a pair did not run to completion.
+/// The reason why a job did not run to completion.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum RunError {
@@ -112,43 +111,21 @@ pub enum RunError {
     Io { what: &'static str, path: PathBuf, source: std::io::Error },
 }
 
-impl Pair {
-    /// Runs the pair, writing histograms and logs to `folder`. Every failure, including a panic of the adapter, is
-    /// reported in the outcome, and the cluster is always stopped. Threads sleep between requests, as they did when
-    /// costs and noise were calibrated.
-    pub fn run(&self, folder: &Path, progress: &Progress) -> ScenarioResult {
-        Job::from(self.clone()).run_sleeping(folder, progress).result
-    }
-
-    /// Runs the pair's load phases, taking turns with other loads.
-    pub fn run_in_turns(&self, folder: &Path, turns: Box<dyn Turns + Send>) -> ScenarioResult {
-        self.run_in_turns_with(folder, turns, &Progress::default())
-    }
-
-    /// Runs the pair's load phases in turns, and reports its progress.
-    pub fn run_in_turns_with(
-        &self,
-        folder: &Path,
-        turns: Box<dyn Turns + Send>,
-        progress: &Progress,
-    ) -> ScenarioResult {
-        Job::from(self.clone()).run_in_turns(folder, turns, progress).result
-    }
-
+impl Job {
     /// Returns the launch specification, with the logs, if any, in `folder`.
-    pub fn launch_spec(&self, scenario: &Scenario, folder: &Path) -> Result<LaunchSpec, RunError> {
-        let storage = match scenario.storage {
+    pub fn launch_spec(&self, plan: &Plan, folder: &Path) -> Result<LaunchSpec, RunError> {
+        let storage = match plan.storage {
             StorageConfig::Memory => StorageSpec::Memory,
             StorageConfig::Wal => StorageSpec::Wal { folder: folder.into() },
         };
-        let (settings, timing) = self.settings_in_force(scenario.replicas, scenario.timing())?;
+        let (settings, timing) = self.settings_in_force(plan.replicas, plan.timing())?;
         Ok(LaunchSpec {
-            replicas: scenario.replicas,
-            network: scenario.network_spec(),
+            replicas: plan.replicas,
+            network: plan.network_spec(),
             storage,
             timing,
             settings,
-            seed: scenario.seed,
+            seed: plan.seed,
         })
     }
 
@@ -173,9 +150,8 @@ impl Pair {
 
     /// Returns the size of each of the scenario's clusters, with the scenario's failure-detection timing for it.
     fn clusters(&self) -> impl Iterator<Item = (usize, Timing)> {
-        let scenario = &self.scenario;
-        let work = Work::from(scenario);
-        let sizes = work.sizes(scenario);
+        let scenario = &self.plan;
+        let (work, sizes) = (&scenario.work, scenario.sizes());
         let places: Vec<Option<Topology>> = match work.is_virtual() {
             // A missing topology is reported when the run needs it.
             true => work.topologies().into_iter().map(|name| topology::resolve(name).ok()).collect(),
@@ -194,7 +170,7 @@ impl Pair {
     /// is returned.
     pub fn timing(&self) -> Timing {
         let slowest = self.clusters().map(|(_, timing)| timing).max_by_key(|timing| timing.heartbeat);
-        let timing = slowest.unwrap_or_else(|| self.scenario.timing());
+        let timing = slowest.unwrap_or_else(|| self.plan.timing());
         self.checked_settings().map_or(timing, |settings| self.protocol.timing(timing, &settings))
     }
 
@@ -208,7 +184,7 @@ impl Pair {
             return Vec::new();
         }
         let times = ELECTION_WINDOW.into_iter().zip([shortest, longest]);
-        let metric = |(name, time): (&str, Duration)| match Work::from(&self.scenario).is_virtual() {
+        let metric = |(name, time): (&str, Duration)| match self.plan.work.is_virtual() {
             true => Metric::exact(name, time.as_nanos() as f64),
             false => Metric::measured(name, time.as_nanos() as f64, None, 1),
         };
@@ -225,9 +201,9 @@ impl Pair {
         Ok(Registers::of(&descriptor, &self.checked_settings()?))
     }
 
-    /// Returns the commands that the pair's clients send.
+    /// Returns the commands that the job's clients send.
     pub(crate) fn workload(&self) -> Result<Workload, RunError> {
-        Ok(Workload::of(&self.protocol.descriptor(), &self.checked_settings()?, self.scenario.payload_bytes))
+        Ok(Workload::of(&self.protocol.descriptor(), &self.checked_settings()?, self.plan.payload_bytes))
     }
 
     /// Returns the time after which the load phases count as hung.
@@ -236,21 +212,17 @@ impl Pair {
     }
 
     /// Returns the empty result from which a run starts.
-    pub fn blank(&self) -> ScenarioResult {
+    pub fn blank(&self) -> Row {
         let descriptor = self.protocol.descriptor();
         let Descriptor { family, implementation, commit_means, .. } = descriptor;
-        ScenarioResult {
+        Row {
             protocol: self.name.clone(),
             implementation: implementation.into(),
             family: family.name().into(),
             promise: crate::reading::effective_promise(&*self.protocol, &self.settings).into(),
             commit_means: commit_means.into(),
-            quorums: ClusterQuorums::of(
-                &descriptor,
-                &self.settings,
-                Work::from(&self.scenario).sizes(&self.scenario),
-            ),
-            scenario: self.scenario.clone(),
+            quorums: ClusterQuorums::of(&descriptor, &self.settings, self.plan.sizes()),
+            plan: self.plan.clone(),
             settings: self.settings.clone(),
             timing: TimingUsed::of(self.timing()),
             outcome: Outcome::Completed,
@@ -265,16 +237,19 @@ impl Pair {
             faults: Vec::new(),
             resources: None,
             conduct: None,
+            record: Record::default(),
+            served_nothing: false,
+            doubled: None,
         }
     }
 }
 
 /// Returns the result if its numbers may be used, and otherwise its failure as an error.
-pub fn complete(result: ScenarioResult) -> Result<ScenarioResult, RunError> {
-    match &result.outcome {
+pub fn complete(row: Row) -> Result<Row, RunError> {
+    match &row.outcome {
         Outcome::Failed { reason } => Err(RunError::Failed(reason.clone())),
-        Outcome::Unsafe => Err(RunError::Unsafe(result.safety.violations.join("; "))),
-        Outcome::Completed | Outcome::Interrupted => Ok(result),
+        Outcome::Unsafe => Err(RunError::Unsafe(row.safety.violations.join("; "))),
+        Outcome::Completed | Outcome::Interrupted => Ok(row),
     }
 }
 

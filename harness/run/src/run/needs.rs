@@ -4,14 +4,14 @@
 use std::path::Path;
 
 use consensus_bench_data::machine::{file_system, free_memory_bytes};
-use consensus_bench_data::plan::{Clock, Episode, Work};
-use consensus_bench_data::scenario::{Phase, Scenario, StorageConfig, TransportKind};
+use consensus_bench_data::plan::{Clock, Episode, Plan, Work};
+use consensus_bench_data::scenario::{Phase, StorageConfig, TransportKind};
 use consensus_bench_load::quantity::in_unit;
 use protocol_core::open_files;
 use protocol_live::Server;
 
 use super::groups;
-use crate::pair::Job;
+use crate::job::Job;
 
 /// The highest throughput of any cluster on one machine. Requests above it form a backlog.
 const MAX_COMMITS_PER_S: f64 = 5e6;
@@ -61,14 +61,14 @@ impl Job {
     /// Estimates the job's needs, with logs in `folder`. Returns an error that names the resource if this process has
     /// too little of it. The needs of many groups are estimated by starting a few.
     pub fn needs(&self, folder: &Path) -> Result<Needs, String> {
-        let scenario = &self.pair.scenario;
-        let parts: Vec<Needs> = match &self.work {
+        let scenario = &self.plan;
+        let parts: Vec<Needs> = match &self.plan.work {
             Work::Groups { counts } => {
-                let memory_bytes = groups::estimate_memory(&self.pair, counts.first().copied().unwrap_or(1))?;
+                let memory_bytes = groups::estimate_memory(&self, counts.first().copied().unwrap_or(1))?;
                 vec![Needs::new(groups::IDLE_DURATION.as_secs_f64() * counts.len() as f64, memory_bytes)]
             }
             Work::Events { .. } => {
-                self.episodes().iter().map(|episode| episode_needs(scenario, episode)).collect()
+                self.plan.episodes().iter().map(|episode| episode_needs(scenario, episode)).collect()
             }
             // A life's duration depends only on the protocol's speed, so it has no lower bound.
             Work::LongLife(_) => {
@@ -98,19 +98,19 @@ impl Job {
 
     /// Returns the number of files that this process opens for the job's largest cluster in real time.
     fn open_files(&self) -> usize {
-        let scenario = &self.pair.scenario;
+        let scenario = &self.plan;
         let is_real = |episode: &&Episode| matches!(episode.load.clock, Clock::Real);
-        let replicas = match &self.work {
+        let replicas = match &self.plan.work {
             Work::Exact(_) => None,
-            Work::Events { .. } => self.episodes().iter().filter(is_real).map(Episode::replicas).max(),
+            Work::Events { .. } => self.plan.episodes().iter().filter(is_real).map(Episode::replicas).max(),
             Work::Scalability(sweep) => sweep.replicas.iter().copied().max(),
             _ => Some(scenario.replicas),
         };
-        let Some(replicas) = replicas.filter(|_| self.deployment.is_none()) else { return 0 };
+        let Some(replicas) = replicas.filter(|_| self.plan.deployment.is_none()) else { return 0 };
         let logs = if scenario.storage == StorageConfig::Wal { replicas } else { 0 };
-        match Server::behind(&*self.pair.protocol) {
-            Some(server) => server.open_files(replicas, &self.pair.checked_settings().unwrap_or_default()),
-            None if self.placement.place.is_some() => 2 * replicas,
+        match Server::behind(&*self.protocol) {
+            Some(server) => server.open_files(replicas, &self.checked_settings().unwrap_or_default()),
+            None if self.plan.placement.place.is_some() => 2 * replicas,
             None if scenario.network.kind == TransportKind::Tcp => open_files::of_tcp_links(replicas) + logs,
             None => logs,
         }
@@ -122,24 +122,24 @@ fn cells<'a>(replicas: &'a [usize], clients: &'a [usize]) -> impl Iterator<Item 
 }
 
 /// Returns the memory of `requests` requests in flight in a cluster. Replicas in one process may share a payload.
-fn in_flight_bytes(scenario: &Scenario, (replicas, requests): (f64, f64)) -> f64 {
-    requests * (scenario.payload_bytes as f64 + replicas * BYTES_PER_REQUEST)
+fn in_flight_bytes(plan: &Plan, (replicas, requests): (f64, f64)) -> f64 {
+    requests * (plan.payload_bytes as f64 + replicas * BYTES_PER_REQUEST)
 }
 
 /// Returns the memory of the requests that queue up until they time out.
-fn backlog_bytes(scenario: &Scenario, rate_per_s: f64, seconds: f64) -> f64 {
-    let most_per_s = MAX_COMMITS_PER_S.min(MAX_BYTES_PER_S / scenario.payload_bytes as f64);
-    let piled_up = (rate_per_s - most_per_s) * seconds.min(scenario.timeout().as_secs_f64());
-    in_flight_bytes(scenario, (1.0, piled_up.clamp(1.0, scenario.max_in_flight.max(1) as f64)))
+fn backlog_bytes(plan: &Plan, rate_per_s: f64, seconds: f64) -> f64 {
+    let most_per_s = MAX_COMMITS_PER_S.min(MAX_BYTES_PER_S / plan.payload_bytes as f64);
+    let piled_up = (rate_per_s - most_per_s) * seconds.min(plan.timeout().as_secs_f64());
+    in_flight_bytes(plan, (1.0, piled_up.clamp(1.0, plan.max_in_flight.max(1) as f64)))
 }
 
-fn phase_needs(scenario: &Scenario, phase: &Phase) -> Needs {
+fn phase_needs(plan: &Plan, phase: &Phase) -> Needs {
     // The safety check keeps a bit for each command on each replica.
-    let ids = phase.rate_per_s.min(MAX_COMMITS_PER_S) * phase.duration_s * scenario.replicas as f64 / 8.0;
-    Needs::new(phase.duration_s, backlog_bytes(scenario, phase.rate_per_s, phase.duration_s) + ids)
+    let ids = phase.rate_per_s.min(MAX_COMMITS_PER_S) * phase.duration_s * plan.replicas as f64 / 8.0;
+    Needs::new(phase.duration_s, backlog_bytes(plan, phase.rate_per_s, phase.duration_s) + ids)
 }
 
-fn episode_needs(scenario: &Scenario, episode: &Episode) -> Needs {
+fn episode_needs(plan: &Plan, episode: &Episode) -> Needs {
     let (replicas, rate_per_s) = (episode.replicas() as f64, episode.load.rate_per_s);
     let (state, seconds) =
         (episode.state_bytes().unwrap_or(0) as f64, episode.cycle_s() * episode.repeats as f64);
@@ -148,12 +148,12 @@ fn episode_needs(scenario: &Scenario, episode: &Episode) -> Needs {
         Clock::Real => Needs {
             seconds,
             memory_bytes: copies
-                + backlog_bytes(scenario, rate_per_s, seconds)
+                + backlog_bytes(plan, rate_per_s, seconds)
                 + rate_per_s * seconds * BYTES_PER_TRACED_REQUEST,
             disk_bytes: state * replicas * COPIES_ON_DISK,
         },
         Clock::Virtual { .. } => {
-            let requests = in_flight_bytes(scenario, (1.0, rate_per_s * episode.load.before_s));
+            let requests = in_flight_bytes(plan, (1.0, rate_per_s * episode.load.before_s));
             let traced = rate_per_s * episode.cycle_s() * BYTES_PER_SIMULATED_REQUEST;
             Needs::new(
                 rate_per_s * seconds * replicas * SIMULATED_EVENT_REQUEST_S,
@@ -187,7 +187,7 @@ mod tests {
 
     #[test]
     fn backlog_is_assumed_only_beyond_any_machines_capacity() {
-        let scenario = Scenario { payload_bytes: 1_000_000, timeout_ms: 10_000.0, ..Scenario::named("a") };
+        let scenario = Plan { payload_bytes: 1_000_000, timeout_ms: 10_000.0, ..Plan::named("a") };
         assert_eq!(backlog_bytes(&scenario, 1_000.0, 60.0), 1_000_200.0);
         assert_eq!(backlog_bytes(&scenario, 3_000.0, 60.0), 10_000.0 * 1_000_200.0);
     }

@@ -9,7 +9,7 @@ use consensus_bench_data::files::FileError;
 use consensus_bench_data::output::{note, say};
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::store::{Store, StoreError};
-use consensus_bench_gate::gate::{Counted, Counts, counted_plans, reason_not_countable};
+use consensus_bench_gate::gate::{Counts, counted_plans, reason_not_countable};
 use consensus_bench_load::interrupt;
 use consensus_bench_run::suite::Suite;
 
@@ -39,11 +39,11 @@ pub(super) fn write_counts(suite: &Suite, store: &Store, protocols: &[String]) -
         false => Counts::all(&suite.select(&steady)?, &policy, |what| line.set_message(what.to_string()))?,
     };
     line.finish_and_clear();
-    let counted = &counts.counted;
+    let counted = &counts;
     if interrupt::requested() {
         let broken =
-            Vec::from_iter(counted.results.iter().filter(|one| one.outcome == Outcome::Unsafe).cloned());
-        let code = report_uncounted(&Counted { results: broken }, &Vec::new());
+            Vec::from_iter(counted.rows.iter().filter(|one| one.outcome == Outcome::Unsafe).cloned());
+        let code = report_uncounted(&Counts::from(broken), &Vec::new());
         note!("interrupted: the committed counts are unchanged");
         return Ok(unless_interrupted(code));
     }
@@ -99,13 +99,13 @@ fn partition_countable(suite: &Suite) -> (Vec<String>, Refusals) {
 }
 
 /// Prints the protocols and rows that have no counts, with the reasons, and returns the exit code.
-fn report_uncounted(counted: &Counted, refused: &Refusals) -> u8 {
+fn report_uncounted(counted: &Counts, refused: &Refusals) -> u8 {
     let mut code = EXIT_OK;
     for (name, why) in refused {
         note!("{name} is not counted: {why}");
         code = EXIT_TOOL;
     }
-    for result in &counted.results {
+    for result in &counted.rows {
         let row = row_of(result);
         match &result.outcome {
             Outcome::Completed => {}
@@ -126,11 +126,11 @@ fn report_uncounted(counted: &Counted, refused: &Refusals) -> u8 {
 }
 
 /// Returns whether a row could not be counted in this run. `row` is `scenario/protocol`, optionally with a seed.
-fn has_failed(row: &str, counted: &Counted, refused: &Refusals) -> bool {
+fn has_failed(row: &str, counted: &Counts, refused: &Refusals) -> bool {
     let protocol = row.split('/').nth(1);
     refused.iter().any(|(name, _)| Some(name.as_str()) == protocol)
         || counted.had_no_time_for(row)
-        || counted.results.iter().any(|result| result.outcome != Outcome::Completed && row_of(result) == row)
+        || counted.rows.iter().any(|result| result.outcome != Outcome::Completed && row_of(result) == row)
 }
 
 #[cfg(test)]
@@ -145,7 +145,7 @@ mod tests {
     use std::time::Instant;
 
     use consensus_bench_gate::gate::policy::Policy;
-    use consensus_bench_gate::gate::{count, scenarios_of};
+    use consensus_bench_gate::gate::{built_in_plans, count_rows};
     use consensus_bench_run::run::stoppable;
 
     use super::toy::{Slip, WithSlip};
@@ -205,9 +205,11 @@ mod tests {
     #[test]
     fn row_skipped_by_time_limit_keeps_its_committed_counts() {
         let scenarios =
-            scenarios_of(&Policy::parse(Path::new("policy.toml"), POLICY).unwrap().exact).unwrap();
+            built_in_plans(&Policy::parse(Path::new("policy.toml"), POLICY).unwrap().exact).unwrap();
         let suite = suite().select(&["good".into()]).unwrap();
-        let counted = |limit| stoppable(limit, || count(&suite, &scenarios, |_| {}).unwrap()).unwrap();
+        let counted = |limit| {
+            stoppable(limit, || Counts::from(count_rows(&suite, &scenarios, |_| {}).unwrap())).unwrap()
+        };
         let none = Refusals::new();
         assert!(has_failed("cost/good", &counted(Some(Instant::now())), &none));
         assert!(!has_failed("cost/good", &counted(None), &none));

@@ -29,7 +29,7 @@ const MESSAGES: &str = "messages_per_commit";
 
 pub(super) fn layout(first: &Row, plan: &ExactPlan, shown: &[&Row]) -> Layout {
     let (has_places, load) = (plan.topologies.len() > 1, describe_first_load(plan));
-    let is_deployed = first.deployment.is_some();
+    let is_deployed = first.plan.deployment.is_some();
     let (about, short) = if is_deployed && !has_places {
         let sizes = BTreeSet::from_iter(shown.iter().flat_map(|row| cells(row)).map(|cell| cell.replicas));
         (

@@ -80,7 +80,7 @@ fn timer_notes(shown: &[&Row], episodes: &[String]) -> Vec<String> {
         episodes.contains(&episode.name)
             && episode.events.iter().any(|event| event.kind == EventKind::Fault(FaultKind::Late))
     };
-    let late = shown.iter().any(|row| row.episodes().iter().any(is_late));
+    let late = shown.iter().any(|row| row.plan.episodes().iter().any(is_late));
     let late = late.then(|| {
         "A late replica delays each message by 80 % of the time-out, so gaps are about that long".into()
     });
@@ -102,9 +102,9 @@ fn describe_conditions(first: &Row, load: &EventLoad) -> String {
         Clock::Real => format!("{} at {rate}/s", describe_open_loop(first)),
         Clock::Virtual { topology, clients } => format!(
             "{} replicas on {}, {}-byte payloads, {clients} clients that send {rate}/s in total at even intervals",
-            first.scenario.replicas,
+            first.plan.replicas,
             printable(topology),
-            first.scenario.payload_bytes
+            first.plan.payload_bytes
         ),
     }
 }
@@ -144,7 +144,7 @@ fn outage_columns(name: &str) -> [Column; 2] {
 fn disk_fault_column((name, head): (&'static str, &str)) -> Column {
     Column::new(head, move |row| {
         let fault = row.faults.iter().find(|fault| fault.fault == name && fault.not_measured.is_none())?;
-        let DiskSights { unavailable, replica, .. } = DiskSights::from_row(row, fault);
+        let DiskSights { unavailable, replica, .. } = DiskSights::in_row(row, fault);
         let available = fault.number(AVAILABILITY).map(|number| number.value_text());
         let value = Vec::from_iter(unavailable.into_iter().chain(available).chain([replica])).join(", ");
         Some(Shown { value, bounds: None, number: fault.number(OUTAGE) })

@@ -35,10 +35,7 @@ pub(super) fn layout(first: &Row, shown: &[&Row]) -> Layout {
         short: short.collect(),
         notes: shown.iter().filter_map(cut_short).collect(),
         headline: Headline::for_metric(LONGEST_PAUSE),
-        conditions: format!(
-            "{} replicas, {}-byte payloads",
-            first.scenario.replicas, first.scenario.payload_bytes
-        ),
+        conditions: format!("{} replicas, {}-byte payloads", first.plan.replicas, first.plan.payload_bytes),
         full: full.chain([AGEING, SETTLED_MEMORY].map(Column::metric)).chain(pause()).collect(),
         ..Layout::default()
     }

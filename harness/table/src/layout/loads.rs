@@ -14,15 +14,15 @@ use super::{Headline, Layout, describe_open_loop, description_or};
 use crate::column::{Column, Shown};
 use crate::latency::latency_table;
 use crate::phases::phases_table;
+use crate::quantity;
 use crate::resources::resources_table;
 use crate::series::{GROUPS, series_table};
 use crate::throughput::{throughput_table, young_rate_note};
-use crate::{quantity, results_of};
 
 const P99: &str = "response_ns_p99";
 
 pub(super) fn load(first: &Row, shown: &[&Row]) -> Layout {
-    let is_stress = first.scenario.phases.iter().any(|phase| phase.kind == PhaseKind::Stress);
+    let is_stress = first.plan.phases.iter().any(|phase| phase.kind == PhaseKind::Stress);
     let (about, short) = if is_stress {
         let columns = vec![
             offered_rate_column().with_heading("steady load"),
@@ -43,7 +43,7 @@ pub(super) fn load(first: &Row, shown: &[&Row]) -> Layout {
     let has_failures =
         |row: &&Row| row.phases.iter().flat_map(|phase| &phase.intervals).any(|one| one.failed > 0);
     let notes = Vec::from_iter((is_stress && shown.iter().any(has_failures)).then(|| {
-        let most = quantity::count(first.scenario.max_in_flight as f64);
+        let most = quantity::count(first.plan.max_in_flight as f64);
         format!(
             "Requests beyond {most} in flight are dropped unsent; the time to recover is then a lower bound"
         )
@@ -78,7 +78,7 @@ pub(super) fn resources(first: &Row, shown: &[&Row]) -> Layout {
         about: description_or(first, "what a commit takes"),
         short: with_rate_and_cpu(costs.into_iter().chain(memory)),
         headline: Headline::for_metric("cpu_ns_per_commit"),
-        details: vec![|rows| resources_table(&results_of(rows))],
+        details: vec![|rows| resources_table(rows)],
         ..measured_phase_layout(first)
     }
 }
@@ -87,7 +87,7 @@ pub(super) fn throughput(first: &Row, shown: &[&Row]) -> Layout {
     let mut short =
         vec![Column::metric(HIGHEST_RATE).with_heading("highest rate"), Column::metric(SATURATED_CPU)];
     let mut notes = Vec::from_iter(young_rate_note(shown.iter().copied()));
-    let measured = first.scenario.measured_phase().map(|index| &first.scenario.phases[index]);
+    let measured = first.plan.measured_phase().map(|index| &first.plan.phases[index]);
     if measured.is_some_and(|phase| phase.ramp.is_none()) {
         short.extend([offered_rate_column(), Column::metric("response_ns_p50"), Column::metric(P99)]);
     } else {
@@ -123,8 +123,8 @@ pub(super) fn groups(first: &Row, rows: &[&Row]) -> Layout {
 
 /// Returns whether a row's load rises during its measured phase.
 pub fn is_rising(row: &Row) -> bool {
-    let phase = row.scenario.measured_phase().and_then(|index| row.scenario.phases.get(index));
-    row.work == Work::Load && phase.is_some_and(|phase| phase.ramp.is_some())
+    let phase = row.plan.measured_phase().and_then(|index| row.plan.phases.get(index));
+    row.plan.work == Work::Load && phase.is_some_and(|phase| phase.ramp.is_some())
 }
 
 /// Returns the layout with the full table of a measured phase.
@@ -179,7 +179,7 @@ fn last_p99(row: &Row) -> Option<String> {
 /// Returns the column with the offered rates of the measured phase, which may differ between protocols.
 fn offered_rate_column() -> Column {
     Column::text("offered", |row| {
-        let intervals = &row.phases.get(row.scenario.measured_phase()?)?.intervals;
+        let intervals = &row.phases.get(row.plan.measured_phase()?)?.intervals;
         let first = intervals.first()?.offered_per_s;
         let highest = intervals.iter().map(|interval| interval.offered_per_s).fold(first, f64::max);
         let from = if highest > first { format!("{} to ", quantity::count(first)) } else { String::new() };
@@ -203,7 +203,9 @@ fn messages_column() -> Column {
 /// itself, response times are mostly queueing and depend on how close the last probes came to the capacity.
 fn half_load_column(head: &str, name: &'static str, of: fn(&CurvePoint) -> f64) -> Column {
     Column::number(head, move |row| {
-        let (found, Work::Throughput(search)) = (row.throughput.as_ref()?, &row.work) else { return None };
+        let (found, Work::Throughput(search)) = (row.throughput.as_ref()?, &row.plan.work) else {
+            return None;
+        };
         let half = found.knee.sustainable_per_s? / 2.0;
         let distance = |point: &&CurvePoint| (point.offered_per_s - half).abs();
         let held = found.curve.iter().filter(|point| point.held);

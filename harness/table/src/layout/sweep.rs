@@ -9,13 +9,12 @@ use consensus_bench_data::scenario::Sweep;
 use super::{Headline, Layout, describe_closed_loop};
 use crate::column::Column;
 use crate::quantity::counted;
-use crate::results_of;
 use crate::scalability::scalability_table;
 
 pub(super) fn layout(first: &Row, sweep: &Sweep, shown: &[&Row]) -> Layout {
     let cells = shown.iter().flat_map(|row| &row.scalability).flat_map(|found| &found.cells);
     let sizes = BTreeSet::from_iter(cells.map(|cell| cell.replicas));
-    let replicas = sweep.replicas.first().copied().unwrap_or(first.scenario.replicas);
+    let replicas = sweep.replicas.first().copied().unwrap_or(first.plan.replicas);
     let clients = sweep.clients.iter().copied().max().unwrap_or(1);
     let most = counted(clients, "client");
     let note = "On shared cores, total work limits the rate. With a core each, the busiest replica does, so the \
@@ -31,7 +30,7 @@ pub(super) fn layout(first: &Row, sweep: &Sweep, shown: &[&Row]) -> Layout {
             head: format!("commits/s, {replicas} replicas, {clients} clients"),
         },
         conditions: describe_closed_loop(first),
-        details: vec![|rows| scalability_table(&results_of(rows))],
+        details: vec![|rows| scalability_table(rows)],
         ..Layout::default()
     }
 }

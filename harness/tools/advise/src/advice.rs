@@ -5,8 +5,7 @@ use consensus_bench_data::findings::{
     Background, Finding, GENERATOR_LIMITED, UNBATCHED, explains_disturbance, findings,
 };
 use consensus_bench_data::results::{
-    Advice, Confidence, Outcome, Recommendation, RunResults, ScenarioResult, Severity, Status, Symptom,
-    Withheld,
+    Advice, Confidence, Outcome, Recommendation, Severity, Status, Symptom, Withheld,
 };
 use consensus_bench_data::row::Row;
 use protocol_core::Descriptor;
@@ -21,26 +20,16 @@ const EXHAUSTED_RESOURCE_RULE: &str = "resource-constraint";
 /// Returns advice on all results of a run. `descriptor` looks up a protocol by name; without a descriptor, the
 /// protocol's tunables are unknown.
 pub fn advise(
-    results: &RunResults,
-    descriptor: impl Fn(&str) -> Option<Descriptor>,
-    background: &Background,
-) -> Advice {
-    advise_rows(&Vec::from_iter(results.results.iter().cloned().map(Row::from)), descriptor, background)
-}
-
-/// Returns advice like [`advise`], but for rows.
-pub fn advise_rows(
     rows: &[Row],
     descriptor: impl Fn(&str) -> Option<Descriptor>,
     background: &Background,
 ) -> Advice {
     let mut advice = Advice::default();
     for row in rows {
-        let result = &row.result;
-        let descriptor = descriptor(&result.protocol);
+        let descriptor = descriptor(&row.protocol);
         let found = findings(row, descriptor.as_ref(), background);
-        let reason = reason_to_withhold(result);
-        let relevant = match (&reason, &result.outcome) {
+        let reason = reason_to_withhold(row);
+        let relevant = match (&reason, &row.outcome) {
             (None, _) => found,
             // Keep the findings that explain the problem: a late generator for a disturbed run, or timeouts for a run
             // that served little or nothing.
@@ -50,11 +39,11 @@ pub fn advise_rows(
         };
         match reason {
             Some(reason) if relevant.is_empty() => advice.withheld.push(Withheld {
-                protocol: result.protocol.clone(),
-                scenario: result.scenario.name.clone(),
+                protocol: row.protocol.clone(),
+                scenario: row.plan.name.clone(),
                 reason,
             }),
-            _ => relevant.into_iter().for_each(|finding| add_finding(&mut advice, result, finding)),
+            _ => relevant.into_iter().for_each(|finding| add_finding(&mut advice, row, finding)),
         }
     }
     rank(&mut advice.recommendations);
@@ -62,20 +51,20 @@ pub fn advise_rows(
 }
 
 /// Returns the reason why no advice may be based on a result, or `None` if the result is usable.
-fn reason_to_withhold(result: &ScenarioResult) -> Option<String> {
-    match &result.outcome {
+fn reason_to_withhold(row: &Row) -> Option<String> {
+    match &row.outcome {
         Outcome::Unsafe => Some("its safety check failed".into()),
         Outcome::Interrupted => Some("it was interrupted".into()),
         Outcome::Failed { reason } => Some(format!("it failed: {reason}")),
-        Outcome::Completed if !result.disturbed.is_empty() => {
-            Some(format!("it was disturbed: {}", result.disturbed.join("; ")))
+        Outcome::Completed if !row.disturbed.is_empty() => {
+            Some(format!("it was disturbed: {}", row.disturbed.join("; ")))
         }
         Outcome::Completed => None,
     }
 }
 
-fn add_finding(advice: &mut Advice, result: &ScenarioResult, finding: Finding) {
-    let (protocol, scenario) = (result.protocol.clone(), result.scenario.name.clone());
+fn add_finding(advice: &mut Advice, row: &Row, finding: Finding) {
+    let (protocol, scenario) = (row.protocol.clone(), row.plan.name.clone());
     match finding.change {
         None => advice.symptoms.push(Symptom { protocol, scenario, bottleneck: finding.bottleneck() }),
         Some(_) if finding.impact < MIN_IMPACT => {}

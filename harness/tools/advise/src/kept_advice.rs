@@ -8,7 +8,8 @@ use crate::measured::without_disturbed_verdict;
 use consensus_bench_data::files::{Document, FileError};
 use consensus_bench_data::findings::{Background, Places};
 use consensus_bench_data::metric::Key;
-use consensus_bench_data::results::{Advice, Evidence, Recommendation, RunResults, ScenarioResult};
+use consensus_bench_data::results::{Advice, Evidence, Recommendation};
+use consensus_bench_data::row::{Row, Run};
 use consensus_bench_data::store::Store;
 use consensus_bench_stats::median;
 
@@ -47,7 +48,7 @@ pub fn read(folder: &Path) -> Result<Option<Advice>, FileError> {
 }
 
 /// Gathers the context of a run from its profiles and the history. Disturbed profiles are ignored.
-pub fn background_of(folder: &Path, run: &RunResults, store: &Store) -> Background {
+pub fn background_of(folder: &Path, run: &Run, store: &Store) -> Background {
     let mut background = Background::default();
     for found in profiles_of(run, folder, store) {
         let profile = found.attribution;
@@ -88,7 +89,7 @@ pub fn background_of(folder: &Path, run: &RunResults, store: &Store) -> Backgrou
 }
 
 /// Returns advice on code, based on the profiles that match a run.
-pub fn on_code(folder: &Path, run: &RunResults, store: &Store) -> Vec<Recommendation> {
+pub fn on_code(folder: &Path, run: &Run, store: &Store) -> Vec<Recommendation> {
     let of = |found: FoundProfile| {
         let places = found.files.places().ok().flatten().unwrap_or_default();
         code_advice::of_profile(
@@ -127,19 +128,19 @@ fn functions_of_kinds(profile: &Attribution, kinds: &[Kind], source: &str) -> Ve
 /// Returns the median allocations per commit of earlier undisturbed runs with the same scenario and settings, in
 /// virtual time for each combination. The result is empty if the history cannot be read, because the history only
 /// refines the advice that the counts give anyway.
-fn usual_allocations(run: &RunResults, store: &Store) -> BTreeMap<(String, String), BTreeMap<String, f64>> {
+fn usual_allocations(run: &Run, store: &Store) -> BTreeMap<(String, String), BTreeMap<String, f64>> {
     let Ok(Some(history)) = History::open_existing(&store.history_path()) else {
         return BTreeMap::new();
     };
     let options = SeriesOptions::default();
-    let of = |result: &ScenarioResult| {
-        let (protocol, scenario) = (result.protocol.clone(), result.scenario.name.clone());
+    let of = |row: &Row| {
+        let (protocol, scenario) = (row.protocol.clone(), row.plan.name.clone());
         let key = (protocol.clone(), scenario.clone());
         let filter = Filter { protocol: Some(protocol), scenario: Some(scenario), ..Filter::default() };
         let all = history.series(&filter, &options).ok()?.series;
         let alike = all.iter().filter(|one| {
             Key::of(&one.metric).is(ALLOCATIONS_METRIC)
-                && (&one.scenario, &one.settings) == (&result.scenario, &result.settings)
+                && (&one.scenario, &one.settings) == (&row.plan, &row.settings)
         });
         let mut by_metric: BTreeMap<String, Vec<f64>> = BTreeMap::new();
         for one in alike {
@@ -151,7 +152,7 @@ fn usual_allocations(run: &RunResults, store: &Store) -> BTreeMap<(String, Strin
             by_metric.into_iter().filter_map(|(name, mut values)| Some((name, median(&mut values)?)));
         Some((key, medians.collect()))
     };
-    run.results.iter().filter_map(of).collect()
+    run.rows.iter().filter_map(of).collect()
 }
 
 #[cfg(test)]

@@ -63,6 +63,6 @@ fn count_finding(row: &Row, metric: &ComparedMetric) -> Option<Finding> {
         verdict,
         base: Some(metric.a.value),
         head: Some(metric.b.value),
-        ..Finding::about(&format!("{}/{}", row.scenario.name, row.protocol), Effect::Block)
+        ..Finding::about(&format!("{}/{}", row.plan.name, row.protocol), Effect::Block)
     })
 }

@@ -19,15 +19,14 @@ use consensus_bench_compare::{
     ComparedRow, Comparison, JudgedComparison, common_rows, compare_rows, name_of,
 };
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK};
-use consensus_bench_data::plan::{RecordedRows, RowOfRun};
 use consensus_bench_data::results::Outcome;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::row::{Row, RowOfRun};
 use consensus_bench_data::store::{Recorded, Store};
 use consensus_bench_data::task::Difference;
 use consensus_bench_gate::policy::{PolicyError, workspace_policy};
 use protocol_core::Descriptor;
 
-pub use questions::{reason_work_is_not_judged, why_not_judged};
+pub use questions::why_not_judged;
 use rerun::Rerun;
 pub use subjects::Deferred;
 
@@ -42,15 +41,6 @@ pub struct RecordedSide<'a> {
     /// The measured results.
     pub recorded: &'a Recorded,
     /// The reference by which the store found the results, or `None` if this process measured them.
-    pub reference: Option<&'a str>,
-}
-
-/// A [`RecordedSide`] whose results are rows.
-#[derive(Clone, Copy)]
-pub struct SideRows<'a> {
-    /// The measured rows.
-    pub recorded: &'a RecordedRows,
-    /// The reference by which the store found the rows, or `None` if this process measured them.
     pub reference: Option<&'a str>,
 }
 
@@ -70,23 +60,10 @@ pub struct RerunOptions<'a> {
 /// Compares two sides, and runs both interleaved if their programs are available. `say` is called beforehand with the
 /// expected duration, and `progress` with the current step. An interrupt ends the comparison early with the results so
 /// far.
-pub fn compare_side_by_side(
-    base: RecordedSide<'_>,
-    head: RecordedSide<'_>,
-    options: &RerunOptions<'_>,
-    say: impl Fn(&str),
-    progress: impl Fn(&str),
-) -> Result<JudgedComparison, PolicyError> {
-    let (of_base, of_head) = (base.recorded.into(), head.recorded.into());
-    let [base, head] = [(&of_base, base), (&of_head, head)]
-        .map(|(recorded, side)| SideRows { recorded, reference: side.reference });
-    Ok(answer([base, head], &[], options, say, progress)?.judged)
-}
-
-/// Compares rows like [`compare_side_by_side`], and also returns the details behind the verdicts. Only the base
-/// has the rows of `deferred` scenarios. If there are any, the grid has a line per protocol instead of per row.
+///
+/// Only the base has the rows of `deferred` scenarios. If there are any, the grid has a line per protocol instead of per row.
 pub fn answer(
-    [base, head]: [SideRows<'_>; 2],
+    [base, head]: [RecordedSide<'_>; 2],
     deferred: &[Deferred],
     options: &RerunOptions<'_>,
     say: impl Fn(&str),
@@ -111,7 +88,7 @@ pub fn answer(
     // Two stored runs may come from different machines. But a baseline that cannot judge the current run must not let
     // it pass.
     let is_foreign = |(_, base, _): &(String, RowOfRun, RowOfRun)| {
-        !base.row.work.is_virtual() && base.run.manifest.machine.fingerprint != options.store.fingerprint
+        !base.row.plan.work.is_virtual() && base.run.manifest.machine.fingerprint != options.store.fingerprint
     };
     let is_foreign = head.reference.is_none() && of_both.iter().any(is_foreign);
     let min_exit_code = if lacking.is_empty() && !is_foreign { EXIT_OK } else { EXIT_BASELINE };
@@ -132,7 +109,7 @@ pub fn answer(
     let place = place.map_or(answer.cells.len(), |index| index + 1);
     answer.cells.splice(place..place, outages);
     answer.cells.extend(counts);
-    let is_older = |side: SideRows<'_>| side.recorded.rows().any(|one| one.row.has_unrecorded_timeline());
+    let is_older = |side: RecordedSide<'_>| side.recorded.rows().any(|one| one.row.has_unrecorded_timeline());
     if is_older(base) != is_older(head) {
         answer.notes.push(format!("Timelines may differ because {}.", Difference::Rules));
     }
@@ -142,19 +119,15 @@ pub fn answer(
 /// Returns whether a stored row lacks most of its counts. It may lack some, because later versions count more.
 fn has_lost_counts(base: &Row, head: &Row) -> bool {
     let are_comparable =
-        base.outcome == Outcome::Completed && base.work.is_virtual() && base.work == head.work;
+        base.outcome == Outcome::Completed && base.plan.work.is_virtual() && base.plan.work == head.plan.work;
     are_comparable && 4 * base.metrics.len() < head.metrics.len()
 }
 
 /// Returns the cells for the counts and, in the overview, the cells for the outage and the flushes.
-fn virtual_time_cells(
-    base: &RecordedRows,
-    comparison: &Comparison,
-    is_overview: bool,
-) -> (Vec<Cell>, Vec<Cell>) {
+fn virtual_time_cells(base: &Recorded, comparison: &Comparison, is_overview: bool) -> (Vec<Cell>, Vec<Cell>) {
     let compared = BTreeMap::from_iter(comparison.rows.iter().map(|row| (row.name.as_str(), row)));
     let mut lines: Vec<(String, Vec<(&Row, &ComparedRow)>)> = Vec::new();
-    for RowOfRun { row, .. } in base.rows().filter(|one| one.row.work.is_virtual()) {
+    for RowOfRun { row, .. } in base.rows().filter(|one| one.row.plan.work.is_virtual()) {
         let Some(&found) = compared.get(name_of(row).as_str()) else { continue };
         match lines.iter_mut().find(|(protocol, _)| *protocol == row.protocol) {
             Some((_, rows)) => rows.push((row, found)),
@@ -169,12 +142,8 @@ fn virtual_time_cells(
 
 /// Returns the reason why the timings of a baseline's `wanted` rows cannot be judged, with the remedy, or `None` if
 /// they can.
-pub fn reason_unusable(
-    store: &Store,
-    baseline: &RecordedRows,
-    wanted: impl Fn(&Row) -> bool,
-) -> Option<String> {
-    let mut real = baseline.rows().filter(|one| !one.row.work.is_virtual() && wanted(one.row));
+pub fn reason_unusable(store: &Store, baseline: &Recorded, wanted: impl Fn(&Row) -> bool) -> Option<String> {
+    let mut real = baseline.rows().filter(|one| !one.row.plan.work.is_virtual() && wanted(one.row));
     real.find_map(|RowOfRun { run, row }| match &run.manifest.machine.fingerprint {
         other if *other != store.fingerprint => Some(format!(
             "it was saved on another machine, kernel or compiler ({other}, this one is {}); save it again here",

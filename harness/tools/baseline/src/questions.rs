@@ -2,10 +2,10 @@
 //! measure of the row's subject.
 
 use consensus_bench_data::metric::Part;
-use consensus_bench_data::plan::{EventKind, Lifespan, Work};
+use consensus_bench_data::plan::{EventKind, Lifespan, Plan, Work};
 use consensus_bench_data::results::THROUGH_PIPE;
 use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::{FaultKind, FaultTarget, Scenario, StorageConfig};
+use consensus_bench_data::scenario::{FaultKind, FaultTarget, StorageConfig};
 use consensus_bench_data::summary::{
     HIGHEST_RATE, MEMORY_COMMANDS, OUTAGE, OWN_MEMORY, SATURATED_CPU, is_durable,
 };
@@ -36,7 +36,7 @@ pub(super) const OUTAGE_COLUMN: &str = "outage";
 
 /// A cluster, its load, and the quantities to judge in its blocks.
 pub(super) struct Question {
-    pub(super) cluster: Scenario,
+    pub(super) cluster: Plan,
     pub(super) load: ComparisonLoad,
     pub(super) asked: Vec<QuantityColumn>,
 }
@@ -53,21 +53,15 @@ pub(super) struct QuantityColumn {
 /// Returns the reason why a comparison cannot judge a scenario, with the remedy, or `None` if it can. Virtual time is
 /// compared exactly. In real time both programs run again in short blocks of load on one cluster, which cannot
 /// represent other kinds of work.
-pub fn why_not_judged(scenario: &Scenario) -> Option<&'static str> {
-    reason_work_is_not_judged(scenario, &scenario.into())
-}
-
-/// Returns the same as [`why_not_judged`], for a scenario with the given work.
-pub fn reason_work_is_not_judged(scenario: &Scenario, work: &Work) -> Option<&'static str> {
+pub fn why_not_judged(plan: &Plan) -> Option<&'static str> {
+    let work = &plan.work;
     Some(match work {
         Work::Load | Work::Latency | Work::Resources => {
-            constant_rate(scenario).filter(|&rate| rate < MIN_JUDGED_RATE_PER_S)?;
+            constant_rate(plan).filter(|&rate| rate < MIN_JUDGED_RATE_PER_S)?;
             "a load below 10 requests/s is too sparse for short blocks; compare a higher rate"
         }
         Work::Exact(_) | Work::Throughput(_) | Work::Scalability(_) => return None,
-        Work::LongLife(_)
-            if scenario.network == Default::default() && scenario.storage == StorageConfig::Memory =>
-        {
+        Work::LongLife(_) if plan.network == Default::default() && plan.storage == StorageConfig::Memory => {
             return None;
         }
         Work::LongLife(_) => {
@@ -90,8 +84,8 @@ pub(super) fn for_row(row: &Row, order: Option<Order>) -> Result<Vec<Question>, 
         // Both sides would run the current build of the replica program.
         return Err("baselines do not store replica programs; use `gate --base`, or compare two manifests");
     }
-    reason_work_is_not_judged(&row.scenario, &row.work).map_or(Ok(()), Err)?;
-    Ok(match &row.work {
+    why_not_judged(&row.plan).map_or(Ok(()), Err)?;
+    Ok(match &row.plan.work {
         Work::Throughput(_) => {
             [highest_rate_question(row)].into_iter().chain(durability_questions(row)).collect()
         }
@@ -100,12 +94,12 @@ pub(super) fn for_row(row: &Row, order: Option<Order>) -> Result<Vec<Question>, 
         _ => {
             let kept_up =
                 row.metric("success_ratio").is_some_and(|success| success.value >= MIN_SUCCESS_RATIO);
-            let load = block_load(&row.scenario, order, kept_up);
+            let load = block_load(&row.plan, order, kept_up);
             let usual =
                 [(Quantity::CPU, "CPU/commit"), (Quantity::THROUGHPUT, "throughput"), (Quantity::P50, "p50")];
             let has_tail = matches!(load, LoadKind::Open { rate_per_s } if rate_per_s >= RATE_RANGE_PER_S.0);
             let asked = usual.into_iter().chain(has_tail.then_some((Quantity::P99, "p99")));
-            [load_question(&row.scenario, load, asked)].into_iter().chain(memory_question(row)).collect()
+            [load_question(&row.plan, load, asked)].into_iter().chain(memory_question(row)).collect()
         }
     })
 }
@@ -114,14 +108,16 @@ pub(super) fn for_row(row: &Row, order: Option<Order>) -> Result<Vec<Question>, 
 /// time where possible.
 pub(super) fn for_overview(row: &Row, has_simulated_outage: bool) -> Vec<Question> {
     let mut questions = for_summary_columns(row, has_simulated_outage);
-    if row.family == Family::Gossip.name() && matches!(row.work, Work::Throughput(_) | Work::Scalability(_)) {
+    if row.family == Family::Gossip.name()
+        && matches!(row.plan.work, Work::Throughput(_) | Work::Scalability(_))
+    {
         questions.iter_mut().for_each(|one| one.cluster.timing = Some(GOSSIP_TIMING));
     }
     questions
 }
 
 fn for_summary_columns(row: &Row, has_simulated_outage: bool) -> Vec<Question> {
-    match &row.work {
+    match &row.plan.work {
         Work::Throughput(_) if is_durable(row) && is_in_one_process(row) => durability_questions(row),
         Work::Throughput(_) if is_durable(row) => Vec::new(),
         Work::Throughput(_) => vec![highest_rate_question(row)],
@@ -135,7 +131,7 @@ fn for_summary_columns(row: &Row, has_simulated_outage: bool) -> Vec<Question> {
 
 /// Returns the position of a row's columns in the grid.
 pub(super) fn grid_position(row: &Row) -> usize {
-    match row.work {
+    match row.plan.work {
         Work::Throughput(_) => is_durable(row).into(),
         Work::Events { .. } | Work::Exact(_) => 3,
         Work::Scalability(_) => 4,
@@ -144,13 +140,13 @@ pub(super) fn grid_position(row: &Row) -> usize {
 }
 
 fn is_in_one_process(row: &Row) -> bool {
-    row.placement.place.is_none() && row.metric(THROUGH_PIPE).is_none()
+    row.plan.placement.place.is_none() && row.metric(THROUGH_PIPE).is_none()
 }
 
 /// Returns the load that saturates a row's cluster. The sides can share a core only if the cluster waits for neither a
 /// disk nor a slow link.
 fn saturating_load(row: &Row, clients: usize) -> ComparisonLoad {
-    let Scenario { network, storage, .. } = &row.scenario;
+    let Plan { network, storage, .. } = &row.plan;
     let only_computes = network.delay_ms == 0.0
         && network.bandwidth_bytes_per_s.is_none()
         && *storage == StorageConfig::Memory;
@@ -169,7 +165,7 @@ fn durability_questions(row: &Row) -> Vec<Question> {
         load: ComparisonLoad::Saturated(SATURATING_CLIENTS),
         asked: vec![quantity_column(Quantity::CPU, column, metric)],
     };
-    let mut cluster = row.scenario.cluster(CLUSTER_NAME);
+    let mut cluster = row.plan.cluster(CLUSTER_NAME);
     cluster.network = Default::default();
     let clusters =
         tcp_and_log_variants(&cluster).into_iter().filter(|_| is_durable(row) && is_in_one_process(row));
@@ -180,18 +176,18 @@ fn life_question(row: &Row, span: Lifespan) -> Question {
     let columns = Quantity::LIFE_QUANTITIES.into_iter().zip(["pause", "aged CPU", MEMORY_COLUMN]);
     let asked =
         columns.map(|(quantity, column)| quantity_column(quantity, column, quantity.metric)).collect();
-    Question { cluster: row.scenario.cluster(CLUSTER_NAME), load: ComparisonLoad::Life(span), asked }
+    Question { cluster: row.plan.cluster(CLUSTER_NAME), load: ComparisonLoad::Life(span), asked }
 }
 
 fn load_question<'a>(
-    scenario: &Scenario,
+    plan: &Plan,
     load: LoadKind,
     asked: impl IntoIterator<Item = (Quantity, &'a str)>,
 ) -> Question {
-    let mut cluster = scenario.cluster(CLUSTER_NAME);
+    let mut cluster = plan.cluster(CLUSTER_NAME);
     if matches!(load, LoadKind::Open { .. }) {
-        let &Scenario { arrivals, timeout_ms, max_in_flight, .. } = scenario;
-        cluster = Scenario { arrivals, timeout_ms, max_in_flight, ..cluster };
+        let &Plan { arrivals, timeout_ms, max_in_flight, .. } = plan;
+        cluster = Plan { arrivals, timeout_ms, max_in_flight, ..cluster };
     }
     let asked =
         asked.into_iter().map(|(quantity, column)| quantity_column(quantity, column, quantity.metric));
@@ -211,29 +207,29 @@ fn highest_rate_question(row: &Row) -> Question {
     ];
     Question {
         asked,
-        cluster: row.scenario.cluster(CLUSTER_NAME),
+        cluster: row.plan.cluster(CLUSTER_NAME),
         load: saturating_load(row, SATURATING_CLIENTS),
     }
 }
 
 fn size_questions(row: &Row) -> Vec<Question> {
-    let Work::Scalability(sweep) = &row.work else { return Vec::new() };
+    let Work::Scalability(sweep) = &row.plan.work else { return Vec::new() };
     let load = saturating_load(row, sweep.clients.iter().copied().max().unwrap_or(1));
     let of_size = |&replicas: &usize| {
         let metric = Part::Size(replicas).name_of("best_per_s");
         let asked = vec![quantity_column(Quantity::THROUGHPUT, &format!("{replicas} replicas"), &metric)];
-        Question { asked, cluster: Scenario { replicas, ..row.scenario.cluster(CLUSTER_NAME) }, load }
+        Question { asked, cluster: Plan { replicas, ..row.plan.cluster(CLUSTER_NAME) }, load }
     };
     sweep.replicas.iter().map(of_size).collect()
 }
 
 fn memory_question(row: &Row) -> Option<Question> {
-    row.metric(OWN_MEMORY).map(|_| heap_question(&row.scenario))
+    row.metric(OWN_MEMORY).map(|_| heap_question(&row.plan))
 }
 
-fn heap_question(scenario: &Scenario) -> Question {
+fn heap_question(plan: &Plan) -> Question {
     Question {
-        cluster: scenario.cluster(CLUSTER_NAME),
+        cluster: plan.cluster(CLUSTER_NAME),
         load: ComparisonLoad::Fixed(BlockLoad::Heap { commits: MEMORY_COMMANDS }, HEAP_BLOCK_S),
         asked: vec![quantity_column(Quantity::MEMORY, MEMORY_COLUMN, OWN_MEMORY)],
     }
@@ -241,7 +237,7 @@ fn heap_question(scenario: &Scenario) -> Question {
 
 /// Returns a measurement of one short cycle with a leader crash.
 fn outage_question(row: &Row) -> Option<Question> {
-    let Work::Events { load, faults, .. } = &row.work else { return None };
+    let Work::Events { load, faults, .. } = &row.plan.work else { return None };
     let is_crash =
         |kind, target| kind == EventKind::Fault(FaultKind::Crash) && target == Some(FaultTarget::Leader);
     let (mut load, mut crash) = (load.clone(), *faults.iter().find(|one| is_crash(one.kind, one.target))?);
@@ -249,9 +245,9 @@ fn outage_question(row: &Row) -> Option<Question> {
         crash.for_s.unwrap_or(load.for_s).min(FAULT_TO_OUTAGE_RATIO * row.metric(OUTAGE)?.value / 1e9);
     (crash.for_s, crash.cycles) = (Some(for_s.max(FAULT_MARGINS_S.0)), None);
     ((load.before_s, load.after_s), load.repeats) = (FAULT_MARGINS_S, 1);
-    let &Scenario { arrivals, timeout_ms, .. } = &row.scenario;
-    let mut cluster = Scenario { arrivals, timeout_ms, ..row.scenario.cluster(CLUSTER_NAME) };
-    Work::apart(load, [crash]).write_into(&mut cluster);
+    let &Plan { arrivals, timeout_ms, .. } = &row.plan;
+    let mut cluster = Plan { arrivals, timeout_ms, ..row.plan.cluster(CLUSTER_NAME) };
+    cluster.work = Work::apart(load, [crash]);
     Some(Question {
         cluster,
         load: ComparisonLoad::Fixed(BlockLoad::Fault, for_s + FAULT_MARGINS_S.0 + FAULT_MARGINS_S.1),
@@ -260,55 +256,55 @@ fn outage_question(row: &Row) -> Option<Question> {
 }
 
 /// Returns the rate of the measured phase, or `None` if that phase is a ramp.
-fn constant_rate(scenario: &Scenario) -> Option<f64> {
-    let phase = &scenario.phases[scenario.measured_phase()?];
+fn constant_rate(plan: &Plan) -> Option<f64> {
+    let phase = &plan.phases[plan.measured_phase()?];
     phase.ramp.is_none().then_some(phase.rate_per_s)
 }
 
 /// Returns the load of a row's blocks, which is normally the row's own rate. If that rate ramps up or overloaded the
 /// cluster, the row describes a saturated cluster, and a closed loop with its clients does the same work. Earlier
 /// programs have no closed loop for gossip.
-fn block_load(scenario: &Scenario, order: Option<Order>, kept_up: bool) -> LoadKind {
+fn block_load(plan: &Plan, order: Option<Order>, kept_up: bool) -> LoadKind {
     let (lowest, highest) = RATE_RANGE_PER_S;
-    match constant_rate(scenario).filter(|&rate| kept_up || rate <= highest) {
+    match constant_rate(plan).filter(|&rate| kept_up || rate <= highest) {
         Some(rate_per_s) => LoadKind::Open { rate_per_s },
         None if order == Some(Order::Set) => {
-            let first = scenario.measured_phase().map_or(lowest, |index| scenario.phases[index].rate_per_s);
+            let first = plan.measured_phase().map_or(lowest, |index| plan.phases[index].rate_per_s);
             LoadKind::Open { rate_per_s: first.clamp(lowest, highest) }
         }
-        None => LoadKind::Closed { clients: scenario.clients.max(1) },
+        None => LoadKind::Closed { clients: plan.clients.max(1) },
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::scenario::{find, profile};
+    use consensus_bench_data::plan::Plans;
 
     use super::*;
 
     #[test]
     fn constant_rates_are_kept_and_ramps_become_closed_loops() {
-        let scenarios = profile("quick").unwrap();
-        let load = |name: &str, order| block_load(find(&scenarios, name).unwrap(), Some(order), true);
+        let scenarios = Plans::of_profile("quick").unwrap();
+        let load = |name: &str, order| block_load(&scenarios.take(name).unwrap(), Some(order), true);
         assert_eq!(load("low_load", Order::Total), LoadKind::Open { rate_per_s: 1_000.0 });
         // This scenario's rate rises until requests fail.
         assert_eq!(load("high_load", Order::Total), LoadKind::Closed { clients: 64 });
         assert_eq!(load("high_load", Order::Set), LoadKind::Open { rate_per_s: 10_000.0 });
         assert_eq!(load("latency", Order::Total), LoadKind::Open { rate_per_s: 5_000.0 });
         assert_eq!(load("resources", Order::Total), LoadKind::Open { rate_per_s: 20_000.0 });
-        let overloaded = block_load(find(&scenarios, "stress").unwrap(), None, false);
+        let overloaded = block_load(&scenarios.take("stress").unwrap(), None, false);
         assert_eq!(overloaded, LoadKind::Closed { clients: 256 });
     }
 
     #[test]
     fn only_events_in_real_time_groups_and_sparse_loads_are_not_judged() {
-        let scenarios = profile("quick").unwrap();
-        let refused = scenarios.iter().filter(|scenario| why_not_judged(scenario).is_some());
+        let scenarios = Plans::of_profile("quick").unwrap();
+        let refused = scenarios.all.iter().filter(|scenario| why_not_judged(scenario).is_some());
         assert_eq!(
             refused.map(|scenario| scenario.name.as_str()).collect::<Vec<_>>(),
             ["fault_tolerance", "byzantine", "disks", "members", "joining", "groups"]
         );
-        let mut sparse = find(&scenarios, "low_load").unwrap().clone();
+        let mut sparse = scenarios.take("low_load").unwrap();
         sparse.phases.iter_mut().for_each(|phase| phase.rate_per_s = 2.0);
         assert!(why_not_judged(&sparse).is_some());
     }

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use consensus_bench_compare::{Comparison, common_rows, name_of};
-use consensus_bench_data::plan::{RowOfRun, Work};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::plan::Work;
+use consensus_bench_data::row::{Row, RowOfRun};
 use consensus_bench_data::store::{ProgramError, Store};
 use consensus_bench_data::summary::is_durable;
 use consensus_bench_paired::SideSetup;
 
 use super::questions::{self, Question, grid_position};
-use super::{RerunOptions, SideRows};
+use super::{RecordedSide, RerunOptions};
 
 /// A scenario that the overview does not measure itself, but leaves to the comparison.
 #[derive(Clone, Debug, PartialEq)]
@@ -34,13 +34,13 @@ pub(super) struct RerunRow<'a> {
 
 /// Returns the real-time rows that both sides have measured.
 pub(super) fn from_measured<'a>(
-    [base, head]: [SideRows<'a>; 2],
+    [base, head]: [RecordedSide<'a>; 2],
     comparison: &Comparison,
     options: &RerunOptions<'_>,
 ) -> Vec<RerunRow<'a>> {
     let compared = BTreeSet::from_iter(comparison.rows.iter().map(|row| &row.name));
     let mut rows = common_rows(base.recorded, head.recorded);
-    rows.retain(|(name, base_row, _)| compared.contains(name) && !base_row.row.work.is_virtual());
+    rows.retain(|(name, base_row, _)| compared.contains(name) && !base_row.row.plan.work.is_virtual());
     let subject = |(name, base_row, head_row): (String, RowOfRun<'a>, RowOfRun<'a>)| RerunRow {
         line: name.clone(),
         name,
@@ -58,7 +58,7 @@ pub(super) fn from_measured<'a>(
 /// Returns the baseline's rows for the deferred scenarios, in the order of the grid's columns, and the names of the
 /// rows that the baseline lacks.
 pub(super) fn from_deferred<'a>(
-    baseline: SideRows<'a>,
+    baseline: RecordedSide<'a>,
     deferred: &[Deferred],
     store: &Store,
     has_simulated_outage: impl Fn(&str) -> bool,
@@ -66,7 +66,7 @@ pub(super) fn from_deferred<'a>(
     let (mut subjects, mut lacking) = (Vec::new(), Vec::new());
     for Deferred { scenario, protocols } in deferred {
         for (protocol, settings) in protocols {
-            let is_it = |one: &RowOfRun| one.row.scenario.name == *scenario && one.row.protocol == *protocol;
+            let is_it = |one: &RowOfRun| one.row.plan.name == *scenario && one.row.protocol == *protocol;
             let Some(base_row) = baseline.recorded.rows().find(is_it) else {
                 lacking.push(format!("{scenario} {protocol}"));
                 continue;
@@ -91,14 +91,14 @@ pub(super) fn from_deferred<'a>(
 impl RerunRow<'_> {
     /// Returns whether the row has a latency curve.
     pub(super) fn has_curve(&self) -> bool {
-        matches!(self.row.work, Work::Throughput(_)) && !is_durable(self.row)
+        matches!(self.row.plan.work, Work::Throughput(_)) && !is_durable(self.row)
     }
 }
 
 fn side_setup(
     store: &Store,
     name: &'static str,
-    side: SideRows<'_>,
+    side: RecordedSide<'_>,
     RowOfRun { run, row }: RowOfRun<'_>,
 ) -> Result<SideSetup, (&'static str, ProgramError)> {
     let program = match side.reference {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use consensus_bench_data::scenario::profile;
+use consensus_bench_data::plan::Plans;
 use consensus_bench_gate::policy::{Policy, sampling_plan, with_policy_tolerance};
 use consensus_bench_paired::request::BlockLoad;
 use consensus_bench_paired::{
@@ -29,7 +29,7 @@ fn at_most_one_whole_comparison_in_a_hundred_raises_a_false_alarm() {
     let load = BlockLoad::Closed { clients: 1, commits: 1 };
     let spec = PairedComparison {
         name: "p".into(),
-        cluster: profile("quick").unwrap().remove(0),
+        cluster: Plans::of_profile("quick").unwrap().all.remove(0),
         load: ComparisonLoad::Fixed(load, 0.0),
         quantities: Quantity::LOAD_QUANTITIES.map(|one| with_policy_tolerance(one, &policy, "p")).into(),
         base: setup.clone(),

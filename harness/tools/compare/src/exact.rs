@@ -92,9 +92,9 @@ pub fn compare_rows_exact<'a>(
     rows: impl IntoIterator<Item = (&'a Row, Option<String>)>,
 ) -> ExactComparison {
     let (mut comparable, mut refused) = (Vec::new(), Vec::new());
-    for (row, other_work) in rows.into_iter().filter(|(row, _)| row.work.is_virtual()) {
+    for (row, other_work) in rows.into_iter().filter(|(row, _)| row.plan.work.is_virtual()) {
         match reason_not_to_compare(row).or(other_work) {
-            None => comparable.push(&row.result),
+            None => comparable.push(row),
             Some(reason) => refused.push(RefusedRow { name: row_of(row), reason }),
         }
     }
@@ -159,11 +159,10 @@ mod tests {
     use std::path::Path;
 
     use consensus_bench_data::files;
-    use consensus_bench_data::results::{Class, Outcome, RunResults, ScenarioResult};
-    use consensus_bench_data::scenario;
+    use consensus_bench_data::results::Class;
+    use consensus_bench_data::row::Run;
 
     use super::*;
-    use crate::compare_run_exact;
 
     fn values(rows: &[(&str, &[(&str, f64)])]) -> ExactValues {
         let row = |(name, metrics): &(&str, &[(&str, f64)])| {
@@ -174,8 +173,8 @@ mod tests {
 
     #[test]
     fn files_omit_zeros_and_live_counts_keep_them() {
-        let run: RunResults = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
-        let mut result = run.results[0].clone();
+        let run: Run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
+        let mut result = run.rows[0].clone();
         result.metrics.truncate(2);
         for (metric, value) in result.metrics.iter_mut().zip([0.0, 3.0]) {
             metric.class = Class::Exact;
@@ -218,42 +217,5 @@ mod tests {
         let found = compare_exact(&values(&rows), &ExactValues::default());
         let expected = "only in the base: 10 rows of cost, wan\nno exact metric could be compared";
         assert_eq!(found.to_string(), expected);
-    }
-
-    #[test]
-    fn rows_with_other_work_than_committed_are_refused() {
-        let scenarios = scenario::profile("quick").unwrap();
-        let expected =
-            |result: &ScenarioResult| scenario::find(&scenarios, &result.scenario.name).ok().cloned();
-        let run: RunResults = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
-        let mut result = run.results[0].clone();
-        result.scenario = scenario::find(&scenarios, "cost").unwrap().clone();
-        result.settings.clear();
-        result.metrics.truncate(1);
-        result.metrics[0].class = Class::Exact;
-        let committed = ExactValues::of([&result]);
-        let refused = |result: &ScenarioResult| {
-            let mut found = compare_run_exact(&committed, [result], expected);
-            assert!(found.rows_gone.is_empty() && found.refused.len() <= 1);
-            found.refused.pop().map(|refused| refused.reason)
-        };
-        assert_eq!(refused(&result), None);
-        let mut other = result.clone();
-        other.scenario.payload_bytes += 1;
-        assert_eq!(refused(&other).unwrap(), "scenario differs: payload_bytes 128 ≠ 129");
-        let mut other = result.clone();
-        other.settings.insert("batch".into(), 3.0);
-        assert_eq!(
-            refused(&other).unwrap(),
-            "it ran with batch = 3, but the committed row used the defaults"
-        );
-        let mut other = result.clone();
-        other.outcome = Outcome::Interrupted;
-        assert_eq!(refused(&other).unwrap(), "it was interrupted");
-        // Real-time rows are ignored.
-        let mut other = result;
-        other.scenario = scenarios[0].clone();
-        let found = compare_run_exact(&committed, [&other], expected);
-        assert_eq!((found.compared, found.refused.len(), found.rows_new.len()), (0, 0, 0));
     }
 }

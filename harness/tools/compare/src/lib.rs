@@ -6,8 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use consensus_bench_data::plan::{RecordedRows, RowOfRun};
-use consensus_bench_data::results::{Better, Class, Metric, NumberKind, ScenarioResult};
+use consensus_bench_data::results::{Better, Class, Metric, NumberKind};
+use consensus_bench_data::row::{Row, RowOfRun};
+use consensus_bench_data::store::Recorded;
 use consensus_bench_stats::{self as stats, Estimate};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -21,12 +22,11 @@ pub mod answer;
 mod exact;
 mod judged;
 mod refusal;
-mod released;
 mod text;
 
 pub use exact::{ExactChange, ExactComparison, compare_exact, compare_rows_exact, other_settings};
 pub use judged::{JudgedComparison, RanMetric, RanRow};
-pub use released::{Row, compare, compare_run_exact, paired_rows, same_scenario};
+pub use refusal::same_scenario;
 
 pub use consensus_bench_data::store::{ExactValues, row_of};
 
@@ -143,12 +143,12 @@ pub enum Verdict {
 }
 
 /// Returns the name by which rows are paired: scenario, protocol, network and storage.
-pub fn name_of(result: &ScenarioResult) -> String {
-    format!("{} {}", result.scenario.name, result.row_name())
+pub fn name_of(row: &Row) -> String {
+    format!("{} {}", row.plan.name, row.row_name())
 }
 
 /// Compares the rows that both sides have, in the order of the base.
-pub fn compare_rows(a: &RecordedRows, b: &RecordedRows) -> Comparison {
+pub fn compare_rows(a: &Recorded, b: &Recorded) -> Comparison {
     let mut comparison = Comparison {
         a: a.name.clone(),
         b: b.name.clone(),
@@ -177,17 +177,15 @@ pub fn compare_rows(a: &RecordedRows, b: &RecordedRows) -> Comparison {
 }
 
 /// Returns the rows that each side has exactly once, with their names.
-pub fn common_rows<'a>(
-    a: &'a RecordedRows,
-    b: &'a RecordedRows,
-) -> Vec<(String, RowOfRun<'a>, RowOfRun<'a>)> {
+pub fn common_rows<'a>(a: &'a Recorded, b: &'a Recorded) -> Vec<(String, RowOfRun<'a>, RowOfRun<'a>)> {
     unique_pairs(group_by_name(a.rows(), b.rows(), |one| name_of(one.row)))
 }
 
 /// A name with the rows that each side has under it.
 type NamedGroup<T> = (String, Vec<T>, Vec<T>);
 
-fn unique_pairs<T: Copy>(all: Vec<NamedGroup<T>>) -> Vec<(String, T, T)> {
+/// Returns the names that each side has exactly once, with the two items.
+pub fn unique_pairs<T: Copy>(all: Vec<NamedGroup<T>>) -> Vec<(String, T, T)> {
     let once = |(name, in_base, in_head): NamedGroup<T>| match (&in_base[..], &in_head[..]) {
         ([a], [b]) => Some((name, *a, *b)),
         _ => None,
@@ -196,7 +194,7 @@ fn unique_pairs<T: Copy>(all: Vec<NamedGroup<T>>) -> Vec<(String, T, T)> {
 }
 
 /// Groups all rows by name, in order of first appearance, starting with the base.
-fn group_by_name<T>(
+pub fn group_by_name<T>(
     a: impl Iterator<Item = T>,
     b: impl Iterator<Item = T>,
     name_of: impl Fn(&T) -> String,
@@ -285,9 +283,9 @@ fn compare_row(a: RowOfRun, b: RowOfRun) -> Result<ComparedRow, String> {
 
 /// Indexes a row's metrics by name, because a row can have thousands. Of two metrics with the same name, the first is
 /// used.
-fn sound_metrics_by_name(result: &ScenarioResult) -> BTreeMap<&str, &Metric> {
+fn sound_metrics_by_name(row: &Row) -> BTreeMap<&str, &Metric> {
     let mut by_name = BTreeMap::new();
-    for metric in result.sound_metrics() {
+    for metric in row.sound_metrics() {
         by_name.entry(metric.name.as_str()).or_insert(metric);
     }
     by_name
@@ -303,10 +301,10 @@ fn difference_notes(a: RowOfRun, b: RowOfRun) -> Vec<String> {
     ];
     let differing = pairs.into_iter().filter(|(_, a, b)| a != b);
     let differing = differing.map(|(what, a, b)| format!("{what}: {a} → {b}"));
-    differing.chain(refusal::target_and_hook_notes(&a.row.scenario, &b.row.scenario)).collect()
+    differing.chain(refusal::target_and_hook_notes(&a.row.plan, &b.row.plan)).collect()
 }
 
-fn different_settings(a: &ScenarioResult, b: &ScenarioResult) -> Vec<SettingDifference> {
+fn different_settings(a: &Row, b: &Row) -> Vec<SettingDifference> {
     let names: BTreeSet<&String> = a.settings.keys().chain(b.settings.keys()).collect();
     let pairs = names.into_iter().map(|name| SettingDifference {
         name: name.clone(),
@@ -349,8 +347,8 @@ enum ServingSides {
 }
 
 impl ServingSides {
-    fn from_results(a: &ScenarioResult, b: &ScenarioResult) -> ServingSides {
-        let served = |result: &ScenarioResult| result.metric(THROUGHPUT).map(|metric| metric.value > 0.0);
+    fn from_results(a: &Row, b: &Row) -> ServingSides {
+        let served = |row: &Row| row.metric(THROUGHPUT).map(|metric| metric.value > 0.0);
         match (served(a), served(b)) {
             (Some(true), Some(false)) => ServingSides::OnlyBase,
             (Some(false), Some(true)) => ServingSides::OnlyHead,

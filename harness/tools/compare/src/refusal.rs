@@ -1,8 +1,8 @@
 //! Finds the first reason why two rows with the same name can't be compared, and states it on one line.
 
 use consensus_bench_data::output::printable;
-use consensus_bench_data::plan::RowOfRun;
-use consensus_bench_data::scenario::Scenario;
+use consensus_bench_data::plan::Plan;
+use consensus_bench_data::row::RowOfRun;
 use consensus_bench_data::store::reason_not_to_compare;
 use consensus_bench_data::task::{Difference, difference, links_of};
 use serde::Serialize;
@@ -47,7 +47,7 @@ pub(super) fn check(a: RowOfRun, b: RowOfRun) -> Result<(), String> {
 /// runs. Older results do not contain the files, so they pass.
 fn check_same_networks(a: RowOfRun, b: RowOfRun) -> Result<(), String> {
     // The same file may be in another folder on the other side.
-    for (of_a, of_b) in a.row.work.topologies().into_iter().zip(b.row.work.topologies()) {
+    for (of_a, of_b) in a.row.plan.work.topologies().into_iter().zip(b.row.plan.work.topologies()) {
         let kept = |one: RowOfRun, name: &str| one.run.manifest.topologies.get(name).map(links_of);
         if let Some((links_of_a, links_of_b)) = kept(a, of_a).zip(kept(b, of_b)) {
             let what = format!("the network has changed: topology {}", printable(of_a));
@@ -59,14 +59,20 @@ fn check_same_networks(a: RowOfRun, b: RowOfRun) -> Result<(), String> {
 
 /// Describes the differences in latency targets and hooks. They do not change the load, but the reader needs to know
 /// them.
-pub(super) fn target_and_hook_notes(a: &Scenario, b: &Scenario) -> Vec<String> {
-    let target = |scenario: &Scenario| json!({ "target": scenario.target });
-    let hooks = |scenario: &Scenario| json!({ "hooks": scenario.hooks });
+pub(super) fn target_and_hook_notes(a: &Plan, b: &Plan) -> Vec<String> {
+    let target = |plan: &Plan| json!({ "target": plan.target });
+    let hooks = |plan: &Plan| json!({ "hooks": plan.hooks });
     let differences =
         [check_equal("scenario", &target(a), &target(b)), check_equal("scenario", &hooks(a), &hooks(b))];
     differences.into_iter().filter_map(Result::err).collect()
 }
 
-pub(super) fn check_equal<T: Serialize>(what: &str, a: &T, b: &T) -> Result<(), String> {
+/// Checks that two plans measure the same thing, as far as their stored scenarios show. The error describes the first
+/// difference.
+pub fn same_scenario(base: &Plan, head: &Plan) -> Result<(), String> {
+    check_equal("scenario", &base.as_measured(), &head.as_measured())
+}
+
+fn check_equal<T: Serialize>(what: &str, a: &T, b: &T) -> Result<(), String> {
     difference(a, b).map_or(Ok(()), |difference| Err(format!("{what} differs: {difference}")))
 }

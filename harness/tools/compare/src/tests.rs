@@ -1,30 +1,31 @@
 use std::path::Path;
 
-use consensus_bench_data::files;
-use consensus_bench_data::results::{Outcome, RunResults};
-use consensus_bench_data::scenario::{ExactPlan, Measure, Scenario, StorageConfig};
+use consensus_bench_data::plan::{Plan, Work};
+use consensus_bench_data::results::Outcome;
+use consensus_bench_data::row::Run;
+use consensus_bench_data::scenario::{ExactPlan, StorageConfig};
 use consensus_bench_data::store::Recorded;
-use consensus_bench_data::topology;
+use consensus_bench_data::{files, topology};
 
 use super::*;
 
-fn run() -> RunResults {
+fn run() -> Run {
     files::parse_results(Path::new("sample"), files::SAMPLE).unwrap()
 }
 
-fn side(name: &str, runs: Vec<RunResults>) -> Recorded {
+fn side(name: &str, runs: Vec<Run>) -> Recorded {
     Recorded { name: name.into(), runs }
 }
 
 /// Compares the sample with a modified copy of itself.
-fn compare_with_edited(change: impl FnOnce(&mut RunResults)) -> Comparison {
+fn compare_with_edited(change: impl FnOnce(&mut Run)) -> Comparison {
     let mut changed = run();
     change(&mut changed);
-    compare(&side("main", vec![run()]), &side("this run", vec![changed]))
+    compare_rows(&side("main", vec![run()]), &side("this run", vec![changed]))
 }
 
-fn scale(result: &mut ScenarioResult, name: &str, factor: f64) {
-    let metric = result.metrics.iter_mut().find(|metric| metric.name == name).unwrap();
+fn scale(row: &mut Row, name: &str, factor: f64) {
+    let metric = row.metrics.iter_mut().find(|metric| metric.name == name).unwrap();
     metric.value *= factor;
     metric.lower = metric.lower.map(|lower| lower * factor);
     metric.upper = metric.upper.map(|upper| upper * factor);
@@ -36,7 +37,7 @@ fn verdict_of(row: &ComparedRow, name: &str) -> Verdict {
 
 #[test]
 fn stored_timings_never_get_a_verdict() {
-    let comparison = compare_with_edited(|run| scale(&mut run.results[0], "cpu_ns_per_commit", 9.0));
+    let comparison = compare_with_edited(|run| scale(&mut run.rows[0], "cpu_ns_per_commit", 9.0));
     assert_eq!(comparison.rows.len(), 2);
     let mut metrics = comparison.rows.iter().flat_map(|row| &row.metrics);
     assert!(metrics.all(|metric| metric.verdict == Verdict::Unknown));
@@ -50,18 +51,18 @@ fn stored_timings_never_get_a_verdict() {
 
 #[test]
 fn run_that_serves_nothing_is_worse() {
-    let comparison = compare_with_edited(|run| scale(&mut run.results[0], "throughput_per_s", 0.0));
+    let comparison = compare_with_edited(|run| scale(&mut run.rows[0], "throughput_per_s", 0.0));
     assert_eq!(verdict_of(&comparison.rows[0], "throughput_per_s"), Verdict::Worse);
 }
 
 #[test]
 fn exact_metrics_are_compared_for_equality_on_any_machine() {
-    let exact = |run: &mut RunResults, factor: f64| {
-        run.results.truncate(1);
-        for metric in &mut run.results[0].metrics {
+    let exact = |run: &mut Run, factor: f64| {
+        run.rows.truncate(1);
+        for metric in &mut run.rows[0].metrics {
             metric.class = if metric.name == "bytes_per_commit" { Class::Exact } else { metric.class };
         }
-        scale(&mut run.results[0], "bytes_per_commit", factor);
+        scale(&mut run.rows[0], "bytes_per_commit", factor);
     };
     let (mut a, mut b, mut other) = (run(), run(), run());
     exact(&mut a, 1.0);
@@ -69,7 +70,7 @@ fn exact_metrics_are_compared_for_equality_on_any_machine() {
     exact(&mut other, 1.0 + 1e-12);
     b.manifest.machine.fingerprint = "another".into();
     other.manifest.machine.fingerprint = "another".into();
-    let comparison = compare(&side("a", vec![a.clone()]), &side("b", vec![b]));
+    let comparison = compare_rows(&side("a", vec![a.clone()]), &side("b", vec![b]));
     let row = &comparison.rows[0];
     assert_eq!(row.metrics.len(), 1);
     assert_eq!(verdict_of(row, "bytes_per_commit"), Verdict::Same);
@@ -77,38 +78,35 @@ fn exact_metrics_are_compared_for_equality_on_any_machine() {
         row.notes,
         ["measured on different machines (0f3a9c21d4e7, another): only exact metrics are compared"]
     );
-    let comparison = compare(&side("a", vec![a]), &side("b", vec![other]));
+    let comparison = compare_rows(&side("a", vec![a]), &side("b", vec![other]));
     assert_eq!(verdict_of(&comparison.rows[0], "bytes_per_commit"), Verdict::Worse);
 }
 
 #[test]
 fn what_cannot_be_compared_is_refused_with_the_first_reason() {
-    type Edit = fn(&mut RunResults);
+    type Edit = fn(&mut Run);
     let cases: [(Edit, &str); 13] = [
-        (|run| run.results[0].outcome = Outcome::Interrupted, "B: it was interrupted"),
+        (|run| run.rows[0].outcome = Outcome::Interrupted, "B: it was interrupted"),
         (
-            |run| run.results[0].outcome = Outcome::Failed { reason: "no leader".into() },
+            |run| run.rows[0].outcome = Outcome::Failed { reason: "no leader".into() },
             "B: it failed: no leader",
         ),
-        (|run| run.results[0].outcome = Outcome::Unsafe, "B: it violated safety"),
-        (|run| run.results[0].safety.checked = false, "B: its safety was not checked"),
-        (|run| run.results[0].scenario.payload_bytes = 256, "scenario differs: payload_bytes 128 ≠ 256"),
+        (|run| run.rows[0].outcome = Outcome::Unsafe, "B: it violated safety"),
+        (|run| run.rows[0].safety.checked = false, "B: its safety was not checked"),
+        (|run| run.rows[0].plan.payload_bytes = 256, "scenario differs: payload_bytes 128 ≠ 256"),
         (
-            |run| run.results[0].scenario.phases[1].rate_per_s = 20e3,
+            |run| run.rows[0].plan.phases[1].rate_per_s = 20e3,
             "scenario differs: phase[1].rate_per_s 10000.0 ≠ 20000.0",
         ),
-        (|run| run.results[0].scenario.phases.truncate(1), "scenario differs: phase 2 entries ≠ 1 entries"),
+        (|run| run.rows[0].plan.phases.truncate(1), "scenario differs: phase 2 entries ≠ 1 entries"),
         (
-            |run| run.results[0].scenario.network.base_port = Some(7000),
+            |run| run.rows[0].plan.network.base_port = Some(7000),
             "scenario differs: network.base_port none ≠ 7000",
         ),
+        (|run| run.rows[0].timing.election_min_ms = 300.0, "timing differs: election_min_ms 150.0 ≠ 300.0"),
+        (|run| run.rows[0].family = "paxos".into(), "family differs: raft ≠ paxos"),
         (
-            |run| run.results[0].timing.election_min_ms = 300.0,
-            "timing differs: election_min_ms 150.0 ≠ 300.0",
-        ),
-        (|run| run.results[0].family = "paxos".into(), "family differs: raft ≠ paxos"),
-        (
-            |run| run.results[0].commit_means = "sent".into(),
+            |run| run.rows[0].commit_means = "sent".into(),
             "definition of a commit differs: a majority has the command in its log ≠ sent",
         ),
         (|run| run.schema_version = 0, "results schema differs: 1 ≠ 0"),
@@ -127,11 +125,11 @@ fn what_cannot_be_compared_is_refused_with_the_first_reason() {
 #[test]
 fn deliberate_setting_changes_are_compared_and_listed() {
     let comparison = compare_with_edited(|run| {
-        let result = &mut run.results[0];
+        let result = &mut run.rows[0];
         result.timing.election_min_ms = 1_000.0;
         result.settings.insert("election_min_ms".into(), 1_000.0);
-        result.scenario.target.success = 0.5;
-        result.scenario.hooks.pre.push("true".into());
+        result.plan.target.success = 0.5;
+        result.plan.hooks.pre.push("true".into());
     });
     assert_eq!(comparison.refused, []);
     let row = &comparison.rows[0];
@@ -147,18 +145,18 @@ fn deliberate_setting_changes_are_compared_and_listed() {
 fn the_folder_of_a_topology_is_not_a_difference() {
     let over = |reference: &str| {
         let plan = ExactPlan { topologies: vec![reference.into()], ..ExactPlan::default() };
-        Scenario { measure: Measure::Exact(plan), ..Scenario::named("a") }
+        Plan { work: Work::Exact(plan), ..Plan::named("a") }
     };
     assert_eq!(same_scenario(&over("maps/ours.toml"), &over("ours.toml")), Ok(()));
     assert!(same_scenario(&over("maps/ours.toml"), &over("maps/theirs.toml")).is_err());
 }
 
 /// Returns a run over a custom topology, with the file's content stored in the manifest.
-fn run_with_topology(file: &str, one_way_ms: f64, about: &str) -> RunResults {
+fn run_with_topology(file: &str, one_way_ms: f64, about: &str) -> Run {
     let mut run = run();
-    run.results.truncate(1);
+    run.rows.truncate(1);
     let plan = ExactPlan { topologies: vec![file.into()], ..ExactPlan::default() };
-    run.results[0].scenario.measure = Measure::Exact(plan);
+    run.rows[0].plan.work = Work::Exact(plan);
     let text =
         format!("name = \"ours\"\nabout = \"{about}\"\nregions = [\"a\"]\none_way_ms = [[{one_way_ms}]]");
     run.manifest.topologies.insert(file.into(), topology::parse(file, &text).unwrap());
@@ -167,8 +165,8 @@ fn run_with_topology(file: &str, one_way_ms: f64, about: &str) -> RunResults {
 
 #[test]
 fn a_topology_whose_file_was_edited_is_another_network() {
-    let reason = |a: RunResults, b: RunResults| {
-        let comparison = compare(&side("a", vec![a]), &side("b", vec![b]));
+    let reason = |a: Run, b: Run| {
+        let comparison = compare_rows(&side("a", vec![a]), &side("b", vec![b]));
         comparison.refused.first().map(|refused| refused.reason.clone())
     };
     let before = || run_with_topology("ours.toml", 50.0, "before");
@@ -185,10 +183,10 @@ fn a_topology_whose_file_was_edited_is_another_network() {
 #[test]
 fn rows_without_a_partner_and_rows_with_two_are_named() {
     let mut a = run();
-    a.results[1].scenario.storage = StorageConfig::Wal;
+    a.rows[1].plan.storage = StorageConfig::Wal;
     let mut b = run();
-    b.results.push(b.results[0].clone());
-    let comparison = compare(&side("a", vec![a]), &side("b", vec![b]));
+    b.rows.push(b.rows[0].clone());
+    let comparison = compare_rows(&side("a", vec![a]), &side("b", vec![b]));
     assert_eq!(comparison.only_in_a, ["high_load openraft [channel, wal]"]);
     assert_eq!(comparison.only_in_b, ["high_load openraft [channel, memory]"]);
     assert!(comparison.refused[0].reason.starts_with("A has 1 results of this row and B 2: "));
@@ -196,19 +194,18 @@ fn rows_without_a_partner_and_rows_with_two_are_named() {
 
 #[test]
 fn a_baseline_of_several_runs_is_compared_row_by_row() {
-    let split: Vec<RunResults> =
-        run().results.into_iter().map(|result| RunResults { results: vec![result], ..run() }).collect();
-    let comparison = compare(&side("main", split), &side("latest", vec![run()]));
+    let split: Vec<Run> = run().rows.into_iter().map(|result| Run { rows: vec![result], ..run() }).collect();
+    let comparison = compare_rows(&side("main", split), &side("latest", vec![run()]));
     assert_eq!(comparison.rows.len(), 2);
 }
 
 #[test]
 fn a_comparison_is_shown_with_all_that_a_reader_must_know() {
     let comparison = compare_with_edited(|run| {
-        let mut refused = run.results[1].clone();
+        let mut refused = run.rows[1].clone();
         run.manifest.commit = Some("fd39e89".into());
-        run.results[1].scenario.storage = StorageConfig::Wal;
-        let result = &mut run.results[0];
+        run.rows[1].plan.storage = StorageConfig::Wal;
+        let result = &mut run.rows[0];
         result.implementation = "raft 0.8.0".into();
         result.disturbed = vec!["run delay 3.1 % of wall time".into()];
         result.settings = [("max_batch".to_string(), 128.0), ("window".to_string(), 4.0)].into();
@@ -218,8 +215,8 @@ fn a_comparison_is_shown_with_all_that_a_reader_must_know() {
         result.metrics.retain(|metric| metric.name != "service_ns_p50");
         let bytes = result.metrics.iter_mut().find(|metric| metric.name == "bytes_per_commit").unwrap();
         bytes.unit = "KiB".into();
-        refused.scenario.payload_bytes = 256;
-        run.results.push(refused);
+        refused.plan.payload_bytes = 256;
+        run.rows.push(refused);
     });
     let shown = comparison.to_string();
     assert!(shown.lines().all(|line| line.chars().count() <= 120), "{shown}");
@@ -233,15 +230,15 @@ fn a_comparison_is_shown_with_all_that_a_reader_must_know() {
 fn a_response_time_is_compared_as_the_runs_show_it() {
     let with = |left_out: f64| {
         let mut run = run();
-        run.results.truncate(1);
-        let all = run.results[0].metric("response_ns_p99").unwrap().clone();
+        run.rows.truncate(1);
+        let all = run.rows[0].metric("response_ns_p99").unwrap().clone();
         let (name, n) = ("response_ns_p99_outside_stalls".into(), all.n - 1);
         let outside = Metric { name, value: 7.0, n, ..all.clone() };
         let share = Metric { name: "stalled_share".into(), value: left_out, ..all };
-        run.results[0].metrics.extend([outside, share]);
+        run.rows[0].metrics.extend([outside, share]);
         run
     };
-    let shown = |a, b| compare(&side("a", vec![with(a)]), &side("b", vec![with(b)])).to_string();
+    let shown = |a, b| compare_rows(&side("a", vec![with(a)]), &side("b", vec![with(b)])).to_string();
     let calm = shown(0.1, 0.2);
     assert!(calm.contains("response_ns_p99_outside_stalls") && !calm.contains("response_ns_p99 "), "{calm}");
     // One side excluded nearly all requests, and its three fastest requests are no basis for a comparison.
@@ -294,7 +291,7 @@ fn summary_lists_inconclusive_metrics() {
 
 #[test]
 fn an_empty_comparison_says_so_without_a_verdict_to_explain() {
-    let comparison = compare(&side("a", vec![run()]), &side("b", Vec::new()));
+    let comparison = compare_rows(&side("a", vec![run()]), &side("b", Vec::new()));
     insta::assert_snapshot!(comparison.to_string());
 }
 
@@ -302,36 +299,28 @@ fn an_empty_comparison_says_so_without_a_verdict_to_explain() {
 fn uncompared_row_fails_with_fail_on_regression() {
     let counted = || {
         let mut run = run();
-        run.results
+        run.rows
             .iter_mut()
             .flat_map(|result| &mut result.metrics)
             .for_each(|metric| metric.class = Class::Exact);
         run
     };
-    let codes = |a: RunResults, b: RunResults| {
-        let comparison = compare(&side("a", vec![a]), &side("b", vec![b]));
+    let codes = |a: Run, b: Run| {
+        let comparison = compare_rows(&side("a", vec![a]), &side("b", vec![b]));
         let judged = JudgedComparison { comparison, side_by_side: Vec::new() };
         [false, true].map(|fails| judged.exit_code(fails))
     };
-    let with = |change: fn(&mut RunResults)| {
+    let with = |change: fn(&mut Run)| {
         let mut run = counted();
         change(&mut run);
         run
     };
     let (fewer, timed) =
-        (|| with(|run| run.results.truncate(1)), || with(|one| one.results[1] = run().results.remove(1)));
+        (|| with(|run| run.rows.truncate(1)), || with(|one| one.rows[1] = run().rows.remove(1)));
     assert_eq!(codes(counted(), counted()), [0, 0]);
     assert_eq!(codes(counted(), fewer()), [0, 0], "a part of a baseline may be asked for");
     assert_eq!(codes(fewer(), counted()), [0, 5], "the baseline lacks a row");
     assert_eq!(codes(timed(), timed()), [0, 5], "a row of the clock was not run again");
-    assert_eq!(
-        codes(counted(), with(|run| run.results[1].scenario.payload_bytes += 1)),
-        [0, 5],
-        "a row is refused"
-    );
-    assert_eq!(
-        codes(counted(), with(|run| drop(run.results[1].metrics.remove(1)))),
-        [0, 5],
-        "a count is gone"
-    );
+    assert_eq!(codes(counted(), with(|run| run.rows[1].plan.payload_bytes += 1)), [0, 5], "a row is refused");
+    assert_eq!(codes(counted(), with(|run| drop(run.rows[1].metrics.remove(1)))), [0, 5], "a count is gone");
 }

@@ -19,12 +19,11 @@ pub use comparison::{MACHINE_MARGIN, TIME_MARGIN, TRAFFIC_MARGIN};
 pub use consensus_bench_data::files::digest;
 pub use verdicts::Tally;
 
-use consensus_bench_data::plan::StoredWork;
-use consensus_bench_data::results::{
-    Class, Manifest, Metric, NumberKind, Outcome, Qualified, RunResults, Safety, ScenarioResult,
-};
-use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::{Hooks, Scenario};
+use consensus_bench_data::plan::Plan;
+use consensus_bench_data::results::{Class, Manifest, Metric, NumberKind, Outcome, Qualified, Safety};
+use consensus_bench_data::row::{Row, Run};
+use consensus_bench_data::scenario::Hooks;
+use consensus_bench_data::stored::StoredWork;
 
 /// The metrics whose ratios between interleaved protocols should be reproducible on other machines.
 const RATIO_METRICS: [&str; 4] =
@@ -38,7 +37,6 @@ const TIMED_DIGITS: usize = 4;
 
 /// The parts of a run that others can check.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Receipt {
     /// The run's id, which is its timestamp.
     pub run_id: String,
@@ -55,18 +53,17 @@ pub struct Receipt {
 
 /// The result of one protocol in one scenario.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ReceiptRow {
     /// The protocol's name in the suite.
     pub protocol: String,
     /// The library or server, with its version.
     pub implementation: String,
     /// The scenario as it ran, with its seed but without hooks.
-    pub scenario: Scenario,
+    #[serde(rename = "scenario")]
+    pub plan: Plan,
     /// The work that was done, if the scenario alone does not describe it.
-    #[doc(hidden)]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub plan: Option<StoredWork>,
+    #[serde(rename = "plan", default, skip_serializing_if = "Option::is_none")]
+    pub work: Option<StoredWork>,
     /// The settings that differ from the defaults.
     pub settings: BTreeMap<String, f64>,
     /// The outcome of the row.
@@ -98,16 +95,10 @@ pub struct Bounded(pub f64, pub f64, pub f64);
 impl Receipt {
     /// Builds a receipt from a run's results. The caller adds the lock file, the program and the histograms, which are
     /// not part of the results.
-    pub fn of(run: &RunResults) -> Receipt {
-        Receipt::of_rows(run, &Vec::from_iter(run.results.iter().cloned().map(Row::from)))
-    }
-
-    /// Builds a receipt from a run's results and rows, so that it also holds the rows' events and sizes.
-    #[doc(hidden)]
-    pub fn of_rows(run: &RunResults, rows: &[Row]) -> Receipt {
+    pub fn of(run: &Run) -> Receipt {
         let mut manifest = run.manifest.clone();
         manifest.command.truncate(1);
-        let rows = rows.iter().map(|row| ReceiptRow::from_row(row, rows)).collect();
+        let rows = run.rows.iter().map(|row| ReceiptRow::from_row(row, &run.rows)).collect();
         let mut receipt =
             Receipt { run_id: run.run_id.clone(), manifest, lock_file: None, program: None, rows };
         receipt.strip_absolute_paths();
@@ -117,40 +108,37 @@ impl Receipt {
 
 impl ReceiptRow {
     fn from_row(row: &Row, all: &[Row]) -> ReceiptRow {
-        let result = &row.result;
-        let checked = result.sound_metrics().filter(|_| result.safety.checked);
+        let checked = row.sound_metrics().filter(|_| row.safety.checked);
         let (exact, timed): (Vec<&Metric>, Vec<&Metric>) =
             checked.partition(|metric| metric.class == Class::Exact);
-        let named = |metric: &&Metric| Some((metric.name.clone(), stored_metric(result, &metric.name)?));
-        let qualified =
-            |metric: &&Metric| Some((metric.name.clone(), Qualified::of(result.number_of(metric))?));
+        let named = |metric: &&Metric| Some((metric.name.clone(), stored_metric(row, &metric.name)?));
+        let qualified = |metric: &&Metric| Some((metric.name.clone(), Qualified::of(row.number_of(metric))?));
         // Ratios are relative to the first protocol that has the same guarantee and did equal work.
         let task = row.task();
-        let alike = all
-            .iter()
-            .filter(|other| other.scenario.name == row.scenario.name && other.promise == row.promise);
-        let peers = alike.filter(|other| other.task() == task).map(|other| &other.result);
-        let base = peers.take(1).filter(|base| {
-            base.protocol != result.protocol && is_interleaved(base) && is_interleaved(result)
-        });
-        let ratios_to = |base: &ScenarioResult| {
+        let alike =
+            all.iter().filter(|other| other.plan.name == row.plan.name && other.promise == row.promise);
+        let peers = alike.filter(|other| other.task() == task);
+        let base = peers
+            .take(1)
+            .filter(|base| base.protocol != row.protocol && is_interleaved(base) && is_interleaved(row));
+        let ratios_to = |base: &Row| {
             let ratio = |name: &&str| {
-                let headline = |row: &ScenarioResult| {
+                let headline = |row: &Row| {
                     stored_metric(row, &row.number(name).filter(|number| number.kind.is_value())?.metric.name)
                 };
-                Some((name.to_string(), Bounded::ratio(headline(result)?, headline(base)?)?))
+                Some((name.to_string(), Bounded::ratio(headline(row)?, headline(base)?)?))
             };
             (base.protocol.clone(), RATIO_METRICS.iter().filter_map(ratio).collect())
         };
         ReceiptRow {
-            protocol: result.protocol.clone(),
-            implementation: result.implementation.clone(),
-            scenario: Scenario { hooks: Hooks::default(), ..result.scenario.clone() },
-            plan: StoredWork::beyond_scenario(row),
-            settings: result.settings.clone(),
-            outcome: result.outcome.clone(),
-            disturbed: result.disturbed.clone(),
-            safety: result.safety.clone(),
+            protocol: row.protocol.clone(),
+            implementation: row.implementation.clone(),
+            plan: Plan { hooks: Hooks::default(), ..row.plan.as_stored() },
+            work: StoredWork::beyond_scenario(&row.plan),
+            settings: row.settings.clone(),
+            outcome: row.outcome.clone(),
+            disturbed: row.disturbed.clone(),
+            safety: row.safety.clone(),
             equal: exact.iter().filter_map(named).map(|(name, count)| (name, count.0)).collect(),
             ratios: base.map(ratios_to).collect(),
             verdicts: verdicts::tallies_for(row),
@@ -162,27 +150,27 @@ impl ReceiptRow {
 
     /// Returns `scenario/protocol`.
     pub fn id(&self) -> String {
-        format!("{}/{}", self.scenario.name, self.protocol)
+        format!("{}/{}", self.plan.name, self.protocol)
     }
 }
 
 /// Returns a row's metric in the form that a receipt stores. All metric values in a receipt go through this function.
-fn stored_metric(result: &ScenarioResult, name: &str) -> Option<Bounded> {
-    let metric = result.metric(name)?;
+fn stored_metric(row: &Row, name: &str) -> Option<Bounded> {
+    let metric = row.metric(name)?;
     if metric.class == Class::Exact {
         let count = round_to_digits(metric.value, EXACT_DIGITS);
         return Some(Bounded(count, count, count));
     }
-    let number = Some(result.number_of(metric)).filter(|number| number.kind != NumberKind::Absent)?;
+    let number = Some(row.number_of(metric)).filter(|number| number.kind != NumberKind::Absent)?;
     let Metric { value, lower, upper, .. } = number.metric;
     Some(Bounded::new([value, lower.unwrap_or(value), upper.unwrap_or(value)]))
 }
 
 /// Returns whether the row was checked and interleaved with others at a fixed rate. A rising rate is excluded, because
 /// it ends at the machine's limit.
-fn is_interleaved(result: &ScenarioResult) -> bool {
-    let scenario = &result.scenario;
-    result.safety.checked
+fn is_interleaved(row: &Row) -> bool {
+    let scenario = &row.plan;
+    row.safety.checked
         && scenario.can_take_turns()
         && scenario.phases.iter().all(|phase| phase.ramp.is_none())
 }

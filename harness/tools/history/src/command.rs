@@ -226,8 +226,8 @@ fn show(id: EntryId, format: Format) -> Result<(), Failure> {
     let history = open_history()?;
     let entry = history.get(id)?;
     match format {
-        Format::Text => say!("{}", text::entry(&entry.summary, &history.row(id)?, now_unix_ms())),
-        Format::Json => say!("{}", serde_json::to_string_pretty(&history.planned(&entry)?)?),
+        Format::Text => say!("{}", text::entry(&entry.summary, &entry.row, now_unix_ms())),
+        Format::Json => say!("{}", serde_json::to_string_pretty(&entry.with_plan())?),
     }
     Ok(())
 }

@@ -66,7 +66,7 @@ impl History {
                 let mut before = "[";
                 self.each_entry(filter, |entry| -> Result<(), E> {
                     let text =
-                        serde_json::to_string_pretty(&self.planned(&entry)?).map_err(HistoryError::from)?;
+                        serde_json::to_string_pretty(&entry.with_plan()).map_err(HistoryError::from)?;
                     // JSON strings contain no literal line breaks, so indenting this way is safe.
                     write(&format!("{before}\n  {}", text.replace('\n', "\n  ")))?;
                     before = ",";
@@ -100,7 +100,7 @@ fn format_csv(lines: &[[String; CSV_HEADERS.len()]]) -> Result<String, HistoryEr
 }
 
 /// Returns a CSV line for each metric of an entry.
-fn csv_records(Entry { summary, result }: &Entry) -> Vec<[String; CSV_HEADERS.len()]> {
+fn csv_records(Entry { summary, row: result }: &Entry) -> Vec<[String; CSV_HEADERS.len()]> {
     match metrics_of(result) {
         // A failed entry has no metrics, but must still appear.
         [] => vec![csv_record(summary, None)],

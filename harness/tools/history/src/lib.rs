@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use consensus_bench_data::results::{Metric, Outcome, RunResults, SCHEMA_VERSION, ScenarioResult};
-use consensus_bench_data::row::Row;
+use consensus_bench_data::results::{Metric, Outcome, SCHEMA_VERSION};
+use consensus_bench_data::row::{Row, Run};
 use consensus_bench_data::store::check_name;
 use consensus_bench_data::text::parse_age;
 use rusqlite::{Connection, Transaction, TransactionBehavior, named_params, params};
@@ -155,47 +155,22 @@ impl History {
     ///
     /// Expired entries are removed in the same transaction, so a history that is never pruned explicitly does not grow
     /// forever. Finding them takes one index lookup.
-    pub fn record(
-        &mut self,
-        run: &RunResults,
-        result: &ScenarioResult,
-        retention: &Retention,
-    ) -> Result<EntryId, HistoryError> {
-        self.record_at(run, result, retention, now_unix_ms())
+    pub fn record(&mut self, run: &Run, row: &Row, retention: &Retention) -> Result<EntryId, HistoryError> {
+        self.record_at(run, row, retention, now_unix_ms())
     }
 
     /// Records a result like [`record`](History::record), with `now_ms` as the current time.
     pub fn record_at(
         &mut self,
-        run: &RunResults,
-        result: &ScenarioResult,
-        retention: &Retention,
-        now_ms: i64,
-    ) -> Result<EntryId, HistoryError> {
-        self.insert(run, result, None, retention, now_ms)
-    }
-
-    /// Records a result like [`record`](History::record), together with the row's plan.
-    #[doc(hidden)]
-    pub fn record_row(
-        &mut self,
-        run: &RunResults,
+        run: &Run,
         row: &Row,
         retention: &Retention,
-    ) -> Result<EntryId, HistoryError> {
-        self.insert(run, row, Some(rows::serialize_plan(row)?), retention, now_unix_ms())
-    }
-
-    fn insert(
-        &mut self,
-        run: &RunResults,
-        result: &ScenarioResult,
-        plan: Option<String>,
-        retention: &Retention,
         now_ms: i64,
     ) -> Result<EntryId, HistoryError> {
+        // Without a plan of its own, the entry may still find its timeline in the run's folder.
+        let plan = (!row.has_lost_its_timeline()).then(|| rows::serialize_plan(row)).transpose()?;
         check_namespace(&retention.namespace)?;
-        let (json, kept) = json_round_trip(result)?;
+        let (json, kept) = json_round_trip(row)?;
         let expires = retention.keep_for.filter(|_| !retention.pinned).map(|age| time_after(now_ms, age));
         self.write(|transaction| {
             delete_prunable(transaction, Prune::Expired, now_ms)?;
@@ -208,7 +183,7 @@ impl History {
                 named_params! {
                     ":namespace": retention.namespace,
                     ":key": entry_key(&kept),
-                    ":scenario": kept.scenario.name,
+                    ":scenario": kept.plan.name,
                     ":protocol": kept.protocol,
                     ":run_id": run.run_id,
                     ":recorded": now_ms,
@@ -334,8 +309,8 @@ pub fn now_unix_ms() -> i64 {
 }
 
 /// Returns the metrics of a result, or an empty slice if tables withhold its numbers.
-pub fn metrics_of(result: &ScenarioResult) -> &[Metric] {
-    if shows_numbers(result) { &result.metrics } else { &[] }
+pub fn metrics_of(row: &Row) -> &[Metric] {
+    if shows_numbers(row) { &row.metrics } else { &[] }
 }
 
 fn saturating_millis(duration: Duration) -> i64 {
@@ -352,10 +327,10 @@ pub fn before(now_ms: i64, age: Duration) -> i64 {
 }
 
 /// Returns the key that identifies repeated measurements: scenario, protocol, network and storage.
-fn entry_key(result: &ScenarioResult) -> String {
-    let scenario = &result.scenario;
-    let (network, storage) = (result.network_name(), scenario.storage.name());
-    format!("{}/{}/{network}/{storage}", scenario.name, result.protocol)
+fn entry_key(row: &Row) -> String {
+    let scenario = &row.plan;
+    let (network, storage) = (row.network_name(), scenario.storage.name());
+    format!("{}/{}/{network}/{storage}", scenario.name, row.protocol)
 }
 
 fn outcome_name(outcome: &Outcome) -> &'static str {
@@ -369,26 +344,22 @@ fn outcome_name(outcome: &Outcome) -> &'static str {
 
 /// Serializes a result as JSON and parses it back, returning both. JSON cannot represent infinity, and an error now is
 /// better than an entry that turns out to be unreadable weeks later.
-fn json_round_trip(result: &ScenarioResult) -> Result<(String, ScenarioResult), HistoryError> {
+fn json_round_trip(row: &Row) -> Result<(String, Row), HistoryError> {
     let refused = |error: serde_json::Error| HistoryError::NotReadableBack {
-        key: entry_key(result),
+        key: entry_key(row),
         reason: error.to_string(),
     };
-    let json = serde_json::to_string(result).map_err(refused)?;
+    let json = serde_json::to_string(row).map_err(refused)?;
     let kept = serde_json::from_str(&json).map_err(refused)?;
     Ok((json, kept))
 }
 
-fn insert_metrics(
-    transaction: &Transaction<'_>,
-    id: EntryId,
-    result: &ScenarioResult,
-) -> rusqlite::Result<()> {
-    // If two metrics have the same name, the first is used, as in `ScenarioResult::metric`.
+fn insert_metrics(transaction: &Transaction<'_>, id: EntryId, row: &Row) -> rusqlite::Result<()> {
+    // If two metrics have the same name, the first is used, as in `Row::metric`.
     let mut insert = transaction.prepare_cached(
         "INSERT OR IGNORE INTO metrics (entry, name, value, lower, upper, unit) VALUES (?, ?, ?, ?, ?, ?)",
     )?;
-    for metric in metrics_of(result) {
+    for metric in metrics_of(row) {
         insert.execute(params![id.0, metric.name, metric.value, metric.lower, metric.upper, metric.unit])?;
     }
     Ok(())

@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use consensus_bench_data::output::printable;
-use consensus_bench_data::results::{SCHEMA_VERSION, ScenarioResult, outside_or_all};
-use rusqlite::{Row, ToSql, named_params};
+use consensus_bench_data::results::{SCHEMA_VERSION, outside_or_all};
+use consensus_bench_data::row::Row;
+use rusqlite::{ToSql, named_params};
 use serde::Serialize;
 
 use super::{EntryId, History, HistoryError};
@@ -56,18 +57,19 @@ pub struct Summary {
     /// The commits per second, or `None` if they were not measured or are withheld.
     pub throughput_per_s: Option<f64>,
     /// The 99th percentile of the response time as the tables of runs show it, excluding stalls of the machine (see
-    /// [`ScenarioResult::headline`]). It is `None` if it was not measured or is withheld.
+    /// [`Row::headline`]). It is `None` if it was not measured or is withheld.
     pub response_ns_p99: Option<f64>,
 }
 
-/// An entry with its result.
+/// An entry with its row.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Entry {
     /// The fields that lists show.
     #[serde(flatten)]
     pub summary: Summary,
-    /// The recorded result.
-    pub result: ScenarioResult,
+    /// The recorded row.
+    #[serde(rename = "result")]
+    pub row: Row,
 }
 
 /// A metric of one entry.
@@ -126,7 +128,7 @@ impl History {
         let sql = format!("SELECT {SUMMARY_COLUMNS}, result_schema, result FROM entries WHERE id = ?");
         let read = || self.connection.prepare_cached(&sql)?.query_row([id.0], read_raw_entry);
         match read() {
-            Ok(found) => parse_entry(found),
+            Ok(found) => self.restore_plan(parse_entry(found)?),
             Err(rusqlite::Error::QueryReturnedNoRows) => Err(HistoryError::UnknownEntry { id }),
             Err(source) => Err(self.sqlite_error(source)),
         }
@@ -225,7 +227,7 @@ impl History {
         sql: &str,
         filter: &Filter,
         more: &[(&str, &dyn ToSql)],
-        read: impl FnMut(&Row<'_>) -> rusqlite::Result<T>,
+        read: impl FnMut(&rusqlite::Row<'_>) -> rusqlite::Result<T>,
     ) -> Result<Vec<T>, HistoryError> {
         let limit = filter.limit.map_or(-1, i64::from);
         let of_filter: &[(&str, &dyn ToSql)] = named_params! {
@@ -248,7 +250,7 @@ impl History {
 /// A summary with the schema version and the JSON text of its result.
 type RawEntry = (Summary, u32, String);
 
-fn read_summary(row: &Row<'_>) -> rusqlite::Result<Summary> {
+fn read_summary(row: &rusqlite::Row<'_>) -> rusqlite::Result<Summary> {
     Ok(Summary {
         id: EntryId(row.get(0)?),
         namespace: row.get(1)?,
@@ -268,11 +270,11 @@ fn read_summary(row: &Row<'_>) -> rusqlite::Result<Summary> {
     })
 }
 
-pub(super) fn read_raw_entry(row: &Row<'_>) -> rusqlite::Result<RawEntry> {
+pub(super) fn read_raw_entry(row: &rusqlite::Row<'_>) -> rusqlite::Result<RawEntry> {
     Ok((read_summary(row)?, row.get(SUMMARY_COLUMN_COUNT)?, row.get(SUMMARY_COLUMN_COUNT + 1)?))
 }
 
-fn read_point(row: &Row<'_>) -> rusqlite::Result<Point> {
+fn read_point(row: &rusqlite::Row<'_>) -> rusqlite::Result<Point> {
     Ok(Point {
         summary: read_summary(row)?,
         metric: row.get(SUMMARY_COLUMN_COUNT)?,
@@ -290,7 +292,7 @@ pub(super) fn parse_entry((summary, schema, result): RawEntry) -> Result<Entry, 
     }
     let result = serde_json::from_str(&result)
         .map_err(|error| HistoryError::BadResult { id, reason: printable(&error.to_string()) })?;
-    Ok(Entry { summary, result })
+    Ok(Entry { summary, row: result })
 }
 
 /// Returns the names that share the most words with `asked`, or nothing if no name shares a word.

@@ -1,9 +1,10 @@
 //! Converts entries to rows, by combining each result with its recorded plan.
 
 use consensus_bench_data::output::printable;
-use consensus_bench_data::plan::{RunPlans, StoredWork, Work};
+use consensus_bench_data::plan::Work;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::store::{RESULTS_FILE, Store};
+use consensus_bench_data::stored::{RunPlans, StoredWork};
 use rusqlite::OptionalExtension;
 use serde::Serialize;
 
@@ -11,35 +12,31 @@ use super::{Entry, EntryId, History, HistoryError};
 
 /// An entry with its plan, as it is exported.
 #[derive(Clone, Debug, Serialize)]
-pub struct PlannedEntry<'a> {
+pub struct PlannedEntry {
     #[serde(flatten)]
-    entry: &'a Entry,
+    entry: Entry,
     /// The entry's events or sizes, if its scenario does not describe them.
     #[serde(skip_serializing_if = "Option::is_none")]
     plan: Option<StoredWork>,
 }
 
+impl Entry {
+    /// Returns the entry as it is exported.
+    pub fn with_plan(self) -> PlannedEntry {
+        PlannedEntry { plan: StoredWork::beyond_scenario(&self.row.plan), entry: self }
+    }
+}
+
 impl History {
-    /// Returns the row of an entry.
-    #[doc(hidden)]
-    pub fn row(&self, id: EntryId) -> Result<Row, HistoryError> {
-        self.row_of(&self.get(id)?)
-    }
-
-    /// Returns an entry with its plan.
-    #[doc(hidden)]
-    pub fn planned<'a>(&self, entry: &'a Entry) -> Result<PlannedEntry<'a>, HistoryError> {
-        Ok(PlannedEntry { entry, plan: StoredWork::beyond_scenario(&self.row_of(entry)?) })
-    }
-
-    pub(super) fn row_of(&self, Entry { summary, result }: &Entry) -> Result<Row, HistoryError> {
-        if let Some(plans) = self.stored_plans(summary.id)? {
-            return Ok(plans.row(result));
-        }
-        let row = Row::from(result.clone());
+    /// Completes an entry's row, whose stored result does not hold its whole plan.
+    pub(super) fn restore_plan(&self, mut entry: Entry) -> Result<Entry, HistoryError> {
+        let Entry { summary, row } = &mut entry;
         let of_run =
-            (!scenario_describes_work(&row)).then(|| self.plans_from_run_folder(&summary.run_id)).flatten();
-        Ok(of_run.map_or(row, |plans| plans.row(result)))
+            || (!scenario_describes_work(row)).then(|| self.plans_from_run_folder(&summary.run_id)).flatten();
+        if let Some(plans) = self.stored_plans(summary.id)?.or_else(of_run) {
+            plans.restore(row);
+        }
+        Ok(entry)
     }
 
     fn stored_plans(&self, id: EntryId) -> Result<Option<RunPlans>, HistoryError> {
@@ -67,19 +64,20 @@ impl History {
 pub(super) fn serialize_plan(row: &Row) -> Result<String, serde_json::Error> {
     let mut plans = RunPlans::default();
     plans.enter(row);
-    // The kinds of numbers can be derived from the result, so they are not stored.
-    plans.numbers.clear();
     serde_json::to_string(&plans)
 }
 
 /// Returns whether the scenario alone describes the work that a row measured.
 fn scenario_describes_work(row: &Row) -> bool {
-    match row.work {
-        Work::Events { .. } => {
-            row.episodes().iter().map(|episode| &episode.name).eq(row.faults.iter().map(|fault| &fault.fault))
-        }
+    match row.plan.work {
+        Work::Events { .. } => row
+            .plan
+            .episodes()
+            .iter()
+            .map(|episode| &episode.name)
+            .eq(row.faults.iter().map(|fault| &fault.fault)),
         // Only groups and long lives are measured without phases.
-        Work::Resources | Work::Groups { .. } | Work::LongLife(_) => !row.scenario.phases.is_empty(),
+        Work::Resources | Work::Groups { .. } | Work::LongLife(_) => !row.plan.phases.is_empty(),
         _ => true,
     }
 }
@@ -89,15 +87,16 @@ mod tests {
     use std::path::Path;
 
     use consensus_bench_data::files;
-    use consensus_bench_data::plan::{PlannedRun, Plans, TIMELINE};
-    use consensus_bench_data::results::{FaultResult, RunResults};
+    use consensus_bench_data::plan::{Plans, TIMELINE};
+    use consensus_bench_data::results::FaultResult;
+    use consensus_bench_data::row::Run;
 
     use super::*;
     use crate::{ExportFormat, Filter, Prune, Retention, SeriesOptions};
 
-    fn run(number: u32) -> RunResults {
+    fn run(number: u32) -> Run {
         let run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
-        RunResults { run_id: format!("20261121T11450{number}.000Z-run"), ..run }
+        Run { run_id: format!("20261121T11450{number}.000Z-run"), ..run }
     }
 
     fn crash_at(at_s: f64) -> Row {
@@ -106,10 +105,10 @@ mod tests {
              measure.event = [{{ kind = 'crash', target = 'leader', at_s = {at_s} }}]"
         );
         let plan = Plans::parse("s.toml", &text).unwrap().all.remove(0);
-        let mut result = run(0).results.remove(0);
+        let mut result = run(0).rows.remove(0);
         result.metrics.truncate(1);
-        (result.scenario, result.faults) = (plan.scenario, vec![FaultResult::empty(TIMELINE.into(), true)]);
-        Row { work: plan.work, ..Row::from(result) }
+        (result.plan, result.faults) = (plan, vec![FaultResult::empty(TIMELINE.into(), true)]);
+        result
     }
 
     /// Returns the entry ids of each series.
@@ -126,10 +125,10 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let mut history = History::open(&folder.path().join("history.sqlite")).unwrap();
         for at_s in [0.5, 0.6, 0.5] {
-            history.record_row(&run(0), &crash_at(at_s), &Retention::default()).unwrap();
+            history.record(&run(0), &crash_at(at_s), &Retention::default()).unwrap();
         }
         assert_eq!(series(&history), [vec![1, 3], vec![2]]);
-        assert_eq!(history.row(EntryId(2)).unwrap(), crash_at(0.6));
+        assert_eq!(history.get(EntryId(2)).unwrap().row, crash_at(0.6));
         let alike = history.series_like(&crash_at(0.6), None, &SeriesOptions::default()).unwrap();
         assert_eq!(Vec::from_iter(alike.iter().map(|one| one.observations.len())), [1]);
         assert!(history.export(&Filter::default(), ExportFormat::Json).unwrap().contains("\"at_s\": 0.6"));
@@ -144,13 +143,12 @@ mod tests {
         let path = folder.path().join("history.sqlite");
         let mut history = History::open(&path).unwrap();
         for (number, at_s, has_folder) in [(1, 0.5, true), (2, 0.6, true), (3, 0.5, false), (4, 0.5, false)] {
-            let (run, row, mut plans) = (run(number), crash_at(at_s), RunPlans::default());
+            let (run, row) = (run(number), crash_at(at_s));
             history.record(&run, &row, &Retention::default()).unwrap();
             if has_folder {
-                plans.enter(&row);
                 let results = folder.path().join(&run.run_id).join(RESULTS_FILE);
                 std::fs::create_dir(results.parent().unwrap()).unwrap();
-                PlannedRun { run: &run, plans: &plans }.write(&results).unwrap();
+                files::write_results(&results, &Run { rows: vec![row], ..run }).unwrap();
             }
         }
         history.connection.execute_batch("DROP TABLE plans; PRAGMA user_version = 2").unwrap();
@@ -158,7 +156,7 @@ mod tests {
         let unchanged = History::from_connection(&path, history.connection).unwrap();
         assert_eq!(series(&unchanged), [[1], [2], [3], [4]]);
         let mut migrated = History::open(&path).unwrap();
-        migrated.record_row(&run(5), &crash_at(0.5), &Retention::default()).unwrap();
+        migrated.record(&run(5), &crash_at(0.5), &Retention::default()).unwrap();
         assert_eq!(series(&migrated), [vec![1, 5], vec![2], vec![3], vec![4]]);
     }
 }

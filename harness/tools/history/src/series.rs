@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::{Better, Class, Metric};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::Scenario;
 use consensus_bench_data::store::reason_not_to_compare;
 use serde::Serialize;
 use serde_json::json;
@@ -42,7 +42,7 @@ pub struct Series {
     /// The fingerprint of the machine, or `None` for an exact metric.
     pub fingerprint: Option<String>,
     /// The scenario as it ran.
-    pub scenario: Scenario,
+    pub scenario: Plan,
     /// Settings that differ from the protocol's defaults.
     pub settings: BTreeMap<String, f64>,
     /// The values, oldest first.
@@ -114,7 +114,7 @@ impl History {
         limit: Option<u32>,
         options: &SeriesOptions,
     ) -> Result<Vec<Series>, HistoryError> {
-        let (protocol, scenario) = (Some(like.protocol.clone()), Some(like.scenario.name.clone()));
+        let (protocol, scenario) = (Some(like.protocol.clone()), Some(like.plan.name.clone()));
         let (mut builder, conditions) =
             (SeriesBuilder::new(options, usize::MAX), serialize_conditions(like, None));
         self.each_row(&Filter { protocol, scenario, limit, ..Filter::default() }, |summary, row| {
@@ -134,7 +134,8 @@ impl History {
         );
         let read = |found: &rusqlite::Row<'_>| {
             Ok(parse_entry(read_raw_entry(found)?)
-                .and_then(|entry| self.row_of(&entry).map(|row| take(&entry.summary, &row))))
+                .and_then(|entry| self.restore_plan(entry))
+                .map(|entry| take(&entry.summary, &entry.row)))
         };
         self.select(&sql, filter, &[], read)?.into_iter().collect()
     }
@@ -192,13 +193,13 @@ impl<'a> SeriesBuilder<'a> {
             better: metric.better,
             class: metric.class,
             fingerprint,
-            scenario: row.scenario.clone(),
+            scenario: row.plan.clone(),
             settings: row.settings.clone(),
             observations: Vec::new(),
         };
         let partial = || PartialSeries { series: series(), older: 0, last: None };
         let partial = self.series.entry(identity).or_insert_with(partial);
-        // If two metrics have the same name, the first is used, as in `ScenarioResult::metric`.
+        // If two metrics have the same name, the first is used, as in `Row::metric`.
         if partial.last.replace(summary.id) == Some(summary.id) {
             return;
         }
@@ -228,7 +229,7 @@ impl<'a> SeriesBuilder<'a> {
 /// Serializes a row's task and everything else that may change its numbers. If an entry's timeline is lost, its id is
 /// included, so that it matches no other entry.
 fn serialize_conditions(row: &Row, entry: Option<EntryId>) -> String {
-    let Scenario { target, hooks, .. } = &row.scenario;
+    let Plan { target, hooks, .. } = &row.plan;
     let alone = entry.filter(|_| row.has_lost_its_timeline());
-    json!([row.task(), row.work.topologies(), target, hooks, row.settings, alone]).to_string()
+    json!([row.task(), row.plan.work.topologies(), target, hooks, row.settings, alone]).to_string()
 }

@@ -9,14 +9,14 @@ use super::*;
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-fn run() -> RunResults {
+fn run() -> Run {
     files::parse_results(Path::new("sample"), files::SAMPLE).unwrap()
 }
 
-fn result_of(protocol: &str, scenario: &str, p99_ns: f64) -> ScenarioResult {
-    let mut result = run().results.remove(0);
+fn result_of(protocol: &str, scenario: &str, p99_ns: f64) -> Row {
+    let mut result = run().rows.remove(0);
     result.protocol = protocol.into();
-    result.scenario.name = scenario.into();
+    result.plan.name = scenario.into();
     result.metrics.iter_mut().find(|metric| metric.name == "response_ns_p99").unwrap().value = p99_ns;
     result
 }
@@ -93,7 +93,7 @@ fn entry_records_its_origin_and_expiry() {
     result.disturbed = vec!["run delay".into()];
     let id = history.record_at(&run, &result, &in_namespace("ci"), 10 * DAY_MS).unwrap();
     let entry = history.get(id).unwrap();
-    assert_eq!(entry.result, result);
+    assert_eq!(entry.row, result);
     let expected = Summary {
         id: EntryId(1),
         namespace: "ci".into(),
@@ -186,7 +186,7 @@ fn pruning_makes_the_file_smaller() {
     history.prune_at(Prune::OlderThan(Duration::ZERO), i64::MAX).unwrap();
     history.shrink().unwrap();
     assert!(size() < small + 100_000, "{} bytes, {small} when it was empty", size());
-    assert_eq!(history.get(kept).unwrap().result, result);
+    assert_eq!(history.get(kept).unwrap().row, result);
 }
 
 #[test]
@@ -322,7 +322,7 @@ fn queries_skip_withheld_numbers_and_duplicate_metrics() {
         let id = history.record(&run, result, &Retention::default()).unwrap();
         let entry = history.get(id).unwrap();
         assert_eq!((entry.summary.throughput_per_s, entry.summary.response_ns_p99), (None, None));
-        assert_eq!(entry.result, *result);
+        assert_eq!(entry.row, *result);
     }
     let values = |metric: &str| -> Vec<f64> {
         history.query(metric, &Filter::default()).unwrap().iter().map(|point| point.value).collect()
@@ -396,11 +396,11 @@ prop_compose! {
         ),
         outcome in outcome(),
         checked in any::<bool>(),
-    ) -> ScenarioResult {
-        let mut result = run().results.remove(0);
+    ) -> Row {
+        let mut result = run().rows.remove(0);
         let [protocol, scenario, setting, violation, disturbed, unit] = strings;
         result.protocol = protocol;
-        result.scenario.name = scenario;
+        result.plan.name = scenario;
         result.outcome = outcome;
         result.disturbed = vec![disturbed];
         result.safety.checked = checked;
@@ -442,7 +442,7 @@ proptest! {
         let entries = history.entries(&Filter::default()).unwrap();
         prop_assert_eq!(entries.len(), results.len());
         for ((entry, result), id) in entries.iter().zip(&results).zip(ids) {
-            prop_assert_eq!(&entry.result, result);
+            prop_assert_eq!(&entry.row, result);
             prop_assert_eq!(&entry.summary.run_id, &run.run_id);
             prop_assert_eq!(&entry.summary.commit, &run.manifest.commit);
             prop_assert_eq!(&history.get(id).unwrap(), entry);

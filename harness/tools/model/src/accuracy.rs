@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use consensus_bench_data::plan::{Plan, Plans, Work};
-use consensus_bench_data::results::{NO_OP, Number, ScenarioResult};
+use consensus_bench_data::results::{NO_OP, Number};
+use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{Arrivals, ScenarioError, StorageConfig, TransportKind};
 use consensus_bench_data::summary::{
     self, AVAILABILITY, HARNESS_CPU, HIGHEST_RATE, LONGEST_PAUSE, MEMORY_COMMANDS, OUTAGE, OWN_MEMORY,
@@ -17,8 +18,8 @@ use consensus_bench_load::reference::{
     AGEING, AGEING_START_COMMANDS, DELAY, FLUSHES, KEPT, KEPT_COMMANDS, PAUSE, REFERENCE, SILENCE,
     SILENCE_PERIOD, TAIL, TAIL_SHARE, WORK,
 };
-use consensus_bench_run::job::job_of;
 use consensus_bench_run::run::{Limits, RunError, complete};
+use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::{Suite, SuiteError};
 use consensus_bench_table::Table;
 use consensus_bench_table::quantity::{self, NOTHING};
@@ -109,7 +110,7 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
     let experiment =
         |scenario: &str, tunables: &[Tunable], answers: &[KnownAnswer]| -> Result<_, AccuracyError> {
             let mut plan = plans.take(scenario)?;
-            plan.scenario.replicas = 1;
+            plan.replicas = 1;
             let settings =
                 tunables.iter().map(|tunable| (tunable.name.to_string(), value(*tunable))).collect();
             let protocol = if tunables.is_empty() { NO_OP } else { REFERENCE };
@@ -155,17 +156,15 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
         .with_setting(FLUSHES, 1.0)
         .with_setting(DELAY, delay_us)
         .with_setting(TAIL, tail_us);
-    durable_times.plan.change_work(|work| *work = Work::Load);
+    durable_times.plan.work = Work::Load;
     let mut flushes = experiment(
         "cost",
         &[FLUSHES],
         &[known("flushes in sequence", summary::FLUSHES, value(FLUSHES), 0.0)],
     )?;
-    flushes.plan.change_work(|work| {
-        if let Work::Exact(plan) = work {
-            (plan.replicas, plan.clients, plan.recovery) = (vec![3], vec![1], false);
-        }
-    });
+    if let Work::Exact(plan) = &mut flushes.plan.work {
+        (plan.replicas, plan.clients, plan.recovery) = (vec![3], vec![1], false);
+    }
 
     let p50 = known("p50", "response_ns_p50", value(DELAY) * 1e3, TIGHT_TOLERANCE);
     let p99 = known("p99", "response_ns_p99", value(TAIL) * 1e3, LOOSE_TOLERANCE);
@@ -181,13 +180,11 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
     let available =
         known("availability", AVAILABILITY, availability(silence_s, period_s, fault_s), LOOSE_TOLERANCE);
     let mut crash = experiment("fault_tolerance", &[SILENCE, SILENCE_PERIOD], &[outage, available])?;
-    crash.plan.change_work(|work| {
-        if let Work::Events { faults, .. } = work {
-            faults.truncate(1);
-            faults.iter_mut().for_each(|first| first.for_s = Some(fault_s));
-        }
-    });
-    crash.plan.scenario.replicas = 3;
+    if let Work::Events { faults, .. } = &mut crash.plan.work {
+        faults.truncate(1);
+        faults.iter_mut().for_each(|first| first.for_s = Some(fault_s));
+    }
+    crash.plan.replicas = 3;
 
     let in_memory = experiment("low_load", &[], &[floor("p50 of no-op", "response_ns_p50")])?;
     let with_io = [
@@ -196,7 +193,7 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
         known("its fsyncs/commit", "syncs_per_commit", 1.0, LOOSE_TOLERANCE),
     ];
     let mut with_io = experiment("low_load", &[], &with_io)?;
-    let scenario = &mut with_io.plan.scenario;
+    let scenario = &mut with_io.plan;
     (scenario.network.kind, scenario.storage) = (TransportKind::Tcp, StorageConfig::Wal);
     scenario.arrivals = Arrivals::Constant;
     scenario.phases.iter_mut().for_each(|phase| phase.rate_per_s = UNBATCHED_PER_S);
@@ -258,7 +255,7 @@ impl Experiment {
     /// overload a slow reference protocol.
     fn without_ramp(mut self) -> Experiment {
         let rate_per_s = 0.2e6 / self.settings[WORK.name];
-        for phase in &mut self.plan.scenario.phases {
+        for phase in &mut self.plan.phases {
             (phase.rate_per_s, phase.duration_s, phase.ramp) = (rate_per_s, 0.2, None);
         }
         self
@@ -272,14 +269,14 @@ impl Experiment {
     /// Runs the experiment like any other job, with logs in `folder`. Returns no checks if it is interrupted.
     pub fn run(&self, folder: &Path) -> Result<Vec<AnswerCheck>, AccuracyError> {
         let mut job = job_of(Suite::default().get(self.protocol)?, &self.plan, Limits::default());
-        job.pair.settings.clone_from(&self.settings);
-        let mut result = complete(job.run(folder, &Progress::default()).result)?;
+        job.settings.clone_from(&self.settings);
+        let mut result = complete(job.run(folder, &Progress::default()))?;
         // The driver's own 100 kB would hide a few bytes per command, so subtract a run with nothing planted.
         if let Some(answer) =
             self.answers.iter().find(|answer| [OWN_MEMORY, SETTLED_MEMORY].contains(&answer.metric))
         {
-            job.pair.settings.clear();
-            let floor = complete(job.run(folder, &Progress::default()).result)?;
+            job.settings.clear();
+            let floor = complete(job.run(folder, &Progress::default()))?;
             let floor = floor.metric(answer.metric).map_or(0.0, |floor| floor.value);
             result
                 .metrics
@@ -290,12 +287,12 @@ impl Experiment {
         Ok(if interrupt::requested() { Vec::new() } else { self.checks(&result) })
     }
 
-    fn checks(&self, result: &ScenarioResult) -> Vec<AnswerCheck> {
-        let of_cell = |name| Some(Number::of(result.exact.as_ref()?.cells.first()?.metric(name)?));
+    fn checks(&self, row: &Row) -> Vec<AnswerCheck> {
+        let of_cell = |name| Some(Number::of(row.exact.as_ref()?.cells.first()?.metric(name)?));
         let check = |&answer: &KnownAnswer| AnswerCheck {
             answer,
-            measured: result.number(answer.metric).or_else(|| of_cell(answer.metric)),
-            disturbed: result.disturbed.clone(),
+            measured: row.number(answer.metric).or_else(|| of_cell(answer.metric)),
+            disturbed: row.disturbed.clone(),
         };
         self.answers.iter().map(check).collect()
     }

@@ -7,15 +7,16 @@ use std::time::Duration;
 
 use consensus_bench_data::files::{Document, FileError, write_atomically};
 use consensus_bench_data::plan::{Event, EventKind, Plans, Work};
-use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{DiskTrouble, FaultTarget};
 use consensus_bench_load::progress::Progress;
 use protocol_core::{Protocol, Settings, Timing};
 use protocol_live::{DiskStall, Server, Usual};
 use serde::{Deserialize, Serialize};
 
-use consensus_bench_run::pair::Limits;
-use consensus_bench_run::suite::{Registration, job_of};
+use consensus_bench_run::job::Limits;
+use consensus_bench_run::settle::job_of;
+use consensus_bench_run::suite::Registration;
 
 pub use protocol_live::{HostSurvey, Survey, Times};
 
@@ -129,12 +130,10 @@ pub fn longest_flush(survey: &Survey) -> Duration {
 fn simulate_disk_stall(one: &Registration) -> Option<DiskStall> {
     let mut plan = Plans::of_profile("quick").ok()?.take("virtual_disks").ok()?;
     let stall = Event::new(EventKind::Disk(DiskTrouble::Stall), Some(FaultTarget::Leader));
-    plan.change_work(|work| {
-        if let Work::Events { load, faults, .. } = work {
-            (load.rate_per_s, load.for_s, load.repeats) = (100.0, SIMULATED_STALL.as_secs_f64(), 1);
-            *faults = vec![stall];
-        }
-    });
+    if let Work::Events { load, faults, .. } = &mut plan.work {
+        (load.rate_per_s, load.for_s, load.repeats) = (100.0, SIMULATED_STALL.as_secs_f64(), 1);
+        *faults = vec![stall];
+    }
     let folder = tempfile::tempdir().ok()?;
     let row = job_of(one, &plan, Limits::default()).run(folder.path(), &Progress::default());
     let fault = row.faults.first()?;
@@ -164,7 +163,7 @@ pub fn keep(home: &Path, expected: BTreeMap<String, Expected>) -> Result<(), Fil
 }
 
 /// Compares the stored predictions with `results`, and returns a line for each prediction that was measured.
-pub fn against(home: &Path, results: &[ScenarioResult]) -> Vec<String> {
+pub fn against(home: &Path, rows: &[Row]) -> Vec<String> {
     let path = home.join(EXPECTED_FILE);
     if !path.exists() {
         return Vec::new();
@@ -174,7 +173,7 @@ pub fn against(home: &Path, results: &[ScenarioResult]) -> Vec<String> {
         Err(error) => return vec![format!("{error}; `consensus-bench check` rewrites it")],
     };
     let mut lines = Vec::new();
-    for result in results {
+    for result in rows {
         let Some(expected) = stored.expected.get(&result.protocol) else { continue };
         let measured = |name: &str| result.metric(name).map(|metric| metric.value);
         if let (Some(expected), Some(held)) = (expected.held_per_s, measured("sustainable_per_s")) {
@@ -246,7 +245,7 @@ mod tests {
         assert!(against(home.path(), &[]).is_empty());
         let expected =
             Expected { held_per_s: Some(1_000.0), outage_s: None, limit: None, longer_times_ms: None };
-        let mut results = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results;
+        let mut results = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows;
         results.truncate(1);
         let held = &mut results[0].metrics[0];
         (held.name, held.value) = ("sustainable_per_s".into(), 1_500.0);

@@ -15,9 +15,10 @@ use consensus_bench_data::output::{note, say, with_own_command};
 use consensus_bench_data::scenario::Place;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load_kind::LoadKind;
+use consensus_bench_run::job::Job;
 use consensus_bench_run::place::{is_program, is_server};
-use consensus_bench_run::run::Pair;
-use consensus_bench_run::subject::{single_load_refusal, with_sweep_size};
+use consensus_bench_run::settle::resize::with_sweep_size;
+use consensus_bench_run::subject::single_load_refusal;
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
 use protocol_core::{Counters, MessageKind, Order, check_size};
 use serde::Serialize;
@@ -122,8 +123,8 @@ impl Profile {
 impl MakeProfile {
     fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let time = self.time()?;
-        let pair = self.pair(suite)?;
-        let load = self.load(&pair)?;
+        let job = self.pair(suite)?;
+        let load = self.load(&job)?;
         if self.allocations && !HeapProfile::IS_BUILT {
             return Err(ProfileError::from(HeapProfileError::NotBuilt).into());
         }
@@ -133,8 +134,8 @@ impl MakeProfile {
         let store = store();
         let run_folder = store.create_run("profile")?.path;
         let outcome = match self.allocations {
-            true => self.profile_heap(&pair, load, time, &run_folder),
-            false => self.profile_cpu(&pair, load, time, &run_folder),
+            true => self.profile_heap(&job, load, time, &run_folder),
+            false => self.profile_cpu(&job, load, time, &run_folder),
         };
         if outcome.is_err() {
             // `remove_dir` fails on a folder that is not empty, so any output is kept.
@@ -152,13 +153,13 @@ impl MakeProfile {
         })
     }
 
-    fn pair(&self, suite: &Suite) -> Result<Pair, Failure> {
+    fn pair(&self, suite: &Suite) -> Result<Job, Failure> {
         let (Some(scenario), Some(protocol)) = (&self.scenario, &self.protocol) else {
             return Err(Failure::usage(MISSING_ARGUMENTS));
         };
         let mut plan = self.source.plans()?.take(scenario)?;
         Overrides { replicas: self.replicas, ..Overrides::default() }.apply(&mut plan);
-        let scenario = &plan.scenario;
+        let scenario = &plan;
         if plan.work.is_virtual() {
             return Err(Failure::usage(format!(
                 "scenario `{}` runs in virtual time, where nothing takes real CPU time: profile another one",
@@ -183,25 +184,25 @@ impl MakeProfile {
                 check_size(&one.protocol.descriptor(), replicas).map_err(SuiteError::from)?;
             }
         }
-        Ok(single_job(&suite, with_sweep_size(plan))?.pair)
+        Ok(single_job(&suite, with_sweep_size(plan))?)
     }
 
     /// Returns the load to profile: by default a closed loop with the scenario's clients, or an open loop with
     /// `--rate`.
-    fn load(&self, pair: &Pair) -> Result<LoadKind, Failure> {
+    fn load(&self, job: &Job) -> Result<LoadKind, Failure> {
         if let Some(rate_per_s) = self.rate {
             return match rate_per_s {
                 rate_per_s if (1.0..=1e7).contains(&rate_per_s) => Ok(LoadKind::Open { rate_per_s }),
                 _ => Err(Failure::usage(format!("`--rate {rate_per_s}` is outside 1 to 10000000"))),
             };
         }
-        if pair.protocol.descriptor().order == Order::Set {
+        if job.protocol.descriptor().order == Order::Set {
             return Err(Failure::usage(format!(
                 "{} has no closed loop, because gossip does not guarantee delivery: give a `--rate`",
-                pair.name
+                job.name
             )));
         }
-        let clients = self.clients.unwrap_or(pair.scenario.clients);
+        let clients = self.clients.unwrap_or(job.plan.clients);
         if (1..=100_000).contains(&clients) {
             Ok(LoadKind::Closed { clients })
         } else {
@@ -211,20 +212,20 @@ impl MakeProfile {
 
     fn profile_cpu(
         &self,
-        pair: &Pair,
+        job: &Job,
         load: LoadKind,
         time: Duration,
         run_folder: &Path,
     ) -> Result<(), Failure> {
         let line = step_line();
-        line.set_message(format!("profiling {} for {}", pair.id(), humantime::format_duration(time)));
-        let taken = take_profile(pair, load.into(), time, run_folder).and_then(|taken| {
+        line.set_message(format!("profiling {} for {}", job.id(), humantime::format_duration(time)));
+        let taken = take_profile(job, load.into(), time, run_folder).and_then(|taken| {
             line.set_message(format!(
                 "measuring per-function costs of {}, and the effect of saving CPU time",
-                pair.id()
+                job.id()
             ));
             let more = self.measure_causes_and_sensitivity(
-                pair,
+                job,
                 load,
                 taken.attribution.cpu_ns_per_commit,
                 run_folder,
@@ -238,7 +239,7 @@ impl MakeProfile {
         if self.growth {
             let messages =
                 messages_per_commit(&taken.counters, taken.attribution.profiled.commits.unwrap_or(0));
-            self.measure_growth(pair, (load, messages), time, run_folder, &taken.authors, &mut taken.places)?;
+            self.measure_growth(job, (load, messages), time, run_folder, &taken.authors, &mut taken.places)?;
         }
         let files = taken.write(run_folder)?;
         self.print(&taken.attribution, &taken.places, &files)
@@ -247,7 +248,7 @@ impl MakeProfile {
     /// Records which functions cost more per commit with more replicas and with more clients.
     fn measure_growth(
         &self,
-        pair: &Pair,
+        job: &Job,
         (load, messages): (LoadKind, f64),
         time: Duration,
         run_folder: &Path,
@@ -255,8 +256,8 @@ impl MakeProfile {
         places: &mut Places,
     ) -> Result<(), Failure> {
         let LoadKind::Closed { clients } = load else { return Ok(()) };
-        let replicas = pair.scenario.replicas;
-        let descriptor = pair.protocol.descriptor();
+        let replicas = job.plan.replicas;
+        let descriptor = job.protocol.descriptor();
         let more =
             (replicas + 1..=replicas + MAX_EXTRA_REPLICAS).rev().find(|replicas| descriptor.fits(*replicas));
         let sizes = [
@@ -272,10 +273,10 @@ impl MakeProfile {
             let line = step_line();
             line.set_message(format!(
                 "profiling {} with {clients} clients and {replicas} replicas",
-                pair.id()
+                job.id()
             ));
-            let mut larger = pair.clone();
-            larger.scenario.replicas = replicas;
+            let mut larger = job.clone();
+            larger.plan.replicas = replicas;
             let load = LoadKind::Closed { clients };
             let start = || Ok(Sampling::start()?);
             let watched =
@@ -283,7 +284,7 @@ impl MakeProfile {
             line.finish_and_clear();
             let watched = watched?;
             // Some growth is expected: each extra replica does its own work, and the protocol sends more messages.
-            let more_replicas = replicas as f64 / pair.scenario.replicas as f64;
+            let more_replicas = replicas as f64 / job.plan.replicas as f64;
             let more_messages = messages_per_commit(&watched.counters, watched.record.commits) / messages;
             let expected = more_replicas.max(if more_messages.is_finite() { more_messages } else { 1.0 });
             places.compare_with(size, &Places::of(&watched.seen, authors, watched.measured()), expected);
@@ -295,7 +296,7 @@ impl MakeProfile {
     /// savings. Each measurement uses its own cluster, so that it does not affect the samples.
     fn measure_causes_and_sensitivity(
         &self,
-        pair: &Pair,
+        job: &Job,
         load: LoadKind,
         cpu_ns_per_commit: Option<Bounded>,
         run_folder: &Path,
@@ -305,10 +306,10 @@ impl MakeProfile {
         }
         let start = || Ok(Causes::start());
         let stop = |causes: Option<Causes>| Ok(causes.map(Causes::stop).unwrap_or_default());
-        let (counted, seen) = run_load(pair, load.into(), CAUSES_DURATION, run_folder, start, stop)?;
+        let (counted, seen) = run_load(job, load.into(), CAUSES_DURATION, run_folder, start, stop)?;
         let sensitivity = match (load, cpu_ns_per_commit) {
             (LoadKind::Closed { clients }, Some(cpu)) => {
-                Sensitivity::measure(pair, clients, cpu.value, run_folder)?
+                Sensitivity::measure(job, clients, cpu.value, run_folder)?
             }
             _ => None,
         };
@@ -335,7 +336,7 @@ impl MakeProfile {
 
     fn profile_heap(
         &self,
-        pair: &Pair,
+        job: &Job,
         load: LoadKind,
         time: Duration,
         run_folder: &Path,
@@ -347,8 +348,8 @@ impl MakeProfile {
             let folder = folder.clone();
             move || Ok(HeapProfile::start(&folder)?)
         };
-        let (record, heap) = run_load(pair, load.into(), time, run_folder, start, |heap| Ok(heap.stop()?))?;
-        let sites = AllocationSites::of(&heap, Profiled::of(pair, load.into(), &record), record.commits);
+        let (record, heap) = run_load(job, load.into(), time, run_folder, start, |heap| Ok(heap.stop()?))?;
+        let sites = AllocationSites::of(&heap, Profiled::of(job, load.into(), &record), record.commits);
         let path = sites.write(&folder)?;
         if self.format == Format::Json {
             say!("{}", serde_json::to_string_pretty(&sites)?);

@@ -4,6 +4,7 @@ use consensus_bench_paired::fresh_life::LifeResponse;
 use consensus_bench_paired::request::LifeRequest;
 use consensus_bench_run::life::simulated_life;
 use consensus_bench_run::run::{Limits, RunError, isolated};
+use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::Registration;
 
 use crate::culprits::{culprit, inclusive_samples};
@@ -25,8 +26,11 @@ fn run_on_this_thread(known: &Registration, asked: &LifeRequest) -> Result<LifeR
         }
         _ => {}
     };
-    let mut life =
-        simulated_life(&registration.pair(&asked.cluster, Limits::default()), asked.span, &mut before_slice)?;
+    let mut life = simulated_life(
+        &job_of(&registration, &asked.cluster, Limits::default()),
+        asked.span,
+        &mut before_slice,
+    )?;
     life.profiled_function = culprit(&stacks);
     Ok(LifeResponse {
         life,

@@ -12,8 +12,9 @@ use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::block::{
     BlockShape, OpenLoad, ROUND_LIMIT, check_book, measure_closed, require_safe,
 };
+use consensus_bench_run::job::Job;
 use consensus_bench_run::measure::{disturbances, phase_metrics};
-use consensus_bench_run::run::{ClosedStage, Pair, RunError, Stage};
+use consensus_bench_run::run::{ClosedStage, RunError, Stage};
 use consensus_bench_stats::bootstrap_interval;
 use protocol_core::{Counters, patient};
 
@@ -97,29 +98,29 @@ fn commits_of_halves(parts: &[(Option<u64>, u64)]) -> Option<[u64; 2]> {
 /// A load that leaves the processor idle is extended up to five times, to get enough samples. The function fails if the
 /// run violates safety or if the replicas run in other processes.
 pub fn run_load<W: 'static, S: Send + 'static>(
-    pair: &Pair,
+    job: &Job,
     load: ProfiledLoad,
     time: Duration,
     folder: &Path,
     start: impl FnOnce() -> Result<W, ProfileError> + Send + 'static,
     stop: impl FnOnce(W) -> Result<S, ProfileError> + Send + 'static,
 ) -> Result<(LoadRecord, S), ProfileError> {
-    let watched = watch_load(pair, load, time, folder, start, stop)?;
+    let watched = watch_load(job, load, time, folder, start, stop)?;
     Ok((watched.record, watched.seen))
 }
 
 /// Runs a load like `run_load`, and also returns its parts and the replicas' counters.
 pub fn watch_load<W: 'static, S: Send + 'static>(
-    pair: &Pair,
+    job: &Job,
     load: ProfiledLoad,
     time: Duration,
     folder: &Path,
     start: impl FnOnce() -> Result<W, ProfileError> + Send + 'static,
     stop: impl FnOnce(W) -> Result<S, ProfileError> + Send + 'static,
 ) -> Result<WatchedLoad<S>, ProfileError> {
-    match load.kind().unwrap_or(LoadKind::Closed { clients: pair.scenario.clients }) {
-        LoadKind::Open { rate_per_s } => watch_open_loop(pair, rate_per_s, time, folder, start, stop),
-        LoadKind::Closed { clients } => watch_closed_loop(pair, clients, time, folder, start, stop),
+    match load.kind().unwrap_or(LoadKind::Closed { clients: job.plan.clients }) {
+        LoadKind::Open { rate_per_s } => watch_open_loop(job, rate_per_s, time, folder, start, stop),
+        LoadKind::Closed { clients } => watch_closed_loop(job, clients, time, folder, start, stop),
     }
 }
 
@@ -133,16 +134,16 @@ fn require_in_this_process(stage: &Stage) -> Result<(), RunError> {
 }
 
 fn watch_closed_loop<W, S>(
-    pair: &Pair,
+    job: &Job,
     clients: usize,
     time: Duration,
     folder: &Path,
     start: impl FnOnce() -> Result<W, ProfileError>,
     stop: impl FnOnce(W) -> Result<S, ProfileError>,
 ) -> Result<WatchedLoad<S>, ProfileError> {
-    let closed = ClosedStage::launch(pair, &pair.scenario, folder)?;
+    let closed = ClosedStage::launch(job, &job.plan, folder)?;
     require_in_this_process(closed.stage())?;
-    closed.round(1, PROBE_COMMANDS, pair.limits.start)?;
+    closed.round(1, PROBE_COMMANDS, job.limits.start)?;
     let per_s = warm_up(&closed, clients)?;
     let least = clients as u64 * COMMANDS_PER_CLIENT;
     let commands = ((per_s * time.as_secs_f64() / ROUNDS) as u64).max(least);
@@ -170,7 +171,7 @@ fn watch_closed_loop<W, S>(
     let mut spans = closed.take_spans().unwrap_or_default();
     spans.add_service_ns(service_ns);
     require_safe(&closed.check()?)?;
-    let record = record_from_blocks(pair, &blocks, &spans, runtime, Vec::new());
+    let record = record_from_blocks(job, &blocks, &spans, runtime, Vec::new());
     Ok(WatchedLoad { record, parts: blocks, counters, seen })
 }
 
@@ -190,17 +191,17 @@ pub(super) fn warm_up(closed: &ClosedStage, clients: usize) -> Result<f64, Profi
 }
 
 fn watch_open_loop<W: 'static, S: Send + 'static>(
-    pair: &Pair,
+    job: &Job,
     rate_per_s: f64,
     time: Duration,
     folder: &Path,
     start: impl FnOnce() -> Result<W, ProfileError> + Send + 'static,
     stop: impl FnOnce(W) -> Result<S, ProfileError> + Send + 'static,
 ) -> Result<WatchedLoad<S>, ProfileError> {
-    let stage = Stage::launch(pair, &pair.scenario, folder)?;
+    let stage = Stage::launch(job, &job.plan, folder)?;
     require_in_this_process(&stage)?;
     let runtime = stage.runtime().clone();
-    let (open, timeout) = (OpenLoad::of(pair)?, pair.scenario.timeout());
+    let (open, timeout) = (OpenLoad::of(job)?, job.plan.timeout());
     let counted = stage.observe()?.total();
     let load = stage.start_load(move |cluster| {
         let clients = open.start(cluster)?;
@@ -230,7 +231,7 @@ fn watch_open_loop<W: 'static, S: Send + 'static>(
         measured.tail = Some(book.turn(Recorder::new(timeout)));
         Ok((seen.map(|seen| (measured, runtime, seen)), book))
     })?;
-    let limits = pair.limits.start + pair.limits.grace + pair.scenario.timeout() * 2;
+    let limits = job.limits.start + job.limits.grace + job.plan.timeout() * 2;
     let (seen, book) = load
         .wait(2 * (time * MAX_EXTENSION_FACTOR + WARM_UP) + limits + STOP_TIMEOUT)
         .map_err(|error| stage.cause_of(error))?;
@@ -241,7 +242,7 @@ fn watch_open_loop<W: 'static, S: Send + 'static>(
     let (measured, runtime, seen) = seen?;
     // The counters include the warm-up, in which the replicas do the same work.
     let counters = stage.observe()?.total() - counted;
-    let record = record_from_phase(pair, &measured, runtime);
+    let record = record_from_phase(job, &measured, runtime);
     Ok(WatchedLoad { record, parts: cpu_and_commits(&measured), counters, seen })
 }
 
@@ -282,27 +283,27 @@ fn cpu_and_commits(phase: &PhaseRecord) -> Vec<(Option<u64>, u64)> {
     phase.intervals.iter().map(part).collect()
 }
 
-fn record_from_phase(pair: &Pair, phase: &PhaseRecord, runtime: Option<RuntimeUse>) -> LoadRecord {
+fn record_from_phase(job: &Job, phase: &PhaseRecord, runtime: Option<RuntimeUse>) -> LoadRecord {
     let blocks = cpu_and_commits(phase);
     let mut spans = SpanTotals::default();
     for recorder in phase.intervals.iter().map(|block| &block.recorder).chain(&phase.tail) {
         spans.include(recorder.succeeded, recorder.service_total_ns, &recorder.parts);
     }
-    let floors = (pair.protocol.descriptor().floors)(pair.scenario.replicas);
-    let disturbed = disturbances(&phase_metrics(phase, floors, pair.scenario.seed));
-    record_from_blocks(pair, &blocks, &spans, runtime, disturbed)
+    let floors = (job.protocol.descriptor().floors)(job.plan.replicas);
+    let disturbed = disturbances(&phase_metrics(phase, floors, job.plan.seed));
+    record_from_blocks(job, &blocks, &spans, runtime, disturbed)
 }
 
 /// Builds a record from blocks, each with its CPU time in nanoseconds and its commits.
 fn record_from_blocks(
-    pair: &Pair,
+    job: &Job,
     blocks: &[(Option<u64>, u64)],
     spans: &SpanTotals,
     runtime: Option<RuntimeUse>,
     disturbed: Vec<String>,
 ) -> LoadRecord {
-    let cpu_ns_per_commit = cpu_per_commit(blocks, pair.scenario.seed);
-    let network = &pair.scenario.network;
+    let cpu_ns_per_commit = cpu_per_commit(blocks, job.plan.seed);
+    let network = &job.plan.network;
     let round_trip_ns = 2.0 * (network.delay_ms + network.jitter_ms / 2.0) * 1e6;
     LoadRecord {
         commits: blocks.iter().map(|block| block.1).sum(),

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use consensus_bench_data::results::{RunResults, ScenarioResult};
+use consensus_bench_data::row::{Row, Run};
 use consensus_bench_data::store::{RunFolder, Store};
 
 use super::allocations::ALLOCATIONS_FILE;
@@ -30,17 +30,17 @@ pub struct FoundAllocations {
 /// Returns at most one profile for each of a run's results. The profile must have the same protocol, scenario,
 /// settings, commit and machine. One in the run's own folder is preferred, and otherwise the one nearest in time.
 /// Unreadable profiles are ignored.
-pub fn profiles_of(run: &RunResults, folder: &Path, store: &Store) -> Vec<FoundProfile> {
+pub fn profiles_of(run: &Run, folder: &Path, store: &Store) -> Vec<FoundProfile> {
     nearest_matches(run, folder, store, read_profile, |found| &found.attribution.profiled)
 }
 
 /// Returns the allocation profiles of a run's results, found in the same way as by `profiles_of`.
-pub fn allocations_of(run: &RunResults, folder: &Path, store: &Store) -> Vec<FoundAllocations> {
+pub fn allocations_of(run: &Run, folder: &Path, store: &Store) -> Vec<FoundAllocations> {
     nearest_matches(run, folder, store, read_allocations, |found| &found.sites.profiled)
 }
 
 fn nearest_matches<F: Clone>(
-    run: &RunResults,
+    run: &Run,
     folder: &Path,
     store: &Store,
     found_in: impl Fn(&Path) -> Option<F>,
@@ -54,10 +54,8 @@ fn nearest_matches<F: Clone>(
     // The sort is stable, so ties keep the order of the folders' names, which sort by time.
     known.sort_by_key(|(apart, _)| *apart);
     let all: Vec<F> = found_in(folder).into_iter().chain(known.into_iter().map(|(_, found)| found)).collect();
-    let of = |result: &ScenarioResult| {
-        all.iter().find(|found| matches_result(profiled(found), run, result)).cloned()
-    };
-    run.results.iter().filter_map(of).collect()
+    let of = |row: &Row| all.iter().find(|found| matches_result(profiled(found), run, row)).cloned();
+    run.rows.iter().filter_map(of).collect()
 }
 
 fn read_profile(run_folder: &Path) -> Option<FoundProfile> {
@@ -72,7 +70,7 @@ fn read_allocations(run_folder: &Path) -> Option<FoundAllocations> {
 }
 
 /// Returns the time between a run and a folder's creation, or the maximum if the folder's name has no time.
-fn time_between(run: &RunResults, folder: &Path) -> Duration {
+fn time_between(run: &Run, folder: &Path) -> Duration {
     let made = folder.file_name().and_then(|name| RunFolder::started(&name.to_string_lossy()));
     // A results file may hold a time that `SystemTime` cannot represent.
     let started = SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(run.started_unix_s));
@@ -81,13 +79,13 @@ fn time_between(run: &RunResults, folder: &Path) -> Duration {
     })
 }
 
-fn matches_result(profiled: &Profiled, run: &RunResults, result: &ScenarioResult) -> bool {
+fn matches_result(profiled: &Profiled, run: &Run, row: &Row) -> bool {
     let is_known_commit = profiled.commit.is_some() && run.manifest.commit.is_some();
     let same_code = !is_known_commit || profiled.commit == run.manifest.commit;
     let here = run.manifest.machine.fingerprint.as_str();
     let same_machine = profiled.machine.is_empty() || profiled.machine == here;
     let same_work = (&profiled.protocol, &profiled.scenario, &profiled.settings)
-        == (&result.protocol, &result.scenario.name, &result.settings);
+        == (&row.protocol, &row.plan.name, &row.settings);
     same_work && same_code && same_machine
 }
 
@@ -126,7 +124,7 @@ mod tests {
         let mut run = read_results(Path::new(stored)).unwrap();
         run.manifest.commit = Some("a".into());
         run.started_unix_s = 1_795_262_400; // 2026-11-21T12:00:00Z
-        let found = |run: &RunResults| -> Vec<String> {
+        let found = |run: &Run| -> Vec<String> {
             let folder = home.path().join("own");
             let folders = profiles_of(run, &folder, &store).into_iter().map(|found| found.files.folder);
             folders.map(|path| path.strip_prefix(home.path()).unwrap().display().to_string()).collect()
@@ -144,7 +142,7 @@ mod tests {
         // A profile in the run's own folder takes precedence.
         profile(&store, "own", "b", &[]);
         assert_eq!(found(&run), ["own/profile"]);
-        run.results.retain(|result| result.protocol != "raft-rs");
+        run.rows.retain(|result| result.protocol != "raft-rs");
         assert_eq!(found(&run), Vec::<String>::new());
     }
 }

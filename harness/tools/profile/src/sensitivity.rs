@@ -5,10 +5,12 @@
 use std::path::Path;
 use std::time::Duration;
 
+use consensus_bench_data::inner::ToInner;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::burn_ns;
 use consensus_bench_run::block::{BlockShape, measure_closed, require_safe};
-use consensus_bench_run::run::{ClosedStage, Pair};
+use consensus_bench_run::job::Job;
+use consensus_bench_run::run::ClosedStage;
 use consensus_bench_stats::bootstrap_interval;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -45,19 +47,20 @@ impl Sensitivity {
     /// Measures the sensitivity with this many clients, with logs below `folder`. Returns `None` if the system does not
     /// report CPU time, or after Ctrl-C.
     pub fn measure(
-        pair: &Pair,
+        job: &impl ToInner<Job>,
         clients: usize,
         cpu_ns_per_commit: f64,
         folder: &Path,
     ) -> Result<Option<Sensitivity>, ProfileError> {
-        let closed = ClosedStage::launch(pair, &pair.scenario, folder)?;
-        closed.round(1, PROBE_COMMANDS, pair.limits.start)?;
+        let job = &*job.to_inner();
+        let closed = ClosedStage::launch(job, &job.plan, folder)?;
+        closed.round(1, PROBE_COMMANDS, job.limits.start)?;
         let per_s = warm_up(&closed, clients)?;
         let commands =
             ((per_s * ROUND_DURATION.as_secs_f64()) as u64).max(clients as u64 * COMMANDS_PER_CLIENT);
         let iterations = (EXTRA_COST_SHARE * cpu_ns_per_commit / burn_ns()).max(1.0) as u64;
         let mut ratios = Vec::new();
-        for pair in 0..PAIRS {
+        for job in 0..PAIRS {
             if interrupt::requested() {
                 return Ok(None);
             }
@@ -70,15 +73,15 @@ impl Sensitivity {
                 Ok(known.map(|(cpu, &p99)| [cpu, block.throughput_per_s().recip(), p99 as f64]))
             };
             // Alternate the order, so that drift affects both kinds of round equally.
-            let first = round(pair % 2 == 0)?;
-            let second = round(pair % 2 == 1)?;
+            let first = round(job % 2 == 0)?;
+            let second = round(job % 2 == 1)?;
             let Some((with, without)) = first.zip(second) else { return Ok(None) };
-            let (with, without) = if pair % 2 == 0 { (with, without) } else { (without, with) };
+            let (with, without) = if job % 2 == 0 { (with, without) } else { (without, with) };
             let [cpu, time, p99] = std::array::from_fn(|of| (with[of] / without[of]).ln());
             ratios.push(LogRatios { cpu, time, p99 });
         }
         require_safe(&closed.check()?)?;
-        Ok(Sensitivity::from_ratios(&ratios, pair.scenario.seed))
+        Ok(Sensitivity::from_ratios(&ratios, job.plan.seed))
     }
 
     fn from_ratios(ratios: &[LogRatios], seed: u64) -> Option<Sensitivity> {

@@ -3,9 +3,10 @@
 use std::path::Path;
 use std::time::Duration;
 
+use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::machine;
 use consensus_bench_data::store::git_commit;
-use consensus_bench_run::run::Pair;
+use consensus_bench_run::job::Job;
 use protocol_core::Counters;
 
 use super::{
@@ -29,19 +30,19 @@ pub struct TakenProfile {
 
 /// Profiles a load for `time`, with logs below `folder`.
 pub fn take_profile(
-    pair: &Pair,
+    job: &Job,
     load: ProfiledLoad,
     time: Duration,
     folder: &Path,
 ) -> Result<TakenProfile, ProfileError> {
     let watched =
-        watch_load(pair, load, time, folder, || Ok(Sampling::start()?), |one| Ok(one.stop_with_details()?))?;
+        watch_load(job, load, time, folder, || Ok(Sampling::start()?), |one| Ok(one.stop_with_details()?))?;
     let authors = Authors::of(&watched.seen.samples.stacks);
     let mut places = Places::of(&watched.seen, &authors, watched.measured());
     let WatchedLoad { record, counters, seen, .. } = watched;
-    places.over_floor = over_floor(&pair.protocol.descriptor(), pair.scenario.replicas, &counters);
+    places.over_floor = over_floor(&job.protocol.descriptor(), job.plan.replicas, &counters);
     let mut attribution =
-        attribute(&seen.samples, Profiled::of(pair, load, &record), record.cpu_ns_per_commit);
+        attribute(&seen.samples, Profiled::of(job, load, &record), record.cpu_ns_per_commit);
     if !record.disturbed.is_empty() {
         attribution.disturbed = record.disturbed;
     }
@@ -65,11 +66,12 @@ impl TakenProfile {
 
 impl Profiled {
     /// Describes a load that ran on this machine at the current commit.
-    pub fn of(pair: &Pair, load: ProfiledLoad, record: &LoadRecord) -> Profiled {
+    pub fn of(job: &impl ToInner<Job>, load: ProfiledLoad, record: &LoadRecord) -> Profiled {
+        let job = &*job.to_inner();
         Profiled {
-            scenario: pair.scenario.name.clone(),
-            protocol: pair.name.clone(),
-            settings: pair.settings.clone(),
+            scenario: job.plan.name.clone(),
+            protocol: job.name.clone(),
+            settings: job.settings.clone(),
             load,
             commits: Some(record.commits),
             machine: machine::describe().fingerprint,

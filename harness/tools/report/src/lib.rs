@@ -2,5 +2,4 @@
 //!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
-pub mod released;
 pub mod report;

@@ -96,7 +96,7 @@ fn recommended_limit(knob: &Knob, in_flight: f64, payload_bytes: f64) -> f64 {
 
 /// Returns the wait that a scenario which measures cost can afford, or `None` for other scenarios.
 fn affordable_linger_ns(row: &Row) -> Option<f64> {
-    (row.work == Work::Resources).then_some(MAX_LINGER_SHARE * row.scenario.target.response_p99_ms * 1e6)
+    (row.plan.work == Work::Resources).then_some(MAX_LINGER_SHARE * row.plan.target.response_p99_ms * 1e6)
 }
 
 pub(in crate::findings) fn unbatched(facts: &Facts, row: &Row) -> Option<Finding> {

@@ -93,7 +93,7 @@ mod tests {
             timeline: None,
         };
         let metrics = metrics.iter().map(|&(name, value)| Metric::measured(name, value, None, 1)).collect();
-        let empty = FaultResult::empty(row.episodes().remove(0).name, true);
+        let empty = FaultResult::empty(row.plan.episodes().remove(0).name, true);
         row.faults = vec![FaultResult { metrics, cycles: vec![cycle], ..empty }];
         row
     }
@@ -119,7 +119,7 @@ mod tests {
                 "event = [{{ kind = 'pause', target = 'follower', at_s = {pause_s}, for_s = 1 }}, \
                  {{ kind = 'disk_stall', replica = 'leader', at_s = 3, for_s = 2 }}]"
             ));
-            let episode = row.episodes().remove(0);
+            let episode = row.plan.episodes().remove(0);
             let strike = |&event: &Event| {
                 let (span, hit_leader) = (episode.span_ns(&event), event.target.is_none());
                 let (began_ns, ended_ns, replicas) = (span.start, span.end, vec![u32::from(!hit_leader)]);

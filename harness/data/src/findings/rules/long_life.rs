@@ -29,7 +29,7 @@ fn facts() -> Facts {
 }
 
 fn long_pause(row: &Row) -> Option<Finding> {
-    let target_ns = row.scenario.target.response_p99_ms * 1e6;
+    let target_ns = row.plan.target.response_p99_ms * 1e6;
     let limit_ns = MAX_PAUSE_SHARE * target_ns;
     let pause_ns = metric_value(row, LONGEST_PAUSE).filter(|&pause_ns| pause_ns > limit_ns)?;
     let place = count(metric_value(row, PAUSE_PLACE)?);

@@ -492,8 +492,8 @@ fn symptoms_are_seen_and_nothing_is_recommended_for_them() {
 
 #[test]
 fn linger_is_recommended_and_tolerated_only_in_cost_scenarios() {
-    use crate::{plan::Work, row::Row, task::tests};
-    let doing = |work| Row { work, ..tests::row(&format!("event = [{}]", tests::CRASH)) };
+    use crate::{plan::Work, task::tests};
+    let doing = |work| tests::with_work(&tests::row(&format!("event = [{}]", tests::CRASH)), work);
     let (of_cost, of_latency) = (doing(Work::Resources), doing(Work::Latency));
     let at = |rate: f64, batch: f64| {
         healthy_with(|facts| (facts.commits_per_s, facts.commands_per_proposal) = (Some(rate), Some(batch)))

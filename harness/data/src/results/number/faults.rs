@@ -24,7 +24,7 @@ const NO_OUTAGE: &str = "gaps between commits are equally long without a fault";
 
 impl FaultResult {
     /// Returns the metric with this name as a classified number.
-    /// [`ScenarioResult::number`](crate::results::ScenarioResult::number) also takes the client's timeout into account.
+    /// [`Row::number`](crate::results::ScenarioResult::number) also takes the client's timeout into account.
     pub fn number(&self, name: &str) -> Option<Number> {
         let metric = self.metric(name)?;
         let number = self.classify_median(metric);

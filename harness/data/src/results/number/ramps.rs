@@ -2,7 +2,8 @@
 //! the observation was complete, the number is a bound.
 
 use super::{Number, NumberKind};
-use crate::results::{Interval, Metric, PhaseResult, ScenarioResult};
+use crate::results::{Interval, Metric, PhaseResult};
+use crate::row::Row;
 use crate::scenario::PhaseKind;
 
 /// The generator kept up when it sent this share of an interval's load.
@@ -18,15 +19,15 @@ impl Interval {
     }
 }
 
-impl ScenarioResult {
+impl Row {
     /// Returns the highest commit rate in any interval of the measured phase.
     pub fn reached_rate(&self) -> Option<Number> {
-        let intervals = &self.phases.get(self.scenario.measured_phase()?)?.intervals;
+        let intervals = &self.phases.get(self.plan.measured_phase()?)?.intervals;
         // The backlog after a stall is served in a burst, so each rate is capped at the offered rate.
         let rates = intervals.iter().map(|one| one.offered_per_s.min(one.succeeded as f64 / one.duration_s));
         let most = Number::of(&Metric::measured("maximum_per_s", rates.max_by(f64::total_cmp)?, None, 1));
         let fell_behind =
-            |one: &Interval| (one.succeeded as f64) < self.scenario.target.success * one.sent as f64;
+            |one: &Interval| (one.succeeded as f64) < self.plan.target.success * one.sent as f64;
         Some(match intervals.iter().any(fell_behind) {
             true => most,
             false => into_lower_bound(most, limit_reason(intervals)),

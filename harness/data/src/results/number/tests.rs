@@ -7,8 +7,8 @@ use crate::threshold::{Kept, kept};
 
 const MS: u64 = 1_000_000;
 
-fn row() -> ScenarioResult {
-    let mut row = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results.remove(0);
+fn row() -> Row {
+    let mut row = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows.remove(0);
     row.disturbed.clear();
     row
 }
@@ -107,7 +107,7 @@ fn a_percentile_needs_samples_beyond_it() {
 #[test]
 fn a_response_time_at_the_time_out_is_a_lower_bound() {
     let mut row = row();
-    row.scenario.timeout_ms = 1_000.0;
+    row.plan.timeout_ms = 1_000.0;
     row.metrics = vec![Metric::measured("response_ns_p50", 1.002e9, Some((1.001e9, 1.003e9)), 3_000)];
     let number = row.number("response_ns_p50").unwrap();
     assert_eq!((number.to_string().as_str(), number.interval()), ("≥ 1.00 s", None));
@@ -134,7 +134,7 @@ fn waiting_is_queueing_only_behind_other_requests() {
             ("submission_ns_p50", submission),
         ];
         let metrics = values.map(|(name, value)| Metric::measured(name, value, None, 1)).into();
-        ScenarioResult { metrics, ..row() }.queueing()
+        Row { metrics, ..row() }.queueing()
     };
     assert_eq!(share(1_000.0, 8e6, 6e6).unwrap(), "75 % waiting");
     assert_eq!(share(1_000.0, 8e6, 2e6), None);
@@ -151,7 +151,7 @@ fn a_busy_thread_queues_requests_inside_the_protocol() {
             (counted, 9.0),
         ];
         let metrics = values.map(|(name, value)| Metric::measured(name, value, None, 1)).into();
-        ScenarioResult { protocol: protocol.into(), metrics, ..row() }.queueing()
+        Row { protocol: protocol.into(), metrics, ..row() }.queueing()
     };
     assert_eq!(queueing("pbft", 870e3, "messages_per_commit").unwrap(), "87 % busy");
     assert_eq!(queueing("pbft", 500e3, "messages_per_commit"), None);
@@ -165,7 +165,7 @@ fn ramp_that_ends_before_saturation_gives_bounds() {
     use crate::scenario::PhaseKind;
     let mut row = row();
     row.metrics.clear();
-    let (steady, usual) = (row.scenario.measured_phase().unwrap(), row.phases[0].clone());
+    let (steady, usual) = (row.plan.measured_phase().unwrap(), row.phases[0].clone());
     let phase = |phase, rates: &[(u64, u64)]| {
         let interval = |&(sent, succeeded): &(u64, u64)| Interval {
             offered_per_s: sent as f64,

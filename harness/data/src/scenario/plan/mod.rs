@@ -7,26 +7,91 @@ mod event;
 mod named;
 mod work;
 
+use std::net::IpAddr;
+use std::time::Duration;
+
+use protocol_core::{LinkSpec, NetworkKind, NetworkSpec, Timing};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Arrivals, ExactPlan, Hooks, NetworkConfig, Phase, PhaseKind, Place, StorageConfig, Sweep, Target,
+    TimingConfig, TransportKind, USUAL_SEED,
+};
+use crate::output::read_printable;
+
 pub use deployment::{CardRate, Deployment};
 pub use episode::{Clock, Episode, EventLoad, TIMELINE};
 pub use event::{Event, EventKind, ExclusiveFault, Line, all_links, nanos};
 pub use named::Named;
 pub use work::{Lifespan, Work, disk_faults, joining_events, member_changes};
 
-use super::{Place, Scenario};
-
-/// A scenario together with all further settings from its file and the command line.
-#[derive(Clone, Debug, PartialEq)]
+/// The definition of a benchmark: a cluster, its network, its load and the work that is done under that load.
+///
+/// A plan is serialized as the `scenario` of a results file, which holds neither all of the work nor the last three
+/// fields. The module `stored` writes the rest beside it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, remote = "Self")]
+#[schemars(
+    rename = "Scenario",
+    description = "The definition of a benchmark: a cluster, its network, its load and the kind of measurement."
+)]
 pub struct Plan {
-    /// The cluster, its links and its load.
-    pub scenario: Scenario,
-    /// The work done under that load. Change it only through [`Plan::change_work`] and [`Plan::with_work`].
+    /// Name, as given to `--scenario`.
+    pub name: String,
+    /// A description of the scenario's purpose.
+    #[serde(default, deserialize_with = "read_printable")]
+    pub about: String,
+    /// Size of the cluster.
+    #[serde(default = "default_replicas")]
+    pub replicas: usize,
+    /// Bytes of every command's payload.
+    #[serde(default = "default_payload")]
+    pub payload_bytes: usize,
+    /// The number of clients in the closed loop that Criterion times.
+    #[serde(default = "default_clients")]
+    pub clients: usize,
+    /// The arrival process of the open loop.
+    #[serde(default)]
+    pub arrivals: Arrivals,
+    /// The timeout after which an unanswered request counts as failed.
+    #[serde(default = "default_timeout")]
+    pub timeout_ms: f64,
+    /// The maximum number of requests in flight. Further requests count as failed.
+    #[serde(default = "default_in_flight")]
+    pub max_in_flight: usize,
+    /// Seed of arrivals, links and statistics.
+    #[serde(default = "default_seed")]
+    pub seed: u64,
+    /// Links between replicas.
+    #[serde(default)]
+    pub network: NetworkConfig,
+    /// The log storage.
+    #[serde(default)]
+    pub storage: StorageConfig,
+    /// The failure-detection times. By default they grow with the link delay.
+    #[serde(default)]
+    pub timing: Option<TimingConfig>,
+    /// The kind of measurement.
+    #[serde(rename = "measure", default)]
     pub work: Work,
-    /// The percentage of requests that are reads. If `None`, the protocol's settings decide.
+    /// The latency target that a rate must meet to count as sustained.
+    #[serde(default)]
+    pub target: Target,
+    /// The shell commands to run before and after each protocol.
+    #[serde(default, skip_serializing_if = "Hooks::is_empty")]
+    pub hooks: Hooks,
+    /// Phases of the open loop, in order.
+    #[serde(rename = "phase", default)]
+    pub phases: Vec<Phase>,
+    /// The percentage of requests that are reads. If `None`, the protocol's settings decide, as they always do in a job.
+    #[serde(skip)]
     pub read_percent: Option<f64>,
     /// The machines of a cluster in virtual time. If `None`, only the topology and the costs apply.
+    #[serde(skip)]
     pub deployment: Option<Deployment>,
-    /// The placement of replicas and generators.
+    /// The placement of replicas and generators. A stored row has the place, but not the hosts and generators.
+    #[serde(skip)]
     pub placement: Where,
 }
 
@@ -42,19 +107,158 @@ pub struct Where {
 }
 
 impl Plan {
-    /// Changes the work, and updates the scenario to match.
-    pub fn change_work(&mut self, change: impl FnOnce(&mut Work)) {
-        let is_described_by_work = self.scenario.about == self.work.description();
-        change(&mut self.work);
-        if is_described_by_work {
-            self.scenario.about = self.work.description();
+    /// Creates a plan with this name, default values and no phases.
+    pub fn named(name: &str) -> Plan {
+        Plan {
+            name: name.into(),
+            about: String::new(),
+            replicas: default_replicas(),
+            payload_bytes: default_payload(),
+            clients: default_clients(),
+            arrivals: Arrivals::default(),
+            timeout_ms: default_timeout(),
+            max_in_flight: default_in_flight(),
+            seed: default_seed(),
+            network: NetworkConfig::default(),
+            storage: StorageConfig::default(),
+            timing: None,
+            work: Work::Load,
+            target: Target::default(),
+            hooks: Hooks::default(),
+            phases: Vec::new(),
+            read_percent: None,
+            deployment: None,
+            placement: Where::default(),
         }
-        self.work.write_into(&mut self.scenario);
     }
 
-    /// Returns the plan with its work replaced.
-    pub fn with_work(mut self, work: Work) -> Plan {
-        self.change_work(|own| *own = work);
-        self
+    /// Returns the index of the phase that the plan's table shows: the first steady phase, or else the first stress
+    /// phase.
+    pub fn measured_phase(&self) -> Option<usize> {
+        let position = |kind| self.phases.iter().position(|phase| phase.kind == kind);
+        position(PhaseKind::Steady).or_else(|| position(PhaseKind::Stress))
     }
+
+    /// Returns a plan named `name` with the same cluster and no load.
+    pub fn cluster(&self, name: &str) -> Plan {
+        Plan {
+            replicas: self.replicas,
+            payload_bytes: self.payload_bytes,
+            network: self.network.clone(),
+            storage: self.storage,
+            timing: self.timing,
+            placement: self.placement.clone(),
+            ..Plan::named(name)
+        }
+    }
+
+    /// Returns the specification of the network on which the cluster is launched.
+    pub fn network_spec(&self) -> NetworkSpec {
+        let network = &self.network;
+        let kind = match network.kind {
+            TransportKind::Channel => NetworkKind::Channel,
+            TransportKind::Tcp => {
+                NetworkKind::Tcp { address: IpAddr::from([127, 0, 0, 1]), base_port: network.base_port }
+            }
+        };
+        NetworkSpec {
+            kind,
+            link: LinkSpec {
+                delay: millis(network.delay_ms),
+                jitter: millis(network.jitter_ms),
+                loss: network.loss,
+                duplication: network.duplication,
+                bandwidth: network.bandwidth_bytes_per_s,
+                // A TCP connection preserves order, and so do the libraries' own transports.
+                fifo: true,
+                ..LinkSpec::default()
+            },
+        }
+    }
+
+    /// Returns the effective failure-detection times.
+    pub fn timing(&self) -> Timing {
+        match &self.timing {
+            Some(timing) => Timing {
+                heartbeat: millis(timing.heartbeat_ms),
+                election_min: millis(timing.election_min_ms),
+                election_max: millis(timing.election_max_ms),
+            },
+            None => Timing::for_delay(millis(self.network.delay_ms + self.network.jitter_ms)),
+        }
+    }
+
+    /// Returns the timeout of a request.
+    pub fn timeout(&self) -> Duration {
+        millis(self.timeout_ms)
+    }
+
+    /// Returns the name of the transport, which is `virtual` in virtual time.
+    pub fn network_name(&self) -> &'static str {
+        if self.work.is_virtual() { "virtual" } else { self.network.kind.name() }
+    }
+
+    /// Returns whether several protocols can be interleaved under this plan.
+    pub fn can_take_turns(&self) -> bool {
+        matches!(self.work, Work::Load | Work::Latency)
+            && !self.phases.iter().any(|phase| matches!(phase.kind, PhaseKind::Stress | PhaseKind::Recovery))
+            && self.hooks.is_empty()
+            // Clusters that run at the same time can't listen on the same ports.
+            && self.network.base_port.is_none()
+    }
+
+    /// Returns the number of members of each cluster that the work launches.
+    pub fn sizes(&self) -> Vec<usize> {
+        match &self.work {
+            Work::Events { .. } => self.episodes().iter().map(|episode| episode.members).collect(),
+            Work::Scalability(Sweep { replicas, .. }) | Work::Exact(ExactPlan { replicas, .. }) => {
+                replicas.clone()
+            }
+            _ => vec![self.replicas],
+        }
+    }
+
+    /// Returns the episodes. The list is empty for work without events.
+    pub fn episodes(&self) -> Vec<Episode> {
+        let Work::Events { load, faults, timeline } = &self.work else { return Vec::new() };
+        let episode = |name, events: Vec<Event>| Episode {
+            name,
+            members: events[0].replicas.unwrap_or(self.replicas),
+            repeats: events[0].cycles.unwrap_or(load.repeats),
+            events,
+            load: load.clone(),
+        };
+        let mut timeline = timeline.to_vec();
+        timeline.sort_by(Event::order);
+        let together = (!timeline.is_empty()).then(|| episode(TIMELINE.into(), timeline));
+        faults.iter().map(|event| episode(event.name(), vec![*event])).chain(together).collect()
+    }
+}
+
+fn default_replicas() -> usize {
+    3
+}
+
+fn default_payload() -> usize {
+    128
+}
+
+fn default_clients() -> usize {
+    64
+}
+
+fn default_timeout() -> f64 {
+    1_000.0
+}
+
+fn default_in_flight() -> usize {
+    100_000
+}
+
+fn default_seed() -> u64 {
+    USUAL_SEED
+}
+
+fn millis(value: f64) -> Duration {
+    Duration::from_secs_f64(value.max(0.0) / 1e3)
 }

@@ -3,17 +3,18 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::super::{DiskTrouble, ExactPlan, FaultTarget, KneeSearch, Procedure, Scenario, Sweep};
-use super::episode::{Clock, Episode, EventLoad, TIMELINE};
+use super::super::{DiskTrouble, ExactPlan, FaultTarget, KneeSearch, Procedure, Sweep};
+use super::episode::{Clock, EventLoad};
 use super::event::{Event, EventKind};
 
 /// The maximum number of events that the description of a timeline lists.
 const MAX_DESCRIBED_EVENTS: usize = 6;
 
 /// The kind of measurement. The first four kinds run the scenario's phases, and the others generate their own load.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub enum Work {
     /// Throughput, latency and cost of the phases.
+    #[default]
     Load,
     /// Latency in detail, with a breakdown inside the cluster.
     Latency,
@@ -147,53 +148,6 @@ impl Work {
             _ => (&[], &[]),
         };
         faults.iter().chain(timeline)
-    }
-
-    /// Returns this work with a single size (megabytes of state, or a number of groups), or `None` if it has no sizes.
-    pub fn resized(&self, size: u64) -> Option<Work> {
-        let has_state = |event: &Event| matches!(event.kind, EventKind::Join | EventKind::Return);
-        let resized = |event: &Event| Event { state_mb: has_state(event).then_some(size), ..*event };
-        match self {
-            Work::Groups { .. } => Some(Work::Groups { counts: vec![size] }),
-            Work::Events { load, faults: listed, timeline } if self.events().any(has_state) => {
-                let mut faults: Vec<Event> = Vec::new();
-                for event in listed.iter().map(resized) {
-                    if faults.iter().all(|known| known.name() != event.name()) {
-                        faults.push(event);
-                    }
-                }
-                let timeline = timeline.iter().map(resized).collect();
-                Some(Work::Events { load: load.clone(), faults, timeline })
-            }
-            _ => None,
-        }
-    }
-
-    /// Returns the number of members of each cluster that the work launches for `scenario`.
-    pub fn sizes(&self, scenario: &Scenario) -> Vec<usize> {
-        match self {
-            Work::Events { .. } => self.episodes(scenario).iter().map(|episode| episode.members).collect(),
-            Work::Scalability(Sweep { replicas, .. }) | Work::Exact(ExactPlan { replicas, .. }) => {
-                replicas.clone()
-            }
-            _ => vec![scenario.replicas],
-        }
-    }
-
-    /// Returns the episodes for `scenario`. The list is empty for work without events.
-    pub fn episodes(&self, scenario: &Scenario) -> Vec<Episode> {
-        let Work::Events { load, faults, timeline } = self else { return Vec::new() };
-        let episode = |name, events: Vec<Event>| Episode {
-            name,
-            members: events[0].replicas.unwrap_or(scenario.replicas),
-            repeats: events[0].cycles.unwrap_or(load.repeats),
-            events,
-            load: load.clone(),
-        };
-        let mut timeline = timeline.to_vec();
-        timeline.sort_by(Event::order);
-        let together = (!timeline.is_empty()).then(|| episode(TIMELINE.into(), timeline));
-        faults.iter().map(|event| episode(event.name(), vec![*event])).chain(together).collect()
     }
 }
 

@@ -28,16 +28,17 @@ use std::path::Path;
 
 use consensus_bench_data::metric::Key;
 use consensus_bench_data::plan::{Clock, Episode};
-use consensus_bench_data::results::{ExactResult, FaultResult, Outcome, Safety, ScenarioResult};
-use consensus_bench_data::row::{EpisodeRecord, Record};
+use consensus_bench_data::results::{ExactResult, FaultResult, Outcome, Safety};
+use consensus_bench_data::row::{EpisodeRecord, Record, Row};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use protocol_core::Order;
 
 pub use tolerance::bears_faults;
 
+use super::RunError;
 use super::core_use::CoreUse;
-use super::{Pair, RunError};
+use crate::job::Job;
 use crate::measure::{fault_metrics_of_scenario, keep_one_timeline};
 use crate::place::{Place, disk_fault_refusal, is_server};
 use error::EventError;
@@ -50,54 +51,54 @@ use virtual_time::SimulatedEpisode;
 /// Returns the reason why a protocol cannot run an episode or its numbers would be meaningless, or `None` if it can
 /// run.
 pub(super) fn refusal(
-    pair: &Pair,
+    job: &Job,
     place: Option<Place>,
     episode: &Episode,
 ) -> Result<Option<String>, RunError> {
-    let is_unsupported = |procedure| !procedures::is_supported(procedure, &*pair.protocol);
+    let is_unsupported = |procedure| !procedures::is_supported(procedure, &*job.protocol);
     if let Some(event) = episode.events.iter().find(|event| event.procedure().is_some_and(is_unsupported)) {
         return Ok(Some(episode.about(event, "unsupported by its adapter")));
     }
-    let tolerance = tolerance(pair, episode)?;
+    let tolerance = tolerance(job, episode)?;
     let out_of_reach = || {
-        episode.faults().find_map(|event| disk_fault_refusal(&*pair.protocol, place, event.disk_trouble()?))
+        episode.faults().find_map(|event| disk_fault_refusal(&*job.protocol, place, event.disk_trouble()?))
     };
     let why = tolerance.meaningless_reason().or_else(out_of_reach).map(String::from);
     match (why.or_else(|| find_infeasible_fault(&tolerance)), &episode.load.clock) {
         (None, Clock::Virtual { topology, clients }) => {
-            SimulatedEpisode::new(pair, &tolerance, (topology, *clients))?.refusal()
+            SimulatedEpisode::new(job, &tolerance, (topology, *clients))?.refusal()
         }
         (why, _) => Ok(why),
     }
 }
 
-fn tolerance<'a>(pair: &Pair, episode: &'a Episode) -> Result<Tolerance<'a>, RunError> {
+fn tolerance<'a>(job: &Job, episode: &'a Episode) -> Result<Tolerance<'a>, RunError> {
     // A server may guarantee only that a write is in its nodes' memory, and flush periodically. A single fault of a
     // majority's disks tests exactly that. On a timeline, a stalled disk beside another fault does not.
-    let waits_for_disks = !(is_server(&*pair.protocol) && episode.is_timeline());
-    Ok(Tolerance::new(episode, pair.protocol.descriptor(), pair.checked_settings()?, waits_for_disks))
+    let waits_for_disks = !(is_server(&*job.protocol) && episode.is_timeline());
+    Ok(Tolerance::new(episode, job.protocol.descriptor(), job.checked_settings()?, waits_for_disks))
 }
 
 /// Runs every episode that the protocol supports, and stores the measurements in `result`.
 pub(super) fn run(
-    pair: &Pair,
+    job: &Job,
     place: Option<Place>,
     episodes: &[Episode],
     folder: &Path,
     progress: &Progress,
-    result: &mut ScenarioResult,
+    result: &mut Row,
     record: &mut Record,
 ) -> Result<(), RunError> {
     let mut failed = Vec::new();
     result.exact =
         episodes.iter().any(|episode| episode.load.clock != Clock::Real).then(ExactResult::default);
     for episode in episodes.iter().take_while(|_| !interrupt::requested()) {
-        let tolerance = tolerance(pair, episode)?;
+        let tolerance = tolerance(job, episode)?;
         let mut found = FaultResult::empty(episode.name.clone(), tolerance.tolerates_each());
-        found.not_measured = refusal(pair, place, episode)?;
+        found.not_measured = refusal(job, place, episode)?;
         if found.not_measured.is_none() {
             let mut run = EpisodeRun {
-                pair,
+                job,
                 tolerance: &tolerance,
                 folder,
                 progress,
@@ -139,33 +140,32 @@ pub(super) fn run(
     Ok(())
 }
 
-fn conclude(mut failed: Vec<String>, result: &mut ScenarioResult) {
-    result.metrics = fault_metrics_of_scenario(&result.faults);
-    let has = |quantity| result.metrics.iter().any(|metric| Key::of(&metric.name).is(quantity));
-    if result.exact.is_none() && has("snapshot_bytes_sent") && !has("leader_cpu_ns") {
+fn conclude(mut failed: Vec<String>, row: &mut Row) {
+    row.metrics = fault_metrics_of_scenario(&row.faults);
+    let has = |quantity| row.metrics.iter().any(|metric| Key::of(&metric.name).is(quantity));
+    if row.exact.is_none() && has("snapshot_bytes_sent") && !has("leader_cpu_ns") {
         let why = "replicas share a thread, so all of them stall while one copies its state: add `--place processes`";
-        result.disturbed.push(why.into());
+        row.disturbed.push(why.into());
     }
-    let reasons: Option<Vec<&String>> =
-        result.faults.iter().map(|fault| fault.not_measured.as_ref()).collect();
+    let reasons: Option<Vec<&String>> = row.faults.iter().map(|fault| fault.not_measured.as_ref()).collect();
     if let Some([why, ..]) = reasons.as_deref().filter(|_| failed.is_empty() && !interrupt::requested()) {
         failed.push(format!("nothing was measured: {why}"));
     }
     if !failed.is_empty() {
-        result.outcome = Outcome::Failed { reason: failed.join("; ") };
+        row.outcome = Outcome::Failed { reason: failed.join("; ") };
     } else if interrupt::requested() {
-        result.outcome = Outcome::Interrupted;
+        row.outcome = Outcome::Interrupted;
     }
 }
 
 /// The state of one episode while its clusters run.
 struct EpisodeRun<'a> {
-    pair: &'a Pair,
+    job: &'a Job,
     tolerance: &'a Tolerance<'a>,
     folder: &'a Path,
     progress: &'a Progress,
     found: &'a mut FaultResult,
-    result: &'a mut ScenarioResult,
+    result: &'a mut Row,
     evaluated: EvaluatedCycles,
     is_safe: bool,
 }
@@ -174,16 +174,16 @@ impl EpisodeRun<'_> {
     /// Runs all cycles, and stops at the first that does not complete. In that case there are no metrics, because the
     /// earlier cycles' metrics would be mistaken for those of all cycles.
     fn measure(&mut self) -> Result<(), EventError> {
-        let (pair, tolerance, episode) = (self.pair, self.tolerance, self.tolerance.episode);
+        let (job, tolerance, episode) = (self.job, self.tolerance, self.tolerance.episode);
         let (bandwidth, costs) = match &episode.load.clock {
             Clock::Real => {
                 self.in_real_time()?;
-                (pair.scenario.network.bandwidth_bytes_per_s, Vec::new())
+                (job.plan.network.bandwidth_bytes_per_s, Vec::new())
             }
             Clock::Virtual { topology, clients } => {
-                let mut simulated = SimulatedEpisode::new(pair, tolerance, (topology, *clients))?;
+                let mut simulated = SimulatedEpisode::new(job, tolerance, (topology, *clients))?;
                 for index in 0..episode.repeats {
-                    let seed = pair.scenario.seed.wrapping_add(index as u64);
+                    let seed = job.plan.seed.wrapping_add(index as u64);
                     self.progress.step(&format!("{}, seed {seed}", episode.name));
                     let evaluated =
                         self.check(simulated.run(index, true).map_err(|error| error.with_seed(seed))?);
@@ -195,25 +195,25 @@ impl EpisodeRun<'_> {
             }
         };
         if self.is_safe {
-            self.found.metrics = self.evaluated.metrics(tolerance, pair.scenario.seed, bandwidth);
+            self.found.metrics = self.evaluated.metrics(tolerance, job.plan.seed, bandwidth);
             self.found.metrics.extend(costs);
         }
         Ok(())
     }
 
     fn in_real_time(&mut self) -> Result<(), EventError> {
-        let (pair, tolerance, episode) = (self.pair, self.tolerance, self.tolerance.episode);
+        let (job, tolerance, episode) = (self.job, self.tolerance, self.tolerance.episode);
         // A fault leaves effects that cannot be observed, such as a broadcast tree that has not healed, so each cycle
         // gets a new cluster. Servers take seconds to start, so those with a log are reused: their logs show when all
         // nodes have caught up.
-        let shows_its_health = pair.protocol.descriptor().order == Order::Total;
+        let shows_its_health = job.protocol.descriptor().order == Order::Total;
         let is_reused =
-            is_server(&*pair.protocol) && shows_its_health && episode.procedures().next().is_none();
+            is_server(&*job.protocol) && shows_its_health && episode.procedures().next().is_none();
         let per_cluster = if is_reused { episode.repeats } else { 1 };
         let mut cluster_traces: Vec<ClusterTrace> = Vec::new();
         for first in (0..episode.repeats).step_by(per_cluster).take_while(|_| !interrupt::requested()) {
             let (cycles, fsync) = (first..first + per_cluster, &mut self.result.fsync);
-            match real_time::run(pair, tolerance, cycles, (self.folder, self.progress), fsync) {
+            match real_time::run(job, tolerance, cycles, (self.folder, self.progress), fsync) {
                 Ok((run, cluster_trace)) => {
                     let evaluated = self.check(run);
                     self.evaluated.include(evaluated);
@@ -233,12 +233,12 @@ impl EpisodeRun<'_> {
         }
         let waited = CoreUse::disturbance(
             &Vec::from_iter(cluster_traces.iter().map(|cluster_trace| cluster_trace.waited_share)),
-            &pair.scenario,
+            &job.plan,
         );
         if let Some(why) = waited.filter(|_| self.result.disturbed.is_empty()) {
             self.result.disturbed.push(format!("in {}, {why}", episode.name));
         }
-        real_time::write_failover(pair, &episode.name, self.folder, &self.evaluated, &cluster_traces)
+        real_time::write_failover(job, &episode.name, self.folder, &self.evaluated, &cluster_traces)
     }
 
     /// Records a cluster's safety check immediately, so that a later failing cycle cannot hide this cluster's

@@ -12,7 +12,8 @@ use consensus_bench_load::progress::Progress;
 use protocol_core::Cluster;
 
 use super::super::open::OpenLoad;
-use super::super::{Pair, RunError, Stage};
+use super::super::{RunError, Stage};
+use crate::job::Job;
 use crate::safety::{Claims, Registers};
 
 /// The load is sent in phases of this length, until the last cycle is over.
@@ -25,7 +26,7 @@ const LATE_SLICE_S: f64 = 0.25;
 /// Runs `act` while the cluster is under `rate_per_s` requests per second. `act` receives the load's epoch and book,
 /// and is planned to take `planned_s` seconds. Returns its result and the load's record.
 pub(super) fn under_load<T>(
-    pair: &Pair,
+    job: &Job,
     (rate_per_s, planned_s): (f64, f64),
     stage: &Stage,
     progress: &Progress,
@@ -33,16 +34,16 @@ pub(super) fn under_load<T>(
 ) -> Result<(T, FaultLoadRecord), RunError> {
     let (started, has_started) = channel();
     let over = Arc::new(AtomicBool::new(false));
-    let mut open = OpenLoad::of(pair)?;
+    let mut open = OpenLoad::of(job)?;
     open.progress = progress.of_load();
     let load = FaultLoad { open, rate_per_s, planned_s, started, over: over.clone() };
     let load = stage.start_load(move |cluster| load.drive(cluster))?;
-    let patience = pair.limits.start + pair.limits.grace;
+    let patience = job.limits.start + job.limits.grace;
     let acted =
         interrupt::receive(&has_started, patience, Duration::ZERO).map(|(epoch, book)| act(epoch, book));
     over.store(true, Relaxed);
     // If the load failed before it started, its own error gives the reason.
-    let load = load.wait(pair.scenario.timeout() * 2 + patience).map_err(|error| stage.cause_of(error))?;
+    let load = load.wait(job.plan.timeout() * 2 + patience).map_err(|error| stage.cause_of(error))?;
     Ok((acted.map_err(|_| RunError::NoFirstCommit(patience))?, load))
 }
 

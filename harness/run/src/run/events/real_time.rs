@@ -7,9 +7,9 @@ use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
 use consensus_bench_data::files::{file_name, write_atomically};
-use consensus_bench_data::plan::Episode;
+use consensus_bench_data::plan::{Episode, Plan};
 use consensus_bench_data::results::{FsyncCalibration, Safety, allows_loss, is_only_loss};
-use consensus_bench_data::scenario::{DiskTrouble, Scenario};
+use consensus_bench_data::scenario::DiskTrouble;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{Book, Ended};
 use consensus_bench_load::progress::Progress;
@@ -18,7 +18,7 @@ use protocol_core::{
     ReplicaId, Standing, patient,
 };
 
-use super::super::{Pair, RunError, Stage};
+use super::super::{RunError, Stage};
 use super::cycle::{CycleSpec, ObservedCycle};
 use super::error::{EventError, failed};
 use super::failover::{Failover, StateHistory};
@@ -31,6 +31,7 @@ use super::quorum::false_acknowledgements;
 use super::real_load::under_load;
 use super::tolerance::Tolerance;
 use crate::control::{live_leader, max_delivered};
+use crate::job::Job;
 use crate::measure::FaultMarks;
 use crate::place::is_server;
 use crate::run::core_use::CoreUse;
@@ -54,38 +55,37 @@ pub(super) struct ClusterTrace {
 
 /// Runs cycles on one new cluster, with its logs below `folder`, and checks its safety.
 pub(super) fn run(
-    pair: &Pair,
+    job: &Job,
     tolerance: &Tolerance,
     cycles: Range<usize>,
     (folder, progress): (&Path, &Progress),
     fsync: &mut Option<FsyncCalibration>,
 ) -> Result<(ClusterRun, ClusterTrace), EventError> {
-    let (episode, bandwidth) = (tolerance.episode, pair.scenario.network.bandwidth_bytes_per_s);
-    let is_server = is_server(&*pair.protocol);
+    let (episode, bandwidth) = (tolerance.episode, job.plan.network.bandwidth_bytes_per_s);
+    let is_server = is_server(&*job.protocol);
     let config = WatchConfig {
         poll_interval: Duration::from_millis(2),
         operator_poll_interval: Duration::from_micros(500),
         catch_up_poll_interval: None,
         is_real: true,
-        limit: pair.limits.settle,
+        limit: job.limits.settle,
         restart_timeout: patient(Duration::from_secs(10)),
         heal_mode: if is_server { HealMode::OneByOne } else { HealMode::AllAtOnce },
     };
     // Replicas do not answer while they copy a state.
-    let limits = episode.state_bytes().map_or(pair.limits, |bytes| {
-        pair.limits.for_start_of(config.limit + state_transfer_time(Some(bytes), bandwidth))
+    let limits = episode.state_bytes().map_or(job.limits, |bytes| {
+        job.limits.for_start_of(config.limit + state_transfer_time(Some(bytes), bandwidth))
     });
     // Clusters with the same seed would draw the same election timeouts.
-    let seed = pair.scenario.seed.wrapping_add(cycles.start as u64);
-    let pair = &Pair { limits, scenario: Scenario { seed, ..pair.scenario.clone() }, ..pair.clone() };
-    let stage =
-        Stage::launch(pair, &Scenario { replicas: episode.replicas(), ..pair.scenario.clone() }, folder)?;
+    let seed = job.plan.seed.wrapping_add(cycles.start as u64);
+    let job = &Job { limits, plan: Plan { seed, ..job.plan.clone() }, ..job.clone() };
+    let stage = Stage::start(job, &Plan { replicas: episode.replicas(), ..job.plan.clone() }, folder)?;
     *fsync = stage.fsync();
     let states = StateHistory::default();
     let planned = (episode.load.rate_per_s, episode.cycle_s() * cycles.len() as f64);
     let before = CoreUse::of(&**stage.cluster());
     let mut journal = Journal::new(episode.replicas(), !is_server);
-    let (seen, load) = under_load(pair, planned, &stage, progress, |epoch, book| {
+    let (seen, load) = under_load(job, planned, &stage, progress, |epoch, book| {
         let (stage, states, journal) = (&stage, &states, &mut journal);
         let mut cluster = RealTimeCluster { stage, epoch, book, states, journal, config, is_server };
         cluster.cycles(tolerance, cycles, bandwidth, progress)
@@ -101,7 +101,7 @@ pub(super) fn run(
     let seen = seen.map_err(|error| error.or_violations(&of_clients.violations))?;
     let of_logs = match seen.is_empty() {
         true => Err(failed("interrupted")),
-        false => check_logs(pair, episode, &stage, load.claims, config, progress),
+        false => check_logs(job, episode, &stage, load.claims, config, progress),
     };
     let mut safety = of_logs.map_err(|error| error.or_violations(&of_clients.violations))?;
     safety.registers = of_clients.registers;
@@ -117,14 +117,14 @@ pub(super) fn run(
 
 /// Checks that the replicas have applied what was acknowledged.
 fn check_logs(
-    pair: &Pair,
+    job: &Job,
     episode: &Episode,
     stage: &Stage,
     claims: Claims,
     config: WatchConfig,
     progress: &Progress,
 ) -> Result<Safety, EventError> {
-    let may_lose = episode.events.iter().any(|event| allows_loss(pair.protocol.promise(), &event.name()));
+    let may_lose = episode.events.iter().any(|event| allows_loss(job.protocol.promise(), &event.name()));
     let check = |claims: Claims| {
         if may_lose { check_allowing_loss(stage, claims) } else { stage.check_load(claims, 0) }
     };
@@ -203,7 +203,7 @@ fn restart_all(stage: &Stage, config: WatchConfig) -> Result<(), EventError> {
 
 /// Writes the cycle with the median outage as a trace, if another replica took over in it.
 pub(super) fn write_failover(
-    pair: &Pair,
+    job: &Job,
     name: &str,
     folder: &Path,
     evaluated: &EvaluatedCycles,
@@ -228,9 +228,9 @@ pub(super) fn write_failover(
         ..marks.clone()
     };
     let trace =
-        Failover { title: format!("{}: {name}", pair.name), marks, succession, cycle, states, requests }
+        Failover { title: format!("{}: {name}", job.name), marks, succession, cycle, states, requests }
             .trace();
-    let path = folder.join(file_name(&format!("{}.{}.{name}.trace", pair.scenario.name, pair.name), "json"));
+    let path = folder.join(file_name(&format!("{}.{}.{name}.trace", job.plan.name, job.name), "json"));
     write_atomically(&path, trace.to_string().as_bytes()).map_err(failed)
 }
 

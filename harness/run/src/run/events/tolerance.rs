@@ -150,7 +150,7 @@ pub(super) mod tests {
             "[[scenario]]\nname = 'a'\nstorage = 'wal'\nmeasure = {{ kind = 'fault_tolerance', {list} = [{events}] }}"
         );
         let plan = Plans::parse("s.toml", &text).unwrap().all.remove(0);
-        plan.work.episodes(&plan.scenario).remove(0)
+        plan.episodes().remove(0)
     }
 
     pub(in super::super) type QuorumsFn = fn(usize, &Settings) -> Result<Quorums, LaunchError>;

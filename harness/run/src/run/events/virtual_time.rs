@@ -11,7 +11,7 @@ use protocol_core::{
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::super::{Pair, RunError};
+use super::super::RunError;
 use super::cycle::CycleSpec;
 use super::error::EventError;
 use super::journal::Journal;
@@ -22,6 +22,7 @@ use super::quorum::false_acknowledgements;
 use super::tolerance::Tolerance;
 use super::virtual_load::VirtualLoad;
 use crate::control::max_delivered;
+use crate::job::Job;
 use crate::measure::procedure_floor;
 use crate::run::virtual_time::simulate;
 use crate::run::virtual_time::simulated::{spec, uniform_delay};
@@ -42,7 +43,7 @@ const DEFAULT_BYTES_PER_S: f64 = 125e6;
 
 /// An episode on a topology.
 pub(super) struct SimulatedEpisode<'a> {
-    pair: &'a Pair,
+    job: &'a Job,
     tolerance: &'a Tolerance<'a>,
     spec: SimulationSpec,
     clients: usize,
@@ -56,12 +57,12 @@ pub(super) struct SimulatedEpisode<'a> {
 
 impl<'a> SimulatedEpisode<'a> {
     pub(super) fn new(
-        pair: &'a Pair,
+        job: &'a Job,
         tolerance: &'a Tolerance<'a>,
         (topology, clients): (&str, usize),
     ) -> Result<Self, RunError> {
         let episode = tolerance.episode;
-        let mut spec = spec(pair, topology, episode.replicas(), pair.scenario.seed)?;
+        let mut spec = spec(job, topology, episode.replicas(), job.plan.seed)?;
         let mut rates = Vec::new();
         for (from, links) in spec.links.iter_mut().enumerate().filter(|_| episode.state_bytes().is_some()) {
             for (to, link) in links.iter_mut().enumerate() {
@@ -72,13 +73,13 @@ impl<'a> SimulatedEpisode<'a> {
         }
         rates.sort_by(f64::total_cmp);
         let (min_bandwidth, bandwidth) = (rates.first().copied(), rates.last().copied());
-        Ok(SimulatedEpisode { pair, tolerance, spec, clients, bandwidth, min_bandwidth, events: 0 })
+        Ok(SimulatedEpisode { job, tolerance, spec, clients, bandwidth, min_bandwidth, events: 0 })
     }
 
     /// Returns the reason why the simulation does not support one of the faults, or `None` if it supports all.
     pub(super) fn refusal(&self) -> Result<Option<String>, RunError> {
         for action in self.tolerance.episode.faults().filter_map(|event| event.on_replica(ReplicaId(0))) {
-            if let Err(error) = simulate(&*self.pair.protocol, &self.spec)?.act(action) {
+            if let Err(error) = simulate(&*self.job.protocol, &self.spec)?.act(action) {
                 return Ok(Some(error.to_string()));
             }
         }
@@ -88,7 +89,7 @@ impl<'a> SimulatedEpisode<'a> {
     /// Runs one cycle. Its seed determines elections, losses, the clients' offsets, and the point between two
     /// heartbeats at which a fault occurs.
     pub(super) fn run(&mut self, index: usize, is_loaded: bool) -> Result<ClusterRun, EventError> {
-        let (pair, episode) = (self.pair, self.tolerance.episode);
+        let (job, episode) = (self.job, self.tolerance.episode);
         let seed = self.spec.seed.wrapping_add(index as u64);
         let (spec, mut random) =
             (SimulationSpec { seed, ..self.spec.clone() }, ChaCha8Rng::seed_from_u64(seed));
@@ -97,7 +98,7 @@ impl<'a> SimulatedEpisode<'a> {
         let offset =
             Duration::from_nanos(if has_operator { 0 } else { random.random_range(0..heartbeat_ns) });
         let rate = (self.clients, episode.load.rate_per_s);
-        let mut load = VirtualLoad::start(&*pair.protocol, &spec, &pair.scenario, rate, &mut random)?;
+        let mut load = VirtualLoad::start(&*job.protocol, &spec, &job.plan, rate, &mut random)?;
         // The first replicas start before the others, so some messages have already gone to replicas that were down.
         let at_launch = load.clients.simulation.sent().to_down();
         if has_operator { load.pass(spec.timing.election_max) } else { await_service(&mut load) }?;

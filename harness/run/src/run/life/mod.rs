@@ -11,8 +11,8 @@ mod virtual_time;
 use std::path::Path;
 
 use consensus_bench_data::plan::Lifespan;
-use consensus_bench_data::results::{Outcome, ScenarioResult};
-use consensus_bench_data::row::Record;
+use consensus_bench_data::results::Outcome;
+use consensus_bench_data::row::{Record, Row};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use protocol_core::Role;
@@ -21,8 +21,8 @@ pub use numbers::{Life, Pause};
 pub(super) use real_time::RealTimeLife;
 pub use virtual_time::simulated_life;
 
-use super::{Pair, RunError};
-use crate::pair::Job;
+use super::RunError;
+use crate::job::Job;
 
 const LIVES: usize = 3;
 /// The minimum number of commands in a life. They take 125 s of virtual time, which is longer than the expiry times of
@@ -33,9 +33,9 @@ const COMPACTIONS: f64 = 3.5;
 /// The size of the bursts in which commands arrive, and so the largest batch.
 const BURST_SIZE: u64 = 64;
 
-/// Returns the number of commands in a life that covers three compactions of the pair's protocol.
-pub(super) fn default_commands(pair: &Pair) -> Result<u64, RunError> {
-    let (descriptor, settings) = (pair.protocol.descriptor(), pair.checked_settings()?);
+/// Returns the number of commands in a life that covers three compactions of the job's protocol.
+pub(super) fn default_commands(job: &Job) -> Result<u64, RunError> {
+    let (descriptor, settings) = (job.protocol.descriptor(), job.checked_settings()?);
     let intervals =
         descriptor.settings().filter(|tunable| tunable.role == Role::SnapshotInterval).map(|tunable| {
             settings.get(tunable) * if tunable.name.ends_with("_batches") { BURST_SIZE as f64 } else { 1.0 }
@@ -50,15 +50,15 @@ pub(super) fn run(
     folder: &Path,
     progress: &Progress,
     live: impl FnMut(Lifespan, Option<usize>) -> Result<Life, RunError>,
-    (result, record): (&mut ScenarioResult, &mut Record),
+    (result, record): (&mut Row, &mut Record),
 ) -> Result<(), RunError> {
-    let commands = span.commands.map_or_else(|| default_commands(&job.pair), Ok)?;
+    let commands = span.commands.map_or_else(|| default_commands(job), Ok)?;
     let simulated =
         job.has_simulated_life().then(|| minima_of_lives(span, progress, live, record)).transpose()?;
     // A closed loop adapts to a protocol that is too slow for the simulated load.
     let life = match simulated.filter(|life| !life.was_overloaded || !life.safety.violations.is_empty()) {
         Some(life) => life,
-        None => real_time::live(&job.pair, commands, span.limit_s, folder, progress, result)?,
+        None => real_time::live(job, commands, span.limit_s, folder, progress, result)?,
     };
     result.safety.include(life.safety.clone());
     if interrupt::requested() {

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
@@ -11,8 +11,9 @@ use consensus_bench_stats::median;
 
 use super::super::block::{BlockShape, MeasuredRound, launch_serving, measure_closed};
 use super::super::core_use::CoreUse;
-use super::super::{ClosedStage, Pair, RunError};
+use super::super::{ClosedStage, RunError};
 use super::{Life, Pause};
+use crate::job::Job;
 use crate::place::{is_program, is_server};
 use crate::resources::HeapCounts;
 
@@ -32,14 +33,14 @@ pub(in crate::run) struct RealTimeLife {
 }
 
 impl RealTimeLife {
-    pub(in crate::run) fn begin(pair: &Pair, folder: &Path) -> Result<RealTimeLife, RunError> {
-        let closed = launch_serving(pair, &pair.scenario, folder)?;
-        let has_log = pair.scenario.storage == StorageConfig::Wal && !is_server(&*pair.protocol);
+    pub(in crate::run) fn begin(job: &Job, folder: &Path) -> Result<RealTimeLife, RunError> {
+        let closed = launch_serving(job, &job.plan, folder)?;
+        let has_log = job.plan.storage == StorageConfig::Wal && !is_server(&*job.protocol);
         let most = if has_log { CLIENTS_WITH_LOG } else { CLIENTS };
         // With too many requests in flight, a slow protocol would exceed the clients' timeout.
-        let answered = BlockShape::round(16, 64).sized_to(&closed, pair.scenario.timeout() / 2, 1)?.commands;
+        let answered = BlockShape::round(16, 64).sized_to(&closed, job.plan.timeout() / 2, 1)?.commands;
         let clients =
-            most.min(answered as usize).min(MAX_BYTES_IN_FLIGHT / pair.scenario.payload_bytes.max(1)).max(1);
+            most.min(answered as usize).min(MAX_BYTES_IN_FLIGHT / job.plan.payload_bytes.max(1)).max(1);
         let shape = BlockShape::round(clients, 4 * clients as u64).sized_to(&closed, SLICE_DURATION, 2)?;
         Ok(RealTimeLife { closed, shape, slices: Vec::new() })
     }
@@ -86,16 +87,15 @@ impl RealTimeLife {
 
 /// Runs one life, and marks the result as disturbed if other programs had the cluster's core.
 pub(super) fn live(
-    pair: &Pair,
+    job: &Job,
     commands: u64,
     limit_s: f64,
     folder: &Path,
     progress: &Progress,
-    result: &mut ScenarioResult,
+    row: &mut Row,
 ) -> Result<Life, RunError> {
-    let heap_before =
-        HeapCounts::now().filter(|_| !is_program(&*pair.protocol) && !is_server(&*pair.protocol));
-    let mut living = RealTimeLife::begin(pair, folder)?;
+    let heap_before = HeapCounts::now().filter(|_| !is_program(&*job.protocol) && !is_server(&*job.protocol));
+    let mut living = RealTimeLife::begin(job, folder)?;
     let cluster = living.closed.stage().cluster().clone();
     let (started, before, mut memory) = (Instant::now(), CoreUse::of(&*cluster), Vec::new());
     while living.commands() < commands && started.elapsed().as_secs_f64() < limit_s && !interrupt::requested()
@@ -108,10 +108,9 @@ pub(super) fn live(
             .map(|(now, before)| now.live_bytes.saturating_sub(before.live_bytes));
         memory.extend(if resident > 0 { Some(resident as f64) } else { heap.map(|bytes| bytes as f64) });
     }
-    result.fsync = living.closed.stage().fsync();
-    result
-        .disturbed
-        .extend(CoreUse::disturbance(&[CoreUse::of(&*cluster).share_waited_since(&before)], &pair.scenario));
+    row.fsync = living.closed.stage().fsync();
+    row.disturbed
+        .extend(CoreUse::disturbance(&[CoreUse::of(&*cluster).share_waited_since(&before)], &job.plan));
     let safety = living.closed.check()?;
     if let Some(stopped) = living.closed.stage().replica_stopped().filter(|_| safety.violations.is_empty()) {
         return Err(stopped);

@@ -7,9 +7,10 @@ use consensus_bench_load::interrupt;
 use consensus_bench_load::machine::{OwnClock, fixed_computation_ns};
 use consensus_bench_load::resources::thread_live_bytes;
 
+use super::super::RunError;
 use super::super::virtual_time::{VirtualClients, simulation_spec};
-use super::super::{Pair, RunError};
 use super::{BURST_SIZE, Life, default_commands};
+use crate::job::Job;
 
 /// The interval between bursts, which gives 3,200 commands per second.
 const BURST_INTERVAL: Duration = Duration::from_millis(20);
@@ -22,16 +23,16 @@ const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Runs one life on this thread, and checks its safety. `before_slice` is called with the index of each slice, and once more
 /// after the last one.
 pub fn simulated_life(
-    pair: &Pair,
+    job: &Job,
     span: Lifespan,
     before_slice: &mut dyn FnMut(usize),
 ) -> Result<Life, RunError> {
     let slice_commands = BURST_SIZE * u64::from(BURSTS_PER_SLICE);
-    let planned_commands = span.commands.map_or_else(|| default_commands(pair), Ok)?;
-    let spec = simulation_spec(pair, "lan", pair.scenario.replicas, pair.scenario.seed)?;
+    let planned_commands = span.commands.map_or_else(|| default_commands(job), Ok)?;
+    let spec = simulation_spec(job, "lan", job.plan.replicas, job.plan.seed)?;
     let mut life = Life { slice_commands, planned_commands, ..Life::default() };
     let (mut clock, before) = (OwnClock::of_this_thread(), thread_live_bytes());
-    let mut clients = VirtualClients::start(&*pair.protocol, &spec, pair.scenario.payload_bytes)?;
+    let mut clients = VirtualClients::start(&*job.protocol, &spec, job.plan.payload_bytes)?;
     // The election is not part of the life.
     clients.send(clients.now(), clients.now() + CLIENT_TIMEOUT);
     clients.drain()?;
@@ -52,8 +53,7 @@ pub fn simulated_life(
         before_slice(life.slices_ns.len());
         let took_ns = clock.time(|| clients.simulation.run_until(start + BURST_INTERVAL * BURSTS_PER_SLICE));
         failed += clients.take_answers().iter().filter(|answer| answer.outcome.is_err()).count();
-        life.was_overloaded =
-            failed as f64 > (1.0 - pair.scenario.target.success) * clients.submitted() as f64;
+        life.was_overloaded = failed as f64 > (1.0 - job.plan.target.success) * clients.submitted() as f64;
         spent_ns += took_ns;
         life.slices_ns.push(took_ns as f64);
         let held =

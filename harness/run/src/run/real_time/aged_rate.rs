@@ -5,7 +5,8 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::results::{Metric, Outcome, ScenarioResult};
+use consensus_bench_data::results::{Metric, Outcome};
+use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::KneeSearch;
 use consensus_bench_data::summary::{AGED_BY, HIGHEST_RATE, YOUNG_RATE};
 use consensus_bench_load::interrupt;
@@ -14,7 +15,7 @@ use protocol_core::Order;
 
 use super::super::RunError;
 use super::closed::ClosedStage;
-use crate::pair::Job;
+use crate::job::Job;
 use crate::place::{is_external, rate_limit_per_s};
 use crate::resources::HeapCounts;
 use crate::run::block::{ROUND_LIMIT, launch_serving};
@@ -54,21 +55,20 @@ pub(super) fn measure(
     search: &KneeSearch,
     slow_per_s: Option<f64>,
     folder: &Path,
-    result: &mut ScenarioResult,
+    row: &mut Row,
 ) -> Result<(), RunError> {
-    let pair = &job.pair;
-    let Some(young_per_s) = result.metric(HIGHEST_RATE).map(|rate| rate.value) else { return Ok(()) };
+    let Some(young_per_s) = row.metric(HIGHEST_RATE).map(|rate| rate.value) else { return Ok(()) };
     // A closed loop would exceed a limit that the user has set, or load a cluster that others use.
-    let is_limited = rate_limit_per_s(&*pair.protocol, &pair.checked_settings()?).is_some()
-        || is_external(&*pair.protocol)
+    let is_limited = rate_limit_per_s(&*job.protocol, &job.checked_settings()?).is_some()
+        || is_external(&*job.protocol)
         || young_per_s >= search.highest_per_s;
-    if is_limited || pair.protocol.descriptor().order == Order::Set && young_per_s < MIN_EAGER_GOSSIP_PER_S {
+    if is_limited || job.protocol.descriptor().order == Order::Set && young_per_s < MIN_EAGER_GOSSIP_PER_S {
         return Ok(());
     }
     let limit = Duration::from_secs_f64(SUSTAIN_DURATION_S.min(MAX_AGEING_PROBES * search.confirm_s));
-    let target_s = pair.scenario.target.response_p99_ms / 1e3;
-    let mut life = RealTimeLife::begin(pair, folder)?;
-    let still_grows = age(&mut life, default_commands(pair)? as f64, (young_per_s, target_s), limit)?;
+    let target_s = job.plan.target.response_p99_ms / 1e3;
+    let mut life = RealTimeLife::begin(job, folder)?;
+    let still_grows = age(&mut life, default_commands(job)? as f64, (young_per_s, target_s), limit)?;
     let (commands, overruns) = (life.commands() as f64, overruns(&life, target_s));
     let busy_pauses =
         life.pauses_longer_than(Duration::from_secs_f64(NOTICEABLE_PAUSE_SHARE * target_s)).into_iter();
@@ -78,17 +78,16 @@ pub(super) fn measure(
             .map(|(pause, _)| (pause.after_commands as f64, pause.ns / 1e9)),
     );
     // Two clusters can't listen on the same ports.
-    let young =
-        pair.scenario.network.base_port.is_none().then(|| launch_serving(pair, &pair.scenario, folder));
+    let young = job.plan.network.base_port.is_none().then(|| launch_serving(job, &job.plan, folder));
     let mut slowdown = 1.0;
     if let Some(young) = young.transpose()? {
         slowdown =
             slowdown_against(&life, &young, (young_per_s * search.probe_s).min(commands / 4.0) as u64)?;
-        result.safety.include(young.check()?);
+        row.safety.include(young.check()?);
     }
-    result.safety.include(life.closed.check()?);
+    row.safety.include(life.closed.check()?);
     if interrupt::requested() {
-        result.outcome = Outcome::Interrupted;
+        row.outcome = Outcome::Interrupted;
         return Ok(());
     }
     // The pauses of a growing cluster get longer, so nothing is known beyond the number of commands that it has run.
@@ -103,12 +102,12 @@ pub(super) fn measure(
         [young_per_s, slow_per_s.unwrap_or(young_per_s)].map(|per_s| aged(per_s) / young_per_s);
     let lowered =
         |per_s: f64, factor: f64| if factor < 1.0 { (per_s * factor).floor().max(1.0) } else { per_s };
-    for rate in result.metrics.iter_mut().filter(|metric| metric.name == HIGHEST_RATE) {
+    for rate in row.metrics.iter_mut().filter(|metric| metric.name == HIGHEST_RATE) {
         rate.value = lowered(rate.value, slow);
         rate.lower = rate.lower.map(|lower| lowered(lower, usual).min(rate.value));
         rate.upper = rate.upper.map(|upper| lowered(upper, usual).max(rate.value));
     }
-    result.metrics.extend(
+    row.metrics.extend(
         [(YOUNG_RATE, young_per_s), (AGED_BY, commands)]
             .map(|(name, value)| Metric::measured(name, value, None, 1)),
     );

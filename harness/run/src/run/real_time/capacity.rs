@@ -6,9 +6,10 @@ use consensus_bench_data::scenario::{Phase, PhaseKind, Ramp};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::Pacer;
 
-use super::super::{Pair, RunError};
+use super::super::RunError;
 use super::open::OpenLoad;
 use super::stage::Stage;
+use crate::job::Job;
 use crate::measure::Steadiness;
 
 const START_PER_S: f64 = 1_000.0;
@@ -17,9 +18,9 @@ const PROBE_S: f64 = 0.08;
 const MIN_GROWTH_FACTOR: f64 = 1.3;
 
 /// Doubles the load on one cluster until its commits stop growing, or reach `enough_per_s`.
-pub(crate) fn estimate(pair: &Pair, enough_per_s: f64, folder: &Path) -> Result<f64, RunError> {
-    let stage = Stage::launch(pair, &pair.scenario, folder)?;
-    let load = OpenLoad::of(pair)?;
+pub(crate) fn estimate(job: &Job, enough_per_s: f64, folder: &Path) -> Result<f64, RunError> {
+    let stage = Stage::start(job, &job.plan, folder)?;
+    let load = OpenLoad::of(job)?;
     let load = stage.start_load(move |cluster| {
         // An estimate needs no safety check.
         let clients = load.start_with(cluster, Pacer::start(), |book| book.watched(None))?;
@@ -30,7 +31,7 @@ pub(crate) fn estimate(pair: &Pair, enough_per_s: f64, folder: &Path) -> Result<
             Steadiness::of(&clients.run(0, &probe)).achieved_per_s
         }))
     })?;
-    load.wait(pair.limits.start + pair.limits.grace)
+    load.wait(job.limits.start + job.limits.grace)
 }
 
 /// Returns the highest throughput found by doubling the rate. `commits_at` offers a rate and returns the commits per

@@ -4,12 +4,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::Safety;
-use consensus_bench_data::scenario::Scenario;
 use consensus_bench_load::load::{ClosedLoop, ClosedLoopError, SpanTotals};
 
-use super::super::{Pair, RunError};
+use super::super::RunError;
 use super::stage::Stage;
+use crate::job::Job;
 use crate::safety::Claims;
 
 /// The interval at which a round checks whether the cluster still accepts commands.
@@ -22,11 +23,11 @@ pub struct ClosedStage {
 }
 
 impl ClosedStage {
-    /// Launches the pair's protocol for a scenario.
-    pub fn launch(pair: &Pair, scenario: &Scenario, folder: &Path) -> Result<ClosedStage, RunError> {
-        let stage = Stage::launch(pair, scenario, folder)?;
+    /// Launches the job's protocol for a scenario.
+    pub(crate) fn start(job: &Job, scenario: &Plan, folder: &Path) -> Result<ClosedStage, RunError> {
+        let stage = Stage::start(job, scenario, folder)?;
         let (cluster, runtime) = (stage.cluster().clone(), stage.runtime().clone());
-        let workload = Pair { scenario: scenario.clone(), ..pair.clone() }.workload()?;
+        let workload = Job { plan: scenario.clone(), ..job.clone() }.workload()?;
         let clients = Arc::new(ClosedLoop::of_workload(cluster, runtime, workload, scenario.timeout()));
         Ok(ClosedStage { stage, clients })
     }

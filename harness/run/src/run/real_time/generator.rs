@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 
 use consensus_bench_data::output::{note, say};
-use consensus_bench_data::scenario::{Phase, Scenario};
+use consensus_bench_data::plan::Plan;
+use consensus_bench_data::scenario::Phase;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{
     Book, OpenLoop, Others, Pacer, PartOfPhase, Recorder, Share, drain, run_phase_with_others,
@@ -24,7 +25,7 @@ use consensus_bench_load::machine::stall_watch::StallWatch;
 pub struct GeneratorPart {
     pub(super) protocol: String,
     pub(super) invitation: String,
-    pub(super) scenario: Scenario,
+    pub(super) scenario: Plan,
     pub(super) share: Share,
     #[serde(default)]
     pub(super) settings: Settings,

@@ -19,9 +19,10 @@ use protocol_core::{Cluster, patient};
 use protocol_live::Talk;
 use serde_json::json;
 
-use super::super::{Pair, RunError};
+use super::super::RunError;
 use super::generator::{GeneratorPart, GeneratorRequest, GeneratorResponse};
 use super::machine_record::MachineRecord;
+use crate::job::Job;
 use crate::measure::{GeneratorRecord, generator_names};
 use crate::place::start_on_hosts;
 use crate::safety::Claims;
@@ -53,20 +54,16 @@ struct Generator {
 
 impl Generators {
     /// Starts the requested number of generators.
-    pub(super) fn start(
-        pair: &Pair,
-        placement: &Where,
-        cluster: &dyn Cluster,
-    ) -> Result<Generators, RunError> {
+    pub(super) fn start(job: &Job, placement: &Where, cluster: &dyn Cluster) -> Result<Generators, RunError> {
         let Some(of) = placement.generators else { return Ok(Generators::default()) };
         let Some(invitation) = cluster.invitation() else {
             return Err(RunError::Failed(
                 "can't use several generators: the cluster accepts commands from this process only".into(),
             ));
         };
-        let settings = pair.checked_settings()?;
+        let settings = job.checked_settings()?;
         let question = |generator| {
-            let (protocol, scenario) = (pair.name.clone(), pair.scenario.clone());
+            let (protocol, scenario) = (job.name.clone(), job.plan.clone());
             let share = Share { generator, of };
             let (invitation, settings) = (invitation.clone(), settings.clone());
             let part = GeneratorPart { protocol, invitation, scenario, share, settings };

@@ -5,13 +5,15 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use consensus_bench_data::results::{Metric, ScenarioResult};
-use consensus_bench_data::scenario::{Scenario, StorageConfig};
+use consensus_bench_data::plan::Plan;
+use consensus_bench_data::results::Metric;
+use consensus_bench_data::row::Row;
+use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_data::summary::{HARNESS_CPU, SATURATED_CPU};
 use consensus_bench_load::reference::{REFERENCE, Reference, WORK};
 
-use super::super::{Pair, RunError};
-use crate::pair::Job;
+use super::super::RunError;
+use crate::job::Job;
 use crate::run::block::measure_open;
 
 /// The planted work per command. With less, the generator could not saturate the reference protocol, whose time would
@@ -23,32 +25,33 @@ const WARM_UP: Duration = Duration::from_millis(20);
 const DURATION: Duration = Duration::from_millis(150);
 
 /// Adds the metric if the result has the saturated CPU time of a library without a log.
-pub(super) fn measure(job: &Job, folder: &Path, result: &mut ScenarioResult) -> Result<(), RunError> {
-    let own = &job.pair.scenario;
+pub(super) fn measure(job: &Job, folder: &Path, row: &mut Row) -> Result<(), RunError> {
+    let own = &job.plan;
     if !job.is_in_this_process()
         || own.storage != StorageConfig::Memory
-        || result.metric(SATURATED_CPU).is_none()
+        || row.metric(SATURATED_CPU).is_none()
     {
         return Ok(());
     }
-    let pair = Pair {
+    let job = Job {
         name: REFERENCE.into(),
         protocol: Arc::new(Reference),
-        scenario: Scenario {
+        plan: Plan {
             replicas: 1,
             payload_bytes: own.payload_bytes.min(MAX_PAYLOAD_BYTES),
-            ..Scenario::named("harness")
+            ..Plan::named("harness")
         },
         settings: [(WORK.name.into(), WORK_US)].into(),
-        limits: job.pair.limits,
+        limits: job.limits,
+        may_spin: false,
     };
     let scratch = tempfile::tempdir_in(folder).map_err(|source| RunError::Io {
         what: "folder for logs in",
         path: folder.into(),
         source,
     })?;
-    let measured = measure_open(&pair, 1e6 / WORK_US, WARM_UP, DURATION, scratch.path())?;
+    let measured = measure_open(&job, 1e6 / WORK_US, WARM_UP, DURATION, scratch.path())?;
     let beyond_work = measured.metric("cpu_ns_per_commit").map(|cpu| (cpu.value - 1e3 * WORK_US).max(0.0));
-    result.metrics.extend(beyond_work.map(|ns| Metric::measured(HARNESS_CPU, ns, None, 1)));
+    row.metrics.extend(beyond_work.map(|ns| Metric::measured(HARNESS_CPU, ns, None, 1)));
     Ok(())
 }

@@ -11,12 +11,13 @@ use consensus_bench_load::progress::Progress;
 use consensus_bench_load::workload::Workload;
 use protocol_core::Cluster;
 
-use super::super::{Pair, RunError};
+use super::super::RunError;
 use super::first_commit::await_first_commit;
 use super::stage::Stage;
+use crate::job::Job;
 use crate::safety::Claims;
 
-/// The open loop of a pair, before it starts on the load's thread.
+/// The open loop of a job, before it starts on the load's thread.
 pub struct OpenLoad {
     /// The arrival process.
     pub arrivals: Arrivals,
@@ -30,17 +31,17 @@ pub struct OpenLoad {
 }
 
 impl OpenLoad {
-    /// Creates the load that the pair's scenario and settings describe.
-    pub fn of(pair: &Pair) -> Result<OpenLoad, RunError> {
-        let scenario = &pair.scenario;
+    /// Creates the load that the job's scenario and settings describe.
+    pub fn of(job: &Job) -> Result<OpenLoad, RunError> {
+        let scenario = &job.plan;
         Ok(OpenLoad {
             arrivals: scenario.arrivals,
             progress: Progress::default(),
-            workload: pair.workload()?,
+            workload: job.workload()?,
             timeout: scenario.timeout(),
             max_in_flight: scenario.max_in_flight,
             seed: scenario.seed,
-            start_limit: pair.limits.start,
+            start_limit: job.limits.start,
         })
     }
 

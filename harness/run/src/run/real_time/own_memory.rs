@@ -4,14 +4,16 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use consensus_bench_data::results::{Metric, ScenarioResult};
+use consensus_bench_data::results::Metric;
+use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{Arrivals, Phase, PhaseKind};
 use consensus_bench_data::summary::{MEMORY_COMMANDS, OWN_MEMORY};
 use consensus_bench_load::interrupt;
 
-use super::super::{Pair, RunError};
+use super::super::RunError;
 use super::open::{OpenLoad, check_book};
 use super::stage::Stage;
+use crate::job::Job;
 use crate::resources::HeapCounts;
 
 /// The commands may take this many times as long as the measured phase.
@@ -20,8 +22,8 @@ const MAX_DURATION_FACTOR: f64 = 2.0;
 const MIN_COMMITTED_SHARE: f64 = 0.99;
 
 /// Adds the metric to the result, unless there is no counting allocator or the scenario's rate is too low or too high.
-pub(super) fn measure(pair: &Pair, folder: &Path, result: &mut ScenarioResult) -> Result<(), RunError> {
-    let Some(measured) = pair.scenario.measured_phase().map(|index| &pair.scenario.phases[index]) else {
+pub(super) fn measure(job: &Job, folder: &Path, row: &mut Row) -> Result<(), RunError> {
+    let Some(measured) = job.plan.measured_phase().map(|index| &job.plan.phases[index]) else {
         return Ok(());
     };
     let (rate_per_s, duration_s) = (measured.rate_per_s, MEMORY_COMMANDS as f64 / measured.rate_per_s);
@@ -29,8 +31,8 @@ pub(super) fn measure(pair: &Pair, folder: &Path, result: &mut ScenarioResult) -
     else {
         return Ok(());
     };
-    let stage = Stage::launch(pair, &pair.scenario, folder)?;
-    let mut load = OpenLoad::of(pair)?;
+    let stage = Stage::start(job, &job.plan, folder)?;
+    let mut load = OpenLoad::of(job)?;
     load.arrivals = Arrivals::Constant;
     let load = stage.start_load(move |cluster| {
         let clients = load.start(cluster)?;
@@ -38,7 +40,7 @@ pub(super) fn measure(pair: &Pair, folder: &Path, result: &mut ScenarioResult) -
             .run(0, &Phase { kind: PhaseKind::WarmUp, duration_s, requests: None, rate_per_s, ramp: None });
         Ok(clients.finish())
     })?;
-    let book = load.wait(pair.longest() * 2).map_err(|error| stage.cause_of(error))?;
+    let book = load.wait(job.longest() * 2).map_err(|error| stage.cause_of(error))?;
     if interrupt::requested() {
         return Ok(());
     }
@@ -48,7 +50,7 @@ pub(super) fn measure(pair: &Pair, folder: &Path, result: &mut ScenarioResult) -
     let is_alone = Arc::into_inner(book).is_some();
     let after = HeapCounts::now().filter(|_| is_complete && is_alone);
     let bytes = after.map(|after| after.live_bytes.saturating_sub(before.live_bytes) as f64);
-    result.metrics.extend(bytes.map(|bytes| Metric::measured(OWN_MEMORY, bytes, None, 1)));
-    result.safety.include(safety);
+    row.metrics.extend(bytes.map(|bytes| Metric::measured(OWN_MEMORY, bytes, None, 1)));
+    row.safety.include(safety);
     Ok(())
 }

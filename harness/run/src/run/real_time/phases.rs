@@ -8,11 +8,10 @@ use std::time::{Duration, Instant};
 use consensus_bench_data::files::file_name;
 use consensus_bench_data::findings::bottlenecks;
 use consensus_bench_data::output::note;
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::results::{
-    Metric, Outcome, PhaseResult, ResourceSample, ResourceUse, ScenarioResult,
-};
-use consensus_bench_data::scenario::{Phase, PhaseKind, Scenario};
+use consensus_bench_data::plan::{Plan, Work};
+use consensus_bench_data::results::{Metric, Outcome, PhaseResult, ResourceSample, ResourceUse};
+use consensus_bench_data::row::Row;
+use consensus_bench_data::scenario::{Phase, PhaseKind};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{Book, Pacer, PhaseRecord, Recorder, Turns, drain};
 use consensus_bench_load::progress::Progress;
@@ -20,7 +19,7 @@ use consensus_bench_load::spin::{MAX_SPIN_RATE_PER_S, Spin};
 use hdrhistogram::Histogram;
 use protocol_core::{Cluster, Floors};
 
-use super::super::{Pair, RunError};
+use super::super::RunError;
 use super::generators::Generators;
 use super::ladder::{self, Ladder};
 use super::machine_record::{MachineRecord, outside_stalls};
@@ -30,11 +29,11 @@ use super::stage::Stage;
 use super::{aged_rate, harness_cost, own_memory};
 use crate::histogram_log::{self, LogError};
 use crate::host::HostError;
+use crate::job::Job;
 use crate::measure::{
     GeneratorRecord, conduct_of_phase, derived_metrics, disturbances, disturbances_outside_stalls, interval,
     latency_metrics, metrics_outside_stalls, phase_metrics, read_write_metrics, remove_floor_ratios,
 };
-use crate::pair::Job;
 use crate::place::{is_program, rate_limit_per_s};
 use crate::reading::reads_bypass_log;
 use crate::resources::{Sampler, memory_growth, resource_metrics, within};
@@ -57,77 +56,77 @@ impl PhaseRunner<'_> {
     pub(crate) fn run(
         &self,
         mut turns: Option<Box<dyn Turns + Send>>,
-        result: &mut ScenarioResult,
+        row: &mut Row,
     ) -> Result<(), RunError> {
-        let pair = &self.job.pair;
-        let mut scenario = pair.scenario.clone();
-        let Work::Throughput(mut search) = self.job.work else {
-            report(pair, self.run_on_fresh_cluster(&scenario, turns, None, result)?, self.folder, result)?;
-            let has_numbers = result.safety.violations.is_empty() && !interrupt::requested();
-            if has_numbers && self.job.work == Work::Resources && self.job.is_in_this_process() {
-                own_memory::measure(pair, self.folder, result)?;
+        let job = self.job;
+        let mut scenario = job.plan.clone();
+        let Work::Throughput(mut search) = self.job.plan.work else {
+            report(job, self.run_on_fresh_cluster(&scenario, turns, None, row)?, self.folder, row)?;
+            let has_numbers = row.safety.violations.is_empty() && !interrupt::requested();
+            if has_numbers && self.job.plan.work == Work::Resources && self.job.is_in_this_process() {
+                own_memory::measure(job, self.folder, row)?;
             }
             return Ok(());
         };
-        if let Some(most_per_s) = rate_limit_per_s(&*pair.protocol, &pair.checked_settings()?) {
+        if let Some(most_per_s) = rate_limit_per_s(&*job.protocol, &job.checked_settings()?) {
             ladder::apply_rate_limit(&mut search, &mut scenario.phases, most_per_s);
         }
         // A ramp may end in an overload, which must not be paused, so all phases share one turn.
         turns.iter_mut().for_each(|turns| turns.wait());
-        let mut load = self.run_on_fresh_cluster(&scenario, None, None, result)?;
+        let mut load = self.run_on_fresh_cluster(&scenario, None, None, row)?;
         scenario.phases.retain(|phase| phase.kind == PhaseKind::WarmUp);
         load.ladder = Some(Ladder::new(search, scenario.target, scenario.seed));
         while load.ladder.as_ref().and_then(Ladder::next).is_some()
-            && result.safety.violations.is_empty()
+            && row.safety.violations.is_empty()
             && !interrupt::requested()
         {
-            let probed = self.run_on_fresh_cluster(&scenario, turns, load.ladder.take(), result)?;
+            let probed = self.run_on_fresh_cluster(&scenario, turns, load.ladder.take(), row)?;
             (turns, load.ladder) = (probed.turns, probed.ladder);
         }
         let slow_per_s = load.ladder.as_ref().and_then(Ladder::slow_capacity_per_s);
-        report(pair, load, self.folder, result)?;
+        report(job, load, self.folder, row)?;
         if search.precision > ladder::ROUGH_PRECISION
-            || !result.safety.violations.is_empty()
+            || !row.safety.violations.is_empty()
             || interrupt::requested()
         {
             return Ok(());
         }
         turns.iter_mut().for_each(|turns| turns.wait());
         self.progress.step("ageing a cluster");
-        harness_cost::measure(self.job, self.folder, result)?;
-        aged_rate::measure(self.job, &search, slow_per_s, self.folder, result)
+        harness_cost::measure(self.job, self.folder, row)?;
+        aged_rate::measure(self.job, &search, slow_per_s, self.folder, row)
     }
 
     /// Launches a cluster, runs the phases and then the probes on it, and adds its safety check to the result.
     fn run_on_fresh_cluster(
         &self,
-        scenario: &Scenario,
+        plan: &Plan,
         turns: Option<Box<dyn Turns + Send>>,
         ladder: Option<Ladder>,
-        result: &mut ScenarioResult,
+        row: &mut Row,
     ) -> Result<LoadRecord, RunError> {
-        let Job { pair, placement, .. } = self.job;
-        let stage = Stage::launch(pair, &pair.scenario, self.folder)?;
-        result.fsync = result.fsync.or(stage.fsync());
+        let (job, placement) = (self.job, &self.job.plan.placement);
+        let stage = Stage::start(job, &job.plan, self.folder)?;
+        row.fsync = row.fsync.or(stage.fsync());
         let hosts = stage.hosts();
         // The scheduler of the turns detects a turn that hangs.
-        let limit = if turns.is_some() { Duration::MAX } else { limit(pair) };
+        let limit = if turns.is_some() { Duration::MAX } else { limit(job) };
         // Samples of the run's CPU usage would include the spinning.
-        let spins = self.job.may_spin && self.job.is_in_this_process() && !is_sampled(&self.job.work);
-        let spins = spins && scenario.phases.iter().any(is_low_and_constant);
-        let mut open = OpenLoad::of(pair)?;
+        let spins = self.job.may_spin && self.job.is_in_this_process() && !is_sampled(&self.job.plan.work);
+        let spins = spins && plan.phases.iter().any(is_low_and_constant);
+        let mut open = OpenLoad::of(job)?;
         open.progress = self.progress.clone();
         let inputs = LoadInputs {
-            scenario: scenario.clone(),
+            scenario: plan.clone(),
             cluster_thread: stage.cluster_thread(),
             runtime: stage.runtime().clone(),
             open,
             turns,
-            generators: Generators::start(pair, placement, &**stage.cluster())?,
+            generators: Generators::start(job, placement, &**stage.cluster())?,
             spin: spins.then(|| Spin::beside(stage.runtime())).flatten(),
-            is_sampled: is_sampled(&self.job.work) && ladder.is_none(),
+            is_sampled: is_sampled(&self.job.plan.work) && ladder.is_none(),
             ladder,
-            measures_cpu: !is_program(&*pair.protocol),
+            measures_cpu: !is_program(&*job.protocol),
         };
         let load = stage.start_load(move |cluster| run_load(cluster, inputs))?;
         let mut load = load.wait(limit).map_err(|error| stage.cause_of(error))?;
@@ -142,32 +141,32 @@ impl PhaseRunner<'_> {
         match load.ladder {
             // An interrupted check does not invalidate the checks of earlier clusters.
             Some(_) if !safety.checked && interrupt::requested() => {}
-            Some(_) => result.safety.include(safety),
-            None => result.safety = safety,
+            Some(_) => row.safety.include(safety),
+            None => row.safety = safety,
         }
-        if is_program(&*pair.protocol) && load.ladder.is_none() {
+        if is_program(&*job.protocol) && load.ladder.is_none() {
             load.take_cpu_from_replay(&**stage.cluster());
         }
         load.hosts = hosts;
-        stage.replica_stopped().filter(|_| result.safety.violations.is_empty()).map_or(Ok(load), Err)
+        stage.replica_stopped().filter(|_| row.safety.violations.is_empty()).map_or(Ok(load), Err)
     }
 }
 
 /// Returns the time after which the load counts as hung. A generator that cannot keep up takes up to twice the planned
 /// time.
-pub(crate) fn limit(pair: &Pair) -> Duration {
-    let planned: f64 = pair.scenario.phases.iter().map(|phase| phase.duration_s).sum();
-    let search = match &Work::from(&pair.scenario) {
+pub(crate) fn limit(job: &Job) -> Duration {
+    let planned: f64 = job.plan.phases.iter().map(|phase| phase.duration_s).sum();
+    let search = match &job.plan.work {
         Work::Throughput(search) => {
-            let after_probe_s = (pair.scenario.timeout() + RECOVERY_TIMEOUT).as_secs_f64();
+            let after_probe_s = (job.plan.timeout() + RECOVERY_TIMEOUT).as_secs_f64();
             ladder::longest_s(search, after_probe_s)
         }
         _ => 0.0,
     };
     Duration::from_secs_f64(2.0 * planned + search)
-        + pair.scenario.timeout() * 2
-        + pair.limits.start
-        + pair.limits.grace
+        + job.plan.timeout() * 2
+        + job.limits.start
+        + job.limits.grace
 }
 
 struct LoadRecord {
@@ -222,7 +221,7 @@ struct MeasuredPhase {
 
 /// The inputs of the load's thread.
 struct LoadInputs {
-    scenario: Scenario,
+    scenario: Plan,
     cluster_thread: Option<i32>,
     runtime: tokio::runtime::Handle,
     open: OpenLoad,
@@ -328,15 +327,15 @@ fn is_sampled(work: &Work) -> bool {
     matches!(work, Work::Resources | Work::Throughput(_))
 }
 
-fn report(pair: &Pair, load: LoadRecord, folder: &Path, result: &mut ScenarioResult) -> Result<(), RunError> {
+fn report(job: &Job, load: LoadRecord, folder: &Path, row: &mut Row) -> Result<(), RunError> {
     if interrupt::requested() {
-        result.outcome = Outcome::Interrupted;
+        row.outcome = Outcome::Interrupted;
     }
-    if !result.safety.violations.is_empty() {
+    if !row.safety.violations.is_empty() {
         return Ok(());
     }
-    let scenario = &pair.scenario;
-    let floors = (pair.protocol.descriptor().floors)(scenario.replicas);
+    let scenario = &job.plan;
+    let floors = (job.protocol.descriptor().floors)(scenario.replicas);
     let measured = scenario.measured_phase();
     for (index, MeasuredPhase { kind, record, machine, generators, reads, spun_ns }) in
         load.phases.iter().enumerate()
@@ -348,44 +347,44 @@ fn report(pair: &Pair, load: LoadRecord, folder: &Path, result: &mut ScenarioRes
                 metrics_outside_stalls(&phase.metrics, outside_stalls, delays, *periods, scenario.seed);
             phase.metrics.extend(outside);
         }
-        if reads_bypass_log(&pair.protocol.descriptor(), &pair.checked_settings()?) {
+        if reads_bypass_log(&job.protocol.descriptor(), &job.checked_settings()?) {
             remove_floor_ratios(&mut phase.metrics);
         }
-        let name = format!("{}.{}.{index}-{}", scenario.name, result.protocol, kind.name());
+        let name = format!("{}.{}.{index}-{}", scenario.name, row.protocol, kind.name());
         match write_histograms(folder, &name, record, delays, generators) {
             Ok(histograms) => phase.histograms = histograms,
             // Keep the measurements even if their histogram file cannot be written.
-            Err(error) => note!("{}: {error}", pair.id()),
+            Err(error) => note!("{}: {error}", job.id()),
         }
-        result.phases.push(phase);
+        row.phases.push(phase);
         if Some(index) == measured {
-            let metrics = result.phases[index].metrics.clone();
-            result.disturbed = match machine {
+            let metrics = row.phases[index].metrics.clone();
+            row.disturbed = match machine {
                 Some(_) => disturbances_outside_stalls(record, &metrics),
                 None => disturbances(&metrics),
             };
-            result.metrics.extend(metrics);
-            result.metrics.extend(latency_metrics(record, scenario.seed));
+            row.metrics.extend(metrics);
+            row.metrics.extend(latency_metrics(record, scenario.seed));
             // Each generator knows only its own reads.
             if generators.is_empty() {
-                result.metrics.extend(read_write_metrics(record, reads, scenario.seed));
+                row.metrics.extend(read_write_metrics(record, reads, scenario.seed));
             }
-            result.metrics.extend(generators.iter().flat_map(|one| one.metrics(scenario.seed)));
-            result.metrics.extend(load.metrics.clone());
+            row.metrics.extend(generators.iter().flat_map(|one| one.metrics(scenario.seed)));
+            row.metrics.extend(load.metrics.clone());
             let sent = record.lateness.len();
             let spun = spun_ns.map(|ns| ns as f64 / sent.max(1) as f64);
-            result.metrics.extend(spun.map(|ns| Metric::measured("spin_cpu_ns_per_request", ns, None, sent)));
-            result.conduct = conduct_of_phase(record, scenario, &floors, pair.timing());
-            result.resources = resource_use(scenario, record, &load.samples, &mut result.metrics);
+            row.metrics.extend(spun.map(|ns| Metric::measured("spin_cpu_ns_per_request", ns, None, sent)));
+            row.conduct = conduct_of_phase(record, scenario, &floors, job.timing());
+            row.resources = resource_use(scenario, record, &load.samples, &mut row.metrics);
         }
     }
     match &load.ladder {
-        Some(ladder) => ladder.report(scenario, result),
-        None => derived_metrics(scenario, None, result),
+        Some(ladder) => ladder.report(scenario, row),
+        None => derived_metrics(scenario, None, row),
     }
-    result.metrics.extend(load.hosts);
-    let found = bottlenecks(result, Some(&pair.protocol.descriptor()));
-    if let Some(resources) = &mut result.resources {
+    row.metrics.extend(load.hosts);
+    let found = bottlenecks(row, Some(&job.protocol.descriptor()));
+    if let Some(resources) = &mut row.resources {
         resources.bottlenecks = found;
     }
     Ok(())
@@ -409,7 +408,7 @@ fn write_histograms(
 
 /// Adds the phase's resource metrics and returns its samples, or returns `None` if it was not sampled.
 fn resource_use(
-    scenario: &Scenario,
+    plan: &Plan,
     record: &PhaseRecord,
     samples: &[ResourceSample],
     metrics: &mut Vec<Metric>,
@@ -420,7 +419,7 @@ fn resource_use(
     if samples.is_empty() {
         return None;
     }
-    metrics.extend(resource_metrics(samples, scenario.seed));
+    metrics.extend(resource_metrics(samples, plan.seed));
     Some(ResourceUse {
         samples: samples.to_vec(),
         memory_growth_of: memory_growth(samples).map(|growth| growth.of),
@@ -428,13 +427,13 @@ fn resource_use(
     })
 }
 
-fn phase_result(kind: PhaseKind, record: &PhaseRecord, floors: Floors, scenario: &Scenario) -> PhaseResult {
+fn phase_result(kind: PhaseKind, record: &PhaseRecord, floors: Floors, plan: &Plan) -> PhaseResult {
     let start_ns = record.intervals.first().map_or(0, |first| first.start_ns);
     PhaseResult {
         phase: kind,
         duration_s: record.intervals.iter().map(|block| block.duration_ns as f64 / 1e9).sum(),
         intervals: record.intervals.iter().map(|block| interval(block, start_ns)).collect(),
-        metrics: phase_metrics(record, floors, scenario.seed),
+        metrics: phase_metrics(record, floors, plan.seed),
         histograms: BTreeMap::new(),
     }
 }

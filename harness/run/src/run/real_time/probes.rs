@@ -3,7 +3,8 @@
 
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::scenario::{Arrivals, Phase, PhaseKind, Ramp, Scenario};
+use consensus_bench_data::plan::Plan;
+use consensus_bench_data::scenario::{Arrivals, Phase, PhaseKind, Ramp};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{OpenLoop, Pacer, Recorder, Schedule, Turns, drain};
 use consensus_bench_load::machine::fixed_computation_ns;
@@ -30,7 +31,7 @@ const MAX_SEEDS: u64 = 1_000;
 /// The context for probing one cluster.
 pub(super) struct ProbeRunner<'a> {
     pub(super) pacer: &'a Pacer,
-    pub(super) scenario: &'a Scenario,
+    pub(super) scenario: &'a Plan,
     pub(super) generators: &'a mut Generators,
     /// The turns, if several protocols are interleaved. Each probe is one turn.
     pub(super) turns: Option<&'a mut (dyn Turns + Send)>,
@@ -154,8 +155,8 @@ pub(super) fn seed_with_exact_count(arrivals: Arrivals, step: PlannedProbe, seed
 /// Waits, up to a limit, until a request is answered within the latency target again. Some systems keep working on
 /// abandoned requests. The safety check would have to wait for that work, and an external cluster is reused by the next
 /// probe.
-fn await_recovery(pacer: &Pacer, load: &OpenLoop<'_>, scenario: &Scenario) {
-    let (deadline, in_time) = (Instant::now() + RECOVERY_TIMEOUT, scenario.target.response_p99_ms / 1e3);
+fn await_recovery(pacer: &Pacer, load: &OpenLoop<'_>, plan: &Plan) {
+    let (deadline, in_time) = (Instant::now() + RECOVERY_TIMEOUT, plan.target.response_p99_ms / 1e3);
     while Instant::now() < deadline && !interrupt::requested() {
         let (asked, left) = (Instant::now(), deadline.saturating_duration_since(Instant::now()));
         let answered = await_first_commit(pacer, load.cluster, load.book, load.payload, left);

@@ -8,16 +8,18 @@ use std::time::Duration;
 
 use consensus_bench_data::machine::calibrate_fsync;
 use consensus_bench_data::metric::{Key, Part};
+use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::{FsyncCalibration, Metric, Safety};
-use consensus_bench_data::scenario::{Scenario, StorageConfig};
+use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::workload::Workload;
 use protocol_core::{AppliedLog, Cluster, Fault, FaultError, LaunchError, Observation, ReplicaId, Span};
 use tempfile::TempDir;
 use tokio::runtime::Handle;
 
-use super::super::{Limits, Pair, RunError};
+use super::super::{Limits, RunError};
 use crate::host::{Host, HostError};
+use crate::job::Job;
 use crate::place::is_server;
 use crate::safety::{
     Claims, SettleOutcome, check, check_unless_behind, conflicts, describe_wrong_payload, settle, stopped,
@@ -40,20 +42,19 @@ pub struct Stage {
 }
 
 impl Stage {
-    /// Launches the pair's protocol for a scenario, which may differ from the pair's own in size.
+    /// Launches the job's protocol for a scenario, which may differ from the job's own in size.
     /// Logs are kept in a new folder below `folder`.
-    pub fn launch(pair: &Pair, scenario: &Scenario, folder: &Path) -> Result<Stage, RunError> {
+    pub(crate) fn start(job: &Job, plan: &Plan, folder: &Path) -> Result<Stage, RunError> {
         let logs = tempfile::tempdir_in(folder).map_err(io("folder for logs in", folder))?;
-        let fsync = match scenario.storage {
+        let fsync = match plan.storage {
             StorageConfig::Memory => None,
             StorageConfig::Wal => Some(calibrate_fsync(logs.path()).map_err(io("fsync in", logs.path()))?),
         };
-        let spec = pair.launch_spec(scenario, logs.path())?;
-        let host = Host::launch(pair.protocol.clone(), spec, pair.limits.start)?;
-        let workload =
-            Workload::of(&pair.protocol.descriptor(), &pair.checked_settings()?, scenario.payload_bytes);
-        let is_server = is_server(&*pair.protocol);
-        Ok(Stage { host, limits: pair.limits, is_server, workload, fsync, _logs: logs })
+        let spec = job.launch_spec(plan, logs.path())?;
+        let host = Host::launch(job.protocol.clone(), spec, job.limits.start)?;
+        let workload = Workload::of(&job.protocol.descriptor(), &job.checked_settings()?, plan.payload_bytes);
+        let is_server = is_server(&*job.protocol);
+        Ok(Stage { host, limits: job.limits, is_server, workload, fsync, _logs: logs })
     }
 
     /// Returns the cluster, for calls that do not block.

@@ -5,15 +5,17 @@ use std::path::Path;
 use std::time::Duration;
 
 use consensus_bench_data::analysis::{Rounds, scalability};
-use consensus_bench_data::results::{Outcome, ScenarioResult};
-use consensus_bench_data::scenario::{Scenario, StorageConfig, Sweep};
+use consensus_bench_data::plan::Plan;
+use consensus_bench_data::results::Outcome;
+use consensus_bench_data::row::Row;
+use consensus_bench_data::scenario::{StorageConfig, Sweep};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use protocol_core::check_size;
 
 use super::super::RunError;
 use super::closed::ClosedStage;
-use crate::pair::Job;
+use crate::job::Job;
 use crate::place::is_server;
 use crate::run::block::{BlockShape, MeasuredRound, launch_serving, measure_closed};
 use crate::run::core_use::CoreUse;
@@ -32,22 +34,20 @@ pub(crate) fn run(
     sweep: &Sweep,
     folder: &Path,
     progress: &Progress,
-    result: &mut ScenarioResult,
+    row: &mut Row,
 ) -> Result<(), RunError> {
-    let pair = &job.pair;
-    sweep.replicas.iter().try_for_each(|&replicas| check_size(&pair.protocol.descriptor(), replicas))?;
+    sweep.replicas.iter().try_for_each(|&replicas| check_size(&job.protocol.descriptor(), replicas))?;
     // Over slow links or with a log, the warm-up round takes longer than the measured rounds.
-    let is_in_memory =
-        pair.scenario.network.delay_ms == 0.0 && pair.scenario.storage == StorageConfig::Memory;
-    let is_quick = is_in_memory && job.placement.place.is_none() && !is_server(&*pair.protocol);
+    let is_in_memory = job.plan.network.delay_ms == 0.0 && job.plan.storage == StorageConfig::Memory;
+    let is_quick = is_in_memory && job.plan.placement.place.is_none() && !is_server(&*job.protocol);
     let passes = if is_quick { PASSES.min(sweep.rounds) } else { 1 };
     let (mut measured, mut shapes, mut waited) = (Vec::new(), BTreeMap::new(), Vec::new());
     for pass in 0..passes {
         let rounds = (sweep.rounds + pass) / passes;
         for &replicas in sweep.replicas.iter().take_while(|_| !interrupt::requested()) {
-            let scenario = Scenario { replicas, ..pair.scenario.clone() };
-            let closed = launch_serving(pair, &scenario, folder)?;
-            result.fsync = closed.stage().fsync();
+            let scenario = Plan { replicas, ..job.plan.clone() };
+            let closed = launch_serving(job, &scenario, folder)?;
+            row.fsync = closed.stage().fsync();
             let before = CoreUse::of(&**closed.stage().cluster());
             for &clients in sweep.clients.iter().take_while(|_| !interrupt::requested()) {
                 progress.step(&format!("{replicas} replicas, {clients} clients"));
@@ -60,20 +60,20 @@ pub(crate) fn run(
                 measured.push(Rounds { replicas, clients, rounds_per_s });
             }
             waited.push(CoreUse::of(&**closed.stage().cluster()).share_waited_since(&before));
-            result.safety.include(closed.check()?);
+            row.safety.include(closed.check()?);
             if let Some(stopped) = closed.stage().replica_stopped() {
                 return Err(stopped);
             }
         }
     }
     if interrupt::requested() {
-        result.outcome = Outcome::Interrupted;
+        row.outcome = Outcome::Interrupted;
     }
-    if result.safety.violations.is_empty() {
-        let (found, metrics) = scalability(&measured, pair.scenario.seed);
-        result.scalability = Some(found);
-        result.metrics = metrics;
-        result.disturbed.extend(CoreUse::disturbance(&waited, &pair.scenario));
+    if row.safety.violations.is_empty() {
+        let (found, metrics) = scalability(&measured, job.plan.seed);
+        row.scalability = Some(found);
+        row.metrics = metrics;
+        row.disturbed.extend(CoreUse::disturbance(&waited, &job.plan));
     }
     Ok(())
 }

@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use consensus_bench_data::output::printable;
-use consensus_bench_data::results::{
-    ExactCell, ExactResult, Metric, Outcome, Places, Safety, ScenarioResult,
-};
+use consensus_bench_data::results::{ExactCell, ExactResult, Metric, Outcome, Places, Safety};
+use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::ExactPlan;
 use consensus_bench_data::topology;
 use consensus_bench_load::interrupt;
@@ -13,13 +12,14 @@ use consensus_bench_load::progress::Progress;
 use protocol_core::simulation::CardBytes;
 use protocol_core::{ClientRule, CommandId, Fault, Observation, Order, SimulationSpec, Time};
 
-use super::super::{Pair, RunError};
+use super::super::RunError;
 use super::clients::VirtualClients;
 use super::exact_open;
 use super::flushes::flushes_in_sequence;
 use super::reads::measure_read_costs;
 use super::simulated::{NEVER, spec, uniform_delay};
 use crate::costs::CostModel;
+use crate::job::Job;
 use crate::measure::{
     Dissemination, ExactRecord, Latencies, LinkTimes, Looks, closed_loop_metrics, conduct,
     dissemination_metrics, exact_metrics, growth_fits, growth_metrics, message_variant_metrics,
@@ -39,38 +39,33 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
 const CATCH_UP_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Measures every combination of the plan.
-pub(crate) fn run(
-    pair: &Pair,
-    plan: &ExactPlan,
-    progress: &Progress,
-    result: &mut ScenarioResult,
-) -> Result<(), RunError> {
+pub(crate) fn run(job: &Job, plan: &ExactPlan, progress: &Progress, row: &mut Row) -> Result<(), RunError> {
     let mut found = ExactResult::default();
-    let model = CostModel::of_pair(pair, plan)?;
+    let model = CostModel::of_pair(job, plan)?;
     for topology in &plan.topologies {
         for &replicas in &plan.replicas {
             for &clients in &plan.clients {
                 if interrupt::requested() {
-                    result.outcome = Outcome::Interrupted;
+                    row.outcome = Outcome::Interrupted;
                     break;
                 }
                 progress.step(&format!("{}, {replicas} replicas, {clients} clients", printable(topology)));
-                let combination = Combination { pair, plan, model, topology, replicas, clients };
+                let combination = Combination { job, plan, model, topology, replicas, clients };
                 let (cell, safety, events) = combination.count()?;
                 found.events += events;
                 found.cells.push(cell);
-                result.safety.include(safety);
+                row.safety.include(safety);
             }
         }
     }
     let spec =
-        |topology: &str, replicas| Combination { pair, plan, model, topology, replicas, clients: 0 }.spec();
-    exact_open::run(pair, plan, progress, spec, (&mut found, result))?;
+        |topology: &str, replicas| Combination { job, plan, model, topology, replicas, clients: 0 }.spec();
+    exact_open::run(job, plan, progress, spec, (&mut found, row))?;
     if plan.costs.is_calibrated() {
         exact_open::mark_as_wall_clock(&mut found.cells);
     }
-    if result.safety.violations.is_empty() {
-        found.growth = growth_fits(&found.cells, pair.protocol.descriptor().floors);
+    if row.safety.violations.is_empty() {
+        found.growth = growth_fits(&found.cells, job.protocol.descriptor().floors);
         let places = Places::of_topologies(plan.topologies.iter().map(|reference| {
             // An unreadable topology has already caused a failure above.
             let name =
@@ -79,16 +74,16 @@ pub(crate) fn run(
         }));
         let growth = growth_metrics(&found.growth).zip(&found.growth);
         let growth = growth.map(|(metric, fit)| Metric { name: fit.listed_name(&places), ..metric });
-        result.metrics = found.cells.iter().flat_map(|cell| cell.listed(&places)).chain(growth).collect();
-        result.exact = Some(found);
+        row.metrics = found.cells.iter().flat_map(|cell| cell.listed(&places)).chain(growth).collect();
+        row.exact = Some(found);
     }
     Ok(())
 }
 
 /// Measures the messages that an idle cluster sends, which is the cost of each of many groups.
-fn idle_messages(pair: &Pair, spec: &SimulationSpec) -> Result<Metric, RunError> {
+fn idle_messages(job: &Job, spec: &SimulationSpec) -> Result<Metric, RunError> {
     const SECONDS: u64 = 3;
-    let mut simulation = super::stoppable::simulate(&*pair.protocol, spec)?;
+    let mut simulation = super::stoppable::simulate(&*job.protocol, spec)?;
     let [before, after] = [SECONDS, 2 * SECONDS].map(|seconds| {
         simulation.run_until(Time(0) + Duration::from_secs(seconds));
         simulation.observe().total().traffic.iter().map(|traffic| traffic.messages).sum::<u64>()
@@ -108,7 +103,7 @@ fn busiest_cards(before: &[CardBytes], after: &[CardBytes], commits: u64) -> Vec
 }
 
 struct Combination<'a> {
-    pair: &'a Pair,
+    job: &'a Job,
     plan: &'a ExactPlan,
     model: CostModel,
     topology: &'a str,
@@ -119,19 +114,19 @@ struct Combination<'a> {
 impl Combination<'_> {
     fn spec(&self) -> Result<SimulationSpec, RunError> {
         let CostModel { costs, cores, .. } = self.model;
-        let spec = spec(self.pair, self.topology, self.replicas, self.pair.scenario.seed)?;
+        let spec = spec(self.job, self.topology, self.replicas, self.job.plan.seed)?;
         Ok(SimulationSpec { costs, cores, ..spec })
     }
 
     fn count(&self) -> Result<(ExactCell, Safety, u64), RunError> {
         let spec = self.spec()?;
-        let descriptor = self.pair.protocol.descriptor();
+        let descriptor = self.job.protocol.descriptor();
         // Gossip may miss a replica, and then no answer would ever come.
         let spreads = descriptor.order == Order::Set;
         // A protocol that tolerates no crash cannot recover.
         let recovers = self.plan.recovery && (descriptor.tolerates)(self.replicas, &spec.settings) > 0;
         let mut run = VirtualClosedLoop {
-            clients: VirtualClients::start(&*self.pair.protocol, &spec, self.pair.scenario.payload_bytes)?,
+            clients: VirtualClients::start(&*self.job.protocol, &spec, self.job.plan.payload_bytes)?,
             timeout: spreads.then_some(SPREAD_TIMEOUT),
             spreading: Dissemination::default(),
             looks: None,
@@ -186,11 +181,11 @@ impl Combination<'_> {
             metrics.extend(message_variant_metrics(&variants, &record, &metrics));
         }
         if let Some(one_way_ns) = uniform_delay(&spec).filter(|_| self.clients == 1 && is_smallest) {
-            metrics.push(idle_messages(self.pair, &spec)?);
-            metrics.extend(measure_read_costs(self.pair, &spec, one_way_ns, &mut safety)?);
+            metrics.push(idle_messages(self.job, &spec)?);
+            metrics.extend(measure_read_costs(self.job, &spec, one_way_ns, &mut safety)?);
             // On slower links, message delays would hide the flushes.
             if self.topology == "lan" {
-                metrics.extend(flushes_in_sequence(self.pair, &spec, &mut safety)?);
+                metrics.extend(flushes_in_sequence(self.job, &spec, &mut safety)?);
             }
         }
         let cell = ExactCell {

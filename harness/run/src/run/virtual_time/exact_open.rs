@@ -1,25 +1,27 @@
 //! Open loops in virtual time at every offered rate of an exact plan, each on its own cluster.
 
 use consensus_bench_data::output::printable;
-use consensus_bench_data::results::{Class, ExactCell, ExactResult, Outcome, ScenarioResult};
+use consensus_bench_data::results::{Class, ExactCell, ExactResult, Outcome};
+use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::ExactPlan;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use protocol_core::{Order, SimulationSpec};
 
-use super::super::{Pair, RunError};
+use super::super::RunError;
 use super::cluster::{VirtualCluster, VirtualOpenLoop};
+use crate::job::Job;
 use crate::measure::{ExactRecord, LinkTimes, conduct, exact_metrics, remove_floor_ratios};
 use crate::reading::reads_bypass_log;
 
 /// Adds a cell for each topology, size and rate to the results of the closed loops. `spec` returns the cluster for a
 /// topology and a size.
 pub(crate) fn run(
-    pair: &Pair,
+    job: &Job,
     plan: &ExactPlan,
     progress: &Progress,
     spec: impl Fn(&str, usize) -> Result<SimulationSpec, RunError>,
-    (found, result): (&mut ExactResult, &mut ScenarioResult),
+    (found, result): (&mut ExactResult, &mut Row),
 ) -> Result<(), RunError> {
     for topology in &plan.topologies {
         for &replicas in &plan.replicas {
@@ -31,21 +33,21 @@ pub(crate) fn run(
                 progress
                     .step(&format!("{}, {replicas} replicas, {rate_per_s} requests/s", printable(topology)));
                 let spec = spec(topology, replicas)?;
-                let mut cluster = VirtualCluster::start(&*pair.protocol, &spec, pair.scenario.payload_bytes)?;
+                let mut cluster = VirtualCluster::start(&*job.protocol, &spec, job.plan.payload_bytes)?;
                 // Gossip may miss a replica, and then a closed loop would wait forever.
-                if pair.protocol.descriptor().order != Order::Set {
+                if job.protocol.descriptor().order != Order::Set {
                     cluster.closed(1, plan.warm_up_commits.max(1))?;
                 }
                 let before = cluster.observe();
                 let record = cluster.open(&VirtualOpenLoop {
-                    arrivals: pair.scenario.arrivals,
+                    arrivals: job.plan.arrivals,
                     rate_per_s,
                     duration_s: plan.commits as f64 / rate_per_s,
-                    timeout: pair.scenario.timeout(),
-                    seed: pair.scenario.seed,
+                    timeout: job.plan.timeout(),
+                    seed: job.plan.seed,
                     lateness: None,
                 });
-                let floors = (pair.protocol.descriptor().floors)(replicas);
+                let floors = (job.protocol.descriptor().floors)(replicas);
                 let after = cluster.observe();
                 let links = LinkTimes::of_spec(&spec, &floors, after.leader);
                 let mut metrics = exact_metrics(&ExactRecord {
@@ -58,7 +60,7 @@ pub(crate) fn run(
                     floors,
                     one_way_ns: None,
                 });
-                if reads_bypass_log(&pair.protocol.descriptor(), &spec.settings) {
+                if reads_bypass_log(&job.protocol.descriptor(), &spec.settings) {
                     remove_floor_ratios(&mut metrics);
                 }
                 // Count only commands acknowledged before the load's end, whereas a closed loop counts all its commits.

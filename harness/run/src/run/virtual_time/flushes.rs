@@ -8,9 +8,10 @@ use consensus_bench_data::summary::FLUSHES;
 use consensus_bench_stats::nearest_rank;
 use protocol_core::{Costs, LaunchError, SimulationSpec};
 
-use super::super::{Pair, RunError};
+use super::super::RunError;
 use super::clients::VirtualClients;
 use super::simulated::spec;
+use crate::job::Job;
 use crate::run::block::require_safe;
 
 /// The two flush times to compare. Both exceed a round trip on a local network, so that no message hides a flush.
@@ -20,17 +21,16 @@ const COMMANDS: usize = 40;
 const WRITE_INTERVAL: Duration = Duration::from_millis(37);
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Returns the number of sequential flushes in the pair's cluster on a local network, and checks its safety.
-pub fn count_flushes(pair: &Pair) -> Result<Option<f64>, RunError> {
-    let (spec, mut safety) =
-        (spec(pair, "lan", pair.scenario.replicas, pair.scenario.seed)?, Safety::default());
-    let counted = flushes_in_sequence(pair, &spec, &mut safety)?;
+/// Returns the number of sequential flushes in the job's cluster on a local network, and checks its safety.
+pub fn count_flushes(job: &Job) -> Result<Option<f64>, RunError> {
+    let (spec, mut safety) = (spec(job, "lan", job.plan.replicas, job.plan.seed)?, Safety::default());
+    let counted = flushes_in_sequence(job, &spec, &mut safety)?;
     require_safe(&safety).map(|()| counted.map(|metric| metric.value))
 }
 
 /// Returns the metric, or `None` if the protocol keeps no log in virtual time.
 pub(super) fn flushes_in_sequence(
-    pair: &Pair,
+    job: &Job,
     spec: &SimulationSpec,
     safety: &mut Safety,
 ) -> Result<Option<Metric>, RunError> {
@@ -38,7 +38,7 @@ pub(super) fn flushes_in_sequence(
     for flush_ms in FLUSH_MS {
         let costs = Costs { fsync_ns: flush_ms as f64 * 1e6, ..Costs::default() };
         let spec = SimulationSpec { durable: true, costs, cores: None, ..spec.clone() };
-        let mut clients = match VirtualClients::start(&*pair.protocol, &spec, pair.scenario.payload_bytes) {
+        let mut clients = match VirtualClients::start(&*job.protocol, &spec, job.plan.payload_bytes) {
             Err(LaunchError::NotSimulated { .. }) => return Ok(None),
             clients => clients?,
         };

@@ -6,10 +6,11 @@ use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::{Metric, Safety};
 use protocol_core::{Change, Fault, MessageKind, ReplicaId, Settings, SimulationSpec, Time};
 
-use super::super::{Pair, RunError};
+use super::super::RunError;
 use super::clients::VirtualClients;
 use super::simulated::NEVER;
 use crate::control::can_move_leader;
+use crate::job::Job;
 use crate::measure::Latencies;
 use crate::reading::{Reading, read_modes};
 
@@ -24,14 +25,14 @@ const MAX_REQUESTS: usize = 2_000;
 
 /// Measures the messages, delays and allocations of sequential reads, and checks their results.
 pub(super) fn measure_read_costs(
-    pair: &Pair,
+    job: &Job,
     spec: &SimulationSpec,
     one_way_ns: u64,
     safety: &mut Safety,
 ) -> Result<Vec<Metric>, RunError> {
     let mut metrics = Vec::new();
-    for way in read_modes(&pair.protocol.descriptor()) {
-        let counted = measure_reads(pair, spec, &way)?;
+    for way in read_modes(&job.protocol.descriptor()) {
+        let counted = measure_reads(job, spec, &way)?;
         let rounds = counted.latency_ns / one_way_ns as f64;
         let costs = [("messages_per_read", counted.messages), ("rounds_per_read", rounds)];
         let allocations = counted.allocations.map(|allocations| ("allocations_per_read", allocations));
@@ -43,11 +44,11 @@ pub(super) fn measure_read_costs(
         );
         safety.include(counted.safety);
     }
-    let descriptor = pair.protocol.descriptor();
+    let descriptor = job.protocol.descriptor();
     let can_hand_over =
-        can_move_leader(&*pair.protocol) && (descriptor.tolerates)(spec.replicas, &spec.settings) > 0;
+        can_move_leader(&*job.protocol) && (descriptor.tolerates)(spec.replicas, &spec.settings) > 0;
     if let Some(way) = read_modes(&descriptor).first().filter(|_| can_hand_over) {
-        let mut clients = warm_clients(pair, spec, way)?;
+        let mut clients = warm_clients(job, spec, way)?;
         metrics.extend(
             measure_failed_hand_over(&mut clients)?.map(|ns| Metric::exact("failed_hand_over_ns", ns as f64)),
         );
@@ -91,12 +92,12 @@ struct ReadCosts {
 }
 
 /// Starts and warms up a cluster in this read mode.
-fn warm_clients(pair: &Pair, spec: &SimulationSpec, way: &Reading) -> Result<VirtualClients, RunError> {
+fn warm_clients(job: &Job, spec: &SimulationSpec, way: &Reading) -> Result<VirtualClients, RunError> {
     let mut values = spec.settings.values().clone();
     values.extend(way.with_reads(READ_PERCENT));
-    let settings = Settings::checked(values, &pair.protocol.descriptor())?;
+    let settings = Settings::checked(values, &job.protocol.descriptor())?;
     let spec = SimulationSpec { settings, ..spec.clone() };
-    let mut clients = VirtualClients::start(&*pair.protocol, &spec, pair.scenario.payload_bytes)?;
+    let mut clients = VirtualClients::start(&*job.protocol, &spec, job.plan.payload_bytes)?;
     for _ in 0..WARM_UP_REQUESTS {
         clients.send(clients.now(), NEVER);
         clients.wait()?;
@@ -104,8 +105,8 @@ fn warm_clients(pair: &Pair, spec: &SimulationSpec, way: &Reading) -> Result<Vir
     Ok(clients)
 }
 
-fn measure_reads(pair: &Pair, spec: &SimulationSpec, way: &Reading) -> Result<ReadCosts, RunError> {
-    let mut clients = warm_clients(pair, spec, way)?;
+fn measure_reads(job: &Job, spec: &SimulationSpec, way: &Reading) -> Result<ReadCosts, RunError> {
+    let mut clients = warm_clients(job, spec, way)?;
     let sent = |clients: &VirtualClients| {
         let total = clients.simulation.observe().total();
         MessageKind::ALL.map(|kind| total.of(kind).messages).iter().sum::<u64>()

@@ -5,14 +5,15 @@ use std::path::Path;
 use super::*;
 use consensus_bench_data::files;
 use consensus_bench_data::findings::{Facts, NOT_SERVED, by_arithmetic};
-use consensus_bench_data::plan::Plans;
+use consensus_bench_data::plan::{Plans, Work};
 use consensus_bench_data::results::{
     Better, Cell, CellLoad, Change, Class, ClusterConduct, Evidence, ExactCell, ExactResult, FaultResult,
     Metric, Resource, Severity, TimingUsed,
 };
-use consensus_bench_data::scenario::{ExactPlan, Measure, TimingConfig};
+use consensus_bench_data::row::Run;
+use consensus_bench_data::scenario::{ExactPlan, TimingConfig};
 
-fn sample() -> RunResults {
+fn sample() -> Run {
     files::parse_results(Path::new("sample"), files::SAMPLE).unwrap()
 }
 
@@ -29,14 +30,14 @@ fn metric(name: &str, value: f64) -> Metric {
     }
 }
 
-fn advice_on(results: &RunResults) -> Advice {
-    advise(results, |_| None, &Background::default())
+fn advice_on(run: &Run) -> Advice {
+    advise(&run.rows, |_| None, &Background::default())
 }
 
-fn with_metric(name: &str, value: f64) -> RunResults {
+fn with_metric(name: &str, value: f64) -> Run {
     let mut results = sample();
-    results.results.truncate(1);
-    let metrics = &mut results.results[0].metrics;
+    results.rows.truncate(1);
+    let metrics = &mut results.rows[0].metrics;
     metrics.retain(|metric| metric.name != name);
     metrics.push(metric(name, value));
     results
@@ -53,7 +54,7 @@ fn a_stored_run_is_healthy() {
 fn a_disturbed_run_and_an_unsafe_one_get_a_reason_and_no_advice() {
     let mut results = with_metric("messages_per_commit_over_floor", 9.0);
     assert_eq!(advice_on(&results).recommendations.len(), 1);
-    results.results[0].disturbed = vec!["threads waited".into()];
+    results.rows[0].disturbed = vec!["threads waited".into()];
     let advice = advice_on(&results);
     assert_eq!((advice.recommendations.len(), advice.symptoms.len()), (0, 0));
     assert_eq!(advice.withheld[0].reason, "it was disturbed: threads waited");
@@ -62,7 +63,7 @@ fn a_disturbed_run_and_an_unsafe_one_get_a_reason_and_no_advice() {
         (Outcome::Interrupted, "it was interrupted"),
         (Outcome::Failed { reason: "a replica stopped".into() }, "it failed: a replica stopped"),
     ] {
-        results.results[0].outcome = outcome;
+        results.rows[0].outcome = outcome;
         let advice = advice_on(&results);
         assert_eq!(advice.recommendations, []);
         assert_eq!(advice.withheld[0].reason, reason);
@@ -72,8 +73,8 @@ fn a_disturbed_run_and_an_unsafe_one_get_a_reason_and_no_advice() {
 #[test]
 fn late_generator_suppresses_all_other_advice() {
     let mut results = with_metric("achieved_over_offered", 0.5);
-    results.results[0].metrics.push(metric("messages_per_commit_over_floor", 9.0));
-    results.results[0].disturbed = vec!["the generator reached 50.0 % of the offered load".into()];
+    results.rows[0].metrics.push(metric("messages_per_commit_over_floor", 9.0));
+    results.rows[0].disturbed = vec!["the generator reached 50.0 % of the offered load".into()];
     let advice = advice_on(&results);
     let rules: Vec<&str> = advice.recommendations.iter().map(|one| one.rule.as_str()).collect();
     assert_eq!(rules, [GENERATOR_LIMITED]);
@@ -82,25 +83,25 @@ fn late_generator_suppresses_all_other_advice() {
 
 #[test]
 fn exhausted_cpu_quota_is_reported_instead_of_run_delay() {
-    let mut results = with_metric("throttled_share", 0.4);
-    results.results[0].metrics.push(metric("run_delay_ratio", 0.5));
-    let seen = |results: &RunResults| {
-        let symptoms = advice_on(results).symptoms.into_iter();
+    let mut run = with_metric("throttled_share", 0.4);
+    run.rows[0].metrics.push(metric("run_delay_ratio", 0.5));
+    let seen = |run: &Run| {
+        let symptoms = advice_on(run).symptoms.into_iter();
         symptoms.map(|one| (one.bottleneck.resource, one.bottleneck.evidence)).collect::<Vec<_>>()
     };
     let reason = "the CPU quota was used up in 40 % of its periods, and all threads waited for the next one";
-    assert_eq!(seen(&results), [(Resource::Cpu, reason.to_string())]);
-    results.results[0].disturbed = vec!["the generator reached 50.0 % of the offered load".into()];
-    assert_eq!(seen(&results), [(Resource::Cpu, reason.to_string())]);
+    assert_eq!(seen(&run), [(Resource::Cpu, reason.to_string())]);
+    run.rows[0].disturbed = vec!["the generator reached 50.0 % of the offered load".into()];
+    assert_eq!(seen(&run), [(Resource::Cpu, reason.to_string())]);
 }
 
 #[test]
 fn timeout_below_entry_transfer_time_explains_a_disturbed_run() {
     let mut results = with_metric("achieved_over_offered", 0.5);
-    let result = &mut results.results[0];
+    let result = &mut results.rows[0];
     result.disturbed = vec!["the generator reached 50.0 % of the offered load".into()];
-    result.scenario.payload_bytes = 1_048_576;
-    result.scenario.network.bandwidth_bytes_per_s = Some(1.5e6);
+    result.plan.payload_bytes = 1_048_576;
+    result.plan.network.bandwidth_bytes_per_s = Some(1.5e6);
     set_timing(result, [50.0, 300.0, 600.0]);
     result.conduct = Some(ClusterConduct {
         view_changes: 33,
@@ -122,11 +123,11 @@ fn timeout_below_entry_transfer_time_explains_a_disturbed_run() {
 fn time_outs_are_blamed_for_a_failure_only_where_nothing_was_served() {
     let failed = |reason: &str| {
         let mut results = sample();
-        results.results.truncate(1);
-        let result = &mut results.results[0];
+        results.rows.truncate(1);
+        let result = &mut results.rows[0];
         result.outcome = Outcome::Failed { reason: reason.into() };
         set_timing(result, [20.0, 60.0, 120.0]);
-        result.scenario.network.delay_ms = 100.0;
+        result.plan.network.delay_ms = 100.0;
         advice_on(&results).recommendations
     };
     for begin in NOT_SERVED {
@@ -138,35 +139,33 @@ fn time_outs_are_blamed_for_a_failure_only_where_nothing_was_served() {
 
 #[test]
 fn served_nothing_flag_works_with_any_failure_message() {
-    let mut row = Row::from(sample().results.remove(0));
+    let mut row = sample().rows.remove(0);
     row.outcome = Outcome::Failed { reason: "in other words".into() };
     set_timing(&mut row, [20.0, 60.0, 120.0]);
-    row.scenario.network.delay_ms = 100.0;
+    row.plan.network.delay_ms = 100.0;
     for served_nothing in [false, true] {
-        let mut plans = consensus_bench_data::plan::RunPlans::default();
-        plans.enter(&Row { served_nothing, ..row.clone() });
-        let advice = advise_rows(&[plans.row(&row)], |_| None, &Background::default());
+        let advice = advise(&[Row { served_nothing, ..row.clone() }], |_| None, &Background::default());
         assert_eq!(advice.recommendations.len(), usize::from(served_nothing));
     }
 }
 
 /// Sets the heartbeat interval and election timeouts of a result and its scenario.
-fn set_timing(result: &mut ScenarioResult, [heartbeat_ms, election_min_ms, election_max_ms]: [f64; 3]) {
-    result.scenario.timing = Some(TimingConfig { heartbeat_ms, election_min_ms, election_max_ms });
-    result.timing = TimingUsed { heartbeat_ms, election_min_ms, election_max_ms };
+fn set_timing(row: &mut Row, [heartbeat_ms, election_min_ms, election_max_ms]: [f64; 3]) {
+    row.plan.timing = Some(TimingConfig { heartbeat_ms, election_min_ms, election_max_ms });
+    row.timing = TimingUsed { heartbeat_ms, election_min_ms, election_max_ms };
 }
 
 /// Returns a fault scenario's result in which a leader crash caused an outage of 5 s. It has the given link delay, and
 /// no record of the cluster's conduct.
-fn leader_crash_results(one_way_ms: f64) -> RunResults {
+fn leader_crash_results(one_way_ms: f64) -> Run {
     let mut results = sample();
-    results.results.truncate(1);
-    let result = &mut results.results[0];
+    results.rows.truncate(1);
+    let result = &mut results.rows[0];
     set_timing(result, [50.0, 4_000.0, 8_000.0]);
-    result.scenario.network.delay_ms = one_way_ms;
+    result.plan.network.delay_ms = one_way_ms;
     let crash = "[[scenario]]\nname = 'crash'\nstorage = 'wal'\n\
                  measure = { kind = 'fault_tolerance', fault = [{ kind = 'crash', target = 'leader' }] }";
-    Plans::parse("test", crash).unwrap().all[0].work.write_into(&mut result.scenario);
+    result.plan.work = Plans::parse("test", crash).unwrap().all.remove(0).work;
     let mut fault = FaultResult::empty("crash_leader".into(), true);
     fault.metrics.push(metric("unavailability_ns", 5e9));
     result.faults.push(fault);
@@ -183,15 +182,15 @@ fn timeout_is_too_slow_only_relative_to_link_delay() {
     assert_eq!(rules(150.0), [""; 0], "4 s are fewer than twenty round trips");
     // A server with its own timeouts, which neither a setting nor the scenario can change.
     let mut results = leader_crash_results(0.0);
-    results.results[0].scenario.timing = None;
+    results.rows[0].plan.timing = None;
     assert_eq!(advice_on(&results).recommendations, []);
 }
 
 /// Returns results for two topologies, with these ratios of messages per commit to the floor.
-fn two_topology_results(over_floor: [f64; 2]) -> RunResults {
+fn two_topology_results(over_floor: [f64; 2]) -> Run {
     let mut results = sample();
-    results.results.truncate(1);
-    let result = &mut results.results[0];
+    results.rows.truncate(1);
+    let result = &mut results.rows[0];
     result.metrics.clear();
     let cells = ["lan", "wan3"].iter().zip(over_floor).map(|(topology, over)| ExactCell {
         topology: topology.to_string(),
@@ -203,7 +202,7 @@ fn two_topology_results(over_floor: [f64; 2]) -> RunResults {
         conduct: None,
     });
     result.exact = Some(ExactResult { cells: cells.collect(), ..ExactResult::default() });
-    result.scenario.measure = Measure::Exact(ExactPlan {
+    result.plan.work = Work::Exact(ExactPlan {
         topologies: vec!["lan".into(), "wan3".into()],
         replicas: vec![1, 3],
         clients: vec![1, 16],
@@ -214,13 +213,13 @@ fn two_topology_results(over_floor: [f64; 2]) -> RunResults {
 
 #[test]
 fn advice_is_about_the_combination_in_which_it_matters_most() {
-    let cell = |results: &RunResults| advice_on(results).recommendations[0].cell.clone().unwrap();
+    let cell = |run: &Run| advice_on(run).recommendations[0].cell.clone().unwrap();
     let wan = Cell { topology: "wan3".into(), replicas: 3, load: CellLoad::Clients(16) };
     assert_eq!(cell(&two_topology_results([4.0, 9.0])), wan);
     assert_eq!(cell(&two_topology_results([9.0, 4.0])).topology, "lan");
     // For a failed run, the advice names the combination in which the timeouts become too short first.
     let mut failed = two_topology_results([1.0, 1.0]);
-    let result = &mut failed.results[0];
+    let result = &mut failed.rows[0];
     result.exact = None;
     result.outcome = Outcome::Failed { reason: format!("{} 600 s", NOT_SERVED[0]) };
     set_timing(result, [5.0, 10.0, 20.0]);

@@ -117,7 +117,7 @@ impl Tune {
         let (mut tried, mut unwritten) = (0, None::<HistoryError>);
         let tuning = tune(&trial, &options, calibration.as_ref(), &known, |one| {
             tried += 1;
-            line.set_message(format!("{}: {tried} trials", trial.pair.id()));
+            line.set_message(format!("{}: {tried} trials", trial.job.id()));
             // A pruned trial has fewer blocks than the others, so it is not stored.
             let (Some(history), false) = (&mut history, one.pruned) else { return };
             let found = one.sample.as_ref().ok_or_else(|| one.failure.as_deref().unwrap_or("no sample"));
@@ -143,11 +143,11 @@ impl Tune {
         let mut plan = self.source.plans()?.take(&self.scenario)?;
         self.overrides.apply(&mut plan);
         self.choose_topology(&mut plan)?;
-        let pair = single_job(&suite, plan)?.pair;
-        self.overrides.check([&pair])?;
-        check_costs(std::slice::from_ref(&pair))?;
+        let job = single_job(&suite, plan)?;
+        self.overrides.check([&job])?;
+        check_costs(std::slice::from_ref(&job))?;
         // `--adapt` has no goal. It tracks the response time under an offered rate, as `MinP99` does.
-        let mut trial = Trial::of(pair, self.goal.unwrap_or(Goal::MinP99));
+        let mut trial = Trial::of(job, self.goal.unwrap_or(Goal::MinP99));
         match (self.clients, self.rate_per_s) {
             (Some(clients), _) => trial.load = LoadKind::Closed { clients },
             (None, Some(rate_per_s)) => trial.load = LoadKind::Open { rate_per_s },
@@ -159,11 +159,11 @@ impl Tune {
 
     fn choose_topology(&self, chosen: &mut Plan) -> Result<(), Failure> {
         let Some(topology) = &self.topology else { return Ok(()) };
-        let name = &chosen.scenario.name;
+        let name = &chosen.name;
         match chosen.work.clone() {
             Work::Exact(mut plan) => {
                 plan.topologies = vec![topology.clone()];
-                chosen.change_work(|work| *work = Work::Exact(plan));
+                chosen.work = Work::Exact(plan);
             }
             _ => {
                 return Err(Failure::usage(format!(

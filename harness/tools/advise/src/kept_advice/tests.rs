@@ -2,8 +2,9 @@
 
 use crate::advice::advise;
 use consensus_bench_data::files;
+use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Better, Class, Effect, ExactCell, ExactResult, Metric, Status};
-use consensus_bench_data::scenario::{ExactPlan, Measure};
+use consensus_bench_data::scenario::ExactPlan;
 
 use super::*;
 use consensus_bench_history::Retention;
@@ -12,7 +13,7 @@ use consensus_bench_profile::{
     Sampled, Samples, Stack, attribute,
 };
 
-fn sample() -> RunResults {
+fn sample() -> Run {
     files::parse_results(Path::new("sample"), files::SAMPLE).unwrap()
 }
 
@@ -29,10 +30,10 @@ fn metric(name: &str, value: f64) -> Metric {
     }
 }
 
-fn two_topology_results(over_floor: [f64; 2]) -> RunResults {
+fn two_topology_results(over_floor: [f64; 2]) -> Run {
     let mut results = sample();
-    results.results.truncate(1);
-    let result = &mut results.results[0];
+    results.rows.truncate(1);
+    let result = &mut results.rows[0];
     result.metrics.clear();
     let cells = ["lan", "wan3"].iter().zip(over_floor).map(|(topology, over)| ExactCell {
         topology: topology.to_string(),
@@ -44,7 +45,7 @@ fn two_topology_results(over_floor: [f64; 2]) -> RunResults {
         conduct: None,
     });
     result.exact = Some(ExactResult { cells: cells.collect(), ..ExactResult::default() });
-    result.scenario.measure = Measure::Exact(ExactPlan {
+    result.plan.work = Work::Exact(ExactPlan {
         topologies: vec!["lan".into(), "wan3".into()],
         replicas: vec![1, 3],
         clients: vec![1, 16],
@@ -59,7 +60,7 @@ fn usual_allocations_are_tracked_per_virtual_time_combination() {
     let store = Store { home: home.path().into(), committed: None, fingerprint: String::new() };
     let taking = |lan: f64, wan: f64| {
         let mut results = two_topology_results([1.0, 1.0]);
-        let result = &mut results.results[0];
+        let result = &mut results.rows[0];
         let cells = &mut result.exact.as_mut().unwrap().cells;
         for (cell, count) in cells.iter_mut().zip([lan, wan]) {
             let name = "allocations_per_commit";
@@ -70,12 +71,12 @@ fn usual_allocations_are_tracked_per_virtual_time_combination() {
     };
     let mut history = History::open(&store.history_path()).unwrap();
     for earlier in ["a", "b", "c"] {
-        let run = RunResults { run_id: earlier.into(), ..taking(100.0, 400.0) };
-        history.record(&run, &run.results[0], &Retention::default()).unwrap();
+        let run = Run { run_id: earlier.into(), ..taking(100.0, 400.0) };
+        history.record(&run, &run.rows[0], &Retention::default()).unwrap();
     }
-    let found = |now: RunResults| -> Vec<(String, String)> {
+    let found = |now: Run| -> Vec<(String, String)> {
         let background = background_of(home.path(), &now, &store);
-        let found = advise(&now, |_| None, &background).recommendations.into_iter();
+        let found = advise(&now.rows, |_| None, &background).recommendations.into_iter();
         found.map(|one| (one.rule, one.cell.unwrap().topology)).collect()
     };
     assert_eq!(found(taking(300.0, 400.0)), [("allocation-heavy".to_string(), "lan".to_string())]);
@@ -87,9 +88,9 @@ fn profiles_supply_code_locations_as_evidence() {
     let home = tempfile::tempdir().unwrap();
     let store = Store { home: home.path().into(), committed: None, fingerprint: String::new() };
     let run = sample();
-    let result = &run.results[0];
+    let result = &run.rows[0];
     let profiled = Profiled {
-        scenario: result.scenario.name.clone(),
+        scenario: result.plan.name.clone(),
         protocol: result.protocol.clone(),
         settings: result.settings.clone(),
         ..Profiled::default()
@@ -151,7 +152,7 @@ fn profiles_supply_code_locations_as_evidence() {
 fn advice_is_kept_with_its_version() {
     let folder = tempfile::tempdir().unwrap();
     assert_eq!(read(folder.path()).unwrap(), None);
-    let advice = advise(&two_topology_results([9.0, 1.0]), |_| None, &Background::default());
+    let advice = advise(&two_topology_results([9.0, 1.0]).rows, |_| None, &Background::default());
     assert!(!advice.recommendations.is_empty());
     write(folder.path(), &advice).unwrap();
     assert_eq!(read(folder.path()).unwrap().as_ref(), Some(&advice));
@@ -169,7 +170,7 @@ fn advice_is_kept_with_its_version() {
 #[test]
 fn stored_verdict_on_disturbed_blocks_becomes_inconclusive() {
     let folder = tempfile::tempdir().unwrap();
-    let mut advice = advise(&two_topology_results([9.0, 1.0]), |_| None, &Background::default());
+    let mut advice = advise(&two_topology_results([9.0, 1.0]).rows, |_| None, &Background::default());
     let effect = Effect {
         metric: "cpu_ns_per_commit".into(),
         ratio: 0.906,

@@ -5,17 +5,18 @@ use std::time::Instant;
 
 use crate::measured::enter_trial;
 use consensus_bench_data::plan::Work;
-use consensus_bench_data::results::{Cell, Change, Recommendation, ScenarioResult, Status};
+use consensus_bench_data::results::{Cell, Change, Recommendation, Status};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::ExactPlan;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_paired::MIN_PAIRS;
-use consensus_bench_run::job::deployed;
-use consensus_bench_run::run::{Limits, Pair};
+use consensus_bench_run::job::Job;
+use consensus_bench_run::run::Limits;
+use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::Suite;
 
 use super::side_by_side::side_by_side_until;
-use super::{Goal, Plan, SettingValues, SideBySide, Trial, TrialError, Verdict};
+use super::{Goal, SettingValues, SideBySide, Trial, TrialError, TrialLength, Verdict};
 
 /// Returns the goal that shows the effect of a rule's change under the given load. Returns `None` if no trial of a load
 /// can show it, as with a change to the behaviour after a crash.
@@ -40,19 +41,19 @@ pub fn goal_of(rule: &str, cell: Option<&Cell>) -> Option<Goal> {
 /// tested: it is not a setting, no trial metric would show its effect, or the scenario does not allow trials.
 pub fn verify(
     recommendation: &Recommendation,
-    pair: Pair,
-    plan: &Plan,
+    job: Job,
+    plan: &TrialLength,
 ) -> Result<Option<Status>, TrialError> {
     let mut tried = recommendation.clone();
-    Ok(try_out(&mut tried, pair, plan, None)?.then_some(tried.status))
+    Ok(try_out(&mut tried, job, plan, None)?.then_some(tried.status))
 }
 
 /// Tests a recommendation like [`verify`], but records the status and the price in it, and returns whether it could be
 /// tested. No round starts after `until`.
 pub fn try_out(
     recommendation: &mut Recommendation,
-    pair: Pair,
-    plan: &Plan,
+    job: Job,
+    plan: &TrialLength,
     until: Option<Instant>,
 ) -> Result<bool, TrialError> {
     let (Change::Setting { name, to, .. }, Some(goal)) =
@@ -62,7 +63,7 @@ pub fn try_out(
     };
     let mut changed: SettingValues = recommendation.with.clone();
     changed.insert(name.clone(), *to);
-    match side_by_side_until(&Trial::of(pair, goal), [&SettingValues::new(), &changed], plan, until) {
+    match side_by_side_until(&Trial::of(job, goal), [&SettingValues::new(), &changed], plan, until) {
         Ok(found) => record_outcome(recommendation, &found, plan),
         Err(TrialError::Unsuitable(_)) => return Ok(false),
         Err(error) => return Err(error),
@@ -70,7 +71,7 @@ pub fn try_out(
     Ok(true)
 }
 
-fn record_outcome(recommendation: &mut Recommendation, found: &SideBySide, plan: &Plan) {
+fn record_outcome(recommendation: &mut Recommendation, found: &SideBySide, plan: &TrialLength) {
     let status = trial_status(found, plan);
     let shifts = match &status {
         Status::Verified { effect, .. } => {
@@ -81,7 +82,7 @@ fn record_outcome(recommendation: &mut Recommendation, found: &SideBySide, plan:
     enter_trial(recommendation, status, &shifts, found.disturbed_blocks());
 }
 
-fn trial_status(found: &SideBySide, plan: &Plan) -> Status {
+fn trial_status(found: &SideBySide, plan: &TrialLength) -> Status {
     let is_disturbed = found.disturbed_blocks() > 0;
     let disturbed = if is_disturbed { found.disturbed.clone() } else { BTreeMap::new() };
     match (found.verdict.clone(), found.effect.clone()) {
@@ -101,23 +102,15 @@ fn trial_status(found: &SideBySide, plan: &Plan) -> Status {
     }
 }
 
-/// Returns the pair that a result was measured with, or `None` if the suite has no such protocol. Its plan is reduced
-/// to the combination in `cell`, because a trial of another one would not test the advice.
-pub fn pair_of(result: &ScenarioResult, cell: Option<&Cell>, suite: &Suite, limits: Limits) -> Option<Pair> {
-    let registration = suite.get(&result.protocol).ok()?;
-    let settings = result.settings.clone();
-    let mut pair = Pair { settings, ..registration.pair(&result.scenario, limits) };
-    if let (Work::Exact(mut plan), Some(cell)) = (Work::from(&pair.scenario), cell) {
-        restrict_to_cell(&mut plan, cell);
-        Work::Exact(plan).write_into(&mut pair.scenario);
+/// Returns the job that a row was measured with, or `None` if the suite has no such protocol. Its plan is reduced to the
+/// combination in `cell`, because a trial of another one would not test the advice.
+pub fn job_of_row(row: &Row, cell: Option<&Cell>, suite: &Suite, limits: Limits) -> Option<Job> {
+    let mut job =
+        Job { settings: row.settings.clone(), ..job_of(suite.get(&row.protocol).ok()?, &row.plan, limits) };
+    if let (Work::Exact(exact), Some(cell)) = (&mut job.plan.work, cell) {
+        restrict_to_cell(exact, cell);
     }
-    Some(pair)
-}
-
-/// Returns the pair of a row like `pair_of`, on the machines of the row's deployment.
-pub fn pair_for_row(row: &Row, cell: Option<&Cell>, suite: &Suite) -> Option<Pair> {
-    let pair = pair_of(row, cell, suite, Limits::default())?;
-    Some(Pair { protocol: deployed(pair.protocol.clone(), row.deployment.as_ref(), &row.work), ..pair })
+    Some(job)
 }
 
 /// Reduces a plan to one combination.
@@ -133,8 +126,7 @@ fn restrict_to_cell(plan: &mut ExactPlan, cell: &Cell) {
 #[cfg(test)]
 mod tests {
     use crate::measured::{describe_trade_off, is_measured};
-    use consensus_bench_data::results::CellLoad;
-    use consensus_bench_data::results::{Confidence, Severity};
+    use consensus_bench_data::results::{CellLoad, Confidence, Severity};
     use protocol_core::Order;
 
     use super::*;
@@ -162,7 +154,7 @@ mod tests {
 
     fn tested_with(blocks: Blocks) -> Recommendation {
         let mut one = untested();
-        record_outcome(&mut one, &judge(&blocks), &Plan { rounds: 6, ..Plan::default() });
+        record_outcome(&mut one, &judge(&blocks), &TrialLength { rounds: 6, ..TrialLength::default() });
         one
     }
 
@@ -193,11 +185,11 @@ mod tests {
 
     #[test]
     fn a_trial_without_time_leaves_a_setting_untested() {
-        let (mut one, pair) = (untested(), trial(Order::Total, open_loop_scenario(), Goal::MinCost).pair);
-        assert!(try_out(&mut one, pair.clone(), &Plan::default(), Some(Instant::now())).unwrap());
+        let (mut one, job) = (untested(), trial(Order::Total, open_loop_scenario(), Goal::MinCost).job);
+        assert!(try_out(&mut one, job.clone(), &TrialLength::default(), Some(Instant::now())).unwrap());
         assert_eq!(one, untested());
         // Without the deadline the trial runs, and finds that this protocol cannot be launched.
-        assert!(matches!(verify(&one, pair, &Plan::default()), Ok(Some(Status::Refused { .. }))));
+        assert!(matches!(verify(&one, job, &TrialLength::default()), Ok(Some(Status::Refused { .. }))));
     }
 
     #[test]

@@ -6,8 +6,9 @@ use std::time::Duration;
 use consensus_bench_data::results::{Better, Class, Metric};
 use consensus_bench_paired::{WARM_UP_SHARE, open_loop};
 use consensus_bench_run::block::{BlockShape, launch_serving, measure_closed, require_safe};
+use consensus_bench_run::job::Job;
 use consensus_bench_run::measure::disturbances;
-use consensus_bench_run::run::{Pair, RunError};
+use consensus_bench_run::run::RunError;
 use consensus_bench_stats::nearest_rank;
 
 use super::Sample;
@@ -21,13 +22,13 @@ const BLOCK_TIMEOUT_FACTOR: u32 = 20;
 
 /// Measures a block of a closed loop.
 pub(super) fn sample_closed_loop(
-    pair: &Pair,
+    job: &Job,
     clients: usize,
     length: Duration,
     folder: &Path,
 ) -> Result<Sample, RunError> {
-    let closed = launch_serving(pair, &pair.scenario, folder)?;
-    let limit = length * BLOCK_TIMEOUT_FACTOR + pair.limits.grace;
+    let closed = launch_serving(job, &job.plan, folder)?;
+    let limit = length * BLOCK_TIMEOUT_FACTOR + job.limits.grace;
     let pilot =
         BlockShape { limit, ..BlockShape::round(clients, clients as u64 * PILOT_COMMANDS_PER_CLIENT) };
     let warm_up = pilot.sized_to(&closed, length.mul_f64(WARM_UP_SHARE), MIN_COMMANDS_PER_CLIENT)?;
@@ -61,12 +62,12 @@ fn run_delay_metric(ratio: f64) -> Metric {
 
 /// Measures a block of an open loop.
 pub(super) fn sample_open_loop(
-    pair: &Pair,
+    job: &Job,
     rate_per_s: f64,
     length: Duration,
     folder: &Path,
 ) -> Result<Sample, RunError> {
-    let result = open_loop(pair, rate_per_s, length, folder)?;
+    let result = open_loop(job, rate_per_s, length, folder)?;
     let metric = |name: &str| result.metric(name).map(|metric| metric.value);
     Ok(Sample {
         throughput_per_s: metric("throughput_per_s").unwrap_or(f64::NAN),

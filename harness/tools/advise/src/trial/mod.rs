@@ -7,13 +7,13 @@
 //!
 //! ```
 //! use std::collections::BTreeMap;
-//! use consensus_bench_run::run::Pair;
-//! use consensus_bench_advise::trial::{Goal, Plan, SideBySide, Trial, TrialError, side_by_side};
+//! use consensus_bench_run::job::Job;
+//! use consensus_bench_advise::trial::{Goal, TrialLength, SideBySide, Trial, TrialError, side_by_side};
 //!
-//! fn lingering(pair: Pair) -> Result<SideBySide, TrialError> {
-//!     let trial = Trial::of(pair, Goal::MaxThroughput);
+//! fn lingering(job: Job) -> Result<SideBySide, TrialError> {
+//!     let trial = Trial::of(job, Goal::MaxThroughput);
 //!     let changed = BTreeMap::from([("linger_us".to_string(), 200.0)]);
-//!     side_by_side(&trial, &BTreeMap::new(), &changed, &Plan::default())
+//!     side_by_side(&trial, &BTreeMap::new(), &changed, &TrialLength::default())
 //! }
 //! ```
 
@@ -28,30 +28,32 @@ mod virtual_block;
 #[cfg(test)]
 mod tests;
 
+use std::borrow::Cow;
 use std::time::Duration;
 
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::scenario::Scenario;
-use consensus_bench_run::run::{Pair, RunError};
+use consensus_bench_data::inner::ToInner;
+use consensus_bench_data::plan::{Plan, Work};
+use consensus_bench_run::job::Job;
+use consensus_bench_run::run::RunError;
 use protocol_core::{LaunchError, Order, SimulationSpec, Timing};
 use thiserror::Error;
 
-use consensus_bench_run::subject::{single_load_refusal, with_sweep_size};
+use consensus_bench_run::settle::resize::with_sweep_size;
+use consensus_bench_run::subject::single_load_refusal;
 
-pub use advised::{goal_of, pair_of, verify};
-#[doc(hidden)]
-pub use advised::{pair_for_row, try_out};
+pub use advised::{goal_of, job_of_row, try_out, verify};
 pub use consensus_bench_data::results::{Goal, Sample, SettingValues};
 pub use consensus_bench_load::load_kind::LoadKind;
 pub use consensus_bench_paired::open_loop;
-pub use side_by_side::{Plan, SideBySide, Verdict, side_by_side};
+pub use side_by_side::{SideBySide, TrialLength, Verdict, side_by_side};
 pub use target::{P99Target, TargetError};
 pub use twin::{NOMINAL, TwinCosts, twin};
 
 /// The definition of a trial.
+#[derive(Clone)]
 pub struct Trial {
     /// The protocol and its scenario. Every trial starts from the pair's own settings.
-    pub pair: Pair,
+    pub job: Job,
     /// The goal, which selects the metric.
     pub goal: Goal,
     /// The load.
@@ -102,7 +104,13 @@ impl TrialError {
 
 /// Returns the simulated cluster that a trial's blocks run on.
 pub fn simulation_of(trial: &Trial, seed: u64) -> Result<SimulationSpec, RunError> {
-    virtual_block::spec(trial, &trial.pair, seed)
+    virtual_block::spec(trial, &trial.job, seed)
+}
+
+impl ToInner<Trial> for Trial {
+    fn to_inner(&self) -> Cow<'_, Trial> {
+        Cow::Borrowed(self)
+    }
 }
 
 impl Trial {
@@ -111,9 +119,9 @@ impl Trial {
     /// The throughput goal uses a closed loop with the scenario's clients, or with the largest client count of a sweep
     /// or a virtual-time plan. Other goals use the rate of the measured phase or the plan's first rate, and a closed
     /// loop if there is no rate.
-    pub fn of(pair: Pair, goal: Goal) -> Trial {
-        let pair = Pair { scenario: with_sweep_size(pair.scenario.into()).scenario, ..pair };
-        let (scenario, work) = (&pair.scenario, Work::from(&pair.scenario));
+    pub fn of(job: Job, goal: Goal) -> Trial {
+        let job = Job { plan: with_sweep_size(job.plan), ..job };
+        let (scenario, work) = (&job.plan, job.plan.work.clone());
         let clients = match &work {
             Work::Exact(plan) => plan.clients.iter().copied().max(),
             _ => None,
@@ -127,7 +135,7 @@ impl Trial {
             Some(rate_per_s) if goal != Goal::MaxThroughput => LoadKind::Open { rate_per_s },
             _ => closed,
         };
-        Trial { pair, goal, load, target: None, costs: None }
+        Trial { job, goal, load, target: None, costs: None }
     }
 
     /// Returns the size of the cluster.
@@ -136,12 +144,12 @@ impl Trial {
             Work::Exact(plan) => plan.replicas.first().copied(),
             _ => None,
         };
-        planned.unwrap_or(self.pair.scenario.replicas)
+        planned.unwrap_or(self.job.plan.replicas)
     }
 
     /// Describes the cluster's network and size, as in `wan5, 5 replicas` or `channel, 20 ms one way, 3 replicas`.
     pub fn place(&self) -> String {
-        let scenario = &self.pair.scenario;
+        let scenario = &self.job.plan;
         let delay_ms = scenario.network.delay_ms;
         let links = match &self.work() {
             Work::Exact(plan) => plan.topologies.first().cloned(),
@@ -163,12 +171,12 @@ impl Trial {
     }
 
     fn work(&self) -> Work {
-        Work::from(&self.pair.scenario)
+        self.job.plan.work.clone()
     }
 
     /// Checks that the trial can run. A trial measures one cluster on one topology, under a load without faults.
     pub fn check(&self) -> Result<(), TrialError> {
-        let unsuitable = |reason: &str| Err(TrialError::Unsuitable(format!("{}: {reason}", self.pair.id())));
+        let unsuitable = |reason: &str| Err(TrialError::Unsuitable(format!("{}: {reason}", self.job.id())));
         let closed = matches!(self.load, LoadKind::Closed { .. });
         match self.load {
             LoadKind::Closed { clients: 0 } => {
@@ -184,7 +192,7 @@ impl Trial {
         if let Some(reason) = single_load_refusal(&self.work(), "a trial") {
             return unsuitable(&reason);
         }
-        if closed && self.pair.protocol.descriptor().order == Order::Set {
+        if closed && self.job.protocol.descriptor().order == Order::Set {
             return unsuitable(
                 "gossip does not guarantee delivery, so a closed loop might never finish; choose the \
                                goal min-p99",
@@ -201,19 +209,19 @@ impl Trial {
     /// Returns a tunable's effective value under these settings, or `None` if the protocol has no such tunable. A
     /// timing tunable that is not set has the scenario's value.
     pub fn in_force(&self, settings: &SettingValues, name: &str) -> Option<f64> {
-        let pair = self.with(settings);
-        let protocol = pair.protocol.descriptor();
+        let job = self.with(settings);
+        let protocol = job.protocol.descriptor();
         let tunable = protocol.tunables.iter().find(|tunable| tunable.name == name)?;
-        let timing: Timing = pair.timing();
-        let set = pair.settings.get(name).copied();
+        let timing: Timing = job.timing();
+        let set = job.settings.get(name).copied();
         Some(timing.in_force_ms(tunable).or(set).unwrap_or(tunable.default))
     }
 
     /// Returns the pair with additional settings.
-    pub fn with(&self, settings: &SettingValues) -> Pair {
-        let mut own = self.pair.settings.clone();
+    pub fn with(&self, settings: &SettingValues) -> Job {
+        let mut own = self.job.settings.clone();
         own.extend(settings.clone());
-        Pair { settings: own, ..self.pair.clone() }
+        Job { settings: own, ..self.job.clone() }
     }
 
     /// Measures one block on a fresh cluster with this seed. In real time the block lasts about `length`. In virtual
@@ -224,18 +232,16 @@ impl Trial {
         if consensus_bench_load::interrupt::requested() {
             return Err(TrialError::Interrupted);
         }
-        let pair = self.with(settings);
+        let job = self.with(settings);
         if self.is_virtual() {
-            return Ok(virtual_block::measure(self, &pair, seed)?);
+            return Ok(virtual_block::measure(self, &job, seed)?);
         }
         let folder = tempfile::tempdir().map_err(TrialError::Folder)?;
-        let scenario = Scenario { seed, ..pair.scenario.clone() };
-        let pair = Pair { scenario, ..pair };
+        let scenario = Plan { seed, ..job.plan.clone() };
+        let job = Job { plan: scenario, ..job };
         let found = match self.load {
-            LoadKind::Closed { clients } => block::sample_closed_loop(&pair, clients, length, folder.path()),
-            LoadKind::Open { rate_per_s } => {
-                block::sample_open_loop(&pair, rate_per_s, length, folder.path())
-            }
+            LoadKind::Closed { clients } => block::sample_closed_loop(&job, clients, length, folder.path()),
+            LoadKind::Open { rate_per_s } => block::sample_open_loop(&job, rate_per_s, length, folder.path()),
         };
         // An interrupted block is not a measurement, and its failure does not count.
         if consensus_bench_load::interrupt::requested() { Err(TrialError::Interrupted) } else { Ok(found?) }

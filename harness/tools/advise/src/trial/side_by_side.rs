@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use crate::measured::Shift;
+use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::results::{Better, Effect};
 use consensus_bench_paired::interleave::{Round, Sides, Stage, interleave};
 use consensus_bench_paired::{BASE, HEAD};
+use consensus_bench_run::job::Job;
 use consensus_bench_run::place::is_server;
-use consensus_bench_run::run::{Pair, RunError};
+use consensus_bench_run::run::RunError;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -20,7 +22,7 @@ const MIN_PRICE_FACTOR: f64 = 1.05;
 
 /// The number and length of the blocks in a comparison.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Plan {
+pub struct TrialLength {
     /// The number of rounds, each with one block of each side. An interval needs at least six. If fewer than six are
     /// undisturbed, up to twice this number are run.
     pub rounds: usize,
@@ -30,18 +32,19 @@ pub struct Plan {
     pub seed: u64,
 }
 
-impl Default for Plan {
+impl Default for TrialLength {
     fn default() -> Self {
-        Plan { rounds: 10, block: Duration::from_millis(600), seed: 1 }
+        TrialLength { rounds: 10, block: Duration::from_millis(600), seed: 1 }
     }
 }
 
-impl Plan {
+impl TrialLength {
     /// Returns the default plan for a pair. Servers get longer blocks, because they commit less in the same time and
     /// take seconds to start anyway.
-    pub fn of(pair: &Pair) -> Self {
-        let usual = Plan::default();
-        if is_server(&*pair.protocol) { Plan { block: 4 * usual.block, ..usual } } else { usual }
+    pub fn of(job: &impl ToInner<Job>) -> Self {
+        let job = &*job.to_inner();
+        let usual = TrialLength::default();
+        if is_server(&*job.protocol) { TrialLength { block: 4 * usual.block, ..usual } } else { usual }
     }
 }
 
@@ -142,7 +145,7 @@ pub fn side_by_side(
     trial: &Trial,
     base: &SettingValues,
     changed: &SettingValues,
-    plan: &Plan,
+    plan: &TrialLength,
 ) -> Result<SideBySide, TrialError> {
     side_by_side_until(trial, [base, changed], plan, None)
 }
@@ -152,7 +155,7 @@ pub fn side_by_side(
 pub(super) fn side_by_side_until(
     trial: &Trial,
     [base, changed]: [&SettingValues; 2],
-    plan: &Plan,
+    plan: &TrialLength,
     until: Option<Instant>,
 ) -> Result<SideBySide, TrialError> {
     trial.check()?;
@@ -175,7 +178,7 @@ pub(super) fn side_by_side_until(
 struct SettingsPair<'a> {
     trial: &'a Trial,
     values: [&'a SettingValues; 2],
-    plan: &'a Plan,
+    plan: &'a TrialLength,
     blocks: Blocks,
     /// The reason why the change was refused, after which no more blocks run.
     refused: Option<String>,

@@ -1,6 +1,7 @@
 use std::sync::Arc;
 
-use consensus_bench_data::scenario::{ExactPlan, FaultPlan, Measure, Phase, PhaseKind};
+use consensus_bench_data::plan::Work;
+use consensus_bench_data::scenario::{ExactPlan, FaultPlan, Phase, PhaseKind};
 use consensus_bench_run::run::Limits;
 use protocol_core::{Descriptor, Family, Protocol, Tunable};
 
@@ -21,21 +22,24 @@ impl Protocol for DescriptorOnly {
     }
 }
 
-pub(super) fn trial(order: Order, scenario: Scenario, goal: Goal) -> Trial {
+pub(super) fn trial(order: Order, scenario: Plan, goal: Goal) -> Trial {
     let (protocol, settings) = (Arc::new(DescriptorOnly(order)), SettingValues::new());
     let name = "described".into();
-    Trial::of(Pair { name, protocol, scenario, settings, limits: Limits::default() }, goal)
+    Trial::of(
+        Job { name, protocol, plan: scenario, settings, limits: Limits::default(), may_spin: true },
+        goal,
+    )
 }
 
-pub(super) fn open_loop_scenario() -> Scenario {
+pub(super) fn open_loop_scenario() -> Plan {
     let phase = |kind, rate_per_s| Phase { kind, duration_s: 1.0, requests: None, rate_per_s, ramp: None };
     let phases = vec![phase(PhaseKind::WarmUp, 10.0), phase(PhaseKind::Steady, 700.0)];
-    Scenario { phases, clients: 9, ..Scenario::named("s") }
+    Plan { phases, clients: 9, ..Plan::named("s") }
 }
 
-fn virtual_scenario(rates_per_s: Vec<f64>) -> Scenario {
+fn virtual_scenario(rates_per_s: Vec<f64>) -> Plan {
     let plan = ExactPlan { rates_per_s, clients: vec![1, 32, 8], ..ExactPlan::default() };
-    Scenario { measure: Measure::Exact(plan), ..Scenario::named("s") }
+    Plan { work: Work::Exact(plan), ..Plan::named("s") }
 }
 
 fn set(name: &str, value: f64) -> SettingValues {
@@ -62,7 +66,7 @@ fn unsuitable_scenarios_are_refused() {
     assert!(trial(Order::Set, open_loop_scenario(), Goal::MinP99).check().is_ok());
     let faults =
         FaultPlan { rate_per_s: 1.0, before_s: 1.0, for_s: 1.0, after_s: 1.0, cycles: 1, faults: Vec::new() };
-    let faulty = Scenario { measure: Measure::FaultTolerance(faults), ..Scenario::named("f") };
+    let faulty = Plan { work: faults.into(), ..Plan::named("f") };
     let error = trial(Order::Total, faulty, Goal::MinP99).check().unwrap_err().to_string();
     assert!(error.starts_with("f/described: a trial measures a load without faults"), "{error}");
 }
@@ -75,7 +79,7 @@ fn plan_must_have_one_topology_and_one_size() {
             replicas: replicas.to_vec(),
             ..ExactPlan::default()
         };
-        let scenario = Scenario { measure: Measure::Exact(plan), ..Scenario::named("wan") };
+        let scenario = Plan { work: Work::Exact(plan), ..Plan::named("wan") };
         trial(Order::Total, scenario, Goal::MinP99)
     };
     let refused = |topologies, replicas| planned(topologies, replicas).check().unwrap_err().to_string();
@@ -86,19 +90,19 @@ fn plan_must_have_one_topology_and_one_size() {
     let one = planned(&["wan5"], &[13]);
     assert!(one.check().is_ok());
     assert_eq!((one.place().as_str(), one.replicas()), ("wan5, 13 replicas", 13));
-    let mut scenario = Scenario { replicas: 7, ..Scenario::named("real") };
+    let mut scenario = Plan { replicas: 7, ..Plan::named("real") };
     scenario.network.delay_ms = 20.0;
     assert_eq!(trial(Order::Total, scenario, Goal::MinP99).place(), "channel, 20 ms one way, 7 replicas");
 }
 
 #[test]
 fn every_built_in_scenario_is_tried_as_it_is_or_refused() {
-    for scenario in consensus_bench_data::scenario::profile("quick").unwrap() {
+    for scenario in consensus_bench_data::plan::Plans::of_profile("quick").unwrap().all {
         let name = scenario.name.clone();
         let is_one_load = ["load", "stress", "throughput", "durable", "latency", "resources"]
             .iter()
             .any(|of| name.contains(of));
-        let is_counted = matches!(scenario.measure, Measure::Exact(_));
+        let is_counted = matches!(scenario.work, Work::Exact(_));
         let checked = trial(Order::Total, scenario, Goal::MinCost).check();
         assert!(is_counted || checked.is_ok() == is_one_load, "{name}: {checked:?}");
     }
@@ -111,7 +115,7 @@ fn a_sweep_is_tried_at_its_own_size_and_clients() {
         clients: vec![2, 16],
         ..Default::default()
     };
-    let scenario = Scenario { measure: Measure::Scalability(sweep), ..Scenario::named("s") };
+    let scenario = Plan { work: Work::Scalability(sweep), ..Plan::named("s") };
     let trial = trial(Order::Total, scenario, Goal::MaxThroughput);
     assert!(trial.check().is_ok());
     assert_eq!((trial.replicas(), trial.load), (7, LoadKind::Closed { clients: 16 }));
@@ -147,19 +151,20 @@ fn unset_timing_tunables_take_the_scenarios_values() {
 fn contradictory_settings_are_refused_on_either_side() {
     let trial = trial(Order::Total, open_loop_scenario(), Goal::MinP99);
     let (none, broken) = (SettingValues::new(), set("heartbeat_ms", 400.0));
-    let found = side_by_side(&trial, &none, &broken, &Plan::default()).unwrap();
+    let found = side_by_side(&trial, &none, &broken, &TrialLength::default()).unwrap();
     let Verdict::Refused { reason } = &found.verdict else { panic!("{found:?}") };
     assert!(reason.contains("election_min_ms = 300 has to be longer than heartbeat_ms = 400"), "{reason}");
-    let error = side_by_side(&trial, &broken, &none, &Plan::default()).unwrap_err();
+    let error = side_by_side(&trial, &broken, &none, &TrialLength::default()).unwrap_err();
     assert!(matches!(error, TrialError::Base(_)), "{error}");
-    let error = side_by_side(&trial, &set("speed", 1.0), &none, &Plan::default()).unwrap_err().to_string();
+    let error =
+        side_by_side(&trial, &set("speed", 1.0), &none, &TrialLength::default()).unwrap_err().to_string();
     assert!(error.contains("described has no setting `speed`"), "{error}");
 }
 
 #[test]
 fn verdict_is_undecided_if_neither_side_commits() {
     let trial = trial(Order::Total, virtual_scenario(vec![]), Goal::MaxThroughput);
-    let plan = Plan { rounds: 6, ..Plan::default() };
+    let plan = TrialLength { rounds: 6, ..TrialLength::default() };
     let found = side_by_side(&trial, &SettingValues::new(), &set("speed_commands", 1.0), &plan).unwrap();
     assert_eq!((found.verdict, found.failed, found.rounds), (Verdict::Undecided, [6, 6], 6));
 }

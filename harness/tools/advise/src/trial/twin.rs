@@ -1,9 +1,10 @@
 //! The *twin* of a real-time scenario: the same cluster, links and load in virtual time, with this machine's costs if
 //! they were measured. A simulated result is only an estimate, and has to be confirmed in real time.
 
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::scenario::{ExactPlan, Scenario, StorageConfig};
-use consensus_bench_run::run::{Pair, RunError};
+use consensus_bench_data::plan::{Plan, Work};
+use consensus_bench_data::scenario::{ExactPlan, StorageConfig};
+use consensus_bench_run::job::Job;
+use consensus_bench_run::run::RunError;
 use consensus_bench_stats::Spread;
 use protocol_core::{SharedCores, SimulationSpec};
 
@@ -35,7 +36,7 @@ const WARM_UP_COMMITS: u64 = 200;
 #[derive(Clone, Debug, PartialEq)]
 pub struct TwinCosts {
     /// The real-time scenario that the twin simulates.
-    scenario: Scenario,
+    scenario: Plan,
     /// The machine's calibration, or `None` to use the [`NOMINAL`] costs.
     calibration: Option<Calibration>,
 }
@@ -46,8 +47,8 @@ pub fn twin(trial: &Trial, calibration: Option<&Calibration>) -> Option<Trial> {
     if trial.is_virtual() {
         return None;
     }
-    let calibration = calibration.filter(|known| known.of(&trial.pair.name).is_ok()).cloned();
-    let scenario = trial.pair.scenario.clone();
+    let calibration = calibration.filter(|known| known.of(&trial.job.name).is_ok()).cloned();
+    let scenario = trial.job.plan.clone();
     let clients = match trial.load {
         LoadKind::Closed { clients } => clients,
         LoadKind::Open { .. } => 1,
@@ -62,10 +63,10 @@ pub fn twin(trial: &Trial, calibration: Option<&Calibration>) -> Option<Trial> {
         recovery: false,
         ..ExactPlan::default()
     };
-    let mut simulated = Scenario { phases: Vec::new(), ..scenario.clone() };
-    Work::Exact(plan).write_into(&mut simulated);
+    let mut simulated = Plan { phases: Vec::new(), ..scenario.clone() };
+    simulated.work = Work::Exact(plan);
     Some(Trial {
-        pair: Pair { scenario: simulated, ..trial.pair.clone() },
+        job: Job { plan: simulated, ..trial.job.clone() },
         goal: trial.goal,
         load: trial.load,
         target: trial.target,
@@ -75,7 +76,7 @@ pub fn twin(trial: &Trial, calibration: Option<&Calibration>) -> Option<Trial> {
 
 impl TwinCosts {
     /// Returns the real-time scenario.
-    pub fn scenario(&self) -> &Scenario {
+    pub fn scenario(&self) -> &Plan {
         &self.scenario
     }
 
@@ -96,10 +97,10 @@ impl TwinCosts {
     }
 
     /// Returns a simulated cluster with the scenario's size and links.
-    pub fn spec(&self, pair: &Pair, seed: u64) -> Result<SimulationSpec, RunError> {
+    pub fn spec(&self, job: &Job, seed: u64) -> Result<SimulationSpec, RunError> {
         let scenario = &self.scenario;
         let replicas = scenario.replicas;
-        let (settings, timing) = pair.settings_in_force(replicas, scenario.timing())?;
+        let (settings, timing) = job.settings_in_force(replicas, scenario.timing())?;
         let mut link = scenario.network_spec().link;
         let mut spec = SimulationSpec {
             timing,
@@ -111,7 +112,7 @@ impl TwinCosts {
             ..SimulationSpec::uniform(replicas, link.delay, seed)
         };
         if let Some(calibration) = &self.calibration {
-            let model = calibration.model(&pair.name)?;
+            let model = calibration.model(&job.name)?;
             (spec.costs, spec.cores) = (model.costs, model.cores);
             spec.flushes_ns = calibration.machine_times.flush.times(FLUSH_SAMPLES);
             link = calibration.machine_times.link(link);

@@ -2,7 +2,8 @@
 
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::scenario::ExactPlan;
-use consensus_bench_run::run::{Pair, RunError, VirtualCluster, VirtualOpenLoop, simulation_spec};
+use consensus_bench_run::job::Job;
+use consensus_bench_run::run::{RunError, VirtualCluster, VirtualOpenLoop, simulation_spec};
 use consensus_bench_stats::nearest_rank;
 use protocol_core::{Costs, SimulationSpec};
 
@@ -10,14 +11,14 @@ use super::{LoadKind, Sample, Trial};
 use consensus_bench_model::calibration::{CostModel, FittedCell, WorkCosts};
 
 /// Measures one block.
-pub(super) fn measure(trial: &Trial, pair: &Pair, seed: u64) -> Result<Sample, RunError> {
-    consensus_bench_run::run::isolated(&*pair.protocol, || measure_on_this_thread(trial, pair, seed))
+pub(super) fn measure(trial: &Trial, job: &Job, seed: u64) -> Result<Sample, RunError> {
+    consensus_bench_run::run::isolated(&*job.protocol, || measure_on_this_thread(trial, job, seed))
 }
 
-fn measure_on_this_thread(trial: &Trial, pair: &Pair, seed: u64) -> Result<Sample, RunError> {
-    let plan = exact_plan(pair)?;
-    let spec = spec(trial, pair, seed)?;
-    let mut cluster = VirtualCluster::start(&*pair.protocol, &spec, pair.scenario.payload_bytes)?;
+fn measure_on_this_thread(trial: &Trial, job: &Job, seed: u64) -> Result<Sample, RunError> {
+    let plan = exact_plan(job)?;
+    let spec = spec(trial, job, seed)?;
+    let mut cluster = VirtualCluster::start(&*job.protocol, &spec, job.plan.payload_bytes)?;
     cluster.closed(1, plan.warm_up_commits.max(1))?;
     let before = cluster.observe();
     let (record, sent) = match trial.load {
@@ -30,10 +31,10 @@ fn measure_on_this_thread(trial: &Trial, pair: &Pair, seed: u64) -> Result<Sampl
         }
         LoadKind::Open { rate_per_s } => {
             let record = cluster.open(&VirtualOpenLoop {
-                arrivals: pair.scenario.arrivals,
+                arrivals: job.plan.arrivals,
                 rate_per_s,
                 duration_s: plan.commits as f64 / rate_per_s,
-                timeout: pair.scenario.timeout(),
+                timeout: job.plan.timeout(),
                 seed,
                 lateness: trial.costs.as_ref().and_then(|costs| costs.generator_lateness()),
             });
@@ -68,26 +69,26 @@ fn measure_on_this_thread(trial: &Trial, pair: &Pair, seed: u64) -> Result<Sampl
 }
 
 /// Returns the simulated cluster that a trial's blocks run on, with the settings of `pair`.
-pub fn spec(trial: &Trial, pair: &Pair, seed: u64) -> Result<SimulationSpec, RunError> {
+pub fn spec(trial: &Trial, job: &Job, seed: u64) -> Result<SimulationSpec, RunError> {
     match &trial.costs {
-        Some(costs) => costs.spec(pair, seed),
-        None => spec_of_plan(pair, &exact_plan(pair)?, seed),
+        Some(costs) => costs.spec(job, seed),
+        None => spec_of_plan(job, &exact_plan(job)?, seed),
     }
 }
 
-fn exact_plan(pair: &Pair) -> Result<ExactPlan, RunError> {
-    match Work::from(&pair.scenario) {
+fn exact_plan(job: &Job) -> Result<ExactPlan, RunError> {
+    match job.plan.work.clone() {
         Work::Exact(plan) => Ok(plan),
         _ => Err(RunError::Failed("this scenario has no load in virtual time".into())),
     }
 }
 
 /// Returns the simulated cluster for a plan's first topology and size.
-fn spec_of_plan(pair: &Pair, plan: &ExactPlan, seed: u64) -> Result<SimulationSpec, RunError> {
+fn spec_of_plan(job: &Job, plan: &ExactPlan, seed: u64) -> Result<SimulationSpec, RunError> {
     let first = |what: &str| RunError::Failed(format!("the scenario's plan lists no {what}"));
     let topology = plan.topologies.first().ok_or_else(|| first("topologies"))?;
     let replicas = *plan.replicas.first().ok_or_else(|| first("replicas"))?;
-    let CostModel { costs, cores, .. } = CostModel::of_pair(pair, plan)?;
+    let CostModel { costs, cores, .. } = CostModel::of_pair(job, plan)?;
     let costs: Costs = costs;
-    Ok(SimulationSpec { costs, cores, ..simulation_spec(pair, topology, replicas, seed)? })
+    Ok(SimulationSpec { costs, cores, ..simulation_spec(job, topology, replicas, seed)? })
 }

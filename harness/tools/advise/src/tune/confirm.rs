@@ -9,7 +9,7 @@ use consensus_bench_data::results::{Better, Effect};
 
 use super::search::MISSED_TARGET_PENALTY;
 use super::{Changed, Finalist, Proposal, Space, TuneError, TuneOptions, Tuning};
-use crate::trial::{Plan, SettingValues, SideBySide, Trial, Verdict, side_by_side};
+use crate::trial::{SettingValues, SideBySide, Trial, TrialLength, Verdict, side_by_side};
 
 /// The number of rounds in which finalists are compared. `CONFIRM_ROUNDS` is the range for confirming the best one.
 const SCREEN_ROUNDS: usize = 6;
@@ -119,8 +119,12 @@ impl Confirmer<'_> {
     ) -> Result<SideBySide, TuneError> {
         let seed = self.options.seed.wrapping_add(seed_offset);
         let begun = Instant::now();
-        let found =
-            side_by_side(self.trial, base, changed, &Plan { rounds, block: self.options.block, seed })?;
+        let found = side_by_side(
+            self.trial,
+            base,
+            changed,
+            &TrialLength { rounds, block: self.options.block, seed },
+        )?;
         self.per_round = begun.elapsed() / rounds.max(found.rounds) as u32;
         Ok(found)
     }

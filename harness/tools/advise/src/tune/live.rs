@@ -75,18 +75,18 @@ pub fn live(trial: &Trial, options: &LiveOptions) -> Result<LiveRun, TuneError> 
     };
     let mut adapt = move |interval: &LiveInterval| controller.update(interval.holds(limit));
     let intervals = if trial.is_virtual() {
-        let spec = simulation_of(trial, trial.pair.scenario.seed)?;
-        live_virtual(&trial.pair, &spec, &load, &mut adapt)?
+        let spec = simulation_of(trial, trial.job.plan.seed)?;
+        live_virtual(&trial.job, &spec, &load, &mut adapt)?
     } else {
         let folder = log_folder().map_err(TrialError::Folder)?;
-        live_real(&trial.pair, &load, folder.path(), Box::new(adapt))?
+        live_real(&trial.job, &load, folder.path(), Box::new(adapt))?
     };
     let values: Vec<f64> = intervals.iter().map(|interval| interval.value).collect();
     let last = &intervals[intervals.len() - intervals.len() / 3..];
     let held = last.iter().filter(|interval| interval.holds(limit)).count();
     Ok(LiveRun {
-        protocol: trial.pair.name.clone(),
-        scenario: trial.pair.scenario.name.clone(),
+        protocol: trial.job.name.clone(),
+        scenario: trial.job.plan.name.clone(),
         place: trial.place(),
         tunable: tunable.name.into(),
         target: options.target.to_string(),
@@ -97,7 +97,7 @@ pub fn live(trial: &Trial, options: &LiveOptions) -> Result<LiveRun, TuneError> 
 }
 
 fn find_live_tunable(trial: &Trial, name: Option<&str>) -> Result<Tunable, TuneError> {
-    let tunables = trial.pair.protocol.descriptor().tunables;
+    let tunables = trial.job.protocol.descriptor().tunables;
     let mut live = tunables.iter().filter(|tunable| tunable.live);
     let found = match name {
         Some(name) => live.find(|tunable| tunable.name == name),
@@ -105,7 +105,7 @@ fn find_live_tunable(trial: &Trial, name: Option<&str>) -> Result<Tunable, TuneE
     };
     found.copied().ok_or_else(|| {
         let live = tunables.iter().filter(|tunable| tunable.live).map(|tunable| tunable.name);
-        let protocol = trial.pair.name.clone();
+        let protocol = trial.job.name.clone();
         let live = live.collect::<Vec<_>>().join(", ");
         let known = if live.is_empty() { "nothing".into() } else { live };
         TuneError::Space(SpaceError::NotLive { protocol, name: name.unwrap_or("any").into(), known })

@@ -204,13 +204,13 @@ pub fn tune(
     let simulated = prepare_search(trial, options, calibration)?;
     let (space, searched) = run_search(trial, simulated.as_ref(), options, known, &mut tried)?;
     let mut tuning = Tuning {
-        protocol: trial.pair.name.clone(),
-        scenario: trial.pair.scenario.name.clone(),
+        protocol: trial.job.name.clone(),
+        scenario: trial.job.plan.name.clone(),
         goal: trial.goal,
         target: trial.target.as_ref().map(P99Target::to_string),
         load: load_kind::in_words(trial.load),
         place: trial.place(),
-        settings: trial.pair.settings.clone(),
+        settings: trial.job.settings.clone(),
         searched_in: describe_clock(trial, simulated.as_ref()),
         tunables: space.dimensions().iter().map(|one| one.tunable.name.to_string()).collect(),
         known: searched.known,

@@ -7,8 +7,7 @@ use clap::Args;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::file_name;
 use consensus_bench_data::output::note;
-use consensus_bench_data::plan::RunRows;
-use consensus_bench_data::results::ScenarioResult;
+use consensus_bench_data::row::Row;
 use consensus_bench_data::store::lock_file_of;
 use consensus_bench_run::histogram_log::{TAGS, read_encoded};
 
@@ -30,24 +29,24 @@ impl WriteReceipt {
     /// Runs the command and returns its exit code.
     pub fn run(&self) -> Result<u8, Failure> {
         let store = store();
-        let (recorded, folder) = store.rows(&self.run).map_err(Failure::no_run)?;
-        let [RunRows { run, rows }] = &recorded.runs[..] else {
+        let (recorded, folder) = store.locate(&self.run).map_err(Failure::no_run)?;
+        let [run] = &recorded.runs[..] else {
             return Err(Failure::usage(format!(
                 "`{}` is a baseline, and a receipt covers one run: name a run instead",
                 self.run
             )));
         };
-        if !run.complete || run.results.is_empty() {
+        if !run.complete || run.rows.is_empty() {
             return Err(Failure::usage(format!("`{}` did not finish: run it again", self.run)));
         }
-        let mut receipt = Receipt::of_rows(run, rows);
+        let mut receipt = Receipt::of(run);
         receipt.lock_file = run.manifest.commit.as_deref().and_then(lock_file_of);
         receipt.program =
             store.program_of_run(run).ok().and_then(|path| Some(digest(&std::fs::read(path).ok()?)));
         let folder = folder.or_else(|| store.folder_of(run));
-        for (row, result) in receipt.rows.iter_mut().zip(&run.results) {
+        for (row, result) in receipt.rows.iter_mut().zip(&run.rows) {
             row.histogram = histogram(result, folder.as_deref());
-            if !result.scenario.hooks.is_empty() {
+            if !result.plan.hooks.is_empty() {
                 note!("{}: its hooks are left out", row.id());
             }
         }
@@ -67,8 +66,8 @@ impl WriteReceipt {
 }
 
 /// Returns the encoded response-time histogram of the measured phase, if there is one.
-fn histogram(result: &ScenarioResult, folder: Option<&Path>) -> Option<String> {
-    let file = result.phases.get(result.scenario.measured_phase()?)?.histograms.get(TAGS[0])?;
+fn histogram(row: &Row, folder: Option<&Path>) -> Option<String> {
+    let file = row.phases.get(row.plan.measured_phase()?)?.histograms.get(TAGS[0])?;
     let read = read_encoded(&folder.unwrap_or(Path::new("")).join(file), TAGS[0]);
     read.inspect_err(|error| note!("a histogram is left out: {error}")).ok()?
 }

@@ -135,7 +135,7 @@ fn benchmark<'a>(baseline: &'a str, number: &Number<'a>, time: TimeEstimate) -> 
         baseline,
         fullname: format!("{baseline}/{full_id}"),
         criterion_benchmark_v1: BenchmarkInfo {
-            group_id: &number.result.scenario.name,
+            group_id: &number.result.plan.name,
             function_id: &number.result.protocol,
             value_str: &number.metric.name,
             throughput: time.throughput,

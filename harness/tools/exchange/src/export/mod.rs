@@ -14,7 +14,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
-use consensus_bench_data::results::{self, Metric, NumberKind, ScenarioResult};
+use consensus_bench_data::results::{self, Metric, NumberKind};
+use consensus_bench_data::row::Row;
 use consensus_bench_data::store::{Recorded, reason_not_to_compare};
 use thiserror::Error;
 
@@ -91,7 +92,7 @@ pub enum ExportError {
 /// One metric of one row.
 struct Number<'a> {
     row: String,
-    result: &'a ScenarioResult,
+    result: &'a Row,
     metric: &'a Metric,
     /// The metric with its kind, such as a value or a bound.
     qualified: results::Number,
@@ -142,10 +143,10 @@ type CollectedNumbers<'a> = (Vec<Number<'a>>, Vec<Remark>, Vec<Remark>);
 /// Returns the numbers that may be shown, remarks on the rows and metrics that are left out, and remarks on disturbed
 /// rows.
 fn collect_numbers(recorded: &Recorded) -> Result<CollectedNumbers<'_>, ExportError> {
-    let mut rows: BTreeMap<String, &ScenarioResult> = BTreeMap::new();
+    let mut rows: BTreeMap<String, &Row> = BTreeMap::new();
     let (mut numbers, mut left_out, mut disturbed) = (Vec::new(), Vec::new(), Vec::new());
-    for result in recorded.runs.iter().flat_map(|run| &run.results) {
-        let row = format!("{}/{}", result.scenario.name, result.protocol);
+    for result in recorded.runs.iter().flat_map(|run| &run.rows) {
+        let row = format!("{}/{}", result.plan.name, result.protocol);
         if let Some(reason) = reason_not_to_compare(result) {
             left_out.push(Remark { name: row, reason });
             continue;

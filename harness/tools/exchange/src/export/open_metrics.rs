@@ -70,10 +70,10 @@ fn format_labels(number: &Number, host: Option<&str>) -> String {
     let kind = number.qualified.kind;
     let disturbed = if result.disturbed.is_empty() { "no" } else { "yes" };
     [
-        ("scenario", result.scenario.name.as_str()),
+        ("scenario", result.plan.name.as_str()),
         ("protocol", &result.protocol),
         ("network", result.network_name()),
-        ("storage", result.scenario.storage.name()),
+        ("storage", result.plan.storage.name()),
         ("disturbed", disturbed),
     ]
     .into_iter()

@@ -17,7 +17,7 @@ const KEPT_METRICS: [&str; 5] = [
 
 pub(super) fn recorded() -> Recorded {
     let mut run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
-    for result in &mut run.results {
+    for result in &mut run.rows {
         result.metrics.retain(|metric| KEPT_METRICS.contains(&metric.name.as_str()));
         result.metrics.push(Metric {
             name: "client_latency_ns_p50".into(),
@@ -30,6 +30,6 @@ pub(super) fn recorded() -> Recorded {
             n: 1,
         });
     }
-    run.results[1].disturbed = vec!["run delay 3.1 % of wall time".into()];
+    run.rows[1].disturbed = vec!["run delay 3.1 % of wall time".into()];
     Recorded { name: "main".into(), runs: vec![run] }
 }

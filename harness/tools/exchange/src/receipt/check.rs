@@ -153,7 +153,7 @@ impl Receipt {
     }
 
     pub(super) fn matching_row(&self, row: &ReceiptRow) -> Option<&ReceiptRow> {
-        self.rows.iter().find(|one| one.protocol == row.protocol && one.scenario.name == row.scenario.name)
+        self.rows.iter().find(|one| one.protocol == row.protocol && one.plan.name == row.plan.name)
     }
 }
 

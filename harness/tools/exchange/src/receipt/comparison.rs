@@ -143,7 +143,7 @@ impl Receipt {
                 };
                 if one.is_evidence() {
                     checked.insert(row.id());
-                    checked.extend(one.base.iter().map(|base| format!("{}/{base}", row.scenario.name)));
+                    checked.extend(one.base.iter().map(|base| format!("{}/{base}", row.plan.name)));
                 }
                 numbers.push(one);
             }
@@ -160,8 +160,7 @@ impl Receipt {
             |key, kind, value, is_disturbed| all.insert(key, ReceiptEntry { kind, value, is_disturbed });
         let point = |value: f64| Value::Bounded(Bounded(value, value, value));
         let is_disturbed = |protocol: &str| {
-            let is_it =
-                |one: &&ReceiptRow| one.protocol == protocol && one.scenario.name == row.scenario.name;
+            let is_it = |one: &&ReceiptRow| one.protocol == protocol && one.plan.name == row.plan.name;
             self.rows.iter().filter(is_it).any(|one| !one.disturbed.is_empty())
         };
         for (name, &value) in &row.own {

@@ -19,7 +19,7 @@ impl Receipt {
             serde_json::to_value(self).map_err(|error| RECEIPT.wrong(path, error.to_string()))?;
         // An older program without plans would run the scenario without its events. The higher version makes it refuse
         // the file.
-        let has_plans = self.rows.iter().any(|row| row.plan.is_some());
+        let has_plans = self.rows.iter().any(|row| row.work.is_some());
         content["schema_version"] = if has_plans { RECEIPT.version } else { 1 }.into();
         content[DIGEST_FIELD] = digest_of(content.clone()).into();
         write_atomically(path, format!("{content}\n").as_bytes())

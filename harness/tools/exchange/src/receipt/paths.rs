@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::Receipt;
-use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::Outcome;
 
 impl Receipt {
@@ -24,9 +23,7 @@ impl Receipt {
         let topologies = std::mem::take(&mut self.manifest.topologies);
         self.manifest.topologies = topologies.into_iter().map(|(name, one)| (renamed(&name), one)).collect();
         for row in &mut self.rows {
-            let mut work = Work::from(&row.scenario);
-            work.topologies_mut().into_iter().for_each(|name| *name = renamed(name));
-            work.write_into(&mut row.scenario);
+            row.plan.work.topologies_mut().into_iter().for_each(|name| *name = renamed(name));
             let reason = match &mut row.outcome {
                 Outcome::Failed { reason } => Some(reason),
                 _ => None,

@@ -26,13 +26,13 @@ pub struct Tally {
 /// informative.
 pub(super) fn tallies_for(row: &Row) -> BTreeMap<String, Tally> {
     let mut verdicts = BTreeMap::new();
-    if row.work.is_virtual() || !row.safety.checked {
+    if row.plan.work.is_virtual() || !row.safety.checked {
         return verdicts;
     }
     let window = |name, ms: f64| stored_metric(row, name).map_or(ms * 1e6, |ns| ns.0);
     let shortest_ns = window(ELECTION_WINDOW[0], row.timing.election_min_ms);
     let limit_ns = MAX_OUTAGE_TIMEOUTS * window(ELECTION_WINDOW[1], row.timing.election_max_ms);
-    let episodes = row.episodes();
+    let episodes = row.plan.episodes();
     for fault in row.faults.iter().filter(|fault| fault.not_measured.is_none() && !fault.cycles.is_empty()) {
         let mut ask = |question: &str, is_yes: &dyn Fn(&FaultCycle) -> bool| {
             let yes = fault.cycles.iter().filter(|cycle| is_yes(cycle)).count() as u32;

@@ -6,24 +6,25 @@ use std::str::FromStr;
 use crate::gate::output::{OutputFormat, render, render_details, write};
 use crate::gate::policy::PolicyError;
 use crate::gate::report::{GateReport, GateVerdict, Tier};
-use crate::gate::{GateError, GateOptions, Programs, as_typed, run_gate, run_named_pair, run_pair};
+use crate::gate::{
+    GateError, GateOptions, Programs, as_typed, compare_programs_on, hang_report, run_gate, run_named_pair,
+    run_pair,
+};
 use clap::builder::{EnumValueParser, StringValueParser};
 use clap::{Args, ValueEnum};
 use consensus_bench_data::machine;
 use consensus_bench_data::output::{note, report_error, say, with_own_command};
-use consensus_bench_data::plan::Plans;
-use consensus_bench_data::scenario::{self, Scenario, ScenarioError};
+use consensus_bench_data::plan::{Plan, Plans};
+use consensus_bench_data::scenario::{self, ScenarioError, StorageConfig, TransportKind};
 use consensus_bench_data::store::Store;
 use consensus_bench_load::interrupt;
 use consensus_bench_run::suite::{Registration, Suite};
 
-use crate::gate::{compare_programs_on, hang_report};
 use crate::policy::{Shard, workspace_policy};
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
 use consensus_bench_command::{help, logged_step_line};
 use consensus_bench_data::exit::record_violation;
-use consensus_bench_data::scenario::{StorageConfig, TransportKind};
 use consensus_bench_explore::with_watchdog;
 use consensus_bench_profile::stack_of_thread;
 use consensus_bench_run::place::{is_program, typed_arguments};
@@ -111,9 +112,9 @@ pub struct ChosenCluster {
 }
 
 impl ChosenCluster {
-    fn apply_to(self, mut scenario: Scenario) -> Scenario {
-        scenario.network.kind = self.network.unwrap_or(scenario.network.kind);
-        Scenario { storage: self.storage.unwrap_or(scenario.storage), ..scenario }
+    fn apply_to(self, mut plan: Plan) -> Plan {
+        plan.network.kind = self.network.unwrap_or(plan.network.kind);
+        Plan { storage: self.storage.unwrap_or(plan.storage), ..plan }
     }
 }
 
@@ -203,10 +204,10 @@ impl PairPrograms {
 }
 
 /// Returns the scenario on whose cluster two protocols are compared.
-pub(super) fn comparison_scenario() -> Result<Scenario, ScenarioError> {
+pub(super) fn comparison_scenario() -> Result<Plan, ScenarioError> {
     let mut plans = Plans::of_profile(scenario::usual_profile())?.all;
-    let place = plans.iter().position(|plan| plan.scenario.name == COMPARISON_SCENARIO).unwrap_or(0);
-    Ok(plans.swap_remove(place).scenario)
+    let place = plans.iter().position(|plan| plan.name == COMPARISON_SCENARIO).unwrap_or(0);
+    Ok(plans.swap_remove(place))
 }
 
 impl Judging {

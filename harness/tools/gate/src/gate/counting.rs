@@ -7,10 +7,10 @@ use std::sync::{Mutex, PoisonError};
 
 use consensus_bench_command::failure::Failure;
 use consensus_bench_compare::{ExactValues, row_of};
-use consensus_bench_data::plan::{Plan, Plans, Work};
-use consensus_bench_data::results::{ExactResult, ScenarioResult};
+use consensus_bench_data::plan::{Plan, Plans};
+use consensus_bench_data::results::ExactResult;
 use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::{Scenario, ScenarioError};
+use consensus_bench_data::scenario::ScenarioError;
 use consensus_bench_data::store::reason_not_to_compare;
 use consensus_bench_data::topology;
 use consensus_bench_explore::{ExploreError, check_determinism_of};
@@ -29,20 +29,19 @@ use crate::policy::{ExactPolicy, Policy};
 const OUT_OF_TIME_REASON: &str =
     "the time budget ran out before it was counted (`minutes` in [budget] of the policy)";
 
-/// The results of counting.
-#[derive(Clone, Debug, Default)]
-pub struct Counted {
-    /// The results, in the order of scenarios and protocols.
-    pub results: Vec<ScenarioResult>,
-}
-
 /// The results of counting, with the tasks that produced them.
 #[derive(Clone, Debug, Default)]
 pub struct Counts {
-    /// The results.
-    pub counted: Counted,
+    /// The rows, in the order of scenarios and protocols.
+    pub rows: Vec<Row>,
     /// The digests of the tasks, by row. Built-in scenarios have none, because they change only with the harness.
     tasks: Vec<(String, String)>,
+}
+
+impl From<Vec<Row>> for Counts {
+    fn from(rows: Vec<Row>) -> Counts {
+        Counts { rows, tasks: Vec::new() }
+    }
 }
 
 impl Counts {
@@ -61,61 +60,43 @@ impl Counts {
         let files = policy.files_of_scenarios()?;
         let rows = count_rows(suite, plans, progress)?;
         let mut tasks = Vec::new();
-        for of_scenario in rows.chunk_by(|a, b| a.scenario.name == b.scenario.name) {
-            if files.contains_key(&of_scenario[0].scenario.name) {
+        for of_scenario in rows.chunk_by(|a, b| a.plan.name == b.plan.name) {
+            if files.contains_key(&of_scenario[0].plan.name) {
                 let task = |row: &Row| (row_of(row), row.task_digest(|name| topology::resolve(name).ok()));
                 tasks.extend(of_scenario.iter().map(task));
             }
         }
-        Ok(Counts { counted: Counted::from_rows(rows), tasks })
+        Ok(Counts { rows, tasks })
     }
 
-    /// Returns the values of [`Counted::values`], with their tasks.
+    /// Returns the values of all complete and safe rows, including zeros, with their tasks.
     pub fn values(&self) -> ExactValues {
-        self.counted.values().with_tasks(self.tasks.clone())
-    }
-}
-
-impl Counted {
-    /// Counts every row of the suite under a policy.
-    pub fn all(suite: &Suite, policy: &Policy, progress: impl Fn(&str) + Sync) -> Result<Counted, GateError> {
-        Ok(Counts::all(suite, policy, progress)?.counted)
-    }
-
-    fn from_rows(rows: Vec<Row>) -> Counted {
-        Counted { results: rows.into_iter().map(|row| row.result).collect() }
-    }
-
-    /// Returns the values of all complete and safe rows, including zeros.
-    pub fn values(&self) -> ExactValues {
-        ExactValues::with_zeros(self.results.iter().filter(|result| reason_not_to_compare(result).is_none()))
+        ExactValues::with_zeros(self.rows.iter().filter(|result| reason_not_to_compare(result).is_none()))
+            .with_tasks(self.tasks.clone())
     }
 
     /// Returns a line for each row without counts, with the reason.
     pub fn not_simulated(&self) -> Vec<String> {
-        let why = |result: &ScenarioResult| {
-            let why = result.exact.as_ref()?.not_simulated.clone()?;
-            Some(format!("{}: {why}", row_of(result)))
+        let why = |row: &Row| {
+            let why = row.exact.as_ref()?.not_simulated.clone()?;
+            Some(format!("{}: {why}", row_of(row)))
         };
-        self.results.iter().filter_map(why).collect()
+        self.rows.iter().filter_map(why).collect()
     }
 
     /// Returns whether a row has no counts because time ran out.
     pub fn had_no_time_for(&self, row: &str) -> bool {
-        let why = |result: &ScenarioResult| result.exact.as_ref()?.not_simulated.clone();
-        self.results
+        let why = |result: &Row| result.exact.as_ref()?.not_simulated.clone();
+        self.rows
             .iter()
             .any(|result| row_of(result) == row && why(result).as_deref() == Some(OUT_OF_TIME_REASON))
     }
 }
 
-/// Returns the built-in scenarios that the policy counts, some of them again under other seeds. A timeline is left out,
-/// because a scenario cannot hold it; [`Counted::all`] counts that too.
-pub fn scenarios_of(policy: &ExactPolicy) -> Result<Vec<Scenario>, ScenarioError> {
+/// Returns the built-in scenarios that the policy counts, some of them again under other seeds.
+pub fn built_in_plans(policy: &ExactPolicy) -> Result<Vec<Plan>, ScenarioError> {
     let all = Plans::of_profile("quick")?;
-    let plans = with_seeds(policy, |names| names.iter().map(|name| all.take(name)).collect())?;
-    let is_whole = |plan: &Plan| Work::from(&plan.scenario) == plan.work;
-    Ok(plans.into_iter().filter(is_whole).map(|plan| plan.scenario).collect())
+    with_seeds(policy, |names| names.iter().map(|name| all.take(name)).collect())
 }
 
 /// Returns the plans that the policy counts, from its own files and the built-in scenarios.
@@ -129,7 +110,7 @@ fn with_seeds(
 ) -> Result<Vec<Plan>, ScenarioError> {
     let mut found = called(&policy.scenarios)?;
     for plan in called(&policy.seeded_scenarios)? {
-        let with_seed = |&seed| Plan { scenario: Scenario { seed, ..plan.scenario.clone() }, ..plan.clone() };
+        let with_seed = |&seed| Plan { seed, ..plan.clone() };
         found.extend(policy.seeds.iter().map(with_seed));
     }
     Ok(found)
@@ -141,30 +122,23 @@ pub(super) fn runnable_plans(suite: &Suite, plans: Vec<Plan>) -> (Vec<Plan>, Vec
     let has_reads = suite.all().iter().any(|one| !read_modes(&one.protocol.descriptor()).is_empty());
     let (run, left_out): (Vec<Plan>, Vec<Plan>) =
         plans.into_iter().partition(|plan| has_reads || plan.read_percent.is_none());
-    let note =
-        |plan: &Plan| format!("{}: not run, because none of these protocols has reads", plan.scenario.name);
+    let note = |plan: &Plan| format!("{}: not run, because none of these protocols has reads", plan.name);
     let mut notes: Vec<String> = left_out.iter().map(note).collect();
     notes.dedup();
     (run, notes)
 }
 
-/// Counts the scenarios on all cores. The runs don't depend on the real clock, so they can't disturb each other.
-/// `progress` is called with each finished row.
-pub fn count(
+/// Counts the plans on all cores. The runs don't depend on the real clock, so they can't disturb each other. `progress`
+/// is called with each finished row.
+pub fn count_rows(
     suite: &Suite,
-    scenarios: &[Scenario],
+    plans: &[Plan],
     progress: impl Fn(&str) + Sync,
-) -> Result<Counted, SuiteError> {
-    let plans: Vec<Plan> = scenarios.iter().cloned().map(Plan::from).collect();
-    Ok(Counted::from_rows(count_rows(suite, &plans, progress)?))
-}
-
-fn count_rows(suite: &Suite, plans: &[Plan], progress: impl Fn(&str) + Sync) -> Result<Vec<Row>, SuiteError> {
+) -> Result<Vec<Row>, SuiteError> {
     let mut jobs = jobs_of(suite, plans, Limits::default())?;
     // Drop the jobs that a protocol refuses. Keep those of a protocol that can't be simulated at all, so that the
     // report says so.
-    let simulates =
-        |job: &Job| suite.get(&job.pair.name).is_ok_and(|one| reason_not_simulated(one).is_none());
+    let simulates = |job: &Job| suite.get(&job.name).is_ok_and(|one| reason_not_simulated(one).is_none());
     jobs.retain(|job| !simulates(job) || job.refusal().is_none());
     let (next, done) = (AtomicUsize::new(0), Mutex::new(Vec::with_capacity(jobs.len())));
     let limit = time_limit();
@@ -176,7 +150,7 @@ fn count_rows(suite: &Suite, plans: &[Plan], progress: impl Fn(&str) + Sync) -> 
         while let Some((index, job)) = take() {
             let run = || job.run(Path::new("."), &Progress::default());
             let row = stoppable(limit, run).unwrap_or_else(|_| out_of_time_row(job));
-            progress(&job.pair.id());
+            progress(&job.id());
             locked(&done).push((index, row));
         }
     };
@@ -192,7 +166,7 @@ fn count_rows(suite: &Suite, plans: &[Plan], progress: impl Fn(&str) + Sync) -> 
 
 /// Returns a row without counts, which says that time ran out.
 fn out_of_time_row(job: &Job) -> Row {
-    let mut row = job.row(job.blank());
+    let mut row = job.blank();
     row.exact =
         Some(ExactResult { not_simulated: Some(OUT_OF_TIME_REASON.into()), ..ExactResult::default() });
     row

@@ -5,13 +5,12 @@
 
 use consensus_bench_compare::{ExactValues, row_of};
 use consensus_bench_data::files::FileError;
-use consensus_bench_data::results::{Metric, Outcome, ScenarioResult};
+use consensus_bench_data::results::{Metric, Outcome};
+use consensus_bench_data::row::Row;
 use consensus_bench_data::store::StoreError;
 use consensus_bench_run::suite::Suite;
 
-use super::counting::{
-    Counted, Counts, counted_plans, reason_not_countable, reason_not_simulated, runnable_plans,
-};
+use super::counting::{Counts, counted_plans, reason_not_countable, reason_not_simulated, runnable_plans};
 use super::error::GateError;
 use super::tiers::{Gate, empty_report, not_run};
 use super::values::{Known, Reference, has_task_changed, judge_values};
@@ -69,11 +68,11 @@ impl Gate<'_> {
             }),
         );
         let counts = Counts::count_plans(&suite, &plans, policy, progress)?;
-        let counted = &counts.counted;
+        let counted = &counts;
         // A rule may name a metric that this change adds.
         let named = self.check_names(Tier::Exact, reference.metrics().chain(counted.values().metrics()));
         // A row with a violation has no metrics, and a rule that names one must not hide the violation.
-        if counted.results.iter().all(|result| result.outcome != Outcome::Unsafe) {
+        if counted.rows.iter().all(|result| result.outcome != Outcome::Unsafe) {
             named?;
         }
         let was_counted = |row: &str| !left_out.iter().any(|name| is_row_of(row, name));
@@ -103,8 +102,8 @@ impl Gate<'_> {
 
     /// Returns the values without the rows of unselected protocols. In a scenario with reads, a protocol runs under one
     /// name per read mode.
-    fn only_requested(&self, values: ExactValues, counted: &Counted) -> ExactValues {
-        let ran = values.clone().only(|row| counted.results.iter().any(|result| row_of(result) == row));
+    fn only_requested(&self, values: ExactValues, counted: &Counts) -> ExactValues {
+        let ran = values.clone().only(|row| counted.rows.iter().any(|result| row_of(result) == row));
         self.only_selected(values).with(ran)
     }
 
@@ -144,29 +143,28 @@ fn is_row_of(row: &str, protocol: &str) -> bool {
 
 /// Returns the findings for rows that violated a guarantee or did not complete. Runs in virtual time do not fail by
 /// chance.
-fn failure_findings(counted: &Counted, policy: &Policy) -> Vec<Finding> {
-    let finding = |result: &ScenarioResult, verdict, reason: String| {
-        let ruling = policy.ruling(Tier::Exact, &row_of(result), "");
-        Finding { verdict, reason: Some(reason), ..Finding::about(&row_of(result), ruling.effect) }
+fn failure_findings(counted: &Counts, policy: &Policy) -> Vec<Finding> {
+    let finding = |row: &Row, verdict, reason: String| {
+        let ruling = policy.ruling(Tier::Exact, &row_of(row), "");
+        Finding { verdict, reason: Some(reason), ..Finding::about(&row_of(row), ruling.effect) }
     };
-    let of = |result: &ScenarioResult| match &result.outcome {
+    let of = |row: &Row| match &row.outcome {
         Outcome::Unsafe => {
-            let found = finding(result, FindingVerdict::Unsafe, result.safety.violations.join("; "));
+            let found = finding(row, FindingVerdict::Unsafe, row.safety.violations.join("; "));
             Some(Finding { effect: policy.safety.effect, ..found })
         }
         Outcome::Failed { reason } => {
-            Some(finding(result, FindingVerdict::Missing, format!("it failed: {reason}")))
+            Some(finding(row, FindingVerdict::Missing, format!("it failed: {reason}")))
         }
-        Outcome::Interrupted => Some(finding(result, FindingVerdict::Missing, "it was interrupted".into())),
+        Outcome::Interrupted => Some(finding(row, FindingVerdict::Missing, "it was interrupted".into())),
         Outcome::Completed => None,
     };
-    let ran =
-        |result: &&ScenarioResult| result.exact.as_ref().is_none_or(|exact| exact.not_simulated.is_none());
-    counted.results.iter().filter(ran).filter_map(of).collect()
+    let ran = |row: &&Row| row.exact.as_ref().is_none_or(|exact| exact.not_simulated.is_none());
+    counted.rows.iter().filter(ran).filter_map(of).collect()
 }
 
-fn unit_and_direction(counted: &Counted, row: &str, metric: &str) -> Option<Known> {
-    let result = counted.results.iter().find(|result| row_of(result) == row)?;
+fn unit_and_direction(counted: &Counts, row: &str, metric: &str) -> Option<Known> {
+    let result = counted.rows.iter().find(|result| row_of(result) == row)?;
     let Metric { unit, better, .. } = result.metric(metric)?;
     Some(Known { unit: unit.clone(), better: *better })
 }
@@ -174,7 +172,7 @@ fn unit_and_direction(counted: &Counted, row: &str, metric: &str) -> Option<Know
 /// Judges the counts against the committed counts, or against those of the base commit. `base_committed` are the base's
 /// committed counts. Where the head's committed counts differ from them, the change is declared.
 pub fn judge_counts(
-    counted: &Counted,
+    counted: &Counts,
     reference: &ExactValues,
     committed: bool,
     base_committed: Option<&ExactValues>,
@@ -185,7 +183,7 @@ pub fn judge_counts(
 
 /// Implements `judge_counts` for the values `now`, which may include their tasks.
 fn judge(
-    counted: &Counted,
+    counted: &Counts,
     now: ExactValues,
     reference: &ExactValues,
     committed: bool,
@@ -239,10 +237,10 @@ mod tests {
 
     #[test]
     fn old_scenario_failure_warns_and_new_failure_blocks() {
-        let mut failed = parse_results(Path::new("sample"), SAMPLE).unwrap().results.remove(0);
+        let mut failed = parse_results(Path::new("sample"), SAMPLE).unwrap().rows.remove(0);
         failed.outcome = Outcome::Failed { reason: "a replica is behind".into() };
         let (own, other) = (row_of(&failed), format!("other/{}", failed.protocol));
-        let counted = Counted { results: vec![failed] };
+        let counted = Counts::from(vec![failed]);
         let effect = |committed: &str| {
             let rows =
                 BTreeMap::from([(committed.to_string(), BTreeMap::from([("messages".to_string(), 1.0)]))]);

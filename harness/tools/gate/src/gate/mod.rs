@@ -41,7 +41,7 @@ mod values;
 pub use crate::{policy, report};
 pub use consensus_bench_data::output::as_typed;
 pub use consensus_bench_paired::PAIRED_METRICS;
-pub use counting::{Counted, Counts, count, counted_plans, reason_not_countable, scenarios_of};
+pub use counting::{Counts, built_in_plans, count_rows, counted_plans, reason_not_countable};
 pub(crate) use coverage::{CoverageError, measure_coverage};
 pub use error::GateError;
 pub use exact::judge_counts;

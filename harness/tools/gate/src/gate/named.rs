@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use consensus_bench_data::exit::{EXIT_TOOL, EXIT_UNSAFE};
-use consensus_bench_data::scenario::{Scenario, USUAL_SEED};
+use consensus_bench_data::plan::Plan;
+use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_paired::{
     ComparisonLoad, PairError, PairedComparison, Quantity, SamplingPlan, SideSetup, count_false_alarms,
@@ -30,7 +31,7 @@ const BUSY_NOTE: &str = "the machine was too busy for anything but CPU time";
 pub fn run_named_pair(
     base: &Registration,
     head: &Registration,
-    scenario: &Scenario,
+    scenario: &Plan,
     options: &GateOptions,
     progress: impl Fn(&str),
 ) -> Result<GateReport, GateError> {
@@ -47,7 +48,7 @@ pub fn run_named_pair(
 pub(crate) fn compare_programs_on(
     suite: &Suite,
     programs: &Programs,
-    scenario: &Scenario,
+    scenario: &Plan,
     options: &GateOptions,
     progress: impl Fn(&str),
 ) -> Result<GateReport, GateError> {
@@ -113,7 +114,7 @@ fn run_and_report(
 /// the number of false alarms, or the reason why the server can't be run.
 pub fn false_verdicts(
     server: &Registration,
-    scenario: &Scenario,
+    scenario: &Plan,
     policy: &PairedPolicy,
     (rounds, comparisons): (usize, usize),
     progress: impl Fn(&str),
@@ -126,7 +127,7 @@ pub fn false_verdicts(
 
 fn comparison_and_plan(
     [base, head]: [&Registration; 2],
-    scenario: &Scenario,
+    scenario: &Plan,
     policy: &PairedPolicy,
     ruled: impl Fn(Quantity) -> Quantity,
 ) -> Result<(PairedComparison, SamplingPlan), GateError> {

@@ -9,7 +9,8 @@ use consensus_bench_compare::{ExactValues, row_of};
 use consensus_bench_data::child::{QUICK, output_of};
 use consensus_bench_data::files;
 use consensus_bench_data::plan::Plan;
-use consensus_bench_data::results::{Outcome, ScenarioResult};
+use consensus_bench_data::results::Outcome;
+use consensus_bench_data::row::Row;
 
 use super::error::GateError;
 use super::options::BASE;
@@ -44,13 +45,13 @@ impl Gate<'_> {
         side: &str,
         plans: &[Plan],
         progress: &impl Fn(&str),
-    ) -> Result<Vec<ScenarioResult>, GateError> {
+    ) -> Result<Vec<Row>, GateError> {
         let mut runs: BTreeMap<(Option<PathBuf>, u64), Vec<&str>> = BTreeMap::new();
         let files = self.options.policy.files_of_scenarios()?;
-        for Plan { scenario, .. } in plans {
+        for scenario in plans {
             runs.entry((files.get(&scenario.name).cloned(), scenario.seed)).or_default().push(&scenario.name);
         }
-        let mut results: Vec<ScenarioResult> = Vec::new();
+        let mut rows: Vec<Row> = Vec::new();
         // A program that lacks a selected protocol would run nothing, so it runs all its protocols instead.
         let only = match has_protocols(program, &self.options.protocols)? {
             true => self.options.protocols.as_slice(),
@@ -70,10 +71,10 @@ impl Gate<'_> {
             });
             if !names.is_empty() {
                 progress(&format!("counts of the {side}, seed {seed}"));
-                results.extend(run_scenarios(program, file.as_deref(), &names, seed, only)?);
+                rows.extend(run_scenarios(program, file.as_deref(), &names, seed, only)?);
             }
         }
-        Ok(results)
+        Ok(rows)
     }
 }
 
@@ -109,7 +110,7 @@ fn run_scenarios(
     names: &[&str],
     seed: u64,
     protocols: &[String],
-) -> Result<Vec<ScenarioResult>, GateError> {
+) -> Result<Vec<Row>, GateError> {
     let home = tempfile::tempdir().map_err(|source| io_error("folder for runs", source))?;
     let mut command = Command::new(program);
     command
@@ -125,7 +126,7 @@ fn run_scenarios(
     let output = output_of(&mut command, RUN_TIMEOUT).map_err(|source| io_error(program, source))?;
     // The results record which rows failed or were unsafe, so the exit code matters only if there are none.
     match files::parse_results(Path::new("its output"), &output.stdout) {
-        Ok(run) => Ok(run.results),
+        Ok(run) => Ok(run.rows),
         Err(error) if output.status.success() => Err(GateError::BaseCounts(error.to_string())),
         Err(_) => Err(GateError::BaseCounts(output.reason())),
     }

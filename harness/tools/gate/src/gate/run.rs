@@ -207,12 +207,12 @@ pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
             .map_err(|source| GateError::PolicyProtocol { path: path.clone(), source })?;
         // The tier itself reports jobs that can't run.
         if let Ok(jobs) = jobs_of(&suite, &plans, Limits::default()) {
-            policy.check_job_targets(path, &jobs)?;
+            policy.check_targets(path, &jobs)?;
         }
     }
     if runs(Tier::Exact) {
         let plans = counted_plans(policy)?;
-        if let Some(Plan { scenario, .. }) = plans.iter().find(|plan| !has_reproducible_counts(&plan.work)) {
+        if let Some(scenario) = plans.iter().find(|plan| !has_reproducible_counts(&plan.work)) {
             let reason = format!(
                 "[exact]: `{}` runs in real time or with measured costs, so its counts are not reproducible: list it \
                  in [targets]",
@@ -224,7 +224,7 @@ pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
         // committed yet.
         if let (false, Ok(committed)) = (options.counts_of_base, store.exact_baseline()) {
             let own = policy.files_of_scenarios()?;
-            let is_new = |Plan { scenario, .. }: &Plan| {
+            let is_new = |scenario: &Plan| {
                 !committed.rows().any(|row| row.split('/').next() == Some(&scenario.name))
                     && own.contains_key(&scenario.name)
             };

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use consensus_bench_compare::row_of;
-use consensus_bench_data::results::{Better, Metric, Outcome, ScenarioResult};
+use consensus_bench_data::results::{Better, Metric, Outcome};
+use consensus_bench_data::row::Row;
 use consensus_bench_data::store::reason_not_to_compare;
 use consensus_bench_data::threshold::{Kept, kept};
 use consensus_bench_load::progress::Progress;
@@ -41,13 +42,13 @@ impl Gate<'_> {
         // As in `run`, a protocol that can't run a scenario has no row, unless the policy asks for it by name.
         jobs.retain(|job| {
             let refusal = job.refusal().filter(|_| named.is_empty());
-            notes.extend(refusal.iter().map(|why| format!("{}: not run: {why}", job.pair.id())));
+            notes.extend(refusal.iter().map(|why| format!("{}: not run: {why}", job.id())));
             refusal.is_none()
         });
         if jobs.is_empty() && !notes.is_empty() {
             return nothing(notes.join("; "));
         }
-        if !jobs.iter().any(|job| policy.has_target(&job.pair.id())) {
+        if !jobs.iter().any(|job| policy.has_target(&job.id())) {
             return nothing("no rule of the policy sets a target for the scenarios that run".into());
         }
         let folder = tempfile::tempdir().map_err(|source| io_error("folder for logs", source))?;
@@ -57,17 +58,17 @@ impl Gate<'_> {
             if Instant::now() > limit {
                 notes.push(format!(
                     "{}: the time budget ran out before it started (`minutes` in [budget] of the policy)",
-                    job.pair.id()
+                    job.id()
                 ));
-                left_out.push(job.pair.id());
+                left_out.push(job.id());
                 continue;
             }
-            progress(&format!("targets/{}", job.pair.id()));
-            results.push(job.run_sleeping(folder.path(), &Progress::default()).result);
+            progress(&format!("targets/{}", job.id()));
+            results.push(job.run_sleeping(folder.path(), &Progress::default()));
         }
         let whole = notes.is_empty() && results.iter().all(|result| reason_not_to_compare(result).is_none());
         if whole && self.options.protocols.is_empty() && self.reached.is_none() {
-            let of_result = |result: &ScenarioResult| {
+            let of_result = |result: &Row| {
                 let row = row_of(result);
                 result.metrics.iter().map(|metric| (row.clone(), metric.name.clone())).collect::<Vec<_>>()
             };
@@ -90,11 +91,11 @@ impl Gate<'_> {
 
 /// Judges the results of real runs. Returns the number of metrics with a threshold, and their findings. Such a metric
 /// is reported as missing if a row lacks it while other rows have it, and so is a run that failed.
-pub fn judge_targets(results: &[ScenarioResult], policy: &Policy) -> (usize, Vec<Finding>) {
+pub fn judge_targets(rows: &[Row], policy: &Policy) -> (usize, Vec<Finding>) {
     let names: BTreeSet<&str> =
-        results.iter().flat_map(|result| &result.metrics).map(|metric| metric.name.as_str()).collect();
+        rows.iter().flat_map(|result| &result.metrics).map(|metric| metric.name.as_str()).collect();
     let mut findings = Vec::new();
-    for result in results {
+    for result in rows {
         let row = row_of(result);
         if let Some(reason) = reason_not_to_compare(result) {
             findings.push(unmeasured_row_finding(&row, result, reason, policy));
@@ -108,7 +109,7 @@ pub fn judge_targets(results: &[ScenarioResult], policy: &Policy) -> (usize, Vec
     (findings.len(), findings)
 }
 
-fn unmeasured_row_finding(row: &str, result: &ScenarioResult, reason: String, policy: &Policy) -> Finding {
+fn unmeasured_row_finding(row: &str, result: &Row, reason: String, policy: &Policy) -> Finding {
     let effect = policy.ruling(Tier::Targets, row, "").effect;
     let (verdict, effect) = match result.outcome {
         Outcome::Unsafe => (FindingVerdict::Unsafe, policy.safety.effect),
@@ -135,7 +136,7 @@ fn missing_metric_finding(row: &str, metric: &str, policy: &Policy) -> Option<Fi
 }
 
 /// Judges a metric against its threshold. Returns `None` if it has no threshold.
-fn judge(row: &str, metric: &Metric, result: &ScenarioResult, policy: &Policy) -> Option<Finding> {
+fn judge(row: &str, metric: &Metric, result: &Row, policy: &Policy) -> Option<Finding> {
     let ruling = policy.ruling(Tier::Targets, row, &metric.name);
     if ruling.effect == Effect::Ignore || !ruling.is_target() {
         return None;
@@ -177,16 +178,17 @@ mod tests {
     use std::path::Path;
 
     use consensus_bench_data::files;
-    use consensus_bench_data::results::{Class, RunResults};
+    use consensus_bench_data::results::Class;
+    use consensus_bench_data::row::Run;
 
     use super::*;
 
     const TARGET: &str = "[[rule]]\ntier = \"targets\"\nmetric = \"response_ns_p99\"\nat_most = 100.0\n";
 
     /// Returns a row with two metrics, one of which has a threshold.
-    fn result(protocol: &str, value: f64, lower: f64, upper: f64) -> ScenarioResult {
-        let run: RunResults = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
-        let mut result = run.results[0].clone();
+    fn result(protocol: &str, value: f64, lower: f64, upper: f64) -> Row {
+        let run: Run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
+        let mut result = run.rows[0].clone();
         result.protocol = protocol.into();
         (result.outcome, result.disturbed) = (Outcome::Completed, Vec::new());
         result.metrics.truncate(2);
@@ -198,12 +200,12 @@ mod tests {
         result
     }
 
-    fn verdicts(results: &[ScenarioResult], policy: &str) -> Vec<(String, FindingVerdict, Effect)> {
+    fn verdicts(rows: &[Row], policy: &str) -> Vec<(String, FindingVerdict, Effect)> {
         let policy = Policy::parse(Path::new("p"), policy).unwrap();
         let reported = |finding: &Finding| {
             (format!("{} {}", finding.row, finding.metric), finding.verdict, finding.effect)
         };
-        judge_targets(results, &policy).1.iter().map(reported).collect()
+        judge_targets(rows, &policy).1.iter().map(reported).collect()
     }
 
     #[test]
@@ -212,7 +214,7 @@ mod tests {
         assert_eq!(one(90.0, 100.0), FindingVerdict::Passed);
         assert_eq!(one(90.0, 101.0), FindingVerdict::Inconclusive);
         assert_eq!(one(100.5, 101.0), FindingVerdict::Regressed);
-        let disturbed = ScenarioResult { disturbed: vec!["busy".into()], ..result("a", 500.0, 400.0, 600.0) };
+        let disturbed = Row { disturbed: vec!["busy".into()], ..result("a", 500.0, 400.0, 600.0) };
         let policy = Policy::parse(Path::new("p"), TARGET).unwrap();
         let (_, found) = judge_targets(&[disturbed], &policy);
         assert_eq!(found[0].verdict, FindingVerdict::Inconclusive);
@@ -226,7 +228,7 @@ mod tests {
 
     #[test]
     fn violation_blocks_even_if_thresholds_only_warn() {
-        let broken = ScenarioResult { outcome: Outcome::Unsafe, ..result("a", 50.0, 40.0, 60.0) };
+        let broken = Row { outcome: Outcome::Unsafe, ..result("a", 50.0, 40.0, 60.0) };
         let found = verdicts(&[broken], &format!("[targets]\neffect = \"warn\"\n{TARGET}"));
         assert_eq!(found.len(), 1);
         assert_eq!((found[0].1, found[0].2), (FindingVerdict::Unsafe, Effect::Block));
@@ -235,14 +237,14 @@ mod tests {
     #[test]
     fn a_run_that_failed_and_a_metric_that_is_gone_are_missing() {
         let failed = Outcome::Failed { reason: "no leader".into() };
-        let failed = ScenarioResult { outcome: failed, ..result("a", 50.0, 40.0, 60.0) };
+        let failed = Row { outcome: failed, ..result("a", 50.0, 40.0, 60.0) };
         let mut without = result("b", 50.0, 40.0, 60.0);
         without.metrics.remove(0);
         let whole = result("c", 50.0, 40.0, 60.0);
         let found = verdicts(&[failed, without, whole], TARGET);
         let found: Vec<_> = found.iter().map(|(name, verdict, _)| (name.as_str(), *verdict)).collect();
         use FindingVerdict::{Missing, Passed};
-        let scenario = &result("a", 1.0, 1.0, 1.0).scenario.name;
+        let scenario = &result("a", 1.0, 1.0, 1.0).plan.name;
         let expected = [("a ", Missing), ("b response_ns_p99", Missing), ("c response_ns_p99", Passed)];
         let expected = expected.map(|(name, verdict)| (format!("{scenario}/{name}"), verdict));
         assert_eq!(found, expected.each_ref().map(|(name, verdict)| (name.as_str(), *verdict)));

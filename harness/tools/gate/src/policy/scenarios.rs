@@ -39,7 +39,7 @@ impl Policy {
     pub(crate) fn plans_named(&self, names: &[String]) -> Result<Vec<Plan>, ScenarioError> {
         let mut known = Plans::of_profile("quick")?;
         let own = self.own_plans()?;
-        known.all.retain(|plan| !own.contains_key(&plan.scenario.name));
+        known.all.retain(|plan| !own.contains_key(&plan.name));
         known.all.splice(0..0, own.values().map(|(_, plan)| plan.clone()));
         known.hints.clear();
         let named =
@@ -68,7 +68,7 @@ impl Policy {
         for path in self.scenarios.paths() {
             for plan in Plans::read(&path)?.all {
                 // Rows are identified by name, so only one of two scenarios with the same name would be judged.
-                let name = plan.scenario.name.clone();
+                let name = plan.name.clone();
                 if let Some((other, _)) = all.get(&name) {
                     let reason =
                         format!("{} has a scenario `{name}` too: rename one of them", other.display());
@@ -100,7 +100,7 @@ mod tests {
         let policy = Policy::read(&folder.path().join("policy.toml")).unwrap();
         let found = policy.plans_named(&["mine", "wan", "cost"].map(String::from)).unwrap();
         let built_in = Policy::shipped().unwrap().plans_named(&["wan", "cost"].map(String::from)).unwrap();
-        assert_eq!((found[0].scenario.name.as_str(), &found[2]), ("mine", &built_in[1]));
+        assert_eq!((found[0].name.as_str(), &found[2]), ("mine", &built_in[1]));
         assert_ne!(found[1], built_in[0]);
         let (own, files) = (folder.path().join("own.toml"), policy.files_of_scenarios().unwrap());
         assert_eq!((files.get("wan"), files.get("cost")), (Some(&own), None));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::{History, Point, Summary, TrialEntry, timestamp};
-use consensus_bench_data::results::{Number, ScenarioResult};
+use consensus_bench_data::results::Number;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::task::Task;
 use consensus_bench_table::quantity::{self, NOTHING};
@@ -48,8 +48,8 @@ pub(super) fn list(history: &History, entries: &[Summary], now_ms: i64) -> Strin
 
 /// Returns an entry's full result, which holds the kinds of its numbers. Returns `None` if it is unreadable, for
 /// example because a later version wrote it.
-fn load_result(history: &History, entry: &Summary) -> Option<ScenarioResult> {
-    history.get(entry.id).ok().map(|entry| entry.result)
+fn load_result(history: &History, entry: &Summary) -> Option<Row> {
+    history.get(entry.id).ok().map(|entry| entry.row)
 }
 
 /// Formats trials as a table, in the given order.
@@ -86,7 +86,7 @@ pub(super) fn points(history: &History, points: &[Point]) -> String {
     let mut numbers = Vec::new();
     let mut tasks: BTreeMap<&str, Vec<Task>> = BTreeMap::new();
     for entry in points.iter().map(|point| &point.summary) {
-        let row = history.row(entry.id).ok();
+        let row = history.get(entry.id).ok().map(|entry| entry.row);
         let number = row.as_ref().and_then(|row| Some(row.number_of(row.metric(name)?)));
         let work = row.map(|row| task_number(tasks.entry(&entry.key).or_default(), row.task()));
         table.add_row([
@@ -118,7 +118,7 @@ fn task_number(known: &mut Vec<Task>, task: Task) -> usize {
 }
 
 /// Formats an entry with its origin, its table and all its metrics.
-pub(super) fn entry(summary: &Summary, result: &Row, now_ms: i64) -> String {
+pub(super) fn entry(summary: &Summary, row: &Row, now_ms: i64) -> String {
     let mut text = format!(
         "entry {}: {} in namespace {}\nrecorded {} by run {}\ncommit {}, machine {}; kept: {}\n\n{}",
         summary.id,
@@ -129,14 +129,14 @@ pub(super) fn entry(summary: &Summary, result: &Row, now_ms: i64) -> String {
         summary.commit.as_deref().unwrap_or("unknown"),
         summary.fingerprint,
         format_lifetime(summary, now_ms),
-        full_tables(std::slice::from_ref(result))
+        full_tables(std::slice::from_ref(row))
     );
-    let metrics = crate::metrics_of(result);
+    let metrics = crate::metrics_of(row);
     if !metrics.is_empty() {
         let mut table =
             Table::new(&["metric", "value", "interval or range", "observations"]).right_aligned(&[1, 2, 3]);
         for metric in metrics {
-            let number = result.number_of(metric);
+            let number = row.number_of(metric);
             table.add_row([
                 metric.name.clone(),
                 number.value_text(),
@@ -202,7 +202,8 @@ mod tests {
 
     use crate::{EntryId, ExportFormat, Filter, Retention};
     use consensus_bench_data::files;
-    use consensus_bench_data::results::{Outcome, RunResults};
+    use consensus_bench_data::results::Outcome;
+    use consensus_bench_data::row::Run;
 
     use super::*;
 
@@ -211,8 +212,8 @@ mod tests {
 
     /// Returns a history with an entry of every kind, recorded a minute apart.
     fn history(folder: &tempfile::TempDir) -> History {
-        let mut run: RunResults = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
-        let (raft, openraft) = (run.results[0].clone(), run.results[1].clone());
+        let mut run: Run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
+        let (raft, openraft) = (run.rows[0].clone(), run.rows[1].clone());
         let mut disturbed = raft.clone();
         disturbed.disturbed = vec!["run delay 3.1 % of wall time".into()];
         let mut interrupted = openraft.clone();
@@ -272,7 +273,7 @@ mod tests {
             let id: EntryId = id.parse().unwrap();
             entry(
                 &history.get(id).unwrap().summary,
-                &history.row(id).unwrap(),
+                &history.get(id).unwrap().row,
                 RECORDED_UNIX_MS + 5 * MINUTE_MS,
             )
         };

@@ -151,7 +151,7 @@ fn describe_conditions(history: &History, series: &Series, all: &[Trend]) -> Opt
         .max_by_key(|other| newest(other))?;
     let settings = series.settings.iter().map(|(name, value)| format!("{name} = {value}"));
     let mut reported: Vec<String> = settings.collect();
-    let row_of = |series: &Series| history.row(series.observations.last()?.entry).ok();
+    let row_of = |series: &Series| Some(history.get(series.observations.last()?.entry).ok()?.row);
     let (row, newer) = (row_of(series)?, row_of(reference)?);
     if row.has_lost_its_timeline() {
         reported.push("recorded without the events of its timeline".into());

@@ -1,7 +1,8 @@
 use std::path::Path;
 
 use consensus_bench_data::files;
-use consensus_bench_data::results::{Class, Metric, Outcome, RunResults, ScenarioResult};
+use consensus_bench_data::results::{Class, Metric, Outcome};
+use consensus_bench_data::row::{Row, Run};
 
 use super::*;
 use crate::{Filter, History, Retention, SeriesOptions};
@@ -9,13 +10,13 @@ use crate::{Filter, History, Retention, SeriesOptions};
 const P99: &str = "response_ns_p99";
 const COUNT: &str = "messages_per_commit";
 
-fn run() -> RunResults {
+fn run() -> Run {
     files::parse_results(Path::new("sample"), files::SAMPLE).unwrap()
 }
 
 /// Returns a result with a time, an exact count and no other metrics.
-fn result(p99_ns: f64, count: f64) -> ScenarioResult {
-    let mut result = run().results.remove(0);
+fn result(p99_ns: f64, count: f64) -> Row {
+    let mut result = run().rows.remove(0);
     let p99 = Metric { value: p99_ns, ..result.metric(P99).unwrap().clone() };
     let exact = Metric {
         name: COUNT.into(),
@@ -44,13 +45,13 @@ impl Recorder {
 
     /// Records a result from the given machine, a minute after the previous one. The commit is named after its sequence
     /// number.
-    fn record(&mut self, fingerprint: &str, result: &ScenarioResult) {
+    fn record(&mut self, fingerprint: &str, row: &Row) {
         let mut run = run();
         run.manifest.machine.fingerprint = fingerprint.into();
         run.manifest.commit = Some(format!("c{}", self.recorded));
         run.run_id = format!("run-{}", self.recorded);
         let pinned = Retention { pinned: true, ..Retention::default() };
-        self.history.record_at(&run, result, &pinned, self.recorded * 60_000).unwrap();
+        self.history.record_at(&run, row, &pinned, self.recorded * 60_000).unwrap();
         self.recorded += 1;
     }
 
@@ -142,10 +143,10 @@ fn runs_of_another_load_are_another_series() {
         let mut result = result(1_000.0 + noise(index), 24.0);
         if index >= 12 {
             result.metrics[0].value *= 3.0;
-            result.scenario.payload_bytes *= 8;
+            result.plan.payload_bytes *= 8;
         }
         // The description does not affect which series an entry belongs to.
-        result.scenario.about = format!("text {index}");
+        result.plan.about = format!("text {index}");
         recorder.record("m", &result);
     }
     let mut tuned = result(9_000.0, 24.0);
@@ -169,7 +170,7 @@ fn disturbed_and_incomplete_runs_are_left_out_and_counted() {
     disturbed.disturbed = vec!["run delay".into()];
     recorder.record("m", &disturbed);
     for outcome in [Outcome::Interrupted, Outcome::Failed { reason: "no leader".into() }, Outcome::Unsafe] {
-        recorder.record("m", &ScenarioResult { outcome, ..result(9e9, 99.0) });
+        recorder.record("m", &Row { outcome, ..result(9e9, 99.0) });
     }
     let lengths = |with_disturbed| {
         let all = recorder.series(&SeriesOptions { with_disturbed, metric: None });

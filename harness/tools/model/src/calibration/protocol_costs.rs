@@ -4,9 +4,11 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use consensus_bench_data::machine::CpuTimes;
-use consensus_bench_data::scenario::{Scenario, StorageConfig};
+use consensus_bench_data::plan::Plan;
+use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_run::block::{BlockShape, launch_serving, measure_closed, measure_open, require_safe};
 use consensus_bench_run::run::{ClosedStage, RunError, VirtualCluster};
+use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::{Microbenchmark, Primitive, Registration};
 use consensus_bench_stats::median;
 use protocol_core::{LaunchError, Observation, Settings, SharedCores, SimulationSpec};
@@ -82,9 +84,9 @@ pub fn measure_protocol(
     let mut cells = Vec::new();
     for replicas in sizes {
         for &payload_bytes in &design.payloads {
-            let scenario = Scenario { replicas, payload_bytes, ..closed_scenario() };
-            let pair = registration.pair(&scenario, Default::default());
-            let closed = launch_serving(&pair, &scenario, folder)?;
+            let scenario = Plan { replicas, payload_bytes, ..closed_scenario() };
+            let job = job_of(registration, &scenario, Default::default());
+            let closed = launch_serving(&job, &scenario, folder)?;
             for &clients in &design.clients {
                 let cell = FittedCell { replicas, clients, payload_bytes, ..FittedCell::default() };
                 cells.push(measure_cell(&closed, cell, design)?);
@@ -113,8 +115,8 @@ pub fn measure_protocol(
 }
 
 /// Returns a scenario without phases, for closed loops in memory over perfect links.
-fn closed_scenario() -> Scenario {
-    Scenario { storage: StorageConfig::Memory, ..Scenario::named("calibrate") }
+fn closed_scenario() -> Plan {
+    Plan { storage: StorageConfig::Memory, ..Plan::named("calibrate") }
 }
 
 fn measure_cell(closed: &ClosedStage, cell: FittedCell, design: &Design) -> Result<FittedCell, RunError> {
@@ -137,10 +139,9 @@ fn measure_cell(closed: &ClosedStage, cell: FittedCell, design: &Design) -> Resu
 /// the calibration's closed loops. Other programs can halve the speed of shared cores for minutes.
 pub fn slowness(registration: &Registration, costs: &ProtocolCosts, folder: &Path) -> Result<f64, RunError> {
     let Some(first) = costs.cells.first() else { return Ok(1.0) };
-    let scenario =
-        Scenario { replicas: first.replicas, payload_bytes: first.payload_bytes, ..closed_scenario() };
-    let pair = registration.pair(&scenario, Default::default());
-    let closed = launch_serving(&pair, &scenario, folder)?;
+    let scenario = Plan { replicas: first.replicas, payload_bytes: first.payload_bytes, ..closed_scenario() };
+    let job = job_of(registration, &scenario, Default::default());
+    let closed = launch_serving(&job, &scenario, folder)?;
     let cluster = |cell: &&FittedCell| {
         (cell.replicas, cell.payload_bytes) == (first.replicas, first.payload_bytes)
             && SPEED_CHECK_CLIENTS.contains(&cell.clients)
@@ -168,12 +169,12 @@ fn measure_resume(
     folder: &Path,
 ) -> Result<f64, RunError> {
     let (replicas, _) = registration.protocol.descriptor().cluster_sizes;
-    let scenario = Scenario { replicas, ..closed_scenario() };
-    let pair = registration.pair(&scenario, Default::default());
+    let scenario = Plan { replicas, ..closed_scenario() };
+    let job = job_of(registration, &scenario, Default::default());
     let mut medians = Vec::with_capacity(rounds);
     for _ in 0..rounds {
         let result =
-            measure_open(&pair, SPARSE_PER_S, SPARSE_ROUND_DURATION / 5, SPARSE_ROUND_DURATION, folder)?;
+            measure_open(&job, SPARSE_PER_S, SPARSE_ROUND_DURATION / 5, SPARSE_ROUND_DURATION, folder)?;
         medians.extend(result.metric("service_ns_p50").map(|metric| metric.value));
     }
     medians.sort_by(f64::total_cmp);

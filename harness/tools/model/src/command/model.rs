@@ -16,7 +16,7 @@ use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::{FileError, file_name};
 use consensus_bench_data::machine;
 use consensus_bench_data::output::say;
-use consensus_bench_data::results::RunResults;
+use consensus_bench_data::row::Run;
 use consensus_bench_run::run::RunError;
 use consensus_bench_run::suite::{Registration, Suite};
 use protocol_core::{Settings, SimulationSpec, check_size};
@@ -124,7 +124,7 @@ impl ModelCommand {
             return Err(Failure::usage(format!("--set {name}: give --predict too, to name the load")));
         }
         let store = store();
-        let mut runs: Vec<RunResults> = Vec::new();
+        let mut runs: Vec<Run> = Vec::new();
         for reference in &self.runs {
             runs.extend(store.load(reference)?.runs);
         }

@@ -14,24 +14,24 @@ pub(super) fn with_knob_doubled(job: &Job, knob: Knob) -> Option<Job> {
     match knob {
         Knob::FaultLength => double_faults(&mut other),
         Knob::Rate => double_rate(&mut other),
-        Knob::Timeout if !has_timeout(&job.work) => {}
-        Knob::Timeout => other.pair.scenario.timeout_ms *= 2.0,
+        Knob::Timeout if !has_timeout(&job.plan.work) => {}
+        Knob::Timeout => other.plan.timeout_ms *= 2.0,
         Knob::Duration => double_duration(&mut other),
         // A long-life run keeps its log in memory and compacts it by taking snapshots.
-        Knob::Compaction if matches!(job.work, Work::LongLife(_)) => {
-            let tunables = job.pair.protocol.descriptor().tunables;
+        Knob::Compaction if matches!(job.plan.work, Work::LongLife(_)) => {
+            let tunables = job.protocol.descriptor().tunables;
             let interval = tunables.iter().find(|one| one.role == protocol_core::Role::SnapshotInterval)?;
-            *other.pair.settings.entry(interval.name.into()).or_insert(interval.default) *= 2.0;
+            *other.settings.entry(interval.name.into()).or_insert(interval.default) *= 2.0;
         }
         Knob::Compaction => {
             let tunable =
-                job.pair.protocol.descriptor().tunables.iter().find(|one| one.name == COMPACTION_SETTING)?;
-            *other.pair.settings.entry(COMPACTION_SETTING.into()).or_insert(tunable.default) *= 2.0;
+                job.protocol.descriptor().tunables.iter().find(|one| one.name == COMPACTION_SETTING)?;
+            *other.settings.entry(COMPACTION_SETTING.into()).or_insert(tunable.default) *= 2.0;
         }
         _ => {}
     }
-    let is_same = other.pair.scenario == job.pair.scenario && other.pair.settings == job.pair.settings;
-    (!is_same || other.work != job.work).then_some(other)
+    let is_same = other.plan == job.plan && other.settings == job.settings;
+    (!is_same).then_some(other)
 }
 
 /// Returns whether the scenario's timeout applies to any client of this work.
@@ -46,22 +46,20 @@ fn has_timeout(work: &Work) -> bool {
 
 /// Returns the phases that the job runs.
 fn phases_mut(job: &mut Job) -> &mut [Phase] {
-    if job.work.needs_phases() { &mut job.pair.scenario.phases } else { &mut [] }
+    if job.plan.work.needs_phases() { &mut job.plan.phases } else { &mut [] }
 }
 
 fn double_faults(job: &mut Job) {
-    if job.work.events().all(|event| event.procedure().is_some()) {
+    if job.plan.work.events().all(|event| event.procedure().is_some()) {
         return;
     }
-    job.change_work(|work| {
-        if let Work::Events { load, faults, timeline } = work {
-            load.for_s *= 2.0;
-            // Events of a timeline keep their order and their overlaps.
-            for event in faults.iter_mut().chain(timeline) {
-                [&mut event.for_s, &mut event.at_s].into_iter().flatten().for_each(|seconds| *seconds *= 2.0);
-            }
+    if let Work::Events { load, faults, timeline } = &mut job.plan.work {
+        load.for_s *= 2.0;
+        // Events of a timeline keep their order and their overlaps.
+        for event in faults.iter_mut().chain(timeline) {
+            [&mut event.for_s, &mut event.at_s].into_iter().flatten().for_each(|seconds| *seconds *= 2.0);
         }
-    });
+    }
 }
 
 fn double_requests(phase: &mut Phase) {
@@ -69,7 +67,7 @@ fn double_requests(phase: &mut Phase) {
 }
 
 fn double_rate(job: &mut Job) {
-    job.change_work(|work| match work {
+    match &mut job.plan.work {
         Work::Events { load, .. } => load.rate_per_s *= 2.0,
         Work::Throughput(search) => search.start_per_s = search.highest_per_s.min(2.0 * search.start_per_s),
         Work::Exact(plan) => plan.rates_per_s.iter_mut().for_each(|rate_per_s| *rate_per_s *= 2.0),
@@ -79,7 +77,7 @@ fn double_rate(job: &mut Job) {
         | Work::Scalability(_)
         | Work::Groups { .. }
         | Work::LongLife(_) => {}
-    });
+    }
     for phase in phases_mut(job) {
         phase.rate_per_s *= 2.0;
         phase.ramp.iter_mut().for_each(|ramp| ramp.increment_per_s *= 2.0);
@@ -89,13 +87,13 @@ fn double_rate(job: &mut Job) {
 
 fn double_duration(job: &mut Job) {
     let double = |times: [&mut f64; 2]| times.into_iter().for_each(|seconds| *seconds *= 2.0);
-    job.change_work(|work| match work {
+    match &mut job.plan.work {
         Work::Events { load, .. } => double([&mut load.before_s, &mut load.after_s]),
         Work::Throughput(search) => double([&mut search.probe_s, &mut search.confirm_s]),
         Work::Scalability(sweep) => sweep.round_s *= 2.0,
         Work::Exact(plan) => plan.commits *= 2,
         Work::Load | Work::Latency | Work::Resources | Work::Groups { .. } | Work::LongLife(_) => {}
-    });
+    }
     for phase in phases_mut(job) {
         phase.duration_s *= 2.0;
         double_requests(phase);
@@ -104,16 +102,16 @@ fn double_duration(job: &mut Job) {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::plan::{Plan, disk_faults};
-    use consensus_bench_data::scenario::{self, ExactPlan, KneeSearch, Sweep};
-    use consensus_bench_run::job::job_of;
+    use consensus_bench_data::plan::{Plan, Plans, disk_faults};
+    use consensus_bench_data::scenario::{ExactPlan, KneeSearch, Sweep};
     use consensus_bench_run::run::Limits;
+    use consensus_bench_run::settle::job_of;
     use consensus_bench_run::suite::Suite;
 
     use super::*;
 
     fn plan(keys: &str) -> Plan {
-        scenario::parse("test", &format!("[[scenario]]\nname = 'one'\n{keys}")).unwrap().remove(0).into()
+        Plans::parse("test", &format!("[[scenario]]\nname = 'one'\n{keys}")).unwrap().all.remove(0)
     }
 
     #[test]
@@ -141,9 +139,9 @@ mod tests {
         ];
         for (work, expected) in cases {
             let mut job = job_of(Suite::default().get("reference").unwrap(), &phases, Limits::default());
-            job.change_work(|own| *own = work);
+            job.plan.work = work;
             let knobs = Knob::ALL.into_iter().filter(|&knob| with_knob_doubled(&job, knob).is_some());
-            assert_eq!(Vec::from_iter(knobs), expected, "{:?}", job.work);
+            assert_eq!(Vec::from_iter(knobs), expected, "{:?}", job.plan.work);
         }
     }
 }

@@ -6,9 +6,8 @@ mod knobs;
 use std::path::Path;
 
 use consensus_bench_data::metric::{Key, Kind, Part, Variant, part_of};
-use consensus_bench_data::results::{
-    Better, Class, Knob, Metric, Number, NumberKind, Outcome, ScenarioResult, shown_as,
-};
+use consensus_bench_data::results::{Better, Class, Knob, Metric, Number, NumberKind, Outcome, shown_as};
+use consensus_bench_data::row::Row;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_run::job::{Admission, Job};
@@ -36,7 +35,7 @@ pub struct Doubled {
 /// the row.
 pub fn mark_knob_dependent_metrics(
     job: &Job,
-    result: &mut ScenarioResult,
+    row: &mut Row,
     knobs: &[Knob],
     (folder, progress): (&Path, &Progress),
 ) -> Doubled {
@@ -44,11 +43,11 @@ pub fn mark_knob_dependent_metrics(
     let mut run = |job: &Job, knob: Knob| {
         // Histograms of these runs must not replace those of the row.
         let own = tempfile::tempdir_in(folder).map_err(|error| format!("{}: {error}", folder.display()))?;
-        if let Some(refused) = Admission::of([(job.pair.id(), job.clone())], folder).refused.pop() {
+        if let Some(refused) = Admission::of([(job.id(), job.clone())], folder).refused.pop() {
             return Err(refused.reason);
         }
-        let mut other = job.run(own.path(), progress).result;
-        align_cells_with(result, &mut other);
+        let mut other = job.run(own.path(), progress);
+        align_cells_with(row, &mut other);
         let named = |what: &String| format!("in a run that checks {}: {what}", knob.in_words());
         violations.extend(other.safety.violations.iter().map(named));
         match missing_numbers(&other) {
@@ -61,7 +60,7 @@ pub fn mark_knob_dependent_metrics(
     for &knob in knobs.iter().take_while(|_| !interrupt::requested()) {
         let Some(doubled) = knobs::with_knob_doubled(job, knob) else { continue };
         let mut judge = || -> Result<Vec<Change>, String> {
-            let mut changes = find_changes(result, &run(&doubled, knob)?);
+            let mut changes = find_changes(row, &run(&doubled, knob)?);
             if changes.iter().any(|change| change.doubled.class != Class::Exact) {
                 let base = match &mut again {
                     Some(base) => base,
@@ -82,17 +81,17 @@ pub fn mark_knob_dependent_metrics(
             Err(reason) => found.failed.push((knob, reason)),
         }
     }
-    result.metrics.extend(marks);
-    if result.safety.violations.is_empty() && !violations.is_empty() {
-        (result.outcome, result.safety.violations) = (Outcome::Unsafe, violations);
-        result.withhold();
+    row.metrics.extend(marks);
+    if row.safety.violations.is_empty() && !violations.is_empty() {
+        (row.outcome, row.safety.violations) = (Outcome::Unsafe, violations);
+        row.withhold();
     }
     found
 }
 
 /// Gives the cells of a virtual-time run the rates and names of the base's cells, in order. A metric's name includes
 /// its cell's rate, so a cell with a doubled rate would otherwise be compared with the wrong cell, or with none.
-fn align_cells_with(base: &ScenarioResult, other: &mut ScenarioResult) {
+fn align_cells_with(base: &Row, other: &mut Row) {
     let (Some(of_base), Some(of_other)) = (&base.exact, &mut other.exact) else { return };
     // Metrics are listed in the order of their cells.
     let mut listed = other.metrics.iter_mut();
@@ -118,20 +117,20 @@ impl Change {
 }
 
 /// Returns a row's metrics that have a better direction and can be compared, plus its count of lost commands.
-fn comparable_numbers(result: &ScenarioResult) -> Vec<Number> {
+fn comparable_numbers(row: &Row) -> Vec<Number> {
     let is_judged = |metric: &&Metric| {
         let key = Key::of(&metric.name);
         let is_own =
             !matches!(key.part, Part::Host(_)) && matches!(key.variant, Variant::Plain | Variant::OverFloor);
         is_own && metric.better != Better::Neither && key.quantity.kind != Kind::Requests
     };
-    let numbers = result.metrics.iter().filter(is_judged).filter_map(|metric| result.number(&metric.name));
+    let numbers = row.metrics.iter().filter(is_judged).filter_map(|metric| row.number(&metric.name));
     let lost =
-        result.commands_lost().map(|lost| Number::of(&Metric::measured(COMMANDS_LOST, lost as f64, None, 1)));
+        row.commands_lost().map(|lost| Number::of(&Metric::measured(COMMANDS_LOST, lost as f64, None, 1)));
     numbers.chain(lost).collect()
 }
 
-fn find_changes(base: &ScenarioResult, doubled: &ScenarioResult) -> Vec<Change> {
+fn find_changes(base: &Row, doubled: &Row) -> Vec<Change> {
     let others = comparable_numbers(doubled);
     let change = |number: Number| {
         let other =

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use consensus_bench_data::plan::Work;
-use consensus_bench_data::results::{ExactCell, Outcome, ScenarioResult};
+use consensus_bench_data::results::{ExactCell, Outcome};
+use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{CostsConfig, NetworkConfig, StorageConfig};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::measure::ACHIEVED_AT_LEAST;
@@ -168,9 +169,9 @@ pub struct Measured {
 /// Results that did not complete or that violated a guarantee have no numbers and give no cells. Probes and phases in
 /// which the generator fell behind are skipped, because they do not measure the cluster. Cells with the same size and
 /// load are merged by their geometric mean.
-pub fn cells(protocol: &str, results: &[ScenarioResult]) -> Vec<Measured> {
+pub fn cells(protocol: &str, rows: &[Row]) -> Vec<Measured> {
     let mut places: Vec<Measured> = Vec::new();
-    let of_protocol = results.iter().filter(|result| {
+    let of_protocol = rows.iter().filter(|result| {
         result.protocol == protocol && result.outcome == Outcome::Completed && result.safety.checked
     });
     for result in of_protocol {
@@ -187,7 +188,7 @@ pub fn cells(protocol: &str, results: &[ScenarioResult]) -> Vec<Measured> {
             };
             place.cells.push(cell);
             for reason in &result.disturbed {
-                let named = format!("{}: {reason}", result.scenario.name);
+                let named = format!("{}: {reason}", result.plan.name);
                 if !place.disturbed.contains(&named) {
                     place.disturbed.push(named);
                 }
@@ -198,8 +199,8 @@ pub fn cells(protocol: &str, results: &[ScenarioResult]) -> Vec<Measured> {
     places
 }
 
-fn cells_from_result(result: &ScenarioResult) -> Vec<(Surroundings, Cell)> {
-    let scenario = &result.scenario;
+fn cells_from_result(row: &Row) -> Vec<(Surroundings, Cell)> {
+    let scenario = &row.plan;
     let place = |topology: Option<&String>, costs, cores| Surroundings {
         topology: topology.cloned(),
         network: scenario.network.clone(),
@@ -207,9 +208,9 @@ fn cells_from_result(result: &ScenarioResult) -> Vec<(Surroundings, Cell)> {
         payload_bytes: scenario.payload_bytes,
         costs,
         cores,
-        settings: result.settings.clone(),
+        settings: row.settings.clone(),
     };
-    if let (Work::Exact(plan), Some(exact)) = (&Work::from(scenario), &result.exact) {
+    if let (Work::Exact(plan), Some(exact)) = (&scenario.work, &row.exact) {
         let cells = exact.cells.iter();
         let in_place = |cell: &ExactCell| {
             let place = place(Some(&cell.topology), plan.costs, plan.cores);
@@ -217,7 +218,7 @@ fn cells_from_result(result: &ScenarioResult) -> Vec<(Surroundings, Cell)> {
         };
         return cells.filter_map(in_place).collect();
     }
-    let cells = cells_from_sweep(result).chain(cells_from_curve(result)).chain(cells_from_phase(result));
+    let cells = cells_from_sweep(row).chain(cells_from_curve(row)).chain(cells_from_phase(row));
     cells.map(|cell| (place(None, CostsConfig::default(), 0), cell)).collect()
 }
 
@@ -243,8 +244,8 @@ fn cell_from_exact(cell: &ExactCell, requests: u64, scenario: &str) -> Option<Ce
     })
 }
 
-fn cells_from_sweep(result: &ScenarioResult) -> impl Iterator<Item = Cell> {
-    result.scalability.iter().flat_map(|found| &found.cells).map(|cell| Cell {
+fn cells_from_sweep(row: &Row) -> impl Iterator<Item = Cell> {
+    row.scalability.iter().flat_map(|found| &found.cells).map(|cell| Cell {
         replicas: cell.replicas,
         load: Load::Clients(cell.clients),
         throughput_per_s: cell.throughput_per_s,
@@ -252,44 +253,43 @@ fn cells_from_sweep(result: &ScenarioResult) -> impl Iterator<Item = Cell> {
         p50_ns: None,
         p99_ns: None,
         saturated: false,
-        scenario: result.scenario.name.clone(),
+        scenario: row.plan.name.clone(),
     })
 }
 
 /// Returns a cell for each probe of a search for the knee.
-fn cells_from_curve(result: &ScenarioResult) -> impl Iterator<Item = Cell> {
-    let points =
-        result.throughput.iter().flat_map(|found| &found.curve).filter(|point| point.generator_kept_up);
+fn cells_from_curve(row: &Row) -> impl Iterator<Item = Cell> {
+    let points = row.throughput.iter().flat_map(|found| &found.curve).filter(|point| point.generator_kept_up);
     points.map(|point| Cell {
-        replicas: result.scenario.replicas,
+        replicas: row.plan.replicas,
         load: Load::Rate(point.offered_per_s),
         throughput_per_s: point.achieved_per_s,
         noise: None,
         p50_ns: Some(point.p50_ns as f64),
         p99_ns: Some(point.p99_ns as f64),
         saturated: point.achieved_per_s < MIN_ACHIEVED_SHARE * point.offered_per_s,
-        scenario: result.scenario.name.clone(),
+        scenario: row.plan.name.clone(),
     })
 }
 
 /// Returns a cell for the measured phase, if its rate is constant.
-fn cells_from_phase(result: &ScenarioResult) -> impl Iterator<Item = Cell> {
-    let phase = result.scenario.measured_phase().map(|index| &result.scenario.phases[index]);
+fn cells_from_phase(row: &Row) -> impl Iterator<Item = Cell> {
+    let phase = row.plan.measured_phase().map(|index| &row.plan.phases[index]);
     let constant = phase.filter(|phase| phase.ramp.is_none());
-    let value = |name: &str| result.metric(name).map(|metric| metric.value);
+    let value = |name: &str| row.metric(name).map(|metric| metric.value);
     let cell = constant.and_then(|phase| {
         if value("achieved_over_offered").is_some_and(|achieved| achieved < ACHIEVED_AT_LEAST) {
             return None;
         }
         Some(Cell {
-            replicas: result.scenario.replicas,
+            replicas: row.plan.replicas,
             load: Load::Rate(phase.rate_per_s),
             saturated: value("throughput_per_s")? < MIN_ACHIEVED_SHARE * phase.rate_per_s,
             throughput_per_s: value("throughput_per_s")?,
             noise: None,
             p50_ns: Some(value("response_ns_p50")?),
             p99_ns: Some(value("response_ns_p99")?),
-            scenario: result.scenario.name.clone(),
+            scenario: row.plan.name.clone(),
         })
     });
     cell.into_iter()
@@ -342,19 +342,15 @@ mod tests {
             consensus_bench_data::files::SAMPLE,
         )
         .unwrap();
-        let mut result = run.results[0].clone();
-        result.scenario.phases.iter_mut().for_each(|phase| phase.ramp = None);
-        let count = |result: &ScenarioResult| {
-            cells("raft-rs", std::slice::from_ref(result))
-                .iter()
-                .map(|place| place.cells.len())
-                .sum::<usize>()
+        let mut row = run.rows[0].clone();
+        row.plan.phases.iter_mut().for_each(|phase| phase.ramp = None);
+        let count = |row: &Row| {
+            cells("raft-rs", std::slice::from_ref(row)).iter().map(|place| place.cells.len()).sum::<usize>()
         };
-        assert_eq!(count(&result), 1);
-        let achieved =
-            result.metrics.iter_mut().find(|metric| metric.name == "achieved_over_offered").unwrap();
+        assert_eq!(count(&row), 1);
+        let achieved = row.metrics.iter_mut().find(|metric| metric.name == "achieved_over_offered").unwrap();
         achieved.value = 0.9;
-        assert_eq!(count(&result), 0);
+        assert_eq!(count(&row), 0);
     }
 
     #[test]

@@ -19,6 +19,7 @@ mod text;
 
 use std::collections::BTreeSet;
 
+use consensus_bench_data::inner::ToInner;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -26,7 +27,8 @@ pub use cells::{Cell, Load, Measured, Surroundings};
 pub use folds::{Chosen, ErrorSummary, HeldOut, Move, Quantity, Standing};
 pub use text::{place_text, predictions, text};
 
-use consensus_bench_data::results::{Estimate, RunResults};
+use consensus_bench_data::results::Estimate;
+use consensus_bench_data::row::Run;
 use consensus_bench_table::quantity;
 
 use closed::{CycleLaw, SizeParameters};
@@ -149,11 +151,12 @@ impl Model {
     /// Fits a model to all results of a protocol. An environment with too few cells gets no law, but a note on what to
     /// run. Machine-dependent times must all come from one machine. Results of different commits are fitted together,
     /// with a note.
-    pub fn fit(protocol: &str, runs: &[RunResults]) -> Result<Model, FitError> {
+    pub fn fit(protocol: &str, runs: &[impl ToInner<Run>]) -> Result<Model, FitError> {
+        let runs = &Vec::from_iter(runs.iter().map(ToInner::to_inner));
         let mut timed_machines = BTreeSet::new();
         let mut commits = BTreeSet::new();
         for run in runs {
-            let places = cells::cells(protocol, &run.results);
+            let places = cells::cells(protocol, &run.rows);
             if !places.is_empty() {
                 commits.insert(run.manifest.commit.clone().unwrap_or_else(|| "unknown".into()));
             }
@@ -167,7 +170,7 @@ impl Model {
         }
         let commits: Vec<String> = commits.into_iter().collect();
         let mixed = (commits.len() > 1).then(|| format!("runs of several commits: {}", commits.join(", ")));
-        let results: Vec<_> = runs.iter().flat_map(|run| run.results.iter().cloned()).collect();
+        let results: Vec<_> = runs.iter().flat_map(|run| run.rows.iter().cloned()).collect();
         let mut places = cells::cells(protocol, &results);
         places.iter_mut().for_each(|place| place.disturbed.extend(mixed.clone()));
         let first = || runs.first().map(|run| run.manifest.machine.fingerprint.clone());

@@ -3,14 +3,15 @@
 use std::path::Path;
 use std::time::Duration;
 
-use consensus_bench_data::plan::{Clock, Event, EventKind, EventLoad, Work};
-use consensus_bench_data::scenario::{FaultKind, FaultTarget, Scenario, StorageConfig};
+use consensus_bench_data::plan::{Clock, Event, EventKind, EventLoad, Plan, Work};
+use consensus_bench_data::scenario::{FaultKind, FaultTarget, StorageConfig};
 use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_run::block::{BlockShape, launch_serving, measure_closed, measure_open, require_safe};
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::run::{RunError, complete};
+use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::Registration;
 use consensus_bench_stats::Spread;
 
@@ -51,7 +52,7 @@ pub(super) fn run(
     folder: &Path,
 ) -> Result<Block, RunError> {
     // Each block gets its own seed, so that blocks do not repeat the same arrivals.
-    let scenario = Scenario { seed: number as u64 + 1, ..load.scenario(registration) };
+    let scenario = Plan { seed: number as u64 + 1, ..load.scenario(registration) };
     let resume_ns = calibration.machine_times.resume.median();
     let has_logs = scenario.storage == StorageConfig::Wal;
     let flushes = || measure_rare_flushes(folder, FLUSH_ROUNDS, resume_ns, load.pause());
@@ -74,14 +75,14 @@ type BlockValues = (Vec<(Quantity, f64)>, bool);
 
 fn crash_block(
     registration: &Registration,
-    mut scenario: Scenario,
+    mut plan: Plan,
     rate_per_s: f64,
     folder: &Path,
 ) -> Result<BlockValues, RunError> {
     let lasts_s = if is_server(&*registration.protocol) { SERVER_DOWNTIME_S } else { LIBRARY_DOWNTIME_S };
-    leader_crash_work(rate_per_s, lasts_s).write_into(&mut scenario);
+    plan.work = leader_crash_work(rate_per_s, lasts_s);
     let result =
-        complete(registration.pair(&scenario, Default::default()).run(folder, &Progress::default()))?;
+        complete(job_of(registration, &plan, Default::default()).run_sleeping(folder, &Progress::default()))?;
     let cycles = result.faults.iter().flat_map(|fault| &fault.cycles);
     let times: Vec<u64> = cycles.filter_map(|cycle| cycle.first_commit_ns).collect();
     let mean = times.iter().sum::<u64>() as f64 / times.len() as f64;
@@ -91,13 +92,13 @@ fn crash_block(
 
 fn open_block(
     registration: &Registration,
-    scenario: &Scenario,
+    plan: &Plan,
     rate_per_s: f64,
     effort: Effort,
     folder: &Path,
 ) -> Result<BlockValues, RunError> {
-    let pair = registration.pair(scenario, Default::default());
-    let result = measure_open(&pair, rate_per_s, WARM_UP, Duration::from_secs_f64(effort.block_s), folder)?;
+    let job = job_of(registration, &plan, Default::default());
+    let result = measure_open(&job, rate_per_s, WARM_UP, Duration::from_secs_f64(effort.block_s), folder)?;
     let value = |name: &str| result.metric(name).map(|metric| metric.value);
     let named = [(Quantity::P50, "response_ns_p50"), (Quantity::P99, "response_ns_p99")];
     let values = named.into_iter().filter_map(|(quantity, name)| Some((quantity, value(name)?)));
@@ -106,13 +107,13 @@ fn open_block(
 
 fn closed_block(
     registration: &Registration,
-    scenario: &Scenario,
+    plan: &Plan,
     clients: usize,
     effort: Effort,
     folder: &Path,
 ) -> Result<BlockValues, RunError> {
-    let pair = registration.pair(scenario, Default::default());
-    let closed = launch_serving(&pair, scenario, folder)?;
+    let job = job_of(registration, &plan, Default::default());
+    let closed = launch_serving(&job, plan, folder)?;
     let probe =
         BlockShape::round(clients, (clients as u64 * PROBE_COMMANDS_PER_CLIENT).max(MIN_PROBE_COMMANDS));
     let block =

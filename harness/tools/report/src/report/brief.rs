@@ -10,7 +10,7 @@ use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{
     Layout, NAME_CLASH_WARNING, QUEUEING_MARK, Table, fault_lengths, faults_not_measured, held_back,
     is_rising, legend, limit_of_search, machines_note, missing_numbers, read_notes, render_sheet,
-    response_notes, results_of, timeline_departures,
+    response_notes, timeline_departures,
 };
 
 use super::material::{Rows, by_scenario};
@@ -20,8 +20,8 @@ use super::reasons::merge_reasons;
 const MAX_TABLE_WIDTH: usize = 120;
 
 /// Renders a short table for each scenario, in order of first appearance.
-pub fn brief_tables<'a>(results: impl IntoIterator<Item = &'a Row>) -> String {
-    tables_with_new_notes(results, &mut BTreeSet::new())
+pub fn brief_tables<'a>(rows: impl IntoIterator<Item = &'a Row>) -> String {
+    tables_with_new_notes(rows, &mut BTreeSet::new())
 }
 
 /// Renders the short tables without the notes that are already in `said`, and adds the new notes to `said`.
@@ -94,7 +94,7 @@ fn scenario_table(rows: &Rows) -> (Vec<String>, Vec<String>, Vec<String>) {
     }
     parts.extend(of_columns);
     if shows_phases(rows) {
-        parts.extend(response_notes(&results_of(&Vec::from_iter(rows.shown()))));
+        parts.extend(response_notes(&Vec::from_iter(rows.shown())));
     }
     parts.extend(notes(rows));
     (table, legend(&numbers), parts)
@@ -128,9 +128,9 @@ fn shows_phases(rows: &Rows) -> bool {
 
 /// Returns the network and the storage if all rows have the same, so that the heading can name them once.
 fn common_network_and_storage(rows: &Rows) -> Option<String> {
-    let of = |result: &&Row| format!("{}, {}", result.network_name(), result.scenario.storage.name());
+    let of = |row: &&Row| format!("{}, {}", row.network_name(), row.plan.storage.name());
     let places: BTreeSet<String> = rows.all.iter().map(of).collect();
-    places.into_iter().next().filter(|first| rows.all.iter().all(|result| of(result) == *first))
+    places.into_iter().next().filter(|first| rows.all.iter().all(|row| of(row) == *first))
 }
 
 /// Returns the notes on the rows, one line each.
@@ -161,7 +161,7 @@ fn notes<'a>(rows: &Rows<'a>) -> Vec<String> {
         Some(format!("≥ {name}: it may sustain more: {why}"))
     };
     notes.extend(rows.shown().filter_map(at_least));
-    notes.extend(read_notes(&results_of(&Vec::from_iter(rows.shown()))));
+    notes.extend(read_notes(&Vec::from_iter(rows.shown())));
     notes.extend(rows.shown().next().and_then(machines_note));
     notes.extend(rows.shown().flat_map(|row| faults_not_measured(row)));
     notes.extend(rows.all.iter().flat_map(|row| timeline_departures(row)));

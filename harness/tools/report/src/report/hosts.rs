@@ -60,9 +60,9 @@ fn table(rows: &Rows, looks: &Looks) -> Option<Markup> {
 }
 
 /// Groups the metrics that belong to a single host or generator by its name.
-fn by_host(result: &Row) -> BTreeMap<String, Vec<&Metric>> {
+fn by_host(row: &Row) -> BTreeMap<String, Vec<&Metric>> {
     let mut hosts: BTreeMap<String, Vec<&Metric>> = BTreeMap::new();
-    for metric in result.sound_metrics() {
+    for metric in row.sound_metrics() {
         if let Part::Host(host) = Key::of(&metric.name).part {
             hosts.entry(host).or_default().push(metric);
         }

@@ -1,23 +1,23 @@
 //! The data that a report is made of: results, histograms, advice, flame graphs and trends. All of it is read before
 //! anything is drawn.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use consensus_bench_advise::{advice, kept_advice};
 use consensus_bench_data::analysis::rankings_of;
-use consensus_bench_data::plan::{RecordedRows, RunRows};
-use consensus_bench_data::results::{Advice, Ranking, RunResults, ScenarioResult};
-use consensus_bench_data::row::Row;
-use consensus_bench_data::store::{Store, StoreError};
+use consensus_bench_data::inner::ToInner;
+use consensus_bench_data::results::{Advice, Ranking};
+use consensus_bench_data::row::{Row, Run};
+use consensus_bench_data::store::{Recorded, Store, StoreError};
 use consensus_bench_history::{
     AllSeries, DEFAULT_SIGNIFICANCE, History, HistoryError, SeriesOptions, Trend, Trends,
 };
 use consensus_bench_profile::{FoundProfile, profiles_of};
 use consensus_bench_run::histogram_log::{self, MACHINE_TAG};
 use consensus_bench_run::measure::OF;
-use consensus_bench_table::distinct;
-use consensus_bench_table::{by_table, share_a_table, shows_numbers};
+use consensus_bench_table::{by_table, distinct, share_a_table, shows_numbers};
 use hdrhistogram::Histogram;
 
 /// The maximum number of history entries read for a scenario. Reading takes a millisecond per entry.
@@ -36,7 +36,7 @@ pub struct Material {
     /// The run's folder, or `None` for several runs or a baseline.
     pub folder: Option<PathBuf>,
     /// The runs.
-    pub runs: Vec<RunRows>,
+    pub runs: Vec<Run>,
     /// The rankings of protocols by metric, over the results of all runs.
     pub rankings: Vec<Ranking>,
     /// The response times of the measured phases.
@@ -94,9 +94,15 @@ pub struct Rows<'a> {
     pub all: Vec<&'a Row>,
 }
 
+impl ToInner<Material> for Material {
+    fn to_inner(&self) -> Cow<'_, Material> {
+        Cow::Borrowed(self)
+    }
+}
+
 impl Material {
     /// Creates material from results alone.
-    pub fn of_runs(name: &str, runs: Vec<RunRows>) -> Material {
+    pub fn of_runs(name: &str, runs: Vec<Run>) -> Material {
         Material {
             name: name.into(),
             folder: None,
@@ -112,10 +118,10 @@ impl Material {
 
     /// Loads the results recorded under a name, with the files beside them. Only the results are required.
     pub fn load(store: &Store, reference: &str) -> Result<Material, StoreError> {
-        let (RecordedRows { name, runs }, folder) = store.rows(reference)?;
+        let (Recorded { name, runs }, folder) = store.locate(reference)?;
         let folders: Vec<Option<PathBuf>> = match &folder {
             Some(folder) => vec![Some(folder.clone())],
-            None => runs.iter().map(|one| store.folder_of(&one.run)).collect(),
+            None => runs.iter().map(|one| store.folder_of(one)).collect(),
         };
         let mut material = Material { folder, ..Material::of_runs(&name, runs) };
         material.read_run_folders(store, &folders);
@@ -131,9 +137,9 @@ impl Material {
     }
 
     /// Creates material from a run that is already loaded, and reads the other files in its folder.
-    pub fn of_run(store: &Store, run: RunRows, folder: &Path) -> Material {
+    pub fn of_run(store: &Store, run: Run, folder: &Path) -> Material {
         let mut material =
-            Material { folder: Some(folder.into()), ..Material::of_runs(&run.run.run_id.clone(), vec![run]) };
+            Material { folder: Some(folder.into()), ..Material::of_runs(&run.run_id.clone(), vec![run]) };
         material.read_run_folders(store, &[Some(folder.into())]);
         material.read_trends(&store.history_path());
         material
@@ -145,7 +151,7 @@ impl Material {
         let mut all = Material::of_runs(&names.join(" + "), Vec::new());
         for mut part in parts {
             all.drop_rows(|row| part.results().any(|later| supersedes(later, row)));
-            let new = Vec::from_iter(part.results().map(|row| (row.scenario.name.clone(), row.row_name())));
+            let new = Vec::from_iter(part.results().map(|row| (row.plan.name.clone(), row.row_name())));
             all.percentiles.retain(|one| !new.iter().any(|(scenario, row)| one.belongs_to(scenario, row)));
             all.percentiles.append(&mut part.percentiles);
             all.runs.append(&mut part.runs);
@@ -164,15 +170,14 @@ impl Material {
     }
 
     /// Returns the runs with their name, in the form that comparisons take.
-    pub fn recorded(&self) -> RecordedRows {
-        RecordedRows { name: self.name.clone(), runs: self.runs.clone() }
+    pub fn recorded(&self) -> Recorded {
+        Recorded { name: self.name.clone(), runs: self.runs.clone() }
     }
 
     /// Returns the material without the rows whose scenario did other work, or had other events, in `other`.
     pub(super) fn comparable_to(&self, other: &Material) -> Material {
         let differs = |row: &Row| {
-            let mut namesakes =
-                other.results().filter(|one| one.scenario.name == row.scenario.name).peekable();
+            let mut namesakes = other.results().filter(|one| one.plan.name == row.plan.name).peekable();
             namesakes.peek().is_some() && !namesakes.any(|one| share_a_table(one, row))
         };
         let mut comparable = self.clone();
@@ -181,15 +186,12 @@ impl Material {
     }
 
     fn drop_rows(&mut self, is_dropped: impl Fn(&Row) -> bool) {
-        for RunRows { run, rows } in self.runs.iter_mut().filter(|run| run.rows.iter().any(&is_dropped)) {
-            rows.retain(|row| !is_dropped(row));
-            run.results = rows.iter().map(|row| row.result.clone()).collect();
-        }
+        self.runs.iter_mut().for_each(|run| run.rows.retain(|row| !is_dropped(row)));
     }
 
     /// Returns the runs as they are stored in their files.
-    pub fn stored(&self) -> Vec<&RunResults> {
-        self.runs.iter().map(|one| &one.run).collect()
+    pub fn stored(&self) -> Vec<&Run> {
+        self.runs.iter().collect()
     }
 
     /// Returns all protocols, in order of first appearance.
@@ -211,17 +213,17 @@ impl Material {
             if read.insert(folder) {
                 self.read_advice(folder);
             }
-            self.read_profiles(profiles_of(&self.runs[index].run, folder, store));
+            self.read_profiles(profiles_of(&self.runs[index], folder, store));
         }
     }
 
     fn read_percentiles(&mut self, run: usize, folder: &Path) {
         for result in self.runs[run].rows.iter().filter(|result| shows_numbers(result)) {
-            let phase = result.scenario.measured_phase().and_then(|index| result.phases.get(index));
+            let phase = result.plan.measured_phase().and_then(|index| result.phases.get(index));
             let Some(file) = phase.and_then(|phase| phase.histograms.get("response")) else { continue };
             match histogram_log::read(&folder.join(file), "response") {
                 Ok(Some(times)) if !times.is_empty() => self.percentiles.push(Percentiles {
-                    scenario: result.scenario.name.clone(),
+                    scenario: result.plan.name.clone(),
                     row: result.row_name(),
                     times,
                 }),
@@ -233,13 +235,13 @@ impl Material {
                 if let Ok(Some(times)) = histogram_log::read(&folder.join(file), tag) {
                     let generator = tag.split_once(OF).map_or("", |(_, name)| name);
                     let row = format!("{}{}", generator_prefix(&result.row_name()), generator);
-                    self.percentiles.push(Percentiles { scenario: result.scenario.name.clone(), row, times });
+                    self.percentiles.push(Percentiles { scenario: result.plan.name.clone(), row, times });
                 }
             }
             if phase.is_some_and(|phase| phase.histograms.contains_key(MACHINE_TAG))
                 && let Ok(Some(delays)) = histogram_log::read(&folder.join(file), MACHINE_TAG)
             {
-                add_machine_times(&mut self.percentiles, &result.scenario.name, delays);
+                add_machine_times(&mut self.percentiles, &result.plan.name, delays);
             }
         }
     }
@@ -299,8 +301,8 @@ impl<'a> Rows<'a> {
     }
 
     /// Returns a row's name in this scenario: its protocol, or its full row name if another row has the same protocol.
-    pub fn name_of(&self, result: &Row) -> String {
-        name_among(self.all.iter().map(|row| &row.result), result)
+    pub fn name_of(&self, row: &Row) -> String {
+        name_among(self.all.iter().copied(), row)
     }
 
     /// Returns whether earlier rows did other work under the same name.
@@ -310,12 +312,9 @@ impl<'a> Rows<'a> {
 }
 
 /// Returns a result's name among others: its protocol, or its full row name if another result has the same protocol.
-pub(crate) fn name_among<'a>(
-    all: impl Iterator<Item = &'a ScenarioResult>,
-    result: &ScenarioResult,
-) -> String {
-    let alike = all.filter(|other| other.protocol == result.protocol);
-    if alike.count() > 1 { result.row_name() } else { result.protocol.clone() }
+pub fn name_among<'a>(all: impl Iterator<Item = &'a Row>, row: &Row) -> String {
+    let alike = all.filter(|other| other.protocol == row.protocol);
+    if alike.count() > 1 { row.row_name() } else { row.protocol.clone() }
 }
 
 /// Groups rows by scenario, in order of first appearance. Rows with the same scenario name but other events form
@@ -323,7 +322,7 @@ pub(crate) fn name_among<'a>(
 pub(super) fn by_scenario<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Rows<'a>> {
     let mut counts = BTreeMap::new();
     let titled = |all: Vec<&'a Row>| {
-        let scenario = all[0].scenario.name.as_str();
+        let scenario = all[0].plan.name.as_str();
         let title = match *counts.entry(scenario).and_modify(|count| *count += 1).or_insert(1) {
             1 => scenario.into(),
             number => format!("{scenario} (plan {number})"),
@@ -341,19 +340,19 @@ fn supersedes(later: &Row, earlier: &Row) -> bool {
 }
 
 /// Returns the rankings of the runs. A single finished run has stored its rankings, so they are not computed again.
-fn stored_or_computed_rankings(runs: &[RunRows]) -> Vec<Ranking> {
+fn stored_or_computed_rankings(runs: &[Run]) -> Vec<Ranking> {
     match runs {
-        [RunRows { run: RunResults { analysis: Some(analysis), .. }, .. }] => analysis.rankings.clone(),
+        [Run { analysis: Some(analysis), .. }] => analysis.rankings.clone(),
         _ => rankings_of(runs.iter().flat_map(|run| &run.rows)),
     }
 }
 
-fn load_trends(history: &Path, runs: &[RunRows]) -> Result<Vec<Trend>, HistoryError> {
+fn load_trends(history: &Path, runs: &[Run]) -> Result<Vec<Trend>, HistoryError> {
     let Some(history) = History::open_existing(history)? else { return Ok(Vec::new()) };
     let mut all = AllSeries::default();
-    for RunRows { run, rows } in runs {
-        for row in rows.iter().filter(|row| row.work.needs_phases()) {
-            let peers = rows.iter().filter(|other| other.scenario.name == row.scenario.name).count();
+    for run @ Run { rows, .. } in runs {
+        for row in rows.iter().filter(|row| row.plan.work.needs_phases()) {
+            let peers = rows.iter().filter(|other| other.plan.name == row.plan.name).count();
             let limit = MAX_HISTORY_ENTRIES.div_ceil(peers as u32);
             let here = history.series_like(row, Some(limit), &SeriesOptions::default())?.into_iter().filter(
                 |series| {

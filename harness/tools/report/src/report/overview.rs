@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::iter::once;
 
 use consensus_bench_data::plan::TIMELINE;
-use consensus_bench_data::results::{RunResults, ScenarioResult};
+use consensus_bench_data::row::{Row, Run};
 use consensus_bench_data::threshold::Kept;
 use consensus_bench_history::timestamp;
 use consensus_bench_table::{Cell, Table, quantity};
@@ -16,7 +16,7 @@ use super::detail::Detail;
 use super::figures;
 use super::identity::Looks;
 use super::material::Material;
-use super::story::{self, Board, Family, Held, Matrix, ProtocolStory, Row, Story, ordinal};
+use super::story::{self, Board, BoardRow, Family, Held, Matrix, ProtocolStory, Story, ordinal};
 
 /// Renders the heading, which states what ran, where and when.
 pub(super) fn heading(material: &Material) -> Markup {
@@ -178,7 +178,7 @@ fn answer_card(question: &str, boards: &[Board], looks: &Looks, scenario: &str, 
 }
 
 /// Returns a cell with a row's name, its protocol's symbol, and marks if it was disturbed or interrupted.
-fn row_name_cell(row: &Row, looks: &Looks) -> Cell {
+fn row_name_cell(row: &BoardRow, looks: &Looks) -> Cell {
     Cell::from(&row.name).on_page(html! {
         (looks.get(&row.protocol).key()) (row.name)
         @if row.disturbed { span title="disturbed" { " *" } }
@@ -187,7 +187,7 @@ fn row_name_cell(row: &Row, looks: &Looks) -> Cell {
 }
 
 /// Renders rows of a board with a bar each, scaled to the board's largest value.
-fn bars(board: &Board, rows: &[Row], looks: &Looks) -> Markup {
+fn bars(board: &Board, rows: &[BoardRow], looks: &Looks) -> Markup {
     let longest = board.groups.iter().flat_map(|group| &group.rows).map(|row| row.metric.value);
     let longest = longest.fold(f64::MIN_POSITIVE, f64::max);
     let mut table = Table::new(&[]).of_class("bars");
@@ -219,7 +219,7 @@ fn cost_card(story: &Story, looks: &Looks) -> Markup {
 
 fn cost_table(boards: &[Board], looks: &Looks) -> Markup {
     let Some(first) = boards.first() else { return html! {} };
-    let row_of = |board: &Board, name: &str| -> Option<Row> {
+    let row_of = |board: &Board, name: &str| -> Option<BoardRow> {
         board.groups.iter().flat_map(|group| &group.rows).find(|row| row.name == name).cloned()
     };
     let heads = boards.iter().map(|board| board.label.replace(" per commit", "").into());
@@ -236,7 +236,7 @@ fn cost_table(boards: &[Board], looks: &Looks) -> Markup {
 }
 
 /// Returns a cell with a cost. There is no room for its confidence interval, so that goes into the tooltip.
-fn cost_cell(row: Option<Row>) -> Cell {
+fn cost_cell(row: Option<BoardRow>) -> Cell {
     let Some(row) = row else { return quantity::NOTHING.into() };
     Cell::from(quantity::of_metric(&row.metric.name, row.metric.value, &row.metric.unit))
         .titled(Some(row.shown))
@@ -341,12 +341,12 @@ pub(super) fn manifest(material: &Material) -> Markup {
     }
 }
 
-fn format_settings(result: &ScenarioResult) -> String {
-    let settings = result.settings.iter().map(|(name, value)| format!("{name} = {value}"));
+fn format_settings(row: &Row) -> String {
+    let settings = row.settings.iter().map(|(name, value)| format!("{name} = {value}"));
     settings.collect::<Vec<_>>().join(", ")
 }
 
-fn run_manifest(run: &RunResults) -> Markup {
+fn run_manifest(run: &Run) -> Markup {
     let manifest = &run.manifest;
     let machine = &manifest.machine;
     let facts = [
@@ -372,17 +372,17 @@ fn run_manifest(run: &RunResults) -> Markup {
     ];
     let table = Table::new(&[]).with_rows(facts.map(|(name, value)| [name.to_string(), value]));
     let with_timeline =
-        run.results.iter().filter(|result| result.faults.iter().any(|one| one.fault == TIMELINE));
+        run.rows.iter().filter(|result| result.faults.iter().any(|one| one.fault == TIMELINE));
     let timelines: BTreeSet<_> =
-        with_timeline.map(|result| (&result.scenario.name, &result.scenario.about)).collect();
+        with_timeline.map(|result| (&result.plan.name, &result.plan.about)).collect();
     html! {
         (table.of_class("facts-table").scrolling(format!("Manifest of {}", run.run_id)).html())
         @for (name, about) in timelines { p { "The timeline of " (name) ": " (about) } }
-        @if run.results.iter().any(|result| !result.settings.is_empty()) {
+        @if run.rows.iter().any(|result| !result.settings.is_empty()) {
             p { "Settings that differ from the defaults:" }
             ul {
-                @for result in run.results.iter().filter(|result| !result.settings.is_empty()) {
-                    li { (result.scenario.name) " " (result.row_name()) ": "
+                @for result in run.rows.iter().filter(|result| !result.settings.is_empty()) {
+                    li { (result.plan.name) " " (result.row_name()) ": "
                         (format_settings(result)) }
                 }
             }

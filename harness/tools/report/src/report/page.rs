@@ -28,7 +28,7 @@ pub const MOST_BYTES: usize = 2_000_000;
 
 /// Renders the page of a run, of several runs combined, or of a baseline.
 pub fn page(material: &Material) -> String {
-    let story = Story::new(material);
+    let story = Story::of(material);
     render_within_size_limit(|detail| {
         let cards = charts::cards(material, detail.points);
         let (leading, others) = cards.split_at(LEADING_CHART_COUNT.min(cards.len()));

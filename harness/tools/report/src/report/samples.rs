@@ -3,9 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use consensus_bench_data::files::read_results;
-use consensus_bench_data::plan::{RunPlans, RunRows};
-use consensus_bench_data::results::RunResults;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::row::{Row, Run};
 use consensus_bench_data::store::Store;
 use consensus_bench_profile::{FoundProfile, Frame, ProfileFiles, Profiled, Samples, Stack, attribute};
 
@@ -17,24 +15,24 @@ pub fn folder() -> PathBuf {
 }
 
 /// Returns the stored run's results.
-pub fn run() -> RunResults {
+pub fn run() -> Run {
     read_results(&folder().join("results.json")).unwrap()
 }
 
 /// Returns the stored run with the files beside it, but without a history.
 pub fn material() -> Material {
     let store = Store { home: folder().join("nowhere"), committed: None, fingerprint: String::new() };
-    Material::of_run(&store, with_rows(run()), &folder())
+    Material::of_run(&store, run(), &folder())
 }
 
 /// Returns the stored run's rows.
 pub fn rows() -> Vec<Row> {
-    with_rows(run()).rows
+    run().rows
 }
 
 /// Returns material with only the run's results.
-pub fn material_from_results(name: &str, run: RunResults) -> Material {
-    Material::of_runs(name, vec![with_rows(run)])
+pub fn material_from_results(name: &str, run: Run) -> Material {
+    Material::of_runs(name, vec![run])
 }
 
 /// Writes a profile of raft-rs under the scenario `stress`.
@@ -56,9 +54,4 @@ pub fn profile_of(profiled: Profiled, folder: &Path, hashing: u64) -> RunProfile
     let files = ProfileFiles::write(folder, &samples, &attribution).unwrap();
     let svg = std::fs::read_to_string(files.flame_graph()).unwrap();
     RunProfile { profile: FoundProfile { files, attribution }, svg }
-}
-
-/// Builds a run's rows from its results alone.
-pub(crate) fn with_rows(run: RunResults) -> RunRows {
-    RunRows::new(run, &RunPlans::default())
 }

@@ -41,8 +41,8 @@ fn table(sheet: &Sheet, rows: &Rows, looks: &Looks) -> Option<Markup> {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::plan::Plans;
     use consensus_bench_data::results::{FaultResult, Metric};
-    use consensus_bench_data::scenario::{find, profile};
 
     use super::*;
     use crate::report::samples;
@@ -50,8 +50,8 @@ mod tests {
     #[test]
     fn page_shows_replica_state_after_disk_fault() {
         let mut run = samples::run();
-        let result = &mut run.results[0];
-        result.scenario = find(&profile("quick").unwrap(), "disks").unwrap().clone();
+        let result = &mut run.rows[0];
+        result.plan = Plans::of_profile("quick").unwrap().take("disks").unwrap();
         let metrics = vec![Metric::measured("replaced_share", 0.0, None, 3)];
         result.faults = vec![FaultResult { metrics, ..FaultResult::empty("disk_stall_leader".into(), true) }];
         let material = samples::material_from_results("disks", run);

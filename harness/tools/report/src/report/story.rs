@@ -3,10 +3,11 @@
 
 use std::collections::BTreeSet;
 
+use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::results::{
     Better, Class, Metric, Number, NumberKind, Outcome, Ranking, Ratio, guarantee_in_words, verdict_of,
 };
-use consensus_bench_data::row::Row as ResultRow;
+use consensus_bench_data::row::Row;
 use consensus_bench_table::quantity::{self, NOTHING};
 
 use super::material::Material;
@@ -20,13 +21,12 @@ mod targets;
 
 use boards::BoardBuilder;
 pub(super) use disagreements::{describe_lowered_rates, disagreements};
-pub(crate) use families::families_among;
 pub use families::{Family, families, family_table};
 #[doc(hidden)]
 pub(super) use families::{describe_conditions, durable_and_long_life_table};
 pub use matrix::{Cell, Column, Matrix};
 #[doc(hidden)]
-pub use steps::step_in_words;
+pub use steps::{next_steps, step_in_words};
 pub use targets::{Held, Targets};
 
 /// All findings of a run.
@@ -75,12 +75,12 @@ pub struct Group {
     /// A sentence that names the winner, its margin and the uncertainty.
     pub verdict: String,
     /// The rows.
-    pub rows: Vec<Row>,
+    pub rows: Vec<BoardRow>,
 }
 
 /// One protocol on a board.
 #[derive(Clone, Debug)]
-pub struct Row {
+pub struct BoardRow {
     /// The protocol's name.
     pub protocol: String,
     /// The row's name: its protocol, with more detail if another row has the same protocol.
@@ -130,7 +130,8 @@ pub struct ProtocolStory {
 
 impl Story {
     /// Summarizes the findings of the material.
-    pub(crate) fn new(material: &Material) -> Story {
+    pub fn of(material: &impl ToInner<Material>) -> Story {
+        let material = &*material.to_inner();
         let boards = BoardBuilder::new(material);
         let capacity = boards.capacity();
         let costs = boards.costs();
@@ -140,11 +141,11 @@ impl Story {
             protocol_story(material, protocol, lines.collect())
         });
         let protocols = protocols.collect();
-        Story { protocols, matrix: Matrix::new(material), capacity, costs, leader }
+        Story { protocols, matrix: Matrix::of(material), capacity, costs, leader }
     }
 }
 
-impl Row {
+impl BoardRow {
     /// Returns the marks that follow the value, as in the terminal: `*` for disturbed, `†` for interrupted.
     pub fn marks(&self) -> &'static str {
         match (self.disturbed, self.interrupted) {
@@ -162,7 +163,7 @@ impl Board {
         self.groups.iter().flat_map(|group| &group.rows).map(|row| row.protocol.as_str()).collect()
     }
 
-    fn row_of(&self, protocol: &str) -> Option<(&Group, &Row)> {
+    fn row_of(&self, protocol: &str) -> Option<(&Group, &BoardRow)> {
         let rows = self.groups.iter().flat_map(|group| group.rows.iter().map(move |row| (group, row)));
         rows.into_iter().find(|(_, row)| row.protocol == protocol)
     }
@@ -171,7 +172,8 @@ impl Board {
 impl Group {
     /// Sorts the rows by rank, and unranked rows by value.
     fn sort(&mut self, better: Better) {
-        let key = |row: &Row| if better == Better::Higher { -row.metric.value } else { row.metric.value };
+        let key =
+            |row: &BoardRow| if better == Better::Higher { -row.metric.value } else { row.metric.value };
         self.rows.sort_by(|a, b| {
             let places = a.place.unwrap_or(usize::MAX).cmp(&b.place.unwrap_or(usize::MAX));
             places.then(key(a).total_cmp(&key(b)))
@@ -184,15 +186,16 @@ impl Group {
         let Some(second) = self.rows.get(1) else {
             return format!("{}: {}", first.name, first.shown);
         };
-        let named_with_first = |with: &dyn Fn(&Row) -> bool| -> Option<String> {
+        let named_with_first = |with: &dyn Fn(&BoardRow) -> bool| -> Option<String> {
             let all: Vec<&str> = std::iter::once(first)
                 .chain(self.rows.iter().skip(1).take_while(|row| with(row)))
                 .map(|row| row.name.as_str())
                 .collect();
             (all.len() > 1).then(|| join_with_and(&all))
         };
-        let is_exact = |row: &Row| row.metric.class == Class::Exact;
-        let equals = |row: &Row| is_exact(row) && is_exact(first) && row.metric.value == first.metric.value;
+        let is_exact = |row: &BoardRow| row.metric.class == Class::Exact;
+        let equals =
+            |row: &BoardRow| is_exact(row) && is_exact(first) && row.metric.value == first.metric.value;
         if let Some(all) = named_with_first(&equals) {
             return format!("{all} are the same");
         }
@@ -200,7 +203,7 @@ impl Group {
             return format!("no significant difference between {all}");
         }
         // Exact counts can be ordered without a ranking.
-        let has_order = |row: &Row| row.place.is_some() || (is_exact(row) && row.metric.unit != "ns");
+        let has_order = |row: &BoardRow| row.place.is_some() || (is_exact(row) && row.metric.unit != "ns");
         if !has_order(first) || !has_order(second) {
             let rows = self.rows.iter().map(|row| format!("{} {}", row.name, row.shown));
             return format!("not ranked: {}", Vec::from_iter(rows).join(", "));
@@ -252,44 +255,44 @@ fn join_with_and(names: &[&str]) -> String {
 }
 
 /// Returns a metric of a result with its bounds, or `None` if it has no number.
-pub(super) fn metric_of(result: &ResultRow, name: &str) -> Option<Metric> {
-    result.number(name).filter(|number| number.kind != NumberKind::Absent).map(|number| number.metric)
+pub(super) fn metric_of(row: &Row, name: &str) -> Option<Metric> {
+    row.number(name).filter(|number| number.kind != NumberKind::Absent).map(|number| number.metric)
 }
 
 fn board_row(
-    result: &ResultRow,
+    row: &Row,
     name: String,
     (metric, replicas): (Metric, Option<usize>),
     ranking: Option<&Ranking>,
-) -> Row {
-    let row_name = result.row_name();
+) -> BoardRow {
+    let row_name = row.row_name();
     let place = ranking.and_then(|ranking| ranking.places.iter().find(|place| place.protocol == row_name));
-    Row {
-        protocol: result.protocol.clone(),
+    BoardRow {
+        protocol: row.protocol.clone(),
         name,
         place: place.map(|place| place.place),
         tied: place.is_some_and(|place| place.tied_with_previous),
-        shown: matrix::with_cluster_size(shown(&metric, result), replicas),
+        shown: matrix::with_cluster_size(shown(&metric, row), replicas),
         replicas,
         ratio: place.and_then(|place| place.ratio_to_best),
-        disturbed: !result.disturbed.is_empty(),
-        interrupted: result.outcome == Outcome::Interrupted,
+        disturbed: !row.disturbed.is_empty(),
+        interrupted: row.outcome == Outcome::Interrupted,
         metric,
     }
 }
 
 /// Formats a value with its confidence interval or range, or as a bound if it is one.
-pub fn shown(metric: &Metric, result: &ResultRow) -> String {
-    number(metric, result).to_string()
+pub fn shown(metric: &Metric, row: &Row) -> String {
+    number(metric, row).to_string()
 }
 
-fn number(metric: &Metric, result: &ResultRow) -> Number {
-    result.number_of(result.metric(&metric.name).unwrap_or(metric))
+fn number(metric: &Metric, row: &Row) -> Number {
+    row.number_of(row.metric(&metric.name).unwrap_or(metric))
 }
 
 fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> ProtocolStory {
-    let results: Vec<&ResultRow> = material.results().filter(|result| result.protocol == protocol).collect();
-    let first = results.first();
+    let rows: Vec<&Row> = material.results().filter(|result| result.protocol == protocol).collect();
+    let first = rows.first();
     let mut parts = Vec::new();
     let mut shown = BTreeSet::new();
     for board in boards {
@@ -298,41 +301,41 @@ fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> P
         if !shown.insert(&board.label) {
             continue;
         }
-        let of_board = results.iter().find(|result| result.scenario.name == board.scenario);
+        let of_board = rows.iter().find(|result| result.plan.name == board.scenario);
         let value = of_board.map_or_else(|| Number::of(&row.metric), |result| number(&row.metric, result));
         let value = matrix::with_cluster_size(value.value_text(), row.replicas);
         parts.push(format!("{value} {}{}", short_label(board), format_rank(group, row)));
     }
-    match results.iter().filter_map(|result| result.commands_lost()).reduce(|all, one| all + one) {
-        _ if results.iter().any(|result| result.reads_missed_writes()) => {
+    match rows.iter().filter_map(|result| result.commands_lost()).reduce(|all, one| all + one) {
+        _ if rows.iter().any(|result| result.reads_missed_writes()) => {
             parts.push("reads missed acknowledged writes".into());
         }
         Some(0) => parts.push("no acknowledged command lost".into()),
-        Some(lost) if results.iter().all(|result| boards::loses_only_as_documented(result)) => {
+        Some(lost) if rows.iter().all(|result| boards::loses_only_as_documented(result)) => {
             parts.push(format!("{lost} acknowledged writes lost, as documented"));
         }
         Some(lost) => parts.push(format!("{lost} commands lost or applied twice")),
         None => {}
     }
-    let named = |of: &dyn Fn(&ResultRow) -> Option<String>| -> Vec<String> {
-        results.iter().filter_map(|result| of(result)).collect()
+    let named = |of: &dyn Fn(&Row) -> Option<String>| -> Vec<String> {
+        rows.iter().filter_map(|result| of(result)).collect()
     };
     ProtocolStory {
         protocol: protocol.into(),
         implementation: first.map_or_else(String::new, |result| result.implementation.clone()),
         promise: first.map_or_else(String::new, |result| guarantee_in_words(&result.promise)),
         verdict: if parts.is_empty() { NOTHING.into() } else { parts.join("; ") },
-        targets: Targets::new(&results),
+        targets: Targets::of(&rows),
         unsafe_in: named(&|result| {
             let (verdict, found) = (verdict_of(result), result.safety.violations.join("; "));
-            verdict.broke_promise().then(|| format!("{}: {verdict}: {found}", result.scenario.name))
+            verdict.broke_promise().then(|| format!("{}: {verdict}: {found}", result.plan.name))
         }),
         disturbed_in: named(&|result| {
             let disturbed = !result.disturbed.is_empty();
-            disturbed.then(|| format!("{}: {}", result.scenario.name, result.disturbed.join("; ")))
+            disturbed.then(|| format!("{}: {}", result.plan.name, result.disturbed.join("; ")))
         }),
         interrupted_in: named(&|result| {
-            (result.outcome == Outcome::Interrupted).then(|| result.scenario.name.clone())
+            (result.outcome == Outcome::Interrupted).then(|| result.plan.name.clone())
         }),
         failed_in: named(&|result| {
             Some(matrix::no_numbers_reason(result).filter(|found| found.failed)?.reason)
@@ -345,11 +348,11 @@ fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> P
 
 /// Returns a line for each scenario in which a protocol lost writes in a way that its authors document.
 pub(super) fn documented_losses(material: &Material, protocol: &str) -> Vec<String> {
-    let line = |result: &ResultRow| {
-        let verdict = verdict_of(result);
-        verdict.is_documented_loss().then(|| format!("{}: {verdict}", result.scenario.name))
+    let line = |row: &Row| {
+        let verdict = verdict_of(row);
+        verdict.is_documented_loss().then(|| format!("{}: {verdict}", row.plan.name))
     };
-    material.results().filter(|result| result.protocol == protocol).filter_map(line).collect()
+    material.results().filter(|row| row.protocol == protocol).filter_map(line).collect()
 }
 
 /// Returns the phrase that follows a board's value in a protocol's summary.
@@ -364,7 +367,7 @@ fn short_label(board: &Board) -> String {
 }
 
 /// Formats a row's rank among its peers, such as ` (2nd of 3)`. Returns an empty string if it has no peers.
-fn format_rank(group: &Group, row: &Row) -> String {
+fn format_rank(group: &Group, row: &BoardRow) -> String {
     match row.place {
         Some(place) if group.rows.len() > 1 => {
             let shared = group.rows.iter().filter(|other| other.place == Some(place)).count() > 1;

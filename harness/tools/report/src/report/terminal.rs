@@ -60,7 +60,7 @@ impl Painter {
 
 /// Renders the summary, without the path of the page.
 pub fn summary(material: &Material, colours: bool) -> String {
-    let (story, paint) = (Story::new(material), Painter(colours));
+    let (story, paint) = (Story::of(material), Painter(colours));
     let mut lines = vec![paint.bold("Summary")];
     if is_by_family(material) {
         lines.extend(family_lines(material, &story, &paint));
@@ -174,7 +174,7 @@ fn group_lines(group: &Group, longest: f64) -> Vec<String> {
     let wide = name_width(group.rows.iter().map(|row| row.name.as_str()), 16);
     // Longer names shorten the bars.
     let most = 36 - wide;
-    let line = |row: &super::story::Row| {
+    let line = |row: &super::story::BoardRow| {
         let place = match (row.place, row.tied) {
             (Some(place), true) => format!("={place}"),
             (Some(place), false) => format!(" {place}"),
@@ -192,7 +192,7 @@ fn group_lines(group: &Group, longest: f64) -> Vec<String> {
 fn load_sparklines(material: &Material, paint: &Painter) -> Vec<String> {
     let scenarios = material.scenarios();
     let is_load = |rows: &&Rows| {
-        rows.shown().any(|result| result.work == Work::Load && !commits_over_time(result).is_empty())
+        rows.shown().any(|result| result.plan.work == Work::Load && !commits_over_time(result).is_empty())
     };
     let Some(rows) = scenarios.iter().find(is_load) else { return Vec::new() };
     let series: Vec<(String, Vec<u64>)> =
@@ -205,8 +205,8 @@ fn load_sparklines(material: &Material, paint: &Painter) -> Vec<String> {
     [String::new(), paint.bold(&head)].into_iter().chain(series.iter().map(line)).collect()
 }
 
-fn commits_over_time(result: &Row) -> Vec<u64> {
-    let intervals = result.phases.iter().flat_map(|phase| &phase.intervals);
+fn commits_over_time(row: &Row) -> Vec<u64> {
+    let intervals = row.phases.iter().flat_map(|phase| &phase.intervals);
     intervals.map(|one| (one.succeeded as f64 / one.duration_s.max(1e-9)).round() as u64).collect()
 }
 
@@ -238,8 +238,8 @@ fn crash_sparklines(material: &Material, paint: &Painter) -> Vec<String> {
 }
 
 /// Returns the commits around the leader's crash, and the position of the crash as a fraction of the timeline.
-fn leader_timeline(result: &Row) -> Option<(Vec<u64>, f64)> {
-    let fault = result.faults.iter().find(|fault| fault.fault == "crash_leader")?;
+fn leader_timeline(row: &Row) -> Option<(Vec<u64>, f64)> {
+    let fault = row.faults.iter().find(|fault| fault.fault == "crash_leader")?;
     let timeline = fault.cycles.iter().find_map(|cycle| cycle.timeline.as_ref())?;
     let length = timeline.bin_s * timeline.commits.len() as f64;
     Some((timeline.commits.clone(), (-timeline.from_s / length).clamp(0.0, 1.0)))

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use consensus_bench_compare::compare;
+use consensus_bench_compare::compare_rows;
 use consensus_bench_data::results::{
-    Advice, Analysis, Change, Confidence, Effect, Evidence, Outcome, Recommendation, RunResults, Severity,
-    Status,
+    Advice, Analysis, Change, Confidence, Effect, Evidence, Outcome, Recommendation, Severity, Status,
 };
+use consensus_bench_data::row::Run;
 use consensus_bench_data::store::{Recorded, Store};
 
 use super::identity::COLOURS;
@@ -112,13 +112,13 @@ fn page_is_complete_and_makes_no_network_requests() {
 
 const HOSTILE: &str = "a\"><script>alert('1')</script>&<b>\u{202e}";
 
-fn run_with_hostile_names() -> RunResults {
+fn run_with_hostile_names() -> Run {
     let mut run = samples::run();
     run.run_id = HOSTILE.into();
     run.manifest.command = vec![HOSTILE.into()];
-    for result in &mut run.results {
-        result.scenario.name = HOSTILE.into();
-        result.scenario.about = HOSTILE.into();
+    for result in &mut run.rows {
+        result.plan.name = HOSTILE.into();
+        result.plan.about = HOSTILE.into();
         result.implementation = HOSTILE.into();
         result.promise = HOSTILE.into();
         result.disturbed = vec![HOSTILE.into()];
@@ -130,8 +130,8 @@ fn run_with_hostile_names() -> RunResults {
             fault.fault = HOSTILE.into();
         }
     }
-    run.results[0].outcome = Outcome::Failed { reason: HOSTILE.into() };
-    run.results[1].safety.violations.push(HOSTILE.into());
+    run.rows[0].outcome = Outcome::Failed { reason: HOSTILE.into() };
+    run.rows[1].safety.violations.push(HOSTILE.into());
     run
 }
 
@@ -140,7 +140,7 @@ fn names_are_escaped_in_the_page() {
     let material = samples::material_from_results(HOSTILE, run_with_hostile_names());
     let recorded = |runs| Recorded { name: HOSTILE.into(), runs };
     let other = samples::material_from_results("b", samples::run());
-    let comparison = compare(&recorded(vec![run_with_hostile_names()]), &recorded(vec![samples::run()]));
+    let comparison = compare_rows(&recorded(vec![run_with_hostile_names()]), &recorded(vec![samples::run()]));
     let alone = page(&material);
     assert!(alone.contains("✗ broke its promise"), "what is unsafe is marked");
     for page in [alone, compare_page(&material, &other, &comparison)] {
@@ -153,7 +153,7 @@ fn names_are_escaped_in_the_page() {
 #[test]
 fn many_protocols_with_long_runs_still_fit() {
     let mut run = samples::run();
-    let first: Vec<_> = run.results.iter().filter(|result| result.protocol == "raft-rs").cloned().collect();
+    let first: Vec<_> = run.rows.iter().filter(|result| result.protocol == "raft-rs").cloned().collect();
     for copy in 0..40 {
         for result in &first {
             let mut result = result.clone();
@@ -161,7 +161,7 @@ fn many_protocols_with_long_runs_still_fit() {
             for phase in &mut result.phases {
                 phase.intervals = phase.intervals.iter().cycle().take(500).cloned().collect();
             }
-            run.results.push(result);
+            run.rows.push(result);
         }
     }
     let mut material = samples::material_from_results("many", run);
@@ -177,20 +177,20 @@ fn many_protocols_with_long_runs_still_fit() {
 /// Returns material with as many protocols, scenarios, faults and cluster sizes as a whole `cargo bench` has.
 fn whole_bench() -> Material {
     let mut run = samples::run();
-    let first: Vec<_> = run.results.iter().filter(|result| result.protocol == "raft-rs").cloned().collect();
-    run.results.clear();
+    let first: Vec<_> = run.rows.iter().filter(|result| result.protocol == "raft-rs").cloned().collect();
+    run.rows.clear();
     for result in &first {
         for copy in 0..4 {
             for protocol in 0..11 {
                 let mut result = result.clone();
-                result.scenario.name += &format!("_{copy}");
+                result.plan.name += &format!("_{copy}");
                 result.protocol = format!("protocol-{protocol}");
                 let faults = result.faults.iter().cycle().take(if result.faults.is_empty() { 0 } else { 12 });
                 result.faults = faults.cloned().collect();
                 for (number, fault) in result.faults.iter_mut().enumerate().skip(1) {
                     fault.fault = format!("fault_{number}");
                 }
-                run.results.push(result);
+                run.rows.push(result);
             }
         }
     }
@@ -219,7 +219,7 @@ fn comparison_page_shows_profile_differences() {
         material
     };
     let recorded = |name: &str| Recorded { name: name.into(), runs: vec![samples::run()] };
-    let comparison = compare(&recorded("a"), &recorded("b"));
+    let comparison = compare_rows(&recorded("a"), &recorded("b"));
     let text = |page: &str| -> String {
         let tag = regex::Regex::new("<[^>]*>").unwrap();
         tag.replace_all(page, " ").split_whitespace().collect::<Vec<_>>().join(" ")
@@ -234,8 +234,8 @@ fn comparison_page_shows_profile_differences() {
     // Differences between manifests are reported for all runs of a side, not only its last.
     assert!(text(&page).contains("Nothing: same commit, machine and command."));
     let mut mixed = b.clone();
-    mixed.runs.insert(0, samples::with_rows(samples::run()));
-    mixed.runs[0].run.manifest.commit = Some("another".into());
+    mixed.runs.insert(0, samples::run());
+    mixed.runs[0].manifest.commit = Some("another".into());
     assert!(text(&compare_page(&a, &mixed, &comparison)).contains("another"));
     // The same profile on both sides shows no difference.
     let alone = compare_page(&a, &a, &comparison);
@@ -269,14 +269,14 @@ fn page_renders_with_an_out_of_range_start_time() {
     run.started_unix_s = 1 << 63;
     let store = Store { home: samples::folder(), committed: None, fingerprint: String::new() };
     // The search for profiles compares the run's start time with the times in folder names.
-    let page = page(&Material::of_run(&store, samples::with_rows(run), &samples::folder()));
+    let page = page(&Material::of_run(&store, run, &samples::folder()));
     assert!(page.contains("never"));
 }
 
 #[test]
 fn empty_run_has_a_page() {
     let mut run = samples::run();
-    run.results.clear();
+    run.rows.clear();
     run.analysis = None;
     let page = page(&samples::material_from_results("nothing", run));
     assert!(

@@ -1,7 +1,8 @@
 //! The results of a ladder: the curve, the highest sustainable rate, and the CPU time at saturation.
 
-use consensus_bench_data::results::{CurvePoint, Knee, KneeLimit, Metric, ScenarioResult};
-use consensus_bench_data::scenario::Scenario;
+use consensus_bench_data::plan::Plan;
+use consensus_bench_data::results::{CurvePoint, Knee, KneeLimit, Metric};
+use consensus_bench_data::row::Row;
 use consensus_bench_data::summary::{FIXED_COMPUTATION, HIGHEST_RATE, SATURATED_CPU, cpu_of_rung};
 use consensus_bench_load::quantity;
 
@@ -12,7 +13,7 @@ use crate::run::core_use::max_wait_share;
 
 impl Ladder {
     /// Adds the ladder's metrics to the result of the scenario's phases.
-    pub(in super::super) fn report(&self, scenario: &Scenario, result: &mut ScenarioResult) {
+    pub(in super::super) fn report(&self, scenario: &Plan, result: &mut Row) {
         derived_metrics(scenario, Some((self.knee(), self.curve())), result);
         if let Some(highest_rate) = result.metrics.iter_mut().find(|metric| metric.name == HIGHEST_RATE) {
             self.set_range(highest_rate);

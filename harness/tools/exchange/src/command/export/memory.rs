@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use consensus_bench_data::metric::{Key, Kind, Part, Quantity};
-use consensus_bench_data::results::{RunResults, ScenarioResult};
+use consensus_bench_data::row::{Row, Run};
 use serde_json::{Map, Value, json};
 
 /// The usual argument names of a memory server's tool.
@@ -50,22 +50,22 @@ pub(super) fn parse_renames(given: &[String]) -> Result<BTreeMap<&'static str, S
 /// Returns the tool's arguments for each protocol that has results. The time to live is rounded up, because memory
 /// servers count it in whole seconds and treat 0 as "keep forever".
 pub(super) fn entries(
-    runs: &[RunResults],
+    runs: &[Run],
     namespace: &str,
     keep_for: Duration,
     names: &BTreeMap<&str, String>,
 ) -> Vec<Value> {
-    let mut protocols: Vec<(&RunResults, &str)> = Vec::new();
+    let mut protocols: Vec<(&Run, &str)> = Vec::new();
     for run in runs {
-        for result in run.results.iter().filter(|result| !result.metrics.is_empty()) {
+        for result in run.rows.iter().filter(|result| !result.metrics.is_empty()) {
             if !protocols.iter().any(|(_, known)| *known == result.protocol) {
                 protocols.push((run, &result.protocol));
             }
         }
     }
-    let entry = |(run, protocol): (&RunResults, &str)| {
-        let own = runs.iter().flat_map(|run| &run.results);
-        let own: Vec<&ScenarioResult> =
+    let entry = |(run, protocol): (&Run, &str)| {
+        let own = runs.iter().flat_map(|run| &run.rows);
+        let own: Vec<&Row> =
             own.filter(|result| result.protocol == protocol && !result.metrics.is_empty()).collect();
         let (key, value) = (
             format!("benchmark_results_{protocol}_{}", run.started_unix_s * 1_000),
@@ -84,22 +84,22 @@ pub(super) fn entries(
     protocols.into_iter().map(entry).collect()
 }
 
-fn entry_value(run: &RunResults, protocol: &str, results: &[&ScenarioResult]) -> Value {
+fn entry_value(run: &Run, protocol: &str, rows: &[&Row]) -> Value {
     let mut value =
         json!({ "protocol": protocol, "run": run.run_id, "timestamp": run.started_unix_s * 1_000 });
     for (part, holds) in SECTIONS {
-        let of_scenario = |result: &&ScenarioResult| {
+        let of_scenario = |row: &&Row| {
             let wanted = |key: Key| matches!(key.part, Part::Whole | Part::Host(_)) && holds(key.quantity);
-            let metrics = result.metrics.iter().filter(|metric| wanted(Key::of(&metric.name)));
+            let metrics = row.metrics.iter().filter(|metric| wanted(Key::of(&metric.name)));
             let metrics: Map<String, Value> =
                 metrics.map(|metric| (metric.name.clone(), json!(metric.value))).collect();
-            (result.scenario.name.clone(), Value::Object(metrics))
+            (row.plan.name.clone(), Value::Object(metrics))
         };
-        value[part] = Value::Object(results.iter().map(of_scenario).collect());
+        value[part] = Value::Object(rows.iter().map(of_scenario).collect());
     }
     // Settings that differ from the defaults.
-    let changed = results.iter().filter(|result| !result.settings.is_empty());
-    let changed = changed.map(|result| (result.scenario.name.clone(), json!(result.settings)));
+    let changed = rows.iter().filter(|row| !row.settings.is_empty());
+    let changed = changed.map(|row| (row.plan.name.clone(), json!(row.settings)));
     value["optimizations"] = Value::Object(changed.collect());
     value
 }

@@ -6,9 +6,9 @@ use std::time::Instant;
 
 use consensus_bench_data::child::{QUICK, ask};
 use consensus_bench_data::exit::{EXIT_TOOL, EXIT_UNSAFE};
-use consensus_bench_data::plan::Lifespan;
+use consensus_bench_data::plan::{Lifespan, Plan};
 use consensus_bench_data::results::Better;
-use consensus_bench_data::scenario::{Scenario, USUAL_SEED};
+use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_data::summary::FLUSHES;
 use consensus_bench_paired::request::ChildRequest;
 use consensus_bench_paired::{
@@ -116,11 +116,9 @@ pub(in crate::gate) fn judge_flushes(
 /// Returns the comparisons of a library, named after their rows. Quantities that the policy ignores are omitted.
 fn library_comparisons(one: &Registration, built: &BuiltPrograms, policy: &Policy) -> Vec<PairedComparison> {
     let descriptor = one.protocol.descriptor();
-    let cluster = Scenario { replicas: descriptor.size_for(3), ..Scenario::named("gate") };
+    let cluster = Plan { replicas: descriptor.size_for(3), ..Plan::named("gate") };
     let [over_tcp, with_log] = tcp_and_log_variants(&match descriptor.order {
-        Order::Set => {
-            Scenario { timing: Some(GOSSIP_TIMING), timeout_ms: GOSSIP_TIMEOUT_MS, ..cluster.clone() }
-        }
+        Order::Set => Plan { timing: Some(GOSSIP_TIMING), timeout_ms: GOSSIP_TIMEOUT_MS, ..cluster.clone() },
         _ => cluster.clone(),
     });
     let (saturated, limit_s) =
@@ -136,7 +134,7 @@ fn library_comparisons(one: &Registration, built: &BuiltPrograms, policy: &Polic
         ),
     ];
     let setup = |program| SideSetup { program, protocol: one.name.clone(), settings: one.settings.clone() };
-    let of_row = |(scenario, cluster, load, quantities): (&str, Scenario, ComparisonLoad, &[Quantity])| {
+    let of_row = |(scenario, cluster, load, quantities): (&str, Plan, ComparisonLoad, &[Quantity])| {
         let name = format!("{scenario}/{}", one.name);
         let ruled = |quantity: &Quantity| {
             let ruling = policy.ruling(Tier::Paired, &name, quantity.metric);

@@ -5,10 +5,11 @@ use std::path::Path;
 use consensus_bench_compare::{ExactValues, row_of};
 use consensus_bench_data::child::ChildError;
 use consensus_bench_data::metric::{Key, Part, Variant};
-use consensus_bench_data::results::{Better, Metric, Outcome, ScenarioResult};
+use consensus_bench_data::results::{Better, Metric, Outcome};
+use consensus_bench_data::row::Row;
 
 use super::{ProveError, unsafe_base_error};
-use crate::gate::counting::{Counted, counted_plans, runnable_plans};
+use crate::gate::counting::{Counts, counted_plans, runnable_plans};
 use crate::gate::error::GateError;
 use crate::gate::exact::judge_counts;
 use crate::gate::options::{BASE, HEAD};
@@ -156,7 +157,7 @@ impl Gate<'_> {
                 below_floors(&row, metrics_of_base(&row), &result.metrics)
             })
             .collect();
-        let counted = Counted { results: head };
+        let counted = Counts::from(head);
         let reference = ExactValues::with_zeros(&base);
         let (judged, mut findings) = judge_counts(&counted, &reference, false, None, &self.options.policy);
         findings.retain(|one| !below.iter().any(|two| (&two.row, &two.metric) == (&one.row, &one.metric)));
@@ -168,9 +169,9 @@ impl Gate<'_> {
 /// Returns the results of the head's program. If it can't count what the base counted, the error names the head.
 fn results_of_head(
     program: &Path,
-    ran: Result<Vec<ScenarioResult>, GateError>,
-    base: &[ScenarioResult],
-) -> Result<Vec<ScenarioResult>, ProveError> {
+    ran: Result<Vec<Row>, GateError>,
+    base: &[Row],
+) -> Result<Vec<Row>, ProveError> {
     let reason = match ran {
         Ok(results) if results.is_empty() && !base.is_empty() => "it lists none of the scenarios".into(),
         Err(GateError::BaseCounts(reason)) => reason,
@@ -240,7 +241,7 @@ mod tests {
 
     #[test]
     fn a_head_that_cannot_count_is_no_failure_of_the_base() {
-        let base = parse_results(Path::new("sample"), SAMPLE).unwrap().results;
+        let base = parse_results(Path::new("sample"), SAMPLE).unwrap().rows;
         for ran in [Err(GateError::BaseCounts("it aborted".into())), Ok(Vec::new())] {
             let error = results_of_head(Path::new("program"), ran, &base).unwrap_err();
             let said = error.to_string();

@@ -2,7 +2,8 @@ use std::path::Path;
 
 use crate::{Filter, History, Retention};
 use consensus_bench_data::files;
-use consensus_bench_data::results::{Outcome, RunResults};
+use consensus_bench_data::results::Outcome;
+use consensus_bench_data::row::Run;
 
 use super::*;
 
@@ -12,11 +13,11 @@ const RECORDED_UNIX_MS: i64 = 1_795_261_560_000;
 /// Returns a history of hourly `high_load` runs. Response times double after run 15, one run is disturbed and one is
 /// interrupted. The last few runs use another payload.
 fn history(folder: &tempfile::TempDir) -> History {
-    let mut run: RunResults = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
+    let mut run: Run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
     let mut history = History::open(&folder.path().join("history.sqlite")).unwrap();
     let pinned = Retention { pinned: true, ..Retention::default() };
     for hour in 0..32u32 {
-        let mut result = run.results[0].clone();
+        let mut result = run.rows[0].clone();
         result
             .metrics
             .retain(|metric| ["response_ns_p99", "throughput_per_s"].contains(&metric.name.as_str()));
@@ -29,7 +30,7 @@ fn history(folder: &tempfile::TempDir) -> History {
             5 => result.disturbed = vec!["run delay 3.1 % of wall time".into()],
             6 => result.outcome = Outcome::Interrupted,
             27.. => {
-                result.scenario.payload_bytes = 1_024;
+                result.plan.payload_bytes = 1_024;
                 result.settings = [("max_batch".to_string(), 16.0)].into();
             }
             _ => {}

@@ -6,7 +6,7 @@ use super::*;
 use crate::report::samples;
 
 fn sample_row(id: &str) -> Row {
-    samples::rows().into_iter().find(|row| row.work.id() == id).unwrap()
+    samples::rows().into_iter().find(|row| row.plan.work.id() == id).unwrap()
 }
 
 #[test]
@@ -44,8 +44,8 @@ fn cells_of(shown: &str, protocol: &str) -> Vec<String> {
     line.split("  ").map(str::trim).filter(|cell| !cell.is_empty()).skip(1).map(String::from).collect()
 }
 
-fn set_metric(result: &mut Row, name: &str, value: f64) {
-    let metric = result.metrics.iter_mut().find(|metric| metric.name == name).unwrap();
+fn set_metric(row: &mut Row, name: &str, value: f64) {
+    let metric = row.metrics.iter_mut().find(|metric| metric.name == name).unwrap();
     (metric.value, metric.lower, metric.upper) = (value, None, None);
 }
 
@@ -121,7 +121,7 @@ fn note_names_the_limit_that_ended_the_search() {
 #[test]
 fn every_kind_of_measurement_has_its_numbers_on_a_line_per_protocol() {
     let mut rows = samples::rows();
-    let failed = rows.iter_mut().find(|result| result.scenario.name == "resources").unwrap();
+    let failed = rows.iter_mut().find(|result| result.plan.name == "resources").unwrap();
     failed.outcome = Outcome::Failed { reason: "no cluster".into() };
     failed.withhold();
     let shown = brief_tables(&rows);

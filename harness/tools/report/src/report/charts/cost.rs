@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use consensus_bench_data::metric::{Key, Variant};
 use consensus_bench_data::results::ExactCell;
 use consensus_bench_data::row::Row;
-use consensus_bench_table::{read_notes, results_of};
+use consensus_bench_table::read_notes;
 
 use super::chart::{Axis, Card, ChartData, Point, Scale, Series, Style};
 use super::{card_from_views, ids, view};
@@ -41,8 +41,8 @@ pub(super) fn card(material: &Material) -> Option<Card> {
     card_from_views(ids::COST, "What does a commit cost?", ABOUT, views)
 }
 
-fn closed_loop_cells<'a>(result: &'a Row) -> impl Iterator<Item = &'a ExactCell> + use<'a> {
-    let cells = result.exact.iter().flat_map(|exact| &exact.cells);
+fn closed_loop_cells<'a>(row: &'a Row) -> impl Iterator<Item = &'a ExactCell> + use<'a> {
+    let cells = row.exact.iter().flat_map(|exact| &exact.cells);
     cells.filter(|cell| cell.offered_per_s.is_none())
 }
 
@@ -109,6 +109,6 @@ fn chart(
         Axis::of(label, unit, Scale::Log),
         series,
     );
-    chart.notes.extend(read_notes(&results_of(&Vec::from_iter(rows.shown()))));
+    chart.notes.extend(read_notes(&Vec::from_iter(rows.shown())));
     chart
 }

@@ -163,8 +163,8 @@ fn recovery_point(result: &Row, name: &str, row: usize, metric: &str) -> Option<
     })
 }
 
-fn measured_fault<'a>(result: &'a Row, name: &str) -> Option<&'a FaultResult> {
-    result.faults.iter().find(|fault| fault.fault == name && fault.not_measured.is_none())
+fn measured_fault<'a>(row: &'a Row, name: &str) -> Option<&'a FaultResult> {
+    row.faults.iter().find(|fault| fault.fault == name && fault.not_measured.is_none())
 }
 
 /// Returns the names of the faults that any row measured, in order of first appearance.

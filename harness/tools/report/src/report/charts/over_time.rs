@@ -91,44 +91,44 @@ fn load_chart(rows: &Rows, what: &str, unit: &str, of: IntervalGetter) -> ChartD
 
 /// Returns the offered rate of each row, or a single series if it is the same for all rows.
 fn offered_series(rows: &Rows) -> Vec<Series> {
-    let rates = |result: &Row| -> Vec<f64> { intervals(result).map(|(_, one)| one.offered_per_s).collect() };
-    let of = |result: &Row, name: String, protocol: Option<String>| Series {
+    let rates = |row: &Row| -> Vec<f64> { intervals(row).map(|(_, one)| one.offered_per_s).collect() };
+    let of = |row: &Row, name: String, protocol: Option<String>| Series {
         name,
         protocol,
         style: Style::Model,
-        points: intervals(result)
+        points: intervals(row)
             .map(|(at, one)| Point::at(at + one.duration_s / 2.0, one.offered_per_s))
             .collect(),
     };
-    let loaded: Vec<&Row> = rows.shown().filter(|result| intervals(result).next().is_some()).collect();
+    let loaded: Vec<&Row> = rows.shown().filter(|row| intervals(row).next().is_some()).collect();
     match loaded.as_slice() {
         [first, others @ ..] if others.iter().all(|other| rates(other) == rates(first)) => {
             vec![of(first, "offered".into(), None)]
         }
         all => all
             .iter()
-            .map(|result| {
-                let name = format!("offered to {}", rows.name_of(result));
-                of(result, name, Some(result.protocol.clone()))
+            .map(|row| {
+                let name = format!("offered to {}", rows.name_of(row));
+                of(row, name, Some(row.protocol.clone()))
             })
             .collect(),
     }
 }
 
 /// Returns all intervals, each with its start time since the beginning of the first phase.
-fn intervals(result: &Row) -> impl Iterator<Item = (f64, &Interval)> {
+fn intervals(row: &Row) -> impl Iterator<Item = (f64, &Interval)> {
     let mut start = 0.0;
-    result.phases.iter().flat_map(move |phase| {
+    row.phases.iter().flat_map(move |phase| {
         let began = start;
         start += phase.duration_s;
         phase.intervals.iter().map(move |interval| (began + interval.start_s, interval))
     })
 }
 
-fn phase_bands(result: &Row) -> Vec<Band> {
+fn phase_bands(row: &Row) -> Vec<Band> {
     let mut from = 0.0;
     let mut bands = Vec::new();
-    for phase in &result.phases {
+    for phase in &row.phases {
         let to = from + phase.duration_s;
         bands.push(Band { from, to, label: phase.phase.name().replace('_', " "), is_fault: false });
         from = to;
@@ -163,17 +163,17 @@ pub(super) fn resources_card(material: &Material) -> Option<Card> {
 /// Returns whether these rows get resource charts. Every load is sampled, but if any scenario measures resources, only
 /// those scenarios are shown.
 fn has_resource_charts(material: &Material, rows: &Rows) -> bool {
-    let is_about = |result: &Row| result.work == Work::Resources;
+    let is_about = |row: &Row| row.plan.work == Work::Resources;
     let any = material.results().any(is_about);
-    rows.shown().any(|result| result.resources.is_some() && (!any || is_about(result)))
+    rows.shown().any(|row| row.resources.is_some() && (!any || is_about(row)))
 }
 
-fn sample_series(rows: &Rows, result: &Row, of: SampleGetter) -> Series {
-    let samples = result.resources.iter().flat_map(|resources| &resources.samples);
+fn sample_series(rows: &Rows, row: &Row, of: SampleGetter) -> Series {
+    let samples = row.resources.iter().flat_map(|resources| &resources.samples);
     let start = samples.clone().next().map_or(0.0, |sample| sample.at_s - sample.interval_s);
     Series {
-        name: rows.name_of(result),
-        protocol: Some(result.protocol.clone()),
+        name: rows.name_of(row),
+        protocol: Some(row.protocol.clone()),
         style: Style::Line,
         points: samples.filter_map(|sample| Some(Point::at(sample.at_s - start, of(sample)?))).collect(),
     }

@@ -15,7 +15,7 @@ const ABOUT: &str = "Means over acknowledged requests, timed from when they were
 pub(super) fn card(material: &Material) -> Option<Card> {
     let timed = |rows: &&Rows| rows.shown().any(|result| result.metric("submission_ns_mean").is_some());
     let scenarios = material.scenarios();
-    let about_latency = |rows: &&Rows| rows.shown().any(|result| result.work == Work::Latency);
+    let about_latency = |rows: &&Rows| rows.shown().any(|result| result.plan.work == Work::Latency);
     // Every load is timed, but if any scenario measures latency, only those scenarios are shown.
     let any = scenarios.iter().filter(timed).any(|rows| about_latency(&rows));
     let chosen = scenarios.iter().filter(timed).filter(|rows| !any || about_latency(rows));
@@ -57,6 +57,6 @@ fn part_series(shown: &[&Row], name: &str, of: &dyn Fn(&Row) -> f64) -> Series {
     Series { name: name.into(), protocol: None, style: Style::Marks, points: points.collect() }
 }
 
-fn mean(result: &Row, part: Part) -> f64 {
-    result.metric(&format!("{}_ns_mean", part.name())).map_or(0.0, |metric| metric.value)
+fn mean(row: &Row, part: Part) -> f64 {
+    row.metric(&format!("{}_ns_mean", part.name())).map_or(0.0, |metric| metric.value)
 }

@@ -1,6 +1,6 @@
 //! Snapshot tests of the stored run's charts, and properties that must hold for any data.
 
-use consensus_bench_data::results::RunResults;
+use consensus_bench_data::row::Run;
 use consensus_bench_data::store::Store;
 use consensus_bench_history::{History, Retention};
 use maud::Render;
@@ -56,23 +56,23 @@ fn outage_chart_drops_to_zero_after_the_fault_starts() {
 #[test]
 fn differing_offered_loads_get_one_line_each() {
     let mut run = samples::run();
-    run.results.retain(|result| result.scenario.name == "stress");
-    for result in &mut run.results {
+    run.rows.retain(|result| result.plan.name == "stress");
+    for result in &mut run.rows {
         let intervals = result.phases.iter_mut().flat_map(|phase| &mut phase.intervals);
         intervals.enumerate().for_each(|(index, one)| one.offered_per_s = index as f64);
     }
-    let longest = run.results.iter().map(|one| one.phases[0].intervals.len()).min().unwrap();
-    for result in &mut run.results {
+    let longest = run.rows.iter().map(|one| one.phases[0].intervals.len()).min().unwrap();
+    for result in &mut run.rows {
         result.phases.truncate(1);
         result.phases[0].intervals.truncate(longest);
     }
-    let offered = |run: &RunResults| -> Vec<(String, Option<String>)> {
+    let offered = |run: &Run| -> Vec<(String, Option<String>)> {
         let card = over_time::load_card(&samples::material_from_results("a", run.clone())).unwrap();
         let models = card.views[0].chart.series.iter().filter(|series| series.style == Style::Model);
         models.map(|series| (series.name.clone(), series.protocol.clone())).collect()
     };
     assert_eq!(offered(&run), [("offered".to_string(), None)]);
-    run.results[1].phases[0].intervals[0].offered_per_s += 1.0;
+    run.rows[1].phases[0].intervals[0].offered_per_s += 1.0;
     let names: Vec<String> = offered(&run).into_iter().map(|(name, _)| name).collect();
     assert_eq!(names, ["offered to raft-rs", "offered to openraft", "offered to pbft"]);
     assert!(offered(&run).iter().all(|(_, protocol)| protocol.is_some()));
@@ -85,7 +85,7 @@ fn a_new_level_is_marked_in_the_trend() {
     let mut history = History::open(&store.history_path()).unwrap();
     let run = samples::run();
     let mut result =
-        run.results.iter().find(|result| result.metric("throughput_per_s").is_some()).unwrap().clone();
+        run.rows.iter().find(|result| result.metric("throughput_per_s").is_some()).unwrap().clone();
     result.disturbed.clear();
     for recorded in 0..40 {
         let value = if recorded < 20 { 1_000.0 } else { 2_000.0 } + f64::from(recorded % 3);
@@ -93,7 +93,7 @@ fn a_new_level_is_marked_in_the_trend() {
         metric.value = value;
         history.record(&run, &result, &Retention::default()).unwrap();
     }
-    let material = Material::of_run(&store, samples::with_rows(run), &samples::folder());
+    let material = Material::of_run(&store, run, &samples::folder());
     assert_eq!(material.not_read, Vec::<String>::new());
     let card = trend::card(&material).unwrap();
     let view = card.views.iter().find(|view| view.metric == "throughput_per_s").unwrap();

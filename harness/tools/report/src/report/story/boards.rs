@@ -10,7 +10,7 @@ use consensus_bench_data::results::{Better, ExactCell, Metric, guarantee_in_word
 use consensus_bench_data::row::Row;
 use consensus_bench_data::summary::SATURATED_CPU;
 use consensus_bench_table::quantity::counted;
-use consensus_bench_table::{is_rising, read_notes, results_of};
+use consensus_bench_table::{is_rising, read_notes};
 
 use super::{Board, Group, board_row, matrix};
 use crate::report::charts::ids;
@@ -50,7 +50,7 @@ impl<'a> BoardBuilder<'a> {
     /// Returns the scenarios that have these kinds of work, in the order of `kinds`.
     fn scenarios_matching(&self, kinds: &[WorkFilter]) -> Vec<&Rows<'a>> {
         let of = |&kind: &WorkFilter| {
-            self.scenarios.iter().filter(move |rows| rows.shown().any(|row| kind(&row.work)))
+            self.scenarios.iter().filter(move |rows| rows.shown().any(|row| kind(&row.plan.work)))
         };
         kinds.iter().flat_map(of).collect()
     }
@@ -71,13 +71,12 @@ impl<'a> BoardBuilder<'a> {
 
     fn sustained_rate(&self) -> Option<Board> {
         let rows = *self.scenarios_matching(&[IS_THROUGHPUT]).first()?;
-        let target = rows.shown().find_map(|result| result.throughput.as_ref()).map(|found| found.knee);
+        let target = rows.shown().find_map(|row| row.throughput.as_ref()).map(|found| found.knee);
         let target = target.map_or_else(String::new, |knee| format!(" with p99 ≤ {} ms", knee.target_p99_ms));
         let label = format!("highest sustainable request rate{target}");
         let mut board = self.board(rows, "sustainable_per_s", &label, ids::LOAD)?;
-        let open = |result: &Row| {
-            result.throughput.as_ref().is_some_and(|found| found.knee.broke_at_per_s.is_none())
-        };
+        let open =
+            |row: &Row| row.throughput.as_ref().is_some_and(|found| found.knee.broke_at_per_s.is_none());
         if rows.shown().any(open) {
             board.note = "≥: the target was still met at the highest load that could be offered.".into();
         }
@@ -95,7 +94,7 @@ impl<'a> BoardBuilder<'a> {
 
     /// Returns the board of a deployment's throughput, with the most clients and the smallest cluster.
     fn deployed_rate(&self, rows: &Rows) -> Option<Board> {
-        let row = rows.shown().find(|row| row.deployment.is_some())?;
+        let row = rows.shown().find(|row| row.plan.deployment.is_some())?;
         let cells = &row.exact.as_ref()?.cells;
         let is_alike =
             |cell: &&ExactCell| (&cell.topology, cell.replicas) == (&cells[0].topology, cells[0].replicas);
@@ -127,8 +126,7 @@ impl<'a> BoardBuilder<'a> {
             }
             let at_rate = format_offered_rates(rows).filter(|_| metric == "cpu_ns_per_commit");
             let at_rate = at_rate.map(|rate| format!("At {rate}; wake-ups between requests are included."));
-            let reads =
-                read_notes(&results_of(&Vec::from_iter(rows.shown()))).into_iter().map(|note| note + ".");
+            let reads = read_notes(&Vec::from_iter(rows.shown())).into_iter().map(|note| note + ".");
             let notes = Vec::from_iter([board.note].into_iter().chain(at_rate).chain(reads));
             board.note = notes.join(" ").trim().into();
             Some(board)
@@ -220,12 +218,8 @@ fn format_offered_rates(rows: &Rows) -> Option<String> {
 
 /// Returns a sentence on the availability during the leader's crash, or an empty string if no row measured it.
 fn describe_availability(rows: &Rows) -> String {
-    let of_row = |result: &Row| {
-        Some(format!(
-            "{} {}",
-            rows.name_of(result),
-            result.number("crash_leader_availability_ratio")?.value_text()
-        ))
+    let of_row = |row: &Row| {
+        Some(format!("{} {}", rows.name_of(row), row.number("crash_leader_availability_ratio")?.value_text()))
     };
     match Vec::from_iter(rows.shown().filter_map(of_row)).join(", ") {
         shares if shares.is_empty() => shares,
@@ -240,8 +234,8 @@ fn sorted_with_verdict(mut group: Group, better: Better) -> Group {
 }
 
 /// Returns whether a row lost nothing, or lost only writes whose loss its authors document.
-pub(super) fn loses_only_as_documented(result: &Row) -> bool {
-    result.commands_lost().unwrap_or(0) == 0 || verdict_of(result).is_documented_loss()
+pub(super) fn loses_only_as_documented(row: &Row) -> bool {
+    row.commands_lost().unwrap_or(0) == 0 || verdict_of(row).is_documented_loss()
 }
 
 /// Describes the losses of acknowledged commands. It includes rows whose numbers are withheld, as they are after a

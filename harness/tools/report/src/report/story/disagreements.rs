@@ -24,14 +24,14 @@ struct RateMethod {
 const RATE_METHODS: [RateMethod; 2] = [
     RateMethod {
         rate_of: |result, replicas| {
-            let is_sweep = matches!(result.work, Work::Scalability(_));
+            let is_sweep = matches!(result.plan.work, Work::Scalability(_));
             result.number(&Part::Size(replicas).name_of("best_per_s")).filter(|_| is_sweep)
         },
         higher: "it takes the best of several short closed loops, whose clients run on the cluster's thread",
         lower: "its closed loops have few requests in flight",
     },
     RateMethod {
-        rate_of: |result, replicas| result.breaking_point().filter(|_| result.scenario.replicas == replicas),
+        rate_of: |result, replicas| result.breaking_point().filter(|_| result.plan.replicas == replicas),
         higher: "a ramp goes on until it misses the target, even while its queue grows",
         lower: "a ramp ends at the first interval that misses the target, on a cluster that has served all earlier phases",
     },
@@ -51,14 +51,14 @@ pub fn disagreements(material: &Material, families: &[Family]) -> Vec<String> {
                 continue;
             };
             for result in results().filter(|one| are_comparable(one, curve)) {
-                let Some(rate) = (method.rate_of)(result, curve.scenario.replicas) else { continue };
+                let Some(rate) = (method.rate_of)(result, curve.plan.replicas) else { continue };
                 let Some(why) = disagreement_reason(method, &rate, &highest) else { continue };
                 let ratio = format!(
                     "{} {}×",
                     family.protocol,
                     quantity::count(rate.metric.value / highest.metric.value)
                 );
-                let scenario = result.scenario.name.as_str();
+                let scenario = result.plan.name.as_str();
                 match found.iter_mut().find(|(name, reason, _)| (*name, *reason) == (scenario, why)) {
                     Some((.., ratios)) => ratios.push(ratio),
                     None => found.push((scenario, why, vec![ratio])),
@@ -84,7 +84,7 @@ pub(crate) fn describe_lowered_rates(material: &Material, families: &[Family]) -
 
 /// Returns whether two rows have the same network, storage and payload size, so that their rates are comparable.
 fn are_comparable(a: &Row, b: &Row) -> bool {
-    let (a, b) = (&a.scenario, &b.scenario);
+    let (a, b) = (&a.plan, &b.plan);
     (&a.network, a.storage, a.payload_bytes) == (&b.network, b.storage, b.payload_bytes)
 }
 

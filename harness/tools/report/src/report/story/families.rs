@@ -3,7 +3,8 @@
 use std::ops::Range;
 
 use consensus_bench_data::plan::Work;
-use consensus_bench_data::results::{Advice, NO_OP, Number, NumberKind, Recommendation, ScenarioResult};
+use consensus_bench_data::results::{NO_OP, Number, NumberKind, Recommendation};
+use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_data::summary::{
     AGED_BY, AGEING, AVAILABILITY, FIXED_COMPUTATION, HARNESS_CPU, HIGHEST_RATE, LONGEST_PAUSE,
@@ -18,14 +19,14 @@ use crate::report::material::Material;
 
 /// A column's heading, its metric, and a function that gives each result a priority. Lower values are preferred, and
 /// `None` excludes the result.
-type ColumnSpec = (&'static str, &'static str, fn(&ScenarioResult, &Work) -> Option<u8>);
+type ColumnSpec = (&'static str, &'static str, fn(&Row, &Work) -> Option<u8>);
 
 const COLUMNS: [ColumnSpec; 13] = [
     ("highest rate", HIGHEST_RATE, |result, _| Some(is_durable(result).into())),
     ("CPU/commit", SATURATED_CPU, |result, _| Some(is_durable(result).into())),
     ("p50", "response_ns_p50", constant_load_priority),
     ("p99", "response_ns_p99", constant_load_priority),
-    ("memory", OWN_MEMORY, |result, _| Some((result.scenario.storage != StorageConfig::Memory).into())),
+    ("memory", OWN_MEMORY, |result, _| Some((result.plan.storage != StorageConfig::Memory).into())),
     ("outage", OUTAGE, |_, work| Some(work.is_virtual().into())),
     ("available", AVAILABILITY, |_, work| Some(work.is_virtual().into())),
     ("durable rate", HIGHEST_RATE, |result, _| is_durable(result).then_some(0)),
@@ -48,9 +49,9 @@ pub struct Family<'a> {
     /// The family's protocol with the most results in real time.
     pub protocol: &'a str,
     /// A number for each column, with the result that it comes from.
-    numbers: [Option<(Number, &'a ScenarioResult)>; COLUMNS.len()],
+    numbers: [Option<(Number, &'a Row)>; COLUMNS.len()],
     /// The result of `no-op` in the scenario that the response times come from.
-    floor: Option<&'a ScenarioResult>,
+    floor: Option<&'a Row>,
     /// The best change of a setting and the best change of code, the more promising first.
     pub steps: Vec<&'a Recommendation>,
 }
@@ -58,21 +59,9 @@ pub struct Family<'a> {
 /// Returns the families with the most measurements, in the order of their first results. Families that ran in only a
 /// few scenarios are left out.
 pub fn families(material: &Material) -> Vec<Family<'_>> {
-    let rows = Vec::from_iter(material.results().map(|row| (&row.result, &row.work)));
-    families_among(&rows, material.advice.as_ref())
-}
-
-/// Returns the families with the most measurements among these results, each given with its work.
-pub(crate) fn families_among<'a>(
-    rows: &[(&'a ScenarioResult, &Work)],
-    advice: Option<&'a Advice>,
-) -> Vec<Family<'a>> {
-    let real = || {
-        let real = rows.iter().filter(|(result, work)| !work.is_virtual() && result.protocol != NO_OP);
-        real.map(|(result, _)| *result)
-    };
+    let real = || material.results().filter(|row| !row.plan.work.is_virtual() && row.protocol != NO_OP);
     let count = |protocol: &str| real().filter(|result| result.protocol == protocol).count();
-    let mut chosen: Vec<&ScenarioResult> = Vec::new();
+    let mut chosen: Vec<&Row> = Vec::new();
     for result in real() {
         match chosen.iter_mut().find(|known| known.family == result.family) {
             Some(known) if count(&result.protocol) > count(&known.protocol) => *known = result,
@@ -82,41 +71,34 @@ pub(crate) fn families_among<'a>(
     }
     let most = chosen.iter().map(|result| count(&result.protocol)).max().unwrap_or(0);
     chosen.retain(|result| 2 * count(&result.protocol) > most);
-    chosen.into_iter().map(|result| Family::new(rows, advice, result)).collect()
+    chosen.into_iter().map(|result| Family::new(material, result)).collect()
 }
 
-fn constant_load_priority(result: &ScenarioResult, work: &Work) -> Option<u8> {
+fn constant_load_priority(row: &Row, work: &Work) -> Option<u8> {
     let is_load = matches!(work, Work::Load | Work::Latency | Work::Resources);
-    let is_constant = result.scenario.phases.iter().all(|phase| phase.ramp.is_none());
+    let is_constant = row.plan.phases.iter().all(|phase| phase.ramp.is_none());
     (is_load && is_constant).then_some(u8::from(*work != Work::Load))
 }
 
-fn durable_load_priority(result: &ScenarioResult, work: &Work) -> Option<u8> {
-    let is_constant = result.scenario.phases.iter().all(|phase| phase.ramp.is_none());
-    (is_durable(result) && is_constant && matches!(work, Work::Throughput(_))).then_some(0)
+fn durable_load_priority(row: &Row, work: &Work) -> Option<u8> {
+    let is_constant = row.plan.phases.iter().all(|phase| phase.ramp.is_none());
+    (is_durable(row) && is_constant && matches!(work, Work::Throughput(_))).then_some(0)
 }
 
 impl<'a> Family<'a> {
-    fn new(
-        rows: &[(&'a ScenarioResult, &Work)],
-        advice: Option<&'a Advice>,
-        first: &'a ScenarioResult,
-    ) -> Family<'a> {
-        let own =
-            || rows.iter().filter(|(result, _)| result.protocol == first.protocol && shows_numbers(result));
+    fn new(material: &'a Material, first: &'a Row) -> Family<'a> {
+        let own = || material.results().filter(|row| row.protocol == first.protocol && shows_numbers(row));
         let number = |(_, metric, order): ColumnSpec| {
-            let found = own()
-                .filter_map(|&(result, work)| Some((order(result, work)?, result.number(metric)?, result)));
-            found.min_by_key(|(order, ..)| *order).map(|(_, number, result)| (number, result))
+            let found = own().filter_map(|row| Some((order(row, &row.plan.work)?, row.number(metric)?, row)));
+            found.min_by_key(|(order, ..)| *order).map(|(_, number, row)| (number, row))
         };
-        let steps = next_steps(advice, &first.protocol);
+        let steps = next_steps(material.advice.as_ref(), &first.protocol);
         let numbers = COLUMNS.map(number);
-        let is_floor = |result: &&ScenarioResult| {
-            let is_beside =
-                numbers[2].as_ref().is_some_and(|(_, own)| own.scenario.name == result.scenario.name);
-            is_beside && result.protocol == NO_OP && shows_numbers(result)
+        let is_floor = |row: &&Row| {
+            let is_beside = numbers[2].as_ref().is_some_and(|(_, own)| own.plan.name == row.plan.name);
+            is_beside && row.protocol == NO_OP && shows_numbers(row)
         };
-        let floor = rows.iter().map(|(result, _)| *result).find(is_floor);
+        let floor = material.results().find(is_floor);
         Family { name: &first.family, protocol: &first.protocol, numbers, floor, steps }
     }
 
@@ -185,7 +167,7 @@ fn table_of(families: &[Family], columns: &[usize]) -> Table {
     let heads = ["family", "protocol"].into_iter().chain(columns.iter().map(|&column| COLUMNS[column].0));
     let mut table = Table::new(&Vec::from_iter(heads)).right_aligned(&Vec::from_iter(2..2 + columns.len()));
     for family in families {
-        let cell = |found: &Option<(Number, &ScenarioResult)>| match found {
+        let cell = |found: &Option<(Number, &Row)>| match found {
             Some((number, result)) if result.disturbed.is_empty() || number.kind == NumberKind::Absent => {
                 number.value_text()
             }
@@ -204,7 +186,7 @@ fn describe_column(
     families: &[Family],
     column: usize,
     what: &str,
-    text: fn(&ScenarioResult) -> Option<String>,
+    text: fn(&Row) -> Option<String>,
 ) -> Option<String> {
     let results = families.iter().filter_map(|family| Some(family.numbers[column].as_ref()?.1));
     let mut texts = Vec::from_iter(results.filter_map(text));
@@ -213,8 +195,8 @@ fn describe_column(
     (!texts.is_empty()).then(|| format!("{what} {}", texts.join(" or ")))
 }
 
-fn format_rate(result: &ScenarioResult) -> Option<String> {
-    let phase = result.scenario.phases.get(result.scenario.measured_phase()?)?;
+fn format_rate(row: &Row) -> Option<String> {
+    let phase = row.plan.phases.get(row.plan.measured_phase()?)?;
     Some(quantity::in_unit(phase.rate_per_s, "1/s"))
 }
 
@@ -238,7 +220,7 @@ fn describe_sources(families: &[Family]) -> String {
             } else {
                 "highest rate with p99 ≤"
             },
-            |result| Some(format!("{} ms and no growing queue", result.scenario.target.response_p99_ms)),
+            |result| Some(format!("{} ms and no growing queue", result.plan.target.response_p99_ms)),
         ),
         describe(1, "CPU time of all replicas", |_| Some("at saturation".into())),
         describe(2, "response times at", format_rate).map(|times| times + &floor.unwrap_or_default()),

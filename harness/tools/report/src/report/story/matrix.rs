@@ -1,5 +1,6 @@
 //! The table of every protocol under every scenario, with each scenario's main metric.
 
+use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::metric::{Key, Part, part_of};
 use consensus_bench_data::results::{ExactCell, Metric, Outcome, Ranking, verdict_of};
 use consensus_bench_data::row::Row;
@@ -47,7 +48,8 @@ pub struct Cell {
 
 impl Matrix {
     /// Builds the matrix from all results.
-    pub(crate) fn new(material: &Material) -> Matrix {
+    pub fn of(material: &impl ToInner<Material>) -> Matrix {
+        let material = &*material.to_inner();
         let scenarios = material.scenarios();
         let mut columns = Vec::new();
         let mut metrics = Vec::new();
@@ -101,28 +103,27 @@ fn cell(material: &Material, rows: &Rows, protocol: &str, metric: &str) -> Cell 
 }
 
 /// Returns the context that a number needs: the availability beside an outage, or the rate of a constant load.
-fn context_suffix(result: &Row, metric: &str) -> Option<String> {
+fn context_suffix(row: &Row, metric: &str) -> Option<String> {
     let key = Key::of(metric);
     match key.is("unavailability_ns") {
-        true => Some(format!(
-            ", {} available",
-            result.number(&key.part.name_of("availability_ratio"))?.value_text()
-        )),
-        false => Some(format!(" at {}", constant_rate(result)?)),
+        true => {
+            Some(format!(", {} available", row.number(&key.part.name_of("availability_ratio"))?.value_text()))
+        }
+        false => Some(format!(" at {}", constant_rate(row)?)),
     }
 }
 
 /// Formats the rate of a row whose measured phase has a constant rate.
-pub(super) fn constant_rate(result: &Row) -> Option<String> {
-    let phase = result.scenario.phases.get(result.scenario.measured_phase()?)?;
-    let is_constant = phase.ramp.is_none() && result.throughput.is_none();
+pub(super) fn constant_rate(row: &Row) -> Option<String> {
+    let phase = row.plan.phases.get(row.plan.measured_phase()?)?;
+    let is_constant = phase.ramp.is_none() && row.throughput.is_none();
     is_constant.then(|| quantity::in_unit(phase.rate_per_s, "1/s"))
 }
 
 /// Returns a metric of a result. If the protocol does not support the metric's cluster size, returns the same cost for
 /// its smallest cluster, with that cluster's size.
-pub(super) fn metric_or_smallest(result: &Row, metric: &str) -> Option<(Metric, Option<usize>)> {
-    if let Some(found) = metric_of(result, metric) {
+pub(super) fn metric_or_smallest(row: &Row, metric: &str) -> Option<(Metric, Option<usize>)> {
+    if let Some(found) = metric_of(row, metric) {
         return Some((found, None));
     }
     let key = Key::of(metric);
@@ -130,9 +131,9 @@ pub(super) fn metric_or_smallest(result: &Row, metric: &str) -> Option<(Metric, 
     let of = |cell: &ExactCell| {
         let found = cell.metric(&key.name_in_part())?;
         let wanted = Part::Cell { place: place.clone(), replicas: cell.replicas, load: *load };
-        (part_of(result, cell) == wanted).then(|| (found.clone(), Some(cell.replicas)))
+        (part_of(row, cell) == wanted).then(|| (found.clone(), Some(cell.replicas)))
     };
-    result.exact.as_ref()?.cells.iter().find_map(of)
+    row.exact.as_ref()?.cells.iter().find_map(of)
 }
 
 /// Appends the cluster size to a number if it differs from the size in the heading.
@@ -153,7 +154,7 @@ pub(super) fn find_ranking<'a>(
     let row = result.row_name();
     material.rankings.iter().find(|ranking| {
         ranking.metric == metric
-            && ranking.scenario == result.scenario.name
+            && ranking.scenario == result.plan.name
             && ranking.promise == result.promise
             && ranking.places.iter().any(|place| place.protocol == row && place.value == value)
     })
@@ -168,21 +169,21 @@ pub(super) struct NoNumbersReason {
 }
 
 /// Returns the reason why a result has no numbers, or `None` if it has some or is unsafe.
-pub(super) fn no_numbers_reason(result: &Row) -> Option<NoNumbersReason> {
+pub(super) fn no_numbers_reason(row: &Row) -> Option<NoNumbersReason> {
     let of = |failed: bool, reason: &str| {
-        Some(NoNumbersReason { reason: format!("{}: {reason}", result.scenario.name), failed })
+        Some(NoNumbersReason { reason: format!("{}: {reason}", row.plan.name), failed })
     };
-    if let Some(reason) = result.exact.as_ref().and_then(|exact| exact.not_simulated.as_ref()) {
+    if let Some(reason) = row.exact.as_ref().and_then(|exact| exact.not_simulated.as_ref()) {
         return of(false, reason);
     }
-    match &result.outcome {
+    match &row.outcome {
         Outcome::Failed { reason } => of(true, reason),
-        Outcome::Completed | Outcome::Interrupted if !result.safety.checked => {
+        Outcome::Completed | Outcome::Interrupted if !row.safety.checked => {
             of(true, "safety was not checked")
         }
-        Outcome::Interrupted if result.metrics.is_empty() => of(true, "it was interrupted"),
-        Outcome::Completed if result.metrics.is_empty() => {
-            let reason = result.faults.iter().find_map(|fault| fault.not_measured.as_deref());
+        Outcome::Interrupted if row.metrics.is_empty() => of(true, "it was interrupted"),
+        Outcome::Completed if row.metrics.is_empty() => {
+            let reason = row.faults.iter().find_map(|fault| fault.not_measured.as_deref());
             of(false, reason.unwrap_or("it has no numbers"))
         }
         _ => None,

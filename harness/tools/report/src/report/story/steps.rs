@@ -14,7 +14,7 @@ const MIN_GAIN: f64 = 0.05;
 
 /// Returns the best change of a setting, the best change of code, and a remedy for a long pause, the most promising
 /// first.
-pub(super) fn next_steps<'a>(advice: Option<&'a Advice>, protocol: &str) -> Vec<&'a Recommendation> {
+pub fn next_steps<'a>(advice: Option<&'a Advice>, protocol: &str) -> Vec<&'a Recommendation> {
     let all = advice.into_iter().flat_map(|advice| &advice.recommendations);
     let mut steps: Vec<&Recommendation> = Vec::new();
     for one in all.filter(|one| one.protocol == protocol && is_worth_recommending(one)) {
@@ -61,8 +61,8 @@ fn describe_trial_load(material: &Material, step: &Recommendation) -> String {
     // Trials of throughput use a closed loop.
     let is_open =
         matches!(&step.status, Status::Verified { effect, .. } if effect.metric != "throughput_per_s");
-    let row = material.results().find(|row| (&row.protocol, &row.scenario.name) == (protocol, scenario));
-    match row.filter(|_| is_open).and_then(|row| row.scenario.phases.get(row.scenario.measured_phase()?)) {
+    let row = material.results().find(|row| (&row.protocol, &row.plan.name) == (protocol, scenario));
+    match row.filter(|_| is_open).and_then(|row| row.plan.phases.get(row.plan.measured_phase()?)) {
         Some(phase) => format!("at {}", quantity::in_unit(phase.rate_per_s, "1/s")),
         None => format!("in {scenario}"),
     }
@@ -73,6 +73,6 @@ fn describe_trial_load(material: &Material, step: &Recommendation) -> String {
 fn prove_command(material: &Material, protocol: &str) -> Option<String> {
     let rows = || material.results().filter(|row| row.protocol == protocol);
     let is_refused = rows().any(|row| row.family == "gossip" || row.metric(THROUGH_PIPE).is_some());
-    (!is_refused && rows().any(|row| row.work.is_virtual()))
+    (!is_refused && rows().any(|row| row.plan.work.is_virtual()))
         .then(|| with_own_command(format!("cargo consensus-bench prove --protocol {protocol}")))
 }

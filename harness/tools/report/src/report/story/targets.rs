@@ -1,5 +1,6 @@
 //! Checks a protocol against three targets: latency, CPU headroom and stable memory.
 
+use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Better, Metric, NumberKind, Resource};
 use consensus_bench_data::row::Row;
@@ -43,18 +44,20 @@ struct TargetVerdict<'a> {
 impl Targets {
     /// Checks all results of one protocol against the targets. Rising loads and faults are excluded, because they are
     /// meant to miss the targets.
-    pub(crate) fn new(results: &[&Row]) -> Targets {
-        let steady: Vec<&Row> = results
+    pub fn of(rows: &[&impl ToInner<Row>]) -> Targets {
+        let rows = Vec::from_iter(rows.iter().map(|&row| row.to_inner()));
+        let rows = &Vec::from_iter(rows.iter().map(|row| &**row));
+        let steady: Vec<&Row> = rows
             .iter()
             .copied()
             .filter(|result| shows_numbers(result))
-            .filter(|result| matches!(result.work, Work::Load | Work::Latency | Work::Resources))
-            .filter(|result| result.scenario.phases.iter().all(|phase| phase.ramp.is_none()))
+            .filter(|result| matches!(result.plan.work, Work::Load | Work::Latency | Work::Resources))
+            .filter(|result| result.plan.phases.iter().all(|phase| phase.ramp.is_none()))
             .collect();
         Targets([
             check_latency(&steady),
             check_cpu(&steady),
-            check_settled_memory(results).unwrap_or_else(|| check_memory_growth(&steady)),
+            check_settled_memory(rows).unwrap_or_else(|| check_memory_growth(&steady)),
         ])
     }
 }
@@ -107,7 +110,7 @@ fn to_held(
         NumberKind::Absent => ", from few samples",
         _ => "",
     };
-    let evidence = evidence(judged, &judged.result.scenario.name) + kind + why;
+    let evidence = evidence(judged, &judged.result.plan.name) + kind + why;
     Held { target, met: Some(judged.met), evidence }
 }
 
@@ -115,11 +118,11 @@ fn to_held(
 /// requests' times look better.
 fn check_latency(steady: &[&Row]) -> Held {
     let p99 = worst_verdict(steady, "response_ns_p99", |result, metric| {
-        let limit = result.scenario.target.response_p99_ms * 1e6;
+        let limit = result.plan.target.response_p99_ms * 1e6;
         (kept(result, metric, f64::NEG_INFINITY, limit), limit)
     });
     let success = worst_verdict(steady, "success_ratio", |result, metric| {
-        let least = result.scenario.target.success;
+        let least = result.plan.target.success;
         (kept(result, metric, least, f64::INFINITY), least)
     });
     // If both verdicts are equal, report the p99, unless failed requests explain it.
@@ -128,7 +131,7 @@ fn check_latency(steady: &[&Row]) -> Held {
     });
     let judged = if by_success { success } else { p99 };
     let Target { response_p99_ms, success } =
-        judged.as_ref().map_or(Target::default(), |worst| worst.result.scenario.target);
+        judged.as_ref().map_or(Target::default(), |worst| worst.result.plan.target);
     let target = format!("p99 ≤ {response_p99_ms} ms with {} success", quantity::share(success));
     to_held(target, judged.as_ref(), |worst, scenario| match by_success {
         true => format!("{} success in {scenario}", quantity::share(worst.value)),
@@ -146,8 +149,8 @@ fn check_cpu(steady: &[&Row]) -> Held {
 }
 
 /// Judges memory by a long life, which has been through its compactions unless its time limit ended it.
-fn check_settled_memory(results: &[&Row]) -> Option<Held> {
-    let mut lives = results.iter().filter(|row| shows_numbers(row));
+fn check_settled_memory(rows: &[&Row]) -> Option<Held> {
+    let mut lives = rows.iter().filter(|row| shows_numbers(row));
     let (row, level) = lives.find_map(|row| Some((row, row.number(SETTLED_MEMORY)?)))?;
     let (met, seen) = match row.metric(UNSETTLED_GROWTH) {
         None => (Kept::Yes, format!("it settles at {}", level.value_text())),
@@ -161,21 +164,21 @@ fn check_settled_memory(results: &[&Row]) -> Option<Held> {
     Some(Held {
         target: "memory stable".into(),
         met: Some(met),
-        evidence: format!("{seen} in {}", row.scenario.name),
+        evidence: format!("{seen} in {}", row.plan.name),
     })
 }
 
 /// Judges memory by its growth under a steady load. The search for bottlenecks has already distinguished growth from
 /// noise.
 fn check_memory_growth(steady: &[&Row]) -> Held {
-    let grows = |result: &Row| {
-        let found = result.resources.iter().flat_map(|resources| &resources.bottlenecks);
+    let grows = |row: &Row| {
+        let found = row.resources.iter().flat_map(|resources| &resources.bottlenecks);
         found.into_iter().any(|found| found.resource == Resource::Memory && found.unit == "bytes/s")
     };
-    let judged = worst_verdict(steady, "memory_growth_bytes_per_s", |result, _| {
-        let met = match (result.disturbed.is_empty(), grows(result)) {
+    let judged = worst_verdict(steady, "memory_growth_bytes_per_s", |row, _| {
+        let met = match (row.disturbed.is_empty(), grows(row)) {
             (false, _) => Kept::Unknown,
-            (true, true) if result.safety.acknowledged < COMMANDS_UNTIL_COMPACTED => Kept::Unknown,
+            (true, true) if row.safety.acknowledged < COMMANDS_UNTIL_COMPACTED => Kept::Unknown,
             (true, true) => Kept::No,
             (true, false) => Kept::Yes,
         };

@@ -1,6 +1,7 @@
 //! Tests of the verdicts: the winner, its margin and the uncertainty.
 
-use consensus_bench_data::results::{Bottleneck, Resource, RunResults, ScenarioResult, Severity};
+use consensus_bench_data::results::{Bottleneck, Resource, Severity};
+use consensus_bench_data::row::{Row, Run};
 use consensus_bench_data::threshold::Kept;
 
 use super::*;
@@ -8,11 +9,11 @@ use crate::report::samples;
 
 fn metric(value: f64) -> Metric {
     let run = samples::run();
-    Metric { value, ..run.results[0].metrics[0].clone() }
+    Metric { value, ..run.rows[0].metrics[0].clone() }
 }
 
-fn row(protocol: &str, value: f64, place: Option<usize>, ratio: Option<(f64, f64, f64)>) -> Row {
-    Row {
+fn row(protocol: &str, value: f64, place: Option<usize>, ratio: Option<(f64, f64, f64)>) -> BoardRow {
+    BoardRow {
         protocol: protocol.into(),
         name: protocol.into(),
         place,
@@ -31,7 +32,7 @@ fn row(protocol: &str, value: f64, place: Option<usize>, ratio: Option<(f64, f64
     }
 }
 
-fn verdict(rows: Vec<Row>, better: Better) -> String {
+fn verdict(rows: Vec<BoardRow>, better: Better) -> String {
     Group { title: String::new(), verdict: String::new(), rows }.verdict(better)
 }
 
@@ -57,7 +58,7 @@ fn verdict_states_winner_margin_and_uncertainty() {
 
 #[test]
 fn only_protocols_with_the_same_guarantee_are_compared() {
-    let story = Story::new(&samples::material());
+    let story = Story::of(&samples::material());
     let leader = &story.leader[0];
     let promises: Vec<&str> = leader.groups.iter().map(|group| group.title.as_str()).collect();
     assert_eq!(promises.len(), 2, "{promises:?}");
@@ -74,7 +75,7 @@ fn unsafe_rows_are_withheld_and_disturbed_rows_marked() {
     run.rows[0].withhold();
     run.rows[1].disturbed = vec!["a noisy neighbour".into()];
     let (first, second) = (run.rows[0].protocol.clone(), run.rows[1].protocol.clone());
-    let story = Story::new(&material);
+    let story = Story::of(&material);
     let cell = |protocol: &str| {
         let row = story.matrix.rows.iter().find(|(name, _)| name == protocol).unwrap();
         row.1[0].clone()
@@ -87,8 +88,7 @@ fn unsafe_rows_are_withheld_and_disturbed_rows_marked() {
 
 #[test]
 fn a_documented_loss_of_an_older_result_is_not_called_unsafe() {
-    let mut results: Vec<_> =
-        samples::run().results.into_iter().filter(|row| !row.faults.is_empty()).collect();
+    let mut results: Vec<_> = samples::run().rows.into_iter().filter(|row| !row.faults.is_empty()).collect();
     results.truncate(1);
     let row = &mut results[0];
     (row.protocol, row.implementation) = ("redis".into(), "redis 7.0.15".into());
@@ -98,7 +98,7 @@ fn a_documented_loss_of_an_older_result_is_not_called_unsafe() {
     row.safety.violations = (0..row.safety.replicas).map(lacks).collect();
     row.withhold();
     let material = material_with(results);
-    let story = Story::new(&material);
+    let story = Story::of(&material);
     assert_eq!(story.protocols[0].unsafe_in, [""; 0]);
     assert_eq!(story.matrix.rows[0].1[0].text, "lost, as documented");
     assert!(documented_losses(&material, "redis")[0].contains("as documented: https://redis.io/"));
@@ -130,23 +130,23 @@ fn memory_that_grows_is_a_miss_only_once_logs_were_compacted() {
 #[test]
 fn target_is_judged_by_the_worst_measurement() {
     let mut run = samples::run();
-    run.results.retain(|result| result.protocol == "raft-rs");
-    run.results.iter_mut().for_each(|result| result.disturbed.clear());
-    let of = |results: &[ScenarioResult]| Targets::of(&results.iter().collect::<Vec<_>>());
-    for result in run.results.iter_mut().filter(|result| result.scenario.name == "resources") {
+    run.rows.retain(|result| result.protocol == "raft-rs");
+    run.rows.iter_mut().for_each(|result| result.disturbed.clear());
+    let of = |rows: &[Row]| Targets::of(&rows.iter().collect::<Vec<_>>());
+    for result in run.rows.iter_mut().filter(|result| result.plan.name == "resources") {
         result.metrics.retain(|metric| metric.name != "cpu_machine_share");
         let shares = [("cpu_machine_share", 1.0), ("cpu_cluster_share", 0.1)];
         result.metrics.extend(shares.map(|(name, share)| Metric::measured(name, share, None, 1)));
     }
-    let Targets([latency, cpu, _]) = of(&run.results);
+    let Targets([latency, cpu, _]) = of(&run.rows);
     assert_eq!(latency.met, Some(Kept::Yes), "{latency:?}");
     assert_eq!(cpu.met, Some(Kept::Yes), "other programs do not count: {cpu:?}");
-    let p99 = |results: &mut Vec<ScenarioResult>, scenario: &str, [lower, value, upper]: [f64; 3]| {
-        let result = results.iter_mut().find(|result| result.scenario.name == scenario).unwrap();
+    let p99 = |rows: &mut Vec<Row>, scenario: &str, [lower, value, upper]: [f64; 3]| {
+        let result = rows.iter_mut().find(|result| result.plan.name == scenario).unwrap();
         let found = result.metrics.iter_mut().find(|one| one.name == "response_ns_p99").unwrap();
         (found.lower, found.value, found.upper) = (Some(lower), value, Some(upper));
     };
-    let mut slow = run.results.clone();
+    let mut slow = run.rows.clone();
     p99(&mut slow, "resources", [0.9e8, 0.95e8, 1.2e8]);
     let Targets([latency, ..]) = of(&slow);
     assert_eq!(latency.met, Some(Kept::Unknown), "{latency:?}");
@@ -161,8 +161,8 @@ fn target_is_judged_by_the_worst_measurement() {
     );
     // Each scenario is judged by its own latency target.
     slow.iter_mut()
-        .filter(|result| result.scenario.name == "latency")
-        .for_each(|result| result.scenario.target.response_p99_ms = 300.0);
+        .filter(|result| result.plan.name == "latency")
+        .for_each(|result| result.plan.target.response_p99_ms = 300.0);
     let Targets([latency, ..]) = of(&slow);
     assert_eq!(
         (latency.met, latency.target.as_str()),
@@ -181,7 +181,7 @@ fn low_success_ratio_alone_misses_the_latency_target() {
     results[0].disturbed.clear();
     let judged = |value: f64, [lower, upper]: [f64; 2]| {
         let mut result = results[0].clone();
-        result.scenario.target.success = 0.99;
+        result.plan.target.success = 0.99;
         let found = result.metrics.iter_mut().find(|one| one.name == "success_ratio").unwrap();
         (found.lower, found.value, found.upper) = (Some(lower), value, Some(upper));
         let Targets([latency, ..]) = Targets::of(&[&result]);
@@ -195,12 +195,12 @@ fn low_success_ratio_alone_misses_the_latency_target() {
     assert_eq!(judged(0.0, [0.0, 0.0]).met, Some(Kept::No));
 }
 
-fn sample_results(scenario: &str) -> Vec<ScenarioResult> {
-    samples::run().results.into_iter().filter(|result| result.scenario.name == scenario).collect()
+fn sample_results(scenario: &str) -> Vec<Row> {
+    samples::run().rows.into_iter().filter(|result| result.plan.name == scenario).collect()
 }
 
-fn material_with(results: Vec<ScenarioResult>) -> Material {
-    samples::material_from_results("a", RunResults { results, analysis: None, ..samples::run() })
+fn material_with(results: Vec<Row>) -> Material {
+    samples::material_from_results("a", Run { rows: results, analysis: None, ..samples::run() })
 }
 
 #[test]
@@ -212,7 +212,7 @@ fn ranking_is_computed_over_all_runs() {
     let cpu = second[0].metrics.iter_mut().find(|one| one.name == "cpu_ns_per_commit").unwrap();
     (cpu.lower, cpu.value, cpu.upper) = (Some(0.9), 1.0, Some(1.1));
     second[0].phases.iter_mut().for_each(|phase| phase.intervals.clear());
-    let story = Story::new(&Material::together(vec![material_with(first), material_with(second)]));
+    let story = Story::of(&Material::together(vec![material_with(first), material_with(second)]));
     let group = &story.costs[0][0].groups[0];
     let rows: Vec<_> = group.rows.iter().map(|row| (row.protocol.as_str(), row.place)).collect();
     assert_eq!(rows, [("openraft", Some(1)), ("raft-rs", Some(2))]);
@@ -227,7 +227,7 @@ fn remeasured_row_replaces_the_earlier_one_in_ranking() {
     let cpu = again[0].metrics.iter_mut().find(|one| one.name == "cpu_ns_per_commit").unwrap();
     (cpu.lower, cpu.value, cpu.upper) = (Some(0.9), 1.0, Some(1.1));
     again[0].phases.iter_mut().for_each(|phase| phase.intervals.clear());
-    let story = Story::new(&Material::together(vec![first, material_with(again)]));
+    let story = Story::of(&Material::together(vec![first, material_with(again)]));
     let rows: Vec<_> =
         story.costs[0][0].groups[0].rows.iter().map(|row| (row.protocol.as_str(), row.place)).collect();
     assert_eq!(rows, [("openraft", Some(1)), ("raft-rs", Some(2))]);
@@ -242,11 +242,11 @@ fn same_guarantee_under_two_plans_gives_two_groups() {
     let mut others = results.clone();
     for other in &mut others {
         other.protocol += "-other";
-        other.scenario.replicas += 2;
+        other.plan.replicas += 2;
     }
-    results.retain(|result| result.scenario.replicas == 3);
-    others.retain(|result| result.scenario.replicas == 5);
-    let story = Story::new(&material_with([results, others].concat()));
+    results.retain(|result| result.plan.replicas == 3);
+    others.retain(|result| result.plan.replicas == 5);
+    let story = Story::of(&material_with([results, others].concat()));
     let groups: Vec<_> = story.leader[0]
         .groups
         .iter()
@@ -259,7 +259,8 @@ fn same_guarantee_under_two_plans_gives_two_groups() {
 
 #[test]
 fn verdicts_on_exact_counts_have_no_chance_caveat() {
-    let exact = |row: Row| Row { metric: Metric { class: Class::Exact, ..row.metric.clone() }, ..row };
+    let exact =
+        |row: BoardRow| BoardRow { metric: Metric { class: Class::Exact, ..row.metric.clone() }, ..row };
     let equal = vec![exact(row("a", 24.0, None, None)), exact(row("b", 24.0, None, None))];
     assert_eq!(verdict(equal, Better::Lower), "a and b are the same");
     let bare = vec![exact(row("a", 23.0, None, None)), exact(row("b", 24.0, None, None))];

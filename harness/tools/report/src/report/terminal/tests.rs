@@ -33,10 +33,11 @@ fn durable_cluster_and_long_life_go_in_second_table() {
         .find(|row| row.protocol == "raft-rs" && row.metric(HIGHEST_RATE).is_some())
         .unwrap()
         .clone();
-    let mut life = Row { work: Work::LongLife(Default::default()), ..durable.clone() };
-    (life.scenario.name, life.result.metrics) =
+    let mut life = durable.clone();
+    life.plan.work = Work::LongLife(Default::default());
+    (life.plan.name, life.metrics) =
         ("long_life".into(), vec![Metric::measured(LONGEST_PAUSE, 7e6, None, 1)]);
-    (durable.scenario.network.kind, durable.scenario.storage) = (TransportKind::Tcp, StorageConfig::Wal);
+    (durable.plan.network.kind, durable.plan.storage) = (TransportKind::Tcp, StorageConfig::Wal);
     durable.metrics.iter_mut().filter(|metric| metric.name == HIGHEST_RATE).for_each(|rate| rate.value = 3.0);
     rows.splice(0..0, [durable, life]);
     let shown = summary(&material, false);
@@ -51,7 +52,7 @@ fn durable_cluster_and_long_life_go_in_second_table() {
 fn summary_reports_no_success_after_a_failure() {
     let mut material = samples::material();
     let run = &mut material.runs[0];
-    run.rows.retain(|result| result.scenario.name == "latency");
+    run.rows.retain(|result| result.plan.name == "latency");
     run.rows.iter_mut().for_each(|result| result.disturbed.clear());
     let well = "✓ all targets that were measured are met";
     let tell =
@@ -61,7 +62,7 @@ fn summary_reports_no_success_after_a_failure() {
     let mut failed = material.clone();
     failed.runs[0].rows[1].outcome = Outcome::Failed { reason: "no cluster".into() };
     let mut ended = material.clone();
-    ended.runs[0].run.complete = false;
+    ended.runs[0].complete = false;
     let mut interrupted = material.clone();
     interrupted.runs[0].rows[1].outcome = Outcome::Interrupted;
     for (material, expected) in [
@@ -78,12 +79,12 @@ fn summary_reports_no_success_after_a_failure() {
 fn summary_reports_missed_target_of_protocol_outside_family_table() {
     let mut material = samples::material();
     let results = &mut material.runs[0].rows;
-    results.retain(|result| result.scenario.name != "resources");
+    results.retain(|result| result.plan.name != "resources");
     for result in results.iter_mut() {
         result.disturbed.clear();
         result.family = if result.protocol == "openraft" { "paxos" } else { "raft" }.into();
     }
-    let mut swim = results.iter().find(|result| result.scenario.name == "latency").unwrap().clone();
+    let mut swim = results.iter().find(|result| result.plan.name == "latency").unwrap().clone();
     (swim.protocol, swim.family) = ("swim".into(), "gossip".into());
     let success = swim.metrics.iter_mut().find(|metric| metric.name == "success_ratio").unwrap();
     (success.lower, success.value, success.upper) = (Some(0.1), 0.17, Some(0.2));
@@ -100,8 +101,8 @@ fn summary_reports_missed_target_of_protocol_outside_family_table() {
 fn two_rows_of_one_protocol_are_told_apart() {
     let mut material = samples::material();
     let mut durable = material.runs[0].rows.iter().find(|one| one.protocol == "raft-rs").unwrap().clone();
-    durable.scenario.storage = StorageConfig::Wal;
-    material.runs[0].rows.retain(|one| one.scenario.name == durable.scenario.name);
+    durable.plan.storage = StorageConfig::Wal;
+    material.runs[0].rows.retain(|one| one.plan.name == durable.plan.name);
     material.runs[0].rows.push(durable);
     let reported = summary(&material, false);
     assert!(reported.contains("[channel, memory]") && reported.contains("[channel, wal]"), "{reported}");

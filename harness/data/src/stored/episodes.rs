@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::results::ScenarioResult;
 use crate::results::topic::groups_in;
+use crate::row::Row;
 use crate::scenario::FaultTarget;
 use crate::scenario::plan::{Event, EventKind, Work};
 use crate::summary::LIFE_COMMANDS;
@@ -14,18 +14,18 @@ const TARGETS: [FaultTarget; 4] =
 
 /// Returns the scenario's work, unless the result shows that something else ran. The events of a timeline can't be
 /// recovered.
-pub(super) fn reconstruct_work(result: &ScenarioResult) -> Work {
-    match Work::from(&result.scenario) {
-        Work::Resources if result.metric(LIFE_COMMANDS).is_some() => Work::LongLife(Default::default()),
-        Work::Resources if result.scenario.phases.is_empty() => Work::Groups { counts: groups_in(result) },
+pub(super) fn reconstruct_work(row: &Row) -> Work {
+    match row.plan.work.clone() {
+        Work::Resources if row.metric(LIFE_COMMANDS).is_some() => Work::LongLife(Default::default()),
+        Work::Resources if row.plan.phases.is_empty() => Work::Groups { counts: groups_in(row) },
         Work::Events { load, faults: listed, .. } => {
             // Among events with the same name, the first one is kept.
             let by_name = BTreeMap::from_iter(listed.iter().rev().map(|event| (event.name(), *event)));
             let find = |name: &str| by_name.get(name).copied();
-            if result.faults.iter().all(|fault| find(&fault.fault).is_some()) {
+            if row.faults.iter().all(|fault| find(&fault.fault).is_some()) {
                 return Work::apart(load, listed);
             }
-            let ran = result
+            let ran = row
                 .faults
                 .iter()
                 .filter_map(|fault| find(&fault.fault).or_else(|| event_from_name(&fault.fault)));
@@ -53,8 +53,8 @@ mod tests {
     fn without_plan(keys: &str) -> (Row, Row) {
         let mut planned = row(keys);
         planned.faults =
-            planned.episodes().into_iter().map(|one| FaultResult::empty(one.name, true)).collect();
-        (planned.result.clone().into(), planned)
+            planned.plan.episodes().into_iter().map(|one| FaultResult::empty(one.name, true)).collect();
+        (crate::task::tests::without_plan(&planned), planned)
     }
 
     #[test]
@@ -69,7 +69,7 @@ mod tests {
             ),
         ] {
             let (bare, planned) = without_plan(&format!("fault = [{faults}]"));
-            assert_eq!((&bare.work, bare.topic()), (&planned.work, topic));
+            assert_eq!((&bare.plan.work, bare.topic()), (&planned.plan.work, topic));
         }
         let (bare, _) = without_plan(&format!("event = [{CRASH}]"));
         assert_eq!((bare.faults[0].fault.as_str(), bare.topic()), (TIMELINE, Topic::Events));

@@ -1,21 +1,23 @@
-//! The released types and functions, whose material holds results without their plans. Each converts its results to
-//! rows.
+//! Reports of results.
 
+use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 
 use consensus_bench_compare::Comparison;
-use consensus_bench_data::plan::{RunRows, Work};
-use consensus_bench_data::results::{Advice, Metric, Ranking, Recommendation, RunResults, ScenarioResult};
+use consensus_bench_data::inner::ToInner;
+use consensus_bench_data::results::{Advice, Metric, Ranking, Recommendation};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::store::{Store, StoreError};
-use consensus_bench_history::Trend;
-use consensus_bench_table::distinct;
-use consensus_bench_table::shows_numbers;
+use consensus_bench_data::store::StoreError;
+use consensus_bench_report::report::charts::{self, Card};
+use consensus_bench_report::report::material::{self, Percentiles, RunProfile};
+use consensus_bench_report::report::{brief, data, page as pages, story, terminal};
+use consensus_bench_table::{Table, distinct};
 
-use crate::report::charts::{self, Card};
-use crate::report::material::{self, Percentiles, RunProfile};
-use crate::report::story::{self, Family, Matrix, Story, Targets};
-use crate::report::{brief, data, page as pages, terminal};
+use crate::convert;
+use crate::history::Trend;
+use crate::results::{RunResults, ScenarioResult};
+use crate::store::Store;
+use crate::table::shows_numbers;
 
 /// The data for a report, or for one side of a comparison: a run, several runs combined, or a baseline.
 #[derive(Clone, Debug)]
@@ -40,6 +42,57 @@ pub struct Material {
     pub not_read: Vec<String>,
 }
 
+impl From<&Material> for material::Material {
+    fn from(material: &Material) -> Self {
+        let Material { name, folder, runs, rankings, percentiles, advice, profiles, trends, not_read } =
+            material.clone();
+        Self {
+            name,
+            folder,
+            runs: convert(&runs),
+            rankings,
+            percentiles,
+            advice,
+            profiles,
+            trends: convert(&trends),
+            not_read,
+        }
+    }
+}
+
+impl From<material::Material> for Material {
+    fn from(material: material::Material) -> Self {
+        let material::Material {
+            name,
+            folder,
+            runs,
+            rankings,
+            percentiles,
+            advice,
+            profiles,
+            trends,
+            not_read,
+        } = material;
+        Self {
+            name,
+            folder,
+            runs: convert(runs),
+            rankings,
+            percentiles,
+            advice,
+            profiles,
+            trends: convert(trends),
+            not_read,
+        }
+    }
+}
+
+impl ToInner<material::Material> for Material {
+    fn to_inner(&self) -> Cow<'_, material::Material> {
+        Cow::Owned(self.into())
+    }
+}
+
 /// The results of one scenario.
 #[derive(Clone, Debug)]
 pub struct Rows<'a> {
@@ -52,27 +105,27 @@ pub struct Rows<'a> {
 impl Material {
     /// Creates material from results alone.
     pub fn of_runs(name: &str, runs: Vec<RunResults>) -> Material {
-        Material::from_inner(material::Material::of_runs(name, runs.into_iter().map(to_run_rows).collect()))
+        material::Material::of_runs(name, convert(&runs)).into()
     }
 
     /// Loads the results recorded under a name, with the files beside them. Only the results are required.
     pub fn load(store: &Store, reference: &str) -> Result<Material, StoreError> {
-        material::Material::load(store, reference).map(Material::from_inner)
+        material::Material::load(&store.into(), reference).map(Into::into)
     }
 
     /// Loads and combines the runs of all targets of one `cargo bench`.
     pub fn of_targets(store: &Store, runs: &[String]) -> Result<Material, StoreError> {
-        material::Material::of_targets(store, runs).map(Material::from_inner)
+        material::Material::of_targets(&store.into(), runs).map(Into::into)
     }
 
     /// Creates material from a run that is already loaded, and reads the other files in its folder.
     pub fn of_run(store: &Store, run: RunResults, folder: &Path) -> Material {
-        Material::from_inner(material::Material::of_run(store, to_run_rows(run), folder))
+        material::Material::of_run(&store.into(), (&run).into(), folder).into()
     }
 
     /// Combines several materials. If a row occurs in more than one, the last occurrence is kept.
     pub fn together(parts: Vec<Material>) -> Material {
-        Material::from_inner(material::Material::together(parts.iter().map(Material::to_inner).collect()))
+        material::Material::together(convert(&parts)).into()
     }
 
     /// Returns all results, in the order in which they ran.
@@ -93,29 +146,6 @@ impl Material {
         };
         distinct(self.results().map(|result| result.scenario.name.as_str())).into_iter().map(rows).collect()
     }
-
-    fn from_inner(material: material::Material) -> Material {
-        let material::Material {
-            name,
-            folder,
-            runs,
-            rankings,
-            percentiles,
-            advice,
-            profiles,
-            trends,
-            not_read,
-        } = material;
-        let runs = runs.into_iter().map(|one| one.run).collect();
-        Material { name, folder, runs, rankings, percentiles, advice, profiles, trends, not_read }
-    }
-
-    fn to_inner(&self) -> material::Material {
-        let Material { name, folder, runs, rankings, percentiles, advice, profiles, trends, not_read } =
-            self.clone();
-        let runs = runs.into_iter().map(to_run_rows).collect();
-        material::Material { name, folder, runs, rankings, percentiles, advice, profiles, trends, not_read }
-    }
 }
 
 impl<'a> Rows<'a> {
@@ -126,118 +156,123 @@ impl<'a> Rows<'a> {
 
     /// Returns a row's name in this scenario: its protocol, or its full row name if another row has the same protocol.
     pub fn name_of(&self, result: &ScenarioResult) -> String {
-        material::name_among(self.all.iter().copied(), result)
-    }
-}
-
-impl Story {
-    /// Summarizes the findings of the material.
-    pub fn of(material: &Material) -> Story {
-        Story::new(&material.to_inner())
-    }
-}
-
-impl Matrix {
-    /// Builds the matrix from all results.
-    pub fn of(material: &Material) -> Matrix {
-        Matrix::new(&material.to_inner())
-    }
-}
-
-impl Targets {
-    /// Checks all results of one protocol against their latency targets. Rising loads and faults are excluded, because
-    /// they are meant to miss the target.
-    pub fn of(results: &[&ScenarioResult]) -> Targets {
-        Targets::new(&Vec::from_iter(&to_rows(results.iter().copied())))
+        material::name_among(convert::<_, Row>(self.all.iter().copied()).iter(), &result.into())
     }
 }
 
 /// Renders the HTML page of a run, of several runs combined, or of a baseline.
 pub fn page(material: &Material) -> String {
-    pages::page(&material.to_inner())
+    pages::page(&material.into())
 }
 
 /// Renders the HTML page that compares the base `a` with the head `b`.
 pub fn compare_page(a: &Material, b: &Material, comparison: &Comparison) -> String {
-    pages::compare_page(&a.to_inner(), &b.to_inner(), comparison)
+    pages::compare_page(&a.into(), &b.into(), comparison)
 }
 
 /// Renders the terminal summary, without the path of the page.
 pub fn summary(material: &Material, colours: bool) -> String {
-    terminal::summary(&material.to_inner(), colours)
+    terminal::summary(&material.into(), colours)
 }
 
 /// Returns whether the summary is one table of families, which it is when the material answers most questions for
 /// several families.
 pub fn is_by_family(material: &Material) -> bool {
-    terminal::is_by_family(&material.to_inner())
+    terminal::is_by_family(&material.into())
 }
 
 /// Returns all charts that the material has data for, downsampled to at most `most_points` points per series.
 pub fn cards(material: &Material, most_points: usize) -> Vec<Card> {
-    charts::cards(&material.to_inner(), most_points)
+    charts::cards(&material.into(), most_points)
 }
 
 /// Serializes all charts as one JSON document.
 pub fn json(material: &Material) -> Result<String, serde_json::Error> {
-    data::json(&material.to_inner())
+    data::json(&material.into())
 }
 
 /// Returns the names and contents of two files for each chart: `NAME.csv` and `NAME.json`.
 pub fn files(material: &Material) -> Result<Vec<(String, String)>, serde_json::Error> {
-    data::files(&material.to_inner())
+    data::files(&material.into())
 }
 
 /// Renders a short table for each scenario, in order of first appearance.
 pub fn brief_tables<'a>(results: impl IntoIterator<Item = &'a ScenarioResult>) -> String {
-    brief::brief_tables(&to_rows(results))
-}
-
-/// Returns the families with the most measurements, in the order of their first results.
-pub fn families(material: &Material) -> Vec<Family<'_>> {
-    let works = Vec::from_iter(material.results().map(|result| Work::from(&result.scenario)));
-    story::families_among(&Vec::from_iter(material.results().zip(&works)), material.advice.as_ref())
+    brief::brief_tables(&convert::<_, Row>(results))
 }
 
 /// Describes a recommended step with its measured effect. Also returns the command that verifies a code change, if
 /// there is one.
 pub fn step_in_words(material: &Material, step: &Recommendation) -> (String, Option<String>) {
-    story::step_in_words(&material.to_inner(), step)
+    story::step_in_words(&material.into(), step)
 }
 
 /// Formats a value with its confidence interval or range, or as a bound if it is one.
 pub fn shown(metric: &Metric, result: &ScenarioResult) -> String {
-    story::shown(metric, &result.clone().into())
+    story::shown(metric, &result.into())
 }
 
 /// Returns whether the result's load rises during its measured phase.
 pub fn is_rising(result: &ScenarioResult) -> bool {
-    consensus_bench_table::is_rising(&result.clone().into())
+    consensus_bench_table::is_rising(&result.into())
 }
 
-fn to_rows<'a>(results: impl IntoIterator<Item = &'a ScenarioResult>) -> Vec<Row> {
-    results.into_iter().cloned().map(Row::from).collect()
+/// A family with the protocol that represents it.
+#[derive(Clone, Debug)]
+pub struct Family<'a> {
+    /// The family's name.
+    pub name: &'a str,
+    /// The family's protocol with the most results in real time.
+    pub protocol: &'a str,
+    /// The best change of a setting and the best change of code, the more promising first.
+    pub steps: Vec<&'a Recommendation>,
+    /// The material that has the family's numbers.
+    material: &'a Material,
 }
 
-/// Builds the rows of a run whose plans are unknown.
-fn to_run_rows(run: RunResults) -> RunRows {
-    RunRows { rows: to_rows(&run.results), run }
+impl Family<'_> {
+    /// Returns whether the family has a number in most columns, so that it is more informative than the tables of
+    /// single scenarios.
+    pub fn is_answered(&self) -> bool {
+        story::families(&self.material.into()).iter().any(|one| one.name == self.name && one.is_answered())
+    }
+}
+
+/// Returns the families with the most measurements, in the order of their first results.
+pub fn families(material: &Material) -> Vec<Family<'_>> {
+    let family = |found: &story::Family| {
+        let result = material.results().find(|result| result.protocol == found.protocol)?;
+        let steps = story::next_steps(material.advice.as_ref(), found.protocol);
+        Some(Family { name: &result.family, protocol: &result.protocol, steps, material })
+    };
+    story::families(&material.into()).iter().filter_map(family).collect()
+}
+
+/// Returns a table with a row for each family, and a sentence that states where its numbers come from.
+pub fn family_table(families: &[Family]) -> (Table, String) {
+    let materials = convert::<_, material::Material>(families.iter().map(|family| family.material));
+    let inner = families.iter().zip(&materials).filter_map(|(family, material)| {
+        story::families(material).into_iter().find(|one| one.name == family.name)
+    });
+    story::family_table(&Vec::from_iter(inner))
 }
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::files;
+
     use super::*;
-    use crate::report::samples;
 
     #[test]
     fn results_without_plans_give_the_same_report_as_their_rows() {
-        let inner = samples::material();
-        let released = Material::from_inner(inner.clone());
+        let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/it/report-run/results.json");
+        let inner = material::Material::of_runs("stored", vec![files::read_results(&stored).unwrap()]);
+        let released = Material::from(inner.clone());
         assert_eq!(summary(&released, false), terminal::summary(&inner, false));
         assert_eq!(brief_tables(released.results()), brief::brief_tables(inner.results()));
         assert_eq!(released.protocols(), inner.protocols());
         assert_eq!(released.scenarios().len(), inner.scenarios().len());
-        let table = |families: Vec<Family>| story::family_table(&families).0.terminal();
-        assert_eq!(table(families(&released)), table(story::families(&inner)));
+        let table = story::family_table(&story::families(&inner)).0.terminal();
+        assert_eq!(family_table(&families(&released)).0.terminal(), table);
     }
 }

@@ -1,15 +1,14 @@
 //! The series of events and sizes that released versions inferred from a scenario's name or from an empty list.
 
-use crate::scenario::plan::{Event, Plan, Work, disk_faults, joining_events, member_changes};
-use crate::scenario::{
-    DiskTrouble, FaultConfig, FaultPlan, FaultTarget, Measure, Procedure, Scenario, VirtualFaultPlan,
-};
+use crate::plan::Plan;
+use crate::scenario::plan::{Event, Work, disk_faults, joining_events, member_changes};
+use crate::scenario::{DiskTrouble, FaultConfig, FaultPlan, FaultTarget, Procedure, VirtualFaultPlan};
 
 /// Returns a hint that names the series which a scenario implies and shows how to state it explicitly, or `None` if no
 /// series is implied.
-pub(crate) fn implied_series_hint(scenario: &Scenario) -> Option<String> {
-    let clock = if scenario.measure.is_virtual() { "virtual_" } else { "" };
-    let (runs, keys) = match scenario.series()? {
+pub(crate) fn implied_series_hint(plan: &Plan) -> Option<String> {
+    let clock = if plan.work.is_virtual() { "virtual_" } else { "" };
+    let (runs, keys) = match plan.implied_series()? {
         Series::Disks => {
             ("lists no faults, so it runs all disk faults".into(), format!("kind = \"{clock}disks\""))
         }
@@ -26,20 +25,6 @@ pub(crate) fn implied_series_hint(scenario: &Scenario) -> Option<String> {
         ),
     };
     Some(format!("{runs}: write `{keys}` in its `measure`, or the kind that you intended"))
-}
-
-impl Plan {
-    /// Returns the plan with a single size (megabytes of state, or a number of groups), or `None` if it has no sizes.
-    /// The size is also appended to the scenario's name, because stored baselines and histories identify such rows by
-    /// name.
-    pub fn resized(&self, size: u64) -> Option<Plan> {
-        let mut plan = self.clone().with_work(self.work.resized(size)?);
-        let unit = if matches!(self.work, Work::Groups { .. }) { "" } else { "mb" };
-        let is_size = |word: &str| parse_size(&word.to_lowercase(), &[(unit, 1), ("gb", 1)]).is_some();
-        let words: Vec<&str> = self.scenario.name.split(['_', '-']).filter(|word| !is_size(word)).collect();
-        plan.scenario.name = format!("{}_{size}{unit}", words.join("_"));
-        Some(plan)
-    }
 }
 
 /// The series of measurements that a scenario implies when it lists no faults or phases.
@@ -70,10 +55,10 @@ impl Series {
     }
 }
 
-impl Scenario {
-    /// Returns the series that the scenario implies, or `None` if it implies none, for example because it lists its own
-    /// faults.
-    pub fn series(&self) -> Option<Series> {
+impl Plan {
+    /// Returns the series that the plan implies, or `None` if it implies none, for example because it lists its own
+    /// events.
+    pub fn implied_series(&self) -> Option<Series> {
         let name = self.name.to_lowercase();
         let words = || name.split(['_', '-']);
         let has = |wanted: &str| words().any(|word| word == wanted);
@@ -83,36 +68,37 @@ impl Scenario {
             said.dedup();
             if said.is_empty() { usual.to_vec() } else { said }
         };
-        match &self.measure {
-            Measure::FaultTolerance(FaultPlan { faults, .. })
-            | Measure::VirtualFaultTolerance(VirtualFaultPlan { faults, .. })
-                if faults.is_empty() =>
-            {
-                Some(if has("members") {
-                    Series::Members
-                } else if has("joining") {
-                    Series::Joining(numbers(&[("mb", 1), ("gb", 1_000)], &Work::DEFAULT_STATES_MB))
-                } else {
-                    Series::Disks
-                })
-            }
-            Measure::Resources if self.phases.is_empty() && has("groups") => {
+        match &self.work {
+            Work::Events { .. } if self.work.events().next().is_none() => Some(if has("members") {
+                Series::Members
+            } else if has("joining") {
+                Series::Joining(numbers(&[("mb", 1), ("gb", 1_000)], &Work::DEFAULT_STATES_MB))
+            } else {
+                Series::Disks
+            }),
+            Work::Resources if self.phases.is_empty() && has("groups") => {
                 Some(Series::Groups(numbers(&[("", 1)], &Work::GROUPS)))
             }
             _ => None,
         }
     }
 
-    /// Returns the scenario with a single size (megabytes of state, or a number of groups), or `None` if it has no
-    /// sizes.
-    pub fn with_size(&self, size: u64) -> Option<Scenario> {
-        Some(Plan::from(self.clone()).resized(size)?.scenario)
+    /// Returns the plan with the work of its implied series, if it has one.
+    pub fn with_implied_work(self) -> Plan {
+        let work = match (self.implied_series(), self.work.event_load().cloned()) {
+            (Some(Series::Groups(counts)), _) => Work::Groups { counts },
+            (Some(Series::Disks), Some(load)) => Work::apart(load, disk_faults()),
+            (Some(Series::Members), Some(load)) => Work::apart(load, member_changes()),
+            (Some(Series::Joining(sizes)), Some(load)) => Work::apart(load, joining_events(&sizes)),
+            _ => return self,
+        };
+        Plan { work, ..self }
     }
 }
 
 /// Parses a word that consists of digits and one of `units`. A number that overflows becomes `u64::MAX`, so that the
 /// range checks reject it.
-fn parse_size(word: &str, units: &[(&str, u64)]) -> Option<u64> {
+pub fn parse_size(word: &str, units: &[(&str, u64)]) -> Option<u64> {
     let unit = word.trim_start_matches(|letter: char| letter.is_ascii_digit());
     let digits = word.strip_suffix(unit).filter(|digits| !digits.is_empty())?;
     let (_, factor) = units.iter().find(|(known, _)| *known == unit)?;
@@ -194,38 +180,27 @@ impl VirtualFaultPlan {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::parse;
+    use crate::plan::Plans;
 
-    fn scenario(name: &str, kind: &str, replicas: usize) -> Result<Scenario, String> {
+    fn scenario(name: &str, kind: &str, replicas: usize) -> Result<Plan, String> {
         let text = format!(
             "[[scenario]]\nname = '{name}'\nreplicas = {replicas}\nstorage = 'wal'\nmeasure.kind = '{kind}'"
         );
-        parse("s.toml", &text).map(|mut all| all.remove(0)).map_err(|error| error.to_string())
+        Plans::parse("s.toml", &text).map(|mut plans| plans.all.remove(0)).map_err(|error| error.to_string())
     }
 
     #[test]
     fn name_determines_the_series() {
-        for (name, kind, series) in [
-            ("ours", "disks", Series::Disks),
-            ("wan-members", "virtual_fault_tolerance", Series::Members),
-            ("joining_5", "fault_tolerance", Series::Joining(vec![10, 100])),
-            ("joining_1GB_20mb", "fault_tolerance", Series::Joining(vec![20, 1_000])),
-            ("groups_500", "resources", Series::Groups(vec![500])),
+        for (name, kind, events) in [
+            ("ours", "disks", disk_faults()),
+            ("wan-members", "virtual_fault_tolerance", member_changes()),
+            ("joining_5", "fault_tolerance", joining_events(&[10, 100])),
+            ("joining_1GB_20mb", "fault_tolerance", joining_events(&[20, 1_000])),
         ] {
-            assert_eq!(scenario(name, kind, 3).unwrap().series(), Some(series), "{name}");
+            let stored = scenario(name, kind, 3).unwrap().as_stored();
+            assert_eq!(Vec::from_iter(stored.work.events().copied()), events, "{name}");
         }
-        let resized = scenario("joining_1gb_wan", "fault_tolerance", 3).unwrap().with_size(7).unwrap();
-        assert_eq!(resized.name, "joining_wan_7mb");
-    }
-
-    #[test]
-    fn released_scenarios_round_trip_through_plans() {
-        for scenario in
-            ["quick", "full", "servers"].iter().flat_map(|name| crate::scenario::profile(name).unwrap())
-        {
-            let plan = Plan::from(scenario.clone());
-            assert_eq!(plan.clone().with_work(plan.work).scenario, scenario);
-        }
+        assert_eq!(scenario("groups_500", "resources", 3).unwrap().work, Work::Groups { counts: vec![500] });
     }
 
     #[test]

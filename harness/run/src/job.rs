@@ -1,55 +1,44 @@
-//! The unit that is run: a protocol under a scenario, with its settings and limits.
+//! The unit that is run: a protocol under a plan, with its settings and limits.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use consensus_bench_data::plan::{Deployment, Where, Work};
-use consensus_bench_data::scenario::Scenario;
+use consensus_bench_data::inner::ToInner;
+use consensus_bench_data::plan::Plan;
 use protocol_core::{Protocol, patient};
 
-/// A protocol paired with a scenario.
+pub use crate::admission::{Admission, floor_of, jobs_of, suite_for};
+pub use crate::run::needs::Needs;
+
+/// One protocol under one plan. [`job_of`](crate::settle::job_of) creates it.
 #[derive(Clone)]
-pub struct Pair {
+pub struct Job {
     /// The name under which the protocol runs.
     pub name: String,
-    /// The protocol.
+    /// The protocol. In virtual time it runs on the machines of the plan's deployment.
     pub protocol: Arc<dyn Protocol>,
-    /// The scenario.
-    pub scenario: Scenario,
+    /// The plan, [settled](crate::settle) for the protocol.
+    pub plan: Plan,
     /// The values of the protocol's tunables.
     pub settings: BTreeMap<String, f64>,
     /// The time limits for the cluster.
     pub limits: Limits,
-}
-
-impl Pair {
-    /// Returns the pair's id: `scenario/protocol`.
-    pub fn id(&self) -> String {
-        format!("{}/{}", self.scenario.name, self.name)
-    }
-}
-
-/// One protocol under one plan.
-#[derive(Clone)]
-pub struct Job {
-    /// The protocol with its settings, and the scenario with the cluster sizes that the protocol supports.
-    pub pair: Pair,
-    /// The work done on the job's clusters. It changes only through [`Job::change_work`].
-    pub work: Work,
-    /// The machines on which the protocol is simulated, if the plan has any.
-    pub deployment: Option<Deployment>,
-    /// The placement of the replicas and generators.
-    pub placement: Where,
     /// Whether generator and cluster may spin just before each request of a low, constant load, instead of sleeping.
     pub may_spin: bool,
 }
 
 impl Job {
-    /// Changes the work, and updates the scenario to match.
-    pub fn change_work(&mut self, change: impl FnOnce(&mut Work)) {
-        change(&mut self.work);
-        self.work.write_into(&mut self.pair.scenario);
+    /// Returns the job's id: `scenario/protocol`.
+    pub fn id(&self) -> String {
+        format!("{}/{}", self.plan.name, self.name)
+    }
+}
+
+impl ToInner<Job> for Job {
+    fn to_inner(&self) -> Cow<'_, Job> {
+        Cow::Borrowed(self)
     }
 }
 

@@ -1,14 +1,9 @@
 //! Scales loads to a protocol's capacity. A ramp written for one library would leave a faster library idle, and
 //! overload a slower library from the start.
 
-use std::path::Path;
-
 use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::scenario::{Phase, PhaseKind, Ramp, Scenario};
+use consensus_bench_data::scenario::{Phase, PhaseKind, Ramp};
 use protocol_core::Order;
-
-use crate::pair::Job;
-use crate::run::estimate_capacity;
 
 /// A ramp ends at this multiple of the capacity.
 const RAMP_OVERLOAD_FACTOR: f64 = 1.5;
@@ -25,32 +20,32 @@ const MIN_EAGER_GOSSIP_PER_S: f64 = 2_000.0;
 const STEPS: [f64; 7] = [1.0, 1.5, 2.0, 3.0, 5.0, 7.0, 10.0];
 const FACTOR_RANGE: (f64, f64) = (1e-4, 100.0);
 
-impl Job {
-    /// Returns the job with a load that suits its protocol. If the job will be compared with an `earlier` result, it
-    /// uses the load of that result's scenario. Failures are ignored, because the cluster fails again in the run.
-    pub fn scaled(mut self, plan: &Plan, earlier: Option<&Scenario>, folder: &Path) -> Job {
-        let (pair, written) = (&self.pair, &plan.scenario);
-        let capacity = |enough_per_s| estimate_capacity(pair, enough_per_s, folder).ok();
-        if matches!(plan.work, Work::Throughput(_)) {
-            let is_gossip = pair.protocol.descriptor().order == Order::Set;
-            if is_gossip
-                && capacity(MIN_EAGER_GOSSIP_PER_S).is_some_and(|capacity| capacity >= MIN_EAGER_GOSSIP_PER_S)
-            {
-                let Scenario { replicas, network, .. } = pair.scenario.clone();
-                self.pair.scenario = Scenario { replicas, network, ..written.clone() };
-                self.change_work(|work| work.clone_from(&plan.work));
-            }
-            return self;
+/// Scales the load of a plan that was `fitted` to a protocol from the `written` plan. `capacity` probes the protocol's
+/// highest rate, and may stop at the rate that it is given.
+pub(super) fn scaled(
+    mut fitted: Plan,
+    written: &Plan,
+    order: Order,
+    earlier: Option<&Plan>,
+    capacity: impl Fn(f64) -> Option<f64>,
+) -> Plan {
+    if matches!(written.work, Work::Throughput(_)) {
+        let is_eager =
+            || capacity(MIN_EAGER_GOSSIP_PER_S).is_some_and(|found| found >= MIN_EAGER_GOSSIP_PER_S);
+        if order == Order::Set && is_eager() {
+            let Plan { replicas, network, placement, read_percent, .. } = fitted;
+            return Plan { replicas, network, placement, read_percent, ..written.clone() };
         }
-        let Some((needed, may_rise)) = needed_capacity(&written.phases) else { return self };
-        let factor = match earlier.and_then(|earlier| earlier.phases.first()) {
-            Some(phase) => Some(phase.rate_per_s / written.phases[0].rate_per_s),
-            None if may_rise => capacity(FACTOR_RANGE.1 * needed).map(|capacity| capacity / needed),
-            None => capacity(needed).map(|capacity| (capacity / needed).min(1.0)),
-        };
-        scale(&mut self.pair.scenario.phases, factor.map_or(1.0, nearest_step));
-        self
+        return fitted;
     }
+    let Some((needed, may_rise)) = needed_capacity(&written.phases) else { return fitted };
+    let factor = match earlier.and_then(|earlier| earlier.phases.first()) {
+        Some(phase) => Some(phase.rate_per_s / written.phases[0].rate_per_s),
+        None if may_rise => capacity(FACTOR_RANGE.1 * needed).map(|capacity| capacity / needed),
+        None => capacity(needed).map(|capacity| (capacity / needed).min(1.0)),
+    };
+    scale(&mut fitted.phases, factor.map_or(1.0, nearest_step));
+    fitted
 }
 
 /// Returns the capacity that these phases are written for, and whether a faster protocol gets more load. Returns `None`
@@ -93,13 +88,12 @@ fn scale(phases: &mut [Phase], factor: f64) {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::scenario::{find, profile};
+    use consensus_bench_data::plan::Plans;
 
     use super::*;
-    use crate::suite::Suite;
 
-    fn quick(name: &str) -> Scenario {
-        find(&profile("quick").unwrap(), name).unwrap().clone()
+    fn quick(name: &str) -> Plan {
+        Plans::of_profile("quick").unwrap().take(name).unwrap()
     }
 
     #[test]
@@ -114,13 +108,11 @@ mod tests {
     #[test]
     fn job_reuses_the_load_of_the_compared_result() {
         let written = quick("stress");
-        let suite = Suite::of([]).unwrap();
-        let job = Job::from(suite.get("no-op").unwrap().pair(&written, Default::default()));
         for factor in [0.015, 0.3, 1.0, 7.0] {
             let mut earlier = written.clone();
             scale(&mut earlier.phases, nearest_step(factor));
-            let scaled = job.clone().scaled(&written.clone().into(), Some(&earlier), Path::new("unused"));
-            assert_eq!(scaled.pair.scenario, earlier);
+            let scaled = scaled(written.clone(), &written, Order::Total, Some(&earlier), |_| None);
+            assert_eq!(scaled, earlier);
             assert_eq!(earlier.phases[3].ramp.unwrap().increment_per_s, (75_000.0 * factor).round());
         }
     }

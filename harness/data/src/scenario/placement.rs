@@ -1,5 +1,4 @@
-//! Placement as in released versions: the protocol's name includes the place, and statics hold the hosts and
-//! generators.
+//! The placement that a protocol's name states, with the hosts and generators that a program set for all its runs.
 
 use std::sync::OnceLock;
 

@@ -3,8 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::row::Row;
-use crate::scenario::Scenario;
+use crate::plan::Plan;
 use crate::scenario::plan::{Deployment, Event, Lifespan, Work};
 
 /// The work that is run on a cluster, as stored in a results file.
@@ -40,10 +39,10 @@ pub enum StoredWork {
     },
 }
 
-impl From<&Row> for StoredWork {
-    fn from(row: &Row) -> StoredWork {
-        let deployment = row.deployment.clone();
-        match row.work.clone() {
+impl From<&Plan> for StoredWork {
+    fn from(plan: &Plan) -> StoredWork {
+        let deployment = plan.deployment.clone();
+        match plan.work.clone() {
             Work::Groups { counts } => StoredWork::Groups { counts },
             Work::LongLife(span) => StoredWork::LongLife { span },
             Work::Events { faults, timeline, .. } => StoredWork::Events { faults, timeline, deployment },
@@ -53,35 +52,30 @@ impl From<&Row> for StoredWork {
 }
 
 impl StoredWork {
-    /// Returns the work of a row, if its scenario alone does not describe it.
-    pub fn beyond_scenario(row: &Row) -> Option<StoredWork> {
-        (row.work != Work::from(&row.scenario) || row.deployment.is_some()).then(|| StoredWork::from(row))
+    /// Returns the work of a plan, if its stored scenario alone does not describe it.
+    pub fn beyond_scenario(plan: &Plan) -> Option<StoredWork> {
+        (plan.work != plan.as_stored().work || plan.deployment.is_some()).then(|| StoredWork::from(plan))
     }
 
-    /// Returns the machines of the simulated clusters, if any.
-    pub fn deployment(&self) -> Option<Deployment> {
-        match self {
-            StoredWork::Loads { deployment } | StoredWork::Events { deployment, .. } => deployment.clone(),
-            StoredWork::Groups { .. } | StoredWork::LongLife { .. } => None,
+    /// Completes a plan that was read from the scenario beside this work. Returns `false`, and leaves the plan's work
+    /// unchanged, if the two contradict each other.
+    pub fn restore(&self, plan: &mut Plan) -> bool {
+        if let StoredWork::Loads { deployment } | StoredWork::Events { deployment, .. } = self {
+            plan.deployment.clone_from(deployment);
         }
-    }
-
-    /// Combines the stored work with its scenario into the complete work, or returns `None` if the two contradict each
-    /// other.
-    pub fn under(&self, scenario: &Scenario) -> Option<Work> {
-        match (self.clone(), Work::from(scenario)) {
+        let is_resources = matches!(plan.work, Work::Resources | Work::Groups { .. } | Work::LongLife(_));
+        plan.work = match (self.clone(), plan.work.clone()) {
             (StoredWork::Events { faults, timeline, .. }, Work::Events { load, .. }) => {
-                Some(Work::Events { load, faults, timeline })
+                Work::Events { load, faults, timeline }
             }
-            (StoredWork::Groups { counts }, Work::Resources | Work::Groups { .. }) => {
-                Some(Work::Groups { counts })
+            (StoredWork::Groups { counts }, _) if is_resources => Work::Groups { counts },
+            (StoredWork::LongLife { span }, _) if is_resources => Work::LongLife(span),
+            (StoredWork::Loads { .. }, Work::Events { .. } | Work::Groups { .. }) => return false,
+            (StoredWork::Loads { .. }, work) => work,
+            (StoredWork::Events { .. } | StoredWork::Groups { .. } | StoredWork::LongLife { .. }, _) => {
+                return false;
             }
-            (StoredWork::LongLife { span }, Work::Resources | Work::Groups { .. }) => {
-                Some(Work::LongLife(span))
-            }
-            (StoredWork::Loads { .. }, Work::Events { .. } | Work::Groups { .. }) => None,
-            (StoredWork::Loads { .. }, work) => Some(work),
-            (StoredWork::Events { .. } | StoredWork::Groups { .. } | StoredWork::LongLife { .. }, _) => None,
-        }
+        };
+        true
     }
 }

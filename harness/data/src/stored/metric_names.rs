@@ -157,7 +157,7 @@ mod tests {
         let stored = files::read_results(&top.join("harness/tests/it/report-run/results.json")).unwrap();
         let oldest = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
         let mut names = BTreeSet::new();
-        for result in stored.results.iter().chain(&oldest.results) {
+        for result in stored.rows.iter().chain(&oldest.rows) {
             let phases = result.phases.iter().flat_map(|phase| &phase.metrics);
             let faults = result.faults.iter().flat_map(|fault| &fault.metrics);
             let cells = result.exact.iter().flat_map(|exact| &exact.cells).flat_map(|cell| &cell.metrics);

@@ -1,0 +1,48 @@
+//! Lets a method accept a released type that this crate cannot name.
+//!
+//! The crate `consensus-bench-released` wraps released functions, but it can't add methods to types of other crates.
+//! The few released methods that take a plan, a job, a row or a run therefore take any type that converts to one.
+
+use std::borrow::Cow;
+use std::ops::Deref;
+
+use crate::plan::Plan;
+use crate::row::{Row, Run};
+use crate::store::Store;
+
+/// A value that can be viewed as the harness's own type `T`.
+pub trait ToInner<T: Clone> {
+    /// Returns the value as a `T`, which is borrowed if no conversion is needed.
+    fn to_inner(&self) -> Cow<'_, T>;
+}
+
+/// Stands in for deref coercion, which does not apply to generic arguments.
+impl<T: Clone, P: Deref<Target: ToInner<T>>> ToInner<T> for P {
+    fn to_inner(&self) -> Cow<'_, T> {
+        (**self).to_inner()
+    }
+}
+
+impl ToInner<Plan> for Plan {
+    fn to_inner(&self) -> Cow<'_, Plan> {
+        Cow::Borrowed(self)
+    }
+}
+
+impl ToInner<Row> for Row {
+    fn to_inner(&self) -> Cow<'_, Row> {
+        Cow::Borrowed(self)
+    }
+}
+
+impl ToInner<Run> for Run {
+    fn to_inner(&self) -> Cow<'_, Run> {
+        Cow::Borrowed(self)
+    }
+}
+
+impl ToInner<Store> for Store {
+    fn to_inner(&self) -> Cow<'_, Store> {
+        Cow::Borrowed(self)
+    }
+}

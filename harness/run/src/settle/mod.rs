@@ -1,0 +1,60 @@
+//! Settles a plan before its job exists. No other code changes what a scenario's file says, except for the flags that
+//! replace single values.
+//!
+//! The steps run in this order:
+//!
+//! 1. Flags and bench targets [`resize`] or [`shorten`] the plan, in the same way for all protocols.
+//! 2. [`job_of`] fits the plan to one protocol.
+//! 3. [`scaled_job_of`] also scales the load to that protocol's capacity.
+
+mod fit;
+pub mod resize;
+mod scale;
+pub mod shorten;
+
+use std::path::Path;
+
+use consensus_bench_data::plan::Plan;
+use protocol_core::{check_payload, check_size};
+
+use crate::deployed::deployed;
+use crate::job::{Job, Limits};
+use crate::run::estimate_capacity;
+use crate::suite::{Registration, SuiteError};
+
+/// Creates the job of a protocol under a plan, rounding cluster sizes up to sizes that the protocol supports.
+#[doc(hidden)]
+pub fn job_of(one: &Registration, plan: &Plan, limits: Limits) -> Job {
+    settled_job(one, fit::fitted(plan, one), limits)
+}
+
+/// Creates the job, or fails if the protocol does not support the plan's sizes, payloads or settings.
+pub(crate) fn checked_job(one: &Registration, plan: &Plan, limits: Limits) -> Result<Job, SuiteError> {
+    let (protocol, job) = (one.protocol.descriptor(), job_of(one, plan, limits));
+    job.plan.sizes().into_iter().try_for_each(|replicas| check_size(&protocol, replicas))?;
+    check_payload(&protocol, job.plan.payload_bytes)
+        .map_err(|source| SuiteError::Payload { scenario: plan.name.clone(), source })?;
+    job.check_settings()?;
+    Ok(job)
+}
+
+/// Creates the job with a load that suits the protocol, whose capacity is probed with logs in `folder`. A job that will
+/// be compared with a row gets the load of that row's `earlier` plan. A failure of the probe is ignored, because the
+/// cluster fails again in the run.
+pub fn scaled_job_of(one: &Registration, plan: &Plan, earlier: Option<&Plan>, folder: &Path) -> Job {
+    let probe = job_of(one, plan, Limits::default());
+    let capacity = |enough_per_s| estimate_capacity(&probe, enough_per_s, folder).ok();
+    let order = one.protocol.descriptor().order;
+    settled_job(one, scale::scaled(probe.plan.clone(), plan, order, earlier, capacity), Limits::default())
+}
+
+fn settled_job(one: &Registration, plan: Plan, limits: Limits) -> Job {
+    Job {
+        name: one.name.clone(),
+        protocol: deployed(one.protocol.clone(), &plan),
+        settings: one.settings.clone(),
+        limits: limits.for_start_of(one.protocol.slowest_start()),
+        may_spin: true,
+        plan,
+    }
+}

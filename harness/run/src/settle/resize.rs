@@ -1,0 +1,137 @@
+//! Changes the size, rate or repetitions of a plan, together with everything that depends on them.
+
+use consensus_bench_data::output::note;
+use consensus_bench_data::plan::{Event, EventKind, Plan, Work};
+use consensus_bench_data::scenario::PhaseKind;
+use consensus_bench_data::stored::parse_size;
+
+/// Returns the plan with a single size (megabytes of state, or a number of groups), or `None` if it has no sizes. The
+/// size is also appended to the plan's name, because stored baselines and histories identify such rows by name.
+pub fn resized(plan: &Plan, size: u64) -> Option<Plan> {
+    let work = resized_work(&plan.work, size)?;
+    let about = if plan.about == plan.work.description() { work.description() } else { plan.about.clone() };
+    let unit = if matches!(work, Work::Groups { .. }) { "" } else { "mb" };
+    let is_size = |word: &str| parse_size(&word.to_lowercase(), &[(unit, 1), ("gb", 1)]).is_some();
+    let words: Vec<&str> = plan.name.split(['_', '-']).filter(|word| !is_size(word)).collect();
+    Some(Plan { name: format!("{}_{size}{unit}", words.join("_")), about, work, ..plan.clone() })
+}
+
+/// Returns the work with a single size (megabytes of state, or a number of groups), or `None` if it has no sizes.
+fn resized_work(work: &Work, size: u64) -> Option<Work> {
+    let has_state = |event: &Event| matches!(event.kind, EventKind::Join | EventKind::Return);
+    let resized = |event: &Event| Event { state_mb: has_state(event).then_some(size), ..*event };
+    match work {
+        Work::Groups { .. } => Some(Work::Groups { counts: vec![size] }),
+        Work::Events { load, faults: listed, timeline } if work.events().any(has_state) => {
+            let mut faults: Vec<Event> = Vec::new();
+            for event in listed.iter().map(resized) {
+                if faults.iter().all(|known| known.name() != event.name()) {
+                    faults.push(event);
+                }
+            }
+            let timeline = timeline.iter().map(resized).collect();
+            Some(Work::Events { load: load.clone(), faults, timeline })
+        }
+        _ => None,
+    }
+}
+
+/// Sets the size of every cluster, including the sizes that a sweep lists.
+pub fn set_replicas(plan: &mut Plan, replicas: usize) {
+    plan.replicas = replicas;
+    match &mut plan.work {
+        Work::Scalability(sweep) => sweep.replicas = vec![replicas],
+        Work::Exact(exact) => exact.replicas = vec![replicas],
+        _ => {}
+    }
+}
+
+/// Sets a sweep's `clients` to its largest client count, and its `replicas` to its size if it has only one. Otherwise
+/// these keys would hold values that the sweep never runs.
+pub fn with_sweep_size(mut plan: Plan) -> Plan {
+    if let Work::Scalability(sweep) = &plan.work {
+        plan.clients = sweep.clients.iter().copied().max().unwrap_or(plan.clients);
+        if let [replicas] = sweep.replicas[..] {
+            plan.replicas = replicas;
+        }
+    }
+    plan
+}
+
+/// Multiplies the rates of all phases by `speed`, and shortens the phases so that they send the same requests.
+pub fn speed_up(plan: &mut Plan, speed: f64) {
+    if plan.phases.is_empty() {
+        note!("{}: it has no phases, so --speed changes nothing", plan.name);
+    }
+    for phase in &mut plan.phases {
+        phase.rate_per_s *= speed;
+        phase.duration_s /= speed;
+        if let Some(ramp) = &mut phase.ramp {
+            ramp.increment_per_s *= speed;
+            ramp.interval_s /= speed;
+        }
+    }
+}
+
+/// Scales all phases so that the first steady phase, or else the fastest phase, has this rate.
+pub fn set_rate(plan: &mut Plan, rate_per_s: f64) {
+    let phases = &mut plan.phases;
+    let steady = phases.iter().find(|phase| phase.kind == PhaseKind::Steady).map(|phase| phase.rate_per_s);
+    let own = steady
+        .or_else(|| phases.iter().map(|phase| phase.rate_per_s).reduce(f64::max))
+        .filter(|own| *own > 0.0);
+    let factor = rate_per_s / own.unwrap_or(rate_per_s);
+    for phase in phases {
+        phase.rate_per_s *= factor;
+        phase.ramp.iter_mut().for_each(|ramp| ramp.increment_per_s *= factor);
+    }
+    if own.is_some() || matches!(plan.work, Work::Events { .. }) {
+        // The scenario's description usually names its own rate.
+        plan.about = format!("at {rate_per_s} requests/s, set by --rate");
+    }
+    match &mut plan.work {
+        Work::Events { load, .. } => load.rate_per_s = rate_per_s,
+        _ if own.is_none() => note!("{}: it has no fixed rate, so --rate changes nothing", plan.name),
+        _ => {}
+    }
+}
+
+/// Sets the number of cycles for every event, including events that specify their own.
+pub fn set_cycles(plan: &mut Plan, cycles: usize) {
+    match &mut plan.work {
+        Work::Events { load, faults, .. } => {
+            load.repeats = cycles;
+            faults.iter_mut().for_each(|event| event.cycles = None);
+        }
+        _ => note!("{}: it has no faults, so --cycles changes nothing", plan.name),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench_data::plan::Plans;
+
+    use super::*;
+
+    fn plan(name: &str, measure: &str) -> Plan {
+        let text = format!("[[scenario]]\nname = '{name}'\nstorage = 'wal'\nmeasure = {{ {measure} }}");
+        Plans::parse("s.toml", &text).unwrap().all.remove(0)
+    }
+
+    #[test]
+    fn new_size_replaces_the_size_in_the_name() {
+        let joining = plan("joining_1gb_wan", "kind = 'fault_tolerance'");
+        assert_eq!(resized(&joining, 7).unwrap().name, "joining_wan_7mb");
+    }
+
+    #[test]
+    fn generated_timeline_description_is_updated_on_resize() {
+        let mut plan = plan(
+            "s",
+            "kind = 'virtual_fault_tolerance', event = [{ kind = 'join', state_mb = 4, at_s = 0.3 }]",
+        );
+        assert_eq!(resized(&plan, 7).unwrap().about, "join_7mb at 0.3 s");
+        plan.about = "a new member".into();
+        assert_eq!(resized(&plan, 7).unwrap().about, "a new member");
+    }
+}

@@ -1,0 +1,152 @@
+//! Shortens plans for test runs and for the overview.
+
+use consensus_bench_data::plan::{Clock, Plan, Work};
+use consensus_bench_data::scenario::{FaultTarget, KneeSearch, PhaseKind, StorageConfig};
+
+use super::resize::resized;
+
+/// The maximum duration of a phase in a test run, which is long enough to send some requests.
+const MAX_PHASE_S: f64 = 0.2;
+const MAX_RATE_PER_S: f64 = 1_000.0;
+/// The megabytes of state, or the number of groups, in a test run.
+const TEST_SIZE: u64 = 2;
+
+/// The number of faults that are kept from a scenario's list in real time.
+const MAX_FAULTS: usize = 1;
+/// The number of cluster sizes in a sweep, and its client counts. Only the best closed loop of each size is shown.
+const MAX_SIZES: usize = 3;
+const CLIENTS: [usize; 2] = [16, 256];
+/// The maximum durations of the phases before the throughput search, in seconds. Each cluster of the search repeats the
+/// warm-up.
+const MAX_WARM_UP_S: f64 = 0.1;
+const MAX_RAMP_S: f64 = 0.5;
+/// The relative precision at which the throughput search ends. A shared machine's speed varies by more than this.
+const PRECISION: f64 = 0.06;
+/// The precision with a log on disk, whose speed varies even more.
+const PRECISION_WITH_LOG: f64 = 0.15;
+/// The length of a probe, in seconds.
+const PROBE_S: f64 = 0.2;
+/// The length of the measured phase of `resources`, in seconds. The scenario `long_life` shows whether memory grows.
+const RESOURCES_S: f64 = 1.0;
+/// The length of the measured phase of `low_load`, in seconds. It includes enough requests for a p99.
+const LOW_LOAD_S: f64 = 2.0;
+
+/// Returns a copy of the plan in which each part takes a fraction of a second. It shows that everything runs, but
+/// gives no meaningful measurements.
+pub fn for_test(plan: &Plan) -> Plan {
+    let mut plan = resized(plan, TEST_SIZE).unwrap_or_else(|| plan.clone());
+    for phase in &mut plan.phases {
+        phase.requests = None;
+        phase.duration_s = phase.duration_s.min(MAX_PHASE_S);
+        phase.rate_per_s = phase.rate_per_s.min(MAX_RATE_PER_S);
+        if let Some(ramp) = &mut phase.ramp {
+            ramp.interval_s = ramp.interval_s.min(MAX_PHASE_S / 2.0);
+            ramp.increment_per_s = ramp.increment_per_s.min(MAX_RATE_PER_S);
+        }
+    }
+    shorten_work(&mut plan.work);
+    plan
+}
+
+fn shorten_work(work: &mut Work) {
+    // Disk faults and procedures are short, so all of them run. For other faults only the first runs, which is the most
+    // important.
+    let all_run = work.events().all(|event| event.disk_trouble().is_some() || event.procedure().is_some());
+    match work {
+        Work::Throughput(search) => {
+            let (start_per_s, highest_per_s) = (MAX_RATE_PER_S, 2.0 * MAX_RATE_PER_S);
+            *search = KneeSearch { start_per_s, highest_per_s, probe_s: 0.1, confirm_s: 0.1, precision: 1.0 };
+        }
+        Work::Scalability(sweep) => {
+            sweep.replicas.truncate(2);
+            sweep.clients.truncate(3);
+            (sweep.rounds, sweep.round_s) = (2, 0.01);
+        }
+        Work::Exact(plan) => {
+            plan.topologies.truncate(1);
+            plan.replicas.truncate(2);
+            plan.clients.truncate(2);
+            plan.rates_per_s.truncate(2);
+            (plan.warm_up_commits, plan.commits) = (10, 100);
+        }
+        Work::Events { load, faults, .. } => {
+            faults.truncate(if all_run { faults.len() } else { 1 });
+            faults.iter_mut().for_each(|event| event.cycles = None);
+            load.repeats = 1;
+            if load.clock == Clock::Real {
+                (load.before_s, load.after_s) = (0.1, 0.1);
+                load.for_s = if all_run { load.for_s.min(MAX_PHASE_S) } else { load.for_s };
+            }
+        }
+        Work::LongLife(span) => (span.commands, span.limit_s) = (Some(10_000), 1.0),
+        Work::Load | Work::Latency | Work::Resources | Work::Groups { .. } => {}
+    }
+}
+
+/// Shortens a plan for the overview. In real time it keeps only the first faults and cluster sizes, and gets shorter
+/// phases.
+pub fn for_overview(mut plan: Plan) -> Plan {
+    if let Work::Throughput(_) = plan.work {
+        for phase in &mut plan.phases {
+            match phase.kind {
+                PhaseKind::WarmUp => phase.duration_s = phase.duration_s.min(MAX_WARM_UP_S),
+                _ if phase.ramp.is_some() => phase.duration_s = phase.duration_s.min(MAX_RAMP_S),
+                _ => {}
+            }
+        }
+    }
+    let is_constant = plan.phases.iter().all(|phase| phase.ramp.is_none());
+    match (&plan.work, plan.measured_phase()) {
+        (Work::Resources, Some(index)) => plan.phases[index].duration_s = RESOURCES_S,
+        (Work::Load, Some(index)) if is_constant => plan.phases[index].duration_s = LOW_LOAD_S,
+        _ => {}
+    }
+    let precision = if plan.storage == StorageConfig::Wal { PRECISION_WITH_LOG } else { PRECISION };
+    let is_real = !plan.work.is_virtual();
+    match &mut plan.work {
+        Work::Events { faults, timeline, .. } if is_real && timeline.is_empty() => {
+            // The outage of a cluster without its majority is only the length of the fault.
+            faults.retain(|fault| fault.target != Some(FaultTarget::Majority));
+            faults.truncate(MAX_FAULTS);
+        }
+        Work::Scalability(sweep) => {
+            sweep.replicas.truncate(MAX_SIZES);
+            sweep.clients = CLIENTS.into();
+        }
+        Work::Throughput(search) => {
+            (search.precision, search.probe_s) =
+                (search.precision.max(precision), search.probe_s.min(PROBE_S))
+        }
+        _ => {}
+    }
+    plan
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench_data::plan::Plans;
+
+    use super::*;
+
+    #[test]
+    fn shortened_built_in_scenarios_are_valid() {
+        for plan in
+            ["quick", "full", "calibrated"].iter().flat_map(|name| Plans::of_profile(name).unwrap().all)
+        {
+            for_test(&plan).check("brief").unwrap();
+        }
+    }
+
+    #[test]
+    fn only_real_time_plans_are_shortened_and_stay_valid() {
+        let plans = Plans::of_profile("quick").unwrap();
+        let short = |name| for_overview(plans.take(name).unwrap());
+        let faults = Vec::from_iter(short("fault_tolerance").work.events().map(|event| event.name()));
+        assert_eq!(faults, ["crash_leader"]);
+        assert_eq!(short("virtual_byzantine"), plans.take("virtual_byzantine").unwrap());
+        for name in ["throughput", "scalability"] {
+            assert_ne!(short(name), plans.take(name).unwrap());
+            short(name).check(name).unwrap();
+        }
+    }
+}
