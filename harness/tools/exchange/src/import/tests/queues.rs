@@ -77,3 +77,11 @@ fn nothing_that_the_check_ignores_is_called_safe() {
         Unchecked("initial value is not a list"),
     );
 }
+
+#[test]
+fn a_later_drain_does_not_excuse_a_loss() {
+    let lost = ["0 enqueue 1", "0 enqueue 2", "0 drain [1]", "info 1 dequeue nil", "0 drain []"];
+    assert_verdict(&sequence(&lost), Unsafe("the queue lost 2 (line 3)"));
+    let taken = ["0 enqueue 1", "0 drain [1]", "0 enqueue 2", "info 1 dequeue nil", "0 drain []"];
+    assert_verdict(&sequence(&taken), Safe("unknown outcomes took 1 missing element"));
+}

@@ -119,3 +119,13 @@ fn additions_that_no_read_follows_are_not_called_safe() {
     assert_verdict(&sequence(&["1 read 0", "0 add 1"]), Unchecked("1 of 1 acknowledged additions"));
     assert_verdict(&sequence(&["0 add 1", "1 read [99]"]), Unsafe("never added"));
 }
+
+#[test]
+fn no_read_lags_behind_an_earlier_final_read() {
+    let counter = |read| sequence(&["0 add 1", "final 0 read 1", "0 add 1", read, "final 0 read 2"]);
+    assert_verdict(&counter("0 read 0"), Unsafe("returned 0 to the read invoked in line 7"));
+    assert_verdict(&counter("0 read 1"), Safe("the read invoked in line 7 was stale"));
+    let set = |read| sequence(&["0 add 1", "final 0 read [1]", "0 add 2", read, "0 read [1 2]"]);
+    assert_verdict(&set("0 read []"), Unsafe("lost 1 (line 3)"));
+    assert_verdict(&set("0 read [1]"), Safe("the read invoked in line 7 was stale"));
+}

@@ -2,7 +2,8 @@
 //!
 //! A read takes effect at one moment between its invocation and its response. It includes every addition that was
 //! acknowledged before that moment, and may include any other that had begun. If a history marks some reads as final,
-//! the counter converges only eventually, so the other reads may also miss acknowledged additions.
+//! the counter converges only eventually, so the other reads may also miss acknowledged additions, until a final read
+//! has followed these.
 
 use super::{Action, Checker, NIL, Operation, Outcome, Violation, count_additions_after};
 
@@ -13,16 +14,34 @@ const MAX_CONTEXT_ADDITIONS: usize = 8;
 type Numbered<'a> = (&'a Operation, i64);
 
 /// Returns the least and the greatest sum that each read may see. `reads` must be ordered by their ends.
-fn bounds(adds: &[Numbered], reads: &[Numbered], may_lag: bool) -> Vec<(i128, i128)> {
+/// `visible_from` turns the moment of an acknowledgement into that from which reads must include the addition.
+fn bounds(
+    adds: &[Numbered],
+    reads: &[Numbered],
+    visible_from: impl Fn(usize) -> Option<usize>,
+) -> Vec<(i128, i128)> {
     let [least, negated] = [1, -1].map(|sign| {
         // The sum is least if it falls as early as possible, and rises as late as possible.
         let change = |(add, amount): &Numbered| {
             let amount = sign * i128::from(*amount);
-            Some((if amount < 0 { add.began } else { add.ended.filter(|_| !may_lag)? }, amount))
+            Some((if amount < 0 { add.began } else { visible_from(add.ended?)? }, amount))
         };
         least_sums(adds.iter().filter_map(change).collect(), reads)
     });
     least.into_iter().zip(negated).map(|(least, negated)| (least, -negated)).collect()
+}
+
+/// Returns a function that gives the earliest end of a final read that began after a moment. `reads` must be ordered by
+/// their ends.
+fn convergence(reads: &[Numbered]) -> impl Fn(usize) -> Option<usize> {
+    let mut finals: Vec<&Operation> = Vec::new();
+    for (read, _) in reads.iter().filter(|(read, _)| read.is_final) {
+        // A read that began earlier than another and ended later is never the first to end.
+        if finals.last().is_none_or(|last| last.began < read.began) {
+            finals.push(read);
+        }
+    }
+    move |moment| finals.get(finals.partition_point(|read| read.began < moment))?.ended
 }
 
 /// Returns the least value of a sum during each read. `changes` has the moments and amounts by which the sum changes.
@@ -72,7 +91,7 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
     let converges_later = operations.iter().any(|one| one.action == Action::Read && one.is_final);
     checker.has_compared |= !reads.is_empty();
     let (mut wrong, mut last) = (Vec::new(), None);
-    let allowed = bounds(&adds, &reads, false).into_iter().zip(bounds(&adds, &reads, true));
+    let allowed = bounds(&adds, &reads, Some).into_iter().zip(bounds(&adds, &reads, convergence(&reads)));
     for (&(read, value), ((least, most), (may_fall, may_rise))) in reads.iter().zip(allowed) {
         let sum = i128::from(value) - initial;
         if !(least..=most).contains(&sum) {

@@ -1,10 +1,17 @@
 //! Checks that a queue returns all acknowledged elements and no others.
 //!
 //! Like Jepsen's `total-queue`, this allows reordering and duplicates, because most queues guarantee no more, and it
-//! counts the copies of an element. It also requires that a copy comes out only after its enqueue began.
+//! counts the copies of an element. It also requires that a copy comes out only after its enqueue began. A copy that
+//! never comes out is lost, unless an operation with an unknown outcome may have taken it before a drain missed it.
 
-use super::elements::{Additions, Cited, is_before};
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+use super::elements::{Additions, Since, is_before};
 use super::{Action, Checker, NIL, NOTATION_MISMATCH, Operation, Outcome, ValueId, Values, Violation};
+
+/// The moment at which an enqueue with an unknown outcome is acknowledged.
+const NEVER: usize = usize::MAX;
 
 /// An element that came out, with the dequeue or drain that returned it.
 type Delivery<'a> = (ValueId, &'a Operation);
@@ -16,18 +23,17 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
         deliveries.extend(elements.iter().map(|element| (*element, operation)));
     }
     deliveries.sort_by_key(|(element, by)| (*element, by.ended));
-    let enqueues = || operations.iter().filter(|one| one.action == Action::Enqueue);
-    let tried = Additions::new(checker, enqueues());
+    let tried = Additions::new(checker, operations.iter().filter(|one| one.action == Action::Enqueue));
     if tried.differ_in_notation(deliveries.iter().map(|(element, _)| *element), &checker.values) {
         return checker.mark_unchecked(format!("{name}: {NOTATION_MISMATCH}"));
     }
     check_origins(checker, name, &tried, &deliveries, operations);
     let copies: usize = tried.began.values().map(Vec::len).sum();
-    checker.remarks.duplicates += deliveries.len() - (copies - undelivered(&tried, &deliveries).len());
+    let mut remaining = undelivered(checker, operations, &deliveries);
+    checker.remarks.duplicates += deliveries.len() - (copies - remaining.len());
     checker.has_compared |= !deliveries.is_empty();
 
-    let remaining =
-        undelivered(&Additions::new(checker, enqueues().filter(|one| one.is_done())), &deliveries);
+    remaining.retain(|(_, acknowledged)| is_before(*acknowledged, NEVER));
     let (drains, other_drains): (Vec<_>, Vec<_>) = operations
         .iter()
         .filter(|one| one.action == Action::Drain && one.outcome != Outcome::Refused)
@@ -41,19 +47,22 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
             )),
         };
     };
-    let due = Additions::new(checker, enqueues().filter(|one| one.is_done_before(last.began)));
-    let missing = undelivered(&due, &deliveries);
-    checker.note_unread(name, operations, remaining.len() - missing.len(), Some(last));
-    checker.has_compared |= !missing.is_empty();
-    let drained = drains.iter().filter_map(|drain| drain.ended).max();
-    // An operation that began after all drains does not explain why they lack an element, unless it may have returned it.
-    let takers = operations.iter().filter(|one| {
+    let missed_by = |drain: &Operation| {
+        let due = remaining.iter().filter(|(_, acknowledged)| is_before(*acknowledged, drain.began));
+        Vec::from_iter(due.map(|(element, since)| (*element, since.map(|(_, enqueue)| enqueue))))
+    };
+    let due = missed_by(last).len();
+    checker.note_unread(name, operations, remaining.len() - due, Some(last));
+    checker.has_compared |= due > 0;
+    let takers = Vec::from_iter(operations.iter().filter(|one| {
         matches!(one.action, Action::Dequeue | Action::Drain)
-            && (one.is_done() || one.outcome == Outcome::Unknown && Some(one.began) < drained)
+            && one.outcome != Outcome::Refused
             && elements_of(one, &checker.values).is_none()
-    });
-    let (unknown, unclear): (Vec<_>, Vec<_>) =
-        takers.partition(|one| one.action == Action::Dequeue && one.outcome == Outcome::Unknown);
+    }));
+    let judged = least_explained(&drains, &remaining, &takers).unwrap_or(last);
+    let missing = missed_by(judged);
+    let takers = takers.into_iter().filter(|one| explains_from(one) < judged.ended);
+    let (unknown, unclear): (Vec<_>, Vec<_>) = takers.partition(|one| is_unknown_dequeue(one));
     // Each dequeue with an unknown outcome may have removed one element.
     let lost = missing.len().saturating_sub(unknown.len());
     if lost == 0 {
@@ -69,7 +78,45 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
     let (named, locations) = checker.format_elements(missing.len(), missing);
     let reason = format!("{name} lost{at_least} {named}: acknowledged additions that were never dequeued");
     checker
-        .record_violation(Violation::new(reason, locations.into_iter().chain([last.location])), operations);
+        .record_violation(Violation::new(reason, locations.into_iter().chain([judged.location])), operations);
+}
+
+fn is_unknown_dequeue(operation: &Operation) -> bool {
+    operation.action == Action::Dequeue && operation.outcome == Outcome::Unknown
+}
+
+/// Returns the moment after which a drain must end for `taker` to explain what it lacks. A taker that succeeded may have
+/// returned the elements, so it explains every drain.
+fn explains_from(taker: &Operation) -> Option<usize> {
+    (!taker.is_done()).then_some(taker.began)
+}
+
+/// Returns the last drain that shows a loss, or else the last that may show one, or else the last of all. `takers` are the
+/// dequeues and drains whose elements the history does not show.
+fn least_explained<'a>(
+    drains: &[&'a Operation],
+    remaining: &[(ValueId, Since)],
+    takers: &[&Operation],
+) -> Option<&'a Operation> {
+    let mut acknowledged = Vec::from_iter(remaining.iter().map(|(_, since)| *since));
+    acknowledged.sort_unstable();
+    let moments = |is_chosen: fn(&Operation) -> bool| {
+        let mut moments =
+            Vec::from_iter(takers.iter().filter(|one| is_chosen(one)).map(|one| explains_from(one)));
+        moments.sort_unstable();
+        moments
+    };
+    let kinds = [
+        moments(is_unknown_dequeue),
+        moments(|one| one.action == Action::Dequeue),
+        moments(|one| one.action == Action::Drain),
+    ];
+    drains.iter().copied().max_by_key(|drain| {
+        let missing = acknowledged.partition_point(|since| is_before(*since, drain.began));
+        let [unknown, dequeues, other_drains] =
+            kinds.each_ref().map(|moments| moments.partition_point(|from| *from < drain.ended));
+        (missing > dequeues && other_drains == 0, missing > unknown, drain.began)
+    })
 }
 
 /// Returns the elements that a dequeue or drain returned, or `None` if the history does not show them. `nil` means that
@@ -110,18 +157,37 @@ fn check_origins(
     }
 }
 
-/// Returns the copies that never came out. `deliveries` must be ordered by element and then by their ends.
+/// Returns the copies that never came out, each with the moment of its acknowledgement. `deliveries` must be ordered by
+/// element and then by their ends.
 ///
-/// A delivery takes the oldest copy whose enqueue began before the delivery ended, which leaves as few as possible.
-fn undelivered(additions: &Additions, deliveries: &[Delivery]) -> Vec<Cited> {
-    let mut left = Vec::new();
-    for (element, copies) in &additions.began {
-        let first = deliveries.partition_point(|(other, _)| other < element);
-        let mut copies = copies.iter().peekable();
-        for (_, by) in deliveries[first..].iter().take_while(|(other, _)| other == element) {
-            copies.next_if(|since| is_before(**since, by.ended.unwrap_or(usize::MAX)));
+/// Of the copies whose enqueue began before a delivery ended, it takes the one that was acknowledged first. This leaves
+/// as few as possible for every drain.
+fn undelivered(
+    checker: &Checker,
+    operations: &[Operation],
+    deliveries: &[Delivery],
+) -> Vec<(ValueId, Since)> {
+    let enqueues =
+        operations.iter().filter(|one| one.action == Action::Enqueue && one.outcome != Outcome::Refused);
+    let enqueued = enqueues.filter_map(|one| {
+        let acknowledged = one.ended.filter(|_| one.is_done()).unwrap_or(NEVER);
+        Some((one.argument?, Some(one.began), Some((acknowledged, one.location))))
+    });
+    let initial = checker.initial_elements().iter().map(|element| (*element, None, None));
+    let (mut copies, mut left) = (Vec::from_iter(initial.chain(enqueued)), Vec::new());
+    copies.sort_unstable();
+    for copies in copies.chunk_by(|one, other| one.0 == other.0) {
+        let (element, mut later, mut present) = (copies[0].0, copies.iter().peekable(), BinaryHeap::new());
+        let first = deliveries.partition_point(|(other, _)| *other < element);
+        for (_, by) in deliveries[first..].iter().take_while(|(other, _)| *other == element) {
+            while let Some((.., since)) = later.next_if(|(_, began, _)| *began < by.ended.or(Some(NEVER))) {
+                present.push(Reverse(*since));
+            }
+            present.pop();
         }
-        left.extend(copies.map(|since| (*element, since.map(|(_, enqueue)| enqueue))));
+        left.extend(present.into_iter().map(|Reverse(since)| (element, since)));
+        left.extend(later.map(|(.., since)| (element, *since)));
     }
+    left.sort_unstable();
     left
 }

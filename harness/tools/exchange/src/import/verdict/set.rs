@@ -1,7 +1,7 @@
 //! Checks that the reads of a set contain only added elements, and that no element known to be present is lost.
 //!
 //! Many sets converge only eventually. A read that misses an element therefore counts as stale, and as a loss only if
-//! it is the last read or is marked as final.
+//! it is the last read or is marked as final, or if an earlier final read had the element.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,7 +31,7 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
     }
     let Some(&last) = reads.last() else { return };
     let has_read = all_read().next().is_some();
-    checker.has_compared |= has_read || set.count_known_before(last) > 0;
+    checker.has_compared |= has_read || set.known.count_before(last) > 0;
 
     let adds = || operations.iter().filter(|one| one.action == Action::Add);
     let at_last = BTreeSet::from_iter(elements_of(checker, last).iter().copied());
@@ -42,17 +42,21 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
     let settled = adds().filter_map(|add| add.ended).max().unwrap_or(0);
     let last_of_process = BTreeMap::from_iter(reads.iter().map(|read| (read.process, read.location)));
     let (mut invention, mut losses, mut doubt) = (None, Vec::new(), None);
+    let converged =
+        Known::new(reads.iter().filter(|read| read.is_final).flat_map(|read| shown_by(checker, read)));
     for (index, read) in reads.iter().enumerate() {
         invention = invention.or_else(|| set.find_invented_elements(checker, name, read));
-        let Some((missing, locations)) = set.missing_elements(checker, read) else { continue };
-        if read.is_final || index + 1 == reads.len() {
+        let Some(missing) = set.known.missing_from(checker, read) else { continue };
+        let is_final = read.is_final || index + 1 == reads.len();
+        let lost = if is_final { Some(missing.clone()) } else { converged.missing_from(checker, read) };
+        if let Some((missing, locations)) = lost {
             let reason = format!(
                 "{name} lost {missing}: known to be there, but missing from the read in {}",
                 read.location
             );
             losses.push(Violation::new(reason, locations.into_iter().chain([read.location])));
         } else if read.began > settled && last_of_process[&read.process] == read.location {
-            doubt = doubt.or(Some((missing, read.location)));
+            doubt = doubt.or(Some((missing.0, read.location)));
         } else {
             checker.remarks.stale.push(read.location);
         }
@@ -71,55 +75,70 @@ fn elements_of<'a>(checker: &'a Checker, read: &Operation) -> &'a [ValueId] {
     read.answer().and_then(|answer| checker.values.as_list(answer)).unwrap_or_default()
 }
 
-struct SetHistory {
-    tried: Additions,
-    /// The moment from which each element is known to be present, with the addition or read that shows it.
-    known: BTreeMap<ValueId, Since>,
-    /// The entries of `known`, earliest first.
+/// Returns the elements that a read returned, each with the end of the read.
+fn shown_by<'a>(checker: &'a Checker, read: &Operation) -> impl Iterator<Item = (ValueId, Since)> + use<'a> {
+    let since = end_of(read);
+    elements_of(checker, read).iter().map(move |element| (*element, since))
+}
+
+fn end_of(operation: &Operation) -> Since {
+    operation.ended.map(|ended| (ended, operation.location))
+}
+
+/// The elements that are known to be present.
+struct Known {
+    /// The moment from which each element is known, with the addition or read that shows it.
+    since: BTreeMap<ValueId, Since>,
+    /// The entries of `since`, earliest first.
     by_time: Vec<(Since, ValueId)>,
 }
 
-impl SetHistory {
-    fn new(checker: &Checker, operations: &[Operation], reads: &[&Operation]) -> SetHistory {
-        let adds = || operations.iter().filter(|one| one.action == Action::Add);
-        let tried = Additions::new(checker, adds());
-        let mut known =
-            BTreeMap::from_iter(checker.initial_elements().iter().map(|element| (*element, None)));
-        let mut note = |element: ValueId, by: &Operation| {
-            let since = by.ended.map(|ended| (ended, by.location));
+impl Known {
+    fn new(evidence: impl Iterator<Item = (ValueId, Since)>) -> Known {
+        let mut known = BTreeMap::new();
+        for (element, since) in evidence {
             known.entry(element).and_modify(|known: &mut Since| *known = since.min(*known)).or_insert(since);
-        };
-        for add in adds().filter(|add| add.is_done()) {
-            add.argument.into_iter().for_each(|element| note(element, add));
-        }
-        for read in reads {
-            let elements = elements_of(checker, read).iter();
-            elements
-                .filter(|element| tried.began.contains_key(element))
-                .for_each(|element| note(*element, read));
         }
         let mut by_time = Vec::from_iter(known.iter().map(|(element, since)| (*since, *element)));
         by_time.sort_unstable();
-        SetHistory { tried, known, by_time }
+        Known { since: known, by_time }
     }
 
-    fn count_known_before(&self, read: &Operation) -> usize {
+    fn count_before(&self, read: &Operation) -> usize {
         self.by_time.partition_point(|(since, _)| is_before(*since, read.began))
     }
 
     /// Describes the elements that a read wrongly lacks, and returns the operations that show they were present. The
     /// running time depends only on the size of the read.
-    fn missing_elements(&self, checker: &Checker, read: &Operation) -> Option<(String, Vec<Location>)> {
+    fn missing_from(&self, checker: &Checker, read: &Operation) -> Option<(String, Vec<Location>)> {
         let has = BTreeSet::from_iter(elements_of(checker, read));
         let is_due =
-            |element: &&&ValueId| self.known.get(element).is_some_and(|since| is_before(*since, read.began));
-        let due = &self.by_time[..self.count_known_before(read)];
+            |element: &&&ValueId| self.since.get(element).is_some_and(|since| is_before(*since, read.began));
+        let due = &self.by_time[..self.count_before(read)];
         let count = due.len() - has.iter().filter(is_due).count();
         let missing = due.iter().filter(|(_, element)| !has.contains(element));
         (count > 0).then(|| {
             checker
                 .format_elements(count, missing.map(|(since, element)| (*element, since.map(|(_, by)| by))))
         })
+    }
+}
+
+struct SetHistory {
+    tried: Additions,
+    known: Known,
+}
+
+impl SetHistory {
+    fn new(checker: &Checker, operations: &[Operation], reads: &[&Operation]) -> SetHistory {
+        let adds = || operations.iter().filter(|one| one.action == Action::Add);
+        let tried = Additions::new(checker, adds());
+        let initial = checker.initial_elements().iter().map(|element| (*element, None));
+        let added = adds().filter(|add| add.is_done()).filter_map(|add| Some((add.argument?, end_of(add))));
+        let read = reads.iter().flat_map(|read| shown_by(checker, read));
+        let known =
+            Known::new(initial.chain(added).chain(read.filter(|(one, _)| tried.began.contains_key(one))));
+        SetHistory { tried, known }
     }
 
     /// Returns a violation if a read contains an element before any addition of it began, or more often than it was

@@ -135,22 +135,24 @@ impl Object<'_> {
     }
 
     /// Each element of a set has an order in which no read has more copies of it than were added, and in which the last
-    /// read and the final ones have it if it was added.
+    /// read and the final ones have it if it was added. Every read after a final one that had it has it too.
     fn judge_set(&self) -> Judgement {
         let last = self.successful(Call::Read).map(|read| read.began).max();
         let explains = |may_lag: bool| {
             (1..=MAX_VALUE + 1).all(|element| {
                 let copies = |elements: &[i64]| elements.iter().filter(|one| **one == element).count();
-                let step = |added: &usize, operation: &Operation| {
+                let step = |&(added, has_converged): &(usize, bool), operation: &Operation| {
                     if operation.call != Call::Read {
-                        return vec![added + 1];
+                        return vec![(added + 1, has_converged)];
                     }
-                    let may_miss = may_lag && !operation.is_final && Some(operation.began) != last;
-                    let least = if may_miss { 0 } else { 1.min(*added) };
-                    Vec::from_iter((least..=*added).contains(&copies(&operation.answer)).then_some(*added))
+                    let has_converged = has_converged || operation.is_final && added > 0;
+                    let may_miss = may_lag && !has_converged && Some(operation.began) != last;
+                    let least = if may_miss { 0 } else { 1.min(added) };
+                    let is_right = (least..=added).contains(&copies(&operation.answer));
+                    Vec::from_iter(is_right.then_some((added, has_converged)))
                 };
                 let is_chosen = |one: &Operation| [Call::Read, Call::Add(element)].contains(&one.call);
-                self.has_order(is_chosen, copies(&self.initial), step, |_| true)
+                self.has_order(is_chosen, (copies(&self.initial), false), step, |_| true)
             })
         };
         let is_stale = !explains(false);
@@ -162,18 +164,31 @@ impl Object<'_> {
     }
 
     /// For each read of a counter, there is an order in which the sum is at most its answer, and one in which it is at
-    /// least that. If some reads are final, the others may miss any addition.
+    /// least that. If some reads are final, the others may miss any addition that no final read before them has
+    /// followed.
     fn judge_counter(&self) -> Judgement {
         let explains = |may_lag: bool| {
             self.successful(Call::Read).all(|read| {
                 [i64::le, i64::ge].into_iter().all(|is_within| {
-                    let step = |sum: &i64, operation: &Operation| match operation.call {
-                        Call::Add(amount) if may_lag && !read.is_final => vec![sum + amount, *sum],
-                        Call::Add(amount) => vec![sum + amount],
-                        _ => Vec::from_iter(is_within(sum, &read.answer[0]).then_some(*sum)),
+                    let step = |(sum, missed): &(i64, Vec<usize>), operation: &Operation| match operation.call
+                    {
+                        Call::Add(amount) => {
+                            let lagging = (*sum, [&missed[..], &[operation.began]].concat());
+                            let lagging = (may_lag && !read.is_final).then_some(lagging);
+                            [(sum + amount, missed.clone())].into_iter().chain(lagging).collect()
+                        }
+                        _ if operation.began == read.began => {
+                            Vec::from_iter(is_within(sum, &read.answer[0]).then_some((*sum, Vec::new())))
+                        }
+                        _ => {
+                            let mut adds = self.operations.iter().filter(|add| missed.contains(&add.began));
+                            let is_late = adds.any(|add| self.history.precedes(add, operation));
+                            Vec::from_iter((!is_late).then(|| (*sum, missed.clone())))
+                        }
                     };
-                    let is_chosen = |one: &Operation| one.call != Call::Read || one.began == read.began;
-                    self.has_order(is_chosen, self.initial.iter().sum::<i64>(), step, |_| true)
+                    let is_chosen =
+                        |one: &Operation| one.call != Call::Read || one.is_final || one.began == read.began;
+                    self.has_order(is_chosen, (self.initial.iter().sum::<i64>(), Vec::new()), step, |_| true)
                 })
             })
         };
@@ -186,7 +201,7 @@ impl Object<'_> {
     }
 
     /// A queue returns only elements that were enqueued, and in the end holds no copy that was acknowledged before a
-    /// drain began. Dequeues and drains with unknown outcomes may have taken some, unless they began after all drains.
+    /// drain began. Dequeues and drains with unknown outcomes may have taken some, unless they began after that drain.
     fn judge_queue(&self) -> Judgement {
         let allowed = QueueRules { has_duplicates: true, is_all_due: false };
         Judgement {
@@ -203,11 +218,19 @@ impl Object<'_> {
         }
     }
 
-    fn explains_queue(&self, QueueRules { has_duplicates, is_all_due }: QueueRules) -> bool {
-        let drains = Vec::from_iter(self.successful(Call::Drain));
+    fn explains_queue(&self, rules: QueueRules) -> bool {
+        self.explains_drain(None, rules)
+            && self.successful(Call::Drain).all(|drain| self.explains_drain(Some(drain), rules))
+    }
+
+    fn explains_drain(
+        &self,
+        drain: Option<&Operation>,
+        QueueRules { has_duplicates, is_all_due }: QueueRules,
+    ) -> bool {
         let step = |queue: &Queue, operation: &Operation| match (operation.call, operation.fate) {
             (Call::Enqueue(element), _) => {
-                let is_due = drains.iter().any(|drain| self.history.precedes(operation, drain));
+                let is_due = drain.is_some_and(|drain| self.history.precedes(operation, drain));
                 let mut queue = queue.clone();
                 queue.copies.push((element, is_due || is_all_due && operation.is_ok()));
                 queue.known.push(element);
@@ -223,10 +246,10 @@ impl Object<'_> {
             }],
         };
         let is_chosen = |one: &Operation| {
-            let may_have_taken = !is_all_due && drains.iter().any(|drain| !self.history.precedes(drain, one));
+            let may_have_taken = !is_all_due && drain.is_some_and(|drain| !self.history.precedes(drain, one));
             one.is_ok() || matches!(one.call, Call::Enqueue(_)) || may_have_taken
         };
-        let copies = self.initial.iter().map(|element| (*element, is_all_due || !drains.is_empty()));
+        let copies = self.initial.iter().map(|element| (*element, is_all_due || drain.is_some()));
         let start = Queue { copies: copies.collect(), known: self.initial.clone() };
         self.has_order(is_chosen, start, step, |queue| queue.copies.iter().all(|(_, is_due)| !is_due))
     }
