@@ -18,7 +18,7 @@ pub(super) fn notes(rows: &[&Row]) -> String {
     let mut note = |line: String| notes += &format!("\n{line}");
     let loads = rows[0].work.needs_phases() && !rows[0].scenario.phases.is_empty();
     let shown = Vec::from_iter(shown_rows(rows));
-    let numbers = shown.iter().flat_map(|row| row.sound_metrics().map(|metric| row.number_of(metric)));
+    let numbers = shown.iter().flat_map(|row| row.sound_metrics().map(row.classifier()));
     legend(&Vec::from_iter(numbers)).into_iter().for_each(&mut note);
     if loads && !shown.is_empty() {
         note("Times are response times; - means not measured.".into());

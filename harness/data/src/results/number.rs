@@ -9,6 +9,7 @@ mod ramps;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use consensus_bench_load::quantity::{NOTHING, format_bounds_with};
@@ -228,6 +229,18 @@ impl ScenarioResult {
 
     /// Classifies a metric of this result or of one of its phases.
     pub fn number_of(&self, metric: &Metric) -> Number {
+        self.classify(metric, &|name| self.metric(name).is_some())
+    }
+
+    /// Returns a function that works like [`number_of`](ScenarioResult::number_of), but does not search the row's
+    /// metrics at each call. Use it to classify all of them.
+    #[doc(hidden)]
+    pub fn classifier(&self) -> impl Fn(&Metric) -> Number {
+        let names = BTreeSet::from_iter(self.metrics.iter().map(|metric| metric.name.as_str()));
+        move |metric| self.classify(metric, &|name| names.contains(name))
+    }
+
+    fn classify(&self, metric: &Metric, has_metric: &dyn Fn(&str) -> bool) -> Number {
         let key = Key::of(&metric.name);
         let of_fault = match &key.part {
             Part::Episode(name) => self.faults.iter().find(|fault| fault.fault == *name),
@@ -255,7 +268,7 @@ impl ScenarioResult {
             // A single generator's metric depends on the same knobs as the metric of the whole load.
             let key = if matches!(key.part, Part::Host(_)) { key.at(Part::Whole) } else { key };
             let name = key.shown().name();
-            let follows = |knob: &Knob| self.metric(&knob.name_of(&name)).is_some();
+            let follows = |knob: &Knob| has_metric(&knob.name_of(&name));
             number.follows = Knob::ALL.into_iter().filter(follows).collect();
         }
         number

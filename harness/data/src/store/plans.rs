@@ -80,8 +80,8 @@ impl RunPlans {
             self.records.insert(row_key(result), row.record.clone());
         }
         self.served_nothing.extend(row.served_nothing.then(|| row_key(result)));
-        let qualified =
-            |metric: &Metric| Some((metric.name.clone(), Qualified::of(result.number_of(metric))?));
+        let number_of = result.classifier();
+        let qualified = |metric: &Metric| Some((metric.name.clone(), Qualified::of(number_of(metric))?));
         let numbers: BTreeMap<_, _> = result.metrics.iter().filter_map(qualified).collect();
         if !numbers.is_empty() {
             self.numbers.insert(row_key(result), numbers);

@@ -238,11 +238,11 @@ fn compare_row(a: RowOfRun, b: RowOfRun) -> Result<ComparedRow, String> {
     }
     let mut metrics = Vec::new();
     let (in_base, in_head) = (sound_metrics_by_name(a.row), sound_metrics_by_name(b.row));
-    let mut bounds = Vec::new();
+    let (mut bounds, of_base, of_head) = (Vec::new(), a.row.classifier(), b.row.classifier());
     for metric in a.row.sound_metrics().filter(comparable) {
-        match in_head.get(metric.name.as_str()).map(|other| b.row.number_of(other)) {
+        match in_head.get(metric.name.as_str()).map(|other| of_head(other)) {
             Some(other) if is_same_kind(metric, &other.metric) => {
-                let numbers = [a.row.number_of(metric), other];
+                let numbers = [of_base(metric), other];
                 if numbers.iter().any(|number| number.kind == NumberKind::Absent) {
                     continue;
                 }

@@ -122,8 +122,8 @@ impl ReceiptRow {
         let (exact, timed): (Vec<&Metric>, Vec<&Metric>) =
             checked.partition(|metric| metric.class == Class::Exact);
         let named = |metric: &&Metric| Some((metric.name.clone(), stored_metric(result, &metric.name)?));
-        let qualified =
-            |metric: &&Metric| Some((metric.name.clone(), Qualified::of(result.number_of(metric))?));
+        let number_of = result.classifier();
+        let qualified = |metric: &&Metric| Some((metric.name.clone(), Qualified::of(number_of(metric))?));
         // Ratios are relative to the first protocol that has the same guarantee and did equal work.
         let task = row.task();
         let alike = all

@@ -156,8 +156,9 @@ fn collect_numbers(recorded: &Recorded) -> Result<CollectedNumbers<'_>, ExportEr
         if !result.disturbed.is_empty() {
             disturbed.push(Remark { name: row.clone(), reason: result.disturbed.join("; ") });
         }
+        let number_of = result.classifier();
         for metric in result.sound_metrics() {
-            let number = Number { row: row.clone(), result, metric, qualified: result.number_of(metric) };
+            let number = Number { row: row.clone(), result, metric, qualified: number_of(metric) };
             match number.qualified.reason.filter(|_| number.qualified.kind == NumberKind::Absent) {
                 None => numbers.push(number),
                 Some(reason) => left_out.push(number.left_out_remark(reason)),

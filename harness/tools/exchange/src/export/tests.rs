@@ -217,3 +217,13 @@ proptest! {
         }
     }
 }
+
+/// A search through the row for each metric would take many minutes.
+#[test]
+fn a_row_with_many_metrics_is_exported_in_linear_time() {
+    let mut recorded = samples::recorded();
+    let metrics = &mut recorded.runs[0].results[0].metrics;
+    let last = metrics.last().unwrap().clone();
+    metrics.extend((0..80_000).map(|number| Metric { name: format!("own_{number}_ns"), ..last.clone() }));
+    assert!(exported(&recorded, ToolFormat::OpenMetrics).files[0].numbers > 80_000);
+}

@@ -135,8 +135,9 @@ pub(super) fn entry(summary: &Summary, result: &Row, now_ms: i64) -> String {
     if !metrics.is_empty() {
         let mut table =
             Table::new(&["metric", "value", "interval or range", "observations"]).right_aligned(&[1, 2, 3]);
+        let number_of = result.classifier();
         for metric in metrics {
-            let number = result.number_of(metric);
+            let number = number_of(metric);
             table.add_row([
                 metric.name.clone(),
                 number.value_text(),

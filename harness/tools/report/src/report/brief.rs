@@ -47,7 +47,7 @@ fn scenario_table(rows: &Rows) -> (Vec<String>, Vec<String>, Vec<String>) {
     if let Some(sheet) = sheet {
         let head = format!("{}: {}", rows.title, sheet.title.to_lowercase());
         let table = render_sheet(sheet, &rows.shown().collect::<Vec<_>>());
-        let numbers = rows.shown().flat_map(|row| row.sound_metrics().map(|metric| row.number_of(metric)));
+        let numbers = rows.shown().flat_map(|row| row.sound_metrics().map(row.classifier()));
         let legend = legend(&Vec::from_iter(numbers));
         return ([head].into_iter().chain(table).collect(), legend, notes(rows));
     }
