@@ -8,7 +8,7 @@ use protocol_core::{
 
 use super::bench::Bench;
 use super::power::cut_between;
-use super::virtual_time::{all_answered, closed_loop, crash, outlast_patience, restart, run_for, submit};
+use super::virtual_time::{all_answered, closed_loop, crash, outlast_timeouts, restart, run_for, submit};
 use super::{agree, not_tried, size, spec};
 
 /// A time that is long enough to elect another leader, if that is possible.
@@ -43,7 +43,7 @@ pub fn nothing_is_acknowledged_while_too_many_disks_stall(protocol: &dyn Protoco
         run_for(&mut *simulation, ELECTION_WAIT);
         hit.iter().for_each(|&id| simulation.break_disk(id, DiskFault::Stall).unwrap());
         submit(&mut *simulation, 3..6);
-        outlast_patience(&mut *simulation);
+        outlast_timeouts(&mut *simulation);
         let answers = simulation.take_answers();
         assert!(
             answers.iter().all(|answer| answer.outcome.is_err()),

@@ -113,7 +113,7 @@ pub(super) fn run_for_verdict(
     (verdict, waited)
 }
 
-/// Stores how long this thread's check waited for something that must not happen. It says nothing about later times.
+/// Records that this thread's check waited for something that must not happen. The shortest wait is reported.
 pub(super) fn record_wait(time: Duration, clock: Clock) {
     RUNNING.with_borrow_mut(|running| {
         if let Some(check) = running {

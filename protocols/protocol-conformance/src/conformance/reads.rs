@@ -8,8 +8,7 @@ use protocol_core::{
     Answered, Fault, Mix, Operation, Protocol, ReplicaId, Settings, Simulation, SimulationSpec, Tunable,
 };
 
-use super::failure::brief;
-use super::failure::{Clock, record_wait};
+use super::failure::{Clock, brief, record_wait};
 use super::virtual_time::{NEVER, command, one_by_one, run_for, submit};
 use super::{not_tried, size};
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use protocol_core::{Protocol, ReplicaId, Simulation, SimulationSpec};
 
-use super::virtual_time::{all_answered, closed_loop, crash, leader, outlast_patience, restart, submit};
+use super::virtual_time::{all_answered, closed_loop, crash, leader, outlast_timeouts, restart, submit};
 use super::{agree, not_tried, size, size_that_bears_more};
 
 /// Returns the test cases: the cluster size, the number of faults that it tolerates, and whether the leader is among
@@ -60,7 +60,7 @@ pub fn one_crash_more_stops_all_commits(protocol: &dyn Protocol) {
         let victims = victims(&*simulation, tolerated + 1, with_leader);
         crash(&mut *simulation, victims.clone());
         submit(&mut *simulation, 10..20);
-        outlast_patience(&mut *simulation);
+        outlast_timeouts(&mut *simulation);
         let answers = simulation.take_answers().len();
         assert_eq!(answers, 0, "commands acknowledged though {} replicas are down", tolerated + 1);
         // The unacknowledged commands must not have been applied either.

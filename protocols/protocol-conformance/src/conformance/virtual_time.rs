@@ -69,10 +69,10 @@ pub fn run_for(simulation: &mut dyn Simulation, time: Duration) {
 }
 
 /// Advances the simulation for so long that a replica which gives up on its quorum after a few seconds has done so.
-pub(super) fn outlast_patience(simulation: &mut dyn Simulation) {
-    const PATIENCE: Duration = Duration::from_secs(10);
-    run_for(simulation, PATIENCE);
-    record_wait(PATIENCE, Clock::Virtual);
+pub(super) fn outlast_timeouts(simulation: &mut dyn Simulation) {
+    const WAIT: Duration = Duration::from_secs(10);
+    run_for(simulation, WAIT);
+    record_wait(WAIT, Clock::Virtual);
 }
 
 /// Runs until these commands are answered, and asserts that each is committed once and that no other command is
