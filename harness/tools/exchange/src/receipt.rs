@@ -112,7 +112,8 @@ impl ReceiptRow {
         let (exact, timed): (Vec<&Metric>, Vec<&Metric>) =
             checked.partition(|metric| metric.class == Class::Exact);
         let named = |metric: &&Metric| Some((metric.name.clone(), stored_metric(row, &metric.name)?));
-        let qualified = |metric: &&Metric| Some((metric.name.clone(), Qualified::of(row.number_of(metric))?));
+        let number_of = row.classifier();
+        let qualified = |metric: &&Metric| Some((metric.name.clone(), Qualified::of(number_of(metric))?));
         // Ratios are relative to the first protocol that has the same guarantee and did equal work.
         let task = row.task();
         let alike =
