@@ -3,6 +3,7 @@
 
 use consensus_bench::results::{NumberKind, Outcome};
 use consensus_bench::run::Limits;
+use consensus_bench_data::metric;
 use consensus_bench_data::plan::{EventKind, Plans};
 use consensus_bench_data::row::{CycleRecord, Demand, Row, Strike};
 use consensus_bench_run::settle::job_of;
@@ -48,7 +49,7 @@ fn record(row: &Row) -> &CycleRecord {
 }
 
 fn outage(row: &Row) -> (NumberKind, f64) {
-    let number = row.faults[0].number("unavailability_ns").unwrap();
+    let number = row.faults[0].number(metric::UNAVAILABILITY_NS).unwrap();
     (number.kind, number.metric.value)
 }
 

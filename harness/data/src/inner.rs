@@ -1,12 +1,14 @@
 //! Lets a method accept a released type that this crate cannot name.
 //!
 //! The crate `consensus-bench-released` wraps released functions, but it can't add methods to types of other crates.
-//! The few released methods that take a plan, a job, a row or a run therefore take any type that converts to one.
+//! The few released methods that take a plan, a job, a run or a part of one therefore take any type that converts
+//! to it.
 
 use std::borrow::Cow;
 use std::ops::Deref;
 
 use crate::plan::Plan;
+use crate::results::{ExactCell, FaultResult};
 use crate::row::{Row, Run};
 use crate::store::Store;
 
@@ -37,6 +39,18 @@ impl ToInner<Row> for Row {
 
 impl ToInner<Run> for Run {
     fn to_inner(&self) -> Cow<'_, Run> {
+        Cow::Borrowed(self)
+    }
+}
+
+impl ToInner<ExactCell> for ExactCell {
+    fn to_inner(&self) -> Cow<'_, ExactCell> {
+        Cow::Borrowed(self)
+    }
+}
+
+impl ToInner<FaultResult> for FaultResult {
+    fn to_inner(&self) -> Cow<'_, FaultResult> {
         Cow::Borrowed(self)
     }
 }

@@ -15,8 +15,9 @@ pub mod machine;
 /// The keys of metrics. They are internal to the harness and not exported to programs.
 pub mod metric {
     pub use crate::results::declared::{Form, Kind, Quantity};
-    pub use crate::results::exact::part_of;
+    pub use crate::results::exact::{growth_key, part_of};
     pub use crate::results::key::{Key, Part, Variant};
+    pub use crate::results::metrics::*;
 }
 pub mod named_manifests;
 pub mod output;

@@ -8,13 +8,13 @@ use crate::results::key::Key;
 
 /// Formats a metric's value: shares in per cent, and everything else in its unit.
 pub fn of_metric(name: &str, value: f64, unit: &str) -> String {
-    Key::of(name).quantity.text(value, unit)
+    Key::parse(name).quantity().text(value, unit)
 }
 
 /// Formats the ends of an interval for display after its value, such as `356` and `546` after `451 ms`. The ends have
 /// units only if one differs from the value's unit. Returns `None` if both round to the value.
 pub fn ends(name: &str, value: f64, ends: [f64; 2], unit: &str) -> Option<[String; 2]> {
-    let quantity = Key::of(name).quantity;
+    let quantity = Key::parse(name).quantity();
     format_bounds_with(|value| quantity.text(value, unit), value, ends)
 }
 

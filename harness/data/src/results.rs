@@ -10,7 +10,6 @@ mod faults;
 mod headline;
 pub(crate) mod key;
 mod knob;
-mod known;
 pub(crate) mod metrics;
 mod number;
 mod quorums;
@@ -40,11 +39,8 @@ pub use conduct::{ClusterConduct, ReplicaConduct};
 pub use exact::Places;
 pub use exact::{ExactCell, ExactResult, GrowthFit};
 pub use faults::{FaultCycle, FaultResult, FaultTimeline};
-pub use headline::{OUTSIDE_STALLS, STALLED_SHARE, THROTTLED_SHARE, left_out, may_leave_out};
-pub use headline::{guarantee_in_words, outside_or_all, shown_as};
+pub use headline::{OUTSIDE_STALLS, guarantee_in_words, left_out, may_leave_out, outside_or_all};
 pub use knob::Knob;
-pub use known::{KnownMetric, OF_FAULTS, OF_GROUPS, OF_PHASES, OF_SIZES, head_of};
-pub use metrics::{OF_PROGRAMS, THROUGH_PIPE};
 pub use number::{FEWEST_BEYOND, FOLLOWS_MARK, Number, NumberKind, Qualified};
 pub use quorums::{ClusterQuorums, quorums_in_words};
 pub use ranking::{
@@ -56,11 +52,14 @@ pub use throughput::{CurvePoint, Knee, KneeLimit, ThroughputSummary};
 pub use trial::{Goal, Sample, SettingValues};
 pub use verdict::{Verdict, Writes, allows_loss, is_only_loss, may_lose_writes, verdict_of};
 
+use crate::metric::{Key, Quantity};
 use crate::scenario::PhaseKind;
 use crate::topology::Topology;
 
 /// The separator between a metric's name and the generator or host that it belongs to.
 pub const OF: char = '@';
+/// The caveat that is shown with rows whose replicas are another program.
+pub const OF_PROGRAMS: &str = "times and rates include a pipe to its program; CPU time is that of the program alone, measured by replay";
 /// Version of the schema of [`ResultsFile`](crate::stored::ResultsFile). Files of a later version are refused.
 pub const SCHEMA_VERSION: u32 = 3;
 
@@ -208,7 +207,9 @@ fn all_of_it() -> f64 {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Metric {
     /// Name, ending in its unit: `response_ns_p99`.
-    pub name: String,
+    #[serde(rename = "name")]
+    #[schemars(with = "String")]
+    pub key: Key,
     /// The estimate.
     pub value: f64,
     /// The lower end of the 95 % interval or of the range, depending on the metric's [`Number`]; none if it cannot be
@@ -226,8 +227,19 @@ pub struct Metric {
     pub n: u64,
 }
 
-/// The metric names of the minimum and the maximum of the election window.
-pub const ELECTION_WINDOW: [&str; 2] = ["election_window_ns_min", "election_window_ns_max"];
+impl Metric {
+    /// Creates a metric for a real-time value. The bounds of its interval are kept only if both are finite.
+    pub fn measured(key: &Key, value: f64, bounds: Option<(f64, f64)>, n: u64) -> Self {
+        let Quantity { unit, better, class, .. } = *key.quantity();
+        let (lower, upper) = bounds.filter(|(lower, upper)| lower.is_finite() && upper.is_finite()).unzip();
+        Metric { key: key.clone(), value, lower, upper, unit: unit.into(), better, class, n }
+    }
+
+    /// Creates a metric for a count or duration in virtual time. Nothing is sampled, so there is no interval.
+    pub fn exact(key: &Key, value: f64) -> Self {
+        Metric { class: Class::Exact, ..Metric::measured(key, value, None, 1) }
+    }
+}
 
 /// The direction in which a metric is better.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -1,5 +1,6 @@
 //! Decides from its confidence interval whether a measured value meets a threshold.
 
+use crate::metric;
 use crate::results::{Metric, NumberKind};
 use crate::row::Row;
 
@@ -25,7 +26,7 @@ pub fn kept(row: &Row, metric: &Metric, least: f64, most: f64) -> Kept {
     let number = row.number_of(metric);
     // A throughput that is limited by the offered rate is judged as measured, because the scenario asks for no more.
     // Samples that are too few to estimate a percentile still show on which side of a limit it lies.
-    let is_offered = number.kind == NumberKind::AtLeast && metric.name == "throughput_per_s";
+    let is_offered = number.kind == NumberKind::AtLeast && metric.key == metric::THROUGHPUT_PER_S;
     let (lower, upper) = match is_offered || number.kind == NumberKind::Absent {
         true => (metric.lower.unwrap_or(metric.value), metric.upper.unwrap_or(metric.value)),
         false => number.ends(),
@@ -52,7 +53,7 @@ mod tests {
     fn overlapping_interval_or_disturbed_run_is_inconclusive() {
         let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows.remove(0);
         result.disturbed.clear();
-        let like = result.metric("cpu_ns_per_commit").unwrap();
+        let like = result.metric(metric::CPU_NS_PER_COMMIT).unwrap();
         let metric = |lower, value, upper| Metric { lower, value, upper, ..like.clone() };
         let whole = metric(Some(9.0), 10.0, Some(11.0));
         let of = |least, most| kept(&result, &whole, least, most);

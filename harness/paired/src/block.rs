@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use consensus_bench_data::metric;
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::Better;
 use consensus_bench_run::block::{BlockShape, ROUND_LIMIT, launch_serving, measure_closed, require_safe};
@@ -18,9 +19,9 @@ pub const BLOCK_VERSION: u32 = 1;
 /// The metrics of a block, each with its name, unit and better direction. CPU time comes first, because a busy machine
 /// affects it least.
 pub const PAIRED_METRICS: [(&str, &str, Better); 3] = [
-    ("cpu_ns_per_commit", "ns", Better::Lower),
-    ("throughput_per_s", "1/s", Better::Higher),
-    ("response_ns_p50", "ns", Better::Lower),
+    (metric::CPU_NS_PER_COMMIT.name(), "ns", Better::Lower),
+    (metric::THROUGHPUT_PER_S.name(), "1/s", Better::Higher),
+    (metric::RESPONSE_NS_P50.name(), "ns", Better::Lower),
 ];
 /// The number of separately timed parts of a block. The block reports their median.
 const PARTS: usize = 5;
@@ -63,12 +64,12 @@ pub struct Block {
 impl Block {
     /// Returns the value of a metric, or `None` if it is unknown or was not measured.
     pub fn metric(&self, name: &str) -> Option<f64> {
-        match name {
-            "cpu_ns_per_commit" => self.cpu_ns_per_commit,
-            "throughput_per_s" => Some(self.throughput_per_s),
-            "response_ns_p50" => Some(self.response_ns_p50),
-            _ => None,
-        }
+        let values = [
+            (metric::CPU_NS_PER_COMMIT, self.cpu_ns_per_commit),
+            (metric::THROUGHPUT_PER_S, Some(self.throughput_per_s)),
+            (metric::RESPONSE_NS_P50, Some(self.response_ns_p50)),
+        ];
+        values.into_iter().find(|(key, _)| key.name() == name)?.1
     }
 }
 

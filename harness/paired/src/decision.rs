@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use consensus_bench_data::child::ChildError;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
+use consensus_bench_data::metric::Key;
 use consensus_bench_run::life::{Life, Pause};
 use consensus_bench_stats::median;
 use thiserror::Error;
@@ -67,9 +68,9 @@ pub enum ComparisonError {
 #[derive(Clone, Debug, Default)]
 pub struct PairedResult {
     /// The verdicts, by the metrics of their quantities.
-    pub metrics: BTreeMap<&'static str, Judged>,
+    pub metrics: BTreeMap<&'static Key, Judged>,
     /// The medians of both sides, for every metric that their blocks report.
-    pub medians: BTreeMap<&'static str, (f64, f64)>,
+    pub medians: BTreeMap<&'static Key, (f64, f64)>,
     /// Whether the machine was too busy for some of its quantities.
     pub was_busy: bool,
     /// Any other reason why some or all verdicts are missing.
@@ -341,8 +342,7 @@ fn is_cpu(quantity: &Quantity) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::SamplingPolicy;
-    use crate::{BLOCK_VERSION, Block};
+    use crate::{BLOCK_VERSION, Block, SamplingPolicy};
 
     fn plan() -> SamplingPlan {
         let policy = SamplingPolicy {

@@ -1,14 +1,14 @@
 //! The quantities in which blocks are compared, and their tolerances. Comparisons of baselines, programs and protocols,
 //! and the gate, all take their tolerances from one policy.
 
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::Better;
-use consensus_bench_data::summary::{AGED_COST, LONGEST_PAUSE, SETTLED_MEMORY};
 
 /// A number that blocks report.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Quantity {
-    /// Its name in a block, and in the policy's rules.
-    pub metric: &'static str,
+    /// The metric that blocks report, and that the policy's rules name.
+    pub metric: &'static Key,
     /// The unit.
     pub unit: &'static str,
     /// The direction in which it is better.
@@ -21,33 +21,38 @@ pub struct Quantity {
 
 impl Quantity {
     /// The CPU time per commit.
-    pub const CPU: Quantity = Quantity::lower_is_better("cpu_ns_per_commit", "ns");
+    pub const CPU: Quantity = Quantity::lower_is_better(metric::CPU_NS_PER_COMMIT, "ns");
     /// The commits per second.
     pub const THROUGHPUT: Quantity = Quantity {
         better: Better::Higher,
         needs_quiet: true,
-        ..Quantity::lower_is_better("throughput_per_s", "1/s")
+        ..Quantity::lower_is_better(metric::THROUGHPUT_PER_S, "1/s")
     };
     /// The median response time.
     pub const P50: Quantity =
-        Quantity { needs_quiet: true, ..Quantity::lower_is_better("response_ns_p50", "ns") };
+        Quantity { needs_quiet: true, ..Quantity::lower_is_better(metric::RESPONSE_NS_P50, "ns") };
     /// The p99 of a block depends on a few requests.
-    pub const P99: Quantity =
-        Quantity { needs_quiet: true, tolerance: 0.5, ..Quantity::lower_is_better("response_ns_p99", "ns") };
+    pub const P99: Quantity = Quantity {
+        needs_quiet: true,
+        tolerance: 0.5,
+        ..Quantity::lower_is_better(metric::RESPONSE_NS_P99, "ns")
+    };
     /// The heap hardly varies.
     pub const MEMORY: Quantity =
-        Quantity { tolerance: 0.02, ..Quantity::lower_is_better("own_heap_bytes", "bytes") };
+        Quantity { tolerance: 0.02, ..Quantity::lower_is_better(metric::OWN_HEAP_BYTES, "bytes") };
     /// An outage ends with a timer, whose phase differs from block to block.
     pub const OUTAGE: Quantity =
-        Quantity { tolerance: 0.1, ..Quantity::lower_is_better("unavailability_ns", "ns") };
+        Quantity { tolerance: 0.1, ..Quantity::lower_is_better(metric::UNAVAILABILITY_NS, "ns") };
 
     /// A pause is a single event, whose length varies with the caches.
-    pub const PAUSE: Quantity = Quantity { tolerance: 0.5, ..Quantity::lower_is_better(LONGEST_PAUSE, "ns") };
+    pub const PAUSE: Quantity =
+        Quantity { tolerance: 0.5, ..Quantity::lower_is_better(metric::LONGEST_PAUSE_NS, "ns") };
     /// The CPU time per commit late in a long life.
-    pub const AGED_CPU: Quantity = Quantity { tolerance: 0.15, ..Quantity::lower_is_better(AGED_COST, "ns") };
+    pub const AGED_CPU: Quantity =
+        Quantity { tolerance: 0.15, ..Quantity::lower_is_better(metric::AGED_NS_PER_COMMIT, "ns") };
     /// The heap late in a long life.
     pub const SETTLED_HEAP: Quantity =
-        Quantity { tolerance: 0.02, ..Quantity::lower_is_better(SETTLED_MEMORY, "bytes") };
+        Quantity { tolerance: 0.02, ..Quantity::lower_is_better(metric::SETTLED_HEAP_BYTES, "bytes") };
     /// The quantities of a long life.
     pub const LIFE_QUANTITIES: [Quantity; 3] = [Self::PAUSE, Self::AGED_CPU, Self::SETTLED_HEAP];
 
@@ -56,7 +61,7 @@ impl Quantity {
     /// The quantities of every block with a load.
     pub const LOAD_QUANTITIES: [Quantity; 3] = [Self::CPU, Self::THROUGHPUT, Self::P50];
 
-    const fn lower_is_better(metric: &'static str, unit: &'static str) -> Quantity {
+    const fn lower_is_better(metric: &'static Key, unit: &'static str) -> Quantity {
         Quantity { metric, unit, better: Better::Lower, needs_quiet: false, tolerance: 0.0 }
     }
 

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use consensus_bench_data::machine::file_system::{folder_in_memory, log_folder};
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::row::Row;
 use consensus_bench_load::load::burn;
 use consensus_bench_load::progress::Progress;
@@ -57,14 +58,14 @@ impl Readings {
     }
 
     /// Returns the value of a quantity's metric, or `None` if it was not measured.
-    pub(super) fn metric(&self, name: &str) -> Option<f64> {
+    pub(super) fn metric(&self, key: &Key) -> Option<f64> {
         let others = [
             (Quantity::P99, self.response_ns_p99),
             (Quantity::MEMORY, self.own_heap_bytes),
             (Quantity::OUTAGE, self.unavailability_ns),
         ];
-        let other = others.into_iter().find(|(quantity, _)| quantity.metric == name);
-        other.map_or_else(|| self.block.metric(name), |(_, value)| value)
+        let other = others.into_iter().find(|(quantity, _)| quantity.metric == key);
+        other.map_or_else(|| self.block.metric(key.name()), |(_, value)| value)
     }
 }
 
@@ -99,13 +100,13 @@ pub fn measure_row_block(suite: &Suite, spec: &RowBlock) -> Result<Readings, Run
             let length = Duration::from_secs_f64(seconds);
             let measure = || open_loop(&job, rate_per_s, length, folder.path());
             let result = while_burning_cpu(spec.burn as f64 * rate_per_s, measure)?;
-            let metric = |name: &str| result.metric(name).map(|metric| metric.value);
+            let metric = |key: &Key| result.metric(key).map(|metric| metric.value);
             let block = Block {
                 version: BLOCK_VERSION,
-                cpu_ns_per_commit: metric("cpu_ns_per_commit"),
-                throughput_per_s: metric("throughput_per_s").unwrap_or_default(),
-                response_ns_p50: metric("response_ns_p50").unwrap_or_default(),
-                run_delay: metric("run_delay_ratio"),
+                cpu_ns_per_commit: metric(metric::CPU_NS_PER_COMMIT),
+                throughput_per_s: metric(metric::THROUGHPUT_PER_S).unwrap_or_default(),
+                response_ns_p50: metric(metric::RESPONSE_NS_P50).unwrap_or_default(),
+                run_delay: metric(metric::RUN_DELAY_RATIO),
             };
             let response_ns_p99 = result.headline(Quantity::P99.metric).map(|metric| metric.value);
             Ok(Readings { response_ns_p99, ..block.into() })

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use consensus_bench_data::results::{Better, Class, Goal, Metric, Sample, SettingValues};
+use consensus_bench_data::results::{Better, Class, Goal, Sample, SettingValues};
 use consensus_bench_data::row::Row;
 use consensus_bench_history::{
     self as history, Change, EntryId, ExportFormat, Filter, HistoryError, Observation, PlannedEntry, Point,
@@ -13,6 +13,7 @@ use consensus_bench_history::{
 use serde::Serialize;
 
 use crate::convert;
+use crate::metrics::Metric;
 use crate::results::{RunResults, ScenarioResult};
 use crate::scenario::Scenario;
 use crate::table::shows_numbers;

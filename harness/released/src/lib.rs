@@ -10,13 +10,17 @@ pub mod compare;
 pub mod exchange;
 pub mod gate;
 pub mod history;
+pub mod measure;
+pub mod metrics;
 pub mod model;
 pub mod pair;
+pub mod parts;
 pub mod profile;
 pub mod report;
 pub mod results;
 pub mod scenario;
 pub mod store;
+pub mod story;
 pub mod table;
 pub mod trial;
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use consensus_bench_compare::Comparison;
 use consensus_bench_data::inner::ToInner;
-use consensus_bench_data::results::{Advice, Metric, Ranking, Recommendation};
+use consensus_bench_data::results::{Advice, Ranking, Recommendation};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::store::StoreError;
 use consensus_bench_report::report::charts::{self, Card};
@@ -15,6 +15,7 @@ use consensus_bench_table::{Table, distinct};
 
 use crate::convert;
 use crate::history::Trend;
+use crate::metrics::Metric;
 use crate::results::{RunResults, ScenarioResult};
 use crate::store::Store;
 use crate::table::shows_numbers;
@@ -209,7 +210,7 @@ pub fn step_in_words(material: &Material, step: &Recommendation) -> (String, Opt
 
 /// Formats a value with its confidence interval or range, or as a bound if it is one.
 pub fn shown(metric: &Metric, result: &ScenarioResult) -> String {
-    story::shown(metric, &result.into())
+    story::shown(&metric.into(), &result.into())
 }
 
 /// Returns whether the result's load rises during its measured phase.

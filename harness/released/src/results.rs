@@ -6,10 +6,10 @@ use std::path::Path;
 
 use consensus_bench_data::files::{self, FileError, RESULTS_DOCUMENT};
 use consensus_bench_data::inner::ToInner;
+use consensus_bench_data::metric::{Key, part_of};
 use consensus_bench_data::results::{
-    self, Analysis, Bottleneck, ClusterConduct, ClusterQuorums, ExactCell, ExactResult, FaultResult,
-    FsyncCalibration, Manifest, Metric, Number, Outcome, PhaseResult, Ranking, ResourceUse, Safety,
-    Scalability, ThroughputSummary, TimingUsed, Verdict,
+    self, Analysis, Bottleneck, ClusterConduct, ClusterQuorums, FsyncCalibration, Knob, Manifest, Outcome,
+    Ranking, ResourceUse, Safety, Scalability, ThroughputSummary, TimingUsed, Verdict,
 };
 use consensus_bench_data::row::{Record, Row, Run};
 use consensus_bench_data::threshold::{self, Kept};
@@ -19,6 +19,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::convert;
+use crate::metrics::{Metric, Number};
+use crate::parts::{ExactCell, ExactResult, FaultResult, PhaseResult};
 use crate::scenario::Scenario;
 
 /// One run: one manifest, and a result for every pair of protocol and scenario.
@@ -165,14 +167,14 @@ impl From<&ScenarioResult> for Row {
             outcome,
             disturbed,
             safety,
-            metrics,
-            phases,
+            metrics: convert(&metrics),
+            phases: convert(&phases),
             fsync,
             throughput,
             scalability,
             conduct,
-            exact,
-            faults,
+            exact: exact.as_ref().map(Into::into),
+            faults: convert(&faults),
             resources,
             record: Record::default(),
             served_nothing: false,
@@ -221,14 +223,14 @@ impl From<Row> for ScenarioResult {
             outcome,
             disturbed,
             safety,
-            metrics,
-            phases,
+            metrics: convert(metrics),
+            phases: convert(phases),
             fsync,
             throughput,
             scalability,
             conduct,
-            exact,
-            faults,
+            exact: exact.map(Into::into),
+            faults: convert(faults),
             resources,
         }
     }
@@ -278,13 +280,13 @@ impl ScenarioResult {
 
     /// Returns the prefix of a cell's metric names in this result's list.
     pub fn prefix_of(&self, cell: &ExactCell) -> String {
-        Row::from(self).prefix_of(cell)
+        part_of(&self.into(), &cell.into()).prefix()
     }
 
     /// Returns the metric as headline tables, latency targets and rankings use it. For a response time this is the
     /// value outside the machine's stalls, if available, because the protocol does not cause those stalls.
     pub fn headline(&self, name: &str) -> Option<&Metric> {
-        self.metric(&Row::from(self).headline(name)?.name)
+        self.metric(Row::from(self).headline(&Key::parse(name))?.key.name())
     }
 
     /// Returns the share of requests that [`headline`](ScenarioResult::headline) excludes from response times, or
@@ -302,23 +304,23 @@ impl ScenarioResult {
     /// Returns all metrics except those measured with a doubled knob, those of single points of the curve, and
     /// latencies that exclude too many requests (which earlier versions wrote).
     pub fn sound_metrics(&self) -> impl Iterator<Item = &Metric> {
-        let sound = BTreeSet::from_iter(Row::from(self).sound_metrics().map(|metric| metric.name.clone()));
+        let sound = BTreeSet::from_iter(Row::from(self).sound_metrics().map(|metric| metric.key.to_string()));
         self.metrics.iter().filter(move |metric| sound.contains(&metric.name))
     }
 
     /// Returns the [headline](ScenarioResult::headline) metric with this name as a classified number.
     pub fn number(&self, name: &str) -> Option<Number> {
-        Row::from(self).number(name)
+        Row::from(self).number(&Key::parse(name)).map(Into::into)
     }
 
     /// Classifies a metric of this result or of one of its phases.
     pub fn number_of(&self, metric: &Metric) -> Number {
-        Row::from(self).number_of(metric)
+        Row::from(self).number_of(&metric.into()).into()
     }
 
     /// Returns whether the metric with this name changed when a knob was doubled.
     pub fn follows_a_knob(&self, name: &str) -> bool {
-        Row::from(self).follows_a_knob(name)
+        Knob::ALL.iter().any(|knob| self.metric(&knob.name_of(name)).is_some())
     }
 
     /// Returns the evidence that response times are mostly queueing time and therefore depend on the offered rate, or
@@ -329,17 +331,17 @@ impl ScenarioResult {
 
     /// Returns the highest commit rate in any interval of the measured phase.
     pub fn reached_rate(&self) -> Option<Number> {
-        Row::from(self).reached_rate()
+        Row::from(self).reached_rate().map(Into::into)
     }
 
     /// Returns the offered rate at which the stress phase first missed the latency target.
     pub fn breaking_point(&self) -> Option<Number> {
-        Row::from(self).breaking_point()
+        Row::from(self).breaking_point().map(Into::into)
     }
 
     /// Returns the time from the end of the overload until the p99 was back at its steady value.
     pub fn recovery_time(&self) -> Option<Number> {
-        Row::from(self).recovery_time()
+        Row::from(self).recovery_time().map(Into::into)
     }
 
     /// Returns the percentage of requests that were reads, or `None` if all were writes. Register protocols read by
@@ -402,7 +404,7 @@ pub fn bottlenecks(result: &ScenarioResult, descriptor: Option<&Descriptor>) -> 
 /// Returns whether a result's metric is within `[least, most]`, in the metric's unit. A value without an interval is
 /// treated as a point. A bound is treated as an interval that is open on its other side.
 pub fn kept(result: &ScenarioResult, metric: &Metric, least: f64, most: f64) -> Kept {
-    threshold::kept(&result.into(), metric, least, most)
+    threshold::kept(&result.into(), &metric.into(), least, most)
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use clap::{Arg, Args};
 use consensus_bench_baseline::{RecordedSide, RerunOptions, USUAL_BUDGET, answer};
 use consensus_bench_compare::{ExactChange, compare_rows_exact, other_settings, row_of};
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION, unless_interrupted};
+use consensus_bench_data::metric::Key;
 use consensus_bench_data::output::{note, say};
 use consensus_bench_data::plan::Plans;
 use consensus_bench_data::results::Better;
@@ -240,7 +241,8 @@ impl Compare {
         }
         let is_worse = |change: &ExactChange| {
             let of_row = recorded.rows().filter(|one| row_of(one.row) == change.row);
-            let better = of_row.filter_map(|one| one.row.metric(&change.metric)).map(|metric| metric.better);
+            let key = Key::parse(&change.metric);
+            let better = of_row.filter_map(|one| one.row.metric(&key)).map(|metric| metric.better);
             better.into_iter().any(|better| match better {
                 Better::Higher => change.new < change.old,
                 Better::Lower => change.new > change.old,

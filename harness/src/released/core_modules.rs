@@ -2,7 +2,8 @@
 
 #[doc(hidden)]
 pub mod analysis {
-    pub use consensus_bench_data::analysis::{Rounds, scalability};
+    pub use consensus_bench_data::analysis::Rounds;
+    pub use consensus_bench_released::measure::scalability;
     pub use consensus_bench_released::results::{are_peers, compare_protocols, is_same_scenario, rankings};
 }
 
@@ -85,13 +86,16 @@ pub mod machine {
 
 #[doc(hidden)]
 pub mod measure {
+    pub use consensus_bench_released::measure::{
+        disk_metrics, dissemination_metrics, disturbances, exact_metrics, fault_metrics,
+        fault_metrics_of_scenario, growth_fits, growth_metrics, latency_metrics, phase_metrics, read_metrics,
+        succession_metrics, virtual_disk_metrics, virtual_fault_metrics,
+    };
     pub use consensus_bench_released::pair::{conduct_of_phase, derived_metrics};
     pub use consensus_bench_run::measure::{
         ACHIEVED_AT_LEAST, Churn, DiskCycle, Dissemination, ExactRecord, FaultMarks, Latencies, LinkTimes,
-        Looks, OF, RUN_DELAY_AT_MOST, Steadiness, Succession, conduct, disk_metrics, dissemination_metrics,
-        disturbances, exact_metrics, fault_cycle, fault_metrics, fault_metrics_of_scenario,
-        generator_kept_up, growth_fits, growth_metrics, interval, keep_one_timeline, latency_metrics,
-        phase_metrics, read_metrics, succession_metrics, virtual_disk_metrics, virtual_fault_metrics,
+        Looks, OF, RUN_DELAY_AT_MOST, Steadiness, Succession, conduct, fault_cycle, generator_kept_up,
+        interval, keep_one_timeline,
     };
 }
 
@@ -178,6 +182,7 @@ pub mod store {
 
 #[doc(hidden)]
 pub mod table {
+    pub use consensus_bench_released::metrics::legend;
     pub use consensus_bench_released::table::{
         Sheet, SheetLine, election_time_out, faults_not_measured, missing_numbers, resources_table,
         response_notes, scalability_table, scenario_table, search_ended_by, sheet_of, sheet_of_rows,
@@ -185,7 +190,7 @@ pub mod table {
     };
     pub use consensus_bench_table::{
         Cell, DiskSights, NO_BREAK, QUEUEING_MARK, Table, empty_table, fit_terminal, held_back, labelled,
-        legend, lines_of, markdown_text, ranking_table, wrapped,
+        lines_of, markdown_text, ranking_table, wrapped,
     };
 
     pub mod advice {

@@ -9,11 +9,13 @@ pub(crate) mod tool_modules;
 
 /// The allocator that counts heap allocations per commit.
 pub mod resources {
+    #[doc(hidden)]
+    pub use consensus_bench_released::measure::resource_metrics;
     pub use consensus_bench_run::resources::CountingAllocator;
     #[doc(hidden)]
     pub use consensus_bench_run::resources::{
         CLUSTER_THREAD, GENERATOR_THREAD, HeapCounts, HeapSpent, MemoryGrowth, SAMPLER_THREAD, Sampler,
-        ThreadHeapCounts, memory_growth, resource_metrics, within,
+        ThreadHeapCounts, memory_growth, within,
     };
 }
 
@@ -21,17 +23,21 @@ pub mod resources {
 pub mod results {
     pub use consensus_bench_data::results::{
         Advice, Analysis, Basis, Better, Bottleneck, Cell, CellLoad, Change, Class, ClusterConduct,
-        ClusterQuorums, Confidence, Cost, Costs, Crossing, CurveComparison, CurveOutcome, CurvePoint,
-        ELECTION_WINDOW, Effect, Estimate, Evidence, ExactCell, ExactResult, FEWEST_BEYOND, FOLLOWS_MARK,
-        FaultCycle, FaultResult, FaultTimeline, FsyncCalibration, Goal, GrowthFit, Interval, Knee, KneeLimit,
-        Knob, KnownMetric, Machine, Manifest, MemoryLevel, Metric, NO_OP, NotFitted, NotRanked, Number,
-        NumberKind, OF, OF_FAULTS, OF_GROUPS, OF_PHASES, OF_PROGRAMS, OF_SIZES, OUTSIDE_STALLS, Outcome,
-        PhaseResult, Place, Places, Qualified, Ranking, Ratio, Recommendation, RegisterCheck, ReplicaConduct,
-        Resource, ResourceSample, ResourceUse, SCHEMA_VERSION, STALLED_SHARE, Safety, Sample, Scalability,
-        ScalabilityCell, SettingValues, Severity, Status, Symptom, THROTTLED_SHARE, THROUGH_PIPE,
-        ThroughputSummary, TimingUsed, UslFit, Verdict, Withheld, Writes, guarantee_in_words, head_of,
-        is_only_loss, left_out, may_leave_out, may_lose_writes, outside_or_all, quorums_in_words, shown_as,
+        ClusterQuorums, Confidence, Cost, Costs, Crossing, CurveComparison, CurveOutcome, CurvePoint, Effect,
+        Estimate, Evidence, FEWEST_BEYOND, FOLLOWS_MARK, FaultCycle, FaultTimeline, FsyncCalibration, Goal,
+        GrowthFit, Interval, Knee, KneeLimit, Knob, Machine, Manifest, MemoryLevel, NO_OP, NotFitted,
+        NotRanked, NumberKind, OF, OF_PROGRAMS, OUTSIDE_STALLS, Outcome, Place, Places, Qualified, Ranking,
+        Ratio, Recommendation, RegisterCheck, ReplicaConduct, Resource, ResourceSample, ResourceUse,
+        SCHEMA_VERSION, Safety, Sample, Scalability, ScalabilityCell, SettingValues, Severity, Status,
+        Symptom, ThroughputSummary, TimingUsed, UslFit, Verdict, Withheld, Writes, guarantee_in_words,
+        is_only_loss, may_leave_out, may_lose_writes, outside_or_all, quorums_in_words,
     };
+    pub use consensus_bench_data::stored::shown_as;
+    pub use consensus_bench_released::metrics::{
+        ELECTION_WINDOW, KnownMetric, Metric, Number, OF_FAULTS, OF_GROUPS, OF_PHASES, OF_SIZES,
+        STALLED_SHARE, THROTTLED_SHARE, THROUGH_PIPE, head_of, left_out,
+    };
+    pub use consensus_bench_released::parts::{ExactCell, ExactResult, FaultResult, PhaseResult};
     pub use consensus_bench_released::results::{RunResults, ScenarioResult, verdict_of};
 }
 

@@ -296,8 +296,9 @@ pub mod report {
     pub mod story {
         pub use consensus_bench_released::report::{Family, family_table};
         pub use consensus_bench_released::report::{families, is_rising, shown, step_in_words};
+        pub use consensus_bench_released::story::{Board, BoardRow as Row, Group, Story};
         pub use consensus_bench_report::report::story::{
-            Board, BoardRow as Row, Cell, Column, Group, Held, Matrix, ProtocolStory, Story, Targets, ordinal,
+            Cell, Column, Held, Matrix, ProtocolStory, Targets, ordinal,
         };
     }
 

@@ -63,11 +63,11 @@ impl Session {
 
     fn describe_changes(&self, row: &Row, knob: Knob) -> Option<String> {
         let change = |doubled: &Metric| {
-            let (name, _) = Knob::in_name(&doubled.name).filter(|(_, of)| *of == knob)?;
-            let own = row.headline(name).map(|metric| metric.value);
+            let key = (doubled.key.doubled() == Some(knob)).then(|| doubled.key.with_doubled(None))?;
+            let own = row.headline(&key).map(|metric| metric.value);
             let value = own.or(row.commands_lost().map(|lost| lost as f64))?;
             let shown = |value| Number::of(&Metric { value, n: 0, ..doubled.clone() }).value_text();
-            Some(format!("{name} {} → {}", shown(value), shown(doubled.value)))
+            Some(format!("{key} {} → {}", shown(value), shown(doubled.value)))
         };
         let mut changes = Vec::from_iter(row.metrics.iter().filter_map(change));
         let more = if self.details { 0 } else { changes.len().saturating_sub(MAX_LISTED_CHANGES) };

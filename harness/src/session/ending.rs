@@ -6,8 +6,9 @@ use consensus_bench_advise::advice::advise;
 use consensus_bench_advise::{code_advice, kept_advice};
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::findings::Background;
+use consensus_bench_data::metric;
 use consensus_bench_data::output::say;
-use consensus_bench_data::results::{NO_OP, Outcome, THROUGH_PIPE};
+use consensus_bench_data::results::{NO_OP, Outcome};
 use consensus_bench_data::store::{RunFolder, StoreError};
 use consensus_bench_model::expectation::against;
 use consensus_bench_report::report::brief::tables_with_new_notes;
@@ -134,7 +135,7 @@ impl Session {
                 !one.plan.work.is_virtual() && single_load_refusal(&one.plan.work, "a profile").is_none()
             })
             .filter(|one| one.plan.placement.place.is_none() && one.protocol != NO_OP)
-            .filter(|one| one.outcome == Outcome::Completed && one.metric(THROUGH_PIPE).is_none())
+            .filter(|one| one.outcome == Outcome::Completed && one.metric(metric::THROUGH_PIPE).is_none())
             .filter(|one| self.descriptors.get(&one.protocol).is_some_and(|of| !are_servers(of)))
             .map(|one| (one.plan.name.as_str(), one.protocol.as_str()))
             .collect();

@@ -7,10 +7,10 @@ use consensus_bench_advise::advice::rank;
 use consensus_bench_advise::kept_advice;
 use consensus_bench_advise::kept_advice::on_code;
 use consensus_bench_advise::trial::job_of_row;
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::{Row, Run};
-use consensus_bench_data::summary::{HIGHEST_RATE, YOUNG_RATE};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::progress::{Line, Progress};
 use consensus_bench_profile::take_profile;
@@ -77,15 +77,16 @@ fn row_to_profile<'a>(material: &'a Material, protocol: &str) -> Option<(&'a Run
 /// Returns a load that saturates the cluster. Gossip has no closed loop, so it gets its highest sustained rate, or else
 /// the highest throughput in its other results.
 fn saturating_load(material: &Material, result: &Row, order: Order) -> LoadKind {
-    let highest = |metric: &str| {
+    let highest = |key: &Key| {
         let rows = material.results().filter(|row| row.protocol == result.protocol);
-        let rates = rows.filter_map(|row| Some(row.metric(metric)?.value));
+        let rates = rows.filter_map(|row| Some(row.metric(key)?.value));
         rates.filter(|rate| *rate >= 1.0).max_by(f64::total_cmp)
     };
     match order {
         Order::Set => {
-            let rate =
-                highest(YOUNG_RATE).or_else(|| highest(HIGHEST_RATE)).or_else(|| highest("throughput_per_s"));
+            let rate = highest(metric::YOUNG_SUSTAINABLE_PER_S)
+                .or_else(|| highest(metric::SUSTAINABLE_PER_S))
+                .or_else(|| highest(metric::THROUGHPUT_PER_S));
             LoadKind::Open { rate_per_s: rate.unwrap_or(1.0).round() }
         }
         _ => LoadKind::Closed { clients: result.plan.clients.max(MIN_CLIENTS) },

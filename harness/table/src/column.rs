@@ -2,7 +2,7 @@
 //! columns.
 
 use consensus_bench_data::metric::{Form, Key};
-use consensus_bench_data::results::{Number, head_of};
+use consensus_bench_data::results::Number;
 use consensus_bench_data::row::Row;
 
 /// A column of a table with a line for each row.
@@ -41,9 +41,9 @@ impl Column {
     }
 
     /// Creates a column for a metric, with the heading that its quantity declares.
-    pub(crate) fn metric(name: impl Into<String>) -> Column {
-        let name = name.into();
-        Column::number(head_of(&name), move |row| row.number(&name))
+    pub(crate) fn metric(key: &Key) -> Column {
+        let key = key.clone();
+        Column::number(key.quantity().head, move |row| row.number(&key))
     }
 
     /// Replaces the heading.
@@ -67,7 +67,7 @@ impl Shown {
 impl From<Number> for Shown {
     fn from(number: Number) -> Shown {
         // Omit the bounds of a share, to leave room for the times beside it.
-        let is_share = Key::of(&number.metric.name).quantity.form == Form::Share;
+        let is_share = number.metric.key.quantity().form == Form::Share;
         let bounds = number.bounds_text().filter(|_| !is_share);
         Shown { value: number.value_text(), bounds, number: Some(number).filter(|_| !is_share) }
     }

@@ -1,6 +1,7 @@
 //! The table of disk faults, with a row per fault and protocol, in real and in virtual time.
 
 use consensus_bench_data::inner::ToInner;
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::plan::Topic;
 use consensus_bench_data::results::{FaultResult, Metric, Number};
 use consensus_bench_data::row::Row;
@@ -33,12 +34,12 @@ pub(super) const DISKS: Sheet = Sheet {
     title: "When a disk fails",
     legend: LEGEND,
     heads: &HEADS,
-    lines: |result| fault_lines(result, (&[Topic::Disks], "stopped_share"), cells),
+    lines: |result| fault_lines(result, (&[Topic::Disks], metric::STOPPED_SHARE), cells),
 };
 
 fn cells(row: &Row, fault: &FaultResult) -> Vec<Option<String>> {
     let seen = DiskSights::in_row(row, fault);
-    let available = fault_number(row, fault, "availability_ratio").map(|number| number.value_text());
+    let available = fault_number(row, fault, metric::AVAILABILITY_RATIO).map(|number| number.value_text());
     vec![
         seen.unavailable,
         available,
@@ -66,32 +67,40 @@ pub struct DiskSights {
 
 impl DiskSights {
     /// Describes a measured fault.
-    pub fn of(fault: &FaultResult) -> Self {
-        DiskSights::from_numbers(fault, |name| fault.number(name))
+    pub fn of(fault: &impl ToInner<FaultResult>) -> Self {
+        let fault = &*fault.to_inner();
+        DiskSights::from_numbers(fault, |key| fault.number(key))
     }
 
     /// Describes a measured fault, using its row to qualify the numbers.
-    pub fn in_row(row: &impl ToInner<Row>, fault: &FaultResult) -> Self {
-        let row = &*row.to_inner();
-        DiskSights::from_numbers(fault, |name| fault_number(row, fault, name))
+    pub fn in_row(row: &impl ToInner<Row>, fault: &impl ToInner<FaultResult>) -> Self {
+        let (row, fault) = (&*row.to_inner(), &*fault.to_inner());
+        DiskSights::from_numbers(fault, |key| fault_number(row, fault, key))
     }
 
-    fn from_numbers(fault: &FaultResult, number: impl Fn(&str) -> Option<Number>) -> Self {
-        let metric = |name: &str| fault.metrics.iter().find(|metric| metric.name == name);
-        let time =
-            |name: &str| number(name).map(|number| with_cycle_count(number.to_string(), &number, fault));
-        let witness = ["flushes_held", "flushes_failed"].into_iter().filter_map(metric);
+    fn from_numbers(fault: &FaultResult, number: impl Fn(&Key) -> Option<Number>) -> Self {
+        let metric = |key: &Key| fault.metric(key);
+        let time = |key: &Key| number(key).map(|number| with_cycle_count(number.to_string(), &number, fault));
+        let witness = [metric::FLUSHES_HELD, metric::FLUSHES_FAILED].into_iter().filter_map(metric);
         let witness = witness.map(|metric| metric.value).fold(0.0, f64::max);
         DiskSights {
-            unavailable: time("unavailability_ns"),
-            another_leads: metric("leader_rotates_share")
+            unavailable: time(metric::UNAVAILABILITY_NS),
+            another_leads: metric(metric::LEADER_ROTATES_SHARE)
                 .map(|_| "rotates".into())
-                .or_else(|| time("new_leader_ns"))
-                .or_else(|| metric("replaced_share").map(|share| format_cycle_share(share, "yes", "never"))),
-            answers_reads: metric("reads_answered_share").map(|share| format_cycle_share(share, "yes", "no")),
+                .or_else(|| time(metric::NEW_LEADER_NS))
+                .or_else(|| {
+                    metric(metric::REPLACED_SHARE).map(|share| format_cycle_share(share, "yes", "never"))
+                }),
+            answers_reads: metric(metric::READS_ANSWERED_SHARE)
+                .map(|share| format_cycle_share(share, "yes", "no")),
             replica: describe_violation(fault)
-                .or_else(|| describe_failed_replica(metric("stopped_share"), metric("restart_needed_share")))
-                .unwrap_or_else(|| describe_surviving_replica(fault, metric("flushes_failed")).into()),
+                .or_else(|| {
+                    describe_failed_replica(
+                        metric(metric::STOPPED_SHARE),
+                        metric(metric::RESTART_NEEDED_SHARE),
+                    )
+                })
+                .unwrap_or_else(|| describe_surviving_replica(fault, metric(metric::FLUSHES_FAILED)).into()),
             witness: (witness > 0.0).then(|| quantity::count(witness)),
         }
     }
@@ -136,7 +145,10 @@ mod tests {
     use crate::series::series_table;
 
     fn sights(metrics: &[(&str, f64)]) -> DiskSights {
-        let metrics = metrics.iter().map(|&(name, value)| Metric::measured(name, value, None, 3)).collect();
+        let metrics = metrics
+            .iter()
+            .map(|&(name, value)| Metric::measured(&Key::parse(name), value, None, 3))
+            .collect();
         DiskSights::of(&FaultResult { metrics, ..FaultResult::empty("flush_error_leader".into(), true) })
     }
 
@@ -158,7 +170,10 @@ mod tests {
     fn what_never_happened_is_said() {
         let mut results = [crate::samples::planned("{ kind = 'disks' }")];
         let fault = |name: &str, metrics: &[(&str, f64)]| FaultResult {
-            metrics: metrics.iter().map(|&(name, value)| Metric::measured(name, value, None, 10)).collect(),
+            metrics: metrics
+                .iter()
+                .map(|&(name, value)| Metric::measured(&Key::parse(name), value, None, 10))
+                .collect(),
             ..FaultResult::empty(name.into(), true)
         };
         let (unavailable, reads) = ("unavailability_ns", "reads_answered_share");

@@ -1,6 +1,7 @@
 //! The table of how updates spread in virtual time, for protocols that deliver every update to every replica. It has a
 //! row per protocol, topology, cluster size and client count.
 
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::ExactCell;
 use consensus_bench_data::row::Row;
 
@@ -28,7 +29,7 @@ pub fn dissemination_table(rows: &[&Row]) -> String {
     let mut table = Table::new(&HEADS);
     for result in shown_rows(rows) {
         let cells = result.exact.iter().flat_map(|exact| &exact.cells);
-        let spreads = |cell: &&ExactCell| cell.metric("completeness_ratio").is_some();
+        let spreads = |cell: &&ExactCell| cell.metric(metric::COMPLETENESS_RATIO).is_some();
         table.add_rows(cells.filter(spreads).map(|cell| row(&result.protocol, cell)));
     }
     if table.is_empty() {
@@ -42,28 +43,32 @@ pub fn dissemination_table(rows: &[&Row]) -> String {
 }
 
 fn row(protocol: &str, cell: &ExactCell) -> Vec<String> {
-    let value = |name: &str| cell.metric(name).map(|metric| metric.value);
+    let value = |key: &Key| cell.metric(key).map(|metric| metric.value);
     let shown = |shown: Option<String>| shown.unwrap_or_else(|| NOTHING.into());
-    let time = |name: &str| shown(value(name).map(|ns| quantity::in_unit(ns, "ns")));
-    let count = |name: &str| shown(value(name).map(quantity::count));
+    let time = |key: &Key| shown(value(key).map(|ns| quantity::in_unit(ns, "ns")));
+    let count = |key: &Key| shown(value(key).map(quantity::count));
     vec![
         protocol.into(),
         cell.topology.clone(),
         cell.replicas.to_string(),
         cell.clients.to_string(),
-        time("spread_50_ns_p50"),
-        time("spread_90_ns_p50"),
-        time("spread_99_ns_p50"),
-        time("spread_100_ns_p50"),
-        time("spread_100_ns_p99"),
-        format!("{}, {}", count("payload_messages_per_delivery"), count("control_messages_per_delivery")),
-        shown(value("completeness_ratio").map(quantity::share)),
+        time(metric::SPREAD_50_NS_P50),
+        time(metric::SPREAD_90_NS_P50),
+        time(metric::SPREAD_99_NS_P50),
+        time(metric::SPREAD_100_NS_P50),
+        time(metric::SPREAD_100_NS_P99),
         format!(
             "{}, {}",
-            time("detection_ns"),
-            shown(value("false_suspicions").map(|held| held.to_string()))
+            count(metric::PAYLOAD_MESSAGES_PER_DELIVERY),
+            count(metric::CONTROL_MESSAGES_PER_DELIVERY)
         ),
-        time("convergence_ns"),
+        shown(value(metric::COMPLETENESS_RATIO).map(quantity::share)),
+        format!(
+            "{}, {}",
+            time(metric::DETECTION_NS),
+            shown(value(metric::FALSE_SUSPICIONS).map(|held| held.to_string()))
+        ),
+        time(metric::CONVERGENCE_NS),
     ]
 }
 
@@ -75,7 +80,7 @@ mod tests {
 
     fn cell(metrics: &[(&str, &str, f64)]) -> ExactCell {
         let metric = |&(name, unit, value): &(&str, &str, f64)| Metric {
-            name: name.into(),
+            key: Key::parse(name),
             value,
             lower: None,
             upper: None,

@@ -1,7 +1,7 @@
 //! The table of counts in virtual time, with a row per protocol, topology, cluster size and client count. Further
 //! tables show cryptographic operations, and how costs grow with the cluster size.
 
-use consensus_bench_data::metric::{Key, Variant};
+use consensus_bench_data::metric::{self, Key, Variant};
 use consensus_bench_data::results::{ExactCell, ExactResult, GrowthFit};
 use consensus_bench_data::row::Row;
 
@@ -14,22 +14,22 @@ type ExactColumn = (&'static str, fn(&ExactCell) -> Option<String>);
 const KEY_HEADS: [&str; 3] = ["protocol", "topology", "n"];
 
 const COST_COLUMNS: [ExactColumn; 8] = [
-    ("messages/\ncommit\n(÷ floor)", |cell| format_over_floor(cell, "messages_per_commit")),
-    ("bytes/\ncommit", |cell| format_count(cell, "bytes_per_commit")),
+    ("messages/\ncommit\n(÷ floor)", |cell| format_over_floor(cell, metric::MESSAGES_PER_COMMIT)),
+    ("bytes/\ncommit", |cell| format_count(cell, metric::BYTES_PER_COMMIT)),
     ("leader's\nshare", |cell| {
-        cell.metric("leader_bytes_share").map(|metric| format!("{:.0} %", metric.value * 100.0))
+        cell.metric(metric::LEADER_BYTES_SHARE).map(|metric| format!("{:.0} %", metric.value * 100.0))
     }),
-    ("alloc-\nations/\ncommit", |cell| format_count(cell, "allocations_per_commit")),
-    ("rounds\n(÷ floor)", |cell| format_over_floor(cell, "rounds_per_commit")),
-    ("leader\np50", |cell| format_time(cell, "leader_latency_ns_p50")),
-    ("client\np99", |cell| format_time(cell, "client_latency_ns_p99")),
-    ("recovery", |cell| format_time(cell, "recovery_ns")),
+    ("alloc-\nations/\ncommit", |cell| format_count(cell, metric::ALLOCATIONS_PER_COMMIT)),
+    ("rounds\n(÷ floor)", |cell| format_over_floor(cell, metric::ROUNDS_PER_COMMIT)),
+    ("leader\np50", |cell| format_time(cell, metric::LEADER_LATENCY_NS_P50)),
+    ("client\np99", |cell| format_time(cell, metric::CLIENT_LATENCY_NS_P99)),
+    ("recovery", |cell| format_time(cell, metric::RECOVERY_NS)),
 ];
 
 const CRYPTOGRAPHY_COLUMNS: [ExactColumn; 3] = [
-    ("signatures/\ncommit\n(÷ floor)", |cell| format_over_floor(cell, "signatures_per_commit")),
-    ("verifications/\ncommit\n(÷ floor)", |cell| format_over_floor(cell, "verifications_per_commit")),
-    ("MACs/\ncommit\n(÷ floor)", |cell| format_over_floor(cell, "macs_per_commit")),
+    ("signatures/\ncommit\n(÷ floor)", |cell| format_over_floor(cell, metric::SIGNATURES_PER_COMMIT)),
+    ("verifications/\ncommit\n(÷ floor)", |cell| format_over_floor(cell, metric::VERIFICATIONS_PER_COMMIT)),
+    ("MACs/\ncommit\n(÷ floor)", |cell| format_over_floor(cell, metric::MACS_PER_COMMIT)),
 ];
 
 const LEGEND: &str = "\
@@ -48,18 +48,18 @@ pub fn exact_table(rows: &[&Row]) -> String {
         return String::new();
     }
     let mut legend = LEGEND.to_string();
-    if cells().any(|(_, cell)| cell.metric("allocations_per_commit").is_some()) {
+    if cells().any(|(_, cell)| cell.metric(metric::ALLOCATIONS_PER_COMMIT).is_some()) {
         legend += "\nAllocations include the replicas and the simulator, but not the clients.";
     }
-    if cells().any(|(_, cell)| cell.metric("recovery_ns").is_some()) {
+    if cells().any(|(_, cell)| cell.metric(metric::RECOVERY_NS).is_some()) {
         legend += "\nRecovery: time from a leader crash to the next commit. In a leaderless protocol, the replica that\n\
                    received the command counts as the leader. The time is from one seed; \
                    `virtual_fault_tolerance` shows the range.";
     }
     let mut parts = vec![render_columns(cells(), &COST_COLUMNS) + "\n" + &legend];
     let signs = |(_, cell): &(_, &ExactCell)| {
-        let names = ["signatures_per_commit", "verifications_per_commit", "macs_per_commit"];
-        names.iter().any(|name| cell.metric(name).is_some_and(|metric| metric.value > 0.0))
+        let keys = [metric::SIGNATURES_PER_COMMIT, metric::VERIFICATIONS_PER_COMMIT, metric::MACS_PER_COMMIT];
+        keys.iter().any(|key| cell.metric(key).is_some_and(|metric| metric.value > 0.0))
     };
     let signing: Vec<_> = cells().filter(signs).collect();
     if !signing.is_empty() {
@@ -124,18 +124,18 @@ fn growth_row(protocol: &str, fit: &GrowthFit) -> Vec<String> {
     ]
 }
 
-fn format_count(cell: &ExactCell, name: &str) -> Option<String> {
-    cell.metric(name).map(|metric| quantity::count(metric.value))
+fn format_count(cell: &ExactCell, key: &Key) -> Option<String> {
+    cell.metric(key).map(|metric| quantity::count(metric.value))
 }
 
-fn format_time(cell: &ExactCell, name: &str) -> Option<String> {
-    cell.metric(name).map(|metric| quantity::in_unit(metric.value, "ns"))
+fn format_time(cell: &ExactCell, key: &Key) -> Option<String> {
+    cell.metric(key).map(|metric| quantity::in_unit(metric.value, "ns"))
 }
 
 /// Formats a number, followed by its ratio to the floor if it has one.
-fn format_over_floor(cell: &ExactCell, name: &str) -> Option<String> {
-    let value = format_count(cell, name)?;
-    let over = format_count(cell, &Key::new(name).with(Variant::OverFloor).name());
+fn format_over_floor(cell: &ExactCell, key: &Key) -> Option<String> {
+    let value = format_count(cell, key)?;
+    let over = format_count(cell, &key.with(Variant::OverFloor));
     Some(over.map_or_else(|| value.clone(), |over| format!("{value} ({over})")))
 }
 
@@ -147,7 +147,7 @@ mod tests {
 
     fn metric(name: &str, value: f64) -> Metric {
         Metric {
-            name: name.into(),
+            key: Key::parse(name),
             value,
             lower: None,
             upper: None,

@@ -1,5 +1,6 @@
 //! The table of fault tolerance, with a row per fault and protocol.
 
+use consensus_bench_data::metric::{self, Key, Variant};
 use consensus_bench_data::plan::TIMELINE;
 use consensus_bench_data::results::FaultResult;
 use consensus_bench_data::row::Row;
@@ -64,7 +65,7 @@ pub fn fault_lengths(rows: &[&Row], names: &[&str]) -> Option<String> {
     for &name in names.iter().filter(|&&name| name != TIMELINE) {
         let given = rows.iter().flat_map(|row| &row.faults).filter(|fault| fault.fault == name);
         let cycles = given
-            .filter(|fault| fault.number("availability_ratio").is_some())
+            .filter(|fault| fault.number(metric::AVAILABILITY_RATIO).is_some())
             .flat_map(|fault| &fault.cycles);
         // Use the shortest cycle, because the others took longer to inject or undo the fault.
         let Some(shortest_ns) = cycles.map(|cycle| cycle.fault_ns).min() else { continue };
@@ -96,8 +97,8 @@ pub(super) fn fault_names<'a>(rows: &[&'a Row]) -> Vec<&'a str> {
 }
 
 fn cells(row: &Row, fault: &FaultResult) -> Vec<String> {
-    let number = |name: &str| fault_number(row, fault, name);
-    let time = |name: &str| match number(name) {
+    let number = |key: &Key| fault_number(row, fault, key);
+    let time = |key: &Key| match number(key) {
         Some(number) => with_cycle_count(number.value_text(), &number, fault).replace(" (", "\n("),
         None => NOTHING.into(),
     };
@@ -105,15 +106,15 @@ fn cells(row: &Row, fault: &FaultResult) -> Vec<String> {
     vec![
         name,
         row.protocol.clone(),
-        format_with_bounds(number("unavailability_ns")),
-        format_value(number("availability_ratio")),
-        time("new_leader_ns"),
-        time("first_commit_ns"),
-        time("recovered_ns"),
-        time("backlog_drain_ns"),
-        time("response_ns_p99_before"),
-        time("response_ns_p99_during"),
-        format_value(number("failed_requests")),
+        format_with_bounds(number(metric::UNAVAILABILITY_NS)),
+        format_value(number(metric::AVAILABILITY_RATIO)),
+        time(metric::NEW_LEADER_NS),
+        time(metric::FIRST_COMMIT_NS),
+        time(metric::RECOVERED_NS),
+        time(metric::BACKLOG_DRAIN_NS),
+        time(metric::RESPONSE_NS_P99_BEFORE),
+        time(metric::RESPONSE_NS_P99_DURING),
+        format_value(number(metric::FAILED_REQUESTS)),
     ]
 }
 
@@ -124,7 +125,7 @@ pub(super) fn tolerance_note(row: &Row, fault: &FaultResult) -> Option<String> {
         return None;
     }
     let acknowledged: u64 = fault.cycles.iter().map(|cycle| cycle.acknowledged_during).sum();
-    let has_reads_apart = fault.metrics.iter().any(|metric| metric.name == "reads_unavailability_ns");
+    let has_reads_apart = fault.metric(metric::READS_UNAVAILABILITY_NS).is_some();
     let became = match acknowledged {
         0 if has_reads_apart => "it stopped, and acknowledged no write until the fault ended".into(),
         0 => "it stopped, and acknowledged nothing until the fault ended".into(),
@@ -145,7 +146,7 @@ pub(super) fn tolerance_note(row: &Row, fault: &FaultResult) -> Option<String> {
 
 /// Returns a note on how long the restart from the log took.
 fn restart_note(row: &Row, fault: &FaultResult) -> Option<String> {
-    let took = fault.metrics.iter().find(|metric| metric.name == "restart_ns")?;
+    let took = fault.metric(metric::RESTART_NS)?;
     Some(format!(
         "{}, {}: the restart took {}",
         fault.fault,
@@ -156,7 +157,8 @@ fn restart_note(row: &Row, fault: &FaultResult) -> Option<String> {
 
 /// Returns a note on the p90 and the longest outage, if the fault was injected often enough.
 fn worst_outage_note(row: &Row, fault: &FaultResult) -> Option<String> {
-    let [most, longest] = ["unavailability_ns_p90", "unavailability_ns_max"].map(|name| fault.number(name));
+    let [most, longest] = [metric::UNAVAILABILITY_NS_P90, &metric::UNAVAILABILITY_NS.with(Variant::Highest)]
+        .map(|key| fault.number(key));
     let [most, longest] = [most?, longest?].map(|number| number.value_text());
     let count = fault.cycles.len();
     Some(format!(
@@ -234,7 +236,7 @@ mod tests {
     ) -> FaultResult {
         let share = cycles.get(cycles.len() / 2).map(|cycle| 1.0 - cycle.unavailability_ns as f64 / 1e9);
         let available =
-            share.map(|share| Metric::measured("availability_ratio", share, None, cycles.len() as u64));
+            share.map(|share| Metric::measured(metric::AVAILABILITY_RATIO, share, None, cycles.len() as u64));
         FaultResult {
             fault: name.into(),
             tolerated,

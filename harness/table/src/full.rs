@@ -105,7 +105,8 @@ fn row_cells(columns: &[Column], row: &Row) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::results::{ClusterQuorums, ELECTION_WINDOW, Metric};
+    use consensus_bench_data::metric;
+    use consensus_bench_data::results::{ClusterQuorums, Metric};
     use consensus_bench_data::scenario::StorageConfig;
 
     use super::*;
@@ -115,7 +116,7 @@ mod tests {
     #[test]
     fn protocols_of_a_scenario_stand_side_by_side() {
         let mut results = sample();
-        results[1].metrics.retain(|metric| metric.name != "cpu_ns_per_commit");
+        results[1].metrics.retain(|metric| metric.key.name() != "cpu_ns_per_commit");
         let mut low = results[0].clone();
         low.plan.name = "low_load".into();
         low.plan.about.clear();
@@ -176,7 +177,7 @@ mod tests {
     fn rows_without_spinning_get_a_note() {
         let mut rows = sample();
         let said = |rows: &[Row]| crate::response_notes(&[&rows[0], &rows[1]]).join("\n");
-        let spun = Metric::measured("spin_cpu_ns_per_request", 9e4, None, 1);
+        let spun = Metric::measured(metric::SPIN_CPU_NS_PER_REQUEST, 9e4, None, 1);
         rows[0].metrics.push(spun.clone());
         assert!(said(&rows).contains("For openraft, threads slept"), "{}", said(&rows));
         rows[1].metrics.push(spun);
@@ -208,9 +209,10 @@ mod tests {
     fn library_specific_election_timeouts_get_a_note() {
         let mut rows = sample();
         assert!(!full_tables(&rows).contains("Failure detection of"));
-        for (name, value) in ELECTION_WINDOW.into_iter().zip([201e6, 300e6]) {
+        for (key, value) in [(metric::ELECTION_WINDOW_NS_MIN, 201e6), (metric::ELECTION_WINDOW_NS_MAX, 300e6)]
+        {
             let like = rows[1].metrics[0].clone();
-            rows[1].metrics.push(Metric { name: name.into(), value, ..like });
+            rows[1].metrics.push(Metric { key: key.clone(), value, ..like });
         }
         let line =
             "Failure detection of openraft: heartbeats every 50 ms, elections after 201 to 300 ms of silence";

@@ -1,6 +1,6 @@
 //! The tables of the latency measurement: all percentiles, and the breakdown of a request's time.
 
-use consensus_bench_data::results::head_of;
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::row::Row;
 use consensus_bench_load::load::Part;
 
@@ -8,16 +8,16 @@ use super::numbers::{format_with_bounds, render_wide_table};
 use super::quantity::{self, NOTHING};
 use super::{Table, shown_rows};
 
-const PERCENTILES: [&str; 9] = [
-    "response_ns_mean",
-    "response_ns_sd",
-    "response_ns_p50",
-    "response_ns_p75",
-    "response_ns_p90",
-    "response_ns_p95",
-    "response_ns_p99",
-    "response_ns_p999",
-    "response_ns_p9999",
+const PERCENTILES: [&Key; 9] = [
+    metric::RESPONSE_NS_MEAN,
+    metric::RESPONSE_NS_SD,
+    metric::RESPONSE_NS_P50,
+    metric::RESPONSE_NS_P75,
+    metric::RESPONSE_NS_P90,
+    metric::RESPONSE_NS_P95,
+    metric::RESPONSE_NS_P99,
+    metric::RESPONSE_NS_P999,
+    metric::RESPONSE_NS_P9999,
 ];
 const PART_HEADS: [&str; 8] = [
     "protocol",
@@ -33,21 +33,21 @@ const PART_HEADS: [&str; 8] = [
 /// Renders the percentiles and the breakdown of the rows that have them. Returns an empty string if no row does.
 pub fn latency_table(rows: &[&Row]) -> String {
     let rows: Vec<&Row> =
-        shown_rows(rows).filter(|result| result.metric("response_ns_mean").is_some()).collect();
+        shown_rows(rows).filter(|result| result.metric(metric::RESPONSE_NS_MEAN).is_some()).collect();
     if rows.is_empty() {
         return String::new();
     }
-    let heads: Vec<&str> = std::iter::once("protocol").chain(PERCENTILES.map(head_of)).collect();
+    let heads: Vec<&str> =
+        std::iter::once("protocol").chain(PERCENTILES.map(|key| key.quantity().head)).collect();
     let mut percentiles = Vec::new();
     let mut parts = Table::new(&PART_HEADS);
     for result in &rows {
-        let shown =
-            |name: &str| format_with_bounds(result.metric(name).map(|metric| result.number_of(metric)));
+        let shown = |key: &Key| format_with_bounds(result.metric(key).map(|metric| result.number_of(metric)));
         let cells = PERCENTILES.map(shown);
         percentiles.push(Vec::from_iter(std::iter::once(result.row_name()).chain(cells)));
         parts.add_row(part_row(result));
     }
-    let samples = rows[0].metric("response_ns_mean").map_or(0, |metric| metric.n);
+    let samples = rows[0].metric(metric::RESPONSE_NS_MEAN).map_or(0, |metric| metric.n);
     let with_stalls = match rows.iter().any(|result| result.left_out_share().is_some()) {
         true => ", including requests during machine stalls",
         false => "",
@@ -60,17 +60,18 @@ pub fn latency_table(rows: &[&Row]) -> String {
 }
 
 fn part_row(result: &Row) -> Vec<String> {
-    let mean = |name: &str| {
-        let metric = result.metric(&format!("{name}_ns_mean"));
+    let time = |key: &Key| {
+        let metric = result.metric(key);
         metric.map_or_else(|| NOTHING.into(), |metric| quantity::in_unit(metric.value, "ns"))
     };
-    let addends = Part::ALL.iter().filter(|&&part| part != Part::Fsync).map(|part| mean(part.name()));
+    let mean = |part: Part| time(metric::of_stage(part)[0]);
+    let addends = Part::ALL.iter().filter(|&&part| part != Part::Fsync).map(|&part| mean(part));
     let mut row = vec![result.row_name()];
     row.extend(addends);
-    row.push(mean("service"));
+    row.push(time(metric::SERVICE_NS_MEAN));
     // A log in memory has no fsync.
     let on_disk = result.fsync.is_some();
-    row.push(if on_disk { mean(Part::Fsync.name()) } else { NOTHING.into() });
+    row.push(if on_disk { mean(Part::Fsync) } else { NOTHING.into() });
     row
 }
 
@@ -85,14 +86,20 @@ mod tests {
         let mut results = crate::samples::rows();
         results[1].fsync = Some(FsyncCalibration { p50_ns: 110_000, p99_ns: 300_000, n: 40 });
         for result in &mut results {
-            let like = result.metric("response_ns_p99").unwrap().clone();
-            let names = PERCENTILES.map(String::from).into_iter();
+            let like = result.metric(metric::RESPONSE_NS_P99).unwrap().clone();
+            let names = PERCENTILES.map(Key::to_string).into_iter();
             let parts = Part::ALL.iter().map(|part| format!("{}_ns_mean", part.name()));
             let names = names.chain(parts).chain(["service_ns_mean".to_string()]);
             for (index, name) in names.enumerate() {
                 let value = 1_000.0 * 1.7f64.powi(index as i32);
                 let bounds = (Some(0.9 * value), Some(1.2 * value));
-                result.metrics.push(Metric { name, value, lower: bounds.0, upper: bounds.1, ..like.clone() });
+                result.metrics.push(Metric {
+                    key: Key::parse(&name),
+                    value,
+                    lower: bounds.0,
+                    upper: bounds.1,
+                    ..like.clone()
+                });
             }
         }
         insta::assert_snapshot!(latency_table(&results.iter().collect::<Vec<_>>()));

@@ -7,8 +7,8 @@ mod life;
 mod loads;
 mod sweep;
 
+use consensus_bench_data::metric::Key;
 use consensus_bench_data::plan::Work;
-use consensus_bench_data::results::head_of;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::Arrivals;
 
@@ -45,7 +45,7 @@ pub struct Layout {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Headline {
     /// The metric's name, or an empty string if no row has such a metric.
-    pub metric: String,
+    pub metric: Key,
     /// The metric's heading.
     pub head: String,
 }
@@ -70,8 +70,8 @@ impl Layout {
 }
 
 impl Headline {
-    fn for_metric(metric: &str) -> Headline {
-        Headline { metric: metric.into(), head: head_of(metric).into() }
+    fn for_metric(key: &Key) -> Headline {
+        Headline { metric: key.clone(), head: key.quantity().head.into() }
     }
 }
 

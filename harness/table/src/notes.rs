@@ -1,8 +1,8 @@
 //! The notes below a scenario's table, which list whatever disturbed, invalidated or changed its rows.
 
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{
-    ELECTION_WINDOW, NO_OP, OF_PROGRAMS, Outcome, RegisterCheck, THROUGH_PIPE, guarantee_in_words,
-    quorums_in_words, verdict_of,
+    NO_OP, OF_PROGRAMS, Outcome, RegisterCheck, guarantee_in_words, quorums_in_words, verdict_of,
 };
 use consensus_bench_data::row::Row;
 
@@ -22,7 +22,7 @@ pub(super) fn notes(rows: &[&Row]) -> String {
     legend(&Vec::from_iter(numbers)).into_iter().for_each(&mut note);
     if loads && !shown.is_empty() {
         note("Times are response times; - means not measured.".into());
-        if shown.iter().any(|row| row.metric("cpu_ns_per_commit").is_some()) {
+        if shown.iter().any(|row| row.metric(metric::CPU_NS_PER_COMMIT).is_some()) {
             note(CPU_PER_COMMIT_NOTE.into());
         }
         response_notes(&shown).into_iter().for_each(&mut note);
@@ -45,7 +45,7 @@ pub(super) fn notes(rows: &[&Row]) -> String {
         if result.outcome == Outcome::Interrupted {
             note(format!("~ {name}: interrupted: the numbers cover the part that ran"));
         }
-        if result.metric(THROUGH_PIPE).is_some() {
+        if result.metric(metric::THROUGH_PIPE).is_some() {
             note(format!("{name}: {OF_PROGRAMS}"));
         }
         if let Some(fsync) = &result.fsync {
@@ -114,7 +114,8 @@ pub(super) fn guarantee_notes(rows: &[&Row]) -> Vec<String> {
 
 /// Formats a row's election timeout, which determines most outages. Returns `None` for protocols without elections.
 pub fn election_time_out(row: &Row) -> Option<String> {
-    let [own_min, own_max] = ELECTION_WINDOW.map(|name| row.metric(name).map(|metric| metric.value / 1e6));
+    let [own_min, own_max] = [metric::ELECTION_WINDOW_NS_MIN, metric::ELECTION_WINDOW_NS_MAX]
+        .map(|key| row.metric(key).map(|metric| metric.value / 1e6));
     let ends = [own_min.unwrap_or(row.timing.election_min_ms), own_max.unwrap_or(row.timing.election_max_ms)];
     let elects = row.quorums.iter().all(|quorums| !quorums.steps.contains_key("write"));
     (ends[1] > 0.0 && elects && row.family != "gossip").then(|| format_range_ms(ends))
@@ -125,7 +126,7 @@ pub fn election_time_out(row: &Row) -> Option<String> {
 pub fn read_notes(rows: &[&Row]) -> Vec<String> {
     let percent = |row: &Row| {
         let mut of_faults = row.faults.iter().flat_map(|fault| &fault.metrics);
-        let counted = match of_faults.any(|metric| metric.name == "reads_unavailability_ns") {
+        let counted = match of_faults.any(|metric| metric.key == metric::READS_UNAVAILABILITY_NS) {
             true => "; outages refer to writes",
             false => ", which count as commits",
         };
@@ -203,9 +204,9 @@ fn describe_linearizability(found: &RegisterCheck) -> String {
 /// Formats a row's commands per proposal and messages per wake-up. A library with its own runtime reports only the
 /// former.
 fn format_batch_sizes(row: &Row) -> Option<String> {
-    let shown = |name: &str| row.metric(name).map(|metric| quantity::count(metric.value));
-    let commands = shown("commands_per_proposal").filter(|_| omission_reason(row).is_none())?;
-    let messages = shown("messages_per_wake_up").unwrap_or_else(|| NOTHING.into());
+    let shown = |key: &Key| row.metric(key).map(|metric| quantity::count(metric.value));
+    let commands = shown(metric::COMMANDS_PER_PROPOSAL).filter(|_| omission_reason(row).is_none())?;
+    let messages = shown(metric::MESSAGES_PER_WAKE_UP).unwrap_or_else(|| NOTHING.into());
     Some(format!("{} {commands}, {messages}", row.protocol))
 }
 

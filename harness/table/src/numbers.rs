@@ -1,6 +1,6 @@
 //! Formats numbers for cells, and the legends that explain their symbols.
 
-use consensus_bench_data::metric::{Key, Part};
+use consensus_bench_data::metric::{self, Key, Part};
 use consensus_bench_data::results::{FOLLOWS_MARK, FaultResult, NO_OP, Number, NumberKind};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::PhaseKind;
@@ -54,8 +54,8 @@ pub fn response_notes(rows: &[&Row]) -> Vec<String> {
     }
     notes.extend(rows.iter().filter_map(|row| overload_note(row)));
     if let Some(floor) = rows.iter().find(|row| row.protocol == NO_OP) {
-        let has = |name| floor.metric(name).is_some_and(|metric| metric.value > 0.0);
-        let does = match (has("messages_per_commit"), has("syncs_per_commit")) {
+        let has = |key| floor.metric(key).is_some_and(|metric| metric.value > 0.0);
+        let does = match (has(metric::MESSAGES_PER_COMMIT), has(metric::SYNCS_PER_COMMIT)) {
             (false, false) => "nothing, without a socket or a log",
             (true, false) => "only one round trip",
             (false, true) => "only one fsync",
@@ -63,7 +63,8 @@ pub fn response_notes(rows: &[&Row]) -> Vec<String> {
         };
         notes.push(format!("{NO_OP} does {does}: its times are the benchmark's floor"));
     }
-    let spun = rows.iter().filter_map(|row| row.metric("spin_cpu_ns_per_request")).map(|spun| spun.value);
+    let spun =
+        rows.iter().filter_map(|row| row.metric(metric::SPIN_CPU_NS_PER_REQUEST)).map(|spun| spun.value);
     if let Some(most) = spun.max_by(f64::total_cmp) {
         let most = quantity::in_unit(most, "ns");
         // The table of a stress scenario shows no CPU time.
@@ -71,7 +72,7 @@ pub fn response_notes(rows: &[&Row]) -> Vec<String> {
             notes.push(format!("CPU time excludes the spinning before each request: {most} at most"));
         }
         // Within one run either all rows spin or none does, but a table may hold rows of several runs.
-        let slept = rows.iter().filter(|row| row.metric("spin_cpu_ns_per_request").is_none());
+        let slept = rows.iter().filter(|row| row.metric(metric::SPIN_CPU_NS_PER_REQUEST).is_none());
         let slept = Vec::from_iter(slept.map(|row| row.protocol.as_str())).join(", ");
         if !slept.is_empty() {
             notes.push(format!(
@@ -86,7 +87,8 @@ pub fn response_notes(rows: &[&Row]) -> Vec<String> {
 /// than the protocol.
 fn overload_note(row: &Row) -> Option<String> {
     let phase = row.plan.phases.get(row.plan.measured_phase()?).filter(|phase| phase.ramp.is_none())?;
-    let success = row.metric("success_ratio").filter(|success| success.value < row.plan.target.success)?;
+    let success =
+        row.metric(metric::SUCCESS_RATIO).filter(|success| success.value < row.plan.target.success)?;
     Some(format!(
         "{} can't sustain {}: {} of the requests succeeded, and its times include failed requests",
         row.protocol,
@@ -122,9 +124,9 @@ pub(super) fn format_value(number: Option<Number>) -> String {
 }
 
 /// Returns a metric of one of a row's faults, or `None` if the fault was not measured.
-pub(super) fn fault_number(row: &Row, fault: &FaultResult, name: &str) -> Option<Number> {
-    let in_row = row.number(&Key::of(name).at(Part::Episode(fault.fault.clone())).name());
-    in_row.or_else(|| fault.number(name)).filter(|_| fault.not_measured.is_none())
+pub(super) fn fault_number(row: &Row, fault: &FaultResult, key: &Key) -> Option<Number> {
+    let in_row = row.number(&key.at(Part::Episode(fault.fault.clone())));
+    in_row.or_else(|| fault.number(key)).filter(|_| fault.not_measured.is_none())
 }
 
 /// Appends the number of cycles that had a value to the text of a median, unless all cycles had one.
@@ -146,11 +148,16 @@ mod tests {
     #[test]
     fn open_end_of_a_range_is_explained() {
         let explains = |upper| {
-            let metric =
-                Metric { lower: Some(3e8), upper, ..Metric::measured("unavailability_ns", 4e8, None, 3) };
+            let metric = Metric {
+                lower: Some(3e8),
+                upper,
+                ..Metric::measured(metric::UNAVAILABILITY_NS, 4e8, None, 3)
+            };
             let fault =
                 FaultResult { metrics: vec![metric], ..FaultResult::empty("cut_leader".into(), true) };
-            legend(&fault.number("unavailability_ns")).iter().any(|line| line.starts_with("∞ the upper end"))
+            legend(&fault.number(metric::UNAVAILABILITY_NS))
+                .iter()
+                .any(|line| line.starts_with("∞ the upper end"))
         };
         assert!(explains(None) && !explains(Some(5e8)));
     }

@@ -1,5 +1,6 @@
 //! The table of a stress scenario's phases, with the breaking point and the recovery time.
 
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{Interval, PhaseResult};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::PhaseKind;
@@ -30,9 +31,9 @@ pub fn phases_table(rows: &[&Row]) -> String {
 }
 
 fn cells(row: &Row, phase: &PhaseResult) -> Vec<String> {
-    let metric = |name: &str| phase.metrics.iter().find(|metric| metric.name == name);
-    let count = |name: &str| metric(name).map_or_else(|| NOTHING.into(), |one| quantity::count(one.value));
-    let time = |name: &str| format_value(phase.headline(name).map(|metric| row.number_of(metric)));
+    let metric = |key: &Key| phase.metrics.iter().find(|metric| metric.key == key);
+    let count = |key: &Key| metric(key).map_or_else(|| NOTHING.into(), |one| quantity::count(one.value));
+    let time = |key: &Key| format_value(phase.headline(key).map(|metric| row.number_of(metric)));
     let offered = phase.intervals.iter().map(|interval| interval.offered_per_s);
     let (low, high) =
         offered.fold((f64::INFINITY, 0.0), |(low, high): (f64, f64), rate| (low.min(rate), high.max(rate)));
@@ -46,16 +47,16 @@ fn cells(row: &Row, phase: &PhaseResult) -> Vec<String> {
         phase.phase.name().into(),
         format!("{:.1}", phase.duration_s),
         offered,
-        count("throughput_per_s"),
-        time("response_ns_p50"),
-        time("response_ns_p99"),
-        metric("success_ratio").map_or_else(|| NOTHING.into(), |one| quantity::share(one.value)),
+        count(metric::THROUGHPUT_PER_S),
+        time(metric::RESPONSE_NS_P50),
+        time(metric::RESPONSE_NS_P99),
+        metric(metric::SUCCESS_RATIO).map_or_else(|| NOTHING.into(), |one| quantity::share(one.value)),
     ]
 }
 
 fn describe_stress_result(row: &Row) -> String {
     let target = &row.plan.target;
-    let broke = match row.metric("breaking_point_per_s") {
+    let broke = match row.metric(metric::BREAKING_POINT_PER_S) {
         Some(point) => format!(
             "breaks at {}/s (sustained {}/s)",
             quantity::count(point.value),
@@ -72,7 +73,7 @@ fn describe_stress_result(row: &Row) -> String {
         }
     };
     let recovers = row.phases.iter().any(|phase| phase.phase == PhaseKind::Recovery);
-    let back = match row.metric("recovery_ns") {
+    let back = match row.metric(metric::RECOVERY_NS) {
         Some(time) => format!(
             "; p99 back within 10 % of steady {} to {} after the overload",
             quantity::in_unit(time.value, "ns"),
@@ -104,9 +105,9 @@ mod tests {
                 result.phases.push(PhaseResult { phase: kind, ..steady.clone() });
             }
         }
-        let like = results[0].metric("throughput_per_s").unwrap().clone();
+        let like = results[0].metric(metric::THROUGHPUT_PER_S).unwrap().clone();
         let metric = |name: &str, value, lower, upper| Metric {
-            name: name.into(),
+            key: Key::parse(name),
             value,
             lower: Some(lower),
             upper: Some(upper),

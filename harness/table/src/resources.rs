@@ -1,8 +1,9 @@
 //! The tables of resource usage, per second and per commit, with the bottlenecks.
 
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{Bottleneck, MemoryLevel};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::summary::{MEMORY_COMMANDS, OWN_MEMORY};
+use consensus_bench_data::summary::MEMORY_COMMANDS;
 
 use super::numbers::{format_with_bounds, render_wide_table};
 use super::{omission_reason, quantity};
@@ -70,32 +71,32 @@ fn render_table(heads: &[&str], rows: &[&Row], cells: fn(&Row) -> Vec<String>) -
 
 fn per_second_cells(row: &Row) -> Vec<String> {
     vec![
-        format_without_unit(row, "cpu_process_cores"),
-        format_without_unit(row, "cluster_thread_cores"),
-        format_without_unit(row, "generator_thread_cores"),
-        format_without_unit(row, "rss_bytes_max"),
-        format_without_unit(row, OWN_MEMORY),
-        format_without_unit(row, "memory_growth_bytes_per_s"),
-        format_without_unit(row, "transport_bytes_per_s"),
-        format_without_unit(row, "log_bytes_per_s"),
-        format_without_unit(row, "syncs_per_s"),
+        format_without_unit(row, metric::CPU_PROCESS_CORES),
+        format_without_unit(row, metric::CLUSTER_THREAD_CORES),
+        format_without_unit(row, metric::GENERATOR_THREAD_CORES),
+        format_without_unit(row, metric::RSS_BYTES_MAX),
+        format_without_unit(row, metric::OWN_HEAP_BYTES),
+        format_without_unit(row, metric::MEMORY_GROWTH_BYTES_PER_S),
+        format_without_unit(row, metric::TRANSPORT_BYTES_PER_S),
+        format_without_unit(row, metric::LOG_BYTES_PER_S),
+        format_without_unit(row, metric::SYNCS_PER_S),
     ]
 }
 
 fn per_commit_cells(row: &Row) -> Vec<String> {
     vec![
-        format_with_bounds(row.number("cpu_ns_per_commit")),
-        format_without_unit(row, "allocations_per_commit"),
-        format_without_unit(row, "allocated_bytes_per_commit"),
-        format_without_unit(row, "bytes_per_commit"),
-        format_without_unit(row, "syncs_per_commit"),
-        format_without_unit(row, "log_bytes_per_commit"),
+        format_with_bounds(row.number(metric::CPU_NS_PER_COMMIT)),
+        format_without_unit(row, metric::ALLOCATIONS_PER_COMMIT),
+        format_without_unit(row, metric::ALLOCATED_BYTES_PER_COMMIT),
+        format_without_unit(row, metric::BYTES_PER_COMMIT),
+        format_without_unit(row, metric::SYNCS_PER_COMMIT),
+        format_without_unit(row, metric::LOG_BYTES_PER_COMMIT),
     ]
 }
 
 /// Formats a number without its unit, which is in the heading.
-fn format_without_unit(row: &Row, name: &str) -> String {
-    let mut number = row.number(name);
+fn format_without_unit(row: &Row, key: &Key) -> String {
+    let mut number = row.number(key);
     number.iter_mut().for_each(|number| number.metric.unit.clear());
     format_with_bounds(number)
 }
@@ -139,7 +140,7 @@ mod tests {
 
     fn with_metrics(mut row: Row, metrics: &[Number]) -> Row {
         row.metrics.extend(metrics.iter().map(|&(name, value, bounds)| Metric {
-            name: name.into(),
+            key: Key::parse(name),
             value,
             lower: bounds.map(|bounds| bounds.0),
             upper: bounds.map(|bounds| bounds.1),

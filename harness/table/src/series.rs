@@ -1,8 +1,8 @@
 //! The sheets of the built-in series, and their tables in the terminal.
 
-use consensus_bench_data::metric::Part;
+use consensus_bench_data::metric::{self, Key, Part};
 use consensus_bench_data::plan::{Topic, groups_in};
-use consensus_bench_data::results::{FaultResult, OF_GROUPS};
+use consensus_bench_data::results::FaultResult;
 use consensus_bench_data::row::Row;
 
 use super::Table;
@@ -32,7 +32,9 @@ const MEMBERS: Sheet = Sheet {
         "leader's\nCPU time",
         "safety",
     ],
-    lines: |result| fault_lines(result, (&[Topic::Members, Topic::Joining], "changed_ns"), membership_cells),
+    lines: |result| {
+        fault_lines(result, (&[Topic::Members, Topic::Joining], metric::CHANGED_NS), membership_cells)
+    },
 };
 
 const JOINING: Sheet = Sheet {
@@ -101,17 +103,27 @@ pub(crate) fn extra_sheet_tables(rows: &[&Row]) -> String {
 }
 
 fn membership_cells(row: &Row, fault: &FaultResult) -> Vec<Option<String>> {
-    let metric = |name: &str| fault.metrics.iter().find(|metric| metric.name == name);
-    let number = |name: &str| fault_number(row, fault, name);
-    let shown = |name: &str| number(name).map(|number| number.value_text());
-    let times = ["changed_ns_floor", "unavailability_ns", "response_ns_p99_before", "response_ns_p99_during"];
-    let costs = ["messages_per_change", "messages_per_change_floor", "snapshot_bytes_sent", "leader_cpu_ns"];
+    let metric = |key: &Key| fault.metric(key);
+    let number = |key: &Key| fault_number(row, fault, key);
+    let shown = |key: &Key| number(key).map(|number| number.value_text());
+    let times = [
+        metric::CHANGED_NS_FLOOR,
+        metric::UNAVAILABILITY_NS,
+        metric::RESPONSE_NS_P99_BEFORE,
+        metric::RESPONSE_NS_P99_DURING,
+    ];
+    let costs = [
+        metric::MESSAGES_PER_CHANGE,
+        metric::MESSAGES_PER_CHANGE_FLOOR,
+        metric::SNAPSHOT_BYTES_SENT,
+        metric::LEADER_CPU_NS,
+    ];
     let failed =
-        metric("failed_requests").map(|_| fault.cycles.iter().map(|cycle| cycle.failed).sum::<u64>());
+        metric(metric::FAILED_REQUESTS).map(|_| fault.cycles.iter().map(|cycle| cycle.failed).sum::<u64>());
     let others =
         times.map(shown).into_iter().chain([failed.map(|all| all.to_string())]).chain(costs.map(shown));
     let safety = describe_violation(fault).unwrap_or_else(|| "ok".into());
-    [number("changed_ns").map(|number| number.text_with("\n"))]
+    [number(metric::CHANGED_NS).map(|number| number.text_with("\n"))]
         .into_iter()
         .chain(others)
         .chain([Some(safety)])
@@ -120,17 +132,18 @@ fn membership_cells(row: &Row, fault: &FaultResult) -> Vec<Option<String>> {
 
 fn group_lines(row: &Row) -> Vec<Line> {
     let line = |count: u64| {
-        let metric = |name: &str| row.metric(&Part::Groups(count).name_of(name));
-        let of_all = |name: &str| metric(name).map(|each| each.value * count as f64);
-        let cores = of_all("idle_cpu_ns_per_group_and_s").map(|ns| format!("needs {:.1} cores", ns / 1e9));
-        let memory = |verb: &str, name: &str| Some(format!("{verb} {}", in_unit(of_all(name)?, "bytes")));
+        let metric = |key: &Key| row.metric(&key.at(Part::Groups(count)));
+        let of_all = |key: &Key| metric(key).map(|each| each.value * count as f64);
+        let cores =
+            of_all(metric::IDLE_CPU_NS_PER_GROUP_AND_S).map(|ns| format!("needs {:.1} cores", ns / 1e9));
+        let memory = |verb: &str, key: &Key| Some(format!("{verb} {}", in_unit(of_all(key)?, "bytes")));
         let too_large = cores
-            .or_else(|| memory("needs", "resident_bytes_per_group"))
-            .or_else(|| memory("reserves", "heap_bytes_per_group"))
-            .filter(|_| metric("busy_response_ns_p50").is_none());
-        let cells: Vec<_> = OF_GROUPS
+            .or_else(|| memory("needs", metric::RESIDENT_BYTES_PER_GROUP))
+            .or_else(|| memory("reserves", metric::HEAP_BYTES_PER_GROUP))
+            .filter(|_| metric(metric::BUSY_RESPONSE_NS_P50).is_none());
+        let cells: Vec<_> = metric::GROUPS
             .iter()
-            .map(|known| Some(row.number_of(metric(known.name)?).to_string()))
+            .map(|key| Some(row.number_of(metric(key)?).to_string()))
             .chain([too_large])
             .collect();
         cells.iter().any(Option::is_some).then(|| (count.to_string(), cells))

@@ -1,5 +1,6 @@
 //! Sheets: the tables of the built-in series as plain text, shared by the terminal, the report and the comparison.
 
+use consensus_bench_data::metric::Key;
 use consensus_bench_data::plan::{TIMELINE, Topic};
 use consensus_bench_data::results::FaultResult;
 use consensus_bench_data::row::Row;
@@ -51,14 +52,14 @@ pub fn filled(sheet: &Sheet, rows: &[&Row]) -> (Vec<&'static str>, Vec<FilledLin
 /// Returns a line for each measured episode that has one of these topics or has the given metric.
 pub(super) fn fault_lines(
     row: &Row,
-    (topics, metric): (&[Topic], &str),
+    (topics, metric): (&[Topic], &Key),
     cells: fn(&Row, &FaultResult) -> Vec<Option<String>>,
 ) -> Vec<Line> {
     let episodes = row.plan.episodes();
     let belongs = |fault: &FaultResult| {
         let episode = episodes.iter().find(|episode| episode.name == fault.fault && episode.name != TIMELINE);
         episode.is_some_and(|episode| topics.contains(&Topic::of_events(&episode.events)))
-            || fault.metrics.iter().any(|one| one.name == metric)
+            || fault.metric(metric).is_some()
     };
     let measured = row.faults.iter().filter(|fault| fault.not_measured.is_none() && belongs(fault));
     measured.map(|fault| (fault.fault.clone(), cells(row, fault))).collect()

@@ -1,9 +1,10 @@
 //! The tables of throughput: the maximum and the sustainable rate, and then latency by rate.
 
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{CurvePoint, KneeLimit, Metric, ThroughputSummary};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::summary::{HIGHEST_RATE, YOUNG_RATE, cpu_at};
+use consensus_bench_data::summary::cpu_at;
 
 use super::quantity::{self, NOTHING};
 use super::{Table, shown_rows};
@@ -55,8 +56,8 @@ pub fn throughput_table(rows: &[&Row]) -> String {
 
 fn summary_row(row: &Row, found: &ThroughputSummary) -> Vec<String> {
     let knee = &found.knee;
-    let rate = |name: &str, value: Option<f64>| {
-        let metric = row.metric(name).cloned().or(value.map(|value| Metric::measured(name, value, None, 1)));
+    let rate = |key: &Key, value: Option<f64>| {
+        let metric = row.metric(key).cloned().or(value.map(|value| Metric::measured(key, value, None, 1)));
         metric.map_or_else(|| NOTHING.into(), |metric| row.number_of(&metric).to_string())
     };
     let broke = |rate| format!("{}: not sustained", quantity::count(rate));
@@ -67,9 +68,9 @@ fn summary_row(row: &Row, found: &ThroughputSummary) -> Vec<String> {
     vec![
         row.row_name(),
         quantity::count(found.average_per_s),
-        rate("maximum_per_s", Some(found.maximum_per_s)),
-        rate("optimal_per_s", found.optimal_per_s),
-        rate("sustainable_per_s", knee.sustainable_per_s),
+        rate(metric::MAXIMUM_PER_S, Some(found.maximum_per_s)),
+        rate(metric::OPTIMAL_PER_S, found.optimal_per_s),
+        rate(metric::SUSTAINABLE_PER_S, knee.sustainable_per_s),
         why_not,
     ]
 }
@@ -98,8 +99,8 @@ fn curve_row(name: &str, point: &CurvePoint, cpu_ns: Option<f64>) -> Vec<String>
 /// lower.
 pub fn young_rate_note<'a>(rows: impl Iterator<Item = &'a Row>) -> Option<String> {
     let young = Vec::from_iter(rows.filter_map(|row| {
-        let [aged, young] =
-            [HIGHEST_RATE, YOUNG_RATE].map(|name| Some(quantity::in_unit(row.metric(name)?.value, "1/s")));
+        let [aged, young] = [metric::SUSTAINABLE_PER_S, metric::YOUNG_SUSTAINABLE_PER_S]
+            .map(|key| Some(quantity::in_unit(row.metric(key)?.value, "1/s")));
         (aged? != *young.as_ref()?).then_some(format!("{} {}", row.protocol, young?))
     }));
     (!young.is_empty()).then(|| {

@@ -1,5 +1,6 @@
 //! The table of fault tolerance in virtual time, with a row per fault and protocol over all seeds.
 
+use consensus_bench_data::metric::{self, Key, Variant};
 use consensus_bench_data::results::FaultResult;
 use consensus_bench_data::row::Row;
 
@@ -68,25 +69,25 @@ fn cluster_size_note(row: &Row) -> Option<String> {
 
 fn cells(row: &Row, fault: &FaultResult) -> Vec<String> {
     let measured = fault.not_measured.is_none();
-    let metric = |name: &str| fault.metrics.iter().find(|metric| measured && metric.name == name);
-    let time = |name: &str| match fault_number(row, fault, name) {
+    let metric = |key: &Key| fault.metric(key).filter(|_| measured);
+    let time = |key: &Key| match fault_number(row, fault, key) {
         Some(number) => with_cycle_count(number.value_text(), &number, fault).replace(" (", "\n("),
         None => NOTHING.into(),
     };
     // These are whole numbers, so they are shown without decimals.
-    let sum = |name: &str| metric(name).map_or_else(|| NOTHING.into(), |one| one.value.to_string());
+    let sum = |key: &Key| metric(key).map_or_else(|| NOTHING.into(), |one| one.value.to_string());
     let name = if fault.tolerated { fault.fault.clone() } else { format!("{} !", fault.fault) };
     vec![
         name,
         row.protocol.clone(),
-        time("unavailability_ns_min"),
-        time("unavailability_ns"),
-        time("unavailability_ns_max"),
-        time("availability_ratio"),
-        time("first_commit_ns"),
-        time("caught_up_ns"),
-        time("response_ns_p99_during"),
-        sum("failed_requests"),
+        time(&metric::UNAVAILABILITY_NS.with(Variant::Lowest)),
+        time(metric::UNAVAILABILITY_NS),
+        time(&metric::UNAVAILABILITY_NS.with(Variant::Highest)),
+        time(metric::AVAILABILITY_RATIO),
+        time(metric::FIRST_COMMIT_NS),
+        time(metric::CAUGHT_UP_NS),
+        time(metric::RESPONSE_NS_P99_DURING),
+        sum(metric::FAILED_REQUESTS),
     ]
 }
 
@@ -120,7 +121,8 @@ mod tests {
         };
         let cycles: Vec<FaultCycle> = outages_ms.iter().enumerate().map(cycle).collect();
         let share = outages_ms.get(1).map(|&outage| 1.0 - outage.min(900) as f64 / 900.0);
-        let available = share.map(|share| Metric { n: 3, ..Metric::exact("availability_ratio", share) });
+        let available =
+            share.map(|share| Metric { n: 3, ..Metric::exact(metric::AVAILABILITY_RATIO, share) });
         FaultResult {
             fault: name.into(),
             tolerated,

@@ -1,6 +1,7 @@
 //! The table of loads in virtual time with non-zero costs of work. It has a row per protocol, topology, cluster size
 //! and load.
 
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::ExactCell;
 use consensus_bench_data::row::Row;
 
@@ -40,8 +41,8 @@ pub fn virtual_load_table(rows: &[&Row]) -> String {
 }
 
 fn row(protocol: &str, cell: &ExactCell) -> Vec<String> {
-    let shown = |name: &str, unit: &str| {
-        cell.metric(name).map_or_else(|| NOTHING.into(), |metric| quantity::in_unit(metric.value, unit))
+    let shown = |key: &Key, unit: &str| {
+        cell.metric(key).map_or_else(|| NOTHING.into(), |metric| quantity::in_unit(metric.value, unit))
     };
     let load = match cell.offered_per_s {
         Some(rate) => format!("{} offered", quantity::in_unit(rate, "1/s")),
@@ -53,13 +54,16 @@ fn row(protocol: &str, cell: &ExactCell) -> Vec<String> {
         cell.topology.clone(),
         cell.replicas.to_string(),
         load,
-        shown("throughput_per_s", "1"),
-        shown("client_latency_ns_p50", "ns"),
-        shown("client_latency_ns_p99", "ns"),
-        shown("commands_per_proposal", "1"),
-        shown("messages_per_commit", "1"),
-        ["in", "out"]
-            .map(|way| format!("{} {way}", shown(&format!("busiest_card_{way}_bytes_per_commit"), "bytes")))
-            .join(", "),
+        shown(metric::THROUGHPUT_PER_S, "1"),
+        shown(metric::CLIENT_LATENCY_NS_P50, "ns"),
+        shown(metric::CLIENT_LATENCY_NS_P99, "ns"),
+        shown(metric::COMMANDS_PER_PROPOSAL, "1"),
+        shown(metric::MESSAGES_PER_COMMIT, "1"),
+        [
+            (metric::BUSIEST_CARD_IN_BYTES_PER_COMMIT, "in"),
+            (metric::BUSIEST_CARD_OUT_BYTES_PER_COMMIT, "out"),
+        ]
+        .map(|(key, way)| format!("{} {way}", shown(key, "bytes")))
+        .join(", "),
     ]
 }

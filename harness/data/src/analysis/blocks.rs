@@ -1,5 +1,6 @@
 //! Pairs the blocks of two rows that were measured under the same load, for a paired comparison.
 
+use crate::metric::{self, Key};
 use crate::results::Interval;
 use crate::row::Row;
 
@@ -10,8 +11,8 @@ const MAX_DROPPED_SHARE: f64 = 0.1;
 /// Returns the metric's values in the blocks of the measured phase, pairing the blocks of both rows by offset. Returns
 /// `None` if blocks don't have the metric, or if the rows did not run under the same load, for example because an
 /// adaptive ramp diverged or the blocks differ.
-pub(super) fn pairs(first: &Row, second: &Row, metric: &str) -> Option<Vec<(f64, f64)>> {
-    let value = block_metric(metric)?;
+pub(super) fn pairs(first: &Row, second: &Row, key: &Key) -> Option<Vec<(f64, f64)>> {
+    let value = block_metric(key)?;
     let (first, second) = (measured_blocks(first)?, measured_blocks(second)?);
     let same_load = |(a, b): (&Interval, &Interval)| {
         (a.offered_per_s - b.offered_per_s).abs() <= 1e-9 * a.offered_per_s.abs()
@@ -31,17 +32,22 @@ fn measured_blocks(row: &Row) -> Option<&[Interval]> {
     Some(&phase.intervals)
 }
 
+/// A function that calculates a metric from one block.
+type BlockFn = fn(&Interval) -> Option<f64>;
+
 /// Returns the function that computes a metric from a block, or `None` if blocks don't have the metric.
-fn block_metric(metric: &str) -> Option<fn(&Interval) -> Option<f64>> {
-    Some(match metric {
-        "throughput_per_s" => |block| Some(block.succeeded as f64 / block.duration_s),
-        "response_ns_p50" => |block| Some(block.p50_ns as f64),
-        "response_ns_p99" => |block| Some(block.p99_ns as f64),
-        "success_ratio" => |block| Some(block.succeeded as f64 / (block.succeeded + block.failed) as f64),
-        "cpu_ns_per_commit" => |block| Some(block.cpu_ns? as f64 / block.succeeded as f64),
-        "messages_per_commit" => |block| Some(block.messages as f64 / block.succeeded as f64),
-        "bytes_per_commit" => |block| Some(block.bytes as f64 / block.succeeded as f64),
-        "syncs_per_commit" => |block| Some(block.syncs as f64 / block.succeeded as f64),
-        _ => return None,
-    })
+fn block_metric(key: &Key) -> Option<BlockFn> {
+    let all: [(&Key, BlockFn); 8] = [
+        (metric::THROUGHPUT_PER_S, |block| Some(block.succeeded as f64 / block.duration_s)),
+        (metric::RESPONSE_NS_P50, |block| Some(block.p50_ns as f64)),
+        (metric::RESPONSE_NS_P99, |block| Some(block.p99_ns as f64)),
+        (metric::SUCCESS_RATIO, |block| {
+            Some(block.succeeded as f64 / (block.succeeded + block.failed) as f64)
+        }),
+        (metric::CPU_NS_PER_COMMIT, |block| Some(block.cpu_ns? as f64 / block.succeeded as f64)),
+        (metric::MESSAGES_PER_COMMIT, |block| Some(block.messages as f64 / block.succeeded as f64)),
+        (metric::BYTES_PER_COMMIT, |block| Some(block.bytes as f64 / block.succeeded as f64)),
+        (metric::SYNCS_PER_COMMIT, |block| Some(block.syncs as f64 / block.succeeded as f64)),
+    ];
+    all.into_iter().find(|(known, _)| *known == key).map(|(_, value)| value)
 }

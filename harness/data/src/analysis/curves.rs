@@ -2,6 +2,7 @@
 //! cross.
 
 use super::Group;
+use crate::metric::{self, Key};
 use crate::results::{Crossing, CurveComparison, CurveOutcome, CurvePoint};
 use crate::row::Row;
 
@@ -13,8 +14,8 @@ const TIE_TOLERANCE: f64 = 0.05;
 type LatencyFn = fn(&CurvePoint) -> u64;
 
 /// The latencies that are compared.
-const LATENCIES: [(&str, LatencyFn); 2] =
-    [("response_ns_p50", |point| point.p50_ns), ("response_ns_p99", |point| point.p99_ns)];
+const LATENCIES: [(&Key, LatencyFn); 2] =
+    [(metric::RESPONSE_NS_P50, |point| point.p50_ns), (metric::RESPONSE_NS_P99, |point| point.p99_ns)];
 
 /// Compares every pair of the group's rows that have curves, for each latency.
 pub(super) fn comparisons(group: &Group) -> Vec<CurveComparison> {
@@ -27,7 +28,7 @@ pub(super) fn comparisons(group: &Group) -> Vec<CurveComparison> {
     let mut comparisons = Vec::new();
     for (index, (a, curve_a)) in rows.iter().enumerate() {
         for (b, curve_b) in &rows[index + 1..] {
-            for (metric, latency) in LATENCIES {
+            for (key, latency) in LATENCIES {
                 let (name_a, name_b) = (a.row_name(), b.row_name());
                 let (curve_a, curve_b) =
                     (Curve::from_probes(curve_a, latency), Curve::from_probes(curve_b, latency));
@@ -37,7 +38,7 @@ pub(super) fn comparisons(group: &Group) -> Vec<CurveComparison> {
                     network: group.network(),
                     storage: group.storage(),
                     promise: group.first.promise.clone(),
-                    metric: metric.into(),
+                    metric: key.to_string(),
                     a: name_a,
                     b: name_b,
                     from_per_s,

@@ -1,6 +1,7 @@
 //! Analyses that combine several measurements: throughput by cluster size and clients, and comparisons between
 //! protocols.
 
+use crate::metric::{self, Key};
 use crate::plan::Plan;
 use crate::results::{Analysis, Cost, Costs, NotRanked, Ranking};
 use crate::row::Row;
@@ -18,12 +19,12 @@ use effort::ExtraWork;
 pub use scalability::{Rounds, scalability};
 
 /// The names of the metrics for costs per commit.
-const COST_METRICS: [&str; 5] = [
-    "cpu_ns_per_commit",
-    "messages_per_commit",
-    "bytes_per_commit",
-    "syncs_per_commit",
-    "allocations_per_commit",
+const COST_METRICS: [&Key; 5] = [
+    metric::CPU_NS_PER_COMMIT,
+    metric::MESSAGES_PER_COMMIT,
+    metric::BYTES_PER_COMMIT,
+    metric::SYNCS_PER_COMMIT,
+    metric::ALLOCATIONS_PER_COMMIT,
 ];
 
 /// Compares the protocols of a run, scenario by scenario. Scenarios with only one row are skipped.
@@ -126,19 +127,19 @@ fn report_unequal_work(groups: &mut [Group]) {
 }
 
 fn costs(group: &Group) -> Vec<Costs> {
-    let cheapest = |name: &str| {
-        let values = group.rows.iter().filter_map(|row| row.metric(name)).map(|metric| metric.value);
+    let cheapest = |key: &Key| {
+        let values = group.rows.iter().filter_map(|row| row.metric(key)).map(|metric| metric.value);
         values.min_by(f64::total_cmp)
     };
-    let cost = |row: &Row, name: &str| {
-        let metric = row.metric(name)?;
+    let cost = |row: &Row, key: &Key| {
+        let metric = row.metric(key)?;
         Some(Cost {
-            metric: name.into(),
+            metric: key.to_string(),
             unit: metric.unit.clone(),
             value: metric.value,
             lower: metric.lower,
             upper: metric.upper,
-            ratio_to_cheapest: cheapest(name)
+            ratio_to_cheapest: cheapest(key)
                 .and_then(|least| consensus_bench_stats::ratio(least, metric.value)),
         })
     };
@@ -147,7 +148,7 @@ fn costs(group: &Group) -> Vec<Costs> {
         network: group.network(),
         storage: group.storage(),
         protocol: row.row_name(),
-        costs: COST_METRICS.iter().filter_map(|name| cost(row, name)).collect(),
+        costs: COST_METRICS.iter().filter_map(|key| cost(row, key)).collect(),
     };
     group.rows.iter().map(of_row).filter(|row| !row.costs.is_empty()).collect()
 }

@@ -5,28 +5,23 @@ use std::collections::BTreeSet;
 use consensus_bench_stats as stats;
 
 use super::{Group, blocks};
-use crate::metric::{Key, Kind, Part};
-use crate::results::{
-    Basis, Better, Class, Metric, NotRanked, NumberKind, Place, Ranking, Ratio, THROUGH_PIPE,
-};
+use crate::metric::{self, Key, Kind, Part};
+use crate::results::{Basis, Better, Class, Metric, NotRanked, NumberKind, Place, Ranking, Ratio};
 use crate::row::Row;
 
 /// The ranked metrics, in order.
-const RANKED_METRICS: [&str; 10] = [
-    "throughput_per_s",
-    SUSTAINABLE_RATE,
-    "response_ns_p50",
-    "response_ns_p99",
-    "success_ratio",
-    "cpu_ns_per_commit",
-    "messages_per_commit",
-    "bytes_per_commit",
-    "syncs_per_commit",
-    "allocations_per_commit",
+const RANKED_METRICS: [&Key; 10] = [
+    metric::THROUGHPUT_PER_S,
+    metric::SUSTAINABLE_PER_S,
+    metric::RESPONSE_NS_P50,
+    metric::RESPONSE_NS_P99,
+    metric::SUCCESS_RATIO,
+    metric::CPU_NS_PER_COMMIT,
+    metric::MESSAGES_PER_COMMIT,
+    metric::BYTES_PER_COMMIT,
+    metric::SYNCS_PER_COMMIT,
+    metric::ALLOCATIONS_PER_COMMIT,
 ];
-
-/// The metric of the highest rate that met the latency target. Its bounds are the brackets of the searches.
-const SUSTAINABLE_RATE: &str = "sustainable_per_s";
 
 const RESAMPLES: usize = 1_000;
 
@@ -36,22 +31,21 @@ const MIN_RANGE_OBSERVATIONS: u64 = 4;
 
 /// Returns the rankings of one scenario.
 pub(super) fn rankings(group: &Group) -> Vec<Ranking> {
-    ranked_names(group).iter().filter_map(|name| ranking(group, name)).collect()
+    ranked_keys(group).into_iter().filter_map(|key| ranking(group, key)).collect()
 }
 
 /// Returns the names of the ranked metrics that at least one row has.
-fn ranked_names(group: &Group) -> Vec<String> {
-    let has = |name: &&str| group.rows.iter().any(|row| entry(row, name).is_ok());
-    let mut names: Vec<String> =
-        RANKED_METRICS.iter().filter(|name| has(name)).map(|name| name.to_string()).collect();
+fn ranked_keys<'a>(group: &Group<'a>) -> Vec<&'a Key> {
+    let has = |key: &&Key| group.rows.iter().any(|row| entry(row, key).is_ok());
+    let mut keys = Vec::from_iter(RANKED_METRICS.into_iter().filter(has));
     for metric in group.rows.iter().flat_map(|row| &row.metrics) {
-        let key = Key::of(&metric.name);
-        let is_ranked = key.quantity.is_ranked_in_parts && key.is(key.quantity.name);
-        if is_ranked && !names.contains(&metric.name) {
-            names.push(metric.name.clone());
+        let key = &metric.key;
+        let is_ranked = key.quantity().is_ranked_in_parts && key.is_plain();
+        if is_ranked && !keys.contains(&key) {
+            keys.push(key);
         }
     }
-    names
+    keys
 }
 
 /// A row's value for a metric, with its uncertainty.
@@ -72,20 +66,24 @@ impl Entry<'_> {
 }
 
 /// Returns the row's value for a metric, or the reason why it has no value that can be ranked.
-fn entry<'a>(row: &'a Row, name: &str) -> Result<Entry<'a>, String> {
+fn entry<'a>(row: &'a Row, key: &Key) -> Result<Entry<'a>, String> {
     let missing = || {
-        let part = Key::of(name).part;
-        let fault = row.faults.iter().find(|fault| part == Part::Episode(fault.fault.clone()));
+        let part = key.part();
+        let fault = row.faults.iter().find(|fault| *part == Part::Episode(fault.fault.clone()));
         match fault.and_then(|fault| fault.not_measured.as_ref()) {
             Some(reason) => format!("not measured: {reason}"),
             None => "not measured".into(),
         }
     };
-    let knee = row.throughput.as_ref().map(|throughput| throughput.knee).filter(|_| name == SUSTAINABLE_RATE);
+    let knee = row
+        .throughput
+        .as_ref()
+        .map(|throughput| throughput.knee)
+        .filter(|_| key == metric::SUSTAINABLE_PER_S);
     if knee.is_some_and(|knee| knee.sustainable_per_s.is_none()) {
         return Err("no rate met the target".into());
     }
-    let number = row.number(name).ok_or_else(missing)?;
+    let number = row.number(key).ok_or_else(missing)?;
     if let Some(doubt) = number.doubt() {
         return Err(doubt);
     }
@@ -110,12 +108,12 @@ fn exclude_differing_timeouts(entries: &mut Vec<Entry>, not_ranked: &mut Vec<Not
     }
 }
 
-fn ranking(group: &Group, name: &str) -> Option<Ranking> {
+fn ranking(group: &Group, key: &Key) -> Option<Ranking> {
     let (mut entries, mut not_ranked) = (Vec::new(), Vec::new());
-    let is_piped = |row: &Row| row.metric(THROUGH_PIPE).is_some();
+    let is_piped = |row: &Row| row.metric(metric::THROUGH_PIPE).is_some();
     let are_all_piped = group.rows.iter().all(|row| is_piped(row));
     for row in &group.rows {
-        match entry(row, name) {
+        match entry(row, key) {
             Ok(_) if is_piped(row) && !are_all_piped => {
                 let reason = "its times include a pipe to its program, unlike the other rows".into();
                 not_ranked.push(NotRanked { protocol: row.row_name(), reason });
@@ -124,7 +122,7 @@ fn ranking(group: &Group, name: &str) -> Option<Ranking> {
             Err(reason) => not_ranked.push(NotRanked { protocol: row.row_name(), reason }),
         }
     }
-    if Key::of(name).quantity.kind == Kind::Outage {
+    if key.quantity().kind == Kind::Outage {
         exclude_differing_timeouts(&mut entries, &mut not_ranked);
     }
     not_ranked.extend(group.not_ranked.iter().cloned());
@@ -141,7 +139,7 @@ fn ranking(group: &Group, name: &str) -> Option<Ranking> {
         scenario: group.scenario().name.clone(),
         network: group.network(),
         storage: group.storage(),
-        metric: name.into(),
+        metric: key.to_string(),
         unit,
         better,
         basis,
@@ -209,7 +207,7 @@ fn compare(better: &Entry, other: &Entry, seed: u64) -> Comparison {
 
 fn compare_by_blocks(better: &Entry, other: &Entry, seed: u64) -> Option<Comparison> {
     // Blocks include the machine's stalls. A latency outside stalls has a different name, so it is never paired.
-    let pairs = blocks::pairs(better.row, other.row, &better.metric.name)?;
+    let pairs = blocks::pairs(better.row, other.row, &better.metric.key)?;
     let found = stats::paired_ratio(&pairs, RESAMPLES, seed)?;
     // The order comes from the totals. If the blocks show the opposite order, the rows count as tied.
     let opposite = match better.metric.better {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use consensus_bench_stats::{self as stats, Interval, LoadPoint};
 
-use crate::metric::{Key, Part};
+use crate::metric::{self, Key, Part};
 use crate::results::{Estimate, Metric, NotFitted, Scalability, ScalabilityCell, UslFit};
 
 const RESAMPLES: usize = 400;
@@ -63,24 +63,24 @@ fn metrics(found: &Scalability) -> Vec<Metric> {
     };
     let of_cells = found.cells.iter().map(|cell| {
         let size = Part::Loop { replicas: cell.replicas, clients: cell.clients };
-        metric(size, "throughput_per_s", measured(cell), cell.rounds_per_s.len())
+        metric(size, metric::THROUGHPUT_PER_S, measured(cell), cell.rounds_per_s.len())
     });
     let of_fits = found.fits.iter().flat_map(|fit| {
         let cells = found.cells.iter().filter(|cell| cell.replicas == fit.replicas);
         let rounds = cells.map(|cell| cell.rounds_per_s.len()).sum();
-        let peaks = [("peak_clients", fit.peak_clients), ("peak_per_s", fit.peak_per_s)];
+        let peaks = [(metric::PEAK_CLIENTS, fit.peak_clients), (metric::PEAK_PER_S, fit.peak_per_s)];
         let size = Part::Size(fit.replicas);
-        peaks.into_iter().filter_map(move |(name, peak)| Some(metric(size.clone(), name, peak?, rounds)))
+        peaks.into_iter().filter_map(move |(key, peak)| Some(metric(size.clone(), key, peak?, rounds)))
     });
     let best = found.cells.chunk_by(|a, b| a.replicas == b.replicas).filter_map(|cells| {
         let cell = found.best_of(cells[0].replicas)?;
-        Some(metric(Part::Size(cell.replicas), "best_per_s", measured(cell), cell.rounds_per_s.len()))
+        Some(metric(Part::Size(cell.replicas), metric::BEST_PER_S, measured(cell), cell.rounds_per_s.len()))
     });
     of_cells.chain(of_fits).chain(best).collect()
 }
 
-fn metric(part: Part, name: &str, Estimate { value, lower, upper }: Estimate, rounds: usize) -> Metric {
-    Metric { lower, upper, ..Key::new(name).at(part).measured(value, None, rounds as u64) }
+fn metric(part: Part, key: &Key, Estimate { value, lower, upper }: Estimate, rounds: usize) -> Metric {
+    Metric { lower, upper, ..Metric::measured(&key.at(part), value, None, rounds as u64) }
 }
 
 /// Returns total commits over total time. Cells always have at least one round, and only valid rates.
@@ -251,20 +251,20 @@ mod tests {
         let (found, metrics) = scalability(&cells, 1);
         assert_eq!((found.fits[0].peak_clients, found.fits[0].peak_per_s), (None, None));
         let [_, _, _, _, best] = &metrics[..] else { panic!("{metrics:?}") };
-        assert_eq!((best.name.as_str(), best.value.round()), ("replicas_3_best_per_s", 80.0));
+        assert_eq!((best.key.name(), best.value.round()), ("replicas_3_best_per_s", 80.0));
     }
 
     #[test]
     fn metrics_have_names_that_occur_once() {
         let (_, metrics) = scalability(&sample(), 1);
-        let names: BTreeSet<&str> = metrics.iter().map(|metric| metric.name.as_str()).collect();
+        let names: BTreeSet<&str> = metrics.iter().map(|metric| metric.key.name()).collect();
         assert_eq!((names.len(), metrics.len()), (14, 14));
         for expected in
             ["replicas_3_clients_64_throughput_per_s", "replicas_5_peak_clients", "replicas_3_peak_per_s"]
         {
             assert!(names.contains(expected), "{names:?}");
         }
-        let peak = metrics.iter().find(|metric| metric.name == "replicas_3_peak_per_s").unwrap();
+        let peak = metrics.iter().find(|metric| metric.key.name() == "replicas_3_peak_per_s").unwrap();
         assert_eq!(
             (peak.unit.as_str(), peak.better, peak.class, peak.n),
             ("1/s", Better::Higher, Class::Wall, 20)

@@ -2,6 +2,7 @@ use std::path::Path;
 
 use super::*;
 use crate::files;
+use crate::metric::Key;
 use crate::results::{
     Basis, Better, Class, CurveOutcome, CurvePoint, FaultResult, Interval, Knee, KneeLimit, Metric, Outcome,
     Place, Ranking, ThroughputSummary,
@@ -20,7 +21,7 @@ fn with_metric(mut row: Row, name: &str, value: f64, ends: Option<(f64, f64)>) -
     let better =
         if name.ends_with("per_s") || name == "success_ratio" { Better::Higher } else { Better::Lower };
     row.metrics.push(Metric {
-        name: name.into(),
+        key: Key::parse(name),
         value,
         lower: ends.map(|ends| ends.0),
         upper: ends.map(|ends| ends.1),

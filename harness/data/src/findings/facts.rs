@@ -8,7 +8,7 @@ use protocol_core::{Descriptor, Order, Role};
 use super::faults::outage_after_crash;
 use super::tunables::{Knob, knobs};
 use crate::inner::ToInner;
-use crate::metric::{Part, part_of};
+use crate::metric::{self, Key, Part, Variant, part_of};
 use crate::results::{
     Cell, CellLoad, ClusterConduct, Evidence, ExactCell, Metric, Outcome, ThroughputSummary, TimingUsed,
 };
@@ -222,12 +222,12 @@ impl Facts {
 
     fn with_cell(self, cell: &ExactCell, part: &Part, usual: Option<&BTreeMap<String, f64>>) -> Facts {
         let value = metric_lookup(&cell.metrics);
-        let (rate, p50) = (value("throughput_per_s"), value("client_latency_ns_p50"));
+        let (rate, p50) = (value(metric::THROUGHPUT_PER_S), value(metric::CLIENT_LATENCY_NS_P50));
         let in_flight = match cell.offered_per_s {
             Some(_) => requests_in_flight(rate, p50),
             None => Some(cell.clients as f64),
         };
-        let usual = usual.and_then(|usual| usual.get(&part.name_of("allocations_per_commit")));
+        let usual = usual.and_then(|usual| usual.get(metric::ALLOCATIONS_PER_COMMIT.at(part.clone()).name()));
         let of = Cell::of(cell);
         let known = match &cell.conduct {
             Some(conduct) => self.with_conduct(conduct),
@@ -242,9 +242,9 @@ impl Facts {
             is_open_loop: cell.offered_per_s.is_some(),
             measured_s: rate.map(|rate| cell.commits as f64 / rate),
             response_ns_p50: p50,
-            response_ns_p99: value("client_latency_ns_p99"),
-            consensus_ns: value("leader_latency_ns_p50"),
-            recovery_ns: value("recovery_ns"),
+            response_ns_p99: value(metric::CLIENT_LATENCY_NS_P99),
+            consensus_ns: value(metric::LEADER_LATENCY_NS_P50),
+            recovery_ns: value(metric::RECOVERY_NS),
             allocations_usual: usual.copied(),
             ..known.with_costs(&cell.metrics)
         }
@@ -253,8 +253,8 @@ impl Facts {
     fn with_phase(self, row: &Row, usual: Option<&BTreeMap<String, f64>>) -> Facts {
         let value = metric_lookup(&row.metrics);
         let measured = row.plan.measured_phase().and_then(|index| row.phases.get(index));
-        let latency = |name: &str| row.headline(name).map(|metric| metric.value);
-        let (rate, p50) = (value("throughput_per_s"), latency("response_ns_p50"));
+        let latency = |key: &Key| row.headline(key).map(|metric| metric.value);
+        let (rate, p50) = (value(metric::THROUGHPUT_PER_S), latency(metric::RESPONSE_NS_P50));
         let throughput = row.throughput.as_ref();
         let known = match &row.conduct {
             Some(conduct) => self.with_conduct(conduct),
@@ -267,27 +267,29 @@ impl Facts {
             is_open_loop: true,
             measured_s: measured.map(|phase| phase.duration_s),
             response_ns_p50: p50,
-            response_ns_p99: latency("response_ns_p99"),
-            consensus_ns: value("consensus_ns_mean"),
-            submission_ns: value("submission_ns_mean"),
-            fsync_ns: value("fsync_ns_mean").filter(|_| known.has_log),
-            cpu_machine_share: value("cpu_machine_share"),
-            cpu_process_cores: value("cpu_process_cores"),
-            cluster_thread_cores: value("cluster_thread_cores"),
+            response_ns_p99: latency(metric::RESPONSE_NS_P99),
+            consensus_ns: value(metric::CONSENSUS_NS_MEAN),
+            submission_ns: value(metric::SUBMISSION_NS_MEAN),
+            fsync_ns: value(metric::FSYNC_NS_MEAN).filter(|_| known.has_log),
+            cpu_machine_share: value(metric::CPU_MACHINE_SHARE),
+            cpu_process_cores: value(metric::CPU_PROCESS_CORES),
+            cluster_thread_cores: value(metric::CLUSTER_THREAD_CORES),
             memory_growth_lower_bytes_per_s: row
-                .metric("memory_growth_bytes_per_s")
+                .metric(metric::MEMORY_GROWTH_BYTES_PER_S)
                 .and_then(|metric| metric.lower),
             // Prefer the phase's own run delay, which is exact; samples cover only the periods that lie within the
             // phase. Waiting for a core is not a symptom if the machine's stalls are excluded from the numbers. Waiting
             // for the next period of a CPU quota is a separate symptom.
             run_delay_share: match row.left_out_share().or(row.throttled_share()) {
                 Some(_) if row.disturbed.is_empty() => None,
-                _ => value("run_delay_ratio").or_else(|| value("run_delay_share")),
+                _ => value(metric::RUN_DELAY_RATIO).or_else(|| value(metric::RUN_DELAY_SHARE)),
             },
-            achieved_over_offered: value("achieved_over_offered"),
+            achieved_over_offered: value(metric::ACHIEVED_OVER_OFFERED),
             maximum_per_s: throughput.map(|summary| summary.maximum_per_s),
             optimal_per_s: throughput.and_then(best_sustained_rate),
-            allocations_usual: usual.and_then(|usual| usual.get("allocations_per_commit")).copied(),
+            allocations_usual: usual
+                .and_then(|usual| usual.get(metric::ALLOCATIONS_PER_COMMIT.name()))
+                .copied(),
             ..known.with_costs(&row.metrics)
         }
     }
@@ -296,12 +298,12 @@ impl Facts {
     fn with_costs(self, metrics: &[Metric]) -> Facts {
         let value = metric_lookup(metrics);
         Facts {
-            commands_per_proposal: value("commands_per_proposal"),
-            messages_per_commit: value("messages_per_commit"),
-            messages_over_floor: value("messages_per_commit_over_floor"),
-            syncs_per_commit: value("syncs_per_commit"),
-            heartbeats_per_s: value("heartbeats_per_s"),
-            allocations_per_commit: value("allocations_per_commit"),
+            commands_per_proposal: value(metric::COMMANDS_PER_PROPOSAL),
+            messages_per_commit: value(metric::MESSAGES_PER_COMMIT),
+            messages_over_floor: value(&metric::MESSAGES_PER_COMMIT.with(Variant::OverFloor)),
+            syncs_per_commit: value(metric::SYNCS_PER_COMMIT),
+            heartbeats_per_s: value(metric::HEARTBEATS_PER_S),
+            allocations_per_commit: value(metric::ALLOCATIONS_PER_COMMIT),
             ..self
         }
     }
@@ -329,9 +331,9 @@ impl Facts {
 }
 
 /// Returns a function that looks up metrics by name. Values that are not finite count as absent.
-fn metric_lookup(metrics: &[Metric]) -> impl Fn(&str) -> Option<f64> {
-    move |name| {
-        let found = metrics.iter().find(|metric| metric.name == name)?;
+fn metric_lookup(metrics: &[Metric]) -> impl Fn(&Key) -> Option<f64> {
+    move |key| {
+        let found = metrics.iter().find(|metric| metric.key == key)?;
         Some(found.value).filter(|value| value.is_finite())
     }
 }

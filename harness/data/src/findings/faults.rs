@@ -1,5 +1,6 @@
 //! The effects of individual faults, whether each had its own cluster or they shared a timeline.
 
+use crate::metric::{self, Key};
 use crate::results::{FaultResult, FaultTimeline};
 use crate::row::{Row, Strike};
 use crate::scenario::plan::{Episode, EventKind};
@@ -25,8 +26,8 @@ pub(super) fn measured_episodes(row: &Row) -> impl Iterator<Item = (Episode, &Fa
 }
 
 /// Returns a metric of an episode. A value that is not finite counts as absent.
-pub(super) fn episode_metric(fault: &FaultResult, name: &str) -> Option<f64> {
-    let found = fault.metrics.iter().find(|metric| metric.name == name)?;
+pub(super) fn episode_metric(fault: &FaultResult, key: &Key) -> Option<f64> {
+    let found = fault.metric(key)?;
     Some(found.value).filter(|value| value.is_finite())
 }
 
@@ -39,8 +40,8 @@ pub(super) fn outage_after_crash(row: &Row) -> Option<f64> {
 pub(super) fn leader_faults(row: &Row, kind: EventKind) -> Vec<LeaderFault<'_>> {
     let mut all = Vec::new();
     for (episode, found) in measured_episodes(row) {
-        let Some(longest_ns) = episode_metric(found, "unavailability_ns") else { continue };
-        let is_replaced = episode_metric(found, "replaced_share").map(|share| share > 0.0);
+        let Some(longest_ns) = episode_metric(found, metric::UNAVAILABILITY_NS) else { continue };
+        let is_replaced = episode_metric(found, metric::REPLACED_SHARE).map(|share| share > 0.0);
         let fault =
             |duration_ns, outage_ns| LeaderFault { episode: found, duration_ns, outage_ns, is_replaced };
         let records = row.record.cycles_of(&episode.name);

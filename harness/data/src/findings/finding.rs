@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::facts::Facts;
+use crate::metric::Key;
 use crate::results::{Bottleneck, Cell, Change, Confidence, Effect, Evidence, Resource, Severity};
 
 /// A problem that a rule found in one set of facts.
@@ -108,17 +109,17 @@ impl Finding {
 }
 
 /// Returns an effect whose ratio was calculated from measurements, or `None` unless both ends are positive and finite.
-pub fn by_arithmetic(metric: &str, (lower, upper): (f64, f64), basis: &str) -> Option<Effect> {
+pub fn by_arithmetic(key: &Key, (lower, upper): (f64, f64), basis: &str) -> Option<Effect> {
     let (lower, upper) = (lower.min(upper), lower.max(upper));
     // The midpoint of two ratios is their geometric mean.
     let ratio = (lower * upper).sqrt();
     let is_one = [lower, upper, ratio].iter().all(|number| number.is_finite() && *number > 0.0);
-    is_one.then(|| Effect { metric: metric.into(), ratio, lower, upper, basis: basis.into() })
+    is_one.then(|| Effect { metric: key.to_string(), ratio, lower, upper, basis: basis.into() })
 }
 
 /// Returns the best possible effect of a change. Only a trial can show how much of it is achieved.
-pub fn best_case_effect(metric: &str, ratio: f64, condition: &str) -> Option<Effect> {
-    by_arithmetic(metric, (ratio, ratio), &format!("the best case, in which {condition}"))
+pub fn best_case_effect(key: &Key, ratio: f64, condition: &str) -> Option<Effect> {
+    by_arithmetic(key, (ratio, ratio), &format!("the best case, in which {condition}"))
 }
 
 /// Formats a time given in nanoseconds for display.

@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Bottleneck, ExactCell, Severity};
+use crate::inner::ToInner;
 use crate::output::printable;
 
 /// Advice on the results of a run, the most promising first.
@@ -237,7 +238,8 @@ impl Status {
 
 impl Cell {
     /// Returns the topology, size and load of a measured cell.
-    pub fn of(cell: &ExactCell) -> Cell {
+    pub fn of(cell: &impl ToInner<ExactCell>) -> Cell {
+        let cell = cell.to_inner();
         let load = cell.offered_per_s.map_or(CellLoad::Clients(cell.clients), CellLoad::RatePerS);
         Cell { topology: cell.topology.clone(), replicas: cell.replicas, load }
     }

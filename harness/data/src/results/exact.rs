@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::key::{Key, Part};
 use super::{ClusterConduct, Metric};
+use crate::metric;
 use crate::row::Row;
 
 /// The counts and latencies of every combination in virtual time. They are the same on every machine.
@@ -66,15 +67,14 @@ pub struct GrowthFit {
 }
 
 impl ExactCell {
-    /// Returns the metric with this name.
-    pub fn metric(&self, name: &str) -> Option<&Metric> {
-        self.metrics.iter().find(|metric| metric.name == name)
+    /// Returns the metric with this key.
+    pub fn metric(&self, key: &Key) -> Option<&Metric> {
+        self.metrics.iter().find(|metric| metric.key == key)
     }
 
-    /// Returns the prefix of the cell's metric names in the result's list, assuming a built-in topology.
-    /// [`Row::prefix_of`] works for all topologies.
-    pub fn prefix(&self) -> String {
-        self.part_at(&sanitize_name(&self.topology)).prefix()
+    /// Returns the cell's `Part`, assuming a built-in topology. [`part_of`] works for all topologies.
+    pub fn part(&self) -> Part {
+        self.part_at(&sanitize_name(&self.topology))
     }
 
     /// Returns the cell's `Part`, given the name of its topology in metrics.
@@ -86,17 +86,10 @@ impl ExactCell {
         Part::Cell { place: place.into(), replicas: self.replicas, load }
     }
 
-    /// Returns the cell's metrics under the names that they have in the result's list.
+    /// Returns the cell's metrics with the keys that they have in the result's list.
     pub fn listed<'a>(&'a self, places: &Places) -> impl Iterator<Item = Metric> + use<'a> {
         let part = self.part_at(places.of(&self.topology));
         self.metrics.iter().map(move |metric| part.listed(metric))
-    }
-}
-
-impl Row {
-    /// Returns the prefix of a cell's metric names in this result's list.
-    pub fn prefix_of(&self, cell: &ExactCell) -> String {
-        part_of(self, cell).prefix()
     }
 }
 
@@ -108,11 +101,11 @@ pub fn part_of(row: &Row, cell: &ExactCell) -> Part {
         // Metrics are listed in the order of their cells.
         let before = cells.iter().take_while(|one| place(one) != place(cell));
         let first = row.metrics.get(before.map(|one| one.metrics.len()).sum::<usize>())?;
-        let Part::Cell { place, .. } = Key::of(&first.name).part else { return None };
-        let part = cell.part_at(&place);
-        (part.listed(cell.metrics.first()?).name == first.name).then_some(part)
+        let Part::Cell { place, .. } = first.key.part() else { return None };
+        let part = cell.part_at(place);
+        (part.listed(cell.metrics.first()?).key == first.key).then_some(part)
     };
-    listed().unwrap_or_else(|| cell.part_at(&sanitize_name(&cell.topology)))
+    listed().unwrap_or_else(|| cell.part())
 }
 
 /// The names of topologies in metrics. They derive from each topology's name rather than its file, whose path may vary.
@@ -147,18 +140,22 @@ impl Places {
 impl GrowthFit {
     /// Returns the name of the fit's metric, assuming a built-in topology.
     pub fn name(&self) -> String {
-        self.name_at(&sanitize_name(&self.topology))
-    }
-
-    fn name_at(&self, place: &str) -> String {
-        let part = Part::Growth { place: place.into(), clients: self.clients };
-        Key::new("growth_exponent").about(&self.cost).at(part).name()
+        growth_key_at(self, &sanitize_name(&self.topology)).to_string()
     }
 
     /// Returns the name of the fit's metric in the result's list.
     pub fn listed_name(&self, places: &Places) -> String {
-        self.name_at(places.of(&self.topology))
+        growth_key(self, places).to_string()
     }
+}
+
+/// Returns the key of a fit's metric in the result's list.
+pub fn growth_key(fit: &GrowthFit, places: &Places) -> Key {
+    growth_key_at(fit, places.of(&fit.topology))
+}
+
+fn growth_key_at(fit: &GrowthFit, place: &str) -> Key {
+    metric::GROWTH_EXPONENT.about(&fit.cost).at(Part::Growth { place: place.into(), clients: fit.clients })
 }
 
 /// Replaces all but ASCII letters and digits with `_`, because a custom topology may be referred to by its path.
@@ -207,24 +204,22 @@ mod tests {
         let places = Places::of_topologies(names.map(|(file, name)| (file, name.into())));
         result.metrics = cells.iter().flat_map(|cell| cell.listed(&places)).collect();
         result.exact = Some(ExactResult { cells: cells.clone(), ..ExactResult::default() });
-        let prefixes: Vec<String> = cells.iter().map(|cell| result.prefix_of(cell)).collect();
+        let prefixes: Vec<String> = cells.iter().map(|cell| part_of(&result, cell).prefix()).collect();
         assert_eq!(
             prefixes,
             ["tokyo_replicas_3_clients_1", "osaka_replicas_3_clients_1", "lan_replicas_3_clients_16"]
         );
         for cell in &cells {
-            assert!(result.metric(&format!("{}_{}", result.prefix_of(cell), metrics[0].name)).is_some());
+            assert!(result.metric(&metrics[0].key.at(part_of(&result, cell))).is_some());
         }
         // Earlier versions stored metrics under the names of the topology files.
         result.metrics = cells
             .iter()
             .flat_map(|cell| {
-                cell.metrics
-                    .iter()
-                    .map(|one| Metric { name: format!("{}_{}", cell.prefix(), one.name), ..one.clone() })
+                cell.metrics.iter().map(|one| Metric { key: one.key.at(cell.part()), ..one.clone() })
             })
             .collect();
-        assert_eq!(result.prefix_of(&cells[2]), cells[2].prefix());
-        assert_eq!(result.prefix_of(&cells[0]), cells[0].prefix());
+        assert_eq!(part_of(&result, &cells[2]), cells[2].part());
+        assert_eq!(part_of(&result, &cells[0]), cells[0].part());
     }
 }

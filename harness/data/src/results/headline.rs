@@ -3,14 +3,11 @@
 use super::declared::Kind;
 use super::key::{Key, Part, Variant};
 use super::{Metric, PhaseResult};
+use crate::metric;
 use crate::row::Row;
 
 /// The name suffix of a latency that excludes the requests in flight during a stall of the machine.
 pub const OUTSIDE_STALLS: &str = "_outside_stalls";
-/// The metric name for the share of requests in flight during a stall of the machine.
-pub const STALLED_SHARE: &str = "stalled_share";
-/// The metric name for the share of CPU quota periods in which the quota was exhausted.
-pub const THROTTLED_SHARE: &str = "throttled_share";
 
 /// The maximum share of requests that a latency may exclude. On a busy machine almost every slow request overlaps a
 /// stall. If most requests were excluded, only the fastest would remain, and they would not represent the system.
@@ -27,11 +24,6 @@ pub fn outside_or_all<T>(outside: Option<T>, all: Option<T>, left_out: Option<f6
     outside.filter(|_| left_out.is_none_or(may_leave_out)).or(all)
 }
 
-/// Returns the display name of a metric chosen by [`outside_or_all`], such as `response_ns_p99` for both values.
-pub fn shown_as(name: &str) -> &str {
-    Key::shown_name(name)
-}
-
 /// Rewords a protocol's guarantee or its definition of a commit for display. Comparisons of results use the stored
 /// text.
 pub fn guarantee_in_words(promise: &str) -> String {
@@ -41,31 +33,31 @@ pub fn guarantee_in_words(promise: &str) -> String {
         .replace("that lives and lived when it was sent", "that has been up since it was sent")
 }
 
-fn named<'a>(metrics: &'a [Metric], name: &str) -> Option<&'a Metric> {
-    metrics.iter().find(|metric| metric.name == name)
+fn named<'a>(metrics: &'a [Metric], key: &Key) -> Option<&'a Metric> {
+    metrics.iter().find(|metric| metric.key == key)
 }
 
 /// Returns the share of requests that the latencies outside stalls exclude, or `None` if they exclude none.
 pub fn left_out(metrics: &[Metric]) -> Option<f64> {
-    let share = named(metrics, STALLED_SHARE)?.value;
-    let outside = metrics.iter().find(|metric| Key::of(&metric.name).variant == Variant::OutsideStalls)?;
-    let all = named(metrics, shown_as(&outside.name))?;
+    let share = named(metrics, metric::STALLED_SHARE)?.value;
+    let outside = metrics.iter().find(|metric| metric.key.variant() == Variant::OutsideStalls)?;
+    let all = named(metrics, &outside.key.shown())?;
     Some(share).filter(|_| outside.n < all.n)
 }
 
-fn headline<'a>(metrics: &'a [Metric], name: &str) -> Option<&'a Metric> {
-    let key = Some(Key::of(name))
-        .filter(|key| key.quantity.kind == Kind::Response && key.variant == Variant::Plain);
-    let outside = key.and_then(|key| named(metrics, &key.with(Variant::OutsideStalls).name()));
-    let left_out = named(metrics, STALLED_SHARE).map(|share| share.value);
-    outside_or_all(outside, named(metrics, name), left_out)
+fn headline<'a>(metrics: &'a [Metric], key: &Key) -> Option<&'a Metric> {
+    let response =
+        Some(key).filter(|key| key.quantity().kind == Kind::Response && key.variant() == Variant::Plain);
+    let outside = response.and_then(|key| named(metrics, &key.with(Variant::OutsideStalls)));
+    let left_out = named(metrics, metric::STALLED_SHARE).map(|share| share.value);
+    outside_or_all(outside, named(metrics, key), left_out)
 }
 
 impl Row {
     /// Returns the metric as headline tables, latency targets and rankings use it. For a response time this is the
     /// value outside the machine's stalls, if available, because the protocol does not cause those stalls.
-    pub fn headline(&self, name: &str) -> Option<&Metric> {
-        headline(&self.metrics, name)
+    pub fn headline(&self, key: &Key) -> Option<&Metric> {
+        headline(&self.metrics, key)
     }
 
     /// Returns the share of requests that [`headline`](ScenarioResult::headline) excludes from response times, or
@@ -77,7 +69,7 @@ impl Row {
     /// Returns the share of periods in which this process exhausted its CPU quota, which made requests wait, or `None`
     /// if that never happened.
     pub fn throttled_share(&self) -> Option<f64> {
-        Some(self.metric(THROTTLED_SHARE)?.value).filter(|share| *share > 0.0)
+        Some(self.metric(metric::THROTTLED_SHARE)?.value).filter(|share| *share > 0.0)
     }
 
     /// Returns all metrics except those measured with a doubled knob, those of single points of the curve, and
@@ -85,18 +77,18 @@ impl Row {
     pub fn sound_metrics(&self) -> impl Iterator<Item = &Metric> {
         let too_many = left_out(&self.metrics).is_some_and(|share| !may_leave_out(share));
         self.metrics.iter().filter(move |metric| {
-            let Key { part, variant, doubled, .. } = Key::of(&metric.name);
-            doubled.is_none()
-                && !matches!(part, Part::Rung(_))
-                && !(too_many && variant == Variant::OutsideStalls)
+            let key = &metric.key;
+            key.doubled().is_none()
+                && !matches!(key.part(), Part::Rung(_))
+                && !(too_many && key.variant() == Variant::OutsideStalls)
         })
     }
 }
 
 impl PhaseResult {
     /// See [`Row::headline`].
-    pub fn headline(&self, name: &str) -> Option<&Metric> {
-        headline(&self.metrics, name)
+    pub fn headline(&self, key: &Key) -> Option<&Metric> {
+        headline(&self.metrics, key)
     }
 }
 
@@ -110,12 +102,12 @@ mod tests {
     /// Returns a result with a latency outside stalls that excludes the share `left_out` of the requests.
     fn result(left_out: f64) -> (Row, Metric, Metric) {
         let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows.remove(0);
-        let all = result.metric("response_ns_p99").unwrap().clone();
-        assert_eq!(result.headline("response_ns_p99"), Some(&all));
+        let all = result.metric(metric::RESPONSE_NS_P99).unwrap().clone();
+        assert_eq!(result.headline(metric::RESPONSE_NS_P99), Some(&all));
         assert_eq!(result.left_out_share(), None);
-        let (name, n) = (format!("response_ns_p99{OUTSIDE_STALLS}"), all.n - 1);
-        let outside = Metric { name, value: 7.0, n, ..all.clone() };
-        let share = Metric { name: STALLED_SHARE.into(), value: left_out, ..all.clone() };
+        let (key, n) = (all.key.with(Variant::OutsideStalls), all.n - 1);
+        let outside = Metric { key, value: 7.0, n, ..all.clone() };
+        let share = Metric { key: metric::STALLED_SHARE.clone(), value: left_out, ..all.clone() };
         result.metrics.extend([outside.clone(), share]);
         (result, all, outside)
     }
@@ -123,9 +115,9 @@ mod tests {
     #[test]
     fn headline_prefers_the_latency_outside_stalls() {
         let (result, _, outside) = result(0.25);
-        assert_eq!(result.headline("response_ns_p99"), Some(&outside));
-        assert_eq!(result.headline("response_ns_p50").unwrap().name, "response_ns_p50");
-        assert_eq!(result.headline("throughput_per_s").unwrap().name, "throughput_per_s");
+        assert_eq!(result.headline(metric::RESPONSE_NS_P99), Some(&outside));
+        assert_eq!(result.headline(metric::RESPONSE_NS_P50).unwrap().key.name(), "response_ns_p50");
+        assert_eq!(result.headline(metric::THROUGHPUT_PER_S).unwrap().key.name(), "throughput_per_s");
         assert_eq!(result.left_out_share(), Some(0.25));
         assert_eq!(result.sound_metrics().count(), result.metrics.len());
     }
@@ -133,7 +125,7 @@ mod tests {
     #[test]
     fn headline_ignores_a_latency_that_excludes_most_requests() {
         let (result, all, outside) = result(0.998);
-        assert_eq!(result.headline("response_ns_p99"), Some(&all));
+        assert_eq!(result.headline(metric::RESPONSE_NS_P99), Some(&all));
         assert_eq!(result.left_out_share(), None);
         assert!(result.sound_metrics().all(|metric| *metric != outside));
         assert_eq!(result.sound_metrics().count(), result.metrics.len() - 1);

@@ -1,27 +1,34 @@
-//! Metric keys. A key consists of a declared quantity, the part of the run that it belongs to, and a variant. Names are
-//! generated from keys, and [`Key::of`] parses a name back into a key.
+//! Metric keys. A key consists of a declared quantity, the part of the run that it belongs to, and a variant. Code
+//! starts from the constants in `metrics.rs`, and [`Key::parse`] reads the names that come from outside.
 
+use std::borrow::Cow;
+use std::cmp::Ordering;
 use std::fmt;
 
 use consensus_bench_load::load_kind::LoadKind;
 
 use super::declared::Quantity;
-use super::{Class, Knob, Metric, OF, OUTSIDE_STALLS};
+use super::{Knob, Metric, OF, OUTSIDE_STALLS};
 
-/// The structured form of a metric's name. `Display` writes the name.
-#[derive(Clone, Debug, PartialEq)]
+/// The identity of a metric. `Display` writes its name.
+///
+/// Keys are compared and ordered by their names, because files hold nothing else and a name can be ambiguous: a fault
+/// or a topology may have any name. A key therefore always equals the key that is parsed from its name.
+#[derive(Clone)]
 pub struct Key {
-    /// The part of the run in which the metric was measured.
-    pub part: Part,
-    /// The subject of a [split](Quantity::is_split) quantity: a message variant, a read mode, or a cost that grows. For
-    /// an [unknown](Quantity::UNKNOWN) quantity this field holds the name.
-    pub subject: Option<String>,
-    /// The measured quantity.
-    pub quantity: &'static Quantity,
-    /// The variant of the quantity.
-    pub variant: Variant,
-    /// The benchmark setting that was doubled for this measurement.
-    pub doubled: Option<Knob>,
+    /// The name that follows from the fields. It is kept so that a comparison does not format anything.
+    name: Cow<'static, str>,
+    fields: Fields,
+}
+
+/// The components of a [`Key`], which has an accessor for each.
+#[derive(Clone)]
+pub(crate) struct Fields {
+    pub(crate) part: Part,
+    pub(crate) subject: Option<String>,
+    pub(crate) quantity: &'static Quantity,
+    pub(crate) variant: Variant,
+    pub(crate) doubled: Option<Knob>,
 }
 
 /// The part of a run that a metric belongs to.
@@ -93,93 +100,160 @@ impl Variant {
 }
 
 impl Key {
-    /// Returns the key of a declared quantity.
-    ///
-    /// # Panics
-    /// If the quantity is not declared, which is a mistake in this program.
-    pub fn new(quantity: &str) -> Key {
-        let declared = Quantity::named(quantity);
-        Key::from(declared.unwrap_or_else(|| panic!("{quantity} is missing in results/metrics.rs")))
+    /// Returns the key of a quantity itself, in the whole run.
+    pub(crate) const fn declared(quantity: &'static Quantity) -> Key {
+        Key { name: Cow::Borrowed(quantity.name), fields: Fields::plain(quantity) }
     }
 
-    /// Returns the key with its part replaced.
-    pub fn at(self, part: Part) -> Key {
-        Key { part, ..self }
+    /// Returns the name that files and output use.
+    pub const fn name(&self) -> &str {
+        match &self.name {
+            Cow::Borrowed(name) => name,
+            Cow::Owned(name) => name.as_str(),
+        }
+    }
+
+    /// Returns the measured quantity.
+    pub const fn quantity(&self) -> &'static Quantity {
+        self.fields.quantity
+    }
+
+    /// Returns the part of the run in which the metric was measured.
+    pub fn part(&self) -> &Part {
+        &self.fields.part
+    }
+
+    /// Returns the subject of a [split](Quantity::is_split) quantity: a message variant, a read mode, or a cost that
+    /// grows. The subject of an [unknown](Quantity::UNKNOWN) quantity is its name.
+    pub fn subject(&self) -> Option<&str> {
+        self.fields.subject.as_deref()
+    }
+
+    /// Returns the variant of the quantity.
+    pub fn variant(&self) -> Variant {
+        self.fields.variant
+    }
+
+    /// Returns the benchmark setting that was doubled for this measurement.
+    pub fn doubled(&self) -> Option<Knob> {
+        self.fields.doubled
+    }
+
+    /// Returns the key with its part replaced. The rate of a cell is rounded, as it is in the name.
+    pub fn at(&self, mut part: Part) -> Key {
+        if let Part::Cell { load: LoadKind::Open { rate_per_s }, .. } = &mut part {
+            *rate_per_s = rate_per_s.round_ties_even();
+        }
+        Fields { part, ..self.fields.clone() }.into()
     }
 
     /// Returns the key with its variant replaced.
-    pub fn with(self, variant: Variant) -> Key {
-        Key { variant, ..self }
+    pub fn with(&self, variant: Variant) -> Key {
+        Fields { variant, ..self.fields.clone() }.into()
     }
 
     /// Returns the key with its subject replaced.
-    pub fn about(self, subject: &str) -> Key {
-        Key { subject: Some(subject.into()), ..self }
+    pub fn about(&self, subject: &str) -> Key {
+        Fields { subject: Some(subject.into()), ..self.fields.clone() }.into()
     }
 
-    /// Returns the name used in results.
-    pub fn name(&self) -> String {
-        self.to_string()
-    }
-
-    /// Returns the name without the part, as used in the list of a fault or a cell.
-    pub fn name_in_part(&self) -> String {
-        self.clone().at(Part::Whole).name()
+    /// Returns the key with its doubled setting replaced.
+    pub fn with_doubled(&self, doubled: Option<Knob>) -> Key {
+        Fields { doubled, ..self.fields.clone() }.into()
     }
 
     /// Returns the key for display, which shows a response time outside stalls as the plain response time.
-    pub fn shown(self) -> Key {
-        if self.variant == Variant::OutsideStalls { self.with(Variant::Plain) } else { self }
+    pub fn shown(&self) -> Key {
+        if self.variant() == Variant::OutsideStalls { self.with(Variant::Plain) } else { self.clone() }
     }
 
-    /// Returns whether the key is the plain variant of `quantity` without a doubled knob, in any part.
-    pub fn is(&self, quantity: &str) -> bool {
-        self.quantity.name == quantity && self.variant == Variant::Plain && self.doubled.is_none()
+    /// Returns whether both keys have the same declared quantity, in any part and variant.
+    pub fn has_quantity_of(&self, other: &Key) -> bool {
+        self.quantity().name == other.quantity().name
     }
 
-    /// Creates the metric for a real-time value. The bounds of its interval are kept only if both are finite.
-    pub fn measured(&self, value: f64, bounds: Option<(f64, f64)>, n: u64) -> Metric {
-        let Quantity { unit, better, class, .. } = *self.quantity;
-        let (lower, upper) = bounds.filter(|(lower, upper)| lower.is_finite() && upper.is_finite()).unzip();
-        Metric { name: self.name(), value, lower, upper, unit: unit.into(), better, class, n }
+    /// Returns whether the key is the plain variant without a doubled knob.
+    pub fn is_plain(&self) -> bool {
+        self.variant() == Variant::Plain && self.doubled().is_none()
     }
 
-    /// Creates the metric for a count or duration in virtual time.
-    pub fn exact(&self, value: f64) -> Metric {
-        Metric { class: Class::Exact, ..self.measured(value, None, 1) }
+    /// Returns whether the key is [plain](Key::is_plain) and has the quantity of `other`, in any part.
+    pub fn is(&self, other: &Key) -> bool {
+        self.has_quantity_of(other) && self.is_plain()
     }
 }
 
-impl From<&'static Quantity> for Key {
-    fn from(quantity: &'static Quantity) -> Key {
-        Key { part: Part::Whole, subject: None, quantity, variant: Variant::Plain, doubled: None }
+/// The key with the empty name, which no metric has.
+impl Default for Key {
+    fn default() -> Key {
+        Key::declared(&Quantity::UNKNOWN)
+    }
+}
+
+impl PartialEq for Key {
+    fn eq(&self, other: &Key) -> bool {
+        self.name == other.name
+    }
+}
+
+impl PartialEq<&Key> for Key {
+    fn eq(&self, other: &&Key) -> bool {
+        self.name == other.name
+    }
+}
+
+impl Eq for Key {}
+
+impl PartialOrd for Key {
+    fn partial_cmp(&self, other: &Key) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for Key {
+    fn cmp(&self, other: &Key) -> Ordering {
+        self.name.cmp(&other.name)
+    }
+}
+
+impl fmt::Debug for Key {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(self.name(), formatter)
     }
 }
 
 impl fmt::Display for Key {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let prefix = self.part.prefix();
-        let words = [prefix.as_str(), self.subject.as_deref().unwrap_or_default(), self.quantity.name];
+        formatter.pad(self.name())
+    }
+}
+
+impl Fields {
+    /// Returns the fields of a quantity itself, in the whole run.
+    pub(crate) const fn plain(quantity: &'static Quantity) -> Fields {
+        Fields { part: Part::Whole, subject: None, quantity, variant: Variant::Plain, doubled: None }
+    }
+}
+
+impl From<Fields> for Key {
+    fn from(fields: Fields) -> Key {
+        let prefix = fields.part.prefix();
+        let words = [prefix.as_str(), fields.subject.as_deref().unwrap_or_default(), fields.quantity.name];
         let mut name = Vec::from_iter(words.into_iter().filter(|word| !word.is_empty())).join("_");
-        name += self.variant.suffix();
-        match &self.part {
+        name += fields.variant.suffix();
+        match &fields.part {
             Part::Host(host) => name += &format!("{OF}{host}"),
             Part::Rung(rate) => name += &format!("{OF}{rate}"),
             _ => {}
         }
-        formatter.write_str(&self.doubled.map(|knob| knob.name_of(&name)).unwrap_or(name))
+        Key { name: fields.doubled.map(|knob| knob.name_of(&name)).unwrap_or(name).into(), fields }
     }
 }
 
 impl Part {
-    /// Returns the name that `quantity` of this part has in the result's list.
-    pub fn name_of(&self, quantity: &str) -> String {
-        Key::new(quantity).at(self.clone()).name()
-    }
-
-    /// Returns a metric of this part, renamed for the result's list.
+    /// Returns a metric of this part, with its key in the result's list.
     pub fn listed(&self, metric: &Metric) -> Metric {
-        Metric { name: Key::of(&metric.name).at(self.clone()).name(), ..metric.clone() }
+        Metric { key: metric.key.at(self.clone()), ..metric.clone() }
     }
 
     /// Returns the prefix of this part's metric names. It is empty for the whole run and for parts that add a suffix

@@ -1,263 +1,307 @@
-//! The declarations of all quantities, one per line: the name, the unit, the better direction, and the class in real
-//! time. docs/reference/metrics.md defines each quantity.
+//! The declarations of all quantities, one per line: the constant for its key, the name, the unit, the better
+//! direction, and the class in real time. docs/reference/metrics.md defines each quantity.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use consensus_bench_load::load::Part;
+
 use super::declared::Form::{Bracket, CyclePercentile, Floor, Percentile, Share};
 use super::declared::Kind::{Outage, Recovery, Requests, Resource, Response, Service, Stage, Traffic};
 use super::declared::{Quantity, descriptive, higher, lower};
+use super::key::{Key, Variant};
 
-/// The metric that marks a real-time row whose replicas are another program.
-pub const THROUGH_PIPE: &str = "through_pipe";
-/// The caveat that is shown with rows marked by `THROUGH_PIPE`.
-pub const OF_PROGRAMS: &str = "times and rates include a pipe to its program; CPU time is that of the program alone, measured by replay";
+/// Declares a constant for the key of each quantity, and a list of these keys.
+macro_rules! declare {
+    ($(#[$doc:meta])* $visibility:vis const $list:ident; $($key:ident = $quantity:expr;)*) => {
+        $(
+            #[doc = concat!("The key of `", stringify!($quantity), "`.")]
+            pub const $key: &Key = &Key::declared(&$quantity);
+        )*
+        $(#[$doc])*
+        $visibility const $list: &[&Key] = &[$($key),*];
+    };
+}
 
-/// The CPU time per commit at one point of the curve. The point's offered rate is appended to the name.
-pub(crate) const RUNG_CPU: &str = "curve_cpu_ns_per_commit";
+declare! {
+    /// The metrics of phases in real time. A run has a subset, which depends on its scenario and on the machine.
+    pub const PHASES;
 
-/// The metrics of phases in real time. A run has a subset, which depends on its scenario and on the machine.
-pub(super) const PHASES: &[Quantity] = &[
-    higher("throughput_per_s", "1/s").head("commits/s"),
-    higher("success_ratio", "1").form(Share).head("success"),
+    THROUGHPUT_PER_S = higher("throughput_per_s", "1/s").head("commits/s");
+    SUCCESS_RATIO = higher("success_ratio", "1").form(Share).head("success");
     // Response times, measured from when a request was due.
-    lower("response_ns_mean", "ns").kind(Response).head("mean"),
-    lower("response_ns_sd", "ns").kind(Response).head("sd"),
-    lower("response_ns_p50", "ns").kind(Response).form(Percentile(5_000)).head("p50"),
-    lower("response_ns_p75", "ns").kind(Response).form(Percentile(7_500)).head("p75"),
-    lower("response_ns_p90", "ns").kind(Response).form(Percentile(9_000)).head("p90"),
-    lower("response_ns_p95", "ns").kind(Response).form(Percentile(9_500)).head("p95"),
-    lower("response_ns_p99", "ns").kind(Response).form(Percentile(9_900)).head("p99"),
-    lower("response_ns_p999", "ns").kind(Response).form(Percentile(9_990)).head("p99.9"),
-    lower("response_ns_p9999", "ns").kind(Response).form(Percentile(9_999)).head("p99.99"),
+    RESPONSE_NS_MEAN = lower("response_ns_mean", "ns").kind(Response).head("mean");
+    RESPONSE_NS_SD = lower("response_ns_sd", "ns").kind(Response).head("sd");
+    RESPONSE_NS_P50 = lower("response_ns_p50", "ns").kind(Response).form(Percentile(5_000)).head("p50");
+    RESPONSE_NS_P75 = lower("response_ns_p75", "ns").kind(Response).form(Percentile(7_500)).head("p75");
+    RESPONSE_NS_P90 = lower("response_ns_p90", "ns").kind(Response).form(Percentile(9_000)).head("p90");
+    RESPONSE_NS_P95 = lower("response_ns_p95", "ns").kind(Response).form(Percentile(9_500)).head("p95");
+    RESPONSE_NS_P99 = lower("response_ns_p99", "ns").kind(Response).form(Percentile(9_900)).head("p99");
+    RESPONSE_NS_P999 = lower("response_ns_p999", "ns").kind(Response).form(Percentile(9_990)).head("p99.9");
+    RESPONSE_NS_P9999 = lower("response_ns_p9999", "ns").kind(Response).form(Percentile(9_999)).head("p99.99");
     // Separate response times of reads and writes, for loads with both.
-    lower("read_response_ns_p50", "ns").kind(Response).form(Percentile(5_000)).head("read p50"),
-    lower("read_response_ns_p99", "ns").kind(Response).form(Percentile(9_900)).head("read p99"),
-    lower("write_response_ns_p50", "ns").kind(Response).form(Percentile(5_000)).head("write p50"),
-    lower("write_response_ns_p99", "ns").kind(Response).form(Percentile(9_900)).head("write p99"),
+    READ_RESPONSE_NS_P50 = lower("read_response_ns_p50", "ns").kind(Response).form(Percentile(5_000)).head("read p50");
+    READ_RESPONSE_NS_P99 = lower("read_response_ns_p99", "ns").kind(Response).form(Percentile(9_900)).head("read p99");
+    WRITE_RESPONSE_NS_P50 = lower("write_response_ns_p50", "ns").kind(Response).form(Percentile(5_000)).head("write p50");
+    WRITE_RESPONSE_NS_P99 = lower("write_response_ns_p99", "ns").kind(Response).form(Percentile(9_900)).head("write p99");
     // Service times, measured from when a request was sent, and their stages.
-    lower("service_ns_mean", "ns").kind(Service),
-    lower("service_ns_p50", "ns").kind(Service).form(Percentile(5_000)),
-    lower("service_ns_p99", "ns").kind(Service).form(Percentile(9_900)),
-    lower("queue_delay_ns_p99", "ns").form(Percentile(9_900)),
-    lower("submission_ns_mean", "ns").kind(Stage),
-    lower("submission_ns_p50", "ns").kind(Stage).form(Percentile(5_000)),
-    lower("submission_ns_p99", "ns").kind(Stage).form(Percentile(9_900)),
-    lower("replication_ns_mean", "ns").kind(Stage),
-    lower("replication_ns_p50", "ns").kind(Stage).form(Percentile(5_000)),
-    lower("replication_ns_p99", "ns").kind(Stage).form(Percentile(9_900)),
-    lower("quorum_wait_ns_mean", "ns").kind(Stage),
-    lower("quorum_wait_ns_p50", "ns").kind(Stage).form(Percentile(5_000)),
-    lower("quorum_wait_ns_p99", "ns").kind(Stage).form(Percentile(9_900)),
-    lower("consensus_ns_mean", "ns"),
-    lower("fsync_ns_mean", "ns").kind(Stage),
-    lower("fsync_ns_p50", "ns").kind(Stage).form(Percentile(5_000)),
-    lower("fsync_ns_p99", "ns").kind(Stage).form(Percentile(9_900)),
-    lower("application_ns_mean", "ns").kind(Stage),
-    lower("application_ns_p50", "ns").kind(Stage).form(Percentile(5_000)),
-    lower("application_ns_p99", "ns").kind(Stage).form(Percentile(9_900)),
-    lower("answer_ns_mean", "ns").kind(Stage),
-    lower("answer_ns_p50", "ns").kind(Stage).form(Percentile(5_000)),
-    lower("answer_ns_p99", "ns").kind(Stage).form(Percentile(9_900)),
+    SERVICE_NS_MEAN = lower("service_ns_mean", "ns").kind(Service);
+    SERVICE_NS_P50 = lower("service_ns_p50", "ns").kind(Service).form(Percentile(5_000));
+    SERVICE_NS_P99 = lower("service_ns_p99", "ns").kind(Service).form(Percentile(9_900));
+    QUEUE_DELAY_NS_P99 = lower("queue_delay_ns_p99", "ns").form(Percentile(9_900));
+    SUBMISSION_NS_MEAN = lower("submission_ns_mean", "ns").kind(Stage);
+    SUBMISSION_NS_P50 = lower("submission_ns_p50", "ns").kind(Stage).form(Percentile(5_000));
+    SUBMISSION_NS_P99 = lower("submission_ns_p99", "ns").kind(Stage).form(Percentile(9_900));
+    REPLICATION_NS_MEAN = lower("replication_ns_mean", "ns").kind(Stage);
+    REPLICATION_NS_P50 = lower("replication_ns_p50", "ns").kind(Stage).form(Percentile(5_000));
+    REPLICATION_NS_P99 = lower("replication_ns_p99", "ns").kind(Stage).form(Percentile(9_900));
+    QUORUM_WAIT_NS_MEAN = lower("quorum_wait_ns_mean", "ns").kind(Stage);
+    QUORUM_WAIT_NS_P50 = lower("quorum_wait_ns_p50", "ns").kind(Stage).form(Percentile(5_000));
+    QUORUM_WAIT_NS_P99 = lower("quorum_wait_ns_p99", "ns").kind(Stage).form(Percentile(9_900));
+    CONSENSUS_NS_MEAN = lower("consensus_ns_mean", "ns");
+    FSYNC_NS_MEAN = lower("fsync_ns_mean", "ns").kind(Stage);
+    FSYNC_NS_P50 = lower("fsync_ns_p50", "ns").kind(Stage).form(Percentile(5_000));
+    FSYNC_NS_P99 = lower("fsync_ns_p99", "ns").kind(Stage).form(Percentile(9_900));
+    APPLICATION_NS_MEAN = lower("application_ns_mean", "ns").kind(Stage);
+    APPLICATION_NS_P50 = lower("application_ns_p50", "ns").kind(Stage).form(Percentile(5_000));
+    APPLICATION_NS_P99 = lower("application_ns_p99", "ns").kind(Stage).form(Percentile(9_900));
+    ANSWER_NS_MEAN = lower("answer_ns_mean", "ns").kind(Stage);
+    ANSWER_NS_P50 = lower("answer_ns_p50", "ns").kind(Stage).form(Percentile(5_000));
+    ANSWER_NS_P99 = lower("answer_ns_p99", "ns").kind(Stage).form(Percentile(9_900));
     // Costs per commit.
-    lower("cpu_ns_per_commit", "ns").kind(Resource).cpu_class().head("CPU/commit"),
-    lower("messages_per_commit", "1").kind(Traffic).head("messages/commit"),
-    lower("control_messages_per_commit", "1").kind(Traffic),
-    lower("bytes_per_commit", "bytes").kind(Traffic).head("bytes/commit"),
-    lower("syncs_per_commit", "1").kind(Traffic),
-    lower("log_bytes_per_commit", "bytes").kind(Traffic),
-    lower("allocations_per_commit", "1").head("allocations/commit"),
-    lower("allocated_bytes_per_commit", "bytes"),
-    descriptive("commands_per_proposal", "1").kind(Traffic),
-    descriptive("messages_per_wake_up", "1"),
-    descriptive("heartbeats_per_s", "1/s"),
+    CPU_NS_PER_COMMIT = lower("cpu_ns_per_commit", "ns").kind(Resource).cpu_class().head("CPU/commit");
+    MESSAGES_PER_COMMIT = lower("messages_per_commit", "1").kind(Traffic).head("messages/commit");
+    CONTROL_MESSAGES_PER_COMMIT = lower("control_messages_per_commit", "1").kind(Traffic);
+    BYTES_PER_COMMIT = lower("bytes_per_commit", "bytes").kind(Traffic).head("bytes/commit");
+    SYNCS_PER_COMMIT = lower("syncs_per_commit", "1").kind(Traffic);
+    LOG_BYTES_PER_COMMIT = lower("log_bytes_per_commit", "bytes").kind(Traffic);
+    ALLOCATIONS_PER_COMMIT = lower("allocations_per_commit", "1").head("allocations/commit");
+    ALLOCATED_BYTES_PER_COMMIT = lower("allocated_bytes_per_commit", "bytes");
+    COMMANDS_PER_PROPOSAL = descriptive("commands_per_proposal", "1").kind(Traffic);
+    MESSAGES_PER_WAKE_UP = descriptive("messages_per_wake_up", "1");
+    HEARTBEATS_PER_S = descriptive("heartbeats_per_s", "1/s");
     // Sustainable rates and breaking points.
-    higher("sustainable_per_s", "1/s").head("sustained"),
-    lower("saturated_cpu_ns_per_commit", "ns").kind(Resource).form(Bracket).cpu_class().head("CPU/commit"),
-    descriptive(RUNG_CPU, "ns").cpu_class(),
-    descriptive("young_sustainable_per_s", "1/s"),
-    descriptive("aged_by_commands", "1"),
-    descriptive("harness_cpu_ns_per_commit", "ns").kind(Resource).cpu_class(),
-    descriptive("fixed_computation_ns", "ns").form(Bracket),
-    higher("maximum_per_s", "1/s"),
-    higher("optimal_per_s", "1/s"),
-    higher("breaking_point_per_s", "1/s").form(Bracket),
-    lower("recovery_ns", "ns").form(Bracket).head("recovery"),
+    SUSTAINABLE_PER_S = higher("sustainable_per_s", "1/s").head("sustained");
+    SATURATED_CPU_NS_PER_COMMIT = lower("saturated_cpu_ns_per_commit", "ns").kind(Resource).form(Bracket).cpu_class().head("CPU/commit");
+    CURVE_CPU_NS_PER_COMMIT = descriptive("curve_cpu_ns_per_commit", "ns").cpu_class();
+    YOUNG_SUSTAINABLE_PER_S = descriptive("young_sustainable_per_s", "1/s");
+    AGED_BY_COMMANDS = descriptive("aged_by_commands", "1");
+    HARNESS_CPU_NS_PER_COMMIT = descriptive("harness_cpu_ns_per_commit", "ns").kind(Resource).cpu_class();
+    FIXED_COMPUTATION_NS = descriptive("fixed_computation_ns", "ns").form(Bracket);
+    MAXIMUM_PER_S = higher("maximum_per_s", "1/s");
+    OPTIMAL_PER_S = higher("optimal_per_s", "1/s");
+    BREAKING_POINT_PER_S = higher("breaking_point_per_s", "1/s").form(Bracket);
+    RECOVERY_NS = lower("recovery_ns", "ns").form(Bracket).head("recovery");
     // A long life.
-    descriptive("life_commands", "1").head("commands"),
-    descriptive("life_age_ns", "ns").head("age"),
-    lower("longest_pause_ns", "ns").head("longest pause"),
-    descriptive("longest_pause_after_commands", "1"),
-    lower("young_ns_per_commit", "ns"),
-    lower("aged_ns_per_commit", "ns"),
-    lower("ageing_factor", "1").head("ageing"),
-    lower("settled_heap_bytes", "bytes").kind(Resource).head("settled memory"),
-    descriptive("unsettled_bytes_per_commit", "bytes").kind(Resource),
+    LIFE_COMMANDS = descriptive("life_commands", "1").head("commands");
+    LIFE_AGE_NS = descriptive("life_age_ns", "ns").head("age");
+    LONGEST_PAUSE_NS = lower("longest_pause_ns", "ns").head("longest pause");
+    LONGEST_PAUSE_AFTER_COMMANDS = descriptive("longest_pause_after_commands", "1");
+    YOUNG_NS_PER_COMMIT = lower("young_ns_per_commit", "ns");
+    AGED_NS_PER_COMMIT = lower("aged_ns_per_commit", "ns");
+    AGEING_FACTOR = lower("ageing_factor", "1").head("ageing");
+    SETTLED_HEAP_BYTES = lower("settled_heap_bytes", "bytes").kind(Resource).head("settled memory");
+    UNSETTLED_BYTES_PER_COMMIT = descriptive("unsettled_bytes_per_commit", "bytes").kind(Resource);
     // The accuracy of the generator, and disturbances of the run.
-    descriptive("achieved_over_offered", "1").form(Share),
-    descriptive("lateness_ns_p99", "ns").form(Percentile(9_900)),
-    descriptive("generator_cpu_ns_per_request", "ns").kind(Resource).cpu_class(),
-    descriptive("spin_cpu_ns_per_request", "ns").kind(Resource).cpu_class(),
-    descriptive("run_delay_ratio", "1").form(Share),
-    descriptive("stalled_share", "1").form(Share),
-    descriptive("throttled_share", "1").form(Share),
-    descriptive("wake_up_delay_ns_p50", "ns").form(Percentile(5_000)),
-    descriptive("election_window_ns_min", "ns"),
-    descriptive("election_window_ns_max", "ns"),
+    ACHIEVED_OVER_OFFERED = descriptive("achieved_over_offered", "1").form(Share);
+    LATENESS_NS_P99 = descriptive("lateness_ns_p99", "ns").form(Percentile(9_900));
+    GENERATOR_CPU_NS_PER_REQUEST = descriptive("generator_cpu_ns_per_request", "ns").kind(Resource).cpu_class();
+    SPIN_CPU_NS_PER_REQUEST = descriptive("spin_cpu_ns_per_request", "ns").kind(Resource).cpu_class();
+    RUN_DELAY_RATIO = descriptive("run_delay_ratio", "1").form(Share);
+    STALLED_SHARE = descriptive("stalled_share", "1").form(Share);
+    THROTTLED_SHARE = descriptive("throttled_share", "1").form(Share);
+    WAKE_UP_DELAY_NS_P50 = descriptive("wake_up_delay_ns_p50", "ns").form(Percentile(5_000));
+    ELECTION_WINDOW_NS_MIN = descriptive("election_window_ns_min", "ns");
+    ELECTION_WINDOW_NS_MAX = descriptive("election_window_ns_max", "ns");
     // The machine.
-    descriptive("cpu_process_cores", "cores").kind(Resource).cpu_class(),
-    descriptive("cpu_machine_share", "1").kind(Resource).form(Share).cpu_class(),
-    descriptive("cpu_cluster_share", "1").kind(Resource).form(Share).cpu_class(),
-    descriptive("cluster_thread_cores", "cores").kind(Resource).cpu_class(),
-    descriptive("generator_thread_cores", "cores").kind(Resource).cpu_class(),
-    descriptive("sampler_thread_cores", "cores").kind(Resource).cpu_class(),
-    descriptive("busy_cores", "cores").kind(Resource).cpu_class(),
-    descriptive("run_delay_share", "1").form(Share),
-    descriptive("load_average", "1"),
-    descriptive("cpu_pressure_share", "1").kind(Resource).form(Share),
-    descriptive("io_pressure_share", "1").kind(Resource).form(Share),
-    descriptive("memory_pressure_share", "1").kind(Resource).form(Share),
-    lower("own_heap_bytes", "bytes").kind(Resource).head("memory"),
-    lower("rss_bytes_max", "bytes").kind(Resource).head("resident memory"),
-    lower("heap_live_bytes_max", "bytes").kind(Resource),
-    lower("memory_used_bytes_max", "bytes").kind(Resource),
-    lower("memory_growth_bytes_per_s", "bytes/s").kind(Resource),
-    descriptive("os_network_bytes_per_s", "bytes/s"),
-    descriptive("transport_bytes_per_s", "bytes/s"),
-    descriptive("transport_messages_per_s", "1/s"),
-    descriptive("log_bytes_per_s", "bytes/s"),
-    descriptive("syncs_per_s", "1/s"),
-    descriptive("storage_write_bytes_per_s", "bytes/s"),
+    CPU_PROCESS_CORES = descriptive("cpu_process_cores", "cores").kind(Resource).cpu_class();
+    CPU_MACHINE_SHARE = descriptive("cpu_machine_share", "1").kind(Resource).form(Share).cpu_class();
+    CPU_CLUSTER_SHARE = descriptive("cpu_cluster_share", "1").kind(Resource).form(Share).cpu_class();
+    CLUSTER_THREAD_CORES = descriptive("cluster_thread_cores", "cores").kind(Resource).cpu_class();
+    GENERATOR_THREAD_CORES = descriptive("generator_thread_cores", "cores").kind(Resource).cpu_class();
+    SAMPLER_THREAD_CORES = descriptive("sampler_thread_cores", "cores").kind(Resource).cpu_class();
+    BUSY_CORES = descriptive("busy_cores", "cores").kind(Resource).cpu_class();
+    RUN_DELAY_SHARE = descriptive("run_delay_share", "1").form(Share);
+    LOAD_AVERAGE = descriptive("load_average", "1");
+    CPU_PRESSURE_SHARE = descriptive("cpu_pressure_share", "1").kind(Resource).form(Share);
+    IO_PRESSURE_SHARE = descriptive("io_pressure_share", "1").kind(Resource).form(Share);
+    MEMORY_PRESSURE_SHARE = descriptive("memory_pressure_share", "1").kind(Resource).form(Share);
+    OWN_HEAP_BYTES = lower("own_heap_bytes", "bytes").kind(Resource).head("memory");
+    RSS_BYTES_MAX = lower("rss_bytes_max", "bytes").kind(Resource).head("resident memory");
+    HEAP_LIVE_BYTES_MAX = lower("heap_live_bytes_max", "bytes").kind(Resource);
+    MEMORY_USED_BYTES_MAX = lower("memory_used_bytes_max", "bytes").kind(Resource);
+    MEMORY_GROWTH_BYTES_PER_S = lower("memory_growth_bytes_per_s", "bytes/s").kind(Resource);
+    OS_NETWORK_BYTES_PER_S = descriptive("os_network_bytes_per_s", "bytes/s");
+    TRANSPORT_BYTES_PER_S = descriptive("transport_bytes_per_s", "bytes/s");
+    TRANSPORT_MESSAGES_PER_S = descriptive("transport_messages_per_s", "1/s");
+    LOG_BYTES_PER_S = descriptive("log_bytes_per_s", "bytes/s");
+    SYNCS_PER_S = descriptive("syncs_per_s", "1/s");
+    STORAGE_WRITE_BYTES_PER_S = descriptive("storage_write_bytes_per_s", "bytes/s");
     // Several hosts.
-    descriptive("cores", "cores").kind(Resource),
-    descriptive("host_round_trip_ns", "ns").form(Bracket),
-    descriptive("host_bandwidth_per_s", "bytes/s").form(Bracket),
-    descriptive("host_flush_ns", "ns").form(Bracket),
-    descriptive("links_by_kernel", "1"),
-    descriptive("generators", "1"),
-    descriptive("generator_clock_error_ns", "ns"),
+    CORES = descriptive("cores", "cores").kind(Resource);
+    HOST_ROUND_TRIP_NS = descriptive("host_round_trip_ns", "ns").form(Bracket);
+    HOST_BANDWIDTH_PER_S = descriptive("host_bandwidth_per_s", "bytes/s").form(Bracket);
+    HOST_FLUSH_NS = descriptive("host_flush_ns", "ns").form(Bracket);
+    LINKS_BY_KERNEL = descriptive("links_by_kernel", "1");
+    GENERATORS = descriptive("generators", "1");
+    GENERATOR_CLOCK_ERROR_NS = descriptive("generator_clock_error_ns", "ns");
     // Replica programs.
-    descriptive(THROUGH_PIPE, "1"),
-];
+    THROUGH_PIPE = descriptive("through_pipe", "1");
+}
 
-/// The metrics of a fault in real time. In results they are prefixed with the fault's name.
-pub(super) const FAULTS: &[Quantity] = &[
-    lower("unavailability_ns", "ns").kind(Outage).ranked_in_parts(),
-    lower("unavailability_ns_p90", "ns").kind(Outage).form(Percentile(9_000)),
-    higher("availability_ratio", "1").form(Share).head("available"),
-    descriptive("gap_before_ns", "ns"),
-    descriptive("unrecovered_ns", "ns"),
-    lower("first_commit_ns", "ns").kind(Recovery),
-    lower("recovered_ns", "ns").kind(Recovery),
-    lower("restart_ns", "ns"),
-    lower("new_term_ns", "ns"),
-    lower("new_leader_ns", "ns"),
-    lower("backlog_drain_ns", "ns"),
-    lower("response_ns_p99_before", "ns").kind(Response).form(CyclePercentile),
-    lower("response_ns_p99_during", "ns").kind(Response).form(CyclePercentile),
-    lower("failed_requests", "1").kind(Requests),
-    lower("new_views", "1"),
-    lower("commands_lost", "1"),
-    lower("reads_unavailability_ns", "ns").kind(Outage).ranked_in_parts(),
-    lower("reads_failed_requests", "1").kind(Requests),
+declare! {
+    /// The metrics of a fault in real time. In results they are prefixed with the fault's name.
+    pub const FAULTS;
+
+    UNAVAILABILITY_NS = lower("unavailability_ns", "ns").kind(Outage).ranked_in_parts();
+    UNAVAILABILITY_NS_P90 = lower("unavailability_ns_p90", "ns").kind(Outage).form(Percentile(9_000));
+    AVAILABILITY_RATIO = higher("availability_ratio", "1").form(Share).head("available");
+    GAP_BEFORE_NS = descriptive("gap_before_ns", "ns");
+    UNRECOVERED_NS = descriptive("unrecovered_ns", "ns");
+    FIRST_COMMIT_NS = lower("first_commit_ns", "ns").kind(Recovery);
+    RECOVERED_NS = lower("recovered_ns", "ns").kind(Recovery);
+    RESTART_NS = lower("restart_ns", "ns");
+    NEW_TERM_NS = lower("new_term_ns", "ns");
+    NEW_LEADER_NS = lower("new_leader_ns", "ns");
+    BACKLOG_DRAIN_NS = lower("backlog_drain_ns", "ns");
+    RESPONSE_NS_P99_BEFORE = lower("response_ns_p99_before", "ns").kind(Response).form(CyclePercentile);
+    RESPONSE_NS_P99_DURING = lower("response_ns_p99_during", "ns").kind(Response).form(CyclePercentile);
+    FAILED_REQUESTS = lower("failed_requests", "1").kind(Requests);
+    NEW_VIEWS = lower("new_views", "1");
+    COMMANDS_LOST = lower("commands_lost", "1");
+    READS_UNAVAILABILITY_NS = lower("reads_unavailability_ns", "ns").kind(Outage).ranked_in_parts();
+    READS_FAILED_REQUESTS = lower("reads_failed_requests", "1").kind(Requests);
     // Disk faults: shares of the cycles, and counts of the affected flushes.
-    descriptive("replaced_share", "1").form(Share),
-    descriptive("leader_rotates_share", "1").form(Share),
-    descriptive("stopped_share", "1").form(Share),
-    lower("restart_needed_share", "1").form(Share),
-    descriptive("reads_answered_share", "1").form(Share),
-    descriptive("flushes_held", "1"),
-    descriptive("flushes_failed", "1"),
+    REPLACED_SHARE = descriptive("replaced_share", "1").form(Share);
+    LEADER_ROTATES_SHARE = descriptive("leader_rotates_share", "1").form(Share);
+    STOPPED_SHARE = descriptive("stopped_share", "1").form(Share);
+    RESTART_NEEDED_SHARE = lower("restart_needed_share", "1").form(Share);
+    READS_ANSWERED_SHARE = descriptive("reads_answered_share", "1").form(Share);
+    FLUSHES_HELD = descriptive("flushes_held", "1");
+    FLUSHES_FAILED = descriptive("flushes_failed", "1");
     // Changes of members, and replicas that need a snapshot.
-    lower("changed_ns", "ns"),
-    descriptive("changed_ns_floor", "ns").form(Floor),
-    lower("snapshot_bytes_sent", "bytes"),
-    lower("leader_cpu_ns", "ns").kind(Resource).cpu_class(),
-];
+    CHANGED_NS = lower("changed_ns", "ns");
+    CHANGED_NS_FLOOR = descriptive("changed_ns_floor", "ns").form(Floor);
+    SNAPSHOT_BYTES_SENT = lower("snapshot_bytes_sent", "bytes");
+    LEADER_CPU_NS = lower("leader_cpu_ns", "ns").kind(Resource).cpu_class();
+}
 
-/// The metrics of many groups in one process. In results they are prefixed with the number of groups.
-pub(super) const GROUPS: &[Quantity] = &[
-    lower("heap_bytes_per_group", "bytes").kind(Resource),
-    lower("resident_bytes_per_group", "bytes").kind(Resource),
-    lower("idle_cpu_ns_per_group_and_s", "ns").kind(Resource).cpu_class(),
-    lower("busy_response_ns_p50", "ns").kind(Response).form(Percentile(5_000)),
-    lower("busy_response_ns_p99", "ns").kind(Response).form(Percentile(9_900)),
-    lower("idle_response_ns_p50", "ns").kind(Response).form(Percentile(5_000)),
-    lower("idle_response_ns_p99", "ns").kind(Response).form(Percentile(9_900)),
-];
+declare! {
+    /// The metrics of many groups in one process. In results they are prefixed with the number of groups.
+    pub const GROUPS;
 
-/// The metrics of one cluster size. In results they are prefixed with the size.
-pub(super) const SIZES: &[Quantity] = &[
-    higher("best_per_s", "1/s").ranked_in_parts(),
-    descriptive("peak_clients", "1"),
-    higher("peak_per_s", "1/s"),
-];
+    HEAP_BYTES_PER_GROUP = lower("heap_bytes_per_group", "bytes").kind(Resource);
+    RESIDENT_BYTES_PER_GROUP = lower("resident_bytes_per_group", "bytes").kind(Resource);
+    IDLE_CPU_NS_PER_GROUP_AND_S = lower("idle_cpu_ns_per_group_and_s", "ns").kind(Resource).cpu_class();
+    BUSY_RESPONSE_NS_P50 = lower("busy_response_ns_p50", "ns").kind(Response).form(Percentile(5_000));
+    BUSY_RESPONSE_NS_P99 = lower("busy_response_ns_p99", "ns").kind(Response).form(Percentile(9_900));
+    IDLE_RESPONSE_NS_P50 = lower("idle_response_ns_p50", "ns").kind(Response).form(Percentile(5_000));
+    IDLE_RESPONSE_NS_P99 = lower("idle_response_ns_p99", "ns").kind(Response).form(Percentile(9_900));
+}
 
-/// The metrics that exist only in virtual time. Virtual time also reports some of the metrics above.
-const VIRTUAL_ONLY: &[Quantity] = &[
-    lower("client_latency_ns_p50", "ns").form(Percentile(5_000)).head("p50"),
-    lower("client_latency_ns_p99", "ns").form(Percentile(9_900)),
-    lower("leader_latency_ns_p50", "ns").form(Percentile(5_000)),
-    lower("leader_latency_ns_p99", "ns").form(Percentile(9_900)),
-    lower("write_latency_ns_p50", "ns").form(Percentile(5_000)),
-    lower("rounds_per_commit", "1"),
-    lower("flushes_in_sequence", "1").head("flushes in sequence"),
-    lower("signatures_per_commit", "1"),
-    lower("verifications_per_commit", "1"),
-    lower("macs_per_commit", "1"),
+declare! {
+    /// The metrics of one cluster size. In results they are prefixed with the size.
+    pub const SIZES;
+
+    BEST_PER_S = higher("best_per_s", "1/s").ranked_in_parts();
+    PEAK_CLIENTS = descriptive("peak_clients", "1");
+    PEAK_PER_S = higher("peak_per_s", "1/s");
+}
+
+declare! {
+    /// The metrics that exist only in virtual time. Virtual time also reports some of the metrics above.
+    const VIRTUAL_ONLY;
+
+    CLIENT_LATENCY_NS_P50 = lower("client_latency_ns_p50", "ns").form(Percentile(5_000)).head("p50");
+    CLIENT_LATENCY_NS_P99 = lower("client_latency_ns_p99", "ns").form(Percentile(9_900));
+    LEADER_LATENCY_NS_P50 = lower("leader_latency_ns_p50", "ns").form(Percentile(5_000));
+    LEADER_LATENCY_NS_P99 = lower("leader_latency_ns_p99", "ns").form(Percentile(9_900));
+    WRITE_LATENCY_NS_P50 = lower("write_latency_ns_p50", "ns").form(Percentile(5_000));
+    ROUNDS_PER_COMMIT = lower("rounds_per_commit", "1");
+    FLUSHES_IN_SEQUENCE = lower("flushes_in_sequence", "1").head("flushes in sequence");
+    SIGNATURES_PER_COMMIT = lower("signatures_per_commit", "1");
+    VERIFICATIONS_PER_COMMIT = lower("verifications_per_commit", "1");
+    MACS_PER_COMMIT = lower("macs_per_commit", "1");
     // Reads that are sent one at a time. The read mode is prefixed to the name.
-    lower("messages_per_read", "1").split(),
-    lower("rounds_per_read", "1").split(),
-    lower("allocations_per_read", "1").split(),
-    lower("failed_hand_over_ns", "ns"),
+    MESSAGES_PER_READ = lower("messages_per_read", "1").split();
+    ROUNDS_PER_READ = lower("rounds_per_read", "1").split();
+    ALLOCATIONS_PER_READ = lower("allocations_per_read", "1").split();
+    FAILED_HAND_OVER_NS = lower("failed_hand_over_ns", "ns");
     // The message variant is prefixed to the name.
-    lower("sent_per_commit", "1").split(),
+    SENT_PER_COMMIT = lower("sent_per_commit", "1").split();
     // A cluster without load.
-    lower("idle_messages_per_s", "1/s"),
-    lower("messages_per_change", "1"),
-    descriptive("messages_per_change_floor", "1").form(Floor),
-    lower("busiest_card_in_bytes_per_commit", "bytes"),
-    lower("busiest_card_out_bytes_per_commit", "bytes"),
-    descriptive("leader_bytes_share", "1").form(Share),
-    lower("growth_exponent", "1").split(),
+    IDLE_MESSAGES_PER_S = lower("idle_messages_per_s", "1/s");
+    MESSAGES_PER_CHANGE = lower("messages_per_change", "1");
+    MESSAGES_PER_CHANGE_FLOOR = descriptive("messages_per_change_floor", "1").form(Floor);
+    BUSIEST_CARD_IN_BYTES_PER_COMMIT = lower("busiest_card_in_bytes_per_commit", "bytes");
+    BUSIEST_CARD_OUT_BYTES_PER_COMMIT = lower("busiest_card_out_bytes_per_commit", "bytes");
+    LEADER_BYTES_SHARE = descriptive("leader_bytes_share", "1").form(Share);
+    GROWTH_EXPONENT = lower("growth_exponent", "1").split();
     // Faults.
-    lower("caught_up_ns", "ns"),
-    lower("response_ns_p99_after", "ns").kind(Response).form(CyclePercentile),
-    lower("messages_per_cycle", "1"),
-    lower("bytes_per_cycle", "bytes"),
-    lower("messages_to_down", "1"),
-    lower("bytes_to_down", "bytes"),
-    higher("commits_during", "1").kind(Requests),
-    higher("recovered_before_its_end", "1"),
+    CAUGHT_UP_NS = lower("caught_up_ns", "ns");
+    RESPONSE_NS_P99_AFTER = lower("response_ns_p99_after", "ns").kind(Response).form(CyclePercentile);
+    MESSAGES_PER_CYCLE = lower("messages_per_cycle", "1");
+    BYTES_PER_CYCLE = lower("bytes_per_cycle", "bytes");
+    MESSAGES_TO_DOWN = lower("messages_to_down", "1");
+    BYTES_TO_DOWN = lower("bytes_to_down", "bytes");
+    COMMITS_DURING = higher("commits_during", "1").kind(Requests);
+    RECOVERED_BEFORE_ITS_END = higher("recovered_before_its_end", "1");
     // Dissemination of updates.
-    lower("spread_50_ns_p50", "ns").form(Percentile(5_000)),
-    lower("spread_50_ns_p99", "ns").form(Percentile(9_900)),
-    lower("spread_90_ns_p50", "ns").form(Percentile(5_000)),
-    lower("spread_90_ns_p99", "ns").form(Percentile(9_900)),
-    lower("spread_99_ns_p50", "ns").form(Percentile(5_000)),
-    lower("spread_99_ns_p99", "ns").form(Percentile(9_900)),
-    lower("spread_100_ns_p50", "ns").form(Percentile(5_000)),
-    lower("spread_100_ns_p99", "ns").form(Percentile(9_900)),
-    higher("completeness_ratio", "1").form(Share),
-    lower("payload_messages_per_delivery", "1"),
-    lower("control_messages_per_delivery", "1"),
-    lower("detection_ns", "ns"),
-    lower("convergence_ns", "ns"),
-    lower("false_suspicions", "1"),
-];
+    SPREAD_50_NS_P50 = lower("spread_50_ns_p50", "ns").form(Percentile(5_000));
+    SPREAD_50_NS_P99 = lower("spread_50_ns_p99", "ns").form(Percentile(9_900));
+    SPREAD_90_NS_P50 = lower("spread_90_ns_p50", "ns").form(Percentile(5_000));
+    SPREAD_90_NS_P99 = lower("spread_90_ns_p99", "ns").form(Percentile(9_900));
+    SPREAD_99_NS_P50 = lower("spread_99_ns_p50", "ns").form(Percentile(5_000));
+    SPREAD_99_NS_P99 = lower("spread_99_ns_p99", "ns").form(Percentile(9_900));
+    SPREAD_100_NS_P50 = lower("spread_100_ns_p50", "ns").form(Percentile(5_000));
+    SPREAD_100_NS_P99 = lower("spread_100_ns_p99", "ns").form(Percentile(9_900));
+    COMPLETENESS_RATIO = higher("completeness_ratio", "1").form(Share);
+    PAYLOAD_MESSAGES_PER_DELIVERY = lower("payload_messages_per_delivery", "1");
+    CONTROL_MESSAGES_PER_DELIVERY = lower("control_messages_per_delivery", "1");
+    DETECTION_NS = lower("detection_ns", "ns");
+    CONVERGENCE_NS = lower("convergence_ns", "ns");
+    FALSE_SUSPICIONS = lower("false_suspicions", "1");
+}
 
-/// The counts that the gate takes for its workloads, in addition to some of the metrics above.
-const WORKLOADS: &[Quantity] = &[
-    lower("instructions_per_commit", "1"),
-    lower("instructions_per_operation", "1"),
-    lower("allocations_per_operation", "1"),
-    lower("allocated_bytes_per_operation", "bytes"),
-];
+declare! {
+    /// The counts that the gate takes for its workloads, in addition to some of the metrics above.
+    const WORKLOADS;
+
+    INSTRUCTIONS_PER_COMMIT = lower("instructions_per_commit", "1");
+    INSTRUCTIONS_PER_OPERATION = lower("instructions_per_operation", "1");
+    ALLOCATIONS_PER_OPERATION = lower("allocations_per_operation", "1");
+    ALLOCATED_BYTES_PER_OPERATION = lower("allocated_bytes_per_operation", "bytes");
+}
+
+/// The percentiles of response times that every phase has, with their quantiles.
+pub const RESPONSE_PERCENTILES: [(&Key, f64); 4] =
+    [(RESPONSE_NS_P50, 0.5), (RESPONSE_NS_P95, 0.95), (RESPONSE_NS_P99, 0.99), (RESPONSE_NS_P999, 0.999)];
+
+/// Returns the keys of the mean, the median and the p99 of one stage of a request.
+pub fn of_stage(stage: Part) -> [&'static Key; 3] {
+    match stage {
+        Part::Submission => [SUBMISSION_NS_MEAN, SUBMISSION_NS_P50, SUBMISSION_NS_P99],
+        Part::Replication => [REPLICATION_NS_MEAN, REPLICATION_NS_P50, REPLICATION_NS_P99],
+        Part::QuorumWait => [QUORUM_WAIT_NS_MEAN, QUORUM_WAIT_NS_P50, QUORUM_WAIT_NS_P99],
+        Part::Application => [APPLICATION_NS_MEAN, APPLICATION_NS_P50, APPLICATION_NS_P99],
+        Part::Answer => [ANSWER_NS_MEAN, ANSWER_NS_P50, ANSWER_NS_P99],
+        Part::Fsync => [FSYNC_NS_MEAN, FSYNC_NS_P50, FSYNC_NS_P99],
+    }
+}
+
+/// Returns the variants of phase metrics that occur in real time.
+pub fn phase_variants() -> impl Iterator<Item = Key> {
+    let outside_stalls = RESPONSE_PERCENTILES.map(|(key, _)| key.with(Variant::OutsideStalls));
+    outside_stalls.into_iter().chain([MESSAGES_PER_COMMIT.with(Variant::OverFloor)])
+}
 
 impl Quantity {
     /// Returns all declared quantities.
     pub fn all() -> impl Iterator<Item = &'static Quantity> {
-        [PHASES, FAULTS, GROUPS, SIZES, VIRTUAL_ONLY, WORKLOADS].into_iter().flatten()
+        [PHASES, FAULTS, GROUPS, SIZES, VIRTUAL_ONLY, WORKLOADS]
+            .into_iter()
+            .flatten()
+            .map(|key| key.quantity())
     }
 
     /// Returns the declared quantity with exactly this name.

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use super::declared::{Form, Kind};
 use super::key::{Key, Part};
 use super::{Class, KneeLimit, Knob, Metric};
+use crate::metric;
 use crate::row::Row;
 use crate::scenario::plan::{Clock, Work};
 
@@ -73,7 +74,6 @@ impl NumberKind {
 
 /// A metric with the qualifications that are needed to display and judge it.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct Number {
     /// The kind of number.
     pub kind: NumberKind,
@@ -89,7 +89,7 @@ impl Number {
     /// Classifies a metric without its row, so the limits of the run are not taken into account.
     pub fn of(metric: &Metric) -> Number {
         let number = Number::unqualified(metric);
-        let Key { part, quantity, .. } = Key::of(&metric.name);
+        let (part, quantity) = (metric.key.part(), metric.key.quantity());
         // A cell's recovery is one observation.
         let is_bracket = quantity.form == Form::Bracket && !matches!(part, Part::Cell { .. });
         match samples_beyond(quantity.form, metric.n as f64) {
@@ -146,8 +146,8 @@ impl Number {
 
     /// Formats the value without its bounds: `451 ms`, `≥ 2.50 s`, `< 10.0 ms` or `-`.
     pub fn value_text(&self) -> String {
-        let Metric { name, value, unit, .. } = &self.metric;
-        let value = Key::of(name).quantity.text(*value, unit);
+        let Metric { key, value, unit, .. } = &self.metric;
+        let value = key.quantity().text(*value, unit);
         match self.kind {
             NumberKind::Absent => NOTHING.into(),
             NumberKind::AtLeast => format!("≥ {value}"),
@@ -161,11 +161,11 @@ impl Number {
     /// there are no bounds or they round to the value, returns `None`, or only the number of observations for some
     /// ranges.
     pub fn bounds_text(&self) -> Option<String> {
-        let Metric { name, value, lower, upper, unit, n, class, .. } = &self.metric;
+        let Metric { key, value, lower, upper, unit, n, class, .. } = &self.metric;
         let is_range = self.kind == NumberKind::Range;
         let Some(lower) = *lower else { return (is_range && *n == 1).then(|| "(n=1)".into()) };
         let ends = [lower, upper.unwrap_or(f64::INFINITY)];
-        let quantity = Key::of(name).quantity;
+        let quantity = key.quantity();
         match format_bounds_with(|value| quantity.text(value, unit), *value, ends) {
             Some([lower, upper]) if !is_range => Some(format!("[{lower}, {upper}]")),
             Some([lower, upper]) if *n > 1 => Some(format!("({lower} to {upper}, n={n})")),
@@ -206,7 +206,8 @@ pub struct Qualified {
 
 impl Qualified {
     /// Converts a number, or returns `None` if it is simply exact or measured.
-    pub fn of(Number { kind, metric, reason, follows }: Number) -> Option<Qualified> {
+    pub fn of(number: impl Into<Number>) -> Option<Qualified> {
+        let Number { kind, metric, reason, follows } = number.into();
         let is_plain = matches!(kind, NumberKind::Exact | NumberKind::Measured) && follows.is_empty();
         let is_bound = matches!(kind, NumberKind::AtLeast | NumberKind::BelowResolution);
         let (bound, reason) = (is_bound.then_some(metric.value), reason.map(String::from));
@@ -223,61 +224,56 @@ fn samples_beyond(form: Form, samples: f64) -> Option<f64> {
 }
 
 impl Row {
-    /// Returns the [headline](ScenarioResult::headline) metric with this name as a classified number.
-    pub fn number(&self, name: &str) -> Option<Number> {
-        self.headline(name).map(|metric| self.number_of(metric))
+    /// Returns the [headline](Row::headline) metric with this key as a classified number.
+    pub fn number(&self, key: &Key) -> Option<Number> {
+        self.headline(key).map(|metric| self.number_of(metric))
     }
 
     /// Classifies a metric of this result or of one of its phases.
     pub fn number_of(&self, metric: &Metric) -> Number {
-        self.classify(metric, &|name| self.metric(name).is_some())
+        self.classify(metric, &|key| self.metric(key).is_some())
     }
 
     /// Returns a function that works like [`number_of`](ScenarioResult::number_of), but does not search the row's
     /// metrics at each call. Use it to classify all of them.
     #[doc(hidden)]
     pub fn classifier(&self) -> impl Fn(&Metric) -> Number {
-        let names = BTreeSet::from_iter(self.metrics.iter().map(|metric| metric.name.as_str()));
-        move |metric| self.classify(metric, &|name| names.contains(name))
+        let keys = BTreeSet::from_iter(self.metrics.iter().map(|metric| &metric.key));
+        move |metric| self.classify(metric, &|key| keys.contains(key))
     }
 
-    fn classify(&self, metric: &Metric, has_metric: &dyn Fn(&str) -> bool) -> Number {
-        let key = Key::of(&metric.name);
-        let of_fault = match &key.part {
+    fn classify(&self, metric: &Metric, has_metric: &dyn Fn(&Key) -> bool) -> Number {
+        let key = &metric.key;
+        let of_fault = match key.part() {
             Part::Episode(name) => self.faults.iter().find(|fault| fault.fault == *name),
             _ => None,
         };
-        let of_fault = of_fault.and_then(|fault| fault.number(&key.name_in_part()));
+        let of_fault = of_fault.and_then(|fault| fault.number(&key.at(Part::Whole)));
         let mut number = of_fault.unwrap_or_else(|| self.classify_by_load(metric));
-        number.metric.name.clone_from(&metric.name);
+        number.metric.key.clone_from(key);
         let timeout_ns = self.plan.timeout_ms * 1e6;
-        let is_percentile = matches!(key.quantity.form, Form::Percentile(_) | Form::CyclePercentile);
+        let is_percentile = matches!(key.quantity().form, Form::Percentile(_) | Form::CyclePercentile);
         // Histograms keep three digits.
         let timed_out =
-            key.quantity.kind == Kind::Response && is_percentile && metric.value >= 0.999 * timeout_ns;
+            key.quantity().kind == Kind::Response && is_percentile && metric.value >= 0.999 * timeout_ns;
         if timed_out && number.kind.is_value() && !matches!(self.plan.work, Work::Exact(_)) {
             number =
                 number.into_bound(NumberKind::AtLeast, timeout_ns, "requests ran into the client's time-out");
         }
         if let Some(load) = self.plan.work.event_load().filter(|load| load.clock == Clock::Real) {
             let samples = load.rate_per_s * load.before_s * metric.n as f64;
-            if key.is("response_ns_p99_before") && samples / 100.0 < FEWEST_BEYOND {
+            if key.is(metric::RESPONSE_NS_P99_BEFORE) && samples / 100.0 < FEWEST_BEYOND {
                 number = number.into_absent(TOO_FEW_SAMPLES);
             }
         }
-        if number.kind.is_value() {
+        if number.kind.is_value() && key.doubled().is_none() {
             // A single generator's metric depends on the same knobs as the metric of the whole load.
-            let key = if matches!(key.part, Part::Host(_)) { key.at(Part::Whole) } else { key };
-            let name = key.shown().name();
-            let follows = |knob: &Knob| has_metric(&knob.name_of(&name));
+            let key =
+                if matches!(key.part(), Part::Host(_)) { key.at(Part::Whole).shown() } else { key.shown() };
+            let follows = |knob: &Knob| has_metric(&key.with_doubled(Some(*knob)));
             number.follows = Knob::ALL.into_iter().filter(follows).collect();
         }
         number
-    }
-
-    /// Returns whether the metric with this name changed when a knob was doubled.
-    pub fn follows_a_knob(&self, name: &str) -> bool {
-        Knob::ALL.iter().any(|knob| self.metric(&knob.name_of(name)).is_some())
     }
 
     /// Classifies a metric that the offered load, the search for the highest rate or the end of a long life may have
@@ -285,9 +281,11 @@ impl Row {
     fn classify_by_load(&self, metric: &Metric) -> Number {
         let mut number = Number::of(metric);
         let knee = self.throughput.as_ref().map(|throughput| throughput.knee);
-        let success = || self.metric("success_ratio").map_or(0.0, |success| success.value);
-        let reason = match (metric.name.as_str(), knee) {
-            ("sustainable_per_s", Some(knee)) => match knee.limit {
+        let success = || self.metric(metric::SUCCESS_RATIO).map_or(0.0, |success| success.value);
+        let key = &metric.key;
+        let is_rate = [metric::THROUGHPUT_PER_S, metric::MAXIMUM_PER_S, metric::OPTIMAL_PER_S].contains(&key);
+        let reason = match knee {
+            Some(knee) if key == metric::SUSTAINABLE_PER_S => match knee.limit {
                 KneeLimit::Generator => "the generator could not send faster",
                 KneeLimit::HighestRate => "the search reached its upper limit",
                 KneeLimit::Target => {
@@ -298,12 +296,12 @@ impl Row {
                     return Number { kind: NumberKind::Range, ..number };
                 }
             },
-            ("settled_heap_bytes", _) if self.metric("unsettled_bytes_per_commit").is_some() => {
+            _ if key == metric::SETTLED_HEAP_BYTES
+                && self.metric(metric::UNSETTLED_BYTES_PER_COMMIT).is_some() =>
+            {
                 "memory was still growing at the end of the long-life run"
             }
-            ("throughput_per_s" | "maximum_per_s" | "optimal_per_s", _) if self.kept_up(success()) => {
-                "the cluster committed the entire offered load"
-            }
+            _ if is_rate && self.kept_up(success()) => "the cluster committed the entire offered load",
             _ => return number,
         };
         number.into_bound(NumberKind::AtLeast, metric.value, reason)
@@ -328,9 +326,9 @@ impl Row {
     /// Returns the share of the median response time that requests waited before the protocol accepted them, if that
     /// share exceeds half and they waited behind other requests.
     fn waiting_share(&self) -> Option<f64> {
-        let response = self.metric_value("response_ns_p50")?;
-        let before_service = (response - self.metric_value("service_ns_p50")?).max(0.0);
-        let waiting = before_service + self.metric_value("submission_ns_p50")?;
+        let response = self.metric_value(metric::RESPONSE_NS_P50)?;
+        let before_service = (response - self.metric_value(metric::SERVICE_NS_P50)?).max(0.0);
+        let waiting = before_service + self.metric_value(metric::SUBMISSION_NS_P50)?;
         let share = (waiting / response).min(1.0);
         (share > 0.5 && self.requests_in_stage(waiting)? >= 1.0).then_some(share)
     }
@@ -339,19 +337,19 @@ impl Row {
     /// protocol.
     fn saturation(&self) -> Option<f64> {
         // The messages of servers are not counted.
-        let is_library = self.metric("messages_per_commit").is_some();
+        let is_library = self.metric(metric::MESSAGES_PER_COMMIT).is_some();
         let shares_a_thread = is_library && self.plan.placement.place.is_none();
-        let busy = self.requests_in_stage(self.metric_value("cpu_ns_per_commit")?)?.min(1.0);
-        let in_protocol = self.requests_in_stage(self.metric_value("response_ns_p50")?)?;
+        let busy = self.requests_in_stage(self.metric_value(metric::CPU_NS_PER_COMMIT)?)?.min(1.0);
+        let in_protocol = self.requests_in_stage(self.metric_value(metric::RESPONSE_NS_P50)?)?;
         (shares_a_thread && busy >= SATURATED_UTILISATION && in_protocol >= 1.0).then_some(busy)
     }
 
     /// Returns the average number of requests in a stage that takes `stage_ns` per request, by Little's law.
     fn requests_in_stage(&self, stage_ns: f64) -> Option<f64> {
-        Some(self.metric_value("throughput_per_s")? * stage_ns / 1e9)
+        Some(self.metric_value(metric::THROUGHPUT_PER_S)? * stage_ns / 1e9)
     }
 
-    fn metric_value(&self, name: &str) -> Option<f64> {
-        Some(self.metric(name)?.value)
+    fn metric_value(&self, key: &Key) -> Option<f64> {
+        Some(self.metric(key)?.value)
     }
 }

@@ -50,8 +50,8 @@ impl Topic {
 
 /// Returns the numbers of groups for which a result has metrics, in ascending order.
 pub fn groups_in(row: &Row) -> Vec<u64> {
-    let count = |name: &str| if let Part::Groups(count) = Key::of(name).part { Some(count) } else { None };
+    let count = |key: &Key| if let Part::Groups(count) = *key.part() { Some(count) } else { None };
     let counts: std::collections::BTreeSet<u64> =
-        row.metrics.iter().filter_map(|metric| count(&metric.name)).collect();
+        row.metrics.iter().filter_map(|metric| count(&metric.key)).collect();
     counts.into_iter().collect()
 }

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Better;
+use crate::metric;
 
 /// Values of tunables by name. Tunables that are missing have their defaults.
 pub type SettingValues = BTreeMap<String, f64>;
@@ -35,9 +36,9 @@ impl Goal {
     /// Returns the name of the metric to optimise.
     pub fn metric(self) -> &'static str {
         match self {
-            Goal::MaxThroughput => "throughput_per_s",
-            Goal::MinP99 => "response_ns_p99",
-            Goal::MinCost => "cpu_ns_per_commit",
+            Goal::MaxThroughput => metric::THROUGHPUT_PER_S.name(),
+            Goal::MinP99 => metric::RESPONSE_NS_P99.name(),
+            Goal::MinCost => metric::CPU_NS_PER_COMMIT.name(),
         }
     }
 
@@ -71,21 +72,20 @@ pub struct Sample {
 impl Sample {
     /// The metrics of a sample, and which way each is better.
     pub const METRICS: [(&'static str, Better); 4] = [
-        ("throughput_per_s", Better::Higher),
-        ("response_ns_p50", Better::Lower),
-        ("response_ns_p99", Better::Lower),
-        ("cpu_ns_per_commit", Better::Lower),
+        (metric::THROUGHPUT_PER_S.name(), Better::Higher),
+        (metric::RESPONSE_NS_P50.name(), Better::Lower),
+        (metric::RESPONSE_NS_P99.name(), Better::Lower),
+        (metric::CPU_NS_PER_COMMIT.name(), Better::Lower),
     ];
 
     /// Returns the metric with this name, or `None` if it was not measured.
     pub fn metric(&self, name: &str) -> Option<f64> {
-        match name {
-            "throughput_per_s" => Some(self.throughput_per_s),
-            "response_ns_p50" => Some(self.response_ns_p50),
-            "response_ns_p99" => Some(self.response_ns_p99),
-            "cpu_ns_per_commit" => self.cpu_ns_per_commit,
-            _ => None,
-        }
-        .filter(|value| value.is_finite())
+        let values = [
+            (metric::THROUGHPUT_PER_S, Some(self.throughput_per_s)),
+            (metric::RESPONSE_NS_P50, Some(self.response_ns_p50)),
+            (metric::RESPONSE_NS_P99, Some(self.response_ns_p99)),
+            (metric::CPU_NS_PER_COMMIT, self.cpu_ns_per_commit),
+        ];
+        values.into_iter().find(|(key, _)| key.name() == name)?.1.filter(|value| value.is_finite())
     }
 }

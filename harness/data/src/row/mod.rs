@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 pub use record::{CycleRecord, Demand, EpisodeRecord, Moment, Record, Strike, joined};
 pub use run::{Refused, RowOfRun, Run};
 
+use crate::metric::Key;
 use crate::plan::Plan;
 use crate::results::{
     ClusterConduct, ClusterQuorums, ExactResult, FaultResult, FsyncCalibration, Knob, Metric, Outcome,
@@ -125,8 +126,8 @@ impl Row {
         self.safety.registers.is_some_and(|registers| registers.violated_keys > 0)
     }
 
-    /// Returns the measured phase's metric with this name.
-    pub fn metric(&self, name: &str) -> Option<&Metric> {
-        self.metrics.iter().find(|metric| metric.name == name)
+    /// Returns the measured phase's metric with this key.
+    pub fn metric(&self, key: &Key) -> Option<&Metric> {
+        self.metrics.iter().find(|metric| metric.key == key)
     }
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::files::{self, Document, FileError};
 use crate::inner::ToInner;
-use crate::metric::{Key, Variant};
+use crate::metric::Variant;
 use crate::results::Class;
 use crate::row::Row;
 use crate::scenario::USUAL_SEED;
@@ -53,11 +53,12 @@ impl ExactValues {
         let mut rows: BTreeMap<String, BTreeMap<String, f64>> = BTreeMap::new();
         for result in results {
             let result = &*result.to_inner();
-            let reported = |name: &str| Key::of(name).variant != Variant::OverFloor;
-            let exact =
-                result.metrics.iter().filter(|metric| metric.class == Class::Exact && reported(&metric.name));
+            let exact = result
+                .metrics
+                .iter()
+                .filter(|metric| metric.class == Class::Exact && metric.key.variant() != Variant::OverFloor);
             let values: BTreeMap<String, f64> =
-                exact.map(|metric| (metric.name.clone(), metric.value)).collect();
+                exact.map(|metric| (metric.key.to_string(), metric.value)).collect();
             if !values.is_empty() {
                 rows.insert(row_of(result), values);
             }

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use crate::metric;
 use crate::results::topic::groups_in;
 use crate::row::Row;
 use crate::scenario::FaultTarget;
 use crate::scenario::plan::{Event, EventKind, Work};
-use crate::summary::LIFE_COMMANDS;
 
 const TARGETS: [FaultTarget; 4] =
     [FaultTarget::Leader, FaultTarget::Follower, FaultTarget::Minority, FaultTarget::Majority];
@@ -16,7 +16,7 @@ const TARGETS: [FaultTarget; 4] =
 /// recovered.
 pub(super) fn reconstruct_work(row: &Row) -> Work {
     match row.plan.work.clone() {
-        Work::Resources if row.metric(LIFE_COMMANDS).is_some() => Work::LongLife(Default::default()),
+        Work::Resources if row.metric(metric::LIFE_COMMANDS).is_some() => Work::LongLife(Default::default()),
         Work::Resources if row.plan.phases.is_empty() => Work::Groups { counts: groups_in(row) },
         Work::Events { load, faults: listed, .. } => {
             // Among events with the same name, the first one is kept.

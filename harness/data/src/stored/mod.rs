@@ -13,6 +13,7 @@ mod results;
 pub(crate) mod series;
 mod work;
 
+pub use metric_names::shown_as;
 pub use plans::RunPlans;
 pub use results::ResultsFile;
 pub use series::parse_size;

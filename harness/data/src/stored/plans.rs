@@ -65,7 +65,7 @@ impl RunPlans {
 
     fn enter_numbers(&mut self, row: &Row) {
         let number_of = row.classifier();
-        let qualified = |metric: &Metric| Some((metric.name.clone(), Qualified::of(number_of(metric))?));
+        let qualified = |metric: &Metric| Some((metric.key.to_string(), Qualified::of(number_of(metric))?));
         let numbers: BTreeMap<_, _> = row.metrics.iter().filter_map(qualified).collect();
         if !numbers.is_empty() {
             self.numbers.insert(row_key(row), numbers);

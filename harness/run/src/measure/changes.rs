@@ -1,5 +1,6 @@
 //! The cost of an operator's procedure apart from the outage, and its theoretical minimum.
 
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::Metric;
 use consensus_bench_data::scenario::Procedure;
 use protocol_core::{Counters, MessageKind};
@@ -20,21 +21,21 @@ pub(crate) struct ProcedureCosts {
 /// Returns the medians over the cycles.
 pub(crate) fn procedure_metrics(has_state: bool, changes: &[ProcedureCosts]) -> Vec<Metric> {
     let transfers = changes.iter().filter(|_| has_state);
-    let all: [(&str, Vec<f64>); 3] = [
-        ("changed_ns", changes.iter().map(|one| one.took_ns as f64).collect()),
+    let all: [(&Key, Vec<f64>); 3] = [
+        (metric::CHANGED_NS, changes.iter().map(|one| one.took_ns as f64).collect()),
         (
-            "snapshot_bytes_sent",
+            metric::SNAPSHOT_BYTES_SENT,
             transfers.clone().map(|one| one.sent.of(MessageKind::StateTransfer).bytes as f64).collect(),
         ),
-        ("leader_cpu_ns", transfers.filter_map(|one| Some(one.leader_cpu_ns? as f64)).collect()),
+        (metric::LEADER_CPU_NS, transfers.filter_map(|one| Some(one.leader_cpu_ns? as f64)).collect()),
     ];
     let seen = all.into_iter().filter(|(_, values)| !values.is_empty());
-    seen.map(|(name, values)| median_metric(name, values)).collect()
+    seen.map(|(key, values)| median_metric(key, values)).collect()
 }
 
 /// Returns the time needed to transfer the state over a link with `bandwidth` bytes per second.
 pub(crate) fn transfer_floor(state_bytes: Option<u64>, bandwidth: Option<f64>) -> Option<Metric> {
-    Some(Metric::measured("changed_ns_floor", state_bytes? as f64 * 1e9 / bandwidth?, None, 1))
+    Some(Metric::measured(metric::CHANGED_NS_FLOOR, state_bytes? as f64 * 1e9 / bandwidth?, None, 1))
 }
 
 /// Returns the minimum numbers of messages and one-way delays for a procedure in Raft. `members` is the size before the

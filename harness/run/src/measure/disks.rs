@@ -1,5 +1,6 @@
 //! Metrics of a replica's reaction to a disk fault.
 
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::Metric;
 use protocol_core::DiskSeen;
 
@@ -23,19 +24,19 @@ pub struct DiskCycle {
 
 /// Returns the share of cycles with each outcome, among the cycles in which that outcome was checked.
 pub fn disk_metrics(cycles: &[DiskCycle], _seed: u64) -> Vec<Metric> {
-    let witness = |name: &str, of: fn(&DiskCycle) -> u64| {
+    let witness = |key: &Key, of: fn(&DiskCycle) -> u64| {
         let counts: Vec<f64> = cycles.iter().map(|cycle| of(cycle) as f64).collect();
-        (!counts.is_empty()).then(|| median_metric(name, counts))
+        (!counts.is_empty()).then(|| median_metric(key, counts))
     };
     let witnesses = [
-        witness("flushes_held", |cycle| cycle.seen.held),
-        witness("flushes_failed", |cycle| cycle.seen.failed),
+        witness(metric::FLUSHES_HELD, |cycle| cycle.seen.held),
+        witness(metric::FLUSHES_FAILED, |cycle| cycle.seen.failed),
     ];
     let shares = [
-        share(cycles, "replaced_share", |cycle| cycle.replaced),
-        share(cycles, "stopped_share", |cycle| Some(cycle.stopped)),
-        share(cycles, "restart_needed_share", |cycle| Some(cycle.restart_needed)),
-        share(cycles, "reads_answered_share", |cycle| cycle.answers_reads),
+        share(cycles, metric::REPLACED_SHARE, |cycle| cycle.replaced),
+        share(cycles, metric::STOPPED_SHARE, |cycle| Some(cycle.stopped)),
+        share(cycles, metric::RESTART_NEEDED_SHARE, |cycle| Some(cycle.restart_needed)),
+        share(cycles, metric::READS_ANSWERED_SHARE, |cycle| cycle.answers_reads),
     ];
     shares.into_iter().chain(witnesses).flatten().collect()
 }
@@ -43,20 +44,20 @@ pub fn disk_metrics(cycles: &[DiskCycle], _seed: u64) -> Vec<Metric> {
 /// Returns the shares of outcomes in virtual time, over all seeds.
 pub fn virtual_disk_metrics(cycles: &[DiskCycle]) -> Vec<Metric> {
     let shares = [
-        share(cycles, "replaced_share", |cycle| cycle.replaced),
-        share(cycles, "stopped_share", |cycle| Some(cycle.stopped)),
-        share(cycles, "restart_needed_share", |cycle| Some(cycle.restart_needed))
+        share(cycles, metric::REPLACED_SHARE, |cycle| cycle.replaced),
+        share(cycles, metric::STOPPED_SHARE, |cycle| Some(cycle.stopped)),
+        share(cycles, metric::RESTART_NEEDED_SHARE, |cycle| Some(cycle.restart_needed))
             .filter(|share| share.value > 0.0),
     ];
-    let exact = |metric: Metric| Metric { n: metric.n, ..Metric::exact(&metric.name, metric.value) };
+    let exact = |metric: Metric| Metric { n: metric.n, ..Metric::exact(&metric.key, metric.value) };
     shares.into_iter().flatten().map(exact).collect()
 }
 
-fn share(cycles: &[DiskCycle], name: &str, of: fn(&DiskCycle) -> Option<bool>) -> Option<Metric> {
+fn share(cycles: &[DiskCycle], key: &Key, of: fn(&DiskCycle) -> Option<bool>) -> Option<Metric> {
     let looked: Vec<bool> = cycles.iter().filter_map(of).collect();
     let happened = looked.iter().filter(|&&happened| happened).count() as f64;
     let share = happened / looked.len() as f64;
-    (!looked.is_empty()).then(|| Metric::measured(name, share, None, looked.len() as u64))
+    (!looked.is_empty()).then(|| Metric::measured(key, share, None, looked.len() as u64))
 }
 
 #[cfg(test)]
@@ -70,7 +71,7 @@ mod tests {
         let cycles = [cycle, DiskCycle { replaced: Some(false), stopped: true, ..cycle }];
         let metrics = disk_metrics(&cycles, 1);
         let found: Vec<(&str, f64, u64)> =
-            metrics.iter().map(|metric| (metric.name.as_str(), metric.value, metric.n)).collect();
+            metrics.iter().map(|metric| (metric.key.name(), metric.value, metric.n)).collect();
         assert_eq!(
             found,
             [

@@ -1,5 +1,6 @@
 //! The speed, cost and completeness with which updates spread to all replicas, in virtual time.
 
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::Metric;
 use protocol_core::{Answered, MessageKind, Observation};
 
@@ -60,24 +61,30 @@ pub fn dissemination_metrics(
 ) -> Vec<Metric> {
     let mut metrics = Vec::new();
     let Dissemination { half, most, nearly_all, all, complete, late } = spreading;
-    for (share, times) in [(50, half), (90, most), (99, nearly_all), (100, all)] {
-        for (name, quantile) in [("p50", 0.5), ("p99", 0.99)] {
-            metrics.push(Metric::exact(&format!("spread_{share}_ns_{name}"), times.quantile(quantile)));
-        }
+    for (times, p50, p99) in [
+        (half, metric::SPREAD_50_NS_P50, metric::SPREAD_50_NS_P99),
+        (most, metric::SPREAD_90_NS_P50, metric::SPREAD_90_NS_P99),
+        (nearly_all, metric::SPREAD_99_NS_P50, metric::SPREAD_99_NS_P99),
+        (all, metric::SPREAD_100_NS_P50, metric::SPREAD_100_NS_P99),
+    ] {
+        metrics.extend([Metric::exact(p50, times.quantile(0.5)), Metric::exact(p99, times.quantile(0.99))]);
     }
     let ended = (complete + late) as f64;
-    metrics.push(Metric::exact("completeness_ratio", *complete as f64 / ended));
+    metrics.push(Metric::exact(metric::COMPLETENESS_RATIO, *complete as f64 / ended));
     let spent = record.after.total() - record.before.total();
     let deliveries = deliveries_from_peers(record.before, record.after) as f64;
-    for (name, kind) in [("payload", MessageKind::Protocol), ("control", MessageKind::Control)] {
+    for (key, kind) in [
+        (metric::PAYLOAD_MESSAGES_PER_DELIVERY, MessageKind::Protocol),
+        (metric::CONTROL_MESSAGES_PER_DELIVERY, MessageKind::Control),
+    ] {
         let per_delivery = spent.of(kind).messages as f64 / deliveries;
-        metrics.push(Metric::exact(&format!("{name}_messages_per_delivery"), per_delivery));
+        metrics.push(Metric::exact(key, per_delivery));
     }
     let Churn { detection_ns, false_suspicions, convergence_ns } = churn.unwrap_or_default();
-    let nanos = |name: &str, ns: Option<u64>| ns.map(|ns| Metric::exact(name, ns as f64));
-    metrics.extend(nanos("detection_ns", detection_ns));
-    metrics.extend(nanos("convergence_ns", convergence_ns));
-    metrics.extend(false_suspicions.map(|count| Metric::exact("false_suspicions", count as f64)));
+    let nanos = |key: &Key, ns: Option<u64>| ns.map(|ns| Metric::exact(key, ns as f64));
+    metrics.extend(nanos(metric::DETECTION_NS, detection_ns));
+    metrics.extend(nanos(metric::CONVERGENCE_NS, convergence_ns));
+    metrics.extend(false_suspicions.map(|count| Metric::exact(metric::FALSE_SUSPICIONS, count as f64)));
     metrics.retain(|metric| metric.value.is_finite());
     metrics
 }
@@ -140,7 +147,8 @@ mod tests {
         };
         let churn = Churn { convergence_ns: Some(9), ..Churn::default() };
         let metrics = dissemination_metrics(&spreading, &record, Some(churn));
-        let value = |name: &str| metrics.iter().find(|metric| metric.name == name).map(|metric| metric.value);
+        let value =
+            |name: &str| metrics.iter().find(|metric| metric.key.name() == name).map(|metric| metric.value);
         let shares = [50, 90, 99, 100].map(|share| value(&format!("spread_{share}_ns_p99")).unwrap());
         assert_eq!(shares, [10.0, 30.0, 40.0, 50.0]);
         assert_eq!(value("completeness_ratio"), Some(0.5));

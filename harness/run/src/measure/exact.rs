@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use consensus_bench_data::metric::{Key, Variant};
-use consensus_bench_data::results::{ExactCell, GrowthFit, Metric};
+use consensus_bench_data::metric::{self, Key, Variant};
+use consensus_bench_data::results::{ExactCell, GrowthFit, Metric, Places};
 use consensus_bench_stats::power_law;
 use protocol_core::{Answered, Counters, Floors, MessageKind, Observation};
 
@@ -117,40 +117,40 @@ fn exact_metrics_per(record: &ExactRecord, commands: u64) -> Vec<Metric> {
     let protocol = spent.of(MessageKind::Protocol);
     let batch = spent.proposed_commands as f64 / spent.proposals as f64;
     let mut metrics = vec![
-        Metric::exact("throughput_per_s", commits / seconds),
-        Metric::exact("bytes_per_commit", protocol.bytes as f64 / commands),
-        Metric::exact("leader_bytes_share", leader_share(record)),
-        Metric::exact("commands_per_proposal", batch),
-        Metric::exact("syncs_per_commit", spent.syncs as f64 / commands),
-        Metric::exact("heartbeats_per_s", spent.of(MessageKind::Heartbeat).messages as f64 / seconds),
+        Metric::exact(metric::THROUGHPUT_PER_S, commits / seconds),
+        Metric::exact(metric::BYTES_PER_COMMIT, protocol.bytes as f64 / commands),
+        Metric::exact(metric::LEADER_BYTES_SHARE, leader_share(record)),
+        Metric::exact(metric::COMMANDS_PER_PROPOSAL, batch),
+        Metric::exact(metric::SYNCS_PER_COMMIT, spent.syncs as f64 / commands),
+        Metric::exact(metric::HEARTBEATS_PER_S, spent.of(MessageKind::Heartbeat).messages as f64 / seconds),
     ];
     let floors = &record.floors;
-    for (name, count, floor) in [
-        ("messages_per_commit", protocol.messages, floors.messages_per_batch / batch),
-        ("signatures_per_commit", spent.signatures, floors.signatures_per_batch / batch),
-        ("verifications_per_commit", spent.verifications, floors.verifications_per_batch / batch),
-        ("macs_per_commit", spent.macs, floors.macs_per_batch / batch + floors.macs_per_command),
+    for (key, count, floor) in [
+        (metric::MESSAGES_PER_COMMIT, protocol.messages, floors.messages_per_batch / batch),
+        (metric::SIGNATURES_PER_COMMIT, spent.signatures, floors.signatures_per_batch / batch),
+        (metric::VERIFICATIONS_PER_COMMIT, spent.verifications, floors.verifications_per_batch / batch),
+        (metric::MACS_PER_COMMIT, spent.macs, floors.macs_per_batch / batch + floors.macs_per_command),
     ] {
-        metrics.extend(with_floor_ratio(name, count as f64 / commands, floor));
+        metrics.extend(with_floor_ratio(key, count as f64 / commands, floor));
     }
     if let Some(heap) = record.heap {
         let bytes = heap.allocated_bytes as f64 / commands;
-        metrics.push(Metric::exact("allocations_per_commit", heap.allocations as f64 / commands));
-        metrics.push(Metric::exact("allocated_bytes_per_commit", bytes));
+        metrics.push(Metric::exact(metric::ALLOCATIONS_PER_COMMIT, heap.allocations as f64 / commands));
+        metrics.push(Metric::exact(metric::ALLOCATED_BYTES_PER_COMMIT, bytes));
     }
     let Latencies { at_leader, at_client, of_writes } = record.latencies;
-    metrics.push(Metric::exact("write_latency_ns_p50", of_writes.quantile(0.5)));
-    for (place, times) in [("leader", at_leader), ("client", at_client)] {
-        for (name, quantile) in [("p50", 0.5), ("p99", 0.99)] {
-            let name = format!("{place}_latency_ns_{name}");
-            metrics.push(Metric::exact(&name, times.quantile(quantile)));
-        }
+    metrics.push(Metric::exact(metric::WRITE_LATENCY_NS_P50, of_writes.quantile(0.5)));
+    for (times, p50, p99) in [
+        (at_leader, metric::LEADER_LATENCY_NS_P50, metric::LEADER_LATENCY_NS_P99),
+        (at_client, metric::CLIENT_LATENCY_NS_P50, metric::CLIENT_LATENCY_NS_P99),
+    ] {
+        metrics.extend([Metric::exact(p50, times.quantile(0.5)), Metric::exact(p99, times.quantile(0.99))]);
     }
     if let Some(one_way) = record.one_way_ns.filter(|&one_way| one_way > 0) {
         let rounds = at_leader.quantile(0.5) / one_way as f64;
-        metrics.extend(with_floor_ratio("rounds_per_commit", rounds, floors.delays));
+        metrics.extend(with_floor_ratio(metric::ROUNDS_PER_COMMIT, rounds, floors.delays));
     }
-    metrics.extend(record.recovery_ns.map(|ns| Metric::exact("recovery_ns", ns as f64)));
+    metrics.extend(record.recovery_ns.map(|ns| Metric::exact(metric::RECOVERY_NS, ns as f64)));
     metrics.retain(|metric| metric.value.is_finite());
     metrics
 }
@@ -161,23 +161,23 @@ pub(crate) fn message_variant_metrics(
     record: &ExactRecord,
     metrics: &[Metric],
 ) -> Vec<Metric> {
-    let Some(all) = metrics.iter().find(|metric| metric.name == "messages_per_commit") else {
+    let Some(all) = metrics.iter().find(|metric| metric.key == metric::MESSAGES_PER_COMMIT) else {
         return Vec::new();
     };
     let messages = (record.after.total() - record.before.total()).of(MessageKind::Protocol).messages;
     let commands = (messages as f64 / all.value).round();
     let metric = |&(variant, count): &(&str, u64)| {
         let variant = String::from_iter(variant.chars().filter(char::is_ascii_alphanumeric));
-        Key::new("sent_per_commit").about(&variant).exact(count as f64 / commands)
+        Metric::exact(&metric::SENT_PER_COMMIT.about(&variant), count as f64 / commands)
     };
     variants.iter().map(metric).filter(|metric| metric.value.is_finite()).collect()
 }
 
 /// Returns a cost and, if it has a floor, its ratio to the floor.
-fn with_floor_ratio(name: &str, value: f64, floor: f64) -> Vec<Metric> {
-    let mut metrics = vec![Metric::exact(name, value)];
+fn with_floor_ratio(key: &Key, value: f64, floor: f64) -> Vec<Metric> {
+    let mut metrics = vec![Metric::exact(key, value)];
     if floor > 0.0 {
-        metrics.push(Key::new(name).with(Variant::OverFloor).exact(value / floor));
+        metrics.push(Metric::exact(&key.with(Variant::OverFloor), value / floor));
     }
     metrics
 }
@@ -195,10 +195,11 @@ pub fn growth_fits(cells: &[ExactCell], floors: impl Fn(usize) -> Floors) -> Vec
             groups.push(group);
         }
     }
-    let value = |cell: &ExactCell, name: &str| cell.metric(name).map_or(f64::NAN, |metric| metric.value);
-    let messages =
-        |cell: &ExactCell| value(cell, "messages_per_commit") * value(cell, "commands_per_proposal");
-    let bytes = |cell: &ExactCell| value(cell, "bytes_per_commit");
+    let value = |cell: &ExactCell, key: &Key| cell.metric(key).map_or(f64::NAN, |metric| metric.value);
+    let messages = |cell: &ExactCell| {
+        value(cell, metric::MESSAGES_PER_COMMIT) * value(cell, metric::COMMANDS_PER_PROPOSAL)
+    };
+    let bytes = |cell: &ExactCell| value(cell, metric::BYTES_PER_COMMIT);
     let floor = |cell: &ExactCell| floors(cell.replicas).messages_per_batch;
     let mut fits = Vec::new();
     for (topology, clients) in groups {
@@ -211,9 +212,10 @@ pub fn growth_fits(cells: &[ExactCell], floors: impl Fn(usize) -> Floors) -> Vec
             power_law(&of_group.iter().map(|cell| (cell.replicas as f64, of(cell))).collect::<Vec<_>>())
         };
         let floor_exponent = fit(&floor).map(|law| round_to_six_decimals(law.exponent));
-        for (cost, law, floor_exponent) in
-            [("messages_per_batch", fit(&messages), floor_exponent), ("bytes_per_commit", fit(&bytes), None)]
-        {
+        for (cost, law, floor_exponent) in [
+            ("messages_per_batch", fit(&messages), floor_exponent),
+            (metric::BYTES_PER_COMMIT.name(), fit(&bytes), None),
+        ] {
             fits.extend(law.map(|law| GrowthFit {
                 topology: topology.into(),
                 clients,
@@ -229,11 +231,10 @@ pub fn growth_fits(cells: &[ExactCell], floors: impl Fn(usize) -> Floors) -> Vec
 }
 
 /// Returns the exponents as metrics.
-pub fn growth_metrics(fits: &[GrowthFit]) -> impl Iterator<Item = Metric> {
+pub fn growth_metrics(fits: &[GrowthFit], places: &Places) -> impl Iterator<Item = Metric> {
     fits.iter().map(|fit| Metric {
         n: fit.sizes as u64,
-        name: fit.name(),
-        ..Metric::exact("growth_exponent", fit.exponent)
+        ..Metric::exact(&metric::growth_key(fit, places), fit.exponent)
     })
 }
 
@@ -302,7 +303,7 @@ mod tests {
     }
 
     fn value(metrics: &[Metric], name: &str) -> Option<f64> {
-        metrics.iter().find(|metric| metric.name == name).map(|metric| metric.value)
+        metrics.iter().find(|metric| metric.key.name() == name).map(|metric| metric.value)
     }
 
     #[test]
@@ -351,9 +352,9 @@ mod tests {
             let n = replicas as f64;
             let metrics = vec![
                 // A batch takes n² messages, regardless of its size.
-                Metric::exact("messages_per_commit", n * n / clients as f64),
-                Metric::exact("commands_per_proposal", clients as f64),
-                Metric::exact("bytes_per_commit", 100.0 * n),
+                Metric::exact(metric::MESSAGES_PER_COMMIT, n * n / clients as f64),
+                Metric::exact(metric::COMMANDS_PER_PROPOSAL, clients as f64),
+                Metric::exact(metric::BYTES_PER_COMMIT, 100.0 * n),
             ];
             ExactCell {
                 topology: "lan".into(),

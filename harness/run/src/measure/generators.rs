@@ -1,8 +1,8 @@
 //! Per-generator metrics for a load with several generators. A generator that differs from the others indicates a host
 //! or a link that differs.
 
-use consensus_bench_data::metric::Part;
-use consensus_bench_data::results::{Better, Metric, STALLED_SHARE};
+use consensus_bench_data::metric::{self, Key, Part};
+use consensus_bench_data::results::{Better, Metric};
 use consensus_bench_load::load::OutsideStalls;
 use hdrhistogram::Histogram;
 
@@ -20,19 +20,19 @@ pub(crate) struct GeneratorRecord {
 
 impl GeneratorRecord {
     pub(crate) fn metrics(&self, seed: u64) -> Vec<Metric> {
-        let own = |name: &str| Part::Host(self.name.clone()).name_of(name);
+        let own = |key: &Key| key.at(Part::Host(self.name.clone()));
         let responses: Vec<&Histogram<u64>> = self.responses.iter().collect();
-        let quantile = |(name, quantile)| Metric {
+        let quantile = |(key, quantile)| Metric {
             better: Better::Neither,
-            ..quantile_of_blocks(&own(name), quantile, &responses, seed)
+            ..quantile_of_blocks(&own(key), quantile, &responses, seed)
         };
         let mut metrics: Vec<Metric> =
-            [("response_ns_p50", 0.5), ("response_ns_p99", 0.99)].map(quantile).into();
+            [(metric::RESPONSE_NS_P50, 0.5), (metric::RESPONSE_NS_P99, 0.99)].map(quantile).into();
         let shares = self
             .outside_stalls
             .iter()
             .map(|window| (window.left_out as f64, (window.left_out + window.response.len()) as f64));
-        metrics.push(ratio_of_blocks(&own(STALLED_SHARE), &shares.collect::<Vec<_>>(), seed));
+        metrics.push(ratio_of_blocks(&own(metric::STALLED_SHARE), &shares.collect::<Vec<_>>(), seed));
         metrics.retain(|metric| metric.value.is_finite());
         metrics
     }
@@ -69,7 +69,7 @@ mod tests {
         let record =
             GeneratorRecord { name: "a".into(), responses: vec![times; 4], outside_stalls: Vec::new() };
         let metrics = record.metrics(1);
-        let names: Vec<&str> = metrics.iter().map(|metric| metric.name.as_str()).collect();
+        let names: Vec<&str> = metrics.iter().map(|metric| metric.key.name()).collect();
         assert_eq!(names, ["response_ns_p50@a", "response_ns_p99@a"]);
         assert!((metrics[0].value / 50_000.0 - 1.0).abs() < 0.01);
     }

@@ -1,5 +1,6 @@
 //! Detailed latency metrics: all percentiles, the mean, the standard deviation and the parts of the service time.
 
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::Metric;
 use consensus_bench_load::load::{Part, PhaseRecord, Recorder};
 use consensus_bench_stats::bootstrap_interval;
@@ -10,23 +11,23 @@ use super::{PhaseTotals, RESAMPLES};
 pub fn latency_metrics(record: &PhaseRecord, seed: u64) -> Vec<Metric> {
     let phase = PhaseTotals { record, seed };
     let mut metrics = Vec::new();
-    for (name, quantile) in [("p75", 0.75), ("p90", 0.9), ("p9999", 0.9999)] {
-        let name = format!("response_ns_{name}");
-        metrics.push(phase.quantile(&name, quantile, |recorder| &recorder.response));
+    for (key, quantile) in
+        [(metric::RESPONSE_NS_P75, 0.75), (metric::RESPONSE_NS_P90, 0.9), (metric::RESPONSE_NS_P9999, 0.9999)]
+    {
+        metrics.push(phase.quantile(key, quantile, |recorder| &recorder.response));
     }
     let moments = Moments::from_phase(record);
-    metrics.push(moments.metric("response_ns_mean", seed, PowerSums::mean));
-    metrics.push(moments.metric("response_ns_sd", seed, PowerSums::deviation));
-    metrics.push(phase.mean("service_ns_mean", |recorder| recorder.service_total_ns));
+    metrics.push(moments.metric(metric::RESPONSE_NS_MEAN, seed, PowerSums::mean));
+    metrics.push(moments.metric(metric::RESPONSE_NS_SD, seed, PowerSums::deviation));
+    metrics.push(phase.mean(metric::SERVICE_NS_MEAN, |recorder| recorder.service_total_ns));
     for part in Part::ALL {
-        let name = part.name();
-        metrics.push(phase.mean(&format!("{name}_ns_mean"), |recorder| recorder.parts.total_ns(part)));
-        for (suffix, quantile) in [("p50", 0.5), ("p99", 0.99)] {
-            let name = format!("{name}_ns_{suffix}");
-            metrics.push(phase.quantile(&name, quantile, |recorder| recorder.parts.histogram(part)));
+        let [mean, p50, p99] = metric::of_stage(part);
+        metrics.push(phase.mean(mean, |recorder| recorder.parts.total_ns(part)));
+        for (key, quantile) in [(p50, 0.5), (p99, 0.99)] {
+            metrics.push(phase.quantile(key, quantile, |recorder| recorder.parts.histogram(part)));
         }
     }
-    metrics.push(phase.mean("consensus_ns_mean", |recorder| {
+    metrics.push(phase.mean(metric::CONSENSUS_NS_MEAN, |recorder| {
         recorder.parts.total_ns(Part::Replication) + recorder.parts.total_ns(Part::QuorumWait)
     }));
     metrics.retain(|metric| metric.value.is_finite());
@@ -35,8 +36,8 @@ pub fn latency_metrics(record: &PhaseRecord, seed: u64) -> Vec<Metric> {
 
 impl PhaseTotals<'_> {
     /// Returns the mean over acknowledged requests of a time whose exact sum is known.
-    fn mean(&self, name: &str, total_ns: impl Fn(&Recorder) -> u64) -> Metric {
-        self.ratio_of_ended(name, |recorder| (total_ns(recorder) as f64, recorder.succeeded as f64))
+    fn mean(&self, key: &Key, total_ns: impl Fn(&Recorder) -> u64) -> Metric {
+        self.ratio_of_ended(key, |recorder| (total_ns(recorder) as f64, recorder.succeeded as f64))
     }
 }
 
@@ -76,7 +77,7 @@ impl Moments {
         Moments(recorders.map(sum).collect())
     }
 
-    fn metric(&self, name: &str, seed: u64, of: impl Fn(PowerSums) -> f64) -> Metric {
+    fn metric(&self, key: &Key, seed: u64, of: impl Fn(PowerSums) -> f64) -> Metric {
         let total = |blocks: &[&PowerSums]| {
             let add = |a: PowerSums, b: &&PowerSums| PowerSums {
                 count: a.count + b.count,
@@ -87,6 +88,6 @@ impl Moments {
         };
         let value = total(&self.0.iter().collect::<Vec<_>>());
         let bounds = bootstrap_interval(&self.0, RESAMPLES, seed, total);
-        Metric::measured(name, value, bounds, self.0.iter().map(|sum| sum.count).sum::<f64>() as u64)
+        Metric::measured(key, value, bounds, self.0.iter().map(|sum| sum.count).sum::<f64>() as u64)
     }
 }

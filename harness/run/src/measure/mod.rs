@@ -13,6 +13,7 @@ mod reads;
 mod target;
 mod virtual_faults;
 
+use consensus_bench_data::metric;
 use hdrhistogram::Histogram;
 use protocol_core::{Counters, Floors, MessageKind};
 
@@ -57,13 +58,12 @@ const LATENESS_SHARE_OF_P50: f64 = 0.1;
 pub fn phase_metrics(record: &PhaseRecord, floors: Floors, seed: u64) -> Vec<Metric> {
     let phase = PhaseTotals { record, seed };
     let mut metrics = vec![phase.throughput()];
-    for (name, quantile) in [("p50", 0.5), ("p95", 0.95), ("p99", 0.99), ("p999", 0.999)] {
-        let name = format!("response_ns_{name}");
-        metrics.push(phase.quantile(&name, quantile, |recorder| &recorder.response));
+    for (key, quantile) in metric::RESPONSE_PERCENTILES {
+        metrics.push(phase.quantile(key, quantile, |recorder| &recorder.response));
     }
-    metrics.push(phase.quantile("service_ns_p50", 0.5, |recorder| &recorder.service));
-    metrics.push(phase.quantile("service_ns_p99", 0.99, |recorder| &recorder.service));
-    metrics.push(phase.quantile("queue_delay_ns_p99", 0.99, |recorder| &recorder.queue_delay));
+    metrics.push(phase.quantile(metric::SERVICE_NS_P50, 0.5, |recorder| &recorder.service));
+    metrics.push(phase.quantile(metric::SERVICE_NS_P99, 0.99, |recorder| &recorder.service));
+    metrics.push(phase.quantile(metric::QUEUE_DELAY_NS_P99, 0.99, |recorder| &recorder.queue_delay));
     metrics.push(phase.success());
     metrics.extend(phase.costs(floors));
     metrics.extend(phase.generator_metrics());
@@ -73,9 +73,9 @@ pub fn phase_metrics(record: &PhaseRecord, floors: Floors, seed: u64) -> Vec<Met
 
 /// Returns the reasons why a phase's wall-clock numbers are unreliable, given its metrics.
 pub fn disturbances(metrics: &[Metric]) -> Vec<String> {
-    let value = |name: &str| metrics.iter().find(|metric| metric.name == name).map(|metric| metric.value);
+    let value = |key: &Key| metrics.iter().find(|metric| metric.key == key).map(|metric| metric.value);
     let mut reasons = Vec::new();
-    if let (Some(lateness), Some(p50)) = (value("lateness_ns_p99"), value("response_ns_p50")) {
+    if let (Some(lateness), Some(p50)) = (value(metric::LATENESS_NS_P99), value(metric::RESPONSE_NS_P50)) {
         let limit = LATENESS_FLOOR_NS.max(LATENESS_SHARE_OF_P50 * p50);
         if lateness > limit {
             reasons.push(format!(
@@ -85,10 +85,12 @@ pub fn disturbances(metrics: &[Metric]) -> Vec<String> {
             ));
         }
     }
-    if let Some(achieved) = value("achieved_over_offered").filter(|&achieved| achieved < ACHIEVED_AT_LEAST) {
+    if let Some(achieved) =
+        value(metric::ACHIEVED_OVER_OFFERED).filter(|&achieved| achieved < ACHIEVED_AT_LEAST)
+    {
         reasons.push(format!("the generator reached {:.1} % of the offered load", achieved * 100.0));
     }
-    if let Some(delay) = value("run_delay_ratio").filter(|&delay| delay > RUN_DELAY_AT_MOST) {
+    if let Some(delay) = value(metric::RUN_DELAY_RATIO).filter(|&delay| delay > RUN_DELAY_AT_MOST) {
         reasons
             .push(format!("threads waited for a core during {:.1} % of the time (limit 2 %)", delay * 100.0));
     }
@@ -128,39 +130,39 @@ impl PhaseTotals<'_> {
     /// Returns the sum of `numerator` divided by the sum of `denominator`, with its bootstrap interval.
     fn ratio(
         &self,
-        name: &str,
+        key: &Key,
         numerator: impl Fn(&IntervalRecord) -> f64,
         denominator: impl Fn(&IntervalRecord) -> f64,
     ) -> Metric {
         let blocks = self.record.intervals.iter().map(|block| (numerator(block), denominator(block)));
-        ratio_of_blocks(name, &blocks.collect::<Vec<_>>(), self.seed)
+        ratio_of_blocks(key, &blocks.collect::<Vec<_>>(), self.seed)
     }
 
     /// Returns a ratio over all requests that ended. Requests that ended after the phase form an extra block.
-    fn ratio_of_ended(&self, name: &str, of: impl Fn(&Recorder) -> (f64, f64)) -> Metric {
+    fn ratio_of_ended(&self, key: &Key, of: impl Fn(&Recorder) -> (f64, f64)) -> Metric {
         let within = self.record.intervals.iter().map(|block| &block.recorder);
         let blocks: Vec<(f64, f64)> = within.chain(&self.record.tail).map(of).collect();
-        ratio_of_blocks(name, &blocks, self.seed)
+        ratio_of_blocks(key, &blocks, self.seed)
     }
 
     fn throughput(&self) -> Metric {
         self.ratio(
-            "throughput_per_s",
+            metric::THROUGHPUT_PER_S,
             |block| block.recorder.succeeded as f64,
             |block| block.duration_ns as f64 / 1e9,
         )
     }
 
-    fn quantile(&self, name: &str, quantile: f64, of: impl Fn(&Recorder) -> &Histogram<u64>) -> Metric {
+    fn quantile(&self, key: &Key, quantile: f64, of: impl Fn(&Recorder) -> &Histogram<u64>) -> Metric {
         let tail = self.record.tail.iter();
         let blocks: Vec<&Histogram<u64>> =
             self.record.intervals.iter().map(|block| &block.recorder).chain(tail).map(of).collect();
-        quantile_of_blocks(name, quantile, &blocks, self.seed)
+        quantile_of_blocks(key, quantile, &blocks, self.seed)
     }
 
     /// Returns the share of ended requests that were acknowledged.
     fn success(&self) -> Metric {
-        let success = self.ratio_of_ended("success_ratio", |recorder| {
+        let success = self.ratio_of_ended(metric::SUCCESS_RATIO, |recorder| {
             let succeeded = recorder.succeeded as f64;
             (succeeded, succeeded + recorder.failed() as f64)
         });
@@ -175,26 +177,24 @@ impl PhaseTotals<'_> {
         }
         // Servers report no counters, so only externally visible costs are known. For servers that run elsewhere, even
         // those are unknown.
-        const EXTERNALLY_VISIBLE: [&str; 3] =
-            ["bytes_per_commit", "cpu_ns_per_commit", "generator_cpu_ns_per_request"];
-        costs
-            .into_iter()
-            .filter(|cost| EXTERNALLY_VISIBLE.contains(&cost.name.as_str()) && cost.value > 0.0)
-            .collect()
+        const EXTERNALLY_VISIBLE: [&Key; 3] =
+            [metric::BYTES_PER_COMMIT, metric::CPU_NS_PER_COMMIT, metric::GENERATOR_CPU_NS_PER_REQUEST];
+        costs.into_iter().filter(|cost| EXTERNALLY_VISIBLE.contains(&&cost.key) && cost.value > 0.0).collect()
     }
 
     fn counted_costs(&self, floors: Floors) -> Vec<Metric> {
         let commits = |block: &IntervalRecord| block.recorder.succeeded as f64;
         let protocol = |block: &IntervalRecord| counter_delta(block).of(MessageKind::Protocol);
-        let messages = self.ratio("messages_per_commit", |block| protocol(block).messages as f64, commits);
+        let messages =
+            self.ratio(metric::MESSAGES_PER_COMMIT, |block| protocol(block).messages as f64, commits);
         let batch = self.ratio(
-            "commands_per_proposal",
+            metric::COMMANDS_PER_PROPOSAL,
             |block| counter_delta(block).proposed_commands as f64,
             |block| counter_delta(block).proposals as f64,
         );
         let floor = floors.messages_per_batch / batch.value;
         let over_floor = Metric {
-            name: Key::new("messages_per_commit").with(Variant::OverFloor).name(),
+            key: messages.key.with(Variant::OverFloor),
             value: messages.value / floor,
             lower: messages.lower.map(|lower| lower / floor),
             upper: messages.upper.map(|upper| upper / floor),
@@ -202,38 +202,38 @@ impl PhaseTotals<'_> {
         };
         // Only gossip has control messages, so the metric is omitted if it is 0.
         let control = |block: &IntervalRecord| counter_delta(block).of(MessageKind::Control).messages as f64;
-        let control = self.ratio("control_messages_per_commit", control, commits);
+        let control = self.ratio(metric::CONTROL_MESSAGES_PER_COMMIT, control, commits);
         let control = Some(control).filter(|control| control.value > 0.0);
         let costs = vec![
             messages,
             over_floor,
-            self.ratio("bytes_per_commit", |block| protocol(block).bytes as f64, commits),
+            self.ratio(metric::BYTES_PER_COMMIT, |block| protocol(block).bytes as f64, commits),
             self.ratio(
-                "heartbeats_per_s",
+                metric::HEARTBEATS_PER_S,
                 |block| counter_delta(block).of(MessageKind::Heartbeat).messages as f64,
                 |block| block.duration_ns as f64 / 1e9,
             ),
             batch,
             self.ratio(
-                "messages_per_wake_up",
+                metric::MESSAGES_PER_WAKE_UP,
                 |block| counter_delta(block).drained_messages as f64,
                 |block| counter_delta(block).wake_ups as f64,
             ),
-            self.ratio("syncs_per_commit", |block| counter_delta(block).syncs as f64, commits),
-            self.ratio("log_bytes_per_commit", |block| counter_delta(block).log_bytes as f64, commits),
+            self.ratio(metric::SYNCS_PER_COMMIT, |block| counter_delta(block).syncs as f64, commits),
+            self.ratio(metric::LOG_BYTES_PER_COMMIT, |block| counter_delta(block).log_bytes as f64, commits),
             self.ratio(
-                "allocations_per_commit",
+                metric::ALLOCATIONS_PER_COMMIT,
                 |block| heap_or_nan(block, HeapSpent::allocations_of_others),
                 commits,
             ),
             self.ratio(
-                "allocated_bytes_per_commit",
+                metric::ALLOCATED_BYTES_PER_COMMIT,
                 |block| heap_or_nan(block, HeapSpent::allocated_bytes_of_others),
                 commits,
             ),
-            self.ratio("cpu_ns_per_commit", |block| cpu_or_nan(block, |cpu| cpu.others_ns()), commits),
+            self.ratio(metric::CPU_NS_PER_COMMIT, |block| cpu_or_nan(block, |cpu| cpu.others_ns()), commits),
             self.ratio(
-                "generator_cpu_ns_per_request",
+                metric::GENERATOR_CPU_NS_PER_REQUEST,
                 |block| cpu_or_nan(block, |cpu| cpu.thread_ns),
                 |block| block.recorder.sent as f64,
             ),
@@ -246,34 +246,34 @@ impl PhaseTotals<'_> {
         let lateness = &self.record.lateness;
         let late = lateness.value_at_quantile(0.99) as f64;
         let mut metrics = vec![
-            Metric::measured("lateness_ns_p99", late, None, lateness.len()),
+            Metric::measured(metric::LATENESS_NS_P99, late, None, lateness.len()),
             // A generator that misses the rate either takes longer or skips part of the schedule.
             self.ratio(
-                "achieved_over_offered",
+                metric::ACHIEVED_OVER_OFFERED,
                 |block| block.covered_ns as f64,
                 |block| block.duration_ns as f64,
             ),
         ];
         if let Some(ratio) = self.record.run_delay_ratio {
-            metrics.push(Metric::measured("run_delay_ratio", ratio, None, 1));
+            metrics.push(Metric::measured(metric::RUN_DELAY_RATIO, ratio, None, 1));
         }
         metrics
     }
 }
 
 /// Returns a quantile of all blocks combined, with its bootstrap interval over the blocks.
-fn quantile_of_blocks(name: &str, quantile: f64, blocks: &[&Histogram<u64>], seed: u64) -> Metric {
+fn quantile_of_blocks(key: &Key, quantile: f64, blocks: &[&Histogram<u64>], seed: u64) -> Metric {
     let counts = BlockCounts::of(blocks);
     let all: Vec<usize> = (0..blocks.len()).collect();
     let value = counts.quantile(quantile, &all.iter().collect::<Vec<_>>());
     let bounds = bootstrap_interval(&all, RESAMPLES, seed, |drawn| counts.quantile(quantile, drawn));
     let n = blocks.iter().map(|histogram| histogram.len()).sum();
-    Metric::measured(name, value, bounds, n)
+    Metric::measured(key, value, bounds, n)
 }
 
 /// Returns the sum of the numerators divided by the sum of the denominators, with its bootstrap interval over the
 /// blocks.
-fn ratio_of_blocks(name: &str, blocks: &[(f64, f64)], seed: u64) -> Metric {
+fn ratio_of_blocks(key: &Key, blocks: &[(f64, f64)], seed: u64) -> Metric {
     let total = |blocks: &[&(f64, f64)]| {
         let (above, below) = blocks.iter().fold((0.0, 0.0), |sum, block| (sum.0 + block.0, sum.1 + block.1));
         above / below
@@ -281,7 +281,7 @@ fn ratio_of_blocks(name: &str, blocks: &[(f64, f64)], seed: u64) -> Metric {
     let value = total(&blocks.iter().collect::<Vec<_>>());
     let bounds = bootstrap_interval(blocks, RESAMPLES, seed, total);
     let n = blocks.iter().map(|block| block.1).sum::<f64>() as u64;
-    Metric::measured(name, value, bounds, n)
+    Metric::measured(key, value, bounds, n)
 }
 
 /// Returns an interval's CPU time, or NaN if the system does not report it. NaN drops the metric.
@@ -309,7 +309,7 @@ mod tests {
     use super::*;
 
     fn named(name: &str, value: f64) -> Metric {
-        Metric::measured(name, value, None, 1)
+        Metric::measured(&Key::parse(name), value, None, 1)
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use consensus_bench_data::metric::Part;
+use consensus_bench_data::metric::{self, Key, Part, Variant};
 use consensus_bench_data::results::{FaultCycle, FaultResult, FaultTimeline, Metric};
 use consensus_bench_load::load::Ended;
 use consensus_bench_stats::{self as stats, median_interval, nearest_rank};
@@ -235,24 +235,24 @@ pub(crate) fn response_ns_p99<'a>(requests: impl Iterator<Item = &'a Ended>) -> 
 
 /// Returns the medians over the cycles of one fault, with their confidence intervals or ranges.
 pub fn fault_metrics(cycles: &[FaultCycle], tolerated: bool, _seed: u64) -> Vec<Metric> {
-    let median_of = |name: &str, of: &dyn Fn(&FaultCycle) -> Option<f64>| {
-        median_metric(name, cycles.iter().filter_map(of).collect())
+    let median_of = |key: &Key, of: &dyn Fn(&FaultCycle) -> Option<f64>| {
+        median_metric(key, cycles.iter().filter_map(of).collect())
     };
-    let time = |name: &str, of: &dyn Fn(&FaultCycle) -> Option<u64>| {
-        median_of(name, &|cycle| of(cycle).map(|time| time as f64))
+    let time = |key: &Key, of: &dyn Fn(&FaultCycle) -> Option<u64>| {
+        median_of(key, &|cycle| of(cycle).map(|time| time as f64))
     };
     let mut metrics = vec![
-        time("unavailability_ns", &|cycle| Some(cycle.unavailability_ns)),
-        time("first_commit_ns", &|cycle| cycle.first_commit_ns),
-        time("recovered_ns", &|cycle| cycle.recovered_ns),
-        time("backlog_drain_ns", &|cycle| cycle.backlog_drain_ns),
-        time("response_ns_p99_before", &|cycle| Some(cycle.p99_before_ns)),
-        median_of("failed_requests", &|cycle| Some(cycle.failed as f64)),
-        median_of("new_views", &|cycle| Some(cycle.views as f64)),
+        time(metric::UNAVAILABILITY_NS, &|cycle| Some(cycle.unavailability_ns)),
+        time(metric::FIRST_COMMIT_NS, &|cycle| cycle.first_commit_ns),
+        time(metric::RECOVERED_NS, &|cycle| cycle.recovered_ns),
+        time(metric::BACKLOG_DRAIN_NS, &|cycle| cycle.backlog_drain_ns),
+        time(metric::RESPONSE_NS_P99_BEFORE, &|cycle| Some(cycle.p99_before_ns)),
+        median_of(metric::FAILED_REQUESTS, &|cycle| Some(cycle.failed as f64)),
+        median_of(metric::NEW_VIEWS, &|cycle| Some(cycle.views as f64)),
     ];
     if tolerated {
         // If the fault is not tolerated, this p99 would only reflect the fault's duration.
-        metrics.push(time("response_ns_p99_during", &|cycle| Some(cycle.p99_during_ns)));
+        metrics.push(time(metric::RESPONSE_NS_P99_DURING, &|cycle| Some(cycle.p99_during_ns)));
     }
     metrics.extend(worst_outages(cycles));
     metrics.retain(|metric| metric.value.is_finite());
@@ -261,12 +261,12 @@ pub fn fault_metrics(cycles: &[FaultCycle], tolerated: bool, _seed: u64) -> Vec<
 
 /// Returns the outage metrics of reads, for runs whose other metrics describe writes.
 pub fn read_metrics(cycles: &[FaultCycle], _seed: u64) -> Vec<Metric> {
-    let median_of = |name: &str, of: fn(&FaultCycle) -> u64| {
-        median_metric(name, cycles.iter().map(|cycle| of(cycle) as f64).collect())
+    let median_of = |key: &Key, of: fn(&FaultCycle) -> u64| {
+        median_metric(key, cycles.iter().map(|cycle| of(cycle) as f64).collect())
     };
     let mut metrics = vec![
-        median_of("reads_unavailability_ns", |cycle| cycle.unavailability_ns),
-        median_of("reads_failed_requests", |cycle| cycle.failed),
+        median_of(metric::READS_UNAVAILABILITY_NS, |cycle| cycle.unavailability_ns),
+        median_of(metric::READS_FAILED_REQUESTS, |cycle| cycle.failed),
     ];
     metrics.retain(|metric| metric.value.is_finite());
     metrics
@@ -285,26 +285,28 @@ pub struct Succession {
 /// Returns the medians of the observed succession times, with their confidence intervals or ranges.
 pub fn succession_metrics(seen: &[Succession], _seed: u64) -> Vec<Metric> {
     let times = |of: fn(&Succession) -> Option<u64>| seen.iter().filter_map(of).map(|ns| ns as f64).collect();
-    let all =
-        [("new_term_ns", times(|one| one.new_term_ns)), ("new_leader_ns", times(|one| one.new_leader_ns))];
+    let all = [
+        (metric::NEW_TERM_NS, times(|one| one.new_term_ns)),
+        (metric::NEW_LEADER_NS, times(|one| one.new_leader_ns)),
+    ];
     let seen = all.into_iter().filter(|(_, times): &(_, Vec<f64>)| !times.is_empty());
-    seen.map(|(name, times)| median_metric(name, times)).collect()
+    seen.map(|(key, times)| median_metric(key, times)).collect()
 }
 
 /// Returns the median time to restart crashed replicas. For a library, that is the time to open and read their logs.
 pub(crate) fn restart_metric(crashes: &[FaultMarks]) -> Option<Metric> {
     let times: Vec<f64> = crashes.iter().map(|marks| (marks.ended_ns - marks.end_ns) as f64).collect();
-    (!times.is_empty()).then(|| median_metric("restart_ns", times))
+    (!times.is_empty()).then(|| median_metric(metric::RESTART_NS, times))
 }
 
 /// Returns the median with its 95 % interval, or with its range if there are too few values for an interval.
-pub(super) fn median_metric(name: &str, mut values: Vec<f64>) -> Metric {
+pub(super) fn median_metric(key: &Key, mut values: Vec<f64>) -> Metric {
     let value = median(&values.iter().collect::<Vec<_>>());
     let bounds = median_interval(&mut values).or(match values[..] {
         [lowest, .., highest] => Some((lowest, highest)),
         _ => None,
     });
-    Metric::measured(name, value, bounds, values.len() as u64)
+    Metric::measured(key, value, bounds, values.len() as u64)
 }
 
 /// Returns the longest time without an acknowledgement before a fault, in nanoseconds.
@@ -321,13 +323,13 @@ fn worst_outages(cycles: &[FaultCycle]) -> Vec<Metric> {
     }
     let mut outages: Vec<u64> = cycles.iter().map(|cycle| cycle.unavailability_ns).collect();
     outages.sort_unstable();
-    let of = |name: &str, value: Option<u64>| {
+    let of = |key: &Key, value: Option<u64>| {
         let value = value.map_or(f64::NAN, |ns| ns as f64);
-        Metric::measured(name, value, None, cycles.len() as u64)
+        Metric::measured(key, value, None, cycles.len() as u64)
     };
     vec![
-        of("unavailability_ns_p90", nearest_rank(&outages, 0.9)),
-        of("unavailability_ns_max", outages.last().copied()),
+        of(metric::UNAVAILABILITY_NS_P90, nearest_rank(&outages, 0.9)),
+        of(&metric::UNAVAILABILITY_NS.with(Variant::Highest), outages.last().copied()),
     ]
 }
 
@@ -413,7 +415,7 @@ mod tests {
         assert_eq!((cycle.first_commit_ns, cycle.recovered_ns, cycle.backlog_drain_ns), (None, None, None));
         assert_eq!(cycle.unavailability_ns, 2_000 * MS);
         let metrics = fault_metrics(&[cycle], true, 1);
-        assert!(metrics.iter().all(|metric| metric.name != "first_commit_ns"));
+        assert!(metrics.iter().all(|metric| metric.key.name() != "first_commit_ns"));
     }
 
     #[test]
@@ -456,7 +458,7 @@ mod tests {
         let whole = fault_cycle(&trace(2_000..2_300), &marks(true));
         let never = FaultCycle { first_commit_ns: None, ..whole.clone() };
         let metrics = fault_metrics(&[whole.clone(), never, whole], true, 1);
-        let first = metrics.iter().find(|metric| metric.name == "first_commit_ns").unwrap();
+        let first = metrics.iter().find(|metric| metric.key.name() == "first_commit_ns").unwrap();
         assert_eq!((first.n, first.value), (2, 300.5e6));
     }
 
@@ -465,8 +467,7 @@ mod tests {
         let (writes, reads) = (trace(2_000..2_300), trace(0..0));
         let of = |ends: &[Ended]| fault_cycle(ends, &marks(true));
         let beside = read_metrics(&[of(&reads)], 1);
-        let named: Vec<(&str, f64)> =
-            beside.iter().map(|metric| (metric.name.as_str(), metric.value)).collect();
+        let named: Vec<(&str, f64)> = beside.iter().map(|metric| (metric.key.name(), metric.value)).collect();
         assert_eq!(named, [("reads_unavailability_ns", 1e6), ("reads_failed_requests", 0.0)]);
         assert_eq!(of(&writes).unavailability_ns, 300 * MS + MS / 2);
     }
@@ -476,6 +477,6 @@ mod tests {
         let seen = |leader| Succession { new_term_ns: None, new_leader_ns: leader };
         let metrics = succession_metrics(&[seen(Some(30)), seen(None), seen(Some(10)), seen(Some(20))], 1);
         let [leader] = &metrics[..] else { panic!("{metrics:?}") };
-        assert_eq!((leader.name.as_str(), leader.value, leader.n), ("new_leader_ns", 20.0, 3));
+        assert_eq!((leader.key.name(), leader.value, leader.n), ("new_leader_ns", 20.0, 3));
     }
 }

@@ -1,8 +1,8 @@
 //! Computes response times without machine stalls, the share of requests that were excluded, and whether the remaining
 //! numbers are reliable.
 
-use consensus_bench_data::metric::{Key, Variant};
-use consensus_bench_data::results::{Metric, STALLED_SHARE, THROTTLED_SHARE, left_out, may_leave_out};
+use consensus_bench_data::metric::{self, Key, Variant};
+use consensus_bench_data::results::{Metric, left_out, may_leave_out};
 use consensus_bench_load::load::{OutsideStalls, PhaseRecord};
 use consensus_bench_load::machine::quota::Periods;
 use consensus_bench_load::quantity;
@@ -31,40 +31,36 @@ pub(crate) fn metrics_outside_stalls(
         .iter()
         .map(|window| (window.left_out as f64, (window.left_out + window.response.len()) as f64))
         .collect();
-    let stalled = ratio_of_blocks(STALLED_SHARE, &shares, seed);
+    let stalled = ratio_of_blocks(metric::STALLED_SHARE, &shares, seed);
     let responses: Vec<&Histogram<u64>> = windows.iter().map(|window| &window.response).collect();
     let remaining: u64 = responses.iter().map(|response| response.len()).sum();
     let throttled = periods.throttled_share();
     let leaves_out =
         throttled.is_none() && may_leave_out(stalled.value) && remaining >= MIN_REMAINING_REQUESTS;
-    let percentiles = [("p50", 0.5), ("p95", 0.95), ("p99", 0.99), ("p999", 0.999)];
-    let percentile = |(suffix, quantile)| {
-        let of_all = format!("response_ns_{suffix}");
-        let name = Key::new(&of_all).with(Variant::OutsideStalls).name();
+    let percentile = |(of_all, quantile): (&Key, f64)| {
+        let key = of_all.with(Variant::OutsideStalls);
         match leaves_out {
-            true => Some(quantile_of_blocks(&name, quantile, &responses, seed)),
-            false => {
-                all.iter().find(|metric| metric.name == of_all).map(|all| Metric { name, ..all.clone() })
-            }
+            true => Some(quantile_of_blocks(&key, quantile, &responses, seed)),
+            false => all.iter().find(|metric| metric.key == of_all).map(|all| Metric { key, ..all.clone() }),
         }
     };
-    let mut metrics: Vec<Metric> = percentiles.into_iter().filter_map(percentile).collect();
+    let mut metrics: Vec<Metric> = metric::RESPONSE_PERCENTILES.into_iter().filter_map(percentile).collect();
     metrics.push(match throttled {
-        Some(share) => Metric::measured(THROTTLED_SHARE, share, None, periods.all),
+        Some(share) => Metric::measured(metric::THROTTLED_SHARE, share, None, periods.all),
         None => stalled,
     });
     let usual = delays.value_at_quantile(0.5) as f64;
-    metrics.push(Metric::measured("wake_up_delay_ns_p50", usual, None, delays.len()));
+    metrics.push(Metric::measured(metric::WAKE_UP_DELAY_NS_P50, usual, None, delays.len()));
     metrics.retain(|metric| metric.value.is_finite());
     metrics
 }
 
 /// Returns the reasons why a phase's numbers are unreliable even though its stalls are known.
 pub(crate) fn disturbances_outside_stalls(record: &PhaseRecord, metrics: &[Metric]) -> Vec<String> {
-    let found = |name: &str| metrics.iter().find(|metric| metric.name == name);
-    let value = |name: &str| found(name).map(|metric| metric.value);
+    let found = |key: &Key| metrics.iter().find(|metric| metric.key == key);
+    let value = |key: &Key| found(key).map(|metric| metric.value);
     let mut reasons = Vec::new();
-    let stalled = found(STALLED_SHARE).filter(|stalled| stalled.value > 0.0);
+    let stalled = found(metric::STALLED_SHARE).filter(|stalled| stalled.value > 0.0);
     if let Some(stalled) = stalled.filter(|_| left_out(metrics).is_none()) {
         let (share, all) = (quantity::share(stalled.value), stalled.n);
         let why = if may_leave_out(stalled.value) { "too few to exclude any" } else { "too many to exclude" };
@@ -74,12 +70,16 @@ pub(crate) fn disturbances_outside_stalls(record: &PhaseRecord, metrics: &[Metri
     }
     // The generator shares its quota with the system under test.
     let because =
-        if found(THROTTLED_SHARE).is_some() { ": the CPU quota throttled the generator" } else { "" };
-    if let Some(achieved) = value("achieved_over_offered").filter(|&achieved| achieved < ACHIEVED_AT_LEAST) {
+        if found(metric::THROTTLED_SHARE).is_some() { ": the CPU quota throttled the generator" } else { "" };
+    if let Some(achieved) =
+        value(metric::ACHIEVED_OVER_OFFERED).filter(|&achieved| achieved < ACHIEVED_AT_LEAST)
+    {
         reasons.push(format!("the generator reached {:.1} % of the offered load{because}", achieved * 100.0));
     }
     let late = record.lateness.value_at_quantile(0.5) as f64;
-    if let Some(usual) = value("wake_up_delay_ns_p50").filter(|&usual| late > MAX_LATENESS_FACTOR * usual) {
+    if let Some(usual) =
+        value(metric::WAKE_UP_DELAY_NS_P50).filter(|&usual| late > MAX_LATENESS_FACTOR * usual)
+    {
         reasons.push(format!(
             "half of the requests were sent more than {:.0} µs late, compared with the usual {:.0} µs{because}",
             late / 1e3,
@@ -121,11 +121,8 @@ mod tests {
     fn phase(remaining: u64, left_out: u64, periods: Periods) -> (f64, Vec<Metric>, Vec<String>) {
         let mut all = times(remaining, 6.0);
         all.add(times(left_out, 317.0)).unwrap();
-        let mut metrics = ["p50", "p99"]
-            .map(|name| {
-                let quantile = if name == "p50" { 0.5 } else { 0.99 };
-                quantile_of_blocks(&format!("response_ns_{name}"), quantile, &[&all], 1)
-            })
+        let mut metrics = [(metric::RESPONSE_NS_P50, 0.5), (metric::RESPONSE_NS_P99, 0.99)]
+            .map(|(key, quantile)| quantile_of_blocks(key, quantile, &[&all], 1))
             .to_vec();
         let delays = times(1_000, 0.06);
         let windows = [window(times(remaining, 6.0), left_out)];
@@ -138,7 +135,8 @@ mod tests {
             run_delay_ratio: None,
         };
         let reasons = disturbances_outside_stalls(&record, &metrics);
-        let median = metrics.iter().find(|metric| metric.name == "response_ns_p50_outside_stalls").unwrap();
+        let median =
+            metrics.iter().find(|metric| metric.key.name() == "response_ns_p50_outside_stalls").unwrap();
         (median.value / MS, metrics, reasons)
     }
 
@@ -165,7 +163,7 @@ mod tests {
             ),
         ] {
             let (median, metrics, reasons) = phase(remaining, others, UNTHROTTLED);
-            let of_all = metrics.iter().find(|metric| metric.name == "response_ns_p50").unwrap();
+            let of_all = metrics.iter().find(|metric| metric.key.name() == "response_ns_p50").unwrap();
             assert_eq!((median * MS, left_out(&metrics)), (of_all.value, None));
             assert_eq!(reasons, [format!("machine stalls delayed {reason}")]);
         }
@@ -174,7 +172,8 @@ mod tests {
     #[test]
     fn quota_throttling_is_not_excluded_as_a_stall() {
         let (_, metrics, reasons) = phase(1_000, 400, Periods { all: 30, throttled: 12 });
-        let value = |name: &str| metrics.iter().find(|metric| metric.name == name).map(|metric| metric.value);
+        let value =
+            |name: &str| metrics.iter().find(|metric| metric.key.name() == name).map(|metric| metric.value);
         assert_eq!(value("response_ns_p99_outside_stalls"), value("response_ns_p99"));
         assert!(value("response_ns_p99").is_some_and(|p99| p99 > 300.0 * MS));
         assert_eq!((value("throttled_share"), value("stalled_share")), (Some(0.4), None));

@@ -1,6 +1,6 @@
 //! Separate response times for reads and writes.
 
-use consensus_bench_data::metric::{Key, Variant};
+use consensus_bench_data::metric::{self, Key, Variant};
 use consensus_bench_data::results::Metric;
 use consensus_bench_load::load::PhaseRecord;
 use hdrhistogram::Histogram;
@@ -22,20 +22,21 @@ pub(crate) fn read_write_metrics(record: &PhaseRecord, reads: &[Histogram<u64>],
         others
     };
     let writes: Vec<Histogram<u64>> = all.iter().zip(reads).map(others).collect();
-    let kinds = [("read", reads), ("write", &writes)];
+    let kinds = [
+        ([metric::READ_RESPONSE_NS_P50, metric::READ_RESPONSE_NS_P99], reads),
+        ([metric::WRITE_RESPONSE_NS_P50, metric::WRITE_RESPONSE_NS_P99], &writes),
+    ];
     if kinds.iter().any(|(_, blocks)| blocks.iter().all(|block| block.is_empty())) {
         return Vec::new();
     }
-    let percentiles = |(kind, blocks): (&str, &[Histogram<u64>])| {
+    let percentiles = |([p50, p99], blocks): ([&Key; 2], &[Histogram<u64>])| {
         let blocks: Vec<&Histogram<u64>> = blocks.iter().collect();
-        [("p50", 0.5), ("p99", 0.99)].map(|(suffix, quantile)| {
-            quantile_of_blocks(&format!("{kind}_response_ns_{suffix}"), quantile, &blocks, seed)
-        })
+        [(p50, 0.5), (p99, 0.99)].map(|(key, quantile)| quantile_of_blocks(key, quantile, &blocks, seed))
     };
     kinds.into_iter().flat_map(percentiles).collect()
 }
 
 /// Removes the ratios to floors. Floors describe writes, so they do not apply if some commits are cheaper reads.
 pub(crate) fn remove_floor_ratios(metrics: &mut Vec<Metric>) {
-    metrics.retain(|metric| Key::of(&metric.name).variant != Variant::OverFloor);
+    metrics.retain(|metric| metric.key.variant() != Variant::OverFloor);
 }

@@ -1,5 +1,6 @@
 //! Metrics relative to the latency target: throughput, steadiness, the breaking point and recovery.
 
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::{
     CurvePoint, Interval, Knee, KneeLimit, Metric, PhaseResult, ThroughputSummary,
@@ -125,15 +126,15 @@ fn throughput_summary(
 }
 
 fn summary_metrics(summary: &ThroughputSummary) -> Vec<Metric> {
-    let rate = |name: &str, value: f64, bounds| Metric::measured(name, value, bounds, 1);
-    let mut metrics = vec![rate("maximum_per_s", summary.maximum_per_s, None)];
-    metrics.extend(summary.optimal_per_s.map(|value| rate("optimal_per_s", value, None)));
+    let rate = |key: &Key, value: f64, bounds| Metric::measured(key, value, bounds, 1);
+    let mut metrics = vec![rate(metric::MAXIMUM_PER_S, summary.maximum_per_s, None)];
+    metrics.extend(summary.optimal_per_s.map(|value| rate(metric::OPTIMAL_PER_S, value, None)));
     let knee = &summary.knee;
     metrics.extend(knee.sustainable_per_s.map(|held| {
         // The knee lies between the highest rate that held and the rate that failed, so these are its bounds.
         let bounds =
             knee.broke_at_per_s.filter(|_| knee.limit == KneeLimit::Target).map(|broke| (held, broke));
-        rate("sustainable_per_s", held, bounds)
+        rate(metric::SUSTAINABLE_PER_S, held, bounds)
     }));
     metrics
 }
@@ -162,14 +163,14 @@ fn breaking_point(intervals: &[Interval], target: &Target) -> Option<Metric> {
     let rate = intervals[broke].offered_per_s;
     let rates = intervals.iter().filter(held).map(|interval| interval.offered_per_s);
     let held = rates.filter(|&held| held < rate).fold(0.0, f64::max);
-    Some(Metric::measured("breaking_point_per_s", rate, Some((held, rate)), 1))
+    Some(Metric::measured(metric::BREAKING_POINT_PER_S, rate, Some((held, rate)), 1))
 }
 
 /// Returns the p99 that recovery must reach: the latest steady phase's p99, or the usual p99 of its intervals if that
 /// is higher. An interval has few requests, so its p99 varies widely even without overload.
 fn steady_p99<'a>(phases: impl Iterator<Item = &'a PhaseResult>) -> Option<f64> {
     let steady = phases.filter(|phase| phase.phase == PhaseKind::Steady).last()?;
-    let whole = steady.metrics.iter().find(|metric| metric.name == "response_ns_p99")?.value;
+    let whole = steady.metrics.iter().find(|metric| metric.key == metric::RESPONSE_NS_P99)?.value;
     let mut of_intervals = Vec::from_iter(steady.intervals.iter().map(|interval| interval.p99_ns));
     of_intervals.sort_unstable();
     Some(
@@ -195,7 +196,7 @@ fn recovery(phase: &PhaseResult, steady_p99: Option<f64>, target: &Target) -> Op
     // began.
     let start_ns = |index: usize| phase.intervals[index].start_s * 1e9;
     Some(Metric::measured(
-        "recovery_ns",
+        metric::RECOVERY_NS,
         start_ns(back),
         Some((start_ns(back.max(1) - 1), start_ns(back.max(1)))),
         1,
@@ -204,6 +205,7 @@ fn recovery(phase: &PhaseResult, steady_p99: Option<f64>, target: &Target) -> Op
 
 #[cfg(test)]
 mod tests {
+
     use super::*;
 
     fn interval(index: usize, offered: f64, succeeded: u64, p99_ns: u64) -> Interval {
@@ -227,7 +229,7 @@ mod tests {
     }
 
     fn phase(kind: PhaseKind, intervals: Vec<Interval>, p99: f64) -> PhaseResult {
-        let metrics = vec![Metric::measured("response_ns_p99", p99, None, 1)];
+        let metrics = vec![Metric::measured(metric::RESPONSE_NS_P99, p99, None, 1)];
         PhaseResult { phase: kind, duration_s: 1.0, intervals, metrics, histograms: Default::default() }
     }
 
@@ -285,7 +287,7 @@ mod tests {
         assert_eq!((summary.average_per_s, summary.maximum_per_s), (200.0, 300.0));
         assert_eq!(summary.optimal_per_s, Some(200.0));
         let metrics = summary_metrics(&summary);
-        let sustainable = metrics.iter().find(|metric| metric.name == "sustainable_per_s").unwrap();
+        let sustainable = metrics.iter().find(|metric| metric.key.name() == "sustainable_per_s").unwrap();
         assert_eq!((sustainable.lower, sustainable.upper), (Some(180.0), Some(190.0)));
     }
 }

@@ -1,7 +1,7 @@
 //! Computes the metrics of one fault from its cycles in virtual time. The seeds are treated as the whole population and
 //! not as a sample, so the metrics give the minimum, median and maximum instead of a confidence interval.
 
-use consensus_bench_data::metric::{Key, Variant};
+use consensus_bench_data::metric::{self, Key, Variant};
 use consensus_bench_data::results::{FaultCycle, Metric};
 
 use super::outage::median;
@@ -13,7 +13,7 @@ pub fn virtual_fault_metrics(cycles: &[FaultCycle], tolerated: bool) -> Vec<Metr
         return Vec::new();
     }
     let mut metrics = Vec::new();
-    let mut time = |name: &str, of: &dyn Fn(&FaultCycle) -> Option<u64>| {
+    let mut time = |key: &Key, of: &dyn Fn(&FaultCycle) -> Option<u64>| {
         let mut values: Vec<f64> = cycles.iter().filter_map(of).map(|ns| ns as f64).collect();
         values.sort_by(f64::total_cmp);
         let middle = median(&values.iter().collect::<Vec<_>>());
@@ -22,28 +22,28 @@ pub fn virtual_fault_metrics(cycles: &[FaultCycle], tolerated: bool) -> Vec<Metr
                 [(Variant::Plain, middle), (Variant::Lowest, least), (Variant::Highest, most)]
             {
                 let n = values.len() as u64;
-                metrics.push(Metric { n, ..Key::new(name).with(variant).exact(value) });
+                metrics.push(Metric { n, ..Metric::exact(&key.with(variant), value) });
             }
         }
     };
-    time("unavailability_ns", &|cycle| Some(cycle.unavailability_ns));
-    time("first_commit_ns", &|cycle| cycle.first_commit_ns);
-    time("recovered_ns", &|cycle| cycle.recovered_ns);
-    time("caught_up_ns", &|cycle| cycle.caught_up_ns);
+    time(metric::UNAVAILABILITY_NS, &|cycle| Some(cycle.unavailability_ns));
+    time(metric::FIRST_COMMIT_NS, &|cycle| cycle.first_commit_ns);
+    time(metric::RECOVERED_NS, &|cycle| cycle.recovered_ns);
+    time(metric::CAUGHT_UP_NS, &|cycle| cycle.caught_up_ns);
     if tolerated {
         // If the fault is not tolerated, this p99 would only reflect the fault's duration.
-        time("response_ns_p99_during", &|cycle| Some(cycle.p99_during_ns));
+        time(metric::RESPONSE_NS_P99_DURING, &|cycle| Some(cycle.p99_during_ns));
     }
-    let mut sum = |name: &str, of: &dyn Fn(&FaultCycle) -> u64| {
+    let mut sum = |key: &Key, of: &dyn Fn(&FaultCycle) -> u64| {
         let value = cycles.iter().map(of).sum::<u64>() as f64;
-        metrics.push(Metric { n: cycles.len() as u64, ..Metric::exact(name, value) });
+        metrics.push(Metric { n: cycles.len() as u64, ..Metric::exact(key, value) });
     };
-    sum("commits_during", &|cycle| cycle.acknowledged_during);
-    sum("failed_requests", &|cycle| cycle.failed);
-    sum("new_views", &|cycle| cycle.views);
+    sum(metric::COMMITS_DURING, &|cycle| cycle.acknowledged_during);
+    sum(metric::FAILED_REQUESTS, &|cycle| cycle.failed);
+    sum(metric::NEW_VIEWS, &|cycle| cycle.views);
     if tolerated {
         let in_time = |cycle: &FaultCycle| cycle.recovered_ns.is_some_and(|ns| ns < cycle.fault_ns);
-        sum("recovered_before_its_end", &|cycle| u64::from(in_time(cycle)));
+        sum(metric::RECOVERED_BEFORE_ITS_END, &|cycle| u64::from(in_time(cycle)));
     }
     metrics
 }
@@ -78,7 +78,7 @@ mod tests {
         let cycles = [cycle(300, Some(300)), cycle(900, None), cycle(400, Some(1_200))];
         let metrics = virtual_fault_metrics(&cycles, true);
         let value = |name: &str| {
-            let metric = metrics.iter().find(|metric| metric.name == name).unwrap();
+            let metric = metrics.iter().find(|metric| metric.key.name() == name).unwrap();
             (metric.value, metric.n)
         };
         assert_eq!(value("unavailability_ns_min"), (300e6, 3));
@@ -88,7 +88,7 @@ mod tests {
         assert_eq!((value("commits_during"), value("failed_requests")), ((300.0, 3), (3.0, 3)));
         assert_eq!(value("recovered_before_its_end"), (1.0, 3), "the last was back after the fault's end");
         let beyond = virtual_fault_metrics(&cycles, false);
-        assert!(beyond.iter().all(|metric| !metric.name.starts_with("response")));
+        assert!(beyond.iter().all(|metric| !metric.key.name().starts_with("response")));
         assert_eq!(virtual_fault_metrics(&[], true), []);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use consensus_bench_data::metric::Part;
+use consensus_bench_data::metric::{self, Key, Part};
 use consensus_bench_data::results::{MemoryLevel, Metric, ResourceSample};
 use consensus_bench_stats::{Estimate, bootstrap_interval, theil_sen};
 
@@ -31,34 +31,34 @@ pub fn resource_metrics(samples: &[ResourceSample], seed: u64) -> Vec<Metric> {
     let thread = |name: &'static str| move |sample: &ResourceSample| sample.cpu_threads.get(name).copied();
     let rate = |of: fn(&ResourceSample) -> f64| move |sample: &ResourceSample| Some(of(sample));
     let mut metrics = vec![
-        phase.mean("cpu_process_cores", |sample| sample.cpu_process),
-        phase.mean("cpu_machine_share", |sample| sample.cpu_machine),
-        phase.mean("cluster_thread_cores", thread(CLUSTER_THREAD)),
-        phase.mean("generator_thread_cores", thread(GENERATOR_THREAD)),
-        phase.mean("sampler_thread_cores", thread(SAMPLER_THREAD)),
-        phase.mean("run_delay_share", |sample| sample.run_delay),
-        phase.highest("rss_bytes_max", |sample| sample.rss_bytes),
-        phase.highest("heap_live_bytes_max", |sample| sample.heap_live_bytes),
-        phase.highest("memory_used_bytes_max", |sample| sample.memory_used_bytes),
+        phase.mean(metric::CPU_PROCESS_CORES, |sample| sample.cpu_process),
+        phase.mean(metric::CPU_MACHINE_SHARE, |sample| sample.cpu_machine),
+        phase.mean(metric::CLUSTER_THREAD_CORES, thread(CLUSTER_THREAD)),
+        phase.mean(metric::GENERATOR_THREAD_CORES, thread(GENERATOR_THREAD)),
+        phase.mean(metric::SAMPLER_THREAD_CORES, thread(SAMPLER_THREAD)),
+        phase.mean(metric::RUN_DELAY_SHARE, |sample| sample.run_delay),
+        phase.highest(metric::RSS_BYTES_MAX, |sample| sample.rss_bytes),
+        phase.highest(metric::HEAP_LIVE_BYTES_MAX, |sample| sample.heap_live_bytes),
+        phase.highest(metric::MEMORY_USED_BYTES_MAX, |sample| sample.memory_used_bytes),
         phase.growth(),
-        phase.mean("os_network_bytes_per_s", |sample| sample.os_network_bytes_per_s),
-        phase.mean("transport_bytes_per_s", rate(|sample| sample.transport_bytes_per_s)),
-        phase.mean("transport_messages_per_s", rate(|sample| sample.transport_messages_per_s)),
-        phase.mean("log_bytes_per_s", rate(|sample| sample.log_bytes_per_s)),
-        phase.mean("syncs_per_s", rate(|sample| sample.syncs_per_s)),
-        phase.mean("storage_write_bytes_per_s", |sample| sample.storage_write_bytes_per_s),
-        phase.mean("cpu_pressure_share", |sample| sample.pressure_cpu),
-        phase.mean("io_pressure_share", |sample| sample.pressure_io),
-        phase.mean("memory_pressure_share", |sample| sample.pressure_memory),
+        phase.mean(metric::OS_NETWORK_BYTES_PER_S, |sample| sample.os_network_bytes_per_s),
+        phase.mean(metric::TRANSPORT_BYTES_PER_S, rate(|sample| sample.transport_bytes_per_s)),
+        phase.mean(metric::TRANSPORT_MESSAGES_PER_S, rate(|sample| sample.transport_messages_per_s)),
+        phase.mean(metric::LOG_BYTES_PER_S, rate(|sample| sample.log_bytes_per_s)),
+        phase.mean(metric::SYNCS_PER_S, rate(|sample| sample.syncs_per_s)),
+        phase.mean(metric::STORAGE_WRITE_BYTES_PER_S, |sample| sample.storage_write_bytes_per_s),
+        phase.mean(metric::CPU_PRESSURE_SHARE, |sample| sample.pressure_cpu),
+        phase.mean(metric::IO_PRESSURE_SHARE, |sample| sample.pressure_io),
+        phase.mean(metric::MEMORY_PRESSURE_SHARE, |sample| sample.pressure_memory),
     ];
     let names: BTreeSet<&String> = samples.iter().flat_map(|sample| sample.cpu_threads.keys()).collect();
     metrics.extend(names.into_iter().filter_map(|name| {
         let host = name.strip_prefix(HOST_PREFIX)?;
         let busy = |sample: &ResourceSample| sample.cpu_threads.get(name).copied();
-        Some(phase.mean(&Part::Host(host.into()).name_of("busy_cores"), busy))
+        Some(phase.mean(&metric::BUSY_CORES.at(Part::Host(host.into())), busy))
     }));
     // The load average is already a one-minute mean, so its samples cannot give a confidence interval.
-    let load = phase.mean("load_average", |sample| sample.load_average_1m);
+    let load = phase.mean(metric::LOAD_AVERAGE, |sample| sample.load_average_1m);
     metrics.push(load.map(|load| Metric { lower: None, upper: None, ..load }));
     metrics.into_iter().flatten().collect()
 }
@@ -111,7 +111,7 @@ struct PhaseSamples<'a> {
 
 impl PhaseSamples<'_> {
     /// Returns the time-weighted mean, or `None` if no sample has the value.
-    fn mean(&self, name: &str, of: impl Fn(&ResourceSample) -> Option<f64>) -> Option<Metric> {
+    fn mean(&self, key: &Key, of: impl Fn(&ResourceSample) -> Option<f64>) -> Option<Metric> {
         // Each block's time-weighted sum and its duration.
         let parts: Vec<(f64, f64)> = blocks(self.samples)
             .map(|block| {
@@ -129,24 +129,24 @@ impl PhaseSamples<'_> {
         let value = mean(&parts.iter().collect::<Vec<_>>());
         let bounds = bootstrap_interval(&parts, RESAMPLES, self.seed, mean);
         let known = self.samples.iter().filter(|sample| of(sample).is_some()).count();
-        finite_metric(name, value, bounds, known)
+        finite_metric(key, value, bounds, known)
     }
 
-    fn highest(&self, name: &str, of: impl Fn(&ResourceSample) -> Option<u64>) -> Option<Metric> {
+    fn highest(&self, key: &Key, of: impl Fn(&ResourceSample) -> Option<u64>) -> Option<Metric> {
         let known = self.samples.iter().filter_map(&of).count();
         let highest = self.samples.iter().filter_map(of).max()?;
-        finite_metric(name, highest as f64, None, known)
+        finite_metric(key, highest as f64, None, known)
     }
 
     fn growth(&self) -> Option<Metric> {
         let Estimate { value, interval } = memory_growth(self.samples)?.bytes_per_s;
-        finite_metric("memory_growth_bytes_per_s", value, interval, self.samples.len())
+        finite_metric(metric::MEMORY_GROWTH_BYTES_PER_S, value, interval, self.samples.len())
     }
 }
 
 /// Returns the metric, or `None` if the value is not finite.
-fn finite_metric(name: &str, value: f64, bounds: Option<(f64, f64)>, n: usize) -> Option<Metric> {
-    value.is_finite().then(|| Metric::measured(name, value, bounds, n as u64))
+fn finite_metric(key: &Key, value: f64, bounds: Option<(f64, f64)>, n: usize) -> Option<Metric> {
+    value.is_finite().then(|| Metric::measured(key, value, bounds, n as u64))
 }
 
 #[cfg(test)]
@@ -173,7 +173,7 @@ mod tests {
     }
 
     fn named<'a>(metrics: &'a [Metric], name: &str) -> Option<&'a Metric> {
-        metrics.iter().find(|metric| metric.name == name)
+        metrics.iter().find(|metric| metric.key.name() == name)
     }
 
     #[test]

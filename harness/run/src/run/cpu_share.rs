@@ -1,6 +1,6 @@
 //! The share of its machine that a cluster uses. The machine's own counters would include every other program.
 
-use consensus_bench_data::metric::Key;
+use consensus_bench_data::metric;
 use consensus_bench_data::results::Metric;
 use consensus_bench_data::row::Row;
 
@@ -8,12 +8,12 @@ use consensus_bench_data::row::Row;
 /// machine. Returns `None` unless resources were sampled.
 pub(super) fn cluster_cpu_share(row: &Row, cores_here: usize) -> Option<Metric> {
     row.resources.as_ref()?;
-    let (cpu, rate) = (row.metric("cpu_ns_per_commit")?, row.metric("throughput_per_s")?);
-    let hosts = row.metrics.iter().filter(|metric| Key::of(&metric.name).is("cores"));
+    let (cpu, rate) = (row.metric(metric::CPU_NS_PER_COMMIT)?, row.metric(metric::THROUGHPUT_PER_S)?);
+    let hosts = row.metrics.iter().filter(|metric| metric.key.is(metric::CORES));
     let cores = hosts.map(|host| host.value).reduce(|all, one| all + one).unwrap_or(cores_here as f64);
     let share = |ns: f64| ns * rate.value / 1e9 / cores;
     let bounds = cpu.lower.map(share).zip(cpu.upper.map(share));
-    Some(Metric::measured("cpu_cluster_share", share(cpu.value), bounds, cpu.n))
+    Some(Metric::measured(metric::CPU_CLUSTER_SHARE, share(cpu.value), bounds, cpu.n))
 }
 
 #[cfg(test)]
@@ -21,13 +21,14 @@ mod tests {
     use std::path::Path;
 
     use consensus_bench_data::files;
+    use consensus_bench_data::metric::Key;
 
     use super::*;
 
     #[test]
     fn a_cluster_is_charged_with_its_own_cpu_time_on_its_own_hosts() {
         let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows.remove(0);
-        let metric = |name: &str, value| Metric::measured(name, value, None, 1);
+        let metric = |name: &str, value| Metric::measured(&Key::parse(name), value, None, 1);
         result.metrics = vec![
             metric("cpu_ns_per_commit", 25_000.0),
             metric("throughput_per_s", 20_000.0),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use consensus_bench_data::machine::{CpuTimes, free_memory_bytes, reservable_memory_bytes};
-use consensus_bench_data::metric::Part;
+use consensus_bench_data::metric::{self, Key, Part};
 use consensus_bench_data::results::{Metric, Outcome, Safety};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{NetworkConfig, StorageConfig};
@@ -158,20 +158,20 @@ impl<'a> Groups<'a> {
     /// Returns the heap and resident memory per group, excluding the first group.
     fn memory_per_group(&self) -> [Option<Metric>; 2] {
         let further = self.loops.len() as u64 - 1;
-        let each = |name: &str, now: Option<f64>, of_first: Option<f64>| {
+        let each = |key: &Key, now: Option<f64>, of_first: Option<f64>| {
             // The kernel counts whole pages, so a few small groups may add nothing.
             let added = Some(now? - of_first?).filter(|&added| further > 0 && added > 0.0)?;
-            Some(Metric::measured(name, added / further as f64, None, further))
+            Some(Metric::measured(key, added / further as f64, None, further))
         };
         [
-            each("heap_bytes_per_group", live_bytes(), self.heap_of_first),
-            each("resident_bytes_per_group", resident_bytes(), self.resident_of_first),
+            each(metric::HEAP_BYTES_PER_GROUP, live_bytes(), self.heap_of_first),
+            each(metric::RESIDENT_BYTES_PER_GROUP, resident_bytes(), self.resident_of_first),
         ]
     }
 
     fn idle_cpu_per_group(&self) -> Option<Metric> {
         let ns = measure_idle_cores()? * 1e9 / self.loops.len() as f64;
-        Some(Metric::measured("idle_cpu_ns_per_group_and_s", ns, None, 1))
+        Some(Metric::measured(metric::IDLE_CPU_NS_PER_GROUP_AND_S, ns, None, 1))
     }
 
     /// Launches enough groups to estimate whether `count` groups fit.
@@ -219,7 +219,13 @@ impl<'a> Groups<'a> {
             STEP_TIMEOUT,
             run_busy_and_idle(self.loops.clone(), self.job.plan.clients),
         )??;
-        metrics.extend([percentiles("busy", &busy), percentiles("idle", &idle)].concat());
+        metrics.extend(
+            [
+                percentiles([metric::BUSY_RESPONSE_NS_P50, metric::BUSY_RESPONSE_NS_P99], &busy),
+                percentiles([metric::IDLE_RESPONSE_NS_P50, metric::IDLE_RESPONSE_NS_P99], &idle),
+            ]
+            .concat(),
+        );
         Ok(metrics)
     }
 
@@ -290,17 +296,12 @@ async fn run_busy_and_idle(
 }
 
 /// Returns the median and the 99th percentile.
-fn percentiles(whose: &str, times: &[Duration]) -> Vec<Metric> {
+fn percentiles([p50, p99]: [&Key; 2], times: &[Duration]) -> Vec<Metric> {
     let mut times: Vec<u64> = times.iter().map(|time| time.as_nanos() as u64).collect();
     times.sort_unstable();
-    let at = |percent: u8| {
-        let ns = nearest_rank(&times, f64::from(percent) / 100.0)?;
-        Some(Metric::measured(
-            &format!("{whose}_response_ns_p{percent}"),
-            ns as f64,
-            None,
-            times.len() as u64,
-        ))
+    let at = |(key, quantile)| {
+        let ns = nearest_rank(&times, quantile)?;
+        Some(Metric::measured(key, ns as f64, None, times.len() as u64))
     };
-    [50, 99].into_iter().filter_map(at).collect()
+    [(p50, 0.5), (p99, 0.99)].into_iter().filter_map(at).collect()
 }

@@ -6,8 +6,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use consensus_bench_data::machine::file_system::in_memory;
+use consensus_bench_data::metric;
 use consensus_bench_data::plan::{Episode, Lifespan, Work};
-use consensus_bench_data::results::{ExactResult, FaultResult, Metric, NO_OP, Outcome, THROUGH_PIPE};
+use consensus_bench_data::results::{ExactResult, FaultResult, Metric, NO_OP, Outcome};
 use consensus_bench_data::row::{Record, Row};
 use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_load::interrupt;
@@ -251,7 +252,7 @@ impl Job {
             let cores = std::thread::available_parallelism().map_or(1, usize::from);
             result.metrics.extend(cluster_cpu_share(&result, cores));
             let is_piped = is_program(&*self.protocol);
-            result.metrics.extend(is_piped.then(|| Metric::measured(THROUGH_PIPE, 1.0, None, 1)));
+            result.metrics.extend(is_piped.then(|| Metric::measured(metric::THROUGH_PIPE, 1.0, None, 1)));
         }
         if is_server(&*self.protocol) {
             self.remove_unmeasured_metrics(&mut result);
@@ -262,10 +263,9 @@ impl Job {
     /// Removes metrics that are not measured for servers. Log bytes are never counted, and flushes only on request.
     fn remove_unmeasured_metrics(&self, row: &mut Row) {
         let counts_flushes = self.settings.get(COUNT_FLUSHES.name).is_some_and(|flag| *flag != 0.0);
-        let is_counted = |metric: &Metric| match metric.name.as_str() {
-            "syncs_per_s" | "syncs_per_commit" => counts_flushes,
-            "log_bytes_per_s" | "log_bytes_per_commit" => false,
-            _ => true,
+        let is_counted = |metric: &Metric| match &metric.key {
+            key if [metric::SYNCS_PER_S, metric::SYNCS_PER_COMMIT].contains(&key) => counts_flushes,
+            key => ![metric::LOG_BYTES_PER_S, metric::LOG_BYTES_PER_COMMIT].contains(&key),
         };
         row.metrics.retain(is_counted);
         row.phases.iter_mut().for_each(|phase| phase.metrics.retain(is_counted));

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::Safety;
 use consensus_bench_data::scenario::{Phase, PhaseKind, Ramp};
 use consensus_bench_load::interrupt;
@@ -84,15 +85,15 @@ pub fn live_real(
             };
             let record = clients.run(index as u64, &phase);
             let metrics = phase_metrics(&record, Floors::without_cryptography(0.0, 0.0), 1);
-            let metric = |name: &str| {
-                metrics.iter().find(|metric| metric.name == name).map_or(f64::NAN, |metric| metric.value)
+            let metric = |key: &Key| {
+                metrics.iter().find(|metric| metric.key == key).map_or(f64::NAN, |metric| metric.value)
             };
             let interval = LiveInterval {
                 from_s: index as f64 * plan.interval_s,
                 value,
-                throughput_per_s: metric("throughput_per_s"),
-                response_ns_p50: metric("response_ns_p50"),
-                response_ns_p99: metric("response_ns_p99"),
+                throughput_per_s: metric(metric::THROUGHPUT_PER_S),
+                response_ns_p50: metric(metric::RESPONSE_NS_P50),
+                response_ns_p99: metric(metric::RESPONSE_NS_P99),
             };
             value = adapt(&interval);
             cluster.set_live(plan.tunable, value)?;

@@ -15,6 +15,7 @@ mod virtual_time;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::row::Record;
 use protocol_core::{
     Descriptor, FaultError, LaunchError, LaunchSpec, LiveError, Settings, Situation, StorageSpec, Timing,
@@ -34,7 +35,7 @@ pub use virtual_time::{
 pub(crate) use virtual_time::{flushes, try_launch};
 
 use consensus_bench_data::plan::Plan;
-use consensus_bench_data::results::{ClusterQuorums, ELECTION_WINDOW, Metric, Outcome, Safety, TimingUsed};
+use consensus_bench_data::results::{ClusterQuorums, Metric, Outcome, Safety, TimingUsed};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_data::topology::{self, Topology, TopologyError};
@@ -183,12 +184,12 @@ impl Job {
         if (shortest, longest) == (timing.election_min, timing.election_max) {
             return Vec::new();
         }
-        let times = ELECTION_WINDOW.into_iter().zip([shortest, longest]);
-        let metric = |(name, time): (&str, Duration)| match self.plan.work.is_virtual() {
-            true => Metric::exact(name, time.as_nanos() as f64),
-            false => Metric::measured(name, time.as_nanos() as f64, None, 1),
+        let times = [(metric::ELECTION_WINDOW_NS_MIN, shortest), (metric::ELECTION_WINDOW_NS_MAX, longest)];
+        let metric = |(key, time): (&Key, Duration)| match self.plan.work.is_virtual() {
+            true => Metric::exact(key, time.as_nanos() as f64),
+            false => Metric::measured(key, time.as_nanos() as f64, None, 1),
         };
-        times.map(metric).collect()
+        times.map(metric).into()
     }
 
     fn checked_settings(&self) -> Result<Settings, RunError> {

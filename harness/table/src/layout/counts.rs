@@ -2,12 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use consensus_bench_data::metric::part_of;
+use consensus_bench_data::metric::{self, Key, part_of};
 use consensus_bench_data::output::printable;
-use consensus_bench_data::results::{ExactCell, head_of};
+use consensus_bench_data::results::ExactCell;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::ExactPlan;
-use consensus_bench_data::summary::FLUSHES;
 use consensus_bench_data::topology;
 
 use super::{Headline, Layout, describe_closed_loop, description_or};
@@ -21,11 +20,10 @@ use crate::virtual_load::virtual_load_table;
 const MAX_TOPOLOGY_COLUMNS: usize = 5;
 /// The latency that excludes the client's round trip. That trip would not be comparable: a client is next to a leader,
 /// but far from most replicas if it asks them in turn.
-const LATENCY: &str = "leader_latency_ns_p50";
+const LATENCY: &Key = metric::LEADER_LATENCY_NS_P50;
 /// The latency of writes alone. The median of a mix jumps between that of reads and that of writes when the mix shifts
 /// by a few requests.
-const WRITE_LATENCY: &str = "write_latency_ns_p50";
-const MESSAGES: &str = "messages_per_commit";
+const WRITE_LATENCY: &Key = metric::WRITE_LATENCY_NS_P50;
 
 pub(super) fn layout(first: &Row, plan: &ExactPlan, shown: &[&Row]) -> Layout {
     let (has_places, load) = (plan.topologies.len() > 1, describe_first_load(plan));
@@ -47,8 +45,9 @@ pub(super) fn layout(first: &Row, plan: &ExactPlan, shown: &[&Row]) -> Layout {
     } else if plan.costs.is_none() {
         let sizes =
             Column::text("replicas", |row| format_size_range(row, |cell| Some(cell.replicas.to_string())));
-        let costs = [MESSAGES, "bytes_per_commit", "allocations_per_commit"].map(cost_range_column);
-        let flushes = Some(cost_range_column(FLUSHES))
+        let costs = [metric::MESSAGES_PER_COMMIT, metric::BYTES_PER_COMMIT, metric::ALLOCATIONS_PER_COMMIT]
+            .map(cost_range_column);
+        let flushes = Some(cost_range_column(metric::FLUSHES_IN_SEQUENCE))
             .filter(|column| shown.iter().any(|row| column.of(row).is_some()));
         (
             format!("what a commit costs with {load}, counted"),
@@ -88,10 +87,10 @@ fn headline(shown: &[&Row], has_places: bool) -> Option<Headline> {
     // Prefer the widest topology except the planet, for which some clusters are too small.
     let (row, cell) =
         all.clone().find(|(_, cell)| has_places && cell.topology == "wan5").or_else(|| all.next())?;
-    let quantity = if has_places { LATENCY } else { MESSAGES };
+    let key = if has_places { LATENCY } else { metric::MESSAGES_PER_COMMIT };
     Some(Headline {
-        metric: part_of(row, cell).name_of(quantity),
-        head: format!("{}, {}, {} replicas", head_of(quantity), printable(&cell.topology), cell.replicas),
+        metric: key.at(part_of(row, cell)),
+        head: format!("{}, {}, {} replicas", key.quantity().head, printable(&cell.topology), cell.replicas),
     })
 }
 
@@ -127,10 +126,9 @@ fn latency_column(topology: &str) -> Column {
 }
 
 /// Returns a column with the range of a cost from the smallest cluster to the largest.
-fn cost_range_column(name: &'static str) -> Column {
-    let cost =
-        move |cell: &ExactCell| cell.metric(name).map(|cost| quantity::in_unit(cost.value, &cost.unit));
-    Column::text(head_of(name), move |row| format_size_range(row, cost))
+fn cost_range_column(key: &'static Key) -> Column {
+    let cost = move |cell: &ExactCell| cell.metric(key).map(|cost| quantity::in_unit(cost.value, &cost.unit));
+    Column::text(key.quantity().head, move |row| format_size_range(row, cost))
 }
 
 /// Formats the values of the smallest and the largest cluster as a range.
@@ -156,7 +154,7 @@ fn size_throughput_column(replicas: usize) -> Column {
 }
 
 fn format_max_throughput<'a>(cells: impl Iterator<Item = &'a ExactCell>) -> Option<String> {
-    let rates = cells.filter_map(|cell| cell.metric("throughput_per_s"));
+    let rates = cells.filter_map(|cell| cell.metric(metric::THROUGHPUT_PER_S));
     rates.map(|metric| metric.value).max_by(f64::total_cmp).map(quantity::count)
 }
 

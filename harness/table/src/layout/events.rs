@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use consensus_bench_data::metric::Part;
+use consensus_bench_data::metric::{self, Part};
 use consensus_bench_data::output::printable;
 use consensus_bench_data::plan::{Clock, Episode, EventKind, EventLoad, TIMELINE, Topic};
 use consensus_bench_data::results::FaultResult;
@@ -27,8 +27,6 @@ const DISK_FAULT_COLUMNS: [(&str, &str); 3] = [
     ("flush_error_once_follower", "follower fsync error"),
 ];
 const LEADER_CRASH: &str = "crash_leader";
-const OUTAGE: &str = "unavailability_ns";
-const AVAILABILITY: &str = "availability_ratio";
 
 pub(super) fn layout(load: &EventLoad, rows: &[&Row], shown: &[&Row]) -> Layout {
     let (first, topic) = (rows[0], rows[0].topic());
@@ -113,7 +111,10 @@ fn describe_conditions(first: &Row, load: &EventLoad) -> String {
 fn headline(measured: &[&FaultResult]) -> Headline {
     let chosen = measured.iter().find(|fault| fault.fault == LEADER_CRASH).or(measured.first());
     let episode = Part::Episode(chosen.map_or(LEADER_CRASH, |fault| &fault.fault).into());
-    Headline { metric: episode.name_of(OUTAGE), head: format!("outage, {}", episode.in_words()) }
+    Headline {
+        metric: metric::UNAVAILABILITY_NS.at(episode.clone()),
+        head: format!("outage, {}", episode.in_words()),
+    }
 }
 
 /// Returns the episodes that get columns. Episodes beyond the protocol's tolerance come last, because their outage is
@@ -135,8 +136,8 @@ fn episodes_with_columns(mut measured: Vec<&FaultResult>) -> Vec<String> {
 fn outage_columns(name: &str) -> [Column; 2] {
     let episode = Part::Episode(name.into());
     [
-        Column::metric(episode.name_of(OUTAGE)).with_heading(episode.in_words()),
-        Column::metric(episode.name_of(AVAILABILITY)),
+        Column::metric(&metric::UNAVAILABILITY_NS.at(episode.clone())).with_heading(episode.in_words()),
+        Column::metric(&metric::AVAILABILITY_RATIO.at(episode)),
     ]
 }
 
@@ -145,8 +146,8 @@ fn disk_fault_column((name, head): (&'static str, &str)) -> Column {
     Column::new(head, move |row| {
         let fault = row.faults.iter().find(|fault| fault.fault == name && fault.not_measured.is_none())?;
         let DiskSights { unavailable, replica, .. } = DiskSights::in_row(row, fault);
-        let available = fault.number(AVAILABILITY).map(|number| number.value_text());
+        let available = fault.number(metric::AVAILABILITY_RATIO).map(|number| number.value_text());
         let value = Vec::from_iter(unavailable.into_iter().chain(available).chain([replica])).join(", ");
-        Some(Shown { value, bounds: None, number: fault.number(OUTAGE) })
+        Some(Shown { value, bounds: None, number: fault.number(metric::UNAVAILABILITY_NS) })
     })
 }

@@ -1,10 +1,8 @@
 //! The columns of the long-life measurement.
 
+use consensus_bench_data::metric;
 use consensus_bench_data::output::printable;
 use consensus_bench_data::row::Row;
-use consensus_bench_data::summary::{
-    AGED_COST, AGEING, LIFE_AGE, LIFE_COMMANDS, LONGEST_PAUSE, PAUSE_PLACE, SETTLED_MEMORY, YOUNG_COST,
-};
 
 use super::{Headline, Layout, description_or};
 use crate::column::Column;
@@ -13,13 +11,18 @@ use crate::quantity;
 pub(super) fn layout(first: &Row, shown: &[&Row]) -> Layout {
     let cost = || {
         Column::text("young → aged commit", |row| {
-            let [young, aged] = [YOUNG_COST, AGED_COST].map(|name| Some(row.number(name)?.value_text()));
+            let [young, aged] = [metric::YOUNG_NS_PER_COMMIT, metric::AGED_NS_PER_COMMIT]
+                .map(|key| Some(row.number(key)?.value_text()));
             Some(format!("{} → {}", young?, aged?))
         })
     };
     let pause = || {
         let function = Column::text("in", |row| row.record.paused_in.as_deref().map(printable));
-        [Column::metric(LONGEST_PAUSE), Column::metric(PAUSE_PLACE).with_heading("after"), function]
+        [
+            Column::metric(metric::LONGEST_PAUSE_NS),
+            Column::metric(metric::LONGEST_PAUSE_AFTER_COMMANDS).with_heading("after"),
+            function,
+        ]
     };
     let cut_short = |row: &&Row| {
         let (planned, protocol) = (quantity::count(row.record.life_planned? as f64), &row.protocol);
@@ -27,16 +30,20 @@ pub(super) fn layout(first: &Row, shown: &[&Row]) -> Layout {
             "{protocol}: the time limit ended the run before {planned} commands; `limit_s` sets that limit"
         ))
     };
-    let short =
-        [Column::metric(LIFE_COMMANDS), cost(), Column::metric(SETTLED_MEMORY)].into_iter().chain(pause());
-    let full = [LIFE_COMMANDS, LIFE_AGE].map(Column::metric).into_iter().chain([cost()]);
+    let short = [Column::metric(metric::LIFE_COMMANDS), cost(), Column::metric(metric::SETTLED_HEAP_BYTES)]
+        .into_iter()
+        .chain(pause());
+    let full = [metric::LIFE_COMMANDS, metric::LIFE_AGE_NS].map(Column::metric).into_iter().chain([cost()]);
     Layout {
         about: description_or(first, "pauses, ageing and settled memory"),
         short: short.collect(),
         notes: shown.iter().filter_map(cut_short).collect(),
-        headline: Headline::for_metric(LONGEST_PAUSE),
+        headline: Headline::for_metric(metric::LONGEST_PAUSE_NS),
         conditions: format!("{} replicas, {}-byte payloads", first.plan.replicas, first.plan.payload_bytes),
-        full: full.chain([AGEING, SETTLED_MEMORY].map(Column::metric)).chain(pause()).collect(),
+        full: full
+            .chain([metric::AGEING_FACTOR, metric::SETTLED_HEAP_BYTES].map(Column::metric))
+            .chain(pause())
+            .collect(),
         ..Layout::default()
     }
 }

@@ -1,13 +1,11 @@
 //! The columns of open loops: phases of load, latency, resources, the throughput search, and many groups.
 
-use consensus_bench_data::metric::{Key, Part, Variant};
+use consensus_bench_data::metric::{self, Key, Part, Variant};
 use consensus_bench_data::plan::{Work, groups_in};
-use consensus_bench_data::results::{CurvePoint, FOLLOWS_MARK, Metric, Number, head_of};
+use consensus_bench_data::results::{CurvePoint, FOLLOWS_MARK, Metric, Number};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::PhaseKind;
-use consensus_bench_data::summary::{
-    HIGHEST_RATE, MEMORY_COMMANDS, OWN_MEMORY, SATURATED_CPU, resident_memory,
-};
+use consensus_bench_data::summary::{MEMORY_COMMANDS, resident_memory};
 use consensus_bench_run::measure::overloaded_ns;
 
 use super::{Headline, Layout, describe_open_loop, description_or};
@@ -19,14 +17,12 @@ use crate::resources::resources_table;
 use crate::series::{GROUPS, series_table};
 use crate::throughput::{throughput_table, young_rate_note};
 
-const P99: &str = "response_ns_p99";
-
 pub(super) fn load(first: &Row, shown: &[&Row]) -> Layout {
     let is_stress = first.plan.phases.iter().any(|phase| phase.kind == PhaseKind::Stress);
     let (about, short) = if is_stress {
         let columns = vec![
             offered_rate_column().with_heading("steady load"),
-            Column::number("steady p99", |row| row.number(P99).map(without_interval)),
+            Column::number("steady p99", |row| row.number(metric::RESPONSE_NS_P99).map(without_interval)),
             Column::number("breaking point", |row| row.breaking_point()),
             Column::text("overloaded for", |row| Some(quantity::in_unit(overloaded_ns(row)?, "ns"))),
             Column::number("time to recover", |row| row.recovery_time()),
@@ -39,7 +35,11 @@ pub(super) fn load(first: &Row, shown: &[&Row]) -> Layout {
     } else {
         response_time_columns(first, shown)
     };
-    let headline = Headline::for_metric(if is_rising(first) { "throughput_per_s" } else { P99 });
+    let headline = Headline::for_metric(if is_rising(first) {
+        metric::THROUGHPUT_PER_S
+    } else {
+        metric::RESPONSE_NS_P99
+    });
     let has_failures =
         |row: &&Row| row.phases.iter().flat_map(|phase| &phase.intervals).any(|one| one.failed > 0);
     let notes = Vec::from_iter((is_stress && shown.iter().any(has_failures)).then(|| {
@@ -56,7 +56,7 @@ pub(super) fn latency(first: &Row, shown: &[&Row]) -> Layout {
     Layout {
         about,
         short,
-        headline: Headline::for_metric(P99),
+        headline: Headline::for_metric(metric::RESPONSE_NS_P99),
         conditions: describe_open_loop(first),
         details: vec![latency_table],
         ..Layout::default()
@@ -64,12 +64,13 @@ pub(super) fn latency(first: &Row, shown: &[&Row]) -> Layout {
 }
 
 pub(super) fn resources(first: &Row, shown: &[&Row]) -> Layout {
-    let costs = ["messages_per_commit", "bytes_per_commit", "allocations_per_commit"].map(Column::metric);
-    let is_library = |row: &Row| row.metric("messages_per_commit").is_some();
+    let costs = [metric::MESSAGES_PER_COMMIT, metric::BYTES_PER_COMMIT, metric::ALLOCATIONS_PER_COMMIT]
+        .map(Column::metric);
+    let is_library = |row: &Row| row.metric(metric::MESSAGES_PER_COMMIT).is_some();
     let is_placed = shown.iter().any(|row| is_library(row) && resident_memory(row).is_some());
-    let resident = if is_placed { "resident, with harness" } else { head_of("rss_bytes_max") };
+    let resident = if is_placed { "resident, with harness" } else { metric::RSS_BYTES_MAX.quantity().head };
     let memory = [
-        Column::metric(OWN_MEMORY)
+        Column::metric(metric::OWN_HEAP_BYTES)
             .with_heading(format!("heap at {} commands", quantity::count(MEMORY_COMMANDS as f64))),
         Column::number(resident, |row| resident_memory(row)),
     ];
@@ -77,24 +78,30 @@ pub(super) fn resources(first: &Row, shown: &[&Row]) -> Layout {
     Layout {
         about: description_or(first, "what a commit takes"),
         short: with_rate_and_cpu(costs.into_iter().chain(memory)),
-        headline: Headline::for_metric("cpu_ns_per_commit"),
+        headline: Headline::for_metric(metric::CPU_NS_PER_COMMIT),
         details: vec![|rows| resources_table(rows)],
         ..measured_phase_layout(first)
     }
 }
 
 pub(super) fn throughput(first: &Row, shown: &[&Row]) -> Layout {
-    let mut short =
-        vec![Column::metric(HIGHEST_RATE).with_heading("highest rate"), Column::metric(SATURATED_CPU)];
+    let mut short = vec![
+        Column::metric(metric::SUSTAINABLE_PER_S).with_heading("highest rate"),
+        Column::metric(metric::SATURATED_CPU_NS_PER_COMMIT),
+    ];
     let mut notes = Vec::from_iter(young_rate_note(shown.iter().copied()));
     let measured = first.plan.measured_phase().map(|index| &first.plan.phases[index]);
     if measured.is_some_and(|phase| phase.ramp.is_none()) {
-        short.extend([offered_rate_column(), Column::metric("response_ns_p50"), Column::metric(P99)]);
+        short.extend([
+            offered_rate_column(),
+            Column::metric(metric::RESPONSE_NS_P50),
+            Column::metric(metric::RESPONSE_NS_P99),
+        ]);
     } else {
         short.extend([
-            half_load_column("a medium rate", "throughput_per_s", |point| point.offered_per_s),
-            half_load_column("p50 there", "response_ns_p50", |point| point.p50_ns as f64),
-            half_load_column("p99 there", P99, |point| point.p99_ns as f64),
+            half_load_column("a medium rate", metric::THROUGHPUT_PER_S, |point| point.offered_per_s),
+            half_load_column("p50 there", metric::RESPONSE_NS_P50, |point| point.p50_ns as f64),
+            half_load_column("p99 there", metric::RESPONSE_NS_P99, |point| point.p99_ns as f64),
         ]);
         notes.push("p50 and p99 are medians of short probes on young clusters, and miss pauses that are rarer or come later".into());
     }
@@ -103,7 +110,7 @@ pub(super) fn throughput(first: &Row, shown: &[&Row]) -> Layout {
             .into(),
         short,
         notes,
-        headline: Headline::for_metric(HIGHEST_RATE),
+        headline: Headline::for_metric(metric::SUSTAINABLE_PER_S),
         details: vec![throughput_table],
         ..measured_phase_layout(first)
     }
@@ -111,7 +118,7 @@ pub(super) fn throughput(first: &Row, shown: &[&Row]) -> Layout {
 
 pub(super) fn groups(first: &Row, rows: &[&Row]) -> Layout {
     let count = rows.iter().flat_map(|row| groups_in(row)).find(|&count| count > 1).unwrap_or(1);
-    let metric = Part::Groups(count).name_of("busy_response_ns_p99");
+    let metric = metric::BUSY_RESPONSE_NS_P99.at(Part::Groups(count));
     Layout {
         sheet: Some(&GROUPS),
         headline: Headline { metric, head: format!("p99, {count} groups") },
@@ -129,9 +136,19 @@ pub fn is_rising(row: &Row) -> bool {
 
 /// Returns the layout with the full table of a measured phase.
 fn measured_phase_layout(first: &Row) -> Layout {
-    let served =
-        ["throughput_per_s", "response_ns_p50", "response_ns_p95", P99, "response_ns_p999", "success_ratio"];
-    let costs = [messages_column(), Column::metric("bytes_per_commit"), Column::metric("cpu_ns_per_commit")];
+    let served = [
+        metric::THROUGHPUT_PER_S,
+        metric::RESPONSE_NS_P50,
+        metric::RESPONSE_NS_P95,
+        metric::RESPONSE_NS_P99,
+        metric::RESPONSE_NS_P999,
+        metric::SUCCESS_RATIO,
+    ];
+    let costs = [
+        messages_column(),
+        Column::metric(metric::BYTES_PER_COMMIT),
+        Column::metric(metric::CPU_NS_PER_COMMIT),
+    ];
     let full = served.map(Column::metric).into_iter().chain(costs).collect();
     Layout { conditions: describe_open_loop(first), full, ..Layout::default() }
 }
@@ -139,14 +156,24 @@ fn measured_phase_layout(first: &Row) -> Layout {
 /// Returns the description and the columns for response times. Reads and writes get separate columns only if every row
 /// has both, because registers read under any load while the protocols beside them may have no reads.
 fn response_time_columns(first: &Row, shown: &[&Row]) -> (String, Vec<Column>) {
-    let all_read = !shown.is_empty() && shown.iter().all(|row| row.metric("read_response_ns_p50").is_some());
-    let (what, medians): (_, &[&str]) = match all_read {
-        true => ("response times of reads and writes", &["read_response_ns_p50", "write_response_ns_p50"]),
-        false => ("response times", &["response_ns_p50"]),
+    let all_read =
+        !shown.is_empty() && shown.iter().all(|row| row.metric(metric::READ_RESPONSE_NS_P50).is_some());
+    let (what, medians): (_, &[&Key]) = match all_read {
+        true => (
+            "response times of reads and writes",
+            &[metric::READ_RESPONSE_NS_P50, metric::WRITE_RESPONSE_NS_P50],
+        ),
+        false => ("response times", &[metric::RESPONSE_NS_P50]),
     };
     (
         description_or(first, what),
-        with_rate_and_cpu(medians.iter().copied().chain([P99, "success_ratio"]).map(Column::metric)),
+        with_rate_and_cpu(
+            medians
+                .iter()
+                .copied()
+                .chain([metric::RESPONSE_NS_P99, metric::SUCCESS_RATIO])
+                .map(Column::metric),
+        ),
     )
 }
 
@@ -154,8 +181,8 @@ fn response_time_columns(first: &Row, shown: &[&Row]) -> (String, Vec<Column>) {
 /// time is spent on wake-ups, so it is not shown as the cost of a commit.
 fn with_rate_and_cpu(columns: impl Iterator<Item = Column>) -> Vec<Column> {
     let busy = Column::text("CPU, of a core", |row| {
-        let cpu = row.number("cpu_ns_per_commit").filter(|cpu| cpu.kind.is_value())?;
-        let share = quantity::share(cpu.metric.value * row.metric("throughput_per_s")?.value / 1e9);
+        let cpu = row.number(metric::CPU_NS_PER_COMMIT).filter(|cpu| cpu.kind.is_value())?;
+        let share = quantity::share(cpu.metric.value * row.metric(metric::THROUGHPUT_PER_S)?.value / 1e9);
         Some(if cpu.follows.is_empty() { share } else { format!("{share} {FOLLOWS_MARK}") })
     });
     [offered_rate_column()].into_iter().chain(columns).chain([busy]).collect()
@@ -189,10 +216,9 @@ fn offered_rate_column() -> Column {
 
 /// Returns the column with the messages per commit and their ratio to the floor.
 fn messages_column() -> Column {
-    const MESSAGES: &str = "messages_per_commit";
-    Column::new(format!("{} (÷ floor)", head_of(MESSAGES)), |row| {
-        let mut shown = Shown::from(row.number(MESSAGES)?);
-        if let Some(over) = row.metric(&Key::new(MESSAGES).with(Variant::OverFloor).name()) {
+    Column::new(format!("{} (÷ floor)", metric::MESSAGES_PER_COMMIT.quantity().head), |row| {
+        let mut shown = Shown::from(row.number(metric::MESSAGES_PER_COMMIT)?);
+        if let Some(over) = row.metric(&metric::MESSAGES_PER_COMMIT.with(Variant::OverFloor)) {
             shown.value += &format!(" ({})", quantity::count(over.value));
         }
         Some(shown)
@@ -201,7 +227,7 @@ fn messages_column() -> Column {
 
 /// Returns a column with a value from the point of the curve nearest to half the highest rate. At the highest rate
 /// itself, response times are mostly queueing and depend on how close the last probes came to the capacity.
-fn half_load_column(head: &str, name: &'static str, of: fn(&CurvePoint) -> f64) -> Column {
+fn half_load_column(head: &str, key: &'static Key, of: fn(&CurvePoint) -> f64) -> Column {
     Column::number(head, move |row| {
         let (found, Work::Throughput(search)) = (row.throughput.as_ref()?, &row.plan.work) else {
             return None;
@@ -211,6 +237,6 @@ fn half_load_column(head: &str, name: &'static str, of: fn(&CurvePoint) -> f64) 
         let held = found.curve.iter().filter(|point| point.held);
         let point = held.min_by(|a, b| distance(a).total_cmp(&distance(b)))?;
         let samples = (point.offered_per_s * search.probe_s).max(2.0) as u64;
-        Some(Number::of(&Metric::measured(name, of(point), None, samples)))
+        Some(Number::of(&Metric::measured(key, of(point), None, samples)))
     })
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use consensus_bench_data::metric::Part;
+use consensus_bench_data::metric::{self, Part};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::Sweep;
 
@@ -26,7 +26,7 @@ pub(super) fn layout(first: &Row, sweep: &Sweep, shown: &[&Row]) -> Layout {
         ),
         short: sizes.into_iter().map(size_throughput_column).collect(),
         headline: Headline {
-            metric: Part::Loop { replicas, clients }.name_of("throughput_per_s"),
+            metric: metric::THROUGHPUT_PER_S.at(Part::Loop { replicas, clients }),
             head: format!("commits/s, {replicas} replicas, {clients} clients"),
         },
         conditions: describe_closed_loop(first),
@@ -39,6 +39,6 @@ pub(super) fn layout(first: &Row, sweep: &Sweep, shown: &[&Row]) -> Layout {
 fn size_throughput_column(replicas: usize) -> Column {
     Column::number(counted(replicas, "replica"), move |row| {
         let clients = row.scalability.as_ref()?.best_of(replicas)?.clients;
-        row.number(&Part::Loop { replicas, clients }.name_of("throughput_per_s"))
+        row.number(&metric::THROUGHPUT_PER_S.at(Part::Loop { replicas, clients }))
     })
 }

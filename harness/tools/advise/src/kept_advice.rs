@@ -7,7 +7,7 @@ use crate::code_advice;
 use crate::measured::without_disturbed_verdict;
 use consensus_bench_data::files::{Document, FileError};
 use consensus_bench_data::findings::{Background, Places};
-use consensus_bench_data::metric::Key;
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{Advice, Evidence, Recommendation};
 use consensus_bench_data::row::{Row, Run};
 use consensus_bench_data::store::Store;
@@ -18,7 +18,6 @@ use consensus_bench_profile::{
     AllocationSite, Attribution, CodePlace, FoundProfile, Kind, Share, allocations_of, profiles_of,
 };
 
-const ALLOCATIONS_METRIC: &str = "allocations_per_commit";
 /// The number of functions that are named for each kind of work.
 const MAX_FUNCTIONS_PER_KIND: usize = 3;
 /// The minimum number of earlier runs whose median counts as the usual value.
@@ -139,7 +138,7 @@ fn usual_allocations(run: &Run, store: &Store) -> BTreeMap<(String, String), BTr
         let filter = Filter { protocol: Some(protocol), scenario: Some(scenario), ..Filter::default() };
         let all = history.series(&filter, &options).ok()?.series;
         let alike = all.iter().filter(|one| {
-            Key::of(&one.metric).is(ALLOCATIONS_METRIC)
+            Key::parse(&one.metric).is(metric::ALLOCATIONS_PER_COMMIT)
                 && (&one.scenario, &one.settings) == (&row.plan, &row.settings)
         });
         let mut by_metric: BTreeMap<String, Vec<f64>> = BTreeMap::new();

@@ -3,11 +3,11 @@
 //!
 //! [`Recommendation`] is a released type and cannot grow, so these numbers are stored in its evidence.
 
+use consensus_bench_data::metric::{self, Key, Kind, Quantity};
 use consensus_bench_load::quantity;
 use protocol_core::{DriverOptions, StorageSpec};
 
 use consensus_bench_data::findings::{CONNECTIONS, PROXY, UNBATCHED};
-use consensus_bench_data::metric::{Key, Kind, Quantity};
 use consensus_bench_data::results::{Change, Effect, Evidence, Recommendation, Status};
 
 /// The name of the evidence that holds a function's share of the CPU time.
@@ -39,7 +39,7 @@ impl Shift {
     }
 
     fn unit(&self) -> &'static str {
-        Key::of(&self.metric).quantity.unit
+        Key::parse(&self.metric).quantity().unit
     }
 
     fn evidence(&self) -> [Evidence; 2] {
@@ -177,13 +177,12 @@ fn format_gain(effect: &Effect) -> String {
 }
 
 fn metric_label(metric: &str) -> &str {
-    match metric {
-        "cpu_ns_per_commit" => "CPU time",
-        "throughput_per_s" => "throughput",
-        other => match Key::of(other).quantity {
-            Quantity { kind: Kind::Response, head, .. } if !head.is_empty() => head,
-            _ => other,
-        },
+    let key = Key::parse(metric);
+    match key.quantity() {
+        _ if key == metric::CPU_NS_PER_COMMIT => "CPU time",
+        _ if key == metric::THROUGHPUT_PER_S => "throughput",
+        Quantity { kind: Kind::Response, head, .. } if !head.is_empty() => head,
+        _ => metric,
     }
 }
 

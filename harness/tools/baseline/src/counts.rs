@@ -2,10 +2,9 @@
 
 use consensus_bench_compare::answer::{Basis, Cell};
 use consensus_bench_compare::{ComparedMetric, ComparedRow, Verdict};
-use consensus_bench_data::metric::Key;
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::Class;
 use consensus_bench_data::row::Row;
-use consensus_bench_data::summary::FLUSHES;
 use consensus_bench_gate::gate::output::describe_count_changes;
 use consensus_bench_gate::report::{Effect, Finding, FindingVerdict};
 
@@ -31,9 +30,9 @@ pub(super) fn counts_cell(line: &str, rows: &VirtualRows) -> Option<Cell> {
 /// Returns the cells for the outage after a leader crash and for the sequential flushes, each from the first cluster
 /// that has the metric.
 pub(super) fn simulated_cells(line: &str, rows: &VirtualRows) -> Vec<Cell> {
-    let cell = |(column, name, unit)| {
+    let cell = |(column, key, unit)| {
         let mut metrics = rows.iter().flat_map(|(_, compared)| exact_metrics(compared));
-        let metric = metrics.find(|metric| Key::of(&metric.name).is(name))?;
+        let metric = metrics.find(|metric| Key::parse(&metric.name).is(key))?;
         Some(Cell::new(
             line,
             column,
@@ -41,7 +40,10 @@ pub(super) fn simulated_cells(line: &str, rows: &VirtualRows) -> Vec<Cell> {
             Basis::Simulated { unit, before: metric.a.value, after: metric.b.value },
         ))
     };
-    [(OUTAGE_COLUMN, "recovery_ns", "ns"), ("flushes", FLUSHES, "1")].into_iter().filter_map(cell).collect()
+    [(OUTAGE_COLUMN, metric::RECOVERY_NS, "ns"), ("flushes", metric::FLUSHES_IN_SEQUENCE, "1")]
+        .into_iter()
+        .filter_map(cell)
+        .collect()
 }
 
 fn exact_metrics(row: &ComparedRow) -> impl Iterator<Item = &ComparedMetric> {

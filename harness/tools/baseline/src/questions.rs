@@ -1,14 +1,11 @@
 //! Chooses the blocks that represent a row in a comparison: short blocks on the same cluster, with the least noisy
 //! measure of the row's subject.
 
-use consensus_bench_data::metric::Part;
+use consensus_bench_data::metric::{self, Part};
 use consensus_bench_data::plan::{EventKind, Lifespan, Plan, Work};
-use consensus_bench_data::results::THROUGH_PIPE;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{FaultKind, FaultTarget, StorageConfig};
-use consensus_bench_data::summary::{
-    HIGHEST_RATE, MEMORY_COMMANDS, OUTAGE, OWN_MEMORY, SATURATED_CPU, is_durable,
-};
+use consensus_bench_data::summary::{MEMORY_COMMANDS, OUTAGE, is_durable};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_paired::request::BlockLoad;
 use consensus_bench_paired::{
@@ -80,7 +77,7 @@ pub fn why_not_judged(plan: &Plan) -> Option<&'static str> {
 
 /// Returns the measurements that represent a real-time row, or the reason why there are none.
 pub(super) fn for_row(row: &Row, order: Option<Order>) -> Result<Vec<Question>, &'static str> {
-    if row.metric(THROUGH_PIPE).is_some() {
+    if row.metric(metric::THROUGH_PIPE).is_some() {
         // Both sides would run the current build of the replica program.
         return Err("baselines do not store replica programs; use `gate --base`, or compare two manifests");
     }
@@ -93,7 +90,7 @@ pub(super) fn for_row(row: &Row, order: Option<Order>) -> Result<Vec<Question>, 
         Work::Scalability(_) => size_questions(row),
         _ => {
             let kept_up =
-                row.metric("success_ratio").is_some_and(|success| success.value >= MIN_SUCCESS_RATIO);
+                row.metric(metric::SUCCESS_RATIO).is_some_and(|success| success.value >= MIN_SUCCESS_RATIO);
             let load = block_load(&row.plan, order, kept_up);
             let usual =
                 [(Quantity::CPU, "CPU/commit"), (Quantity::THROUGHPUT, "throughput"), (Quantity::P50, "p50")];
@@ -140,7 +137,7 @@ pub(super) fn grid_position(row: &Row) -> usize {
 }
 
 fn is_in_one_process(row: &Row) -> bool {
-    row.plan.placement.place.is_none() && row.metric(THROUGH_PIPE).is_none()
+    row.plan.placement.place.is_none() && row.metric(metric::THROUGH_PIPE).is_none()
 }
 
 /// Returns the load that saturates a row's cluster. The sides can share a core only if the cluster waits for neither a
@@ -194,16 +191,16 @@ fn load_question<'a>(
     Question { cluster, load: ComparisonLoad::Timed(load), asked: asked.collect() }
 }
 
-fn quantity_column(quantity: Quantity, column: &str, metric: &str) -> QuantityColumn {
-    QuantityColumn { quantity, column: column.into(), metric: metric.into() }
+fn quantity_column(quantity: Quantity, column: &str, metric: impl ToString) -> QuantityColumn {
+    QuantityColumn { quantity, column: column.into(), metric: metric.to_string() }
 }
 
 /// Returns the closed loop that replaces the search for the highest rate. A search takes half a minute, and its result
 /// is bounded by the capacity, which a closed loop measures directly.
 fn highest_rate_question(row: &Row) -> Question {
     let asked = vec![
-        quantity_column(Quantity::THROUGHPUT, "highest rate", HIGHEST_RATE),
-        quantity_column(Quantity::CPU, "CPU/commit", SATURATED_CPU),
+        quantity_column(Quantity::THROUGHPUT, "highest rate", metric::SUSTAINABLE_PER_S),
+        quantity_column(Quantity::CPU, "CPU/commit", metric::SATURATED_CPU_NS_PER_COMMIT),
     ];
     Question {
         asked,
@@ -216,22 +213,22 @@ fn size_questions(row: &Row) -> Vec<Question> {
     let Work::Scalability(sweep) = &row.plan.work else { return Vec::new() };
     let load = saturating_load(row, sweep.clients.iter().copied().max().unwrap_or(1));
     let of_size = |&replicas: &usize| {
-        let metric = Part::Size(replicas).name_of("best_per_s");
-        let asked = vec![quantity_column(Quantity::THROUGHPUT, &format!("{replicas} replicas"), &metric)];
+        let metric = metric::BEST_PER_S.at(Part::Size(replicas));
+        let asked = vec![quantity_column(Quantity::THROUGHPUT, &format!("{replicas} replicas"), metric)];
         Question { asked, cluster: Plan { replicas, ..row.plan.cluster(CLUSTER_NAME) }, load }
     };
     sweep.replicas.iter().map(of_size).collect()
 }
 
 fn memory_question(row: &Row) -> Option<Question> {
-    row.metric(OWN_MEMORY).map(|_| heap_question(&row.plan))
+    row.metric(metric::OWN_HEAP_BYTES).map(|_| heap_question(&row.plan))
 }
 
 fn heap_question(plan: &Plan) -> Question {
     Question {
         cluster: plan.cluster(CLUSTER_NAME),
         load: ComparisonLoad::Fixed(BlockLoad::Heap { commits: MEMORY_COMMANDS }, HEAP_BLOCK_S),
-        asked: vec![quantity_column(Quantity::MEMORY, MEMORY_COLUMN, OWN_MEMORY)],
+        asked: vec![quantity_column(Quantity::MEMORY, MEMORY_COLUMN, metric::OWN_HEAP_BYTES)],
     }
 }
 
@@ -242,7 +239,7 @@ fn outage_question(row: &Row) -> Option<Question> {
         |kind, target| kind == EventKind::Fault(FaultKind::Crash) && target == Some(FaultTarget::Leader);
     let (mut load, mut crash) = (load.clone(), *faults.iter().find(|one| is_crash(one.kind, one.target))?);
     let for_s =
-        crash.for_s.unwrap_or(load.for_s).min(FAULT_TO_OUTAGE_RATIO * row.metric(OUTAGE)?.value / 1e9);
+        crash.for_s.unwrap_or(load.for_s).min(FAULT_TO_OUTAGE_RATIO * row.metric(&OUTAGE)?.value / 1e9);
     (crash.for_s, crash.cycles) = (Some(for_s.max(FAULT_MARGINS_S.0)), None);
     ((load.before_s, load.after_s), load.repeats) = (FAULT_MARGINS_S, 1);
     let &Plan { arrivals, timeout_ms, .. } = &row.plan;
@@ -251,7 +248,7 @@ fn outage_question(row: &Row) -> Option<Question> {
     Some(Question {
         cluster,
         load: ComparisonLoad::Fixed(BlockLoad::Fault, for_s + FAULT_MARGINS_S.0 + FAULT_MARGINS_S.1),
-        asked: vec![quantity_column(Quantity::OUTAGE, OUTAGE_COLUMN, OUTAGE)],
+        asked: vec![quantity_column(Quantity::OUTAGE, OUTAGE_COLUMN, &*OUTAGE)],
     })
 }
 

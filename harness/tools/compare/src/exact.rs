@@ -181,7 +181,7 @@ mod tests {
             metric.value = value;
         }
         let (all, written) = (ExactValues::with_zeros([&result]), ExactValues::of([&result]));
-        let [zero, three] = [&result.metrics[0].name, &result.metrics[1].name];
+        let [zero, three] = [&result.metrics[0].key.name(), &result.metrics[1].key.name()];
         let row = row_of(&result);
         assert_eq!((all.get(&row, zero), written.get(&row, zero)), (Some(0.0), None));
         assert_eq!((all.get(&row, three), written.get(&row, three)), (Some(3.0), Some(3.0)));

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{Better, Class, Metric, NumberKind};
 use consensus_bench_data::row::{Row, RowOfRun};
 use consensus_bench_data::store::Recorded;
@@ -13,8 +14,6 @@ use consensus_bench_stats::{self as stats, Estimate};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The metric of commits per second. A side on which it is zero served nothing.
-const THROUGHPUT: &str = "throughput_per_s";
 /// The end of the note for a metric that the head lacks.
 const ONLY_IN_BASE_NOTE: &str = "only A has it";
 
@@ -234,32 +233,32 @@ fn compare_row(a: RowOfRun, b: RowOfRun) -> Result<ComparedRow, String> {
         ServingSides::OnlyHead => notes.push("A served no requests".into()),
     }
     let mut metrics = Vec::new();
-    let (in_base, in_head) = (sound_metrics_by_name(a.row), sound_metrics_by_name(b.row));
+    let (in_base, in_head) = (sound_metrics_by_key(a.row), sound_metrics_by_key(b.row));
     let (mut bounds, of_base, of_head) = (Vec::new(), a.row.classifier(), b.row.classifier());
     for metric in a.row.sound_metrics().filter(comparable) {
-        match in_head.get(metric.name.as_str()).map(|other| of_head(other)) {
+        match in_head.get(&metric.key).map(|other| of_head(other)) {
             Some(other) if is_same_kind(metric, &other.metric) => {
                 let numbers = [of_base(metric), other];
                 if numbers.iter().any(|number| number.kind == NumberKind::Absent) {
                     continue;
                 }
                 if !numbers.iter().all(|number| number.kind.is_value()) {
-                    bounds.push(metric.name.as_str());
+                    bounds.push(metric.key.name());
                 }
                 // Compare the stored values rather than bounds, and use only true 95 % intervals, not ranges.
                 let [ours, theirs] = [(a, &numbers[0]), (b, &numbers[1])].map(|(side, number)| {
                     let (lower, upper) = number.interval().unzip();
-                    Metric { lower, upper, ..side.row.metric(&metric.name).unwrap_or(metric).clone() }
+                    Metric { lower, upper, ..side.row.metric(&metric.key).unwrap_or(metric).clone() }
                 });
                 metrics.push(compare_metrics(&ours, &theirs, served));
             }
-            Some(_) => notes.push(format!("{}: left out: its unit, class or direction differs", metric.name)),
-            None => notes.push(format!("{}: {ONLY_IN_BASE_NOTE}", metric.name)),
+            Some(_) => notes.push(format!("{}: left out: its unit, class or direction differs", metric.key)),
+            None => notes.push(format!("{}: {ONLY_IN_BASE_NOTE}", metric.key)),
         }
     }
     for metric in b.row.sound_metrics().filter(comparable) {
-        if !in_base.contains_key(metric.name.as_str()) {
-            notes.push(format!("{}: only B has it", metric.name));
+        if !in_base.contains_key(&metric.key) {
+            notes.push(format!("{}: only B has it", metric.key));
         }
     }
     if !bounds.is_empty() {
@@ -283,12 +282,12 @@ fn compare_row(a: RowOfRun, b: RowOfRun) -> Result<ComparedRow, String> {
 
 /// Indexes a row's metrics by name, because a row can have thousands. Of two metrics with the same name, the first is
 /// used.
-fn sound_metrics_by_name(row: &Row) -> BTreeMap<&str, &Metric> {
-    let mut by_name = BTreeMap::new();
+fn sound_metrics_by_key(row: &Row) -> BTreeMap<&Key, &Metric> {
+    let mut by_key = BTreeMap::new();
     for metric in row.sound_metrics() {
-        by_name.entry(metric.name.as_str()).or_insert(metric);
+        by_key.entry(&metric.key).or_insert(metric);
     }
-    by_name
+    by_key
 }
 
 /// Returns notes on differences that do not prevent a comparison, because they may be its subject.
@@ -321,7 +320,7 @@ fn is_same_kind(a: &Metric, b: &Metric) -> bool {
 fn compare_metrics(a: &Metric, b: &Metric, served: ServingSides) -> ComparedMetric {
     let change = stats::relative_change(estimate(a), estimate(b));
     ComparedMetric {
-        name: a.name.clone(),
+        name: a.key.to_string(),
         unit: a.unit.clone(),
         class: a.class,
         better: a.better,
@@ -348,7 +347,7 @@ enum ServingSides {
 
 impl ServingSides {
     fn from_results(a: &Row, b: &Row) -> ServingSides {
-        let served = |row: &Row| row.metric(THROUGHPUT).map(|metric| metric.value > 0.0);
+        let served = |row: &Row| row.metric(metric::THROUGHPUT_PER_S).map(|metric| metric.value > 0.0);
         match (served(a), served(b)) {
             (Some(true), Some(false)) => ServingSides::OnlyBase,
             (Some(false), Some(true)) => ServingSides::OnlyHead,

@@ -1,5 +1,6 @@
 use std::path::Path;
 
+use consensus_bench_data::metric::{self, Variant};
 use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::Run;
@@ -25,7 +26,7 @@ fn compare_with_edited(change: impl FnOnce(&mut Run)) -> Comparison {
 }
 
 fn scale(row: &mut Row, name: &str, factor: f64) {
-    let metric = row.metrics.iter_mut().find(|metric| metric.name == name).unwrap();
+    let metric = row.metrics.iter_mut().find(|metric| metric.key.name() == name).unwrap();
     metric.value *= factor;
     metric.lower = metric.lower.map(|lower| lower * factor);
     metric.upper = metric.upper.map(|upper| upper * factor);
@@ -60,7 +61,7 @@ fn exact_metrics_are_compared_for_equality_on_any_machine() {
     let exact = |run: &mut Run, factor: f64| {
         run.rows.truncate(1);
         for metric in &mut run.rows[0].metrics {
-            metric.class = if metric.name == "bytes_per_commit" { Class::Exact } else { metric.class };
+            metric.class = if metric.key.name() == "bytes_per_commit" { Class::Exact } else { metric.class };
         }
         scale(&mut run.rows[0], "bytes_per_commit", factor);
     };
@@ -212,8 +213,8 @@ fn a_comparison_is_shown_with_all_that_a_reader_must_know() {
         scale(result, "throughput_per_s", 1.1);
         scale(result, "response_ns_p50", 1.25);
         scale(result, "success_ratio", 0.9);
-        result.metrics.retain(|metric| metric.name != "service_ns_p50");
-        let bytes = result.metrics.iter_mut().find(|metric| metric.name == "bytes_per_commit").unwrap();
+        result.metrics.retain(|metric| metric.key.name() != "service_ns_p50");
+        let bytes = result.metrics.iter_mut().find(|metric| metric.key.name() == "bytes_per_commit").unwrap();
         bytes.unit = "KiB".into();
         refused.plan.payload_bytes = 256;
         run.rows.push(refused);
@@ -231,10 +232,10 @@ fn a_response_time_is_compared_as_the_runs_show_it() {
     let with = |left_out: f64| {
         let mut run = run();
         run.rows.truncate(1);
-        let all = run.rows[0].metric("response_ns_p99").unwrap().clone();
-        let (name, n) = ("response_ns_p99_outside_stalls".into(), all.n - 1);
-        let outside = Metric { name, value: 7.0, n, ..all.clone() };
-        let share = Metric { name: "stalled_share".into(), value: left_out, ..all };
+        let all = run.rows[0].metric(metric::RESPONSE_NS_P99).unwrap().clone();
+        let (key, n) = (all.key.with(Variant::OutsideStalls), all.n - 1);
+        let outside = Metric { key, value: 7.0, n, ..all.clone() };
+        let share = Metric { key: metric::STALLED_SHARE.clone(), value: left_out, ..all };
         run.rows[0].metrics.extend([outside, share]);
         run
     };

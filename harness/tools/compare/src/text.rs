@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use consensus_bench_data::results::{Better, Class, shown_as};
+use consensus_bench_data::metric;
+use consensus_bench_data::results::{Better, Class};
+use consensus_bench_data::stored::shown_as;
 
 use super::judged::{RanMetric, RanRow};
 use super::{
@@ -14,8 +16,13 @@ use consensus_bench_table::Table;
 use consensus_bench_table::quantity::{self, NOTHING};
 
 /// The main metrics of a row. Other metrics are shown if they changed or if all are requested.
-const HEADLINE_METRICS: [&str; 5] =
-    ["throughput_per_s", "response_ns_p50", "response_ns_p99", "cpu_ns_per_commit", "messages_per_commit"];
+const HEADLINE_METRICS: [&str; 5] = [
+    metric::THROUGHPUT_PER_S.name(),
+    metric::RESPONSE_NS_P50.name(),
+    metric::RESPONSE_NS_P99.name(),
+    metric::CPU_NS_PER_COMMIT.name(),
+    metric::MESSAGES_PER_COMMIT.name(),
+];
 /// The number of metrics shown for a row without main metrics. Those that changed most are chosen.
 const MAX_FALLBACK_METRICS: usize = 6;
 /// The maximum number of changes that the summary lists.

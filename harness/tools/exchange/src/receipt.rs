@@ -11,6 +11,7 @@ mod verdicts;
 
 use std::collections::BTreeMap;
 
+use consensus_bench_data::metric::{self, Key};
 use serde::{Deserialize, Serialize};
 
 pub use check::{Checked, Expectation, Holds};
@@ -26,8 +27,12 @@ use consensus_bench_data::scenario::Hooks;
 use consensus_bench_data::stored::StoredWork;
 
 /// The metrics whose ratios between interleaved protocols should be reproducible on other machines.
-const RATIO_METRICS: [&str; 4] =
-    ["response_ns_p50", "cpu_ns_per_commit", "messages_per_commit", "bytes_per_commit"];
+const RATIO_METRICS: [&Key; 4] = [
+    metric::RESPONSE_NS_P50,
+    metric::CPU_NS_PER_COMMIT,
+    metric::MESSAGES_PER_COMMIT,
+    metric::BYTES_PER_COMMIT,
+];
 /// The factor by which a ratio's interval is widened on each side, because the interval of one run does not include the
 /// variation between runs.
 const RUN_TO_RUN_FACTOR: f64 = 1.1;
@@ -111,9 +116,9 @@ impl ReceiptRow {
         let checked = row.sound_metrics().filter(|_| row.safety.checked);
         let (exact, timed): (Vec<&Metric>, Vec<&Metric>) =
             checked.partition(|metric| metric.class == Class::Exact);
-        let named = |metric: &&Metric| Some((metric.name.clone(), stored_metric(row, &metric.name)?));
+        let named = |metric: &&Metric| Some((metric.key.to_string(), stored_metric(row, &metric.key)?));
         let number_of = row.classifier();
-        let qualified = |metric: &&Metric| Some((metric.name.clone(), Qualified::of(number_of(metric))?));
+        let qualified = |metric: &&Metric| Some((metric.key.to_string(), Qualified::of(number_of(metric))?));
         // Ratios are relative to the first protocol that has the same guarantee and did equal work.
         let task = row.task();
         let alike =
@@ -123,11 +128,11 @@ impl ReceiptRow {
             .take(1)
             .filter(|base| base.protocol != row.protocol && is_interleaved(base) && is_interleaved(row));
         let ratios_to = |base: &Row| {
-            let ratio = |name: &&str| {
+            let ratio = |key: &&Key| {
                 let headline = |row: &Row| {
-                    stored_metric(row, &row.number(name).filter(|number| number.kind.is_value())?.metric.name)
+                    stored_metric(row, &row.number(key).filter(|number| number.kind.is_value())?.metric.key)
                 };
-                Some((name.to_string(), Bounded::ratio(headline(row)?, headline(base)?)?))
+                Some((key.to_string(), Bounded::ratio(headline(row)?, headline(base)?)?))
             };
             (base.protocol.clone(), RATIO_METRICS.iter().filter_map(ratio).collect())
         };
@@ -156,8 +161,8 @@ impl ReceiptRow {
 }
 
 /// Returns a row's metric in the form that a receipt stores. All metric values in a receipt go through this function.
-fn stored_metric(row: &Row, name: &str) -> Option<Bounded> {
-    let metric = row.metric(name)?;
+fn stored_metric(row: &Row, key: &Key) -> Option<Bounded> {
+    let metric = row.metric(key)?;
     if metric.class == Class::Exact {
         let count = round_to_digits(metric.value, EXACT_DIGITS);
         return Some(Bounded(count, count, count));

@@ -12,7 +12,7 @@ pub use workspace::workspace_policy;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
-use consensus_bench_data::metric::{Form, Key, Quantity};
+use consensus_bench_data::metric::{self, Form, Key, Quantity};
 use consensus_bench_data::output::printable;
 use consensus_bench_data::text;
 use schemars::JsonSchema;
@@ -297,7 +297,7 @@ impl Policy {
             tier: Some(Tier::Paired),
             scenario: anything(),
             protocol: anything(),
-            metric: "cpu_ns_per_commit".into(),
+            metric: metric::CPU_NS_PER_COMMIT.to_string(),
             effect: None,
             tolerance: Some(0.0),
             owner: None,
@@ -457,7 +457,7 @@ impl Rule {
         }
         let matched = Quantity::all().filter(|quantity| matches_pattern(&self.metric, quantity.name));
         let forms = Vec::from_iter(matched.map(|quantity| quantity.form));
-        let is_share = Key::of(&self.metric).quantity.form == Form::Share
+        let is_share = Key::parse(&self.metric).quantity().form == Form::Share
             || (!forms.is_empty() && forms.iter().all(|form| *form == Form::Share));
         if let Some(target) = self.at_least.filter(|target| is_share && *target > 1.0) {
             return Err(format!(

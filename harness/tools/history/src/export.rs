@@ -125,7 +125,7 @@ fn csv_record(entry: &Summary, metric: Option<&Metric>) -> [String; CSV_HEADERS.
         entry.disturbed.to_string(),
         entry.pinned.to_string(),
         entry.expires_unix_ms.map(timestamp).unwrap_or_default(),
-        metric.map(|metric| for_spreadsheets(&metric.name)).unwrap_or_default(),
+        metric.map(|metric| for_spreadsheets(metric.key.name())).unwrap_or_default(),
         number(metric.map(|metric| metric.value)),
         number(metric.and_then(|metric| metric.lower)),
         number(metric.and_then(|metric| metric.upper)),

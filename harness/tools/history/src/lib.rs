@@ -360,7 +360,14 @@ fn insert_metrics(transaction: &Transaction<'_>, id: EntryId, row: &Row) -> rusq
         "INSERT OR IGNORE INTO metrics (entry, name, value, lower, upper, unit) VALUES (?, ?, ?, ?, ?, ?)",
     )?;
     for metric in metrics_of(row) {
-        insert.execute(params![id.0, metric.name, metric.value, metric.lower, metric.upper, metric.unit])?;
+        insert.execute(params![
+            id.0,
+            metric.key.name(),
+            metric.value,
+            metric.lower,
+            metric.upper,
+            metric.unit
+        ])?;
     }
     Ok(())
 }

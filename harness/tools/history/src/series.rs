@@ -173,7 +173,7 @@ impl<'a> SeriesBuilder<'a> {
         self.all.disturbed += usize::from(is_left_out);
         let conditions = serialize_conditions(row, Some(summary.id));
         for metric in metrics_of(row) {
-            let is_asked_for = self.options.metric.as_ref().is_none_or(|name| *name == metric.name);
+            let is_asked_for = self.options.metric.as_ref().is_none_or(|name| name == metric.key.name());
             // A disturbance changes a run's times, but not its counts.
             if is_asked_for && (metric.class == Class::Exact || !is_left_out) {
                 self.add_metric(summary, row, metric, &conditions);
@@ -184,11 +184,11 @@ impl<'a> SeriesBuilder<'a> {
     fn add_metric(&mut self, summary: &Summary, row: &Row, metric: &Metric, conditions: &str) {
         let fingerprint = (metric.class != Class::Exact).then(|| summary.fingerprint.clone());
         let (namespace, key) = (summary.namespace.clone(), summary.key.clone());
-        let identity = (namespace, key, metric.name.clone(), fingerprint.clone(), conditions.to_string());
+        let identity = (namespace, key, metric.key.to_string(), fingerprint.clone(), conditions.to_string());
         let series = || Series {
             namespace: summary.namespace.clone(),
             key: summary.key.clone(),
-            metric: metric.name.clone(),
+            metric: metric.key.to_string(),
             unit: metric.unit.clone(),
             better: metric.better,
             class: metric.class,

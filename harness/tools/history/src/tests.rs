@@ -1,6 +1,7 @@
 mod file;
 
 use consensus_bench_data::files;
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{Metric, PhaseResult};
 use proptest::prelude::*;
 
@@ -17,7 +18,7 @@ fn result_of(protocol: &str, scenario: &str, p99_ns: f64) -> Row {
     let mut result = run().rows.remove(0);
     result.protocol = protocol.into();
     result.plan.name = scenario.into();
-    result.metrics.iter_mut().find(|metric| metric.name == "response_ns_p99").unwrap().value = p99_ns;
+    result.metrics.iter_mut().find(|metric| metric.key.name() == "response_ns_p99").unwrap().value = p99_ns;
     result
 }
 
@@ -108,7 +109,7 @@ fn entry_records_its_origin_and_expiry() {
         fingerprint: "0f3a9c21d4e7".into(),
         outcome: "completed".into(),
         disturbed: true,
-        throughput_per_s: result.metric("throughput_per_s").map(|metric| metric.value),
+        throughput_per_s: result.metric(metric::THROUGHPUT_PER_S).map(|metric| metric.value),
         response_ns_p99: Some(5e6),
     };
     assert_eq!(entry.summary, expected);
@@ -125,13 +126,14 @@ fn a_list_has_the_response_times_that_the_run_showed() {
     // If most requests fell into stalls, the remainder is not representative.
     for (left_out, expected) in [(0.1, 206e3), (0.998, 543e3)] {
         let (run, mut result) = (run(), result_of("raft-rs", "high_load", 543e3));
-        let all = result.metric("response_ns_p99").unwrap().clone();
-        let outside = Metric { name: "response_ns_p99_outside_stalls".into(), value: 206e3, ..all.clone() };
-        let share = Metric { name: "stalled_share".into(), value: left_out, ..all };
+        let all = result.metric(metric::RESPONSE_NS_P99).unwrap().clone();
+        let outside =
+            Metric { key: Key::parse("response_ns_p99_outside_stalls"), value: 206e3, ..all.clone() };
+        let share = Metric { key: metric::STALLED_SHARE.clone(), value: left_out, ..all };
         result.metrics.extend([outside, share]);
         history.record(&run, &result, &Retention::default()).unwrap();
         let listed = history.list(&Filter::default()).unwrap().remove(0).response_ns_p99;
-        assert_eq!(listed, result.headline("response_ns_p99").map(|metric| metric.value));
+        assert_eq!(listed, result.headline(metric::RESPONSE_NS_P99).map(|metric| metric.value));
         assert_eq!(listed, Some(expected));
     }
 }
@@ -309,7 +311,7 @@ fn queries_skip_withheld_numbers_and_duplicate_metrics() {
     let store = TempStore::new();
     let mut history = store.open();
     let (run, mut result) = (run(), result_of("raft-rs", "high_load", 5e6));
-    let like = result.metric("response_ns_p99").unwrap().clone();
+    let like = result.metric(metric::RESPONSE_NS_P99).unwrap().clone();
     // If two metrics have the same name, the first is used.
     result.metrics.push(Metric { value: 1.0, ..like });
     history.record(&run, &result, &Retention::default()).unwrap();
@@ -409,7 +411,8 @@ prop_compose! {
         let like = Metric { unit, ..result.metrics[0].clone() };
         result.metrics = numbers
             .into_iter()
-            .map(|(name, value, lower, n)| Metric { name, value, lower, upper: lower, n, ..like.clone() })
+            .map(|(name, value, lower, n)| (Key::parse(&name), value, lower, n))
+.map(|(key, value, lower, n)| Metric { key, value, lower, upper: lower, n, ..like.clone() })
             .collect();
         let phase: &mut PhaseResult = &mut result.phases[0];
         phase.metrics = result.metrics.clone();
@@ -447,8 +450,8 @@ proptest! {
             prop_assert_eq!(&entry.summary.commit, &run.manifest.commit);
             prop_assert_eq!(&history.get(id).unwrap(), entry);
             for metric in metrics_of(result) {
-                let first = result.metric(&metric.name).unwrap();
-                let points = history.query(&metric.name, &Filter::default()).unwrap();
+                let first = result.metric(&Key::parse(&metric.key.name())).unwrap();
+                let points = history.query(&metric.key.name(), &Filter::default()).unwrap();
                 let point = points.iter().find(|point| point.summary.id == id).unwrap();
                 prop_assert_eq!(
                     (point.value, point.lower, point.upper, &point.unit),

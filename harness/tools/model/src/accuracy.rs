@@ -4,14 +4,12 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::plan::{Plan, Plans, Work};
 use consensus_bench_data::results::{NO_OP, Number};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{Arrivals, ScenarioError, StorageConfig, TransportKind};
-use consensus_bench_data::summary::{
-    self, AVAILABILITY, HARNESS_CPU, HIGHEST_RATE, LONGEST_PAUSE, MEMORY_COMMANDS, OUTAGE, OWN_MEMORY,
-    SATURATED_CPU, SETTLED_MEMORY,
-};
+use consensus_bench_data::summary::{AVAILABILITY, MEMORY_COMMANDS, OUTAGE};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_load::reference::{
@@ -22,7 +20,7 @@ use consensus_bench_run::run::{Limits, RunError, complete};
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::{Suite, SuiteError};
 use consensus_bench_table::Table;
-use consensus_bench_table::quantity::{self, NOTHING};
+use consensus_bench_table::quantity::NOTHING;
 use protocol_core::Tunable;
 use thiserror::Error;
 
@@ -79,7 +77,7 @@ pub struct Experiment {
 #[derive(Clone, Copy, Debug)]
 struct KnownAnswer {
     quantity: &'static str,
-    metric: &'static str,
+    metric: &'static Key,
     truth: Option<(f64, f64)>,
 }
 
@@ -124,33 +122,42 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
     let floor = |quantity, metric| KnownAnswer { quantity, metric, truth: None };
 
     let work_ns = value(WORK) * 1e3;
-    let rate = known("highest rate", HIGHEST_RATE, 1e9 / work_ns, TIGHT_TOLERANCE);
+    let rate = known("highest rate", metric::SUSTAINABLE_PER_S, 1e9 / work_ns, TIGHT_TOLERANCE);
     let cpu = [
-        known("CPU/commit", SATURATED_CPU, work_ns, TIGHT_TOLERANCE),
-        floor("the harness's part of it", HARNESS_CPU),
+        known("CPU/commit", metric::SATURATED_CPU_NS_PER_COMMIT, work_ns, TIGHT_TOLERANCE),
+        floor("the harness's part of it", metric::HARNESS_CPU_NS_PER_COMMIT),
     ];
     let work = experiment("throughput", &[WORK], &[rate, cpu[0], cpu[1]])?.without_ramp();
 
     let ageing = 1.0 + value(AGEING) / 100.0;
-    let aged_rate =
-        known("highest rate when aged", HIGHEST_RATE, 1e6 / (ageing * AGEING_WORK_US), LOOSE_TOLERANCE);
+    let aged_rate = known(
+        "highest rate when aged",
+        metric::SUSTAINABLE_PER_S,
+        1e6 / (ageing * AGEING_WORK_US),
+        LOOSE_TOLERANCE,
+    );
     let aged =
         experiment("throughput", &[AGEING], &[aged_rate])?.with_setting(WORK, AGEING_WORK_US).without_ramp();
     let kept_commands = AGEING_START_COMMANDS as f64 / 10.0;
     let life_answers = [
-        known("longest pause", LONGEST_PAUSE, value(PAUSE) * 1e6, LOOSE_TOLERANCE),
-        known("ageing", summary::AGEING, ageing, LOOSE_TOLERANCE),
-        known("settled memory, less the floor", SETTLED_MEMORY, value(KEPT) * kept_commands, LOOSE_TOLERANCE),
+        known("longest pause", metric::LONGEST_PAUSE_NS, value(PAUSE) * 1e6, LOOSE_TOLERANCE),
+        known("ageing", metric::AGEING_FACTOR, ageing, LOOSE_TOLERANCE),
+        known(
+            "settled memory, less the floor",
+            metric::SETTLED_HEAP_BYTES,
+            value(KEPT) * kept_commands,
+            LOOSE_TOLERANCE,
+        ),
     ];
     let life = experiment("long_life", &[PAUSE, AGEING, KEPT], &life_answers)?;
     let life = life.with_setting(WORK, AGEING_WORK_US).with_setting(KEPT_COMMANDS, kept_commands);
 
-    let durable_rate = known("durable rate", HIGHEST_RATE, 1e9 / work_ns, LOOSE_TOLERANCE);
+    let durable_rate = known("durable rate", metric::SUSTAINABLE_PER_S, 1e9 / work_ns, LOOSE_TOLERANCE);
     let durable = experiment("durable", &[WORK], &[durable_rate])?.with_setting(FLUSHES, 1.0).without_ramp();
     let [delay_us, tail_us] = DURABLE_DELAYS_US;
     let times = [
-        known("durable p50", "response_ns_p50", delay_us * 1e3, TIGHT_TOLERANCE),
-        known("durable p99", "response_ns_p99", tail_us * 1e3, LOOSE_TOLERANCE),
+        known("durable p50", metric::RESPONSE_NS_P50, delay_us * 1e3, TIGHT_TOLERANCE),
+        known("durable p99", metric::RESPONSE_NS_P99, tail_us * 1e3, LOOSE_TOLERANCE),
     ];
     let mut durable_times = experiment("durable", &[TAIL_SHARE], &times)?
         .with_setting(FLUSHES, 1.0)
@@ -160,25 +167,29 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
     let mut flushes = experiment(
         "cost",
         &[FLUSHES],
-        &[known("flushes in sequence", summary::FLUSHES, value(FLUSHES), 0.0)],
+        &[known("flushes in sequence", metric::FLUSHES_IN_SEQUENCE, value(FLUSHES), 0.0)],
     )?;
     if let Work::Exact(plan) = &mut flushes.plan.work {
         (plan.replicas, plan.clients, plan.recovery) = (vec![3], vec![1], false);
     }
 
-    let p50 = known("p50", "response_ns_p50", value(DELAY) * 1e3, TIGHT_TOLERANCE);
-    let p99 = known("p99", "response_ns_p99", value(TAIL) * 1e3, LOOSE_TOLERANCE);
+    let p50 = known("p50", metric::RESPONSE_NS_P50, value(DELAY) * 1e3, TIGHT_TOLERANCE);
+    let p99 = known("p99", metric::RESPONSE_NS_P99, value(TAIL) * 1e3, LOOSE_TOLERANCE);
     let delays = experiment("low_load", &[DELAY, TAIL, TAIL_SHARE], &[p50, p99])?;
 
-    let kept =
-        known("memory, less the floor", OWN_MEMORY, value(KEPT) * MEMORY_COMMANDS as f64, LOOSE_TOLERANCE);
+    let kept = known(
+        "memory, less the floor",
+        metric::OWN_HEAP_BYTES,
+        value(KEPT) * MEMORY_COMMANDS as f64,
+        LOOSE_TOLERANCE,
+    );
     let memory = experiment("resources", &[KEPT], &[kept])?;
 
     let (silence_s, period_s) = (value(SILENCE) / 1e3, value(SILENCE_PERIOD) / 1e3);
     let fault_s = MIN_FAULT_S.max(2.0 * silence_s);
-    let outage = known("outage", OUTAGE, silence_s * 1e9, LOOSE_TOLERANCE);
+    let outage = known("outage", &*OUTAGE, silence_s * 1e9, LOOSE_TOLERANCE);
     let available =
-        known("availability", AVAILABILITY, availability(silence_s, period_s, fault_s), LOOSE_TOLERANCE);
+        known("availability", &*AVAILABILITY, availability(silence_s, period_s, fault_s), LOOSE_TOLERANCE);
     let mut crash = experiment("fault_tolerance", &[SILENCE, SILENCE_PERIOD], &[outage, available])?;
     if let Work::Events { faults, .. } = &mut crash.plan.work {
         faults.truncate(1);
@@ -186,11 +197,11 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
     }
     crash.plan.replicas = 3;
 
-    let in_memory = experiment("low_load", &[], &[floor("p50 of no-op", "response_ns_p50")])?;
+    let in_memory = experiment("low_load", &[], &[floor("p50 of no-op", metric::RESPONSE_NS_P50)])?;
     let with_io = [
-        floor("p50 of no-op, sockets and log", "response_ns_p50"),
-        known("its messages/commit", "messages_per_commit", 2.0, TIGHT_TOLERANCE),
-        known("its fsyncs/commit", "syncs_per_commit", 1.0, LOOSE_TOLERANCE),
+        floor("p50 of no-op, sockets and log", metric::RESPONSE_NS_P50),
+        known("its messages/commit", metric::MESSAGES_PER_COMMIT, 2.0, TIGHT_TOLERANCE),
+        known("its fsyncs/commit", metric::SYNCS_PER_COMMIT, 1.0, LOOSE_TOLERANCE),
     ];
     let mut with_io = experiment("low_load", &[], &with_io)?;
     let scenario = &mut with_io.plan;
@@ -272,8 +283,10 @@ impl Experiment {
         job.settings.clone_from(&self.settings);
         let mut result = complete(job.run(folder, &Progress::default()))?;
         // The driver's own 100 kB would hide a few bytes per command, so subtract a run with nothing planted.
-        if let Some(answer) =
-            self.answers.iter().find(|answer| [OWN_MEMORY, SETTLED_MEMORY].contains(&answer.metric))
+        if let Some(answer) = self
+            .answers
+            .iter()
+            .find(|answer| [metric::OWN_HEAP_BYTES, metric::SETTLED_HEAP_BYTES].contains(&answer.metric))
         {
             job.settings.clear();
             let floor = complete(job.run(folder, &Progress::default()))?;
@@ -281,14 +294,14 @@ impl Experiment {
             result
                 .metrics
                 .iter_mut()
-                .filter(|metric| metric.name == answer.metric)
+                .filter(|metric| metric.key == answer.metric)
                 .for_each(|memory| memory.value -= floor);
         }
         Ok(if interrupt::requested() { Vec::new() } else { self.checks(&result) })
     }
 
     fn checks(&self, row: &Row) -> Vec<AnswerCheck> {
-        let of_cell = |name| Some(Number::of(row.exact.as_ref()?.cells.first()?.metric(name)?));
+        let of_cell = |key| Some(Number::of(row.exact.as_ref()?.cells.first()?.metric(key)?));
         let check = |&answer: &KnownAnswer| AnswerCheck {
             answer,
             measured: row.number(answer.metric).or_else(|| of_cell(answer.metric)),
@@ -330,9 +343,7 @@ impl AnswerCheck {
         };
         [
             self.answer.quantity.into(),
-            or_nothing(
-                self.answer.truth.map(|(truth, _)| quantity::of_metric(self.answer.metric, truth, unit)),
-            ),
+            or_nothing(self.answer.truth.map(|(truth, _)| self.answer.metric.quantity().text(truth, unit))),
             or_nothing(self.measured.as_ref().map(|number| number.value_text() + mark)),
             or_nothing(self.ratio().map(|ratio| format!("{ratio:.3}"))),
             or_nothing(self.answer.truth.map(|(_, tolerance)| format!("{:.0} %", 100.0 * tolerance))),

@@ -6,9 +6,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use consensus_bench_data::files::{Document, FileError, write_atomically};
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::plan::{Event, EventKind, Plans, Work};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{DiskTrouble, FaultTarget};
+use consensus_bench_data::summary::OUTAGE;
 use consensus_bench_load::progress::Progress;
 use protocol_core::{Protocol, Settings, Timing};
 use protocol_live::{DiskStall, Server, Usual};
@@ -137,11 +139,10 @@ fn simulate_disk_stall(one: &Registration) -> Option<DiskStall> {
     let folder = tempfile::tempdir().ok()?;
     let row = job_of(one, &plan, Limits::default()).run(folder.path(), &Progress::default());
     let fault = row.faults.first()?;
-    let metric =
-        |name: &str| fault.metrics.iter().find(|metric| metric.name == name).map(|metric| metric.value);
-    let outage = Duration::from_nanos(metric("unavailability_ns")? as u64);
+    let metric = |key: &Key| fault.metric(key).map(|metric| metric.value);
+    let outage = Duration::from_nanos(metric(metric::UNAVAILABILITY_NS)? as u64);
     Some(match outage {
-        _ if metric("replaced_share") > Some(0.0) => DiskStall::ReplacedAfter(outage),
+        _ if metric(metric::REPLACED_SHARE) > Some(0.0) => DiskStall::ReplacedAfter(outage),
         _ if outage < SIMULATED_STALL / 2 => DiskStall::OthersServe,
         _ => DiskStall::Waits,
     })
@@ -175,17 +176,15 @@ pub fn against(home: &Path, rows: &[Row]) -> Vec<String> {
     let mut lines = Vec::new();
     for result in rows {
         let Some(expected) = stored.expected.get(&result.protocol) else { continue };
-        let measured = |name: &str| result.metric(name).map(|metric| metric.value);
-        if let (Some(expected), Some(held)) = (expected.held_per_s, measured("sustainable_per_s")) {
+        let measured = |key: &Key| result.metric(key).map(|metric| metric.value);
+        if let (Some(expected), Some(held)) = (expected.held_per_s, measured(metric::SUSTAINABLE_PER_S)) {
             lines.push(format!(
                 "`check` expected {} to sustain {expected:.0} requests/s; measured: {held:.0}, × {:.2}",
                 result.protocol,
                 held / expected
             ));
         }
-        if let (Some(expected), Some(outage)) =
-            (expected.outage_s, measured("crash_leader_unavailability_ns"))
-        {
+        if let (Some(expected), Some(outage)) = (expected.outage_s, measured(&OUTAGE)) {
             lines.push(format!(
                 "`check` expected {} to have an outage of {expected:.2} s after a leader crash; measured: {:.2} s, × {:.2}",
                 result.protocol,
@@ -248,7 +247,7 @@ mod tests {
         let mut results = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows;
         results.truncate(1);
         let held = &mut results[0].metrics[0];
-        (held.name, held.value) = ("sustainable_per_s".into(), 1_500.0);
+        (held.key, held.value) = (metric::SUSTAINABLE_PER_S.clone(), 1_500.0);
         keep(home.path(), BTreeMap::from([(results[0].protocol.clone(), expected)])).unwrap();
         let lines = against(home.path(), &results);
         assert!(lines.len() == 1 && lines[0].ends_with("measured: 1500, × 1.50"), "{lines:?}");

@@ -7,6 +7,7 @@ use protocol_core::{Order, Role};
 use crate::findings::facts::Facts;
 use crate::findings::finding::{Finding, best_case_effect, format_duration};
 use crate::findings::tunables::Knob;
+use crate::metric::{self, Variant};
 use crate::results::{Confidence, Resource, Severity};
 use crate::row::Row;
 use crate::scenario::plan::Work;
@@ -68,18 +69,20 @@ pub(super) fn too_small(facts: &Facts) -> Option<Finding> {
         .impact(1.0 - carried / shared)
         .confidence(Confidence::High)
         .seen(facts, "commands_per_message", in_a_message, Some(LIMIT_SLACK * limit), "1")
-        .seen(facts, "commands_per_proposal", batch, None, "1")
+        .seen(facts, metric::COMMANDS_PER_PROPOSAL.name(), batch, None, "1")
         .set(&tightest.name, tightest.value)
         .seen(facts, "requests_in_flight", in_flight, Some(MIN_DEMAND_RATIO * limit), "1")
         .change(tightest.change_to(to))
         .expected(best_case_effect(
-            "messages_per_commit",
+            metric::MESSAGES_PER_COMMIT,
             carried / shared,
             "all requests in flight share a batch",
         ));
     found.with = with;
     Some(match facts.messages_over_floor {
-        Some(over) => found.seen(facts, "messages_per_commit_over_floor", over, None, "1"),
+        Some(over) => {
+            found.seen(facts, metric::MESSAGES_PER_COMMIT.with(Variant::OverFloor).name(), over, None, "1")
+        }
         None => found,
     })
 }
@@ -121,8 +124,14 @@ pub(in crate::findings) fn unbatched(facts: &Facts, row: &Row) -> Option<Finding
     Some(
         Finding::new(UNBATCHED, Resource::Cpu, Severity::Low, reason)
             .impact(1.0 - batch / arriving)
-            .seen(facts, "commands_per_proposal", batch, Some(MIN_BATCH_COMMANDS), "1")
-            .seen(facts, "throughput_per_s", rate, Some(MIN_LINGER_ARRIVALS * 1e9 / LINGER_NS), "1/s")
+            .seen(facts, metric::COMMANDS_PER_PROPOSAL.name(), batch, Some(MIN_BATCH_COMMANDS), "1")
+            .seen(
+                facts,
+                metric::THROUGHPUT_PER_S.name(),
+                rate,
+                Some(MIN_LINGER_ARRIVALS * 1e9 / LINGER_NS),
+                "1/s",
+            )
             .change(knob.change_to(knob.of_nanoseconds(LINGER_NS)?)),
     )
 }
@@ -154,11 +163,15 @@ pub(super) fn linger_too_long(facts: &Facts) -> Option<Finding> {
     let found = Finding::new("linger-too-long", Resource::Network, Severity::High, reason)
         .impact(linger.min(excess) / response)
         .confidence(Confidence::High)
-        .seen(facts, "response_ns_p50", response, Some(response - excess), "ns")
+        .seen(facts, metric::RESPONSE_NS_P50.name(), response, Some(response - excess), "ns")
         .set(&knob.name, knob.value)
         .seen(facts, "requests_in_flight", in_flight, None, "1")
         .change(knob.change_to(to))
-        .expected(best_case_effect("response_ns_p50", left, "responses take only the delay of the links"));
+        .expected(best_case_effect(
+            metric::RESPONSE_NS_P50,
+            left,
+            "responses take only the delay of the links",
+        ));
     Some(Finding { with, ..found })
 }
 
@@ -213,8 +226,12 @@ pub(super) fn window_too_small(facts: &Facts) -> Option<Finding> {
             .confidence(Confidence::High)
             .seen(facts, "proposals_under_way", under_way, Some(0.7 * window), "1")
             .set(&knob.name, window)
-            .seen(facts, "response_ns_p50", response, Some(whole_floor), "ns")
+            .seen(facts, metric::RESPONSE_NS_P50.name(), response, Some(whole_floor), "ns")
             .change(knob.change_to(to))
-            .expected(best_case_effect("response_ns_p50", left, "responses take only the delay of the links"))
+            .expected(best_case_effect(
+                metric::RESPONSE_NS_P50,
+                left,
+                "responses take only the delay of the links",
+            ))
     })
 }

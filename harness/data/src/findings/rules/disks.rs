@@ -3,6 +3,7 @@
 use crate::findings::facts::Facts;
 use crate::findings::faults::{LeaderFault, episode_metric, leader_faults, measured_episodes};
 use crate::findings::finding::{Finding, format_duration};
+use crate::metric;
 use crate::results::{Confidence, FaultResult, Resource, Severity};
 use crate::row::Row;
 use crate::scenario::DiskTrouble;
@@ -28,7 +29,7 @@ fn stall_without_failover(stall: &LeaderFault) -> Option<Finding> {
     );
     Some(disk_finding("disk-stall", reason).seen(
         &facts(fault),
-        "unavailability_ns",
+        metric::UNAVAILABILITY_NS.name(),
         outage,
         Some(lasted),
         "ns",
@@ -41,7 +42,7 @@ pub(in crate::findings) fn idle_after_failure(row: &Row) -> Option<Finding> {
         |event: &Event| matches!(event.disk_trouble(), Some(DiskTrouble::FailOnce | DiskTrouble::Fail));
     let mut failing = measured_episodes(row).filter(|(episode, _)| episode.events.iter().any(fails));
     let (fault, share) = failing.find_map(|(_, fault)| {
-        Some((fault, episode_metric(fault, "restart_needed_share").filter(|&share| share > 0.0)?))
+        Some((fault, episode_metric(fault, metric::RESTART_NEEDED_SHARE).filter(|&share| share > 0.0)?))
     })?;
     let reason = format!(
         "after an fsync error the replica kept running but stopped participating, in {:.0} % of the cycles: until it \
@@ -50,7 +51,7 @@ pub(in crate::findings) fn idle_after_failure(row: &Row) -> Option<Finding> {
     );
     Some(disk_finding("failed-flush", reason).seen(
         &facts(fault),
-        "restart_needed_share",
+        metric::RESTART_NEEDED_SHARE.name(),
         share,
         Some(0.0),
         "1",
@@ -68,6 +69,7 @@ fn facts(fault: &FaultResult) -> Facts {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::metric::Key;
     use crate::results::{FaultCycle, FaultTimeline, Metric};
     use crate::row::{CycleRecord, EpisodeRecord, Strike};
 
@@ -92,7 +94,10 @@ mod tests {
             caught_up_ns: None,
             timeline: None,
         };
-        let metrics = metrics.iter().map(|&(name, value)| Metric::measured(name, value, None, 1)).collect();
+        let metrics = metrics
+            .iter()
+            .map(|&(name, value)| Metric::measured(&Key::parse(name), value, None, 1))
+            .collect();
         let empty = FaultResult::empty(row.plan.episodes().remove(0).name, true);
         row.faults = vec![FaultResult { metrics, cycles: vec![cycle], ..empty }];
         row

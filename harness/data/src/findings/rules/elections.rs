@@ -6,6 +6,7 @@ use protocol_core::{Order, Role};
 
 use crate::findings::facts::Facts;
 use crate::findings::finding::{Finding, by_arithmetic, format_duration};
+use crate::metric;
 use crate::results::{Change, Confidence, Resource, Severity, TimingUsed};
 
 /// A timeout of this many heartbeat intervals, and of `ROUND_TRIPS_PER_TIMEOUT` round trips, survives one or two lost heartbeats.
@@ -103,8 +104,8 @@ pub(super) fn timeout_too_long(facts: &Facts) -> Option<Finding> {
         .impact(saved / recovery)
         .confidence(Confidence::High)
         .seen(facts, "election_min_ms", timing.election_min_ms, Some(enough / 1e6), "ms")
-        .seen(facts, "recovery_ns", recovery, None, "ns")
-        .expected(by_arithmetic("recovery_ns", (ratio(saved_most), ratio(saved)), basis));
+        .seen(facts, metric::RECOVERY_NS.name(), recovery, None, "ns")
+        .expected(by_arithmetic(metric::RECOVERY_NS, (ratio(saved_most), ratio(saved)), basis));
     with_timing_change(facts, found, to)
 }
 

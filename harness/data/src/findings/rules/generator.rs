@@ -2,6 +2,7 @@
 
 use crate::findings::facts::Facts;
 use crate::findings::finding::Finding;
+use crate::metric;
 use crate::results::{Change, Confidence, Resource, Severity};
 use crate::threshold::ACHIEVED_AT_LEAST;
 
@@ -20,7 +21,7 @@ pub(super) fn generator_limited(facts: &Facts) -> Option<Finding> {
         Finding::new(GENERATOR_LIMITED, Resource::Generator, Severity::High, reason)
             .impact(1.0)
             .confidence(Confidence::High)
-            .seen(facts, "achieved_over_offered", achieved, Some(ACHIEVED_AT_LEAST), "1")
+            .seen(facts, metric::ACHIEVED_OVER_OFFERED.name(), achieved, Some(ACHIEVED_AT_LEAST), "1")
             .change(Change::Surroundings { action: action.into() }),
     )
 }

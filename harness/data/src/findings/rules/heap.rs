@@ -4,6 +4,7 @@ use protocol_core::Order;
 
 use crate::findings::facts::Facts;
 use crate::findings::finding::Finding;
+use crate::metric;
 use crate::results::{Change, Confidence, Evidence, Resource, Severity};
 
 /// The thresholds for the share of CPU time that a profile shows in the allocator and in encoding.
@@ -60,8 +61,8 @@ fn find_by_count(facts: &Facts) -> Option<Finding> {
     );
     let found = allocation_finding(reason)
         .confidence(Confidence::Medium)
-        .seen(facts, "allocations_per_commit", count, Some(limit), "1")
-        .seen(facts, "messages_per_commit", messages, None, "1");
+        .seen(facts, metric::ALLOCATIONS_PER_COMMIT.name(), count, Some(limit), "1")
+        .seen(facts, metric::MESSAGES_PER_COMMIT.name(), messages, None, "1");
     Some(found.impact(1.0 - limit / count))
 }
 
@@ -76,7 +77,7 @@ fn find_by_history(facts: &Facts) -> Option<Finding> {
     let reason = format!("a commit takes {count:.0} allocations, and took {usual:.0} in earlier runs");
     let found = allocation_finding(reason).confidence(Confidence::Medium).seen(
         facts,
-        "allocations_per_commit",
+        metric::ALLOCATIONS_PER_COMMIT.name(),
         count,
         Some(MAX_RATIO_TO_HISTORY * usual),
         "1",

@@ -4,6 +4,7 @@ use protocol_core::Role;
 
 use crate::findings::facts::Facts;
 use crate::findings::finding::{Finding, by_arithmetic};
+use crate::metric;
 use crate::results::{Change, Confidence, Resource, Severity};
 
 /// The maximum number of heartbeats per election timeout. Six are enough to survive the loss of several.
@@ -35,10 +36,10 @@ pub(super) fn storm(facts: &Facts) -> Option<Finding> {
     let found = Finding::new("heartbeat-storm", Resource::Network, Severity::Medium, reason)
         .impact(share)
         .confidence(Confidence::High)
-        .seen(facts, "heartbeats_per_s", heartbeats, None, "1/s")
+        .seen(facts, metric::HEARTBEATS_PER_S.name(), heartbeats, None, "1/s")
         .seen(facts, "heartbeats_per_election", per_election, Some(MAX_PER_TIMEOUT), "1")
         .seen(facts, "heartbeat_share_of_messages", share, Some(NEGLIGIBLE_SHARE), "1")
-        .expected(by_arithmetic("heartbeats_per_s", (fewer, fewer), basis));
+        .expected(by_arithmetic(metric::HEARTBEATS_PER_S, (fewer, fewer), basis));
     let knob = facts.knobs_of(Role::Heartbeat).find(|knob| knob.nanoseconds().is_some());
     Some(match knob {
         Some(knob) => {

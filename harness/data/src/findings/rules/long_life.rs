@@ -4,9 +4,9 @@ use consensus_bench_load::quantity::{count, in_unit};
 
 use super::super::facts::Facts;
 use super::super::finding::Finding;
+use crate::metric::{self, Key};
 use crate::results::{Change, Confidence, Resource, Severity};
 use crate::row::Row;
-use crate::summary::{AGEING, LIFE_COMMANDS, LONGEST_PAUSE, PAUSE_PLACE, UNSETTLED_GROWTH};
 
 /// The name of the rules about a long life, and of their page.
 pub const LONG_LIFE: &str = "long-life";
@@ -20,8 +20,8 @@ pub(in crate::findings) fn long_life(row: &Row) -> impl Iterator<Item = Finding>
     [long_pause(row), ageing(row), memory_growth(row)].into_iter().flatten()
 }
 
-fn metric_value(row: &Row, name: &str) -> Option<f64> {
-    Some(row.metric(name)?.value)
+fn metric_value(row: &Row, key: &Key) -> Option<f64> {
+    Some(row.metric(key)?.value)
 }
 
 fn facts() -> Facts {
@@ -31,32 +31,32 @@ fn facts() -> Facts {
 fn long_pause(row: &Row) -> Option<Finding> {
     let target_ns = row.plan.target.response_p99_ms * 1e6;
     let limit_ns = MAX_PAUSE_SHARE * target_ns;
-    let pause_ns = metric_value(row, LONGEST_PAUSE).filter(|&pause_ns| pause_ns > limit_ns)?;
-    let place = count(metric_value(row, PAUSE_PLACE)?);
+    let pause_ns = metric_value(row, metric::LONGEST_PAUSE_NS).filter(|&pause_ns| pause_ns > limit_ns)?;
+    let place = count(metric_value(row, metric::LONGEST_PAUSE_AFTER_COMMANDS)?);
     let reason = format!("it pauses for {} after {place} commands", in_unit(pause_ns, "ns"));
     let severity = if pause_ns > target_ns { Severity::High } else { Severity::Medium };
     let found = Finding::new(LONG_LIFE, Resource::ClusterThread, severity, reason)
         .impact(pause_ns / target_ns)
         .confidence(Confidence::High)
-        .seen(&facts(), LONGEST_PAUSE, pause_ns, Some(limit_ns), "ns");
+        .seen(&facts(), metric::LONGEST_PAUSE_NS.name(), pause_ns, Some(limit_ns), "ns");
     let change = |place| Change::Code { place, action: "spread this work over many commands".into() };
     Some(Finding { change: row.record.paused_in.clone().map(change), ..found })
 }
 
 fn ageing(row: &Row) -> Option<Finding> {
-    let factor = metric_value(row, AGEING).filter(|&factor| factor >= AGEING_THRESHOLD)?;
+    let factor = metric_value(row, metric::AGEING_FACTOR).filter(|&factor| factor >= AGEING_THRESHOLD)?;
     let reason = format!(
         "a commit costs {factor:.1} times as much after {} commands",
-        count(metric_value(row, LIFE_COMMANDS)?)
+        count(metric_value(row, metric::LIFE_COMMANDS)?)
     );
     let found = Finding::new(LONG_LIFE, Resource::Cpu, Severity::High, reason).impact(1.0 - 1.0 / factor);
-    Some(found.seen(&facts(), AGEING, factor, Some(AGEING_THRESHOLD), "1"))
+    Some(found.seen(&facts(), metric::AGEING_FACTOR.name(), factor, Some(AGEING_THRESHOLD), "1"))
 }
 
 fn memory_growth(row: &Row) -> Option<Finding> {
-    let bytes = metric_value(row, UNSETTLED_GROWTH)?;
-    let (each, commands) = (in_unit(bytes, "bytes"), count(metric_value(row, LIFE_COMMANDS)?));
+    let bytes = metric_value(row, metric::UNSETTLED_BYTES_PER_COMMIT)?;
+    let (each, commands) = (in_unit(bytes, "bytes"), count(metric_value(row, metric::LIFE_COMMANDS)?));
     let reason = format!("memory still grows by {each} per command after {commands} commands");
     let found = Finding::new(LONG_LIFE, Resource::Memory, Severity::High, reason);
-    Some(found.seen(&facts(), UNSETTLED_GROWTH, bytes, Some(0.0), "bytes"))
+    Some(found.seen(&facts(), metric::UNSETTLED_BYTES_PER_COMMIT.name(), bytes, Some(0.0), "bytes"))
 }

@@ -3,6 +3,7 @@
 
 use crate::findings::facts::Facts;
 use crate::findings::finding::Finding;
+use crate::metric;
 use crate::results::{Confidence, Resource, Severity};
 use crate::row::Row;
 use crate::threshold::RUN_DELAY_AT_MOST;
@@ -19,7 +20,7 @@ const MAX_GROWTH_BYTES_PER_S: f64 = 1024.0 * 1024.0;
 const RUN_DELAY_HIGH: f64 = 0.1;
 /// The share of exhausted CPU quota periods above which the severity is high.
 const THROTTLED_SHARE_HIGH: f64 = 0.1;
-const THROTTLED_EVIDENCE: &str = "throttled_share";
+const THROTTLED_EVIDENCE: &str = metric::THROTTLED_SHARE.name();
 
 pub(super) fn cluster_thread_busy(facts: &Facts) -> Option<Finding> {
     let cores = facts.cluster_thread_cores.filter(|&cores| cores > MAX_CLUSTER_CORES)?;
@@ -31,7 +32,7 @@ pub(super) fn cluster_thread_busy(facts: &Facts) -> Option<Finding> {
         Finding::new(RULE, Resource::ClusterThread, Severity::High, reason)
             .impact(cores)
             .confidence(Confidence::High)
-            .seen(facts, "cluster_thread_cores", cores, Some(MAX_CLUSTER_CORES), "cores"),
+            .seen(facts, metric::CLUSTER_THREAD_CORES.name(), cores, Some(MAX_CLUSTER_CORES), "cores"),
     )
 }
 
@@ -63,7 +64,7 @@ pub(super) fn cores_busy(facts: &Facts) -> Option<Finding> {
     }
     Some(Finding::new(RULE, Resource::Cpu, Severity::High, reason).impact(share).seen(
         facts,
-        "cpu_machine_share",
+        metric::CPU_MACHINE_SHARE.name(),
         share,
         Some(MAX_MACHINE_CPU_SHARE),
         "1",
@@ -79,7 +80,7 @@ pub(super) fn run_queue_delay(facts: &Facts) -> Option<Finding> {
         if is_high { (Severity::High, RUN_DELAY_HIGH) } else { (Severity::Medium, RUN_DELAY_AT_MOST) };
     Some(Finding::new(RULE, Resource::RunQueue, severity, reason).impact(share).seen(
         facts,
-        "run_delay_share",
+        metric::RUN_DELAY_SHARE.name(),
         share,
         Some(threshold),
         "1",
@@ -94,7 +95,7 @@ pub(super) fn memory_growth(facts: &Facts) -> Option<Finding> {
     );
     Some(Finding::new(RULE, Resource::Memory, Severity::Medium, reason).seen(
         facts,
-        "memory_growth_bytes_per_s",
+        metric::MEMORY_GROWTH_BYTES_PER_S.name(),
         growth,
         Some(MAX_GROWTH_BYTES_PER_S),
         "bytes/s",

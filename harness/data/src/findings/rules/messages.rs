@@ -4,6 +4,7 @@ use protocol_core::{Order, Role};
 
 use crate::findings::facts::Facts;
 use crate::findings::finding::{Finding, best_case_effect};
+use crate::metric::{self, Variant};
 use crate::results::{Change, Confidence, Resource, Severity};
 
 /// The threshold, as a multiple of the floor. Healthy protocols have 1 to 2, because some announce commits to followers
@@ -24,7 +25,13 @@ pub(super) fn amplification(facts: &Facts) -> Option<Finding> {
     let found = Finding::new("message-amplification", Resource::Network, Severity::Medium, reason)
         .impact(1.0 - 2.0 / over)
         .confidence(Confidence::Low)
-        .seen(facts, "messages_per_commit_over_floor", over, Some(AMPLIFICATION_THRESHOLD), "1");
+        .seen(
+            facts,
+            metric::MESSAGES_PER_COMMIT.with(Variant::OverFloor).name(),
+            over,
+            Some(AMPLIFICATION_THRESHOLD),
+            "1",
+        );
     let commits = facts.commits_per_s.zip(facts.measured_s).map(|(rate, seconds)| rate * seconds);
     let resent = facts.conduct.as_ref().zip(commits).map(|(conduct, all)| conduct.resubmissions as f64 / all);
     if let Some(resent) = resent.filter(|&resent| resent > MAX_RESUBMISSION_RATIO) {
@@ -43,7 +50,7 @@ pub(super) fn amplification(facts: &Facts) -> Option<Finding> {
                 .set(&knob.name, knob.value)
                 .change(knob.change_to(knob.default))
                 .expected(best_case_effect(
-                    "messages_per_commit",
+                    metric::MESSAGES_PER_COMMIT,
                     1.0 / over,
                     "the count falls to the floor",
                 )),

@@ -4,6 +4,7 @@ use protocol_core::Role;
 
 use crate::findings::facts::Facts;
 use crate::findings::finding::{Finding, best_case_effect};
+use crate::metric;
 use crate::results::{Confidence, Resource, Severity};
 
 /// The share of consensus time spent in flushes above which the severity is medium or high.
@@ -60,7 +61,7 @@ pub(super) fn group_commit_off(facts: &Facts) -> Option<Finding> {
             .seen(facts, "requests_in_flight", in_flight, Some(MIN_IN_FLIGHT), "1")
             .change(knob.change_to(1.0))
             .expected(best_case_effect(
-                "syncs_per_commit",
+                metric::SYNCS_PER_COMMIT,
                 commands / in_flight,
                 "all requests in flight share an fsync",
             )),

@@ -2,6 +2,7 @@
 
 use crate::findings::facts::Facts;
 use crate::findings::finding::{Finding, format_duration};
+use crate::metric;
 use crate::results::{Confidence, Resource, Severity};
 
 /// Commands count as queued if their wait for a replica exceeds this multiple of the consensus time.
@@ -28,7 +29,13 @@ pub(super) fn queueing_before_leader(facts: &Facts) -> Option<Finding> {
         Finding::new("queueing-before-leader", Resource::System, Severity::Medium, reason)
             .impact(submission / (submission + consensus))
             .confidence(Confidence::Medium)
-            .seen(facts, "submission_ns_mean", submission, Some(MAX_WAIT_OVER_CONSENSUS * consensus), "ns"),
+            .seen(
+                facts,
+                metric::SUBMISSION_NS_MEAN.name(),
+                submission,
+                Some(MAX_WAIT_OVER_CONSENSUS * consensus),
+                "ns",
+            ),
     )
 }
 

@@ -4,6 +4,7 @@ use protocol_core::Order;
 
 use crate::findings::facts::Facts;
 use crate::findings::finding::{Finding, format_duration};
+use crate::metric;
 use crate::results::{Change, Confidence, Resource, Severity};
 
 /// Above this share of a core, requests may also be waiting because of load.
@@ -52,10 +53,12 @@ pub(super) fn needless_change(facts: &Facts) -> Option<Finding> {
     let found = Finding::new("needless-view-change", Resource::System, Severity::High, reason)
         .impact(lost.clamp(IMPACT_RANGE.0, IMPACT_RANGE.1))
         .confidence(if facts.cluster_thread_cores.is_some() { Confidence::High } else { Confidence::Medium })
-        .seen(facts, "response_ns_p99", waited, Some(time_out), "ns")
+        .seen(facts, metric::RESPONSE_NS_P99.name(), waited, Some(time_out), "ns")
         .seen(facts, "view_changes", conduct.view_changes as f64, Some(0.0), "1");
     let found = match facts.cluster_thread_cores {
-        Some(cores) => found.seen(facts, "cluster_thread_cores", cores, Some(MAX_IDLE_CORES), "cores"),
+        Some(cores) => {
+            found.seen(facts, metric::CLUSTER_THREAD_CORES.name(), cores, Some(MAX_IDLE_CORES), "cores")
+        }
         None => found,
     };
     Some(found.change(Change::Code { place: facts.implementation.clone(), action: action.into() }))

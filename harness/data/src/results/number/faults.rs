@@ -4,6 +4,7 @@
 use consensus_bench_stats::FEWEST_FOR_MEDIAN;
 
 use super::{FEWEST_BEYOND, Number, NumberKind, TOO_FEW_SAMPLES};
+use crate::metric;
 use crate::results::declared::{Form, Kind};
 use crate::results::key::{Key, Variant};
 use crate::results::{Class, FaultCycle, FaultResult, Metric};
@@ -23,18 +24,17 @@ const NOT_RECOVERED: &str = "the cluster did not recover before the fault ended"
 const NO_OUTAGE: &str = "gaps between commits are equally long without a fault";
 
 impl FaultResult {
-    /// Returns the metric with this name as a classified number.
-    /// [`Row::number`](crate::results::ScenarioResult::number) also takes the client's timeout into account.
-    pub fn number(&self, name: &str) -> Option<Number> {
-        let metric = self.metric(name)?;
+    /// Returns the metric with this key as a classified number.
+    /// [`Row::number`](crate::row::Row::number) also takes the client's timeout into account.
+    pub fn number(&self, key: &Key) -> Option<Number> {
+        let metric = self.metric(key)?;
         let number = self.classify_median(metric);
-        let key = Key::of(name);
-        let is_outage = key.quantity.kind == Kind::Outage;
+        let is_outage = key.quantity().kind == Kind::Outage;
         let ends_with_outage =
-            key.quantity.kind == Kind::Recovery || key.quantity.name == "response_ns_p99_during";
+            key.quantity().kind == Kind::Recovery || key.has_quantity_of(metric::RESPONSE_NS_P99_DURING);
         let ends_with_outage = self.tolerated && ends_with_outage;
         let Some(first) = self.cycles.first() else { return Some(number) };
-        if name == "response_ns_p99_during" && metric.class != Class::Exact && !self.is_procedure() {
+        if key == metric::RESPONSE_NS_P99_DURING && metric.class != Class::Exact && !self.is_procedure() {
             let samples = first.rate_before_per_s * first.fault_ns as f64 / 1e9 * metric.n as f64;
             if samples / 100.0 < FEWEST_BEYOND {
                 return Some(number.into_absent(TOO_FEW_SAMPLES));
@@ -60,25 +60,26 @@ impl FaultResult {
         })
     }
 
-    fn metric(&self, name: &str) -> Option<&Metric> {
-        self.metrics.iter().find(|metric| metric.name == name)
+    /// Returns the metric with this key.
+    pub fn metric(&self, key: &Key) -> Option<&Metric> {
+        self.metrics.iter().find(|metric| metric.key == key)
     }
 
     /// Returns whether the event is a procedure, which completes on its own instead of being ended by the benchmark.
     fn is_procedure(&self) -> bool {
-        self.metric("changed_ns").is_some()
+        self.metric(metric::CHANGED_NS).is_some()
     }
 
     /// Classifies a median over cycles. It has a 95 % interval, or a range if the cycles are few or are seeds.
     fn classify_median(&self, metric: &Metric) -> Number {
         let mut number = Number::unqualified(metric);
-        let key = Key::of(&metric.name);
+        let key = &metric.key;
         let end = |end| {
-            let end = self.metric(&key.clone().with(end).name()).filter(|_| key.variant == Variant::Plain);
+            let end = self.metric(&key.with(end)).filter(|_| key.variant() == Variant::Plain);
             end.map(|end| end.value)
         };
-        let is_time = metric.unit == "ns" && key.quantity.form != Form::Floor;
-        let is_median = metric.lower.is_some() || is_time || metric.name == "availability_ratio";
+        let is_time = metric.unit == "ns" && key.quantity().form != Form::Floor;
+        let is_median = metric.lower.is_some() || is_time || metric.key == metric::AVAILABILITY_RATIO;
         if let (Class::Exact, Some(lowest), Some(highest)) =
             (metric.class, end(Variant::Lowest), end(Variant::Highest))
         {
@@ -94,7 +95,9 @@ impl FaultResult {
     fn unrecovered_ns(&self) -> Option<f64> {
         // For a timeline, only the record shows which fault caused the outage.
         let longest_ns = self.cycles.iter().map(|cycle| cycle.unavailability_ns).max()? as f64;
-        if let Some(recorded) = self.metric("unrecovered_ns").filter(|_| longest_ns >= self.resolution_ns()) {
+        if let Some(recorded) =
+            self.metric(metric::UNRECOVERED_NS).filter(|_| longest_ns >= self.resolution_ns())
+        {
             return Some(recorded.value);
         }
         let lasted_throughout = |cycle: &&FaultCycle| match self.tolerated {
@@ -116,7 +119,7 @@ impl FaultResult {
     fn resolution_ns(&self) -> f64 {
         let rates = self.cycles.iter().map(|cycle| cycle.rate_before_per_s);
         let of_load = MIN_OUTAGE_REQUESTS * 1e9 / rates.fold(0.0, f64::max);
-        let calm_gap = self.metric("gap_before_ns").map_or(0.0, |gap| gap.value);
+        let calm_gap = self.metric(metric::GAP_BEFORE_NS).map_or(0.0, |gap| gap.value);
         if of_load.is_finite() { of_load.max(CALM_GAP_FACTOR * calm_gap) } else { 0.0 }
     }
 }

@@ -2,6 +2,7 @@
 //! the observation was complete, the number is a bound.
 
 use super::{Number, NumberKind};
+use crate::metric;
 use crate::results::{Interval, Metric, PhaseResult};
 use crate::row::Row;
 use crate::scenario::PhaseKind;
@@ -25,7 +26,8 @@ impl Row {
         let intervals = &self.phases.get(self.plan.measured_phase()?)?.intervals;
         // The backlog after a stall is served in a burst, so each rate is capped at the offered rate.
         let rates = intervals.iter().map(|one| one.offered_per_s.min(one.succeeded as f64 / one.duration_s));
-        let most = Number::of(&Metric::measured("maximum_per_s", rates.max_by(f64::total_cmp)?, None, 1));
+        let most =
+            Number::of(&Metric::measured(metric::MAXIMUM_PER_S, rates.max_by(f64::total_cmp)?, None, 1));
         let fell_behind =
             |one: &Interval| (one.succeeded as f64) < self.plan.target.success * one.sent as f64;
         Some(match intervals.iter().any(fell_behind) {
@@ -36,13 +38,12 @@ impl Row {
 
     /// Returns the offered rate at which the stress phase first missed the latency target.
     pub fn breaking_point(&self) -> Option<Number> {
-        const NAME: &str = "breaking_point_per_s";
-        self.number(NAME).or_else(|| {
+        self.number(metric::BREAKING_POINT_PER_S).or_else(|| {
             let intervals = &self.find_phase(PhaseKind::Stress)?.intervals;
             let sent = intervals.iter().take_while(|interval| interval.was_sent());
             let highest = sent.map(|interval| interval.offered_per_s).max_by(f64::total_cmp)?;
             Some(into_lower_bound(
-                Number::of(&Metric::measured(NAME, highest, None, 1)),
+                Number::of(&Metric::measured(metric::BREAKING_POINT_PER_S, highest, None, 1)),
                 limit_reason(intervals),
             ))
         })
@@ -50,11 +51,10 @@ impl Row {
 
     /// Returns the time from the end of the overload until the p99 was back at its steady value.
     pub fn recovery_time(&self) -> Option<Number> {
-        const NAME: &str = "recovery_ns";
         let phase = self.find_phase(PhaseKind::Recovery)?;
         let stress = self.find_phase(PhaseKind::Stress);
         let was_cut = stress.is_some_and(|stress| stress.intervals.iter().any(|one| one.failed > 0));
-        Some(match self.number(NAME) {
+        Some(match self.number(metric::RECOVERY_NS) {
             Some(number) if was_cut => match number.ends().0 {
                 0.0 => number.into_absent(BACKLOG_CUT),
                 least => number.into_bound(NumberKind::AtLeast, least, BACKLOG_CUT),
@@ -70,7 +70,8 @@ impl Row {
             Some(number) => number,
             None => {
                 self.find_phase(PhaseKind::Steady)?;
-                let watched = Number::of(&Metric::measured(NAME, phase.duration_s * 1e9, None, 1));
+                let watched =
+                    Number::of(&Metric::measured(metric::RECOVERY_NS, phase.duration_s * 1e9, None, 1));
                 into_lower_bound(watched, "p99 was not back within 10 % of its steady value")
             }
         })

@@ -2,6 +2,7 @@ use std::path::Path;
 
 use super::*;
 use crate::files;
+use crate::metric::{self, Key};
 use crate::results::{FaultCycle, FaultResult};
 use crate::threshold::{Kept, kept};
 
@@ -35,14 +36,14 @@ fn fault(outages_ms: &[u64]) -> FaultResult {
     let (count, at) = (outages_ms.len(), |index: usize| (outages_ms[index] * MS) as f64);
     let bounds = (count > 1).then(|| (at(0), at(count - 1)));
     FaultResult {
-        metrics: vec![Metric::measured("unavailability_ns", at(count / 2), bounds, count as u64)],
+        metrics: vec![Metric::measured(metric::UNAVAILABILITY_NS, at(count / 2), bounds, count as u64)],
         cycles: outages_ms.iter().map(cycle).collect(),
         ..FaultResult::empty("cut_leader".into(), true)
     }
 }
 
 fn outage(fault: &FaultResult) -> String {
-    fault.number("unavailability_ns").unwrap().to_string()
+    fault.number(metric::UNAVAILABILITY_NS).unwrap().to_string()
 }
 
 #[test]
@@ -73,14 +74,14 @@ fn an_outage_after_the_end_of_the_fault_is_measured() {
 fn gaps_before_the_fault_raise_the_resolution() {
     let mut noisy = fault(&[20, 25, 40]);
     assert_eq!(outage(&noisy), "25.0 ms (20.0 to 40.0, n=3)");
-    noisy.metrics.push(Metric::measured("gap_before_ns", 12e6, None, 3));
+    noisy.metrics.push(Metric::measured(metric::GAP_BEFORE_NS, 12e6, None, 3));
     assert_eq!(outage(&noisy), "< 36.0 ms");
 }
 
 #[test]
 fn a_procedure_is_not_cut_short_by_the_benchmark() {
     let mut change = fault(&[2_500; 3]);
-    change.metrics.push(Metric::measured("changed_ns", 2.5e9, None, 3));
+    change.metrics.push(Metric::measured(metric::CHANGED_NS, 2.5e9, None, 3));
     assert_eq!(outage(&change), "2.50 s (n=3)");
 }
 
@@ -89,15 +90,16 @@ fn row_classifies_fault_metrics_using_their_fault() {
     let mut row = row();
     row.faults = vec![fault(&[2_510; 3])];
     row.metrics =
-        vec![Metric { name: "cut_leader_unavailability_ns".into(), ..row.faults[0].metrics[0].clone() }];
-    assert_eq!(row.number("cut_leader_unavailability_ns").unwrap().kind, NumberKind::AtLeast);
+        vec![Metric { key: Key::parse("cut_leader_unavailability_ns"), ..row.faults[0].metrics[0].clone() }];
+    assert_eq!(row.number(&Key::parse("cut_leader_unavailability_ns")).unwrap().kind, NumberKind::AtLeast);
     let of = |most| kept(&row, &row.metrics[0], 0.0, most);
     assert_eq!([of(2e9), of(60e9)], [Kept::No, Kept::Unknown]);
 }
 
 #[test]
 fn a_percentile_needs_samples_beyond_it() {
-    let kind = |name: &str, n| Number::of(&Metric::measured(name, 164e6, Some((5.9e6, 195e6)), n)).kind;
+    let kind =
+        |name: &str, n| Number::of(&Metric::measured(&Key::parse(name), 164e6, Some((5.9e6, 195e6)), n)).kind;
     assert_eq!(kind("response_ns_p99", 1_000), NumberKind::Absent);
     assert_eq!(kind("response_ns_p99", 1_500), NumberKind::Measured);
     assert_eq!(kind("response_ns_p999_outside_stalls", 10_000), NumberKind::Absent);
@@ -108,18 +110,19 @@ fn a_percentile_needs_samples_beyond_it() {
 fn a_response_time_at_the_time_out_is_a_lower_bound() {
     let mut row = row();
     row.plan.timeout_ms = 1_000.0;
-    row.metrics = vec![Metric::measured("response_ns_p50", 1.002e9, Some((1.001e9, 1.003e9)), 3_000)];
-    let number = row.number("response_ns_p50").unwrap();
+    row.metrics = vec![Metric::measured(metric::RESPONSE_NS_P50, 1.002e9, Some((1.001e9, 1.003e9)), 3_000)];
+    let number = row.number(metric::RESPONSE_NS_P50).unwrap();
     assert_eq!((number.to_string().as_str(), number.interval()), ("≥ 1.00 s", None));
 }
 
 #[test]
 fn knob_dependent_number_is_marked_and_not_comparable() {
     let mut row = row();
-    let doubled = Metric { name: Knob::Rate.name_of("response_ns_p50"), ..row.metrics[0].clone() };
-    assert_eq!(row.number("response_ns_p50").unwrap().doubt(), None);
+    let doubled =
+        Metric { key: metric::RESPONSE_NS_P50.with_doubled(Some(Knob::Rate)), ..row.metrics[0].clone() };
+    assert_eq!(row.number(metric::RESPONSE_NS_P50).unwrap().doubt(), None);
     row.metrics.push(doubled);
-    let number = row.number("response_ns_p50").unwrap();
+    let number = row.number(metric::RESPONSE_NS_P50).unwrap();
     assert!(number.value_text().ends_with(FOLLOWS_MARK));
     assert_eq!(number.doubt().unwrap(), "it follows the offered rate");
 }
@@ -133,7 +136,7 @@ fn waiting_is_queueing_only_behind_other_requests() {
             ("service_ns_p50", response),
             ("submission_ns_p50", submission),
         ];
-        let metrics = values.map(|(name, value)| Metric::measured(name, value, None, 1)).into();
+        let metrics = values.map(|(name, value)| Metric::measured(&Key::parse(name), value, None, 1)).into();
         Row { metrics, ..row() }.queueing()
     };
     assert_eq!(share(1_000.0, 8e6, 6e6).unwrap(), "75 % waiting");
@@ -150,7 +153,7 @@ fn a_busy_thread_queues_requests_inside_the_protocol() {
             ("cpu_ns_per_commit", cpu_ns),
             (counted, 9.0),
         ];
-        let metrics = values.map(|(name, value)| Metric::measured(name, value, None, 1)).into();
+        let metrics = values.map(|(name, value)| Metric::measured(&Key::parse(name), value, None, 1)).into();
         Row { protocol: protocol.into(), metrics, ..row() }.queueing()
     };
     assert_eq!(queueing("pbft", 870e3, "messages_per_commit").unwrap(), "87 % busy");
@@ -195,11 +198,11 @@ fn ramp_that_ends_before_saturation_gives_bounds() {
     row.phases.extend([phase(PhaseKind::Stress, &[(300, 300)]), phase(PhaseKind::Recovery, &[(100, 100)])]);
     assert_eq!(row.breaking_point().unwrap().value_text(), "≥ 300/s");
     assert_eq!(row.recovery_time().unwrap().value_text(), "≥ 2.00 s");
-    row.metrics.push(Metric::measured("recovery_ns", 0.0, Some((0.0, 5e7)), 1));
+    row.metrics.push(Metric::measured(metric::RECOVERY_NS, 0.0, Some((0.0, 5e7)), 1));
     assert_eq!(row.recovery_time().unwrap().value_text(), "< 50.0 ms");
     let stress = row.phases.len() - 2;
     row.phases[stress] = phase(PhaseKind::Stress, &[(300, 200)]);
     assert_eq!(row.recovery_time().unwrap().kind, NumberKind::Absent);
-    *row.metrics.last_mut().unwrap() = Metric::measured("recovery_ns", 2e8, Some((15e7, 2e8)), 1);
+    *row.metrics.last_mut().unwrap() = Metric::measured(metric::RECOVERY_NS, 2e8, Some((15e7, 2e8)), 1);
     assert_eq!(row.recovery_time().unwrap().value_text(), "≥ 150 ms");
 }

@@ -3,14 +3,13 @@
 
 use std::ops::Range;
 
-use consensus_bench_data::metric::{Key, Variant};
+use consensus_bench_data::metric::{self, Variant};
 use consensus_bench_data::results::Metric;
 use consensus_bench_load::load::Ended;
 use consensus_bench_stats::{median, median_interval, nearest_rank};
 
 use crate::measure::FaultMarks;
 
-const METRIC_NAME: &str = "availability_ratio";
 /// The shortest silence. A shorter delay is jitter of the scheduler or the disk.
 const MIN_SILENCE_NS: u64 = 10_000_000;
 /// A delay counts as a silence above this multiple of the longest gap between commits before the fault, as for outages.
@@ -68,7 +67,7 @@ fn silence_threshold_ns(calm: &[Ended]) -> u64 {
 pub(super) fn availability_metric(cycles: &[f64]) -> Option<Metric> {
     let (middle, range) = median_and_range(cycles)?;
     let bounds = median_interval(&mut cycles.to_vec()).or((cycles.len() > 1).then_some(range));
-    Some(Metric::measured(METRIC_NAME, middle, bounds, cycles.len() as u64))
+    Some(Metric::measured(metric::AVAILABILITY_RATIO, middle, bounds, cycles.len() as u64))
 }
 
 /// Returns the median, minimum and maximum over seeds.
@@ -76,7 +75,7 @@ pub(super) fn virtual_availability_metrics(seeds: &[f64]) -> Vec<Metric> {
     let Some((middle, (lowest, highest))) = median_and_range(seeds) else { return Vec::new() };
     let metric = |(variant, value)| Metric {
         n: seeds.len() as u64,
-        ..Key::new(METRIC_NAME).with(variant).exact(value)
+        ..Metric::exact(&metric::AVAILABILITY_RATIO.with(variant), value)
     };
     [(Variant::Plain, middle), (Variant::Lowest, lowest), (Variant::Highest, highest)].map(metric).into()
 }

@@ -1,6 +1,6 @@
 //! Computes an episode's cycles and metrics from the observations of its clusters.
 
-use consensus_bench_data::metric::{Key, Kind};
+use consensus_bench_data::metric::{self, Kind};
 use consensus_bench_data::plan::{Clock, EventKind};
 use consensus_bench_data::results::{FaultCycle, Metric, Safety};
 use consensus_bench_data::scenario::FaultKind;
@@ -11,10 +11,9 @@ use super::availability::{availability, availability_metric, virtual_availabilit
 use super::cause::unrecovered_ns;
 use super::cycle::ObservedCycle;
 use super::tolerance::Tolerance;
-use crate::measure::response_ns_p99;
 use crate::measure::{
     FaultMarks, disk_metrics, fault_cycle_with_periods, fault_metrics, longest_gap_before, longest_outage,
-    procedure_metrics, read_metrics, restart_metric, succession_metrics, transfer_floor,
+    procedure_metrics, read_metrics, response_ns_p99, restart_metric, succession_metrics, transfer_floor,
     virtual_disk_metrics, virtual_fault_metrics,
 };
 
@@ -124,12 +123,12 @@ impl EvaluatedCycles {
         others.extend(transfer_floor(episode.state_bytes(), bandwidth));
         let unrecovered = self.unrecovered_ns.iter().min();
         others.extend(unrecovered.map(|&ns| {
-            Metric::measured("unrecovered_ns", ns as f64, None, self.unrecovered_ns.len() as u64)
+            Metric::measured(metric::UNRECOVERED_NS, ns as f64, None, self.unrecovered_ns.len() as u64)
         }));
         let rotating = seen.iter().filter(|one| one.leader_rotates).count();
         others.extend((rotating > 0).then(|| {
             Metric::measured(
-                "leader_rotates_share",
+                metric::LEADER_ROTATES_SHARE,
                 rotating as f64 / seen.len() as f64,
                 None,
                 seen.len() as u64,
@@ -143,7 +142,8 @@ impl EvaluatedCycles {
             metrics.extend(availability_metric(&self.availability));
             metrics.extend(others);
             let gap = consensus_bench_stats::median(&mut self.gaps_before_ns.clone());
-            metrics.extend(gap.map(|ns| Metric::measured("gap_before_ns", ns, None, seen.len() as u64)));
+            metrics
+                .extend(gap.map(|ns| Metric::measured(metric::GAP_BEFORE_NS, ns, None, seen.len() as u64)));
             metrics.extend(succession_metrics(&Vec::from_iter(seen.iter().map(|one| one.succession)), seed));
             if matches!(episode.events[..], [event] if event.kind == EventKind::Fault(FaultKind::Crash)) {
                 metrics.extend(restart_metric(&Vec::from_iter(seen.iter().map(|one| one.marks.clone()))));
@@ -155,15 +155,15 @@ impl EvaluatedCycles {
         if episode.faults().next().is_none() {
             // A procedure has no end that the cluster waits for, so recovery metrics do not apply.
             metrics.retain(|metric| {
-                let quantity = Key::of(&metric.name).quantity;
-                quantity.kind != Kind::Recovery && quantity.name != "recovered_before_its_end"
+                metric.key.quantity().kind != Kind::Recovery
+                    && !metric.key.has_quantity_of(metric::RECOVERED_BEFORE_ITS_END)
             });
         }
         metrics.extend(
-            others.iter().map(|metric| Metric { n: metric.n, ..Metric::exact(&metric.name, metric.value) }),
+            others.iter().map(|metric| Metric { n: metric.n, ..Metric::exact(&metric.key, metric.value) }),
         );
         let calm = self.cycles.iter().map(|cycle| cycle.p99_before_ns).max().filter(|_| !changes.is_empty());
-        metrics.extend(calm.map(|ns| Metric::exact("response_ns_p99_before", ns as f64)));
+        metrics.extend(calm.map(|ns| Metric::exact(metric::RESPONSE_NS_P99_BEFORE, ns as f64)));
         metrics.extend(virtual_availability_metrics(&self.availability));
         metrics.extend(virtual_disk_metrics(&disks));
         metrics.extend(self.recovery_costs());
@@ -174,13 +174,16 @@ impl EvaluatedCycles {
     fn recovery_costs(&self) -> impl Iterator<Item = Metric> {
         let traffic = || self.work.iter().map(|work| work.traffic);
         let worst = [
-            ("response_ns_p99_after", self.p99_after_ns.iter().copied().max()),
-            ("messages_per_cycle", traffic().map(|kinds| kinds.iter().map(|one| one.messages).sum()).max()),
-            ("bytes_per_cycle", traffic().map(|kinds| kinds.iter().map(|one| one.bytes).sum()).max()),
-            ("messages_to_down", self.to_down.iter().map(|one| one.messages).max()),
-            ("bytes_to_down", self.to_down.iter().map(|one| one.bytes).max()),
+            (metric::RESPONSE_NS_P99_AFTER, self.p99_after_ns.iter().copied().max()),
+            (
+                metric::MESSAGES_PER_CYCLE,
+                traffic().map(|kinds| kinds.iter().map(|one| one.messages).sum()).max(),
+            ),
+            (metric::BYTES_PER_CYCLE, traffic().map(|kinds| kinds.iter().map(|one| one.bytes).sum()).max()),
+            (metric::MESSAGES_TO_DOWN, self.to_down.iter().map(|one| one.messages).max()),
+            (metric::BYTES_TO_DOWN, self.to_down.iter().map(|one| one.bytes).max()),
         ];
-        worst.into_iter().filter_map(|(name, value)| Some(Metric::exact(name, value? as f64)))
+        worst.into_iter().filter_map(|(key, value)| Some(Metric::exact(key, value? as f64)))
     }
 }
 

@@ -26,7 +26,7 @@ mod virtual_time;
 
 use std::path::Path;
 
-use consensus_bench_data::metric::Key;
+use consensus_bench_data::metric;
 use consensus_bench_data::plan::{Clock, Episode};
 use consensus_bench_data::results::{ExactResult, FaultResult, Outcome, Safety};
 use consensus_bench_data::row::{EpisodeRecord, Record, Row};
@@ -142,8 +142,8 @@ pub(super) fn run(
 
 fn conclude(mut failed: Vec<String>, row: &mut Row) {
     row.metrics = fault_metrics_of_scenario(&row.faults);
-    let has = |quantity| row.metrics.iter().any(|metric| Key::of(&metric.name).is(quantity));
-    if row.exact.is_none() && has("snapshot_bytes_sent") && !has("leader_cpu_ns") {
+    let has = |quantity| row.metrics.iter().any(|metric| metric.key.is(quantity));
+    if row.exact.is_none() && has(metric::SNAPSHOT_BYTES_SENT) && !has(metric::LEADER_CPU_NS) {
         let why = "replicas share a thread, so all of them stall while one copies its state: add `--place processes`";
         row.disturbed.push(why.into());
     }

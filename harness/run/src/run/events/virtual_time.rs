@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use consensus_bench_data::metric;
 use consensus_bench_data::plan::Episode;
 use consensus_bench_data::results::Metric;
 use protocol_core::{
@@ -135,11 +136,11 @@ impl<'a> SimulatedEpisode<'a> {
         let changes = run.evaluated.seen.iter().filter_map(|seen| seen.change);
         let sent: u64 = changes.map(|change| change.sent.of(MessageKind::Protocol).messages).sum();
         let mut metrics = vec![
-            Metric::exact("messages_per_change", sent as f64),
-            Metric::exact("messages_per_change_floor", messages as f64),
+            Metric::exact(metric::MESSAGES_PER_CHANGE, sent as f64),
+            Metric::exact(metric::MESSAGES_PER_CHANGE_FLOOR, messages as f64),
         ];
         metrics.extend(
-            uniform_delay(&self.spec).map(|ns| Metric::exact("changed_ns_floor", (delays * ns) as f64)),
+            uniform_delay(&self.spec).map(|ns| Metric::exact(metric::CHANGED_NS_FLOOR, (delays * ns) as f64)),
         );
         Ok(Some((run, metrics)))
     }

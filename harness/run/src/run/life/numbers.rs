@@ -2,11 +2,8 @@
 
 use std::ops::Range;
 
+use consensus_bench_data::metric;
 use consensus_bench_data::results::{Metric, Safety};
-use consensus_bench_data::summary::{
-    AGED_COST, AGEING, LIFE_AGE, LIFE_COMMANDS, LONGEST_PAUSE, PAUSE_PLACE, SETTLED_MEMORY, UNSETTLED_GROWTH,
-    YOUNG_COST,
-};
 use consensus_bench_stats::median;
 use serde::{Deserialize, Serialize};
 
@@ -137,20 +134,30 @@ impl Life {
     }
 
     pub(super) fn metrics(&self) -> Vec<Metric> {
-        let mut values = vec![(LIFE_COMMANDS, self.commands() as f64), (LIFE_AGE, self.age_ns)];
+        let mut values =
+            vec![(metric::LIFE_COMMANDS, self.commands() as f64), (metric::LIFE_AGE_NS, self.age_ns)];
         if let Some(longest) = self.pauses().first() {
-            values.extend([(LONGEST_PAUSE, longest.ns), (PAUSE_PLACE, longest.after_commands as f64)]);
+            values.extend([
+                (metric::LONGEST_PAUSE_NS, longest.ns),
+                (metric::LONGEST_PAUSE_AFTER_COMMANDS, longest.after_commands as f64),
+            ]);
         }
         if let Some(old) = self.old_age() {
             let [young, aged] = [0..old.len(), old].map(|slices| self.cost_ns(slices, self.computation_ns()));
-            values.extend([(YOUNG_COST, young), (AGED_COST, aged), (AGEING, aged / young)]);
+            values.extend([
+                (metric::YOUNG_NS_PER_COMMIT, young),
+                (metric::AGED_NS_PER_COMMIT, aged),
+                (metric::AGEING_FACTOR, aged / young),
+            ]);
         }
         if let Some((last, before)) = self.peak_bytes(0).zip(self.peak_bytes(1)) {
             let grows = last - before > (SETTLED_TOLERANCE.0 * before).max(SETTLED_TOLERANCE.1);
-            values.push((SETTLED_MEMORY, last));
-            values.extend(grows.then(|| (UNSETTLED_GROWTH, 4.0 * (last - before) / self.commands() as f64)));
+            values.push((metric::SETTLED_HEAP_BYTES, last));
+            values.extend(grows.then(|| {
+                (metric::UNSETTLED_BYTES_PER_COMMIT, 4.0 * (last - before) / self.commands() as f64)
+            }));
         }
-        values.into_iter().map(|(name, value)| Metric::measured(name, value, None, 1)).collect()
+        values.into_iter().map(|(key, value)| Metric::measured(key, value, None, 1)).collect()
     }
 }
 
@@ -175,7 +182,7 @@ mod tests {
     }
 
     fn value(life: &Life, name: &str) -> Option<f64> {
-        life.metrics().into_iter().find(|metric| metric.name == name).map(|metric| metric.value)
+        life.metrics().into_iter().find(|metric| metric.key.name() == name).map(|metric| metric.value)
     }
 
     #[test]
@@ -195,10 +202,11 @@ mod tests {
             )
         };
         let mut minima = with_stall(500);
-        assert_eq!(value(&minima, LONGEST_PAUSE), Some(9e7));
+        assert_eq!(value(&minima, metric::LONGEST_PAUSE_NS.name()), Some(9e7));
         minima.keep_minima(&with_stall(700));
         assert_eq!(
-            [LONGEST_PAUSE, PAUSE_PLACE].map(|name| value(&minima, name)),
+            [metric::LONGEST_PAUSE_NS, metric::LONGEST_PAUSE_AFTER_COMMANDS]
+                .map(|name| value(&minima, name.name())),
             [Some(2e7), Some(30_000.0)]
         );
     }
@@ -206,17 +214,27 @@ mod tests {
     #[test]
     fn ageing_ignores_late_pauses_and_machine_slowdowns() {
         let doubles = life(|slice| if slice < 500 { 1e5 } else { 2e5 }, |_| 0.0);
-        assert_eq!([YOUNG_COST, AGEING].map(|name| value(&doubles, name)), [Some(1_000.0), Some(2.0)]);
+        assert_eq!(
+            [metric::YOUNG_NS_PER_COMMIT, metric::AGEING_FACTOR].map(|name| value(&doubles, name.name())),
+            [Some(1_000.0), Some(2.0)]
+        );
         let slower = Life { computations_ns: doubles.slices_ns.clone(), ..doubles };
-        assert_eq!(value(&slower, AGEING), Some(1.0));
+        assert_eq!(value(&slower, metric::AGEING_FACTOR.name()), Some(1.0));
         let pauses = life(|slice| if slice == 950 { 1e9 } else { 1e5 }, |_| 0.0);
-        assert_eq!(value(&pauses, AGEING), Some(1.02));
+        assert_eq!(value(&pauses, metric::AGEING_FACTOR.name()), Some(1.02));
     }
 
     #[test]
     fn memory_settles_with_compactions_but_not_with_a_leak() {
         let compacts = life(|_| 1e5, |slice| 1e4 * (slice % 100 + 1) as f64);
-        assert_eq!([SETTLED_MEMORY, UNSETTLED_GROWTH].map(|name| value(&compacts, name)), [Some(1e6), None]);
-        assert_eq!(value(&life(|_| 1e5, |slice| 800.0 * slice as f64), UNSETTLED_GROWTH), Some(8.0));
+        assert_eq!(
+            [metric::SETTLED_HEAP_BYTES, metric::UNSETTLED_BYTES_PER_COMMIT]
+                .map(|name| value(&compacts, name.name())),
+            [Some(1e6), None]
+        );
+        assert_eq!(
+            value(&life(|_| 1e5, |slice| 800.0 * slice as f64), metric::UNSETTLED_BYTES_PER_COMMIT.name()),
+            Some(8.0)
+        );
     }
 }

@@ -5,10 +5,10 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use consensus_bench_data::metric;
 use consensus_bench_data::results::{Metric, Outcome};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::KneeSearch;
-use consensus_bench_data::summary::{AGED_BY, HIGHEST_RATE, YOUNG_RATE};
 use consensus_bench_load::interrupt;
 use consensus_bench_stats::median;
 use protocol_core::Order;
@@ -57,7 +57,9 @@ pub(super) fn measure(
     folder: &Path,
     row: &mut Row,
 ) -> Result<(), RunError> {
-    let Some(young_per_s) = row.metric(HIGHEST_RATE).map(|rate| rate.value) else { return Ok(()) };
+    let Some(young_per_s) = row.metric(metric::SUSTAINABLE_PER_S).map(|rate| rate.value) else {
+        return Ok(());
+    };
     // A closed loop would exceed a limit that the user has set, or load a cluster that others use.
     let is_limited = rate_limit_per_s(&*job.protocol, &job.checked_settings()?).is_some()
         || is_external(&*job.protocol)
@@ -102,14 +104,14 @@ pub(super) fn measure(
         [young_per_s, slow_per_s.unwrap_or(young_per_s)].map(|per_s| aged(per_s) / young_per_s);
     let lowered =
         |per_s: f64, factor: f64| if factor < 1.0 { (per_s * factor).floor().max(1.0) } else { per_s };
-    for rate in row.metrics.iter_mut().filter(|metric| metric.name == HIGHEST_RATE) {
+    for rate in row.metrics.iter_mut().filter(|metric| metric.key == metric::SUSTAINABLE_PER_S) {
         rate.value = lowered(rate.value, slow);
         rate.lower = rate.lower.map(|lower| lowered(lower, usual).min(rate.value));
         rate.upper = rate.upper.map(|upper| lowered(upper, usual).max(rate.value));
     }
     row.metrics.extend(
-        [(YOUNG_RATE, young_per_s), (AGED_BY, commands)]
-            .map(|(name, value)| Metric::measured(name, value, None, 1)),
+        [(metric::YOUNG_SUSTAINABLE_PER_S, young_per_s), (metric::AGED_BY_COMMANDS, commands)]
+            .map(|(key, value)| Metric::measured(key, value, None, 1)),
     );
     Ok(())
 }

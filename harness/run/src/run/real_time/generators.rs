@@ -7,6 +7,7 @@
 use std::io;
 use std::time::Duration;
 
+use consensus_bench_data::metric;
 use consensus_bench_data::plan::Where;
 use consensus_bench_data::results::Metric;
 use consensus_bench_data::scenario::Phase;
@@ -175,8 +176,8 @@ impl Generators {
         }
         let (count, error_ns) = (self.all.len() as f64, self.clock_error_ns as f64);
         vec![
-            Metric::measured("generators", count, None, 1),
-            Metric::measured("generator_clock_error_ns", error_ns, None, 1),
+            Metric::measured(metric::GENERATORS, count, None, 1),
+            Metric::measured(metric::GENERATOR_CLOCK_ERROR_NS, error_ns, None, 1),
         ]
     }
 

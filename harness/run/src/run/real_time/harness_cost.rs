@@ -5,11 +5,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use consensus_bench_data::metric;
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::Metric;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::StorageConfig;
-use consensus_bench_data::summary::{HARNESS_CPU, SATURATED_CPU};
 use consensus_bench_load::reference::{REFERENCE, Reference, WORK};
 
 use super::super::RunError;
@@ -29,7 +29,7 @@ pub(super) fn measure(job: &Job, folder: &Path, row: &mut Row) -> Result<(), Run
     let own = &job.plan;
     if !job.is_in_this_process()
         || own.storage != StorageConfig::Memory
-        || row.metric(SATURATED_CPU).is_none()
+        || row.metric(metric::SATURATED_CPU_NS_PER_COMMIT).is_none()
     {
         return Ok(());
     }
@@ -51,7 +51,9 @@ pub(super) fn measure(job: &Job, folder: &Path, row: &mut Row) -> Result<(), Run
         source,
     })?;
     let measured = measure_open(&job, 1e6 / WORK_US, WARM_UP, DURATION, scratch.path())?;
-    let beyond_work = measured.metric("cpu_ns_per_commit").map(|cpu| (cpu.value - 1e3 * WORK_US).max(0.0));
-    row.metrics.extend(beyond_work.map(|ns| Metric::measured(HARNESS_CPU, ns, None, 1)));
+    let beyond_work =
+        measured.metric(metric::CPU_NS_PER_COMMIT).map(|cpu| (cpu.value - 1e3 * WORK_US).max(0.0));
+    row.metrics
+        .extend(beyond_work.map(|ns| Metric::measured(metric::HARNESS_CPU_NS_PER_COMMIT, ns, None, 1)));
     Ok(())
 }

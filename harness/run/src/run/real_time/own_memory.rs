@@ -4,10 +4,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use consensus_bench_data::metric;
 use consensus_bench_data::results::Metric;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{Arrivals, Phase, PhaseKind};
-use consensus_bench_data::summary::{MEMORY_COMMANDS, OWN_MEMORY};
+use consensus_bench_data::summary::MEMORY_COMMANDS;
 use consensus_bench_load::interrupt;
 
 use super::super::RunError;
@@ -50,7 +51,7 @@ pub(super) fn measure(job: &Job, folder: &Path, row: &mut Row) -> Result<(), Run
     let is_alone = Arc::into_inner(book).is_some();
     let after = HeapCounts::now().filter(|_| is_complete && is_alone);
     let bytes = after.map(|after| after.live_bytes.saturating_sub(before.live_bytes) as f64);
-    row.metrics.extend(bytes.map(|bytes| Metric::measured(OWN_MEMORY, bytes, None, 1)));
+    row.metrics.extend(bytes.map(|bytes| Metric::measured(metric::OWN_HEAP_BYTES, bytes, None, 1)));
     row.safety.include(safety);
     Ok(())
 }

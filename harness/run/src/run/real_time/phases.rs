@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use consensus_bench_data::files::file_name;
 use consensus_bench_data::findings::bottlenecks;
+use consensus_bench_data::metric;
 use consensus_bench_data::output::note;
 use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::results::{Metric, Outcome, PhaseResult, ResourceSample, ResourceUse};
@@ -373,7 +374,8 @@ fn report(job: &Job, load: LoadRecord, folder: &Path, row: &mut Row) -> Result<(
             row.metrics.extend(load.metrics.clone());
             let sent = record.lateness.len();
             let spun = spun_ns.map(|ns| ns as f64 / sent.max(1) as f64);
-            row.metrics.extend(spun.map(|ns| Metric::measured("spin_cpu_ns_per_request", ns, None, sent)));
+            row.metrics
+                .extend(spun.map(|ns| Metric::measured(metric::SPIN_CPU_NS_PER_REQUEST, ns, None, sent)));
             row.conduct = conduct_of_phase(record, scenario, &floors, job.timing());
             row.resources = resource_use(scenario, record, &load.samples, &mut row.metrics);
         }

@@ -7,7 +7,7 @@ use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::Duration;
 
 use consensus_bench_data::machine::calibrate_fsync;
-use consensus_bench_data::metric::{Key, Part};
+use consensus_bench_data::metric::{self, Key, Part};
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::{FsyncCalibration, Metric, Safety};
 use consensus_bench_data::scenario::StorageConfig;
@@ -75,23 +75,21 @@ impl Stage {
     /// Returns metrics about the cluster's hosts, with the minimum and the maximum as bounds. For a single host only
     /// the cores are reported.
     pub(crate) fn hosts(&self) -> Vec<Metric> {
-        let cores = self
-            .cluster()
-            .host_cores()
-            .into_iter()
-            .map(|(host, cores)| Key::new("cores").at(Part::Host(host)).measured(cores as f64, None, 1));
+        let cores = self.cluster().host_cores().into_iter().map(|(host, cores)| {
+            Metric::measured(&metric::CORES.at(Part::Host(host)), cores as f64, None, 1)
+        });
         let Some(hosts) = self.cluster().hosts() else { return cores.collect() };
-        let of_span = |(name, Span { least, median, most }): (&str, Span)| {
+        let of_span = |(key, Span { least, median, most }): (&Key, Span)| {
             let bounds = (least as f64, most as f64);
-            Metric::measured(name, median as f64, Some(bounds), 1)
+            Metric::measured(key, median as f64, Some(bounds), 1)
         };
         let all = [
-            ("host_round_trip_ns", hosts.round_trip_ns),
-            ("host_bandwidth_per_s", hosts.bytes_per_s),
-            ("host_flush_ns", hosts.flush_ns),
+            (metric::HOST_ROUND_TRIP_NS, hosts.round_trip_ns),
+            (metric::HOST_BANDWIDTH_PER_S, hosts.bytes_per_s),
+            (metric::HOST_FLUSH_NS, hosts.flush_ns),
         ];
         let by_kernel = f64::from(u8::from(hosts.links_by_kernel));
-        let links = Metric::measured("links_by_kernel", by_kernel, None, 1);
+        let links = Metric::measured(metric::LINKS_BY_KERNEL, by_kernel, None, 1);
         all.into_iter().map(of_span).chain([links]).chain(cores).collect()
     }
 

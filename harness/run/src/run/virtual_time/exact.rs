@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use consensus_bench_data::metric;
 use consensus_bench_data::output::printable;
 use consensus_bench_data::results::{ExactCell, ExactResult, Metric, Outcome, Places, Safety};
 use consensus_bench_data::row::Row;
@@ -72,8 +73,7 @@ pub(crate) fn run(job: &Job, plan: &ExactPlan, progress: &Progress, row: &mut Ro
                 topology::resolve(reference).map_or_else(|_| reference.clone(), |topology| topology.name);
             (reference.as_str(), name)
         }));
-        let growth = growth_metrics(&found.growth).zip(&found.growth);
-        let growth = growth.map(|(metric, fit)| Metric { name: fit.listed_name(&places), ..metric });
+        let growth = growth_metrics(&found.growth, &places);
         row.metrics = found.cells.iter().flat_map(|cell| cell.listed(&places)).chain(growth).collect();
         row.exact = Some(found);
     }
@@ -88,18 +88,21 @@ fn idle_messages(job: &Job, spec: &SimulationSpec) -> Result<Metric, RunError> {
         simulation.run_until(Time(0) + Duration::from_secs(seconds));
         simulation.observe().total().traffic.iter().map(|traffic| traffic.messages).sum::<u64>()
     });
-    Ok(Metric::exact("idle_messages_per_s", (after - before) as f64 / SECONDS as f64))
+    Ok(Metric::exact(metric::IDLE_MESSAGES_PER_S, (after - before) as f64 / SECONDS as f64))
 }
 
 /// Returns the busiest network card's bytes per commit in each direction, or nothing without a deployment.
 fn busiest_cards(before: &[CardBytes], after: &[CardBytes], commits: u64) -> Vec<Metric> {
-    let metric = |name, of: fn(&CardBytes) -> u64| {
+    let metric = |key, of: fn(&CardBytes) -> u64| {
         let most =
             after.iter().zip(before).map(|(after, before)| of(after).saturating_sub(of(before))).max()?;
-        (commits > 0).then(|| Metric::exact(name, most as f64 / commits as f64))
+        (commits > 0).then(|| Metric::exact(key, most as f64 / commits as f64))
     };
-    let incoming = metric("busiest_card_in_bytes_per_commit", |card| card.incoming);
-    incoming.into_iter().chain(metric("busiest_card_out_bytes_per_commit", |card| card.outgoing)).collect()
+    let incoming = metric(metric::BUSIEST_CARD_IN_BYTES_PER_COMMIT, |card| card.incoming);
+    incoming
+        .into_iter()
+        .chain(metric(metric::BUSIEST_CARD_OUT_BYTES_PER_COMMIT, |card| card.outgoing))
+        .collect()
 }
 
 struct Combination<'a> {
@@ -174,7 +177,7 @@ impl Combination<'_> {
             false => closed_loop_metrics(&record),
         };
         metrics.extend(of_cards);
-        metrics.extend(caught_up_ns.map(|ns| Metric::exact("caught_up_ns", ns as f64)));
+        metrics.extend(caught_up_ns.map(|ns| Metric::exact(metric::CAUGHT_UP_NS, ns as f64)));
         let mut safety = run.clients.check()?;
         let is_smallest = self.plan.replicas.iter().all(|&size| size >= self.replicas);
         if is_smallest {

@@ -1,5 +1,6 @@
 //! Open loops in virtual time at every offered rate of an exact plan, each on its own cluster.
 
+use consensus_bench_data::metric;
 use consensus_bench_data::output::printable;
 use consensus_bench_data::results::{Class, ExactCell, ExactResult, Outcome};
 use consensus_bench_data::row::Row;
@@ -64,7 +65,7 @@ pub(crate) fn run(
                     remove_floor_ratios(&mut metrics);
                 }
                 // Count only commands acknowledged before the load's end, whereas a closed loop counts all its commits.
-                if let Some(rate) = metrics.iter_mut().find(|metric| metric.name == "throughput_per_s") {
+                if let Some(rate) = metrics.iter_mut().find(|metric| metric.key == metric::THROUGHPUT_PER_S) {
                     rate.value = record.throughput_per_s();
                 }
                 found.events += cluster.events();

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use consensus_bench_data::metric;
 use consensus_bench_data::results::{Metric, Safety};
-use consensus_bench_data::summary::FLUSHES;
 use consensus_bench_stats::nearest_rank;
 use protocol_core::{Costs, LaunchError, SimulationSpec};
 
@@ -47,7 +47,7 @@ pub(super) fn flushes_in_sequence(
     }
     let [shorter, longer] = medians_ms[..] else { return Ok(None) };
     let flushes = (longer - shorter) / (FLUSH_MS[1] - FLUSH_MS[0]) as f64;
-    Ok(Some(Metric::exact(FLUSHES, flushes.round().max(0.0))))
+    Ok(Some(Metric::exact(metric::FLUSHES_IN_SEQUENCE, flushes.round().max(0.0))))
 }
 
 fn median_write_ns(clients: &mut VirtualClients) -> Result<Option<u64>, RunError> {

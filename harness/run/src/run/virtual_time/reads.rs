@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use consensus_bench_data::metric::Key;
+use consensus_bench_data::metric;
 use consensus_bench_data::results::{Metric, Safety};
 use protocol_core::{Change, Fault, MessageKind, ReplicaId, Settings, SimulationSpec, Time};
 
@@ -34,13 +34,13 @@ pub(super) fn measure_read_costs(
     for way in read_modes(&job.protocol.descriptor()) {
         let counted = measure_reads(job, spec, &way)?;
         let rounds = counted.latency_ns / one_way_ns as f64;
-        let costs = [("messages_per_read", counted.messages), ("rounds_per_read", rounds)];
-        let allocations = counted.allocations.map(|allocations| ("allocations_per_read", allocations));
+        let costs = [(metric::MESSAGES_PER_READ, counted.messages), (metric::ROUNDS_PER_READ, rounds)];
+        let allocations = counted.allocations.map(|allocations| (metric::ALLOCATIONS_PER_READ, allocations));
         metrics.extend(
             costs
                 .into_iter()
                 .chain(allocations)
-                .map(|(name, value)| Key::new(name).about(way.name).exact(value)),
+                .map(|(key, value)| Metric::exact(&key.about(way.name), value)),
         );
         safety.include(counted.safety);
     }
@@ -50,7 +50,8 @@ pub(super) fn measure_read_costs(
     if let Some(way) = read_modes(&descriptor).first().filter(|_| can_hand_over) {
         let mut clients = warm_clients(job, spec, way)?;
         metrics.extend(
-            measure_failed_hand_over(&mut clients)?.map(|ns| Metric::exact("failed_hand_over_ns", ns as f64)),
+            measure_failed_hand_over(&mut clients)?
+                .map(|ns| Metric::exact(metric::FAILED_HAND_OVER_NS, ns as f64)),
         );
         safety.include(clients.check()?);
     }

@@ -5,6 +5,7 @@ use std::path::Path;
 use super::*;
 use consensus_bench_data::files;
 use consensus_bench_data::findings::{Facts, NOT_SERVED, by_arithmetic};
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::plan::{Plans, Work};
 use consensus_bench_data::results::{
     Better, Cell, CellLoad, Change, Class, ClusterConduct, Evidence, ExactCell, ExactResult, FaultResult,
@@ -19,7 +20,7 @@ fn sample() -> Run {
 
 fn metric(name: &str, value: f64) -> Metric {
     Metric {
-        name: name.into(),
+        key: Key::parse(name),
         value,
         lower: None,
         upper: None,
@@ -38,7 +39,7 @@ fn with_metric(name: &str, value: f64) -> Run {
     let mut results = sample();
     results.rows.truncate(1);
     let metrics = &mut results.rows[0].metrics;
-    metrics.retain(|metric| metric.name != name);
+    metrics.retain(|metric| metric.key.name() != name);
     metrics.push(metric(name, value));
     results
 }
@@ -244,7 +245,7 @@ fn recommendation(rule: &str, impact: f64, confidence: Confidence) -> Recommenda
             unit: "1".into(),
             source: "steady phase".into(),
         }],
-        expected: by_arithmetic("response_ns_p50", (0.5, 0.75), "the measured wait"),
+        expected: by_arithmetic(metric::RESPONSE_NS_P50, (0.5, 0.75), "the measured wait"),
         confidence,
         status: Status::Untested,
     }
@@ -270,7 +271,7 @@ fn ranking_weighs_impact_by_confidence_with_generator_first() {
 
 fn some_advice() -> Advice {
     let mut tried = recommendation("window-too-small", 0.5, Confidence::High);
-    let effect = by_arithmetic("response_ns_p99", (0.6, 0.7), "10 pairs in real time").unwrap();
+    let effect = by_arithmetic(metric::RESPONSE_NS_P99, (0.6, 0.7), "10 pairs in real time").unwrap();
     tried.status = Status::Verified { effect, disturbed: [("threads waited … %".to_string(), 7)].into() };
     tried.cell = Some(Cell { topology: "wan3".into(), replicas: 3, load: CellLoad::Clients(16) });
     let mut other = recommendation("batch-too-small", 0.3, Confidence::Low);
@@ -318,7 +319,7 @@ fn verified_recommendation(rule: &str, setting: &str, shifts: &[(&str, f64, f64)
     let mut one = recommendation(rule, 0.5, Confidence::Medium);
     (one.change, one.with) =
         (Change::Setting { name: setting.into(), from: 0.0, to: 1_000.0 }, Default::default());
-    let effect = by_arithmetic("cpu_ns_per_commit", (0.75, 0.75), "8 pairs").unwrap();
+    let effect = by_arithmetic(metric::CPU_NS_PER_COMMIT, (0.75, 0.75), "8 pairs").unwrap();
     let shift = |&(metric, before, after): &(&str, f64, f64)| measured::Shift {
         metric: metric.into(),
         before,

@@ -2,6 +2,7 @@
 
 use crate::advice::advise;
 use consensus_bench_data::files;
+use consensus_bench_data::metric::Key;
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Better, Class, Effect, ExactCell, ExactResult, Metric, Status};
 use consensus_bench_data::scenario::ExactPlan;
@@ -19,7 +20,7 @@ fn sample() -> Run {
 
 fn metric(name: &str, value: f64) -> Metric {
     Metric {
-        name: name.into(),
+        key: Key::parse(name),
         value,
         lower: None,
         upper: None,
@@ -64,7 +65,7 @@ fn usual_allocations_are_tracked_per_virtual_time_combination() {
         let cells = &mut result.exact.as_mut().unwrap().cells;
         for (cell, count) in cells.iter_mut().zip([lan, wan]) {
             let name = "allocations_per_commit";
-            result.metrics.push(metric(&format!("{}_{name}", cell.prefix()), count));
+            result.metrics.push(metric(&format!("{}_{name}", cell.part().prefix()), count));
             cell.metrics.extend([metric(name, count), metric("messages_per_commit", 50.0)]);
         }
         results

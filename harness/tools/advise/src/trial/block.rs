@@ -3,7 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use consensus_bench_data::results::{Better, Class, Metric};
+use consensus_bench_data::metric::{self, Key};
+use consensus_bench_data::results::Metric;
 use consensus_bench_paired::{WARM_UP_SHARE, open_loop};
 use consensus_bench_run::block::{BlockShape, launch_serving, measure_closed, require_safe};
 use consensus_bench_run::job::Job;
@@ -36,6 +37,7 @@ pub(super) fn sample_closed_loop(
     let block = measure_closed(&closed, BlockShape { with_latencies: true, ..shape })?;
     require_safe(&closed.check()?)?;
     let at = |quantile| nearest_rank(&block.latencies_ns, quantile).map_or(f64::NAN, |ns| ns as f64);
+    let run_delay = block.run_delay.map(|ratio| Metric::measured(metric::RUN_DELAY_RATIO, ratio, None, 1));
     Ok(Sample {
         throughput_per_s: block.throughput_per_s(),
         response_ns_p50: at(0.5),
@@ -43,21 +45,8 @@ pub(super) fn sample_closed_loop(
         cpu_ns_per_commit: block.cpu_ns_per_commit(),
         // A closed loop ends only when every command was acknowledged.
         success: 1.0,
-        disturbed: disturbances(&block.run_delay.map(run_delay_metric).into_iter().collect::<Vec<_>>()),
+        disturbed: disturbances(run_delay.as_slice()),
     })
-}
-
-fn run_delay_metric(ratio: f64) -> Metric {
-    Metric {
-        name: "run_delay_ratio".into(),
-        value: ratio,
-        lower: None,
-        upper: None,
-        unit: "1".into(),
-        better: Better::Neither,
-        class: Class::Wall,
-        n: 1,
-    }
 }
 
 /// Measures a block of an open loop.
@@ -68,13 +57,13 @@ pub(super) fn sample_open_loop(
     folder: &Path,
 ) -> Result<Sample, RunError> {
     let result = open_loop(job, rate_per_s, length, folder)?;
-    let metric = |name: &str| result.metric(name).map(|metric| metric.value);
+    let metric = |key: &Key| result.metric(key).map(|metric| metric.value);
     Ok(Sample {
-        throughput_per_s: metric("throughput_per_s").unwrap_or(f64::NAN),
-        response_ns_p50: metric("response_ns_p50").unwrap_or(f64::NAN),
-        response_ns_p99: metric("response_ns_p99").unwrap_or(f64::NAN),
-        cpu_ns_per_commit: metric("cpu_ns_per_commit"),
-        success: metric("success_ratio").unwrap_or(0.0),
+        throughput_per_s: metric(metric::THROUGHPUT_PER_S).unwrap_or(f64::NAN),
+        response_ns_p50: metric(metric::RESPONSE_NS_P50).unwrap_or(f64::NAN),
+        response_ns_p99: metric(metric::RESPONSE_NS_P99).unwrap_or(f64::NAN),
+        cpu_ns_per_commit: metric(metric::CPU_NS_PER_COMMIT),
+        success: metric(metric::SUCCESS_RATIO).unwrap_or(0.0),
         disturbed: result.disturbed,
     })
 }

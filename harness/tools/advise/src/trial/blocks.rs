@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use consensus_bench_data::metric;
 use consensus_bench_data::results::{Better, Effect};
 use consensus_bench_paired::{BASE, HEAD, LogShift, MIN_PAIRS};
 use consensus_bench_stats::median;
@@ -12,7 +13,7 @@ use super::{P99Target, Sample, SideBySide, Trial, Verdict};
 /// After this many rounds without a usable pair, a trial that is short of time gives up.
 const GIVE_UP_ROUNDS: usize = 3;
 /// The metric that latency targets apply to.
-const P99: &str = "response_ns_p99";
+const P99: &str = metric::RESPONSE_NS_P99.name();
 
 /// A block of each side, or `None` where the cluster did not commit.
 type BlockPair = [Option<Sample>; 2];

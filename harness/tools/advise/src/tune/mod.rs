@@ -21,6 +21,7 @@ mod tests;
 
 use std::time::{Duration, Instant};
 
+use consensus_bench_data::metric;
 use consensus_bench_data::results::Effect;
 use consensus_bench_load::load_kind;
 use schemars::JsonSchema;
@@ -297,7 +298,7 @@ fn nothing_better_message(simulated: bool) -> String {
 
 fn missed_p99_ns(trial: &Trial, now: &Sample) -> Option<f64> {
     let missed = trial.target.is_some_and(|target| !target.holds(now));
-    now.metric("response_ns_p99").filter(|_| missed)
+    now.metric(metric::RESPONSE_NS_P99.name()).filter(|_| missed)
 }
 
 fn describe_clock(trial: &Trial, simulated: Option<&Trial>) -> String {

@@ -29,7 +29,7 @@ pub(super) fn files(
     let mut benchmarks: BTreeMap<&str, BTreeMap<&str, MeasureValue>> = BTreeMap::new();
     let (mut count, mut left_out) = (0, Vec::new());
     for number in numbers {
-        let measure = number.metric.name.as_str();
+        let measure = number.metric.key.name();
         if let Err(reason) =
             validate_name(&number.row, MAX_BENCHMARK_CHARS).and(validate_name(measure, MAX_MEASURE_CHARS))
         {

@@ -137,7 +137,7 @@ fn benchmark<'a>(baseline: &'a str, number: &Number<'a>, time: TimeEstimate) -> 
         criterion_benchmark_v1: BenchmarkInfo {
             group_id: &number.result.plan.name,
             function_id: &number.result.protocol,
-            value_str: &number.metric.name,
+            value_str: number.metric.key.name(),
             throughput: time.throughput,
             directory_name: full_id.clone(),
             full_id,

@@ -101,7 +101,7 @@ struct Number<'a> {
 impl Number<'_> {
     /// Returns the name that identifies this number in other tools: the row followed by the metric.
     fn id(&self) -> String {
-        format!("{}/{}", self.row, self.metric.name)
+        format!("{}/{}", self.row, self.metric.key)
     }
 
     /// Returns the 95 % confidence interval, if there is one with finite ends.

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::Path;
 
-use consensus_bench_data::metric::{Key, Part};
+use consensus_bench_data::metric::Part;
 use consensus_bench_data::results::NumberKind;
 
 use super::{ExportedFile, Number, Remark};
@@ -24,10 +24,10 @@ pub(super) fn files(numbers: &[Number], output: &Path) -> (Vec<ExportedFile>, Ve
     let mut families = Families::new();
     for number in numbers {
         let metric = number.metric;
-        let key = Key::of(&metric.name);
-        let (measured, host) = match &key.part {
-            Part::Host(host) => (key.name_in_part(), Some(host.as_str())),
-            _ => (metric.name.clone(), None),
+        let key = &metric.key;
+        let (measured, host) = match key.part() {
+            Part::Host(host) => (key.at(Part::Whole).to_string(), Some(host.as_str())),
+            _ => (metric.key.to_string(), None),
         };
         let labels = format_labels(number, host);
         let name = format!("{PREFIX}{}", sanitise_name(&measured));

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use consensus_bench_data::files;
+use consensus_bench_data::metric;
 use consensus_bench_data::results::{Better, Class, Metric};
 use consensus_bench_data::store::Recorded;
 
@@ -18,9 +19,9 @@ const KEPT_METRICS: [&str; 5] = [
 pub(super) fn recorded() -> Recorded {
     let mut run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
     for result in &mut run.rows {
-        result.metrics.retain(|metric| KEPT_METRICS.contains(&metric.name.as_str()));
+        result.metrics.retain(|metric| KEPT_METRICS.contains(&metric.key.name()));
         result.metrics.push(Metric {
-            name: "client_latency_ns_p50".into(),
+            key: metric::CLIENT_LATENCY_NS_P50.clone(),
             value: 1e6,
             lower: None,
             upper: None,

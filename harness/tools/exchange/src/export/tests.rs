@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::{Better, Class, Outcome};
 use proptest::prelude::*;
 use serde_json::Value;
@@ -116,8 +117,8 @@ fn prometheus_gets_a_family_for_each_metric() {
 fn per_host_metrics_have_a_host_label() {
     let mut recorded = samples::recorded();
     let metrics = &mut recorded.runs[0].rows[0].metrics;
-    let name = metrics[0].name.clone();
-    metrics.push(Metric { name: format!("{name}@host1"), ..metrics[0].clone() });
+    let name = metrics[0].key.to_string();
+    metrics.push(Metric { key: Key::parse(&format!("{name}@host1")), ..metrics[0].clone() });
     let text = &exported(&recorded, ToolFormat::OpenMetrics).files[0].text;
     assert_eq!(open_metrics_errors(text), Vec::<String>::new());
     let is_of_host = |line: &str| {
@@ -195,7 +196,7 @@ proptest! {
         result.protocol = protocol;
         let (lower, upper) = interval.unzip();
         let unit = if unit.len() % 2 == 0 { "ns".into() } else { unit };
-        result.metrics[0] = Metric { name, unit, value, lower, upper, better, class, n: 3 };
+        result.metrics[0] = Metric { key: Key::parse(&name), unit, value, lower, upper, better, class, n: 3 };
         let exported = |format| exported(&recorded, format);
         let bencher = exported(ToolFormat::Bencher);
         prop_assert_eq!(schema_errors(BENCHER_SCHEMA, &bencher.files[0].text), Vec::<String>::new());
@@ -224,6 +225,8 @@ fn a_row_with_many_metrics_is_exported_in_linear_time() {
     let mut recorded = samples::recorded();
     let metrics = &mut recorded.runs[0].rows[0].metrics;
     let last = metrics.last().unwrap().clone();
-    metrics.extend((0..80_000).map(|number| Metric { name: format!("own_{number}_ns"), ..last.clone() }));
+    metrics.extend(
+        (0..80_000).map(|number| Metric { key: Key::parse(&format!("own_{number}_ns")), ..last.clone() }),
+    );
     assert!(exported(&recorded, ToolFormat::OpenMetrics).files[0].numbers > 80_000);
 }

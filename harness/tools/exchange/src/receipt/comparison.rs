@@ -4,9 +4,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use consensus_bench_data::results::ELECTION_WINDOW;
-use consensus_bench_data::summary::{OWN_MEMORY, SATURATED_CPU};
-
 use super::{Bounded, RUN_TO_RUN_FACTOR, Receipt, ReceiptRow, Tally};
 use consensus_bench_data::metric;
 
@@ -16,7 +13,7 @@ pub const TIME_MARGIN: f64 = 1.5;
 pub const TRAFFIC_MARGIN: f64 = 1.25;
 /// Machines may differ by this factor in the median response time and in CPU time per commit.
 pub const MACHINE_MARGIN: f64 = 100.0;
-const PLAUSIBILITY_METRICS: [&str; 2] = ["response_ns_p50", "cpu_ns_per_commit"];
+const PLAUSIBILITY_METRICS: [&str; 2] = [metric::RESPONSE_NS_P50.name(), metric::CPU_NS_PER_COMMIT.name()];
 /// The minimum number of cycles needed to report a difference. With this many, two runs give opposite answers in every
 /// cycle by chance at most once in 512 times.
 const MIN_CYCLES_TO_DIFFER: u32 = 5;
@@ -204,17 +201,18 @@ fn compare_entries(
 
 /// Returns whether released versions wrote their receipts without this metric.
 fn is_absent_from_old_receipts(name: &str) -> bool {
-    let quantity = metric::Key::of(name).quantity.name;
-    let mut newer = [
-        "availability_ratio",
-        "best_per_s",
-        "cpu_cluster_share",
-        "write_latency_ns_p50",
-        OWN_MEMORY,
-        SATURATED_CPU,
-    ]
-    .into_iter();
-    newer.any(|known| known == quantity) || ELECTION_WINDOW.contains(&quantity)
+    let key = metric::Key::parse(name);
+    let newer = [
+        metric::AVAILABILITY_RATIO,
+        metric::BEST_PER_S,
+        metric::CPU_CLUSTER_SHARE,
+        metric::WRITE_LATENCY_NS_P50,
+        metric::OWN_HEAP_BYTES,
+        metric::SATURATED_CPU_NS_PER_COMMIT,
+        metric::ELECTION_WINDOW_NS_MIN,
+        metric::ELECTION_WINDOW_NS_MAX,
+    ];
+    newer.iter().any(|known| key.has_quantity_of(known))
 }
 
 /// Returns the two values if they may be compared, and otherwise the resulting finding. Only this function decides
@@ -275,11 +273,11 @@ fn compare_values(kind: Kind, name: &str, values: [Value; 2]) -> (Finding, Optio
 }
 
 fn is_time(name: &str) -> bool {
-    metric::Key::of(name).quantity.unit == "ns"
+    metric::Key::parse(name).quantity().unit == "ns"
 }
 
 fn is_response(name: &str) -> bool {
-    metric::Key::of(name).quantity.kind == metric::Kind::Response
+    metric::Key::parse(name).quantity().kind == metric::Kind::Response
 }
 
 /// Runs an equivalence test on the quotient of two ratios, whose interval lies within the margin, beyond it, or across

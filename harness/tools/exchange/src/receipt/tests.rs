@@ -1,6 +1,7 @@
 use std::path::Path;
 
 use super::*;
+use consensus_bench_data::metric;
 use consensus_bench_data::plan::Plans;
 use consensus_bench_data::{files, text};
 
@@ -13,9 +14,10 @@ fn receipt(first_ns: f64, second_ns: f64, messages: f64) -> Receipt {
         result.plan = Plans::of_profile("quick").unwrap().all.remove(0);
         result.plan.phases.retain(|phase| phase.ramp.is_none());
         result.disturbed.clear();
-        result.metrics = vec![Metric::measured("response_ns_p50", ns, Some((0.98 * ns, 1.02 * ns)), 100)];
+        result.metrics =
+            vec![Metric::measured(metric::RESPONSE_NS_P50, ns, Some((0.98 * ns, 1.02 * ns)), 100)];
     }
-    run.rows[1].metrics.push(Metric::exact("messages_per_read", messages));
+    run.rows[1].metrics.push(Metric::exact(metric::MESSAGES_PER_READ, messages));
     Receipt::of(&run)
 }
 

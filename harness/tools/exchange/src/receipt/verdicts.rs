@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use consensus_bench_data::metric;
 use serde::{Deserialize, Serialize};
 
 use super::stored_metric;
 use consensus_bench_data::plan::{Episode, EventKind};
-use consensus_bench_data::results::{ELECTION_WINDOW, FaultCycle};
+use consensus_bench_data::results::FaultCycle;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{FaultKind, FaultTarget};
 
@@ -30,8 +31,8 @@ pub(super) fn tallies_for(row: &Row) -> BTreeMap<String, Tally> {
         return verdicts;
     }
     let window = |name, ms: f64| stored_metric(row, name).map_or(ms * 1e6, |ns| ns.0);
-    let shortest_ns = window(ELECTION_WINDOW[0], row.timing.election_min_ms);
-    let limit_ns = MAX_OUTAGE_TIMEOUTS * window(ELECTION_WINDOW[1], row.timing.election_max_ms);
+    let shortest_ns = window(metric::ELECTION_WINDOW_NS_MIN, row.timing.election_min_ms);
+    let limit_ns = MAX_OUTAGE_TIMEOUTS * window(metric::ELECTION_WINDOW_NS_MAX, row.timing.election_max_ms);
     let episodes = row.plan.episodes();
     for fault in row.faults.iter().filter(|fault| fault.not_measured.is_none() && !fault.cycles.is_empty()) {
         let mut ask = |question: &str, is_yes: &dyn Fn(&FaultCycle) -> bool| {

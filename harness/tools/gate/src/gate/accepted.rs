@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use consensus_bench_data::metric;
 use consensus_bench_data::results::Better;
 use consensus_bench_data::text;
 use serde::Deserialize;
@@ -17,15 +18,15 @@ use crate::report::{Effect, Finding, FindingVerdict, STORY_MARKER, Tier, TierRep
 pub(super) const FILE: &str = "ci/accepted.toml";
 /// The metrics that can be accepted, with their tiers. A changed count is accepted by committing it.
 const ACCEPTABLE_METRICS: [(&str, Tier); 9] = [
-    ("instructions_per_commit", Tier::Instructions),
-    ("allocations_per_commit", Tier::Instructions),
-    ("allocated_bytes_per_commit", Tier::Instructions),
-    ("cpu_ns_per_commit", Tier::Paired),
-    ("throughput_per_s", Tier::Paired),
-    ("response_ns_p50", Tier::Paired),
-    ("longest_pause_ns", Tier::Paired),
-    ("aged_ns_per_commit", Tier::Paired),
-    ("settled_heap_bytes", Tier::Paired),
+    (metric::INSTRUCTIONS_PER_COMMIT.name(), Tier::Instructions),
+    (metric::ALLOCATIONS_PER_COMMIT.name(), Tier::Instructions),
+    (metric::ALLOCATED_BYTES_PER_COMMIT.name(), Tier::Instructions),
+    (metric::CPU_NS_PER_COMMIT.name(), Tier::Paired),
+    (metric::THROUGHPUT_PER_S.name(), Tier::Paired),
+    (metric::RESPONSE_NS_P50.name(), Tier::Paired),
+    (metric::LONGEST_PAUSE_NS.name(), Tier::Paired),
+    (metric::AGED_NS_PER_COMMIT.name(), Tier::Paired),
+    (metric::SETTLED_HEAP_BYTES.name(), Tier::Paired),
 ];
 
 #[derive(Default, Deserialize)]

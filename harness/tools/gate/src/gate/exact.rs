@@ -5,6 +5,7 @@
 
 use consensus_bench_compare::{ExactValues, row_of};
 use consensus_bench_data::files::FileError;
+use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::{Metric, Outcome};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::store::StoreError;
@@ -165,7 +166,7 @@ fn failure_findings(counted: &Counts, policy: &Policy) -> Vec<Finding> {
 
 fn unit_and_direction(counted: &Counts, row: &str, metric: &str) -> Option<Known> {
     let result = counted.rows.iter().find(|result| row_of(result) == row)?;
-    let Metric { unit, better, .. } = result.metric(metric)?;
+    let Metric { unit, better, .. } = result.metric(&Key::parse(metric))?;
     Some(Known { unit: unit.clone(), better: *better })
 }
 

@@ -3,9 +3,8 @@
 use std::path::Path;
 
 use consensus_bench_data::inner::ToInner;
-use consensus_bench_data::metric::{Key, Part};
+use consensus_bench_data::metric::{self, Key, Part, Variant};
 use consensus_bench_data::plan::Work;
-use consensus_bench_data::results::{KnownMetric, OF_FAULTS, OF_GROUPS, OF_PHASES, OF_SIZES};
 use consensus_bench_run::job::Job;
 
 use crate::policy::{Policy, PolicyError};
@@ -31,29 +30,30 @@ impl Policy {
 
 /// Returns the metrics that a real run may have.
 fn possible_metrics(job: &Job) -> Vec<String> {
-    let after = |part: Part, metrics: &[KnownMetric]| {
-        metrics.iter().map(|metric| Key::of(metric.name).at(part.clone()).name()).collect::<Vec<_>>()
-    };
-    let own: Vec<String> = match &job.plan.work {
+    let after = |part: Part, keys: &[&Key]| Vec::from_iter(keys.iter().map(|key| key.at(part.clone())));
+    let longest_outage = metric::UNAVAILABILITY_NS.with(Variant::Highest);
+    let of_faults = [metric::FAULTS, &[&longest_outage]].concat();
+    let own: Vec<Key> = match &job.plan.work {
         Work::Groups { counts } => {
-            counts.iter().flat_map(|&count| after(Part::Groups(count), OF_GROUPS)).collect()
+            counts.iter().flat_map(|&count| after(Part::Groups(count), metric::GROUPS)).collect()
         }
         Work::Events { .. } => job
             .plan
             .episodes()
             .into_iter()
-            .flat_map(|episode| after(Part::Episode(episode.name), OF_FAULTS))
+            .flat_map(|episode| after(Part::Episode(episode.name), &of_faults))
             .collect(),
         Work::Scalability(sweep) => {
             let of_size = |&size: &usize| {
                 let of_clients =
-                    |&clients| Part::Loop { replicas: size, clients }.name_of("throughput_per_s");
-                let peaks = after(Part::Size(size), OF_SIZES);
+                    |&clients| metric::THROUGHPUT_PER_S.at(Part::Loop { replicas: size, clients });
+                let peaks = after(Part::Size(size), metric::SIZES);
                 sweep.clients.iter().map(of_clients).chain(peaks).collect::<Vec<_>>()
             };
             sweep.replicas.iter().flat_map(of_size).collect()
         }
         _ => Vec::new(),
     };
-    OF_PHASES.iter().map(|metric| metric.name.to_string()).chain(own).collect()
+    let of_phases = metric::PHASES.iter().copied().cloned().chain(metric::phase_variants());
+    of_phases.chain(own).map(|key| key.to_string()).collect()
 }

@@ -12,7 +12,6 @@ use consensus_bench_data::threshold::{Kept, kept};
 use consensus_bench_load::progress::Progress;
 use consensus_bench_run::job::jobs_of;
 use consensus_bench_run::run::Limits;
-use consensus_bench_table::quantity::of_metric;
 
 use super::counting::runnable_plans;
 use super::error::GateError;
@@ -70,7 +69,7 @@ impl Gate<'_> {
         if whole && self.options.protocols.is_empty() && self.reached.is_none() {
             let of_result = |result: &Row| {
                 let row = row_of(result);
-                result.metrics.iter().map(|metric| (row.clone(), metric.name.clone())).collect::<Vec<_>>()
+                result.metrics.iter().map(|metric| (row.clone(), metric.key.to_string())).collect::<Vec<_>>()
             };
             let names: Vec<(String, String)> = results.iter().flat_map(of_result).collect();
             self.check_names(
@@ -92,8 +91,7 @@ impl Gate<'_> {
 /// Judges the results of real runs. Returns the number of metrics with a threshold, and their findings. Such a metric
 /// is reported as missing if a row lacks it while other rows have it, and so is a run that failed.
 pub fn judge_targets(rows: &[Row], policy: &Policy) -> (usize, Vec<Finding>) {
-    let names: BTreeSet<&str> =
-        rows.iter().flat_map(|result| &result.metrics).map(|metric| metric.name.as_str()).collect();
+    let keys = BTreeSet::from_iter(rows.iter().flat_map(|result| &result.metrics).map(|metric| &metric.key));
     let mut findings = Vec::new();
     for result in rows {
         let row = row_of(result);
@@ -101,9 +99,9 @@ pub fn judge_targets(rows: &[Row], policy: &Policy) -> (usize, Vec<Finding>) {
             findings.push(unmeasured_row_finding(&row, result, reason, policy));
             continue;
         }
-        findings.extend(names.iter().filter_map(|name| match result.metric(name) {
+        findings.extend(keys.iter().filter_map(|key| match result.metric(key) {
             Some(metric) => judge(&row, metric, result, policy),
-            None => missing_metric_finding(&row, name, policy),
+            None => missing_metric_finding(&row, key.name(), policy),
         }));
     }
     (findings.len(), findings)
@@ -137,7 +135,7 @@ fn missing_metric_finding(row: &str, metric: &str, policy: &Policy) -> Option<Fi
 
 /// Judges a metric against its threshold. Returns `None` if it has no threshold.
 fn judge(row: &str, metric: &Metric, result: &Row, policy: &Policy) -> Option<Finding> {
-    let ruling = policy.ruling(Tier::Targets, row, &metric.name);
+    let ruling = policy.ruling(Tier::Targets, row, metric.key.name());
     if ruling.effect == Effect::Ignore || !ruling.is_target() {
         return None;
     }
@@ -148,7 +146,7 @@ fn judge(row: &str, metric: &Metric, result: &Row, policy: &Policy) -> Option<Fi
         Kept::No => FindingVerdict::Regressed,
         Kept::Unknown => FindingVerdict::Inconclusive,
     };
-    let reported = |value: f64| of_metric(&metric.name, value, &metric.unit);
+    let reported = |value: f64| metric.key.quantity().text(value, &metric.unit);
     let target = match (ruling.at_most, ruling.at_least) {
         (Some(most), Some(least)) => format!("target: {} to {}", reported(least), reported(most)),
         (Some(most), None) => format!("target: at most {}", reported(most)),
@@ -158,7 +156,7 @@ fn judge(row: &str, metric: &Metric, result: &Row, policy: &Policy) -> Option<Fi
     let disturbed = if disturbed.is_empty() { disturbed } else { format!("; disturbed: {disturbed}") };
     Some(Finding {
         row: row.into(),
-        metric: metric.name.clone(),
+        metric: metric.key.to_string(),
         unit: metric.unit.clone(),
         better: if ruling.at_most.is_some() { Better::Lower } else { Better::Higher },
         verdict,
@@ -178,6 +176,7 @@ mod tests {
     use std::path::Path;
 
     use consensus_bench_data::files;
+    use consensus_bench_data::metric::Key;
     use consensus_bench_data::results::Class;
     use consensus_bench_data::row::Run;
 
@@ -193,7 +192,7 @@ mod tests {
         (result.outcome, result.disturbed) = (Outcome::Completed, Vec::new());
         result.metrics.truncate(2);
         for (metric, name) in result.metrics.iter_mut().zip(["response_ns_p99", "other_ns"]) {
-            metric.name = name.into();
+            metric.key = Key::parse(name);
             (metric.class, metric.unit) = (Class::Wall, "ns".into());
             (metric.value, metric.lower, metric.upper) = (value, Some(lower), Some(upper));
         }

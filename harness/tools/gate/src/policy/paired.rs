@@ -10,7 +10,7 @@ pub fn with_policy_tolerance(quantity: Quantity, policy: &Policy, protocol: &str
     if quantity.tolerance > 0.0 {
         return quantity;
     }
-    quantity.with_min_tolerance(policy.ruling(Tier::Paired, &row(protocol), quantity.metric).tolerance)
+    quantity.with_min_tolerance(policy.ruling(Tier::Paired, &row(protocol), quantity.metric.name()).tolerance)
 }
 
 /// Returns the plan for comparisons under a policy.

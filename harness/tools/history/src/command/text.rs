@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::{History, Point, Summary, TrialEntry, timestamp};
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::Number;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::task::Task;
@@ -24,8 +25,8 @@ pub(super) fn list(history: &History, entries: &[Summary], now_ms: i64) -> Strin
     for entry in entries {
         let result = load_result(history, entry);
         // The summary has no value if the entry's numbers are withheld.
-        let mut shown = |name, stored: Option<f64>| {
-            let Some(number) = stored.and_then(|_| result.as_ref()?.number(name)) else {
+        let mut shown = |key, stored: Option<f64>| {
+            let Some(number) = stored.and_then(|_| result.as_ref()?.number(key)) else {
                 return NOTHING.into();
             };
             let text = number.value_text();
@@ -38,8 +39,8 @@ pub(super) fn list(history: &History, entries: &[Summary], now_ms: i64) -> Strin
             entry.namespace.clone(),
             marked_key(entry),
             entry.outcome.clone(),
-            shown("throughput_per_s", entry.throughput_per_s),
-            shown("response_ns_p99", entry.response_ns_p99),
+            shown(metric::THROUGHPUT_PER_S, entry.throughput_per_s),
+            shown(metric::RESPONSE_NS_P99, entry.response_ns_p99),
             format_lifetime(entry, now_ms),
         ]);
     }
@@ -81,13 +82,14 @@ pub(super) fn trials(trials: &[TrialEntry]) -> String {
 /// Formats a metric's values as a table, in the given order.
 pub(super) fn points(history: &History, points: &[Point]) -> String {
     let name = points.first().map_or("", |point| point.metric.as_str());
+    let key = Key::parse(name);
     let mut table =
         Table::new(&["id", "when", "key", name, "interval or range", "run"]).right_aligned(&[0, 3, 4]);
     let mut numbers = Vec::new();
     let mut tasks: BTreeMap<&str, Vec<Task>> = BTreeMap::new();
     for entry in points.iter().map(|point| &point.summary) {
         let row = history.get(entry.id).ok().map(|entry| entry.row);
-        let number = row.as_ref().and_then(|row| Some(row.number_of(row.metric(name)?)));
+        let number = row.as_ref().and_then(|row| Some(row.number_of(row.metric(&key)?)));
         let work = row.map(|row| task_number(tasks.entry(&entry.key).or_default(), row.task()));
         table.add_row([
             entry.id.to_string(),
@@ -139,7 +141,7 @@ pub(super) fn entry(summary: &Summary, row: &Row, now_ms: i64) -> String {
         for metric in metrics {
             let number = number_of(metric);
             table.add_row([
-                metric.name.clone(),
+                metric.key.to_string(),
                 number.value_text(),
                 number.bounds_text().unwrap_or_else(|| NOTHING.into()),
                 metric.n.to_string(),

@@ -1,6 +1,7 @@
 use std::path::Path;
 
 use consensus_bench_data::files;
+use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::{Class, Metric, Outcome};
 use consensus_bench_data::row::{Row, Run};
 
@@ -17,9 +18,9 @@ fn run() -> Run {
 /// Returns a result with a time, an exact count and no other metrics.
 fn result(p99_ns: f64, count: f64) -> Row {
     let mut result = run().rows.remove(0);
-    let p99 = Metric { value: p99_ns, ..result.metric(P99).unwrap().clone() };
+    let p99 = Metric { value: p99_ns, ..result.metric(&Key::parse(P99)).unwrap().clone() };
     let exact = Metric {
-        name: COUNT.into(),
+        key: Key::parse(COUNT),
         value: count,
         unit: "1".into(),
         better: Better::Lower,

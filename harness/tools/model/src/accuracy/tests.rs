@@ -1,3 +1,4 @@
+use consensus_bench_data::metric;
 use consensus_bench_data::results::{Metric, NumberKind};
 
 use super::*;
@@ -43,10 +44,11 @@ fn a_number_outside_its_tolerance_is_wrong_unless_it_is_marked() {
     let finding = |value: Option<f64>, kind, disturbed: &[&str]| {
         let answer = KnownAnswer {
             quantity: "highest rate",
-            metric: HIGHEST_RATE,
+            metric: metric::SUSTAINABLE_PER_S,
             truth: Some((100.0, TIGHT_TOLERANCE)),
         };
-        let mut measured = value.map(|value| Number::of(&Metric::measured(HIGHEST_RATE, value, None, 5)));
+        let mut measured =
+            value.map(|value| Number::of(&Metric::measured(metric::SUSTAINABLE_PER_S, value, None, 5)));
         measured.iter_mut().for_each(|number| number.kind = kind);
         AnswerCheck {
             answer,

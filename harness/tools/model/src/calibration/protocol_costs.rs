@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use consensus_bench_data::machine::CpuTimes;
+use consensus_bench_data::metric;
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_run::block::{BlockShape, launch_serving, measure_closed, measure_open, require_safe};
@@ -175,7 +176,7 @@ fn measure_resume(
     for _ in 0..rounds {
         let result =
             measure_open(&job, SPARSE_PER_S, SPARSE_ROUND_DURATION / 5, SPARSE_ROUND_DURATION, folder)?;
-        medians.extend(result.metric("service_ns_p50").map(|metric| metric.value));
+        medians.extend(result.metric(metric::SERVICE_NS_P50).map(|metric| metric.value));
     }
     medians.sort_by(f64::total_cmp);
     let slept_ns = medians.get(medians.len() / 2).copied().unwrap_or(0.0);

@@ -5,8 +5,8 @@ mod knobs;
 
 use std::path::Path;
 
-use consensus_bench_data::metric::{Key, Kind, Part, Variant, part_of};
-use consensus_bench_data::results::{Better, Class, Knob, Metric, Number, NumberKind, Outcome, shown_as};
+use consensus_bench_data::metric::{self, Kind, Part, Variant, part_of};
+use consensus_bench_data::results::{Better, Class, Knob, Metric, Number, NumberKind, Outcome};
 use consensus_bench_data::row::Row;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
@@ -16,8 +16,6 @@ use consensus_bench_table::missing_numbers;
 /// The factor, up or down, from which a number counts as following a knob. It is the geometric mean of no change and a
 /// proportional change.
 const MIN_CHANGE_FACTOR: f64 = std::f64::consts::SQRT_2;
-/// The count of lost commands, which is compared like a metric.
-const COMMANDS_LOST: &str = "commands_lost";
 
 /// The outcome of doubling one row's knobs, apart from the marks in its result.
 #[derive(Debug, Default)]
@@ -75,7 +73,7 @@ pub fn mark_knob_dependent_metrics(
             Ok(changes) => {
                 found.tried.push(knob);
                 let named =
-                    |doubled: Metric| Metric { name: knob.name_of(shown_as(&doubled.name)), ..doubled };
+                    |doubled: Metric| Metric { key: doubled.key.shown().with_doubled(Some(knob)), ..doubled };
                 marks.extend(changes.into_iter().map(|change| named(change.doubled)));
             }
             Err(reason) => found.failed.push((knob, reason)),
@@ -112,29 +110,30 @@ struct Change {
 
 impl Change {
     fn agrees_with(&self, other: &Change) -> bool {
-        shown_as(&self.doubled.name) == shown_as(&other.doubled.name) && self.rises == other.rises
+        self.doubled.key.shown() == other.doubled.key.shown() && self.rises == other.rises
     }
 }
 
 /// Returns a row's metrics that have a better direction and can be compared, plus its count of lost commands.
 fn comparable_numbers(row: &Row) -> Vec<Number> {
     let is_judged = |metric: &&Metric| {
-        let key = Key::of(&metric.name);
-        let is_own =
-            !matches!(key.part, Part::Host(_)) && matches!(key.variant, Variant::Plain | Variant::OverFloor);
-        is_own && metric.better != Better::Neither && key.quantity.kind != Kind::Requests
+        let key = &metric.key;
+        let is_own = !matches!(key.part(), Part::Host(_))
+            && matches!(key.variant(), Variant::Plain | Variant::OverFloor);
+        is_own && metric.better != Better::Neither && key.quantity().kind != Kind::Requests
     };
-    let numbers = row.metrics.iter().filter(is_judged).filter_map(|metric| row.number(&metric.name));
-    let lost =
-        row.commands_lost().map(|lost| Number::of(&Metric::measured(COMMANDS_LOST, lost as f64, None, 1)));
+    let numbers = row.metrics.iter().filter(is_judged).filter_map(|metric| row.number(&metric.key));
+    let lost = row
+        .commands_lost()
+        .map(|lost| Number::of(&Metric::measured(metric::COMMANDS_LOST, lost as f64, None, 1)));
     numbers.chain(lost).collect()
 }
 
 fn find_changes(base: &Row, doubled: &Row) -> Vec<Change> {
     let others = comparable_numbers(doubled);
     let change = |number: Number| {
-        let other =
-            others.iter().find(|other| shown_as(&other.metric.name) == shown_as(&number.metric.name))?;
+        let shown = number.metric.key.shown();
+        let other = others.iter().find(|other| other.metric.key.shown() == shown)?;
         significant_change(&number, other).map(|rises| Change { doubled: other.metric.clone(), rises })
     };
     comparable_numbers(base).into_iter().filter_map(change).collect()
@@ -149,7 +148,7 @@ fn significant_change(number: &Number, other: &Number) -> Option<bool> {
     let ((lower, upper), (others_lower, others_upper)) = (number.ends(), other.ends());
     let (value, others) = (number.metric.value, other.metric.value);
     // An availability can't double when it is above a half, but the share of the time without commits can halve.
-    let is_availability = Key::of(&number.metric.name).is("availability_ratio");
+    let is_availability = number.metric.key.is(metric::AVAILABILITY_RATIO);
     let exceeds = |high: f64, low: f64| {
         high >= MIN_CHANGE_FACTOR * low || (is_availability && 1.0 - low >= MIN_CHANGE_FACTOR * (1.0 - high))
     };
@@ -166,7 +165,7 @@ mod tests {
     fn a_number_follows_when_it_differs_by_the_factor_and_beyond_its_interval() {
         let number = |value: f64, share: f64| {
             let bounds = Some((value * (1.0 - share), value * (1.0 + share)));
-            Number::of(&Metric::measured("response_ns_p50", value, bounds, 1_000))
+            Number::of(&Metric::measured(metric::RESPONSE_NS_P50, value, bounds, 1_000))
         };
         let of = |value, share| significant_change(&number(100.0, share), &number(value, share));
         assert_eq!([of(200.0, 0.1), of(50.0, 0.1)], [Some(true), Some(false)]);
@@ -175,7 +174,7 @@ mod tests {
 
     #[test]
     fn an_availability_follows_a_knob_that_halves_the_time_without_commits() {
-        let share = |value| Number::of(&Metric::measured("availability_ratio", value, None, 3));
+        let share = |value| Number::of(&Metric::measured(metric::AVAILABILITY_RATIO, value, None, 3));
         assert_eq!(significant_change(&share(0.6), &share(0.8)), Some(true));
         assert_eq!(significant_change(&share(0.6), &share(0.65)), None);
     }

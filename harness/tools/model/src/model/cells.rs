@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{ExactCell, Outcome};
 use consensus_bench_data::row::Row;
@@ -225,9 +226,9 @@ fn cells_from_result(row: &Row) -> Vec<(Surroundings, Cell)> {
 /// Converts a cell of virtual time. An open loop there sends as many requests as the plan has commits; the result is
 /// `None` if those were too few to reach a steady state.
 fn cell_from_exact(cell: &ExactCell, requests: u64, scenario: &str) -> Option<Cell> {
-    let value = |name: &str| cell.metric(name).map(|metric| metric.value);
-    let throughput_per_s = value("throughput_per_s").unwrap_or(0.0);
-    let p50_ns = value("client_latency_ns_p50");
+    let value = |key: &Key| cell.metric(key).map(|metric| metric.value);
+    let throughput_per_s = value(metric::THROUGHPUT_PER_S).unwrap_or(0.0);
+    let p50_ns = value(metric::CLIENT_LATENCY_NS_P50);
     let saturated = match cell.offered_per_s {
         Some(rate) => falls_behind(rate, throughput_per_s, p50_ns?, requests as f64 / rate)?,
         None => false,
@@ -238,7 +239,7 @@ fn cell_from_exact(cell: &ExactCell, requests: u64, scenario: &str) -> Option<Ce
         throughput_per_s,
         noise: None,
         p50_ns,
-        p99_ns: value("client_latency_ns_p99"),
+        p99_ns: value(metric::CLIENT_LATENCY_NS_P99),
         saturated,
         scenario: scenario.into(),
     })
@@ -276,19 +277,19 @@ fn cells_from_curve(row: &Row) -> impl Iterator<Item = Cell> {
 fn cells_from_phase(row: &Row) -> impl Iterator<Item = Cell> {
     let phase = row.plan.measured_phase().map(|index| &row.plan.phases[index]);
     let constant = phase.filter(|phase| phase.ramp.is_none());
-    let value = |name: &str| row.metric(name).map(|metric| metric.value);
+    let value = |key: &Key| row.metric(key).map(|metric| metric.value);
     let cell = constant.and_then(|phase| {
-        if value("achieved_over_offered").is_some_and(|achieved| achieved < ACHIEVED_AT_LEAST) {
+        if value(metric::ACHIEVED_OVER_OFFERED).is_some_and(|achieved| achieved < ACHIEVED_AT_LEAST) {
             return None;
         }
         Some(Cell {
             replicas: row.plan.replicas,
             load: Load::Rate(phase.rate_per_s),
-            saturated: value("throughput_per_s")? < MIN_ACHIEVED_SHARE * phase.rate_per_s,
-            throughput_per_s: value("throughput_per_s")?,
+            saturated: value(metric::THROUGHPUT_PER_S)? < MIN_ACHIEVED_SHARE * phase.rate_per_s,
+            throughput_per_s: value(metric::THROUGHPUT_PER_S)?,
             noise: None,
-            p50_ns: Some(value("response_ns_p50")?),
-            p99_ns: Some(value("response_ns_p99")?),
+            p50_ns: Some(value(metric::RESPONSE_NS_P50)?),
+            p99_ns: Some(value(metric::RESPONSE_NS_P99)?),
             scenario: row.plan.name.clone(),
         })
     });
@@ -348,7 +349,8 @@ mod tests {
             cells("raft-rs", std::slice::from_ref(row)).iter().map(|place| place.cells.len()).sum::<usize>()
         };
         assert_eq!(count(&row), 1);
-        let achieved = row.metrics.iter_mut().find(|metric| metric.name == "achieved_over_offered").unwrap();
+        let achieved =
+            row.metrics.iter_mut().find(|metric| metric.key.name() == "achieved_over_offered").unwrap();
         achieved.value = 0.9;
         assert_eq!(count(&row), 0);
     }

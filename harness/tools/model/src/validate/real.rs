@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::plan::{Clock, Event, EventKind, EventLoad, Plan, Work};
 use consensus_bench_data::scenario::{FaultKind, FaultTarget, StorageConfig};
 use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
@@ -99,8 +100,8 @@ fn open_block(
 ) -> Result<BlockValues, RunError> {
     let job = job_of(registration, &plan, Default::default());
     let result = measure_open(&job, rate_per_s, WARM_UP, Duration::from_secs_f64(effort.block_s), folder)?;
-    let value = |name: &str| result.metric(name).map(|metric| metric.value);
-    let named = [(Quantity::P50, "response_ns_p50"), (Quantity::P99, "response_ns_p99")];
+    let value = |key: &Key| result.metric(key).map(|metric| metric.value);
+    let named = [(Quantity::P50, metric::RESPONSE_NS_P50), (Quantity::P99, metric::RESPONSE_NS_P99)];
     let values = named.into_iter().filter_map(|(quantity, name)| Some((quantity, value(name)?)));
     Ok((values.collect(), !result.disturbed.is_empty()))
 }

@@ -2,7 +2,7 @@
 
 use consensus_bench_advise::advice::is_defect;
 use consensus_bench_advise::measured::{change_in_words, describe_trade_off, is_from_trial, is_measured};
-use consensus_bench_data::metric::{Key, Kind};
+use consensus_bench_data::metric::{self, Key, Kind};
 use consensus_bench_data::output::with_own_command;
 use consensus_bench_data::results::{Confidence, Effect, Evidence, Recommendation, Status};
 use consensus_bench_table::quantity;
@@ -112,10 +112,11 @@ fn render_evidence(evidence: &Evidence, links: &LinkTargets) -> Markup {
 /// Returns the id of the card that shows a piece of evidence, which is a metric, a setting, or a number that a rule
 /// derived.
 fn card_id_for(what: &str, source: &str) -> &'static str {
-    match (what, Key::of(what).quantity.kind) {
+    let key = Key::parse(what);
+    match (what, key.quantity().kind) {
         _ if source.contains("profile") || source.contains("flame") => ids::PROFILE,
         ("allocation_share" | "encoding_share", _) => ids::PROFILE,
-        ("sustainable_per_s", _) => ids::LOAD,
+        _ if key == metric::SUSTAINABLE_PER_S => ids::LOAD,
         ("election_min_ms" | "election_max_ms" | "heartbeats_per_election", _) => ids::RECOVERY,
         (_, Kind::Outage | Kind::Recovery) => ids::RECOVERY,
         (_, Kind::Stage) => ids::PARTS,

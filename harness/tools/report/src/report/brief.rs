@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use consensus_bench_data::results::{FaultResult, OF_PROGRAMS, Outcome, THROUGH_PIPE};
+use consensus_bench_data::metric;
+use consensus_bench_data::results::{FaultResult, OF_PROGRAMS, Outcome};
 use consensus_bench_data::row::Row;
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{
@@ -102,8 +103,8 @@ fn scenario_table(rows: &Rows) -> (Vec<String>, Vec<String>, Vec<String>) {
 
 /// Returns whether a fault has an outage that does not lower its availability.
 fn has_uncounted_outage(fault: &FaultResult) -> bool {
-    fault.number("availability_ratio").is_some_and(|share| share.metric.value >= 1.0)
-        && fault.number("unavailability_ns").is_some_and(|outage| outage.kind.is_value())
+    fault.number(metric::AVAILABILITY_RATIO).is_some_and(|share| share.metric.value >= 1.0)
+        && fault.number(metric::UNAVAILABILITY_NS).is_some_and(|outage| outage.kind.is_value())
 }
 
 /// Renders one table, or two if it is too wide, both starting with the names. Columns stay in pairs, such as an outage
@@ -147,7 +148,7 @@ fn notes<'a>(rows: &Rows<'a>) -> Vec<String> {
     if rows.shown().any(|result| result.outcome == Outcome::Interrupted) {
         notes.push("† interrupted: the numbers cover what ran until then".into());
     }
-    let piped = rows.shown().filter(|result| result.metric(THROUGH_PIPE).is_some());
+    let piped = rows.shown().filter(|result| result.metric(metric::THROUGH_PIPE).is_some());
     notes.extend(piped.map(|result| format!("{}: {OF_PROGRAMS}", result.protocol)));
     let left_out = rows.shown().filter_map(|row| row.left_out_share()).max_by(f64::total_cmp);
     if let Some(share) = left_out.filter(|_| shows_phases(rows)) {

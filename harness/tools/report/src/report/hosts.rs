@@ -2,22 +2,22 @@
 
 use std::collections::BTreeMap;
 
-use consensus_bench_data::metric::{Key, Part};
+use consensus_bench_data::metric::{self, Key, Part};
 use consensus_bench_data::results::Metric;
 use consensus_bench_data::row::Row;
-use consensus_bench_table::{Cell, Table, quantity};
+use consensus_bench_table::{Cell, Table};
 use maud::{Markup, html};
 
 use super::identity::Looks;
 use super::material::{Material, Rows};
 
 /// The columns, each with its metric and heading.
-const COLUMNS: [(&str, &str); 5] = [
-    ("response_ns_p50", "median response"),
-    ("response_ns_p99", "p99 of responses"),
-    ("stalled_share", "requests during stalls"),
-    ("busy_cores", "busy cores"),
-    ("cores", "cores it may use"),
+const COLUMNS: [(&Key, &str); 5] = [
+    (metric::RESPONSE_NS_P50, "median response"),
+    (metric::RESPONSE_NS_P99, "p99 of responses"),
+    (metric::STALLED_SHARE, "requests during stalls"),
+    (metric::BUSY_CORES, "busy cores"),
+    (metric::CORES, "cores it may use"),
 ];
 
 /// Renders a table for each scenario that ran on several hosts or with several generators. Returns `None` if there is
@@ -40,19 +40,16 @@ fn table(rows: &Rows, looks: &Looks) -> Option<Markup> {
     if of_hosts.is_empty() {
         return None;
     }
-    let value = |metrics: &[&Metric], name: &str| {
-        let of = |metric: &&&Metric| Key::of(&metric.name).is(name);
-        metrics
-            .iter()
-            .find(of)
-            .map_or("-".into(), |metric| quantity::of_metric(name, metric.value, &metric.unit))
+    let value = |metrics: &[&Metric], key: &Key| {
+        let of = |metric: &&&Metric| metric.key.is(key);
+        metrics.iter().find(of).map_or("-".into(), |metric| key.quantity().text(metric.value, &metric.unit))
     };
     let heads = [&["protocol", "host"][..], &COLUMNS.map(|(_, head)| head)].concat();
     let mut table = Table::new(&heads).scrolling(format!("Hosts in {}", rows.title));
     for (result, hosts) in &of_hosts {
         for (host, metrics) in hosts {
             let names = [looks.name_cell(&result.protocol, &rows.name_of(result)), Cell::from(host)];
-            let values = COLUMNS.map(|(name, _)| Cell::from(value(metrics, name)));
+            let values = COLUMNS.map(|(key, _)| Cell::from(value(metrics, key)));
             table.add_row_of(Some(&result.protocol), names.into_iter().chain(values));
         }
     }
@@ -63,8 +60,8 @@ fn table(rows: &Rows, looks: &Looks) -> Option<Markup> {
 fn by_host(row: &Row) -> BTreeMap<String, Vec<&Metric>> {
     let mut hosts: BTreeMap<String, Vec<&Metric>> = BTreeMap::new();
     for metric in row.sound_metrics() {
-        if let Part::Host(host) = Key::of(&metric.name).part {
-            hosts.entry(host).or_default().push(metric);
+        if let Part::Host(host) = metric.key.part() {
+            hosts.entry(host.clone()).or_default().push(metric);
         }
     }
     hosts
@@ -80,7 +77,8 @@ mod tests {
     #[test]
     fn a_rate_of_the_curve_is_not_taken_for_a_host() {
         let mut result = samples::rows().remove(0);
-        result.metrics = vec![cpu_of_rung(5_000.0, 900.0, 5), Metric::measured("cores@a", 2.0, None, 1)];
+        result.metrics =
+            vec![cpu_of_rung(5_000.0, 900.0, 5), Metric::measured(&Key::parse("cores@a"), 2.0, None, 1)];
         assert_eq!(Vec::from_iter(by_host(&result).into_keys()), ["a"]);
     }
 }

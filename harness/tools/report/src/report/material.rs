@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use consensus_bench_advise::{advice, kept_advice};
 use consensus_bench_data::analysis::rankings_of;
 use consensus_bench_data::inner::ToInner;
+use consensus_bench_data::metric;
 use consensus_bench_data::results::{Advice, Ranking};
 use consensus_bench_data::row::{Row, Run};
 use consensus_bench_data::store::{Recorded, Store, StoreError};
@@ -23,7 +24,8 @@ use hdrhistogram::Histogram;
 /// The maximum number of history entries read for a scenario. Reading takes a millisecond per entry.
 const MAX_HISTORY_ENTRIES: u32 = 300;
 /// The metrics whose history is drawn.
-pub const TRENDS_OF: [&str; 3] = ["throughput_per_s", "response_ns_p99", "cpu_ns_per_commit"];
+pub const TRENDS_OF: [&str; 3] =
+    [metric::THROUGHPUT_PER_S.name(), metric::RESPONSE_NS_P99.name(), metric::CPU_NS_PER_COMMIT.name()];
 
 /// The name of the row that belongs to no protocol. It holds the wake-up delays of threads that only sleep.
 pub(super) const MACHINE_ROW: &str = "the machine itself";

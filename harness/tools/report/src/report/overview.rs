@@ -238,8 +238,7 @@ fn cost_table(boards: &[Board], looks: &Looks) -> Markup {
 /// Returns a cell with a cost. There is no room for its confidence interval, so that goes into the tooltip.
 fn cost_cell(row: Option<BoardRow>) -> Cell {
     let Some(row) = row else { return quantity::NOTHING.into() };
-    Cell::from(quantity::of_metric(&row.metric.name, row.metric.value, &row.metric.unit))
-        .titled(Some(row.shown))
+    Cell::from(row.metric.key.quantity().text(row.metric.value, &row.metric.unit)).titled(Some(row.shown))
 }
 
 /// Renders a line for each protocol, with its targets.

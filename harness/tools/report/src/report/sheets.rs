@@ -41,6 +41,7 @@ fn table(sheet: &Sheet, rows: &Rows, looks: &Looks) -> Option<Markup> {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::metric;
     use consensus_bench_data::plan::Plans;
     use consensus_bench_data::results::{FaultResult, Metric};
 
@@ -52,7 +53,7 @@ mod tests {
         let mut run = samples::run();
         let result = &mut run.rows[0];
         result.plan = Plans::of_profile("quick").unwrap().take("disks").unwrap();
-        let metrics = vec![Metric::measured("replaced_share", 0.0, None, 3)];
+        let metrics = vec![Metric::measured(metric::REPLACED_SHARE, 0.0, None, 3)];
         result.faults = vec![FaultResult { metrics, ..FaultResult::empty("disk_stall_leader".into(), true) }];
         let material = samples::material_from_results("disks", run);
         let shown = section(&material, &Looks::of(material.protocols())).unwrap().into_string();

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use consensus_bench_data::inner::ToInner;
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{
     Better, Class, Metric, Number, NumberKind, Outcome, Ranking, Ratio, guarantee_in_words, verdict_of,
 };
@@ -50,8 +50,8 @@ pub struct Story {
 pub struct Board {
     /// The scenario's name.
     pub scenario: String,
-    /// The metric's name.
-    pub metric: String,
+    /// The metric's key.
+    pub metric: Key,
     /// The metric's description, such as `CPU time per commit`.
     pub label: String,
     /// The metric's unit.
@@ -130,8 +130,7 @@ pub struct ProtocolStory {
 
 impl Story {
     /// Summarizes the findings of the material.
-    pub fn of(material: &impl ToInner<Material>) -> Story {
-        let material = &*material.to_inner();
+    pub fn of(material: &Material) -> Story {
         let boards = BoardBuilder::new(material);
         let capacity = boards.capacity();
         let costs = boards.costs();
@@ -255,8 +254,8 @@ fn join_with_and(names: &[&str]) -> String {
 }
 
 /// Returns a metric of a result with its bounds, or `None` if it has no number.
-pub(super) fn metric_of(row: &Row, name: &str) -> Option<Metric> {
-    row.number(name).filter(|number| number.kind != NumberKind::Absent).map(|number| number.metric)
+pub(super) fn metric_of(row: &Row, key: &Key) -> Option<Metric> {
+    row.number(key).filter(|number| number.kind != NumberKind::Absent).map(|number| number.metric)
 }
 
 fn board_row(
@@ -287,7 +286,7 @@ pub fn shown(metric: &Metric, row: &Row) -> String {
 }
 
 fn number(metric: &Metric, row: &Row) -> Number {
-    row.number_of(row.metric(&metric.name).unwrap_or(metric))
+    row.number_of(row.metric(&metric.key).unwrap_or(metric))
 }
 
 fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> ProtocolStory {
@@ -357,9 +356,9 @@ pub(super) fn documented_losses(material: &Material, protocol: &str) -> Vec<Stri
 
 /// Returns the phrase that follows a board's value in a protocol's summary.
 fn short_label(board: &Board) -> String {
-    match board.metric.as_str() {
-        "sustainable_per_s" => "sustained".into(),
-        "throughput_per_s" => "committed under a rising load".into(),
+    match &board.metric {
+        key if key == metric::SUSTAINABLE_PER_S => "sustained".into(),
+        key if key == metric::THROUGHPUT_PER_S => "committed under a rising load".into(),
         // The value's unit already shows that these are bytes.
         _ if board.unit == "bytes" => board.label.replace("bytes ", ""),
         _ => board.label.clone(),

@@ -1,9 +1,10 @@
 //! The results of a ladder: the curve, the highest sustainable rate, and the CPU time at saturation.
 
+use consensus_bench_data::metric;
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::{CurvePoint, Knee, KneeLimit, Metric};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::summary::{FIXED_COMPUTATION, HIGHEST_RATE, SATURATED_CPU, cpu_of_rung};
+use consensus_bench_data::summary::cpu_of_rung;
 use consensus_bench_load::quantity;
 
 use super::super::rung::{BUSY_CORES, Probe, Rung};
@@ -15,7 +16,9 @@ impl Ladder {
     /// Adds the ladder's metrics to the result of the scenario's phases.
     pub(in super::super) fn report(&self, scenario: &Plan, result: &mut Row) {
         derived_metrics(scenario, Some((self.knee(), self.curve())), result);
-        if let Some(highest_rate) = result.metrics.iter_mut().find(|metric| metric.name == HIGHEST_RATE) {
+        if let Some(highest_rate) =
+            result.metrics.iter_mut().find(|metric| metric.key == metric::SUSTAINABLE_PER_S)
+        {
             self.set_range(highest_rate);
         }
         result.metrics.extend(self.saturated_cpu());
@@ -37,7 +40,7 @@ impl Ladder {
         let mut times = self.computations_ns.clone();
         let middle = consensus_bench_stats::median(&mut times)?;
         let range = times.iter().copied().reduce(f64::min).zip(times.iter().copied().reduce(f64::max));
-        Some(Metric::measured(FIXED_COMPUTATION, middle, range, times.len() as u64))
+        Some(Metric::measured(metric::FIXED_COMPUTATION_NS, middle, range, times.len() as u64))
     }
 
     /// Returns the index of the highest confirmed rung that holds, or `None` if there is none or the ladder was
@@ -119,7 +122,12 @@ impl Ladder {
         let rung = self.busiest().filter(|_| self.steps.is_empty())?;
         let all = || rung.probes.iter().filter_map(|probe| probe.cpu_ns_per_commit);
         let range = all().reduce(f64::min).zip(all().reduce(f64::max));
-        Some(Metric::measured(SATURATED_CPU, rung.cpu_ns_per_commit()?, range, all().count() as u64))
+        Some(Metric::measured(
+            metric::SATURATED_CPU_NS_PER_COMMIT,
+            rung.cpu_ns_per_commit()?,
+            range,
+            all().count() as u64,
+        ))
     }
 
     pub(super) fn disturbance(&self, max_wait_share: f64) -> Option<String> {

@@ -3,35 +3,37 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use consensus_bench_data::metric::{Key, Kind, Part, Quantity};
+use consensus_bench_data::metric::{self, Key, Kind, Part};
 use consensus_bench_data::row::{Row, Run};
 use serde_json::{Map, Value, json};
 
 /// The usual argument names of a memory server's tool.
 const ARGUMENTS: [&str; 5] = ["action", "key", "value", "namespace", "ttl"];
 /// The sections of an entry, each with a filter for the metrics that it lists for every scenario.
-const SECTIONS: [(&str, QuantityFilter); 3] = [
-    ("throughput", |quantity| {
-        ["throughput_per_s", "sustainable_per_s", "success_ratio"].contains(&quantity.name)
+const SECTIONS: [(&str, KeyFilter); 3] = [
+    ("throughput", |key| {
+        [metric::THROUGHPUT_PER_S, metric::SUSTAINABLE_PER_S, metric::SUCCESS_RATIO]
+            .iter()
+            .any(|one| key.has_quantity_of(one))
     }),
-    ("latency", |quantity| matches!(quantity.kind, Kind::Response | Kind::Service)),
-    ("resourceUsage", |quantity| RESOURCE_METRICS.contains(&quantity.name)),
+    ("latency", |key| matches!(key.quantity().kind, Kind::Response | Kind::Service)),
+    ("resourceUsage", |key| RESOURCE_METRICS.iter().any(|one| key.has_quantity_of(one))),
 ];
-const RESOURCE_METRICS: [&str; 10] = [
-    "cpu_ns_per_commit",
-    "cpu_process_cores",
-    "cpu_machine_share",
-    "cpu_cluster_share",
-    "cpu_pressure_share",
-    "rss_bytes_max",
-    "own_heap_bytes",
-    "messages_per_commit",
-    "bytes_per_commit",
-    "syncs_per_commit",
+const RESOURCE_METRICS: [&Key; 10] = [
+    metric::CPU_NS_PER_COMMIT,
+    metric::CPU_PROCESS_CORES,
+    metric::CPU_MACHINE_SHARE,
+    metric::CPU_CLUSTER_SHARE,
+    metric::CPU_PRESSURE_SHARE,
+    metric::RSS_BYTES_MAX,
+    metric::OWN_HEAP_BYTES,
+    metric::MESSAGES_PER_COMMIT,
+    metric::BYTES_PER_COMMIT,
+    metric::SYNCS_PER_COMMIT,
 ];
 
 /// A predicate that tells whether a quantity belongs in a section of an entry.
-type QuantityFilter = fn(&Quantity) -> bool;
+type KeyFilter = fn(&Key) -> bool;
 
 /// Parses renames of the tool's arguments, given as `NAME=OTHER`, and returns the name to use for each argument. An
 /// empty `OTHER` omits the argument.
@@ -89,10 +91,10 @@ fn entry_value(run: &Run, protocol: &str, rows: &[&Row]) -> Value {
         json!({ "protocol": protocol, "run": run.run_id, "timestamp": run.started_unix_s * 1_000 });
     for (part, holds) in SECTIONS {
         let of_scenario = |row: &&Row| {
-            let wanted = |key: Key| matches!(key.part, Part::Whole | Part::Host(_)) && holds(key.quantity);
-            let metrics = row.metrics.iter().filter(|metric| wanted(Key::of(&metric.name)));
+            let wanted = |key: &Key| matches!(key.part(), Part::Whole | Part::Host(_)) && holds(key);
+            let metrics = row.metrics.iter().filter(|metric| wanted(&metric.key));
             let metrics: Map<String, Value> =
-                metrics.map(|metric| (metric.name.clone(), json!(metric.value))).collect();
+                metrics.map(|metric| (metric.key.to_string(), json!(metric.value))).collect();
             (row.plan.name.clone(), Value::Object(metrics))
         };
         value[part] = Value::Object(rows.iter().map(of_scenario).collect());

@@ -217,7 +217,7 @@ pub fn judge(
     policy: &Policy,
 ) -> (usize, Vec<Finding>) {
     let known = |_: &str, metric: &str| {
-        let unit = Key::of(metric).quantity.unit;
+        let unit = Key::parse(metric).quantity().unit;
         Some(Known { unit: unit.into(), better: Better::Lower })
     };
     judge_values(Tier::Instructions, old, new, reference, known, policy)

@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use consensus_bench_compare::ExactValues;
 use consensus_bench_data::child::{ChildError, QUICK, ask, ask_within};
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_paired::request::{ChildRequest, CountRequest};
 use consensus_bench_run::run::{COUNTED_FUNCTION, CountedCommits, RunError, count_commits};
 use consensus_bench_run::suite::{Suite, SuiteError};
 use protocol_core::{LaunchError, Settings};
 use serde::{Deserialize, Serialize};
 
-use super::layout;
-use super::{InstructionsError, ROW_PREFIX, has_valgrind};
+use super::{InstructionsError, ROW_PREFIX, has_valgrind, layout};
 
 /// The number of commits that are counted, and the minimum for a protocol with slow commits.
 const MAX_COMMITS: u64 = 1_024;
@@ -114,13 +114,13 @@ impl CountRequests {
             progress(&work.protocol);
             let row = format!("{ROW_PREFIX}{}", work.protocol);
             let Some((instructions, counted)) = count_twice(program, work)? else { continue };
-            let mut add = |metric: &str, count: u64| {
-                values.push((row.clone(), metric.to_string(), count as f64 / counted.commits as f64));
+            let mut add = |key: &Key, count: u64| {
+                values.push((row.clone(), key.to_string(), count as f64 / counted.commits as f64));
             };
-            add("instructions_per_commit", instructions);
+            add(metric::INSTRUCTIONS_PER_COMMIT, instructions);
             if let Some(heap) = counted.heap {
-                add("allocations_per_commit", heap.allocations);
-                add("allocated_bytes_per_commit", heap.bytes);
+                add(metric::ALLOCATIONS_PER_COMMIT, heap.allocations);
+                add(metric::ALLOCATED_BYTES_PER_COMMIT, heap.bytes);
             }
         }
         Ok(values.into_iter().collect())

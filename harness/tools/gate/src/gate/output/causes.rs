@@ -1,7 +1,7 @@
 //! Summarises findings in one line per cause. One change to a protocol affects hundreds of values, and the most basic
 //! of them identifies the change.
 
-use consensus_bench_data::metric::Key;
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_table::quantity;
 
 use super::wording;
@@ -12,25 +12,25 @@ const MAX_CAUSES: usize = 8;
 /// A smaller relative change is more often an effect than a cause.
 const MIN_NOTABLE_CHANGE: f64 = 0.05;
 /// Metrics ordered from causes to effects, each with its name and the words before and after its value.
-const CAUSE_METRICS: [(&str, &str, &str); 18] = [
-    ("sent_per_commit", "", " per commit"),
-    ("messages_per_commit", "messages", " per commit"),
-    ("flushes_in_sequence", "flushes in sequence", ""),
-    ("syncs_per_commit", "fsyncs", " per commit"),
-    ("signatures_per_commit", "signatures", " per commit"),
-    ("verifications_per_commit", "verifications", " per commit"),
-    ("macs_per_commit", "MACs", " per commit"),
-    ("messages_per_read", "messages", " per read"),
-    ("rounds_per_commit", "one-way delays", " per commit"),
-    ("allocations_per_commit", "allocations", " per commit"),
-    ("allocations_per_read", "allocations", " per read"),
-    ("instructions_per_commit", "instructions", " per commit"),
-    ("cpu_ns_per_commit", "CPU time", " per commit"),
-    ("longest_pause_ns", "pause", ""),
-    ("aged_ns_per_commit", "CPU time", " per aged commit"),
-    ("settled_heap_bytes", "settled memory", ""),
-    ("unavailability_ns", "outage", ""),
-    ("reads_unavailability_ns", "outage of reads", ""),
+const CAUSE_METRICS: [(&Key, &str, &str); 18] = [
+    (metric::SENT_PER_COMMIT, "", " per commit"),
+    (metric::MESSAGES_PER_COMMIT, "messages", " per commit"),
+    (metric::FLUSHES_IN_SEQUENCE, "flushes in sequence", ""),
+    (metric::SYNCS_PER_COMMIT, "fsyncs", " per commit"),
+    (metric::SIGNATURES_PER_COMMIT, "signatures", " per commit"),
+    (metric::VERIFICATIONS_PER_COMMIT, "verifications", " per commit"),
+    (metric::MACS_PER_COMMIT, "MACs", " per commit"),
+    (metric::MESSAGES_PER_READ, "messages", " per read"),
+    (metric::ROUNDS_PER_COMMIT, "one-way delays", " per commit"),
+    (metric::ALLOCATIONS_PER_COMMIT, "allocations", " per commit"),
+    (metric::ALLOCATIONS_PER_READ, "allocations", " per read"),
+    (metric::INSTRUCTIONS_PER_COMMIT, "instructions", " per commit"),
+    (metric::CPU_NS_PER_COMMIT, "CPU time", " per commit"),
+    (metric::LONGEST_PAUSE_NS, "pause", ""),
+    (metric::AGED_NS_PER_COMMIT, "CPU time", " per aged commit"),
+    (metric::SETTLED_HEAP_BYTES, "settled memory", ""),
+    (metric::UNAVAILABILITY_NS, "outage", ""),
+    (metric::READS_UNAVAILABILITY_NS, "outage of reads", ""),
 ];
 
 /// The findings of one tier for one protocol.
@@ -77,8 +77,8 @@ fn sort_key(finding: &Finding) -> impl Ord + use<> {
 }
 
 fn cause_rank(metric: &str) -> Option<usize> {
-    let key = Key::of(metric);
-    CAUSE_METRICS.iter().position(|(name, ..)| key.is(name))
+    let key = Key::parse(metric);
+    CAUSE_METRICS.iter().position(|(cause, ..)| key.is(cause))
 }
 
 impl Cause<'_> {
@@ -111,12 +111,12 @@ pub(super) fn describe_finding(tier: Tier, finding: &Finding) -> String {
         let said = remark.split("; ").next().filter(|_| is_list).unwrap_or(&remark);
         return format!("{scenario}: {}", if said.is_empty() { "the whole row" } else { said });
     }
-    let key = Key::of(&finding.metric);
-    let subject = key.subject.as_deref().unwrap_or_default();
+    let key = Key::parse(&finding.metric);
+    let subject = key.subject().unwrap_or_default();
     let (place, name, per) = match cause_rank(&finding.metric).map(|index| CAUSE_METRICS[index]) {
         // A message type is shown under its own name.
-        Some((_, "", per)) => (key.part.in_words(), subject, per),
-        Some((_, name, per)) => (format!("{} {subject}", key.part.in_words()), name, per),
+        Some((_, "", per)) => (key.part().in_words(), subject, per),
+        Some((_, name, per)) => (format!("{} {subject}", key.part().in_words()), name, per),
         None => (String::new(), finding.metric.as_str(), ""),
     };
     let head = wording::format_head(tier, finding);

@@ -1,6 +1,6 @@
 //! The sentences of a proof, written for readers who have never seen one.
 
-use consensus_bench_data::metric::{Key, Kind};
+use consensus_bench_data::metric::{self, Key, Kind};
 use consensus_bench_data::results::Better;
 use consensus_bench_table::quantity;
 
@@ -90,7 +90,7 @@ fn describe_speed(proof: &Proof) -> Option<String> {
     }
     let others = speed.findings.iter().filter_map(|finding| {
         let shift = finding.shift.filter(|_| {
-            finding.better == Better::Higher || Key::of(&finding.metric).quantity.kind == Kind::Response
+            finding.better == Better::Higher || Key::parse(&finding.metric).quantity().kind == Kind::Response
         })?;
         Some(format!("{} {}", measured_name(finding), format_signed_percent(shift.relative)))
     });
@@ -105,13 +105,14 @@ fn describe_speed(proof: &Proof) -> Option<String> {
 
 /// Returns the plain name of a paired metric.
 pub(super) fn measured_name(finding: &Finding) -> String {
-    match finding.metric.as_str() {
-        "cpu_ns_per_commit" => "CPU time per commit".into(),
-        "throughput_per_s" => "throughput".into(),
-        "response_ns_p50" => "median latency".into(),
-        "response_ns_p99" => "p99 latency".into(),
-        other => sanitize(other),
-    }
+    let labels = [
+        (metric::CPU_NS_PER_COMMIT, "CPU time per commit"),
+        (metric::THROUGHPUT_PER_S, "throughput"),
+        (metric::RESPONSE_NS_P50, "median latency"),
+        (metric::RESPONSE_NS_P99, "p99 latency"),
+    ];
+    let found = labels.into_iter().find(|(key, _)| key.name() == finding.metric);
+    found.map_or_else(|| sanitize(&finding.metric), |(_, label)| label.into())
 }
 
 fn describe_counts(proof: &Proof) -> Option<String> {

@@ -6,10 +6,10 @@ use std::time::Instant;
 
 use consensus_bench_data::child::{QUICK, ask};
 use consensus_bench_data::exit::{EXIT_TOOL, EXIT_UNSAFE};
+use consensus_bench_data::metric;
 use consensus_bench_data::plan::{Lifespan, Plan};
 use consensus_bench_data::results::Better;
 use consensus_bench_data::scenario::USUAL_SEED;
-use consensus_bench_data::summary::FLUSHES;
 use consensus_bench_paired::request::ChildRequest;
 use consensus_bench_paired::{
     ComparisonError, ComparisonLoad, GOSSIP_TIMING, PairedComparison, PairedResult, Quantity,
@@ -39,7 +39,7 @@ const MAX_PROFILED: usize = 4;
 pub(in crate::gate) fn metric_names(protocol: &str) -> Vec<(String, &'static str)> {
     let of_lives = Quantity::LIFE_QUANTITIES.map(|quantity| (LONG_LIFE, quantity));
     let all = [(OVER_TCP, Quantity::CPU), (WITH_LOG, Quantity::CPU)].into_iter().chain(of_lives);
-    all.map(|(scenario, quantity)| (format!("{scenario}/{protocol}"), quantity.metric)).collect()
+    all.map(|(scenario, quantity)| (format!("{scenario}/{protocol}"), quantity.metric.name())).collect()
 }
 
 /// Judges the libraries among these protocols, and returns the findings with notes on their limits. Rounds that only
@@ -90,8 +90,8 @@ pub(in crate::gate) fn judge_flushes(
     policy: &Policy,
 ) -> Option<Finding> {
     let row = format!("{WITH_LOG}/{protocol}");
-    let effect =
-        Some(policy.ruling(Tier::Paired, &row, FLUSHES).effect).filter(|effect| *effect != Effect::Ignore)?;
+    let effect = Some(policy.ruling(Tier::Paired, &row, metric::FLUSHES_IN_SEQUENCE.name()).effect)
+        .filter(|effect| *effect != Effect::Ignore)?;
     let count = |program| {
         ask::<Option<f64>>(program, &ChildRequest::Flushes { protocol: protocol.into() }, QUICK).ok()?
     };
@@ -101,7 +101,7 @@ pub(in crate::gate) fn judge_flushes(
         Ordering::Less => FindingVerdict::Improved,
         Ordering::Equal => FindingVerdict::Passed,
     };
-    let (metric, unit, better) = (FLUSHES.into(), "1".into(), Better::Lower);
+    let (metric, unit, better) = (metric::FLUSHES_IN_SEQUENCE.to_string(), "1".into(), Better::Lower);
     Some(Finding {
         metric,
         unit,
@@ -137,7 +137,7 @@ fn library_comparisons(one: &Registration, built: &BuiltPrograms, policy: &Polic
     let of_row = |(scenario, cluster, load, quantities): (&str, Plan, ComparisonLoad, &[Quantity])| {
         let name = format!("{scenario}/{}", one.name);
         let ruled = |quantity: &Quantity| {
-            let ruling = policy.ruling(Tier::Paired, &name, quantity.metric);
+            let ruling = policy.ruling(Tier::Paired, &name, quantity.metric.name());
             // The tier's default tolerance is meant for timings, and must not loosen the tolerance for memory.
             let is_usual = ruling.tolerance == policy.paired.tolerance && quantity.tolerance > 0.0;
             (ruling.effect != Effect::Ignore)

@@ -30,7 +30,7 @@ impl<'a> ProtocolRounds<'a> {
                 Quantity::LOAD_QUANTITIES.map(|quantity| with_policy_tolerance(quantity, policy, protocol)),
             );
             judged.retain(|one| {
-                policy.ruling(Tier::Paired, &row(protocol), one.metric).effect != Effect::Ignore
+                policy.ruling(Tier::Paired, &row(protocol), one.metric.name()).effect != Effect::Ignore
             });
             (!judged.is_empty()).then(|| (protocol.as_str(), Rounds::new(judged)))
         };
@@ -87,7 +87,7 @@ impl<'a> ProtocolRounds<'a> {
         let of_copy =
             Vec::from_iter(decide_all(&self.rounds, &self.plan, COPY).iter().map(|one| finding(one, COPY)));
         let noise_of_cpu_time =
-            largest_shift(of_copy.iter().filter(|one| one.metric == Quantity::CPU.metric));
+            largest_shift(of_copy.iter().filter(|one| one.metric == Quantity::CPU.metric.name()));
         let control = control_summary(of_copy);
         let noise = self.comparison.noise.filter(|noise| noise.is_of(&self.comparison.policy.paired));
         let admitted = |decided: &QuantityVerdict<'_>| {
@@ -136,11 +136,11 @@ pub(in crate::gate) fn paired_finding(
     judged: Option<Judged>,
     medians: Option<(f64, f64)>,
 ) -> Finding {
-    let ruling = policy.ruling(Tier::Paired, row, metric);
+    let ruling = policy.ruling(Tier::Paired, row, metric.name());
     let (base, head) = medians.unzip();
     Finding {
         row: row.into(),
-        metric: metric.into(),
+        metric: metric.to_string(),
         unit: unit.into(),
         better,
         verdict: judged.map_or(FindingVerdict::Inconclusive, |judged| judged.verdict),

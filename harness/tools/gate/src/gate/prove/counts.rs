@@ -4,7 +4,7 @@ use std::path::Path;
 
 use consensus_bench_compare::{ExactValues, row_of};
 use consensus_bench_data::child::ChildError;
-use consensus_bench_data::metric::{Key, Part, Variant};
+use consensus_bench_data::metric::{self, Key, Part, Variant};
 use consensus_bench_data::results::{Better, Metric, Outcome};
 use consensus_bench_data::row::Row;
 
@@ -21,15 +21,15 @@ const ROUNDING_TOLERANCE: f64 = 1e-9;
 
 /// The known counts, with their plain names and their roles.
 const KNOWN_COUNTS: [(&str, &str, Role); 9] = [
-    ("messages_per_commit", "messages between replicas", Role::Guarantee),
-    ("rounds_per_commit", "one-way delays", Role::Guarantee),
-    ("syncs_per_commit", "flushes to disk", Role::Guarantee),
-    ("signatures_per_commit", "signatures made", Role::Guarantee),
-    ("verifications_per_commit", "signatures checked", Role::Guarantee),
-    ("macs_per_commit", "MACs created and verified", Role::Guarantee),
-    ("bytes_per_commit", "bytes between replicas", Role::Cost),
-    ("allocations_per_commit", "allocations", Role::CpuTime),
-    ("allocated_bytes_per_commit", "bytes allocated", Role::CpuTime),
+    (metric::MESSAGES_PER_COMMIT.name(), "messages between replicas", Role::Guarantee),
+    (metric::ROUNDS_PER_COMMIT.name(), "one-way delays", Role::Guarantee),
+    (metric::SYNCS_PER_COMMIT.name(), "flushes to disk", Role::Guarantee),
+    (metric::SIGNATURES_PER_COMMIT.name(), "signatures made", Role::Guarantee),
+    (metric::VERIFICATIONS_PER_COMMIT.name(), "signatures checked", Role::Guarantee),
+    (metric::MACS_PER_COMMIT.name(), "MACs created and verified", Role::Guarantee),
+    (metric::BYTES_PER_COMMIT.name(), "bytes between replicas", Role::Cost),
+    (metric::ALLOCATIONS_PER_COMMIT.name(), "allocations", Role::CpuTime),
+    (metric::ALLOCATED_BYTES_PER_COMMIT.name(), "bytes allocated", Role::CpuTime),
 ];
 
 /// The significance of a count in a proof.
@@ -98,13 +98,13 @@ pub(in crate::gate) fn changed_counts(counts: &TierReport) -> Vec<ChangedCount> 
 }
 
 fn role_of(metric: &str) -> Role {
-    if Key::of(metric).is("allocations_per_read") { Role::CpuTime } else { Role::Cost }
+    if Key::parse(metric).is(metric::ALLOCATIONS_PER_READ) { Role::CpuTime } else { Role::Cost }
 }
 
 /// Returns whether a finding counts a single message type. A change may send one type instead of another, so only their
 /// sum is judged.
 fn is_per_message_type(finding: &Finding) -> bool {
-    Key::of(&finding.metric).is("sent_per_commit")
+    Key::parse(&finding.metric).is(metric::SENT_PER_COMMIT)
 }
 
 /// Returns a name for a metric that is not in `KNOWN_COUNTS`. An empty metric means the whole row.
@@ -123,9 +123,9 @@ pub(in crate::gate) fn is_worse(verdict: FindingVerdict) -> bool {
 
 /// Splits a metric's name into a description of its cluster and load, and the name of the count.
 fn split_metric(metric: &str) -> (String, String) {
-    let key = Key::of(metric);
-    match key.part {
-        Part::Cell { .. } | Part::Growth { .. } => (key.part.in_words(), key.name_in_part()),
+    let key = Key::parse(metric);
+    match key.part() {
+        Part::Cell { .. } | Part::Growth { .. } => (key.part().in_words(), key.at(Part::Whole).to_string()),
         _ => (String::new(), metric.into()),
     }
 }
@@ -183,20 +183,20 @@ fn results_of_head(
 
 /// Returns the findings for counts that the head brought below the theoretical minimum for its kind of protocol.
 fn below_floors(row: &str, base: &[Metric], head: &[Metric]) -> Vec<Finding> {
-    let value = |metrics: &[Metric], name: &str| {
-        metrics.iter().find(|metric| metric.name == name).map(|metric| metric.value)
+    let value = |metrics: &[Metric], key: &Key| {
+        metrics.iter().find(|metric| metric.key == key).map(|metric| metric.value)
     };
     let below = |ratio: &Metric| {
-        let key = Some(Key::of(&ratio.name)).filter(|key| key.variant == Variant::OverFloor)?;
-        let name = &key.with(Variant::Plain).name();
+        let key = Some(&ratio.key).filter(|key| key.variant() == Variant::OverFloor)?;
+        let plain = &key.with(Variant::Plain);
         // A loop that begins or ends within a batch may count a little less.
-        let usual = value(base, &ratio.name).unwrap_or(1.0).min(1.0);
-        let now = value(head, name).filter(|_| ratio.value < usual - ROUNDING_TOLERANCE)?;
+        let usual = value(base, key).unwrap_or(1.0).min(1.0);
+        let now = value(head, plain).filter(|_| ratio.value < usual - ROUNDING_TOLERANCE)?;
         Some(Finding {
-            metric: name.into(),
+            metric: plain.to_string(),
             better: Better::Lower,
             verdict: FindingVerdict::Unsafe,
-            base: value(base, name),
+            base: value(base, plain),
             head: Some(now),
             reason: Some(format!("no protocol of this kind can use fewer than {}", now / ratio.value)),
             ..Finding::about(row, Effect::Block)
@@ -254,8 +254,11 @@ mod tests {
     fn fewer_messages_than_the_floor_are_a_violation() {
         let metrics = |messages: f64| {
             let name = "messages_per_commit";
-            let ratio = Metric { name: format!("{name}_over_floor"), ..Metric::exact(name, messages / 4.0) };
-            [Metric::exact(name, messages), ratio]
+            let ratio = Metric {
+                key: Key::parse(name).with(Variant::OverFloor),
+                ..Metric::exact(&Key::parse(name), messages / 4.0)
+            };
+            [Metric::exact(&Key::parse(name), messages), ratio]
         };
         let found = |base, head| below_floors("cost/a", &metrics(base), &metrics(head));
         assert_eq!(found(8.0, 4.0), []);

@@ -1,6 +1,7 @@
 //! The data of a proof, and the rules for its verdict.
 
 use consensus_bench_data::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION, EXIT_UNSAFE};
+use consensus_bench_data::metric;
 use consensus_bench_data::results::Machine;
 use serde::Serialize;
 
@@ -12,7 +13,7 @@ use crate::report::{Effect, Finding, FindingVerdict, Shift, Side, TierReport};
 /// Version of the schema of [`Proof`].
 pub const PROOF_SCHEMA_VERSION: u32 = 1;
 /// The metric that has to improve.
-const CPU_TIME: &str = "cpu_ns_per_commit";
+const CPU_TIME: &str = metric::CPU_NS_PER_COMMIT.name();
 
 /// The results for a change to one protocol. A missing result was not checked, because an earlier check had decided.
 #[derive(Clone, Debug, PartialEq, Serialize)]

@@ -18,12 +18,10 @@ fn history(folder: &tempfile::TempDir) -> History {
     let pinned = Retention { pinned: true, ..Retention::default() };
     for hour in 0..32u32 {
         let mut result = run.rows[0].clone();
-        result
-            .metrics
-            .retain(|metric| ["response_ns_p99", "throughput_per_s"].contains(&metric.name.as_str()));
+        result.metrics.retain(|metric| ["response_ns_p99", "throughput_per_s"].contains(&metric.key.name()));
         for metric in &mut result.metrics {
             let noise = 1.0 + f64::from(hour * 37 % 11) / 500.0;
-            let level = if metric.name == "response_ns_p99" && hour > 15 { 2.0 } else { 1.0 };
+            let level = if metric.key.name() == "response_ns_p99" && hour > 15 { 2.0 } else { 1.0 };
             metric.value *= noise * level;
         }
         match hour {

@@ -1,4 +1,5 @@
 use consensus_bench_data::analysis::{Rounds, scalability};
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{KneeLimit, Metric};
 use consensus_bench_run::measure::fault_metrics_of_scenario;
 
@@ -28,8 +29,8 @@ fn every_protocol_has_a_median_when_only_some_read() {
     let mut reader = writer.clone();
     reader.protocol = "abd".into();
     for name in ["read_response_ns_p50", "write_response_ns_p50"] {
-        let mut median = writer.metric("response_ns_p50").unwrap().clone();
-        median.name = name.into();
+        let mut median = writer.metric(metric::RESPONSE_NS_P50).unwrap().clone();
+        median.key = Key::parse(name);
         reader.metrics.push(median);
     }
     let mixed = brief_tables([&writer, &reader]);
@@ -45,7 +46,7 @@ fn cells_of(shown: &str, protocol: &str) -> Vec<String> {
 }
 
 fn set_metric(row: &mut Row, name: &str, value: f64) {
-    let metric = row.metrics.iter_mut().find(|metric| metric.name == name).unwrap();
+    let metric = row.metrics.iter_mut().find(|metric| metric.key.name() == name).unwrap();
     (metric.value, metric.lower, metric.upper) = (value, None, None);
 }
 
@@ -82,7 +83,7 @@ fn constant_load_shows_rate_cpu_use_and_overload() {
 fn each_outage_has_its_availability_and_wide_tables_split() {
     let mut result = sample_row("fault_tolerance");
     let mut fault = result.faults[0].clone();
-    fault.metrics.push(Metric::measured("availability_ratio", 0.09, None, 2));
+    fault.metrics.push(Metric::measured(metric::AVAILABILITY_RATIO, 0.09, None, 2));
     let named = |name: &str, tolerated| FaultResult { fault: name.into(), tolerated, ..fault.clone() };
     result.faults = vec![named("cut_majority", false), named("a", true), named("b", true), named("c", true)];
     result.metrics = fault_metrics_of_scenario(&result.faults);
@@ -98,8 +99,8 @@ fn an_outage_beside_full_availability_is_explained() {
         let mut result = sample_row("fault_tolerance");
         result.faults.truncate(1);
         result.faults[0].metrics = vec![
-            Metric::measured("availability_ratio", availability, None, 2),
-            Metric::measured("unavailability_ns", outage_ns, None, 2),
+            Metric::measured(metric::AVAILABILITY_RATIO, availability, None, 2),
+            Metric::measured(metric::UNAVAILABILITY_NS, outage_ns, None, 2),
         ];
         result.metrics = fault_metrics_of_scenario(&result.faults);
         brief_tables([&result]).contains("came after its fault")

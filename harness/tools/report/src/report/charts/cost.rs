@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use consensus_bench_data::metric::{Key, Variant};
+use consensus_bench_data::metric::{self, Key, Variant};
 use consensus_bench_data::results::ExactCell;
 use consensus_bench_data::row::Row;
 use consensus_bench_table::read_notes;
@@ -16,12 +16,12 @@ const ABOUT: &str = "These counts come from virtual time, so they are the same o
                      marks show the floor: the theoretical minimum for that kind of protocol.";
 
 /// The costs that are drawn, each with its metric, label and unit.
-const COSTS: [(&str, &str, &str); 5] = [
-    ("messages_per_commit", "messages per commit", "1"),
-    ("bytes_per_commit", "bytes per commit", "bytes"),
-    ("syncs_per_commit", "flushes per commit", "1"),
-    ("signatures_per_commit", "signatures per commit", "1"),
-    ("client_latency_ns_p50", "median latency of clients", "ns"),
+const COSTS: [(&Key, &str, &str); 5] = [
+    (metric::MESSAGES_PER_COMMIT, "messages per commit", "1"),
+    (metric::BYTES_PER_COMMIT, "bytes per commit", "bytes"),
+    (metric::SYNCS_PER_COMMIT, "flushes per commit", "1"),
+    (metric::SIGNATURES_PER_COMMIT, "signatures per commit", "1"),
+    (metric::CLIENT_LATENCY_NS_P50, "median latency of clients", "ns"),
 ];
 
 /// Returns the card for all scenarios with exact counts.
@@ -70,7 +70,7 @@ fn combinations(rows: &Rows) -> Vec<(String, usize)> {
 fn chart(
     rows: &Rows,
     (topology, clients): (&str, usize),
-    (metric, label, unit): (&str, &str, &str),
+    (metric, label, unit): (&Key, &str, &str),
 ) -> ChartData {
     let mut series = Vec::new();
     let mut floors: Vec<Series> = Vec::new();
@@ -78,7 +78,7 @@ fn chart(
         let here: Vec<&ExactCell> = closed_loop_cells(result)
             .filter(|cell| cell.topology == topology && cell.clients == clients)
             .collect();
-        let value = |cell: &ExactCell, name: &str| cell.metric(name).map(|metric| metric.value);
+        let value = |cell: &ExactCell, key: &Key| cell.metric(key).map(|metric| metric.value);
         let point = |cell: &&ExactCell| Some(Point::at(cell.replicas as f64, value(cell, metric)?));
         series.push(Series {
             name: rows.name_of(result),
@@ -87,8 +87,7 @@ fn chart(
             points: here.iter().filter_map(point).collect(),
         });
         let floor = |cell: &&ExactCell| {
-            let over =
-                value(cell, &Key::new(metric).with(Variant::OverFloor).name()).filter(|&over| over > 0.0)?;
+            let over = value(cell, &metric.with(Variant::OverFloor)).filter(|&over| over > 0.0)?;
             Some(Point::at(cell.replicas as f64, value(cell, metric)? / over))
         };
         let points: Vec<Point> = here.iter().filter_map(floor).collect();

@@ -1,6 +1,6 @@
 //! Charts of faults: the commit rate around each fault, and the time to recover.
 
-use consensus_bench_data::metric::{Key, Part};
+use consensus_bench_data::metric::{self, Key, Part};
 use consensus_bench_data::results::{FaultCycle, FaultResult};
 use consensus_bench_data::row::Row;
 
@@ -25,9 +25,9 @@ const MAX_RATE_FACTOR: f64 = 2.5;
 const MIN_OUTAGES_FOR_DISTRIBUTION: usize = 5;
 
 /// The metrics of a fault that are drawn, with their labels.
-const TIME_METRICS: [(&str, &str); 2] = [
-    ("unavailability_ns", "longest time without a commit"),
-    ("recovered_ns", "until back at 95 % of the rate"),
+const TIME_METRICS: [(&Key, &str); 2] = [
+    (metric::UNAVAILABILITY_NS, "longest time without a commit"),
+    (metric::RECOVERED_NS, "until back at 95 % of the rate"),
 ];
 
 /// Returns the card with the commit rate around each fault.
@@ -138,18 +138,16 @@ fn outage_distribution(rows: &Rows, name: &str) -> ChartData {
     )
 }
 
-fn recovery_point(result: &Row, name: &str, row: usize, metric: &str) -> Option<Point> {
+fn recovery_point(result: &Row, name: &str, row: usize, key: &Key) -> Option<Point> {
     let fault = measured_fault(result, name)?;
-    let number = result
-        .number(&Key::of(metric).at(Part::Episode(name.into())).name())
-        .or_else(|| fault.number(metric))?;
+    let number = result.number(&key.at(Part::Episode(name.into()))).or_else(|| fault.number(key))?;
     let found = &number.metric;
     let complete = found.n as usize == fault.cycles.len();
     let mut notes = Vec::from_iter(number.doubt());
     if !complete {
         notes.push(format!("reached in {} of {} cycles", found.n, fault.cycles.len()));
     }
-    let available = fault.number("availability_ratio");
+    let available = fault.number(metric::AVAILABILITY_RATIO);
     notes.extend(available.map(|share| format!("commits in {} of the fault's time", share.value_text())));
     if !fault.tolerated {
         notes.push("more than is tolerated".into());

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use consensus_bench_data::metric;
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Interval, ResourceSample};
 use consensus_bench_data::row::Row;
@@ -148,7 +149,7 @@ pub(super) fn resources_card(material: &Material) -> Option<Card> {
                 // The samples of a server have zeros where its flushes were not counted.
                 (rows
                     .shown()
-                    .filter(|result| what != FLUSHES_LABEL || result.metric("syncs_per_s").is_some()))
+                    .filter(|result| what != FLUSHES_LABEL || result.metric(metric::SYNCS_PER_S).is_some()))
                 .map(|result| sample_series(rows, result, of))
                 .collect(),
             );

@@ -1,5 +1,6 @@
 //! Charts that break a request's time down into its consecutive parts.
 
+use consensus_bench_data::metric;
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::row::Row;
 use consensus_bench_load::load::Part;
@@ -13,7 +14,7 @@ const ABOUT: &str = "Means over acknowledged requests, timed from when they were
 
 /// Returns the card for all scenarios that timed the parts of their requests.
 pub(super) fn card(material: &Material) -> Option<Card> {
-    let timed = |rows: &&Rows| rows.shown().any(|result| result.metric("submission_ns_mean").is_some());
+    let timed = |rows: &&Rows| rows.shown().any(|result| result.metric(metric::SUBMISSION_NS_MEAN).is_some());
     let scenarios = material.scenarios();
     let about_latency = |rows: &&Rows| rows.shown().any(|result| result.plan.work == Work::Latency);
     // Every load is timed, but if any scenario measures latency, only those scenarios are shown.
@@ -25,7 +26,7 @@ pub(super) fn card(material: &Material) -> Option<Card> {
 
 fn chart(rows: &Rows) -> ChartData {
     let shown: Vec<&Row> =
-        rows.shown().filter(|result| result.metric("submission_ns_mean").is_some()).collect();
+        rows.shown().filter(|result| result.metric(metric::SUBMISSION_NS_MEAN).is_some()).collect();
     let has_log = shown.iter().any(|result| mean(result, Part::Fsync) > 0.0);
     let mut series: Vec<Series> = Vec::new();
     for part in Part::ALL.into_iter().filter(|&part| part != Part::Fsync) {
@@ -58,5 +59,5 @@ fn part_series(shown: &[&Row], name: &str, of: &dyn Fn(&Row) -> f64) -> Series {
 }
 
 fn mean(row: &Row, part: Part) -> f64 {
-    row.metric(&format!("{}_ns_mean", part.name())).map_or(0.0, |metric| metric.value)
+    row.metric(metric::of_stage(part)[0]).map_or(0.0, |metric| metric.value)
 }

@@ -1,5 +1,6 @@
 //! Snapshot tests of the stored run's charts, and properties that must hold for any data.
 
+use consensus_bench_data::metric;
 use consensus_bench_data::row::Run;
 use consensus_bench_data::store::Store;
 use consensus_bench_history::{History, Retention};
@@ -85,11 +86,12 @@ fn a_new_level_is_marked_in_the_trend() {
     let mut history = History::open(&store.history_path()).unwrap();
     let run = samples::run();
     let mut result =
-        run.rows.iter().find(|result| result.metric("throughput_per_s").is_some()).unwrap().clone();
+        run.rows.iter().find(|result| result.metric(metric::THROUGHPUT_PER_S).is_some()).unwrap().clone();
     result.disturbed.clear();
     for recorded in 0..40 {
         let value = if recorded < 20 { 1_000.0 } else { 2_000.0 } + f64::from(recorded % 3);
-        let metric = result.metrics.iter_mut().find(|metric| metric.name == "throughput_per_s").unwrap();
+        let metric =
+            result.metrics.iter_mut().find(|metric| metric.key.name() == "throughput_per_s").unwrap();
         metric.value = value;
         history.record(&run, &result, &Retention::default()).unwrap();
     }

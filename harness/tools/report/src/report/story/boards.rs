@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use consensus_bench_data::analysis::are_peer_rows;
-use consensus_bench_data::metric::part_of;
+use consensus_bench_data::metric::{self, Key, part_of};
 use consensus_bench_data::output::printable;
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Better, ExactCell, Metric, guarantee_in_words, verdict_of};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::summary::SATURATED_CPU;
+use consensus_bench_data::summary::{AVAILABILITY, OUTAGE};
 use consensus_bench_table::quantity::counted;
 use consensus_bench_table::{is_rising, read_notes};
 
@@ -60,7 +60,12 @@ impl<'a> BoardBuilder<'a> {
     pub(super) fn capacity(&self) -> Option<Board> {
         let mut board = self.sustained_rate().or_else(|| {
             let rising = self.scenarios.iter().find(|rows| rows.shown().any(is_rising))?;
-            self.board(rising, "throughput_per_s", "commits per second under a rising load", ids::OVER_TIME)
+            self.board(
+                rising,
+                metric::THROUGHPUT_PER_S,
+                "commits per second under a rising load",
+                ids::OVER_TIME,
+            )
         })?;
         let others = self.material.protocols().len() - board.protocols().len();
         if others > 0 {
@@ -74,7 +79,7 @@ impl<'a> BoardBuilder<'a> {
         let target = rows.shown().find_map(|row| row.throughput.as_ref()).map(|found| found.knee);
         let target = target.map_or_else(String::new, |knee| format!(" with p99 ≤ {} ms", knee.target_p99_ms));
         let label = format!("highest sustainable request rate{target}");
-        let mut board = self.board(rows, "sustainable_per_s", &label, ids::LOAD)?;
+        let mut board = self.board(rows, metric::SUSTAINABLE_PER_S, &label, ids::LOAD)?;
         let open =
             |row: &Row| row.throughput.as_ref().is_some_and(|found| found.knee.broke_at_per_s.is_none());
         if rows.shown().any(open) {
@@ -87,7 +92,8 @@ impl<'a> BoardBuilder<'a> {
     /// until every measured protocol is shown.
     pub(super) fn costs(&self) -> Vec<Vec<Board>> {
         // Prefer saturation, because at a constant rate much of the CPU time is spent on wake-ups.
-        let saturated = self.material.results().any(|row| row.metric(SATURATED_CPU).is_some());
+        let saturated =
+            self.material.results().any(|row| row.metric(metric::SATURATED_CPU_NS_PER_COMMIT).is_some());
         let kinds = Vec::from_iter(saturated.then_some(IS_THROUGHPUT).into_iter().chain(COST_SOURCES));
         self.cover_all_protocols(&kinds, |rows| self.cost_boards(rows))
     }
@@ -99,7 +105,7 @@ impl<'a> BoardBuilder<'a> {
         let is_alike =
             |cell: &&ExactCell| (&cell.topology, cell.replicas) == (&cells[0].topology, cells[0].replicas);
         let cell = cells.iter().filter(is_alike).max_by_key(|cell| cell.clients)?;
-        let metric = part_of(row, cell).name_of("throughput_per_s");
+        let metric = metric::THROUGHPUT_PER_S.at(part_of(row, cell));
         let note = format!(
             "On {}, with {} and each protocol's smallest cluster in this scenario.",
             printable(&cell.topology),
@@ -113,18 +119,18 @@ impl<'a> BoardBuilder<'a> {
         if let Some(board) = self.deployed_rate(rows) {
             return vec![board];
         }
-        let of = |metric: &str, label: &str, card| {
+        let of = |metric: &Key, label: &str, card| {
             let first = rows.shown().find_map(|result| Some((result, result.exact.as_ref()?.cells.first()?)));
             // Exact counts have a metric name for each combination. The first combination is the smallest.
-            let of_cell = first.map(|(result, cell)| part_of(result, cell).name_of(metric));
-            let mut board = self.board(rows, of_cell.as_deref().unwrap_or(metric), label, card)?;
+            let of_cell = first.map(|(result, cell)| metric.at(part_of(result, cell)));
+            let mut board = self.board(rows, of_cell.as_ref().unwrap_or(metric), label, card)?;
             if let Some((_, cell)) = first {
                 board.note = format!(
                     "On {}, with each protocol's smallest cluster in this scenario.",
                     printable(&cell.topology)
                 );
             }
-            let at_rate = format_offered_rates(rows).filter(|_| metric == "cpu_ns_per_commit");
+            let at_rate = format_offered_rates(rows).filter(|_| metric == metric::CPU_NS_PER_COMMIT);
             let at_rate = at_rate.map(|rate| format!("At {rate}; wake-ups between requests are included."));
             let reads = read_notes(&Vec::from_iter(rows.shown())).into_iter().map(|note| note + ".");
             let notes = Vec::from_iter([board.note].into_iter().chain(at_rate).chain(reads));
@@ -133,13 +139,13 @@ impl<'a> BoardBuilder<'a> {
         };
         // The rates of the phases before a throughput search are unsuitable for measuring the cost of a commit.
         let cpu = match rows.shown().any(|result| result.throughput.is_some()) {
-            true => of(SATURATED_CPU, "CPU time per commit at saturation", ids::LOAD),
-            false => of("cpu_ns_per_commit", "CPU time per commit", ids::RESOURCES),
+            true => of(metric::SATURATED_CPU_NS_PER_COMMIT, "CPU time per commit at saturation", ids::LOAD),
+            false => of(metric::CPU_NS_PER_COMMIT, "CPU time per commit", ids::RESOURCES),
         };
         [
             cpu,
-            of("messages_per_commit", "messages per commit", ids::COST),
-            of("bytes_per_commit", "bytes per commit", ids::COST),
+            of(metric::MESSAGES_PER_COMMIT, "messages per commit", ids::COST),
+            of(metric::BYTES_PER_COMMIT, "bytes per commit", ids::COST),
         ]
         .into_iter()
         .flatten()
@@ -149,7 +155,7 @@ impl<'a> BoardBuilder<'a> {
     pub(super) fn leader_outages(&self) -> Vec<Board> {
         let boards = self.cover_all_protocols(&CRASH_SOURCES, |rows| {
             let label = "outage after a leader crash";
-            let board = self.board(rows, "crash_leader_unavailability_ns", label, ids::OUTAGE);
+            let board = self.board(rows, &OUTAGE, label, ids::OUTAGE);
             board
                 .map(|board| Board { note: describe_availability(rows) + &describe_losses(rows), ..board })
                 .into_iter()
@@ -182,7 +188,7 @@ impl<'a> BoardBuilder<'a> {
     }
 
     /// Returns the board of all rows that have the metric.
-    fn board(&self, rows: &Rows, metric: &str, label: &str, card: &'static str) -> Option<Board> {
+    fn board(&self, rows: &Rows, metric: &Key, label: &str, card: &'static str) -> Option<Board> {
         let mut groups: Vec<(&Row, Group)> = Vec::new();
         let mut first: Option<Metric> = None;
         for result in rows.shown() {
@@ -202,7 +208,7 @@ impl<'a> BoardBuilder<'a> {
         }
         let Metric { unit, better, .. } = first?;
         let groups = groups.into_iter().map(|(_, group)| sorted_with_verdict(group, better)).collect();
-        let (scenario, metric) = (rows.scenario.to_string(), metric.to_string());
+        let (scenario, metric) = (rows.scenario.to_string(), metric.clone());
         let note = String::new();
         Some(Board { scenario, metric, label: label.into(), unit, better, card, note, groups })
     }
@@ -218,9 +224,8 @@ fn format_offered_rates(rows: &Rows) -> Option<String> {
 
 /// Returns a sentence on the availability during the leader's crash, or an empty string if no row measured it.
 fn describe_availability(rows: &Rows) -> String {
-    let of_row = |row: &Row| {
-        Some(format!("{} {}", rows.name_of(row), row.number("crash_leader_availability_ratio")?.value_text()))
-    };
+    let of_row =
+        |row: &Row| Some(format!("{} {}", rows.name_of(row), row.number(&AVAILABILITY)?.value_text()));
     match Vec::from_iter(rows.shown().filter_map(of_row)).join(", ") {
         shares if shares.is_empty() => shares,
         shares => format!("Share of the fault's time with commits: {shares}. "),

@@ -1,7 +1,7 @@
 //! Explains why rates from other scenarios differ from the highest rate of a protocol's curve, by naming the difference
 //! in method.
 
-use consensus_bench_data::metric::Part;
+use consensus_bench_data::metric::{self, Part};
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::Number;
 use consensus_bench_data::row::Row;
@@ -25,7 +25,7 @@ const RATE_METHODS: [RateMethod; 2] = [
     RateMethod {
         rate_of: |result, replicas| {
             let is_sweep = matches!(result.plan.work, Work::Scalability(_));
-            result.number(&Part::Size(replicas).name_of("best_per_s")).filter(|_| is_sweep)
+            result.number(&metric::BEST_PER_S.at(Part::Size(replicas))).filter(|_| is_sweep)
         },
         higher: "it takes the best of several short closed loops, whose clients run on the cluster's thread",
         lower: "its closed loops have few requests in flight",
@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     fn only_rates_that_are_known_to_differ_get_a_reason() {
-        let rate = |value| Number::of(&Metric::measured("best_per_s", value, None, 5));
+        let rate = |value| Number::of(&Metric::measured(metric::BEST_PER_S, value, None, 5));
         let at_least = |value| {
             let mut number = rate(value);
             number.kind = NumberKind::AtLeast;

@@ -1,15 +1,14 @@
 //! The summary of each protocol family: highest rate, CPU time, response times, memory, outage, and the best next step.
 
 use std::ops::Range;
+use std::sync::LazyLock;
 
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{NO_OP, Number, NumberKind, Recommendation};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::StorageConfig;
-use consensus_bench_data::summary::{
-    AGED_BY, AGEING, AVAILABILITY, FIXED_COMPUTATION, HARNESS_CPU, HIGHEST_RATE, LONGEST_PAUSE,
-    MEMORY_COMMANDS, OUTAGE, OWN_MEMORY, SATURATED_CPU, SETTLED_MEMORY, is_durable,
-};
+use consensus_bench_data::summary::{AVAILABILITY, MEMORY_COMMANDS, OUTAGE, is_durable};
 use consensus_bench_stats::median;
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{Table, read_notes, shows_numbers};
@@ -19,25 +18,31 @@ use crate::report::material::Material;
 
 /// A column's heading, its metric, and a function that gives each result a priority. Lower values are preferred, and
 /// `None` excludes the result.
-type ColumnSpec = (&'static str, &'static str, fn(&Row, &Work) -> Option<u8>);
+type ColumnSpec = (&'static str, &'static Key, fn(&Row, &Work) -> Option<u8>);
 
-const COLUMNS: [ColumnSpec; 13] = [
-    ("highest rate", HIGHEST_RATE, |result, _| Some(is_durable(result).into())),
-    ("CPU/commit", SATURATED_CPU, |result, _| Some(is_durable(result).into())),
-    ("p50", "response_ns_p50", constant_load_priority),
-    ("p99", "response_ns_p99", constant_load_priority),
-    ("memory", OWN_MEMORY, |result, _| Some((result.plan.storage != StorageConfig::Memory).into())),
-    ("outage", OUTAGE, |_, work| Some(work.is_virtual().into())),
-    ("available", AVAILABILITY, |_, work| Some(work.is_virtual().into())),
-    ("durable rate", HIGHEST_RATE, |result, _| is_durable(result).then_some(0)),
-    ("durable p50", "response_ns_p50", durable_load_priority),
-    ("durable p99", "response_ns_p99", durable_load_priority),
-    ("longest pause", LONGEST_PAUSE, |_, _| Some(0)),
-    ("ageing", AGEING, |_, _| Some(0)),
-    ("settled memory", SETTLED_MEMORY, |_, _| Some(0)),
-];
+static COLUMNS: LazyLock<[ColumnSpec; COLUMN_COUNT]> = LazyLock::new(|| {
+    [
+        ("highest rate", metric::SUSTAINABLE_PER_S, |result, _| Some(is_durable(result).into())),
+        ("CPU/commit", metric::SATURATED_CPU_NS_PER_COMMIT, |result, _| Some(is_durable(result).into())),
+        ("p50", metric::RESPONSE_NS_P50, constant_load_priority),
+        ("p99", metric::RESPONSE_NS_P99, constant_load_priority),
+        ("memory", metric::OWN_HEAP_BYTES, |result, _| {
+            Some((result.plan.storage != StorageConfig::Memory).into())
+        }),
+        ("outage", &OUTAGE, |_, work| Some(work.is_virtual().into())),
+        ("available", &AVAILABILITY, |_, work| Some(work.is_virtual().into())),
+        ("durable rate", metric::SUSTAINABLE_PER_S, |result, _| is_durable(result).then_some(0)),
+        ("durable p50", metric::RESPONSE_NS_P50, durable_load_priority),
+        ("durable p99", metric::RESPONSE_NS_P99, durable_load_priority),
+        ("longest pause", metric::LONGEST_PAUSE_NS, |_, _| Some(0)),
+        ("ageing", metric::AGEING_FACTOR, |_, _| Some(0)),
+        ("settled memory", metric::SETTLED_HEAP_BYTES, |_, _| Some(0)),
+    ]
+});
 /// The number of columns in the first table. The other columns are for a durable cluster and for a long life.
 const MAIN_COLUMN_COUNT: usize = 7;
+/// The number of all columns.
+const COLUMN_COUNT: usize = 13;
 /// The minimum number of values for a family to count as answered.
 const MIN_ANSWERED_COLUMNS: usize = 4;
 
@@ -49,7 +54,7 @@ pub struct Family<'a> {
     /// The family's protocol with the most results in real time.
     pub protocol: &'a str,
     /// A number for each column, with the result that it comes from.
-    numbers: [Option<(Number, &'a Row)>; COLUMNS.len()],
+    numbers: [Option<(Number, &'a Row)>; COLUMN_COUNT],
     /// The result of `no-op` in the scenario that the response times come from.
     floor: Option<&'a Row>,
     /// The best change of a setting and the best change of code, the more promising first.
@@ -137,7 +142,7 @@ pub(crate) fn durable_and_long_life_table(families: &[Family]) -> Option<(Table,
 pub(crate) fn describe_conditions(families: &[Family]) -> Option<String> {
     let share = |family: &Family| {
         let (cpu, result) = family.numbers[1].as_ref()?;
-        let share = (result.metric(HARNESS_CPU)?.value / cpu.metric.value).min(1.0);
+        let share = (result.metric(metric::HARNESS_CPU_NS_PER_COMMIT)?.value / cpu.metric.value).min(1.0);
         Some(format!("{} {:.0} %", family.protocol, 100.0 * share))
     };
     let shares = Vec::from_iter(families.iter().filter_map(share)).join(", ");
@@ -145,7 +150,7 @@ pub(crate) fn describe_conditions(families: &[Family]) -> Option<String> {
         .iter()
         .flat_map(|family| [0, MAIN_COLUMN_COUNT].map(|column| family.numbers[column].as_ref()))
         .flatten();
-    let times = Vec::from_iter(rated.filter_map(|(_, result)| result.metric(FIXED_COMPUTATION)));
+    let times = Vec::from_iter(rated.filter_map(|(_, result)| result.metric(metric::FIXED_COMPUTATION_NS)));
     let usual = median(&mut Vec::from_iter(times.iter().map(|time| time.value)))?;
     let least = times.iter().filter_map(|time| time.lower).fold(usual, f64::min);
     let most = times.iter().filter_map(|time| time.upper).fold(usual, f64::max);
@@ -202,9 +207,11 @@ fn format_rate(row: &Row) -> Option<String> {
 
 fn describe_sources(families: &[Family]) -> String {
     let describe = |column, what, text| describe_column(families, column, what, text);
-    let is_aged = families
-        .iter()
-        .any(|family| family.numbers[0].as_ref().is_some_and(|(_, result)| result.metric(AGED_BY).is_some()));
+    let is_aged = families.iter().any(|family| {
+        family.numbers[0]
+            .as_ref()
+            .is_some_and(|(_, result)| result.metric(metric::AGED_BY_COMMANDS).is_some())
+    });
     let floor = families.iter().find_map(|family| {
         let [p50, p99] = [2, 3].map(|column| Some(family.floor?.number(COLUMNS[column].1)?.value_text()));
         Some(format!(

@@ -1,7 +1,7 @@
 //! The table of every protocol under every scenario, with each scenario's main metric.
 
 use consensus_bench_data::inner::ToInner;
-use consensus_bench_data::metric::{Key, Part, part_of};
+use consensus_bench_data::metric::{self, Key, Part, part_of};
 use consensus_bench_data::results::{ExactCell, Metric, Outcome, Ranking, verdict_of};
 use consensus_bench_data::row::Row;
 use consensus_bench_table::{Headline, Layout, quantity};
@@ -67,7 +67,7 @@ impl Matrix {
     }
 }
 
-fn cell(material: &Material, rows: &Rows, protocol: &str, metric: &str) -> Cell {
+fn cell(material: &Material, rows: &Rows, protocol: &str, key: &Key) -> Cell {
     // If a protocol has several rows, only the first is shown here. The charts show all of them.
     let Some(result) = rows.all.iter().find(|result| result.protocol == protocol) else {
         return Cell { text: "–".into(), ..Cell::default() };
@@ -82,10 +82,10 @@ fn cell(material: &Material, rows: &Rows, protocol: &str, metric: &str) -> Cell 
         let text = if failed { "✗ failed" } else { "not measured" };
         return Cell { text: text.into(), failed: Some(reason), disturbed, ..Cell::default() };
     }
-    let Some((found, size)) = metric_or_smallest(result, metric) else {
+    let Some((found, size)) = metric_or_smallest(result, key) else {
         return Cell { text: "–".into(), disturbed, ..Cell::default() };
     };
-    let ranking = find_ranking(material, result, metric, found.value);
+    let ranking = find_ranking(material, result, key, found.value);
     let row_name = result.row_name();
     let place = ranking.and_then(|ranking| ranking.places.iter().find(|place| place.protocol == row_name));
     let shares = |number: usize| {
@@ -93,7 +93,7 @@ fn cell(material: &Material, rows: &Rows, protocol: &str, metric: &str) -> Cell 
     };
     Cell {
         text: with_cluster_size(shown(&found, result), size)
-            + &context_suffix(result, metric).unwrap_or_default(),
+            + &context_suffix(result, key).unwrap_or_default(),
         interrupted: result.outcome == Outcome::Interrupted,
         place: place.map(|place| place.place),
         tie: place.is_some_and(|place| place.tied_with_previous || shares(place.place)),
@@ -103,12 +103,12 @@ fn cell(material: &Material, rows: &Rows, protocol: &str, metric: &str) -> Cell 
 }
 
 /// Returns the context that a number needs: the availability beside an outage, or the rate of a constant load.
-fn context_suffix(row: &Row, metric: &str) -> Option<String> {
-    let key = Key::of(metric);
-    match key.is("unavailability_ns") {
-        true => {
-            Some(format!(", {} available", row.number(&key.part.name_of("availability_ratio"))?.value_text()))
-        }
+fn context_suffix(row: &Row, key: &Key) -> Option<String> {
+    match key.is(metric::UNAVAILABILITY_NS) {
+        true => Some(format!(
+            ", {} available",
+            row.number(&metric::AVAILABILITY_RATIO.at(key.part().clone()))?.value_text()
+        )),
         false => Some(format!(" at {}", constant_rate(row)?)),
     }
 }
@@ -122,14 +122,13 @@ pub(super) fn constant_rate(row: &Row) -> Option<String> {
 
 /// Returns a metric of a result. If the protocol does not support the metric's cluster size, returns the same cost for
 /// its smallest cluster, with that cluster's size.
-pub(super) fn metric_or_smallest(row: &Row, metric: &str) -> Option<(Metric, Option<usize>)> {
-    if let Some(found) = metric_of(row, metric) {
+pub(super) fn metric_or_smallest(row: &Row, key: &Key) -> Option<(Metric, Option<usize>)> {
+    if let Some(found) = metric_of(row, key) {
         return Some((found, None));
     }
-    let key = Key::of(metric);
-    let Part::Cell { place, load, .. } = &key.part else { return None };
+    let Part::Cell { place, load, .. } = key.part() else { return None };
     let of = |cell: &ExactCell| {
-        let found = cell.metric(&key.name_in_part())?;
+        let found = cell.metric(&key.at(Part::Whole))?;
         let wanted = Part::Cell { place: place.clone(), replicas: cell.replicas, load: *load };
         (part_of(row, cell) == wanted).then(|| (found.clone(), Some(cell.replicas)))
     };
@@ -148,12 +147,12 @@ pub(super) fn with_cluster_size(shown: String, replicas: Option<usize>) -> Strin
 pub(super) fn find_ranking<'a>(
     material: &'a Material,
     result: &Row,
-    metric: &str,
+    key: &Key,
     value: f64,
 ) -> Option<&'a Ranking> {
     let row = result.row_name();
     material.rankings.iter().find(|ranking| {
-        ranking.metric == metric
+        ranking.metric == key.name()
             && ranking.scenario == result.plan.name
             && ranking.promise == result.promise
             && ranking.places.iter().any(|place| place.protocol == row && place.value == value)

@@ -3,8 +3,9 @@
 
 use consensus_bench_advise::measured::{change_in_words, describe_hotspot, describe_trade_off, is_measured};
 use consensus_bench_data::findings::LONG_LIFE;
+use consensus_bench_data::metric;
 use consensus_bench_data::output::with_own_command;
-use consensus_bench_data::results::{Advice, Change, Recommendation, Status, THROUGH_PIPE};
+use consensus_bench_data::results::{Advice, Change, Recommendation, Status};
 use consensus_bench_table::quantity;
 
 use crate::report::material::Material;
@@ -59,8 +60,8 @@ fn describe_trial_load(material: &Material, step: &Recommendation) -> String {
         return format!("in {scenario} ({cell})");
     }
     // Trials of throughput use a closed loop.
-    let is_open =
-        matches!(&step.status, Status::Verified { effect, .. } if effect.metric != "throughput_per_s");
+    let throughput = metric::THROUGHPUT_PER_S.name();
+    let is_open = matches!(&step.status, Status::Verified { effect, .. } if effect.metric != throughput);
     let row = material.results().find(|row| (&row.protocol, &row.plan.name) == (protocol, scenario));
     match row.filter(|_| is_open).and_then(|row| row.plan.phases.get(row.plan.measured_phase()?)) {
         Some(phase) => format!("at {}", quantity::in_unit(phase.rate_per_s, "1/s")),
@@ -72,7 +73,7 @@ fn describe_trial_load(material: &Material, step: &Recommendation) -> String {
 /// a closed loop, which excludes gossip.
 fn prove_command(material: &Material, protocol: &str) -> Option<String> {
     let rows = || material.results().filter(|row| row.protocol == protocol);
-    let is_refused = rows().any(|row| row.family == "gossip" || row.metric(THROUGH_PIPE).is_some());
+    let is_refused = rows().any(|row| row.family == "gossip" || row.metric(metric::THROUGH_PIPE).is_some());
     (!is_refused && rows().any(|row| row.plan.work.is_virtual()))
         .then(|| with_own_command(format!("cargo consensus-bench prove --protocol {protocol}")))
 }

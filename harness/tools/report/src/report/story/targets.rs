@@ -1,11 +1,11 @@
 //! Checks a protocol against three targets: latency, CPU headroom and stable memory.
 
 use consensus_bench_data::inner::ToInner;
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Better, Metric, NumberKind, Resource};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::Target;
-use consensus_bench_data::summary::{SETTLED_MEMORY, UNSETTLED_GROWTH};
 use consensus_bench_data::threshold::{Kept, kept};
 use consensus_bench_table::{quantity, shows_numbers};
 
@@ -66,11 +66,11 @@ impl Targets {
 /// nearest to its limit or farthest beyond it, according to the metric's better direction.
 fn worst_verdict<'a>(
     steady: &[&'a Row],
-    metric: &str,
+    key: &Key,
     judge: impl Fn(&'a Row, &Metric) -> (Kept, f64),
 ) -> Option<TargetVerdict<'a>> {
     let judged = steady.iter().filter_map(|result| {
-        let found = result.headline(metric).filter(|metric| metric.value.is_finite())?;
+        let found = result.headline(key).filter(|metric| metric.value.is_finite())?;
         let ((met, limit), number) = (judge(result, found), result.number_of(found));
         Some(TargetVerdict {
             met,
@@ -117,11 +117,11 @@ fn to_held(
 /// Checks the latency target. The p99 and the success ratio are judged together, because lost requests make the other
 /// requests' times look better.
 fn check_latency(steady: &[&Row]) -> Held {
-    let p99 = worst_verdict(steady, "response_ns_p99", |result, metric| {
+    let p99 = worst_verdict(steady, metric::RESPONSE_NS_P99, |result, metric| {
         let limit = result.plan.target.response_p99_ms * 1e6;
         (kept(result, metric, f64::NEG_INFINITY, limit), limit)
     });
-    let success = worst_verdict(steady, "success_ratio", |result, metric| {
+    let success = worst_verdict(steady, metric::SUCCESS_RATIO, |result, metric| {
         let least = result.plan.target.success;
         (kept(result, metric, least, f64::INFINITY), least)
     });
@@ -140,7 +140,7 @@ fn check_latency(steady: &[&Row]) -> Held {
 }
 
 fn check_cpu(steady: &[&Row]) -> Held {
-    let judged = worst_verdict(steady, "cpu_cluster_share", |result, metric| {
+    let judged = worst_verdict(steady, metric::CPU_CLUSTER_SHARE, |result, metric| {
         (kept(result, metric, f64::NEG_INFINITY, MAX_CPU_SHARE), MAX_CPU_SHARE)
     });
     to_held(format!("CPU ≤ {}", quantity::share(MAX_CPU_SHARE)), judged.as_ref(), |worst, scenario| {
@@ -151,8 +151,8 @@ fn check_cpu(steady: &[&Row]) -> Held {
 /// Judges memory by a long life, which has been through its compactions unless its time limit ended it.
 fn check_settled_memory(rows: &[&Row]) -> Option<Held> {
     let mut lives = rows.iter().filter(|row| shows_numbers(row));
-    let (row, level) = lives.find_map(|row| Some((row, row.number(SETTLED_MEMORY)?)))?;
-    let (met, seen) = match row.metric(UNSETTLED_GROWTH) {
+    let (row, level) = lives.find_map(|row| Some((row, row.number(metric::SETTLED_HEAP_BYTES)?)))?;
+    let (met, seen) = match row.metric(metric::UNSETTLED_BYTES_PER_COMMIT) {
         None => (Kept::Yes, format!("it settles at {}", level.value_text())),
         Some(growth) => {
             let is_whole =
@@ -175,7 +175,7 @@ fn check_memory_growth(steady: &[&Row]) -> Held {
         let found = row.resources.iter().flat_map(|resources| &resources.bottlenecks);
         found.into_iter().any(|found| found.resource == Resource::Memory && found.unit == "bytes/s")
     };
-    let judged = worst_verdict(steady, "memory_growth_bytes_per_s", |row, _| {
+    let judged = worst_verdict(steady, metric::MEMORY_GROWTH_BYTES_PER_S, |row, _| {
         let met = match (row.disturbed.is_empty(), grows(row)) {
             (false, _) => Kept::Unknown,
             (true, true) if row.safety.acknowledged < COMMANDS_UNTIL_COMPACTED => Kept::Unknown,

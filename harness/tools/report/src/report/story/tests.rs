@@ -1,5 +1,6 @@
 //! Tests of the verdicts: the winner, its margin and the uncertainty.
 
+use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{Bottleneck, Resource, Severity};
 use consensus_bench_data::row::{Row, Run};
 use consensus_bench_data::threshold::Kept;
@@ -108,7 +109,7 @@ fn a_documented_loss_of_an_older_result_is_not_called_unsafe() {
 fn memory_that_grows_is_a_miss_only_once_logs_were_compacted() {
     let mut row = sample_results("resources").remove(0);
     row.disturbed.clear();
-    row.metrics.push(Metric::measured("memory_growth_bytes_per_s", 9e6, None, 60));
+    row.metrics.push(Metric::measured(metric::MEMORY_GROWTH_BYTES_PER_S, 9e6, None, 60));
     row.resources.get_or_insert_default().bottlenecks = vec![Bottleneck {
         resource: Resource::Memory,
         severity: Severity::Medium,
@@ -134,16 +135,18 @@ fn target_is_judged_by_the_worst_measurement() {
     run.rows.iter_mut().for_each(|result| result.disturbed.clear());
     let of = |rows: &[Row]| Targets::of(&rows.iter().collect::<Vec<_>>());
     for result in run.rows.iter_mut().filter(|result| result.plan.name == "resources") {
-        result.metrics.retain(|metric| metric.name != "cpu_machine_share");
+        result.metrics.retain(|metric| metric.key.name() != "cpu_machine_share");
         let shares = [("cpu_machine_share", 1.0), ("cpu_cluster_share", 0.1)];
-        result.metrics.extend(shares.map(|(name, share)| Metric::measured(name, share, None, 1)));
+        result
+            .metrics
+            .extend(shares.map(|(name, share)| Metric::measured(&Key::parse(name), share, None, 1)));
     }
     let Targets([latency, cpu, _]) = of(&run.rows);
     assert_eq!(latency.met, Some(Kept::Yes), "{latency:?}");
     assert_eq!(cpu.met, Some(Kept::Yes), "other programs do not count: {cpu:?}");
     let p99 = |rows: &mut Vec<Row>, scenario: &str, [lower, value, upper]: [f64; 3]| {
         let result = rows.iter_mut().find(|result| result.plan.name == scenario).unwrap();
-        let found = result.metrics.iter_mut().find(|one| one.name == "response_ns_p99").unwrap();
+        let found = result.metrics.iter_mut().find(|one| one.key.name() == "response_ns_p99").unwrap();
         (found.lower, found.value, found.upper) = (Some(lower), value, Some(upper));
     };
     let mut slow = run.rows.clone();
@@ -182,7 +185,7 @@ fn low_success_ratio_alone_misses_the_latency_target() {
     let judged = |value: f64, [lower, upper]: [f64; 2]| {
         let mut result = results[0].clone();
         result.plan.target.success = 0.99;
-        let found = result.metrics.iter_mut().find(|one| one.name == "success_ratio").unwrap();
+        let found = result.metrics.iter_mut().find(|one| one.key.name() == "success_ratio").unwrap();
         (found.lower, found.value, found.upper) = (Some(lower), value, Some(upper));
         let Targets([latency, ..]) = Targets::of(&[&result]);
         latency
@@ -209,7 +212,7 @@ fn ranking_is_computed_over_all_runs() {
     first.iter_mut().chain(&mut second).for_each(|result| result.promise = "the same".into());
     first.retain(|result| result.protocol == "raft-rs");
     second.retain(|result| result.protocol == "openraft");
-    let cpu = second[0].metrics.iter_mut().find(|one| one.name == "cpu_ns_per_commit").unwrap();
+    let cpu = second[0].metrics.iter_mut().find(|one| one.key.name() == "cpu_ns_per_commit").unwrap();
     (cpu.lower, cpu.value, cpu.upper) = (Some(0.9), 1.0, Some(1.1));
     second[0].phases.iter_mut().for_each(|phase| phase.intervals.clear());
     let story = Story::of(&Material::together(vec![material_with(first), material_with(second)]));
@@ -224,7 +227,7 @@ fn remeasured_row_replaces_the_earlier_one_in_ranking() {
     let first = samples::material();
     let mut again = sample_results("resources");
     again.retain(|result| result.protocol == "openraft");
-    let cpu = again[0].metrics.iter_mut().find(|one| one.name == "cpu_ns_per_commit").unwrap();
+    let cpu = again[0].metrics.iter_mut().find(|one| one.key.name() == "cpu_ns_per_commit").unwrap();
     (cpu.lower, cpu.value, cpu.upper) = (Some(0.9), 1.0, Some(1.1));
     again[0].phases.iter_mut().for_each(|phase| phase.intervals.clear());
     let story = Story::of(&Material::together(vec![first, material_with(again)]));

@@ -1,6 +1,7 @@
 //! Tests of the terminal summary.
 
 use consensus_bench_advise::measured::{CPU_SHARE, Shift, enter_trial};
+use consensus_bench_data::metric;
 use consensus_bench_data::results::{Advice, Change, Confidence, Effect, Evidence, Outcome, Severity};
 use consensus_bench_data::scenario::StorageConfig;
 
@@ -24,21 +25,24 @@ fn the_summary_fits_its_width_and_says_the_same_without_colours() {
 fn durable_cluster_and_long_life_go_in_second_table() {
     use consensus_bench_data::results::Metric;
     use consensus_bench_data::scenario::TransportKind;
-    use consensus_bench_data::summary::{HIGHEST_RATE, LONGEST_PAUSE};
 
     let mut material = samples::material();
     let rows = &mut material.runs[0].rows;
     let mut durable = rows
         .iter()
-        .find(|row| row.protocol == "raft-rs" && row.metric(HIGHEST_RATE).is_some())
+        .find(|row| row.protocol == "raft-rs" && row.metric(metric::SUSTAINABLE_PER_S).is_some())
         .unwrap()
         .clone();
     let mut life = durable.clone();
     life.plan.work = Work::LongLife(Default::default());
     (life.plan.name, life.metrics) =
-        ("long_life".into(), vec![Metric::measured(LONGEST_PAUSE, 7e6, None, 1)]);
+        ("long_life".into(), vec![Metric::measured(metric::LONGEST_PAUSE_NS, 7e6, None, 1)]);
     (durable.plan.network.kind, durable.plan.storage) = (TransportKind::Tcp, StorageConfig::Wal);
-    durable.metrics.iter_mut().filter(|metric| metric.name == HIGHEST_RATE).for_each(|rate| rate.value = 3.0);
+    durable
+        .metrics
+        .iter_mut()
+        .filter(|metric| metric.key == metric::SUSTAINABLE_PER_S)
+        .for_each(|rate| rate.value = 3.0);
     rows.splice(0..0, [durable, life]);
     let shown = summary(&material, false);
     let lines = Vec::from_iter(shown.lines().filter(|line| line.starts_with(" raft ")));
@@ -86,7 +90,7 @@ fn summary_reports_missed_target_of_protocol_outside_family_table() {
     }
     let mut swim = results.iter().find(|result| result.plan.name == "latency").unwrap().clone();
     (swim.protocol, swim.family) = ("swim".into(), "gossip".into());
-    let success = swim.metrics.iter_mut().find(|metric| metric.name == "success_ratio").unwrap();
+    let success = swim.metrics.iter_mut().find(|metric| metric.key.name() == "success_ratio").unwrap();
     (success.lower, success.value, success.upper) = (Some(0.1), 0.17, Some(0.2));
     results.push(swim);
     assert!(is_by_family(&material));
