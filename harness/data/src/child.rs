@@ -109,7 +109,7 @@ pub fn ask_within<T: DeserializeOwned>(
     if let Some(beside) = program.parent().filter(|_| in_memory(&std::env::temp_dir()).is_some()) {
         command.env("TMPDIR", beside);
     }
-    let ended = run_to_end(command, &question, limit, program)?;
+    let ended = run_for_answer(command, &question, limit, program)?;
     let (program, reason) = (program.into(), ended.reason());
     match ended.status.code() {
         Some(code) if code == i32::from(EXIT_OK) => serde_json::from_str(&ended.answer()).map_err(|error| {
@@ -131,9 +131,9 @@ pub fn needed_to_start() -> BTreeMap<OsString, OsString> {
     std::env::vars_os().filter(|(name, _)| is_needed(name)).collect()
 }
 
-/// Runs a command until it exits, an interrupt is requested, or `limit` has passed. `program` is used in error
-/// messages.
-pub fn run_to_end(
+/// Runs a command until it exits, an interrupt is requested, or `limit` has passed. Unlike `protocol_live::run_to_end`,
+/// this sends `input` and keeps standard output in full. `program` is used in error messages.
+pub fn run_for_answer(
     mut command: Command,
     input: &[u8],
     limit: Duration,

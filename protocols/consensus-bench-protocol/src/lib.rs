@@ -87,6 +87,8 @@ mod launch_spec;
 mod lock;
 mod mempool;
 mod network;
+#[doc(hidden)]
+pub mod notices;
 mod on_store;
 #[doc(hidden)]
 pub mod open_files;

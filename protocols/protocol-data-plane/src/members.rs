@@ -1,6 +1,9 @@
 //! The client's view of a cluster: the leader, the nodes that respond, and the connections to them.
 
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{
+    AtomicU64, AtomicUsize,
+    Ordering::{Relaxed, SeqCst},
+};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
 
@@ -29,6 +32,17 @@ struct Member {
     node: Node,
     clients: RwLock<Vec<Option<Arc<dyn Client>>>>,
     known: Mutex<Known>,
+    calls: AtomicU64,
+    last_acknowledged: AtomicU64,
+}
+
+/// The requests that were sent to one node. They are numbered from 1.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Calls {
+    /// The number of requests, whatever their outcome.
+    pub sent: u64,
+    /// The highest number of a request that the node acknowledged, or 0.
+    pub last_acknowledged: u64,
 }
 
 /// The last known state of a node.
@@ -55,6 +69,8 @@ impl Members {
             node,
             clients: RwLock::new(vec![None; connections]),
             known: Mutex::new(Known { is_up: true, ..Known::default() }),
+            calls: AtomicU64::new(0),
+            last_acknowledged: AtomicU64::new(0),
         };
         Members {
             service,
@@ -100,6 +116,22 @@ impl Members {
             let client = clients[number as usize % clients.len()].clone()?;
             Some((index, client))
         })
+    }
+
+    /// Returns the requests that were sent to a node so far.
+    pub fn calls(&self, id: ReplicaId) -> Calls {
+        let member = &self.members[id.index()];
+        Calls { last_acknowledged: member.last_acknowledged.load(SeqCst), sent: member.calls.load(SeqCst) }
+    }
+
+    /// Records that a request is about to be sent to a node, and returns its number.
+    pub(crate) fn record_call(&self, index: usize) -> u64 {
+        self.members[index].calls.fetch_add(1, SeqCst) + 1
+    }
+
+    /// Records that a node acknowledged the request with this number.
+    pub(crate) fn record_acknowledgement(&self, index: usize, call: u64) {
+        self.members[index].last_acknowledged.fetch_max(call, SeqCst);
     }
 
     /// Records that a node failed to serve a request. Other nodes are tried until the leader is known again.

@@ -93,8 +93,12 @@ impl Serving {
             self.allowance.as_ref().is_none_or(|allowance| allowance.admits(operation, &command));
         while is_admitted && self.refusals.end().is_none() {
             if let Some((node, client)) = self.members.client(command.id().0) {
+                let call = self.members.record_call(node);
                 match client.call(operation, command.clone()).await {
-                    Ok(output) => return Ok((ReplicaId(node as u32), output)),
+                    Ok(output) => {
+                        self.members.record_acknowledgement(node, call);
+                        return Ok((ReplicaId(node as u32), output));
+                    }
                     Err(Failure::Refused(why)) => {
                         self.members.skip_node(node);
                         let ends = is_permanent(&why) && !self.refusals.had_disk_fault();

@@ -3,8 +3,9 @@
 //! Output goes through a pipe into a [`ChildOutput`], so a child that floods it fills neither memory nor a disk.
 
 use std::fmt;
-use std::io::{self, Read, Seek};
+use std::io::{self, BufRead, BufReader, Read, Seek};
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::mpsc::{Receiver, sync_channel};
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::{Duration, Instant};
 
@@ -187,6 +188,25 @@ impl Capture {
         );
         self.so_far()
     }
+}
+
+/// Reads a pipe on a thread, and returns its lines with their line breaks. To bound the memory, a line is split after
+/// `max_bytes`, and at most `max_queued` lines are read ahead.
+pub fn read_lines(
+    pipe: impl Read + Send + 'static,
+    max_bytes: u64,
+    max_queued: usize,
+) -> io::Result<Receiver<Vec<u8>>> {
+    let (sender, lines) = sync_channel(max_queued);
+    std::thread::Builder::new().name("lines".into()).spawn(move || {
+        let (mut pipe, mut line) = (BufReader::new(pipe), Vec::new());
+        while let Ok(1..) = pipe.by_ref().take(max_bytes).read_until(b'\n', &mut line) {
+            if sender.send(std::mem::take(&mut line)).is_err() {
+                return;
+            }
+        }
+    })?;
+    Ok(lines)
 }
 
 #[cfg(test)]

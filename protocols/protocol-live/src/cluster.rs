@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use protocol_core::{
     AppliedLog, Cluster, Counters, DiskFault, DiskFaultError, DiskSeen, Fault, FaultError, HostUse,
     HostsMeasured, LaunchError, MessageKind, Observation, Order, ProcessUse, ReplicaId, ReplicaStatus,
-    Request, View, locked,
+    Request, View, locked, notices,
 };
 use protocol_data_plane::allowance::Allowance;
 use protocol_data_plane::error_messages::is_full;
@@ -80,19 +80,19 @@ impl LiveCluster {
         let members = self.members.clone();
         if let Err(failure) = self.run_on_client_thread(async move { members.clean_up().await }).await {
             let space = self.members.nodes().next().map_or("", |node| node.space.as_str());
-            eprintln!(
+            notices::print(format_args!(
                 "{name}: this run's data was not deleted and remains under `{space}`: {}",
                 failure.why()
-            );
+            ));
         }
         if let Some(refusals) = self.limit.as_ref().and_then(|limit| limit.refusals()) {
-            eprintln!("{name}: {refusals}");
+            notices::print(format_args!("{name}: {refusals}"));
         }
         // Products for which `stays` is `None` free the space by themselves a little later.
         if let (Some(allowance), Some(_)) = (&self.allowance, self.service.stays())
             && let Some(remains) = allowance.remains(&self.members.rooms().await)
         {
-            eprintln!("{name}: {remains}");
+            notices::print(format_args!("{name}: {remains}"));
         }
     }
 
@@ -217,14 +217,14 @@ impl LiveCluster {
             if !had_faults && !is_heal {
                 self.check_proxy(started).map_err(refused)?;
             }
-            let held = witness.check_cuts(&self.commands());
+            let had_effect = witness.check_cuts(&self.commands(), self.service.product().worth);
             let changed = started.fleet.all().try_for_each(|(_, host)| host.execute(HostOrder::Links(fault)));
-            witness.record_links(fault, &self.commands());
+            witness.record_links(fault, self.commands());
             changed.map_err(|error| refused(error.to_string()))?;
             if had_faults && is_heal {
                 self.check_proxy(started).map_err(refused)?;
             }
-            held.map_err(refused)
+            had_effect.map_err(refused)
         };
         match self.with_started(change) {
             None if fault == Fault::Heal => Ok(()),
@@ -264,7 +264,8 @@ impl LiveCluster {
     fn commands(&self) -> Commands {
         let held =
             self.ids().map(|id| self.members.known(id).status.map_or(0, |status| status.held)).collect();
-        Commands { held, submitted: self.submitted.load(SeqCst) }
+        let calls = self.ids().map(|id| self.members.calls(id)).collect();
+        Commands { held, calls, submitted: self.submitted.load(SeqCst) }
     }
 
     /// Pauses a node, and asks it a question that it must not answer.
@@ -439,7 +440,7 @@ impl Cluster for LiveCluster {
     }
 
     fn silence(&self) -> Option<String> {
-        self.describe_silent_node()
+        self.describe_silent_nodes()
     }
 
     fn audit(&self) -> Vec<(ReplicaId, AppliedLog)> {
@@ -505,7 +506,7 @@ impl Cluster for LiveCluster {
         let is_explained = self.had_fault.load(Relaxed) || self.refusals.end().is_some();
         if self.resources().is_some() && !is_explained {
             let name = self.service.product().name;
-            self.refusals.lines().iter().for_each(|line| eprintln!("{name}: {line}"));
+            self.refusals.lines().iter().for_each(|line| notices::print(format_args!("{name}: {line}")));
         }
         if self.owner == Owner::External {
             self.clean_up().await;

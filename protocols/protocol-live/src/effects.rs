@@ -1,5 +1,5 @@
 //! Watches from the outside whether faults have their effect, whatever mechanism injects them: a paused node must not
-//! answer, and a command must not reach both sides of a cut.
+//! answer, and a command must not cross a cut.
 //!
 //! Each check needs something to happen that the fault forbids. A busy machine only delays things, so it can't raise an
 //! alarm.
@@ -9,6 +9,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use protocol_core::{Fault, ReplicaId};
+use protocol_data_plane::durability::Worth;
+use protocol_data_plane::members::Calls;
 use protocol_data_plane::node::Node;
 use protocol_data_plane::service::Service;
 use tokio::runtime::Handle;
@@ -33,16 +35,17 @@ pub(crate) struct Witness {
     cut: BTreeSet<Link>,
     /// The links that lose everything. Unlike a cut, the next degradation replaces this.
     lossy: BTreeSet<Link>,
-    /// The number of commands that had been submitted when the links that carry nothing last changed. `None` if the
-    /// nodes held more than that, so that their counts prove nothing.
-    submitted_before: Option<u64>,
+    /// The commands at the time when `cut` or `lossy` last changed.
+    before: Option<Commands>,
 }
 
 /// The commands of a cluster at one time.
 pub(crate) struct Commands {
     /// The number that each node last reported to hold.
     pub(crate) held: Vec<u64>,
-    /// The number of submissions, read after `held`.
+    /// The requests to each node, read after `held`.
+    pub(crate) calls: Vec<Calls>,
+    /// The number of submissions, read after `calls`.
     pub(crate) submitted: u64,
 }
 
@@ -86,7 +89,7 @@ impl Witness {
     }
 
     /// Records a network fault that has just been applied.
-    pub(crate) fn record_links(&mut self, fault: Fault, now: &Commands) {
+    pub(crate) fn record_links(&mut self, fault: Fault, now: Commands) {
         self.has_link_faults = fault != Fault::Heal;
         let has_changed = match fault {
             Fault::Cut { from, to } => self.cut.insert((from, to)),
@@ -99,32 +102,39 @@ impl Witness {
             }
         };
         if has_changed {
-            self.submitted_before = now.are_counted().then_some(now.submitted);
+            self.before = Some(now);
         }
     }
 
     /// Fails if commands have crossed the current cuts.
     ///
-    /// A command is given to one node. If no node has a path to both of two nodes, only one of them can get it. Together
-    /// they therefore can't hold more new commands than were submitted, however far either lags behind.
-    pub(crate) fn check_cuts(&self, now: &Commands) -> Result<(), String> {
-        let Some(before) = self.submitted_before else { return Ok(()) };
-        let (new, nodes) = (now.submitted - before, now.held.len());
-        let gain = |id: ReplicaId| now.held[id.index()].saturating_sub(before).min(new);
-        let mut pairs =
-            ReplicaId::all(nodes).flat_map(|one| ReplicaId::all(nodes).map(move |other| (one, other)));
-        let crossed = pairs.find(|&(one, other)| {
-            gain(one) + gain(other) > new + new / 4 + 2 * MARGIN
-                && self.sources(one, nodes).is_disjoint(&self.sources(other, nodes))
-        });
-        crossed.map_or(Ok(()), |(one, other)| {
-            Err(format!(
-                "the cut had no effect: nodes {one} and {other} were cut off from each other, but got {} and {} of \
-                 the {new} commands sent meanwhile; {PROXY_REMEDY}",
-                gain(one),
-                gain(other)
-            ))
-        })
+    /// A node can hold only the commands from before the cuts, and those sent since then to nodes with a path to it.
+    /// If it holds more, and a node without such a path has acknowledged a new command, that command has crossed.
+    pub(crate) fn check_cuts(&self, now: &Commands, promise: Worth) -> Result<(), String> {
+        let before = self.before.as_ref().filter(|before| before.are_counted() && now.are_counted());
+        let Some(before) = before else { return Ok(()) };
+        let nodes = now.held.len();
+        let old = before.held.iter().copied().fold(before.submitted, u64::max);
+        let sent_to = |id: &ReplicaId| now.calls[id.index()].sent - before.calls[id.index()].sent;
+        let has_acknowledged =
+            |id: &ReplicaId| now.calls[id.index()].last_acknowledged > before.calls[id.index()].sent;
+        let sources = Vec::from_iter(ReplicaId::all(nodes).map(|id| self.sources(id, nodes)));
+        for from in ReplicaId::all(nodes).filter(has_acknowledged) {
+            // This node is about to be blamed for acknowledging without a majority, so a few commands are enough.
+            let reached = sources.iter().filter(|sources| sources.contains(&from)).count();
+            let is_suspect = promise != Worth::OneNode && 2 * reached <= nodes;
+            let margin = if is_suspect { MARGIN.min(sent_to(&from) / 2) } else { MARGIN };
+            for (to, sources) in sources.iter().enumerate().filter(|(_, sources)| !sources.contains(&from)) {
+                let crossed = now.held[to].saturating_sub(old + sources.iter().map(sent_to).sum::<u64>());
+                if crossed > margin {
+                    return Err(format!(
+                        "the cut had no effect: no link led from node {from} to node {to}, but node {to} got \
+                         {crossed} of the commands from beyond the cut; {PROXY_REMEDY}"
+                    ));
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Returns the nodes from which a path of working links leads to a node, including the node itself.
@@ -145,19 +155,32 @@ mod tests {
 
     use super::*;
 
-    /// Cuts links after 100 commands, and returns whether the counts after 200 more raise an alarm.
-    fn is_alarm(links: &[(u32, u32)], before: [u64; 3], after: [u64; 3]) -> bool {
+    const ISOLATED: [(u32, u32); 4] = [(0, 1), (0, 2), (1, 0), (2, 0)];
+
+    /// The requests that are sent to each node during a cut, and those among them that it acknowledges.
+    type Load = [(u64, u64); 3];
+
+    /// Cuts links after 100 commands to node 0, and returns whether the counts after a load raise an alarm.
+    fn is_alarm(links: &[(u32, u32)], promise: Worth, before: [u64; 3], load: Load, after: [u64; 3]) -> bool {
+        let commands = |held: [u64; 3], load: Load| {
+            let calls = load.iter().zip([100, 0, 0]).map(|((sent, acknowledged), earlier)| Calls {
+                sent: earlier + sent,
+                last_acknowledged: earlier + acknowledged,
+            });
+            let calls = Vec::from_iter(calls);
+            Commands { held: held.into(), submitted: calls.iter().map(|calls| calls.sent).sum(), calls }
+        };
         let as_cut = |from, to| Fault::Cut { from, to };
         let as_loss = |from, to| Fault::Degrade { from, to, extra_delay: Duration::ZERO, loss: 1.0 };
         let [by_cut, by_loss] = [as_cut, as_loss].map(|fault: fn(ReplicaId, ReplicaId) -> Fault| {
-            let (mut witness, then) = (Witness::default(), Commands { held: before.into(), submitted: 100 });
+            let (mut witness, then) = (Witness::default(), || commands(before, Load::default()));
             for &(from, to) in links {
-                witness.record_links(fault(ReplicaId(from), ReplicaId(to)), &then);
+                witness.record_links(fault(ReplicaId(from), ReplicaId(to)), then());
             }
-            let now = Commands { held: after.into(), submitted: 300 };
-            let is_alarm = witness.check_cuts(&now).is_err();
-            witness.record_links(Fault::Heal, &then);
-            assert_eq!(witness.check_cuts(&now), Ok(()));
+            let now = commands(after, load);
+            let is_alarm = witness.check_cuts(&now, promise).is_err();
+            witness.record_links(Fault::Heal, then());
+            assert_eq!(witness.check_cuts(&now, promise), Ok(()));
             is_alarm
         });
         assert_eq!(by_cut, by_loss);
@@ -165,14 +188,30 @@ mod tests {
     }
 
     #[test]
-    fn only_commands_on_both_sides_of_a_cut_raise_an_alarm() {
-        let isolated = [(0, 1), (1, 0), (0, 2), (2, 0)];
-        assert!(is_alarm(&isolated, [100; 3], [300, 290, 100]));
-        assert!(!is_alarm(&isolated, [100; 3], [100, 300, 300]), "the majority goes on");
-        assert!(!is_alarm(&isolated, [100; 3], [200; 3]), "both sides accept commands, one after the other");
-        assert!(!is_alarm(&isolated, [0; 3], [100, 300, 300]), "a node applies its backlog");
-        assert!(!is_alarm(&isolated, [500; 3], [500, 1_500, 1_500]), "the counts are not of commands");
-        assert!(!is_alarm(&isolated[..2], [100; 3], [300; 3]), "a path leads through the third node");
-        assert!(!is_alarm(&[(1, 0), (2, 0)], [100; 3], [300; 3]), "the leader can still send");
+    fn only_commands_that_cross_a_cut_raise_an_alarm() {
+        let alarm = |links, before, load, after| is_alarm(links, Worth::DisksOfMajority, before, load, after);
+        let (to_first, to_second) = ([(200, 200), (0, 0), (0, 0)], [(50, 0), (150, 150), (0, 0)]);
+        assert!(alarm(&ISOLATED, [100; 3], to_first, [300, 290, 100]));
+        assert!(alarm(&ISOLATED[..2], [100; 3], to_first, [300; 3]), "the leader can only receive");
+        assert!(!alarm(&ISOLATED, [100; 3], to_first, [300, 102, 102]), "the leader goes on alone");
+        assert!(!alarm(&ISOLATED, [100; 3], to_second, [150, 252, 252]), "the majority goes on");
+        assert!(!alarm(&ISOLATED, [0; 3], to_first, [300, 100, 100]), "a node applies its backlog");
+        assert!(!alarm(&ISOLATED, [500; 3], to_first, [1_500; 3]), "the counts are not of commands");
+        assert!(
+            !alarm(&[(0, 1), (1, 0)], [100; 3], to_first, [300; 3]),
+            "a path leads through the third node"
+        );
+        assert!(!alarm(&ISOLATED[2..], [100; 3], to_first, [300; 3]), "the leader can still send");
+    }
+
+    #[test]
+    fn one_command_is_enough_if_its_acknowledgement_would_be_a_violation() {
+        let (one, unanswered) = ([(1, 1), (0, 0), (0, 0)], [(1, 0), (0, 0), (0, 0)]);
+        let (majority, follower) = (Worth::MemoryOfMajority, [(0, 1), (2, 1)]);
+        assert!(is_alarm(&ISOLATED, majority, [100; 3], one, [101; 3]));
+        // In the other cases the entry may be that of an election.
+        assert!(!is_alarm(&ISOLATED, majority, [100; 3], unanswered, [101; 3]));
+        assert!(!is_alarm(&ISOLATED, Worth::OneNode, [100; 3], one, [101; 3]));
+        assert!(!is_alarm(&follower, majority, [100; 3], one, [101; 3]));
     }
 }

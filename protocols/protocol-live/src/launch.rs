@@ -5,7 +5,7 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use protocol_core::{LaunchError, ReplicaId, locked, patient};
+use protocol_core::{LaunchError, ReplicaId, locked, notices, patient};
 use protocol_data_plane::allowance::{Allowance, in_mb};
 use protocol_data_plane::members::Members;
 use protocol_data_plane::refusals::Refusals;
@@ -17,6 +17,7 @@ use protocol_data_plane::tunables::{LIMIT, LIMIT_MB};
 use crate::cluster::{LiveCluster, Owner};
 use crate::short_limits::shortened_in_tests;
 use crate::start::{ClusterResources, LaunchPlan, Origin, start};
+use crate::watch::first_exit;
 
 /// The interval at which the nodes are checked while they start.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -98,26 +99,15 @@ impl LiveCluster {
         let mut waits_for = String::from("it did not create the stream, queue or key space for the commands");
         tokio::select! {
             biased;
-            (id, how) = self.first_exit() => {
+            (id, how) = first_exit(self, POLL_INTERVAL) => {
                 return Err(LaunchError::Library(format!("{name}: node {id} exited during start-up: {how}")));
             }
             () = self.become_ready(&mut waits_for) => return Ok(()),
             () = tokio::time::sleep(limit) => {}
         }
-        let why = self.out_of_space_message().or_else(|| self.describe_silent_node());
+        let why = self.out_of_space_message().or_else(|| self.describe_silent_nodes());
         let why = why.unwrap_or_else(|| self.with_output(ReplicaId(0), &waits_for));
         Err(LaunchError::Library(format!("{name} was not ready within {limit:?}: {why}")))
-    }
-
-    /// Waits until a node has exited, and returns it with the report of its exit.
-    async fn first_exit(&self) -> (ReplicaId, String) {
-        loop {
-            self.poll_hosts();
-            if let Some(exit) = self.ids().find_map(|id| Some((id, self.exit_of(id)?))) {
-                return exit;
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
     }
 
     /// Waits until all nodes respond, and then prepares them. A stream or queue created earlier might get fewer
@@ -167,7 +157,9 @@ async fn check_external_cluster(
     if locked(&ANNOUNCED).insert(name) {
         let stays = service.stays().map_or_else(String::new, |stays| format!(", except for {stays}"));
         let most = in_mb(allowance.most());
-        eprintln!("{name}: a run writes at most {most}, and removes that data when it ends{stays}");
+        notices::print(format_args!(
+            "{name}: a run writes at most {most}, and removes that data when it ends{stays}"
+        ));
     }
     resources.clients.handle().spawn(allowance.clone().watch(members.clone()));
     Ok(allowance)

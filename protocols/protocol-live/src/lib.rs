@@ -38,10 +38,11 @@ mod synchronous;
 mod traced_disks;
 mod watch;
 mod wiring;
+mod wrapped;
 
 pub use assignment::{Assignment, Start};
 #[doc(hidden)]
-pub use child::{Capture, Ending, Finished, Supervised, output_of, run_to_end};
+pub use child::{Capture, Ending, Finished, Supervised, output_of, read_lines, run_to_end};
 pub use distributed::{Distributed, serve};
 pub use host_probe::{HostSurvey, Times};
 pub use hosts::{Agent, HostSpec, Hosts, Talk, said_to_us, serve_replicas};

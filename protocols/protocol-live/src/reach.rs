@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use protocol_core::patient;
 use protocol_data_plane::node::Node;
 
-use crate::sockets::{Socket, open_files, sockets_of, tcp_sockets};
+use crate::sockets::{files_of, listeners_at, sockets_of, tcp_sockets};
 use crate::supervisor::{Process, check_signals, kill_all, members};
 
 /// The programs that run a command as another user.
@@ -58,6 +58,8 @@ pub(crate) struct Reached {
     pub(crate) ports: BTreeSet<u16>,
     /// Whether the server is a descendant of the command's process, and not that process itself.
     pub(crate) is_wrapped: bool,
+    /// The processes that listen for clients, if the system shows them.
+    pub(crate) listeners: Vec<Process>,
 }
 
 /// Checks that a node which answers is served by processes that signals reach. `children` are the processes that were
@@ -80,7 +82,7 @@ fn read_node(node: &Node, children: &[u32]) -> io::Result<Reached> {
     };
     let (sockets, table) =
         (families.iter().map(sockets_of_family).collect::<Option<Vec<_>>>(), tcp_sockets());
-    let mut reached = Reached { ports: [node.client].into(), is_wrapped: true };
+    let mut reached = Reached { ports: [node.client].into(), is_wrapped: true, listeners: Vec::new() };
     // If the system does not show the sockets, only the effect of each fault can be checked.
     let Some(sockets) = sockets.filter(|_| !table.is_empty() && families.iter().any(|one| !one.is_empty()))
     else {
@@ -89,7 +91,12 @@ fn read_node(node: &Node, children: &[u32]) -> io::Result<Reached> {
     for &port in [node.client].iter().chain(&node.own) {
         let listeners = listeners_at(&table, port);
         match sockets.iter().position(|own| !own.is_disjoint(&listeners)) {
-            Some(0) if port == node.client => reached.is_wrapped = !has_any(children[0], &listeners),
+            Some(0) if port == node.client => {
+                reached.is_wrapped = !has_any(children[0], &listeners);
+                reached
+                    .listeners
+                    .extend(families[0].iter().filter(|one| has_any(one.id, &listeners)).cloned());
+            }
             Some(0) => drop(reached.ports.insert(port)),
             Some(_) => drop(reached.ports.remove(&port)),
             None if listeners.is_empty() && port != node.client => {}
@@ -132,11 +139,7 @@ pub(crate) fn end_strays(node: &Node, supervised: &[u32]) -> io::Result<()> {
         let arguments = std::fs::read(format!("/proc/{}/cmdline", process.id)).unwrap_or_default();
         let current = std::fs::read_link(format!("/proc/{}/cwd", process.id));
         has_word(&String::from_utf8_lossy(&arguments), &folder.to_string_lossy())
-            || open_files(process.id)
-                .into_iter()
-                .flatten()
-                .chain(current)
-                .any(|file| file.starts_with(&folder))
+            || files_of(process.id).into_iter().flatten().chain(current).any(|file| file.starts_with(&folder))
     };
     let suspects =
         || Process::younger().filter(|process| !supervised.contains(&process.id)).filter(is_suspect);
@@ -161,15 +164,6 @@ fn has_word(text: &str, word: &str) -> bool {
         !text[..at].ends_with(char::is_alphanumeric)
             && !text[at + word.len()..].starts_with(char::is_alphanumeric)
     })
-}
-
-/// Returns the inodes of the sockets that listen on a port.
-fn listeners_at(table: &[Socket], port: u16) -> BTreeSet<u64> {
-    table
-        .iter()
-        .filter(|socket| (socket.local, socket.remote) == (port, 0))
-        .map(|socket| socket.inode)
-        .collect()
 }
 
 fn has_any(process: u32, sockets: &BTreeSet<u64>) -> bool {

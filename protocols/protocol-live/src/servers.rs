@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use protocol_core::{Degradation, Fault, LinkSpec, ReplicaId, locked, open_files};
+use protocol_core::{Degradation, Fault, LinkSpec, ReplicaId, locked, notices, open_files};
 use protocol_data_plane::node::Node;
 use protocol_data_plane::runtime::OwnRuntime;
 use protocol_data_plane::service::Service;
@@ -19,8 +19,9 @@ use crate::folder::check_free_space;
 use crate::process::Processes;
 use crate::proxy::Proxy;
 use crate::reach::{Reached, check_closed, check_command, check_node, end_strays};
-use crate::supervisor::{descendants, forbid_new_privileges, reaches_other_users, remember_descendants};
+use crate::supervisor::{descendants, forbid_new_privileges, reaches_other_users};
 use crate::wiring::PortForward;
+use crate::wrapped::WrappedServer;
 
 /// The minimum interval between two searches for new descendants of the servers' commands.
 const MIN_SEARCH_INTERVAL: Duration = Duration::from_millis(40);
@@ -97,6 +98,8 @@ pub(crate) struct Servers {
     flushes: Vec<FlushCounter>,
     /// The servers that were seen to be within reach.
     reached: BTreeMap<ReplicaId, Reached>,
+    /// Those among them that run below a wrapper.
+    wrapped: Mutex<BTreeMap<ReplicaId, WrappedServer>>,
     last_search: Mutex<Option<Instant>>,
 }
 
@@ -130,7 +133,7 @@ impl Servers {
         let counted = if counts_flushes { &nodes[..] } else { &[] };
         let flushes = counted.iter().map(|node| FlushCounter::new(flush_log_path(node))).collect();
         let service = installed.service.clone();
-        let (reached, last_search) = Default::default();
+        let (reached, wrapped, last_search) = Default::default();
         let servers = Servers {
             service,
             nodes,
@@ -140,6 +143,7 @@ impl Servers {
             processes,
             flushes,
             reached,
+            wrapped,
             last_search,
         };
         for node in &servers.nodes {
@@ -176,7 +180,19 @@ impl Servers {
     pub(crate) fn check_reach(&mut self) -> io::Result<()> {
         let check = |node: &Node| Ok((node.id, check_node(node, &self.children_of(node))?));
         self.reached = self.nodes.iter().map(check).collect::<io::Result<_>>()?;
+        let watch = |node: &Node| {
+            let reached = self.reached.get(&node.id).filter(|reached| reached.is_wrapped)?;
+            Some((node.id, WrappedServer::new(node.client, reached.listeners.clone())))
+        };
+        *locked(&self.wrapped) = self.nodes.iter().filter_map(watch).collect();
         Ok(())
+    }
+
+    /// Returns the report of a server's exit, if the last poll found it gone below a wrapper.
+    pub(crate) fn exit_below_wrapper(&self, id: ReplicaId) -> Option<String> {
+        let has_exited = locked(&self.wrapped).get(&id)?.has_exited();
+        let output = || self.processes.output_of_node(id.index());
+        has_exited.then(|| format!("the server exited, but its wrapper still runs; {}", output()))
     }
 
     /// Checks that the ports of a server that was killed do not answer.
@@ -189,12 +205,17 @@ impl Servers {
         self.reached.get(&id).is_none_or(|reached| reached.is_wrapped)
     }
 
-    /// Records the processes below launchers such as `su`, which could not be found once the launcher has exited.
+    /// Records the processes below launchers such as `su`, which could not be found once the launcher has exited,
+    /// and looks for the servers among them.
     fn search_descendants(&self) {
         let mut last_search = locked(&self.last_search);
         if last_search.is_none_or(|at| at.elapsed() >= MIN_SEARCH_INTERVAL) {
-            let wrapped = self.nodes.iter().filter(|node| self.is_wrapped(node.id));
-            wrapped.flat_map(|node| self.children_of(node)).for_each(remember_descendants);
+            for node in self.nodes.iter().filter(|node| self.is_wrapped(node.id)) {
+                let family = Vec::from_iter(self.children_of(node).into_iter().flat_map(descendants));
+                if let Some(server) = locked(&self.wrapped).get_mut(&node.id) {
+                    server.look(&family);
+                }
+            }
             *last_search = Some(Instant::now());
         }
     }
@@ -205,6 +226,9 @@ impl Servers {
         // A server that exited by itself may have left processes behind.
         self.processes.signal((id.index(), 0), Signal::KILL)?;
         self.check_gone(id)?;
+        if let Some(server) = locked(&self.wrapped).get_mut(&id) {
+            server.restart();
+        }
         let mut commands = self.service.processes(node)?;
         // The server's auxiliary processes, such as monitors, are still running.
         commands.truncate(1);
@@ -257,7 +281,7 @@ impl Drop for Servers {
         let supervised =
             Vec::from_iter(self.processes.all().into_iter().flat_map(|(_, child)| descendants(child)));
         for error in self.nodes.iter().filter_map(|node| end_strays(node, &supervised).err()) {
-            eprintln!("warning: a process was left running: {error}");
+            notices::print(format_args!("warning: a process was left running: {error}"));
         }
     }
 }

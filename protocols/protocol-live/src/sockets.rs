@@ -41,14 +41,20 @@ fn parse_table(table: &str) -> Vec<Socket> {
     table.lines().filter_map(socket).collect()
 }
 
+/// Returns the inodes of the sockets that listen on a port.
+pub(crate) fn listeners_at(table: &[Socket], port: u16) -> BTreeSet<u64> {
+    let listeners = table.iter().filter(|socket| (socket.local, socket.remote) == (port, 0));
+    listeners.map(|socket| socket.inode).collect()
+}
+
 /// Returns the inodes of a process's sockets, or `None` if this process may not see them.
 pub(crate) fn sockets_of(process: u32) -> Option<BTreeSet<u64>> {
     let inode = |target: &PathBuf| target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok();
-    Some(open_files(process)?.iter().filter_map(inode).collect())
+    Some(files_of(process)?.iter().filter_map(inode).collect())
 }
 
 /// Returns the paths of a process's open files, or `None` if this process may not see them.
-pub(crate) fn open_files(process: u32) -> Option<Vec<PathBuf>> {
+pub(crate) fn files_of(process: u32) -> Option<Vec<PathBuf>> {
     let is_denied = |error: &io::Error| error.kind() == io::ErrorKind::PermissionDenied;
     let files = read_dir(format!("/proc/{process}/fd"));
     if files.as_ref().is_err_and(is_denied) {

@@ -14,6 +14,8 @@ mod tests;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command};
 
+use protocol_core::notices;
+
 pub(crate) use family::{descendants, family_of, is_alive, members, remember_descendants};
 pub(crate) use guard::spare;
 pub(crate) use process_table::Process;
@@ -77,6 +79,6 @@ pub(crate) fn forbid_new_privileges(command: &mut Command) {
 /// Kills a child and its descendants, and waits for them. Prints a warning if one of them can't be ended.
 pub fn end_group(child: &mut Child) {
     if let Err(error) = kill_family(child) {
-        eprintln!("warning: a process was left running: {error}");
+        notices::print(format_args!("warning: a process was left running: {error}"));
     }
 }

@@ -1,5 +1,6 @@
 //! Disk faults for servers. During a fault, a tracer is attached to the server's process and delays or fails its flush
-//! system calls, or its writes to files that were opened with `O_SYNC` or `O_DSYNC`. At all other times nothing is attached.
+//! system calls, or its writes to files that were opened with `O_SYNC` or `O_DSYNC`. At all other times nothing is
+//! attached.
 
 mod between_calls;
 

@@ -32,7 +32,7 @@ impl LiveCluster {
     }
 
     /// Returns the exit status and the output of a node, if the last poll found that it had exited by itself.
-    pub(crate) fn exit_of(&self, id: ReplicaId) -> Option<String> {
+    fn exit_of(&self, id: ReplicaId) -> Option<String> {
         let known = self.members.known(id);
         known.failure.clone().filter(|_| !known.is_up)
     }
@@ -53,9 +53,9 @@ impl LiveCluster {
         cause.unwrap_or_else(|| self.with_output(id, why))
     }
 
-    /// Describes the nodes that should answer but do not, with their output. One that is only overloaded must not hide
-    /// another that hangs.
-    pub(crate) fn describe_silent_node(&self) -> Option<String> {
+    /// Describes the nodes that should answer but do not, with their output. Several are described, because the first
+    /// may only be overloaded while another hangs.
+    pub(crate) fn describe_silent_nodes(&self) -> Option<String> {
         let silent = Vec::from_iter(self.silent_nodes());
         let id = silent.first()?;
         let describe = |&id: &ReplicaId| self.with_output(id, &format!("node {id} does not answer"));
@@ -83,20 +83,26 @@ impl LiveCluster {
     }
 }
 
-/// Runs `work` until it ends or a node exits by itself. An error of `work` gives way to an exit, and otherwise names a
-/// node that does not answer.
+/// Polls a cluster until a node has exited by itself, and returns that node with the report of its exit.
+pub(crate) async fn first_exit(cluster: &dyn Cluster, interval: Duration) -> (usize, String) {
+    loop {
+        tokio::time::sleep(interval).await;
+        let mut replicas = cluster.observe().replicas.into_iter().enumerate();
+        if let Some(exit) = replicas.find_map(|(id, replica)| Some((id, replica.failure?))) {
+            return exit;
+        }
+    }
+}
+
+/// Runs `work` until it ends or a node exits by itself. If `work` fails, the error is a node's exit if one follows
+/// soon. Otherwise the nodes that do not answer are added to it.
 pub(crate) async fn until_exit<T>(
     cluster: &dyn Cluster,
     work: impl Future<Output = io::Result<T>>,
 ) -> io::Result<T> {
     let exit = async {
-        loop {
-            tokio::time::sleep(WATCH_INTERVAL).await;
-            let mut replicas = cluster.observe().replicas.into_iter().enumerate();
-            if let Some((id, how)) = replicas.find_map(|(id, replica)| Some((id, replica.failure?))) {
-                return io::Error::other(format!("replica {id} stopped: {how}"));
-            }
-        }
+        let (id, how) = first_exit(cluster, WATCH_INTERVAL).await;
+        io::Error::other(format!("replica {id} stopped: {how}"))
     };
     let mut exit = std::pin::pin!(exit);
     let error = tokio::select! {

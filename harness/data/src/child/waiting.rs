@@ -2,13 +2,15 @@
 //!
 //! The answer on standard output is kept in full, and standard error is summarised. The child ends with this process.
 
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, Write};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use protocol_core::patient;
-use protocol_live::{Capture, ChildOutput, die_with_parent_in_foreground, end_group, shortened_in_tests};
+use protocol_live::{
+    Capture, ChildOutput, die_with_parent_in_foreground, end_group, read_lines, shortened_in_tests,
+};
 
 /// The interval at which a wait checks its child while the child is silent.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -75,7 +77,8 @@ impl Running {
         }
         let (stdout, stderr) =
             child.stdout.take().zip(child.stderr.take()).ok_or(io::ErrorKind::BrokenPipe)?;
-        Ok(Running { child, lines: read_lines(stdout)?, errors: Capture::read(stderr)? })
+        let lines = read_lines(stdout, MAX_LINE_BYTES, MAX_QUEUED_LINES)?;
+        Ok(Running { child, lines, errors: Capture::read(stderr)? })
     }
 
     /// Waits for the exit. Unless the child succeeds, all that is left of it is killed.
@@ -132,18 +135,6 @@ impl Running {
             }
         }
     }
-}
-
-fn read_lines(pipe: impl Read + Send + 'static) -> io::Result<Receiver<Vec<u8>>> {
-    let (sender, lines) = sync_channel(MAX_QUEUED_LINES);
-    let mut pipe = BufReader::new(pipe);
-    std::thread::Builder::new().spawn(move || {
-        let mut line = Vec::new();
-        while pipe.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut line).is_ok_and(|count| count > 0)
-            && sender.send(std::mem::take(&mut line)).is_ok()
-        {}
-    })?;
-    Ok(lines)
 }
 
 #[cfg(test)]

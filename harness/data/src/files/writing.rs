@@ -91,7 +91,7 @@ impl Writing {
 impl Destination {
     fn open(path: &Path) -> IoResult<Destination> {
         if is_standard_output(path) {
-            return Ok(Destination::Stdout(reserve_stdout()));
+            return reserve_stdout().map(Destination::Stdout);
         }
         if is_written_into(path) {
             return OpenOptions::new().write(true).open(path).map(Destination::Special);

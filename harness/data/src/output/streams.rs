@@ -5,10 +5,12 @@
 
 use std::fmt::{Arguments, Display};
 use std::io::{self, ErrorKind, Stdout, Write};
+use std::os::fd::AsFd;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-use protocol_core::locked;
+use protocol_core::{locked, notices};
+use rustix::fs::{OFlags, fcntl_getfl};
 
 use super::printable;
 
@@ -55,15 +57,24 @@ pub fn write_stdout(bytes: &[u8]) {
 
 /// Flushes standard output after a write, and reports a failure of either. Returns `false` after such a failure.
 pub fn check_stdout(written: io::Result<()>) -> bool {
-    let error = failure_of(written.and_then(|()| io::stdout().flush()));
+    let error =
+        failure_of(written.and_then(|()| io::stdout().flush()).and_then(|()| check_writable(io::stdout())));
     error.inspect(|error| report_error(format_args!("standard output: can't be written: {error}"))).is_none()
 }
 
 /// Writes bytes to standard error. They are dropped if the reader has closed the pipe.
 pub fn write_stderr(bytes: &[u8]) {
-    if failure_of(io::stderr().write_all(bytes)).is_some() {
+    if !bytes.is_empty()
+        && failure_of(check_writable(io::stderr()).and_then(|()| io::stderr().write_all(bytes))).is_some()
+    {
         HAS_FAILED.store(true, Relaxed);
     }
+}
+
+/// Fails if a stream is not open for writing. The standard library reports writes to such a stream as successful.
+fn check_writable(stream: impl AsFd) -> io::Result<()> {
+    let is_writable = fcntl_getfl(stream)?.intersects(OFlags::WRONLY | OFlags::RDWR);
+    if is_writable { Ok(()) } else { Err(io::Error::other("it is open only for reading")) }
 }
 
 fn failure_of(written: io::Result<()>) -> Option<io::Error> {
@@ -79,7 +90,7 @@ pub fn report_error(error: impl Display) {
 
 /// Returns whether a stream could not be written, or [`report_error`] was called.
 pub fn has_failed() -> bool {
-    HAS_FAILED.load(Relaxed)
+    HAS_FAILED.load(Relaxed) || notices::is_any_lost()
 }
 
 /// Sends the text that standard output did not accept, and any such text that follows, to standard error.
@@ -90,7 +101,7 @@ pub(crate) fn divert_unwritten() {
 }
 
 /// Reserves standard output for a file, so that all later messages go to standard error.
-pub(crate) fn reserve_stdout() -> Stdout {
+pub(crate) fn reserve_stdout() -> io::Result<Stdout> {
     STDOUT_RESERVED.store(true, Relaxed);
-    io::stdout()
+    check_writable(io::stdout()).map(|()| io::stdout())
 }

@@ -10,6 +10,7 @@ use tokio::net::TcpListener;
 use super::codec::{Inboxes, Outbox};
 use super::frames::{connect, read_frames, read_peer_id, write_frames};
 use crate::lock::locked;
+use crate::notices;
 use crate::replica::ReplicaId;
 
 /// The interval between attempts to connect to a peer that is not listening.
@@ -88,14 +89,14 @@ pub(super) async fn accept(
         readers.spawn(async move {
             let from = match read_peer_id(&mut stream, inboxes.replicas()).await {
                 Ok(from) => from,
-                Err(error) => return eprintln!("replica {to}: {error}"),
+                Err(error) => return notices::print(format_args!("replica {to}: {error}")),
             };
             peers.count_connection(from, Direction::Incoming, true);
             // A peer whose process exits may reset its connections.
             if let Err(error) = read_frames(stream, from, to, &*inboxes).await
                 && error.kind() == std::io::ErrorKind::Other
             {
-                eprintln!("replica {to}: connection from replica {from} lost: {error}");
+                notices::print(format_args!("replica {to}: connection from replica {from} lost: {error}"));
             }
             peers.count_connection(from, Direction::Incoming, false);
         });

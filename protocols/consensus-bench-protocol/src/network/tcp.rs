@@ -12,9 +12,9 @@ use super::apart::{self, Peers};
 use super::codec::{Endpoints, Inboxes};
 use super::frames::{connect, read_frames, read_peer_id, write_frames};
 use crate::launch_error::LaunchError;
-use crate::open_files;
 use crate::replica::ReplicaId;
 use crate::seat::Seat;
+use crate::{notices, open_files};
 
 /// All connections of a cluster.
 #[derive(Default)]
@@ -114,7 +114,7 @@ async fn accept(listener: TcpListener, to: ReplicaId, inboxes: Arc<dyn Inboxes>)
         let inboxes = inboxes.clone();
         readers.spawn(async move {
             if let Err(error) = read_connection(stream, to, &*inboxes).await {
-                eprintln!("replica {to}: connection lost: {error}");
+                notices::print(format_args!("replica {to}: connection lost: {error}"));
             }
         });
     }

@@ -139,7 +139,8 @@ impl LocalHost {
     }
 
     fn exit_reason(&self, id: ReplicaId) -> Option<String> {
-        let how = self.processes.exit_of_node(id.index())?;
+        let below_wrapper = || locked(&self.servers).as_ref()?.exit_below_wrapper(id);
+        let how = self.processes.exit_of_node(id.index()).or_else(below_wrapper)?;
         Some(self.full_folder().map(|full| format!("{full}; {how}")).unwrap_or(how))
     }
 

@@ -1,6 +1,6 @@
 //! A line-based connection to a program on a local or remote host.
 
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, Read, Write};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use protocol_core::{locked, patient};
 
 use super::{Agent, HostSpec};
-use crate::child::Capture;
+use crate::child::{Capture, read_lines};
 use crate::supervisor::end_group;
 
 /// The timeout for the program to exit after its input is closed.
@@ -35,7 +35,7 @@ pub struct Talk {
     child: Mutex<Child>,
     /// The program's standard input. Closing it asks the program to exit.
     input: Arc<Mutex<Option<ChildStdin>>>,
-    lines: Mutex<Receiver<String>>,
+    lines: Mutex<Receiver<Vec<u8>>>,
     /// The standard error of the program and of the tool that reaches the host.
     errors: Capture,
 }
@@ -54,7 +54,7 @@ impl Talk {
         let mut child = command.spawn().map_err(failed)?;
         let piped = || io::Error::other("no pipe");
         let mut input = child.stdin.take().ok_or_else(piped)?;
-        let lines = spawn_line_reader(child.stdout.take().ok_or_else(piped)?);
+        let lines = read_lines(child.stdout.take().ok_or_else(piped)?, MAX_LINE_BYTES, QUEUED_LINES)?;
         let errors = Capture::read(child.stderr.take().ok_or_else(piped)?)?;
         // If the program has already exited, the next exchange reports the reason.
         writeln!(input, "{}", program.question).ok();
@@ -91,11 +91,12 @@ impl Talk {
         let (lines, start) = (locked(&self.lines), Instant::now());
         loop {
             match lines.recv_timeout(POLL_INTERVAL.min(patience)) {
-                Ok(line) => return Ok(line),
+                Ok(line) => return Ok(to_text(&line)),
                 Err(RecvTimeoutError::Disconnected) => return Err(self.exit_error()),
                 // A descendant of the program keeps the pipe open, or the last line is still being read.
                 Err(RecvTimeoutError::Timeout) if self.wait_for_exit(Duration::ZERO).is_some() => {
-                    return lines.recv_timeout(patient(STATUS_TIMEOUT)).map_err(|_| self.exit_error());
+                    let last = lines.recv_timeout(patient(STATUS_TIMEOUT));
+                    return last.map(|line| to_text(&line)).map_err(|_| self.exit_error());
                 }
                 Err(RecvTimeoutError::Timeout) if start.elapsed() >= patience => {
                     let (name, errors) = (&self.name, self.errors.so_far());
@@ -128,7 +129,7 @@ impl Drop for Talk {
     fn drop(&mut self) {
         // Closing the input ends the agent and its children. The tool that reaches the host then exits too.
         drop(locked(&self.input).take());
-        // A program that is still writing would never get to see that.
+        // A program that is still writing would block, and not notice that its input is closed.
         *locked(&self.lines) = sync_channel(0).1;
         if self.wait_for_exit(EXIT_TIMEOUT).is_none() {
             end_group(&mut locked(&self.child));
@@ -142,29 +143,15 @@ pub fn said_to_us() -> impl Iterator<Item = String> {
 }
 
 fn lines_until_idle(input: impl Read + Send + 'static, silence: Duration) -> impl Iterator<Item = String> {
-    let lines = spawn_line_reader(input);
-    std::iter::from_fn(move || {
-        loop {
-            match lines.recv_timeout(silence) {
-                Ok(line) if line.is_empty() => {}
-                said => return said.ok(),
-            }
-        }
-    })
+    // Without a thread the input counts as closed, which the other side reports.
+    let lines = read_lines(input, MAX_LINE_BYTES, QUEUED_LINES).ok();
+    std::iter::from_fn(move || lines.as_ref()?.recv_timeout(silence).ok())
+        .map(|line| to_text(&line))
+        .filter(|line| !line.is_empty())
 }
 
-fn spawn_line_reader(output: impl Read + Send + 'static) -> Receiver<String> {
-    let (sender, lines) = sync_channel(QUEUED_LINES);
-    std::thread::spawn(move || {
-        let (mut output, mut line) = (BufReader::new(output), Vec::new());
-        while let Ok(1..) = output.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut line) {
-            if sender.send(String::from_utf8_lossy(&line).trim_end_matches(['\r', '\n']).into()).is_err() {
-                return;
-            }
-            line.clear();
-        }
-    });
-    lines
+fn to_text(line: &[u8]) -> String {
+    String::from_utf8_lossy(line).trim_end_matches(['\r', '\n']).into()
 }
 
 #[cfg(test)]

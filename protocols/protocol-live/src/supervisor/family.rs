@@ -41,7 +41,8 @@ pub(crate) fn members(child: u32) -> Vec<Process> {
     members
 }
 
-/// Returns the ids of a running child and its descendants. This reads only their own entries, so it is cheap.
+/// Returns the ids of a running child and its descendants, and records them as [`remember_descendants`] does. This
+/// reads only their own entries, so it is cheap.
 pub(crate) fn descendants(child: u32) -> Vec<u32> {
     let (mut found, mut due) = (Vec::new(), Vec::from_iter(Some(child).filter(|_| !is_reused(child))));
     while let Some(id) = due.pop() {

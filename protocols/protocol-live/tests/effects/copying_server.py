@@ -6,6 +6,13 @@ proxy:   on one connection to the address in PEERS
 direct:  on one connection to the leader's own address
 file:    from a file that the leader writes
 mixed:   from that file, while heartbeats go to the address in PEERS
+
+After a comma, WAY may name a flaw. Node 2 then exits when it has 60 commands.
+
+none:    no flaw
+swaps:   the leader reads two commands back in the wrong order
+forgets: no node reads the first command back
+doubts:  the leader gives the tenth command an unknown outcome
 """
 
 import asyncio
@@ -15,6 +22,7 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 WAY, ID, FOLDER, CLIENTS, LISTEN, PEERS = sys.argv[1:]
+WAY, _, FLAW = WAY.partition(",")
 SHARED = Path(FOLDER).parent
 commands: list[bytes] = []
 
@@ -31,6 +39,8 @@ async def follow() -> None:
     while not reader.at_eof():
         writer.write(b"%1000d\n" % len(commands))
         commands.extend((await reader.readline()).split())
+        if FLAW and ID == "2" and len(commands) >= 60:
+            sys.exit("error: the disk is damaged")
         await asyncio.sleep(0.01)
 
 
@@ -52,11 +62,15 @@ async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
         if verb == b"status":
             reply = b"ok 0 1 %d" % len(commands)
         elif verb == b"read_back":
-            writer.writelines(b"%s entry %d %s\n" % (number, *entry) for entry in enumerate(commands))
+            shown = commands[1::-1] + commands[2:] if (FLAW, ID) == ("swaps", "0") else commands
+            shown = shown[1:] if FLAW == "forgets" else shown
+            writer.writelines(b"%s entry %d %s\n" % (number, *entry) for entry in enumerate(shown))
         elif ID != "0":
             reply = b"refused node 0 leads"
         else:
             commands.extend(command)
+            if FLAW == "doubts" and len(commands) == 10:
+                reply = b"unknown it may be lost"
             if WAY in ("file", "mixed"):
                 with (SHARED / "log").open("ab") as log:
                     log.write(command[0] + b"\n")

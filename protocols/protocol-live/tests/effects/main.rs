@@ -133,7 +133,7 @@ async fn a_cut_fails_if_the_nodes_talk_past_the_proxy() {
     for (way, why) in [
         ("direct", "have a connection that bypasses the proxy"),
         ("file", "but sent only 0 bytes through the proxy"),
-        ("mixed", "nodes 0 and 1 were cut off from each other, but got 100 and 100 of the 100 commands"),
+        ("mixed", "no link led from node 0 to node 1, but node 1 got 100 of the commands"),
     ] {
         let (cluster, _folder) = launch(way, Launcher::Script("exec $SERVER")).await;
         let cluster = cluster.unwrap();
@@ -148,4 +148,27 @@ async fn a_cut_fails_if_the_nodes_talk_past_the_proxy() {
         assert!(cut.as_ref().is_err_and(|error| error.contains(why)), "{way}: {cut:?}");
         cluster.stop().await;
     }
+}
+
+#[tokio::test]
+async fn a_server_that_exits_below_a_living_wrapper_is_noticed() {
+    // The wrapper ends its server when a file appears.
+    let script = "set -- $SERVER; $SERVER & while [ ! -e \"$6/end\" ]; do sleep 0.01; done; \
+                  echo error: lost; kill -9 $!; exec sleep 600";
+    if !is_available("") {
+        return;
+    }
+    let (cluster, _folder) = launch("proxy", Launcher::Script(script)).await;
+    let cluster = cluster.unwrap();
+    replicate(&*cluster, &[0, 1, 2]).await;
+    let wrapper = cluster.processes().into_iter().find(|node| node.replica == FOLLOWER).unwrap().process;
+    let environment = std::fs::read_to_string(format!("/proc/{wrapper}/environ")).unwrap();
+    let server = environment.split('\0').find(|variable| variable.starts_with("SERVER=")).unwrap();
+    std::fs::write(format!("{}/end", server.split(' ').nth(5).unwrap()), "").unwrap();
+    let failures = || Vec::from_iter(cluster.observe().replicas.into_iter().filter_map(|node| node.failure));
+    wait_until("the exit", async || !failures().is_empty()).await;
+    let failures = failures();
+    assert!(failures[0].starts_with("the server exited, but its wrapper still runs; "), "{failures:?}");
+    assert!(failures.len() == 1 && failures[0].contains("error: lost"), "{failures:?}");
+    cluster.stop().await;
 }

@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use consensus_bench_compare::interleave::{self, Sides, Stage, interleave};
-use consensus_bench_data::child::{ChildError, needed_to_start, run_to_end};
+use consensus_bench_data::child::{ChildError, needed_to_start, run_for_answer};
 use consensus_bench_data::exit::{EXIT_UNSAFE, EXIT_USAGE};
 use consensus_bench_stats::median;
 use thiserror::Error;
@@ -151,7 +151,7 @@ pub fn calibrate_commits(arm: &Arm, protocol: &str, clients: usize, block_ms: f6
 
 fn run_block(arm: &Arm, spec: &BlockSpec) -> Result<Block, PairError> {
     let command = block_command(&arm.program, &BlockSpec { burn: arm.burn, ..spec.clone() });
-    let output = run_to_end(command, &[], BLOCK_TIMEOUT, &arm.program).map_err(|error| match error {
+    let output = run_for_answer(command, &[], BLOCK_TIMEOUT, &arm.program).map_err(|error| match error {
         ChildError::Interrupted => PairError::Interrupted,
         ChildError::NotStarted { program, source } => PairError::NotStarted { program, source },
         error => PairError::Failed {

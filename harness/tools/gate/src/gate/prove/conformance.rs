@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use consensus_bench_data::child::run_to_end;
+use consensus_bench_data::child::run_for_answer;
 use serde::Serialize;
 
 use super::{ProveError, first_error};
@@ -106,7 +106,7 @@ fn cargo_test(
     let mut command = optimised_command("test", tree, target);
     command.args(["--no-fail-fast", "--tests"]).args(packages.iter().flat_map(|package| ["-p", package]));
     command.args(["--", "--exact"]).args(names);
-    let ended = run_to_end(command, &[], TEST_TIMEOUT, Path::new("cargo test"))?;
+    let ended = run_for_answer(command, &[], TEST_TIMEOUT, Path::new("cargo test"))?;
     let found = parse_test_output(&String::from_utf8_lossy(&ended.stdout));
     if !ended.status.success() && found.failed.is_empty() {
         let error = first_error(&ended.stderr.text());
