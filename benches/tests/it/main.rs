@@ -25,6 +25,8 @@ mod long_life;
 mod measurements;
 mod model;
 mod named_faults;
+#[cfg(target_os = "linux")]
+mod node_exits;
 mod outages;
 mod outputs;
 mod own_numbers;
@@ -48,5 +50,7 @@ mod trial;
 mod tune;
 mod tune_command;
 mod tutorial;
+#[cfg(target_os = "linux")]
+mod unwritable_streams;
 mod whose_numbers;
 mod workload;

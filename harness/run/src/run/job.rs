@@ -254,7 +254,10 @@ impl Job {
         if !has_panicked && let Outcome::Failed { reason } = &mut result.outcome {
             reason.push_str(hint_after_failure(self.deployment.as_ref(), &self.work));
         }
-        if !result.safety.violations.is_empty() {
+        if let Some(first) = result.safety.violations.first_mut() {
+            if let Outcome::Failed { reason } = &result.outcome {
+                *first += &format!("; the run also failed: {reason}");
+            }
             result.outcome = Outcome::Unsafe;
         }
         match result.outcome {

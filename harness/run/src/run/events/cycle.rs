@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use consensus_bench_data::plan::nanos;
+use consensus_bench_data::results::Safety;
 use consensus_bench_data::row::{CycleRecord, Demand, Strike, joined};
 use protocol_core::{Fault, Observation, ReplicaId};
 
@@ -70,7 +71,7 @@ impl CycleSpec {
         let mut seen = self.watch(&mut timeline);
         // A procedure may hang because replicas have diverged.
         if matches!(seen, Err(EventError::Run(_)))
-            && let Err(conflicts @ EventError::Violations(_)) = compare_logs(&timeline)
+            && let Err(conflicts @ EventError::Violations(..)) = compare_logs(&timeline)
         {
             seen = Err(conflicts);
         }
@@ -198,8 +199,8 @@ fn compare_logs(timeline: &Timeline) -> Result<(), EventError> {
     if timeline.tolerance.episode.procedures().next().is_none() {
         return Ok(());
     }
-    let found = conflicts(&timeline.cluster.audit()?);
-    if found.is_empty() { Ok(()) } else { Err(EventError::Violations(found)) }
+    let found = Safety { violations: conflicts(&timeline.cluster.audit()?), ..Safety::default() };
+    if found.violations.is_empty() { Ok(()) } else { Err(EventError::Violations(found.into(), None)) }
 }
 
 /// Waits out the undisturbed period, and returns whether leadership rotates. Rotation is checked only where a successor

@@ -1,5 +1,6 @@
 //! The errors of an episode.
 
+use consensus_bench_data::results::Safety;
 use protocol_core::{ActionError, LaunchError};
 use thiserror::Error;
 
@@ -17,22 +18,26 @@ pub(super) enum EventError {
          server flush before it responds"
     )]
     NoFlushAffected,
-    /// Violations were found although the cluster's final check did not run.
-    #[error("{}", .0.join("; "))]
-    Violations(Vec<String>),
+    /// Violations were found although the cluster's final check did not run, with the failure that prevented it.
+    #[error("{}", .0.violations.join("; "))]
+    Violations(Box<Safety>, Option<String>),
     /// The cluster failed.
     #[error(transparent)]
     Run(#[from] RunError),
 }
 
 impl EventError {
-    /// Returns the violations that were found before this error, or this error if there are none. A failure must not
-    /// hide a violation, which may be its cause.
-    pub(super) fn or_violations(self, found: &[String]) -> EventError {
+    /// Adds the violations that were found before this error, if there are any. Neither must hide the other.
+    pub(super) fn or_violations(self, found: &Safety) -> EventError {
+        let mut found = Box::new(found.clone());
         match self {
-            EventError::Violations(more) => EventError::Violations([found, &more[..]].concat()),
-            _ if found.is_empty() => self,
-            _ => EventError::Violations(found.to_vec()),
+            EventError::Violations(more, failure) => {
+                found.violations.extend(more.violations);
+                EventError::Violations(found, failure)
+            }
+            _ if found.violations.is_empty() => self,
+            EventError::Run(error) => EventError::Violations(found, Some(error.to_string())),
+            _ => EventError::Violations(found, None),
         }
     }
 

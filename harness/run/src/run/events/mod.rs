@@ -116,8 +116,10 @@ pub(super) fn run(
             found.cycles = evaluated.cycles;
             keep_one_timeline(&mut found.cycles);
             match ended {
-                Err(EventError::Violations(violations)) => {
-                    let mut safety = Safety { checked: true, violations, ..Safety::default() };
+                Err(EventError::Violations(safety, failure)) => {
+                    let failure = failure.filter(|_| !interrupt::requested());
+                    failed.extend(failure.map(|why| format!("{}: {why}", found.fault)));
+                    let mut safety = Safety { checked: true, ..*safety };
                     found.note_check(&mut safety);
                     result.safety.include(safety);
                 }
@@ -219,7 +221,7 @@ impl EpisodeRun<'_> {
                     self.evaluated.include(evaluated);
                     cluster_traces.push(cluster_trace);
                 }
-                Err(error @ EventError::Violations(_)) => return Err(error),
+                Err(error @ EventError::Violations(..)) => return Err(error),
                 // Earlier clusters keep their numbers.
                 Err(_) if interrupt::requested() => break,
                 // Occasionally a fault meets no flush, and the cycle is skipped. If that happens in the first cycle,

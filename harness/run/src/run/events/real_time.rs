@@ -19,6 +19,7 @@ use protocol_core::{
 };
 
 use super::super::observed::{has_live_leader, max_delivered};
+use super::super::real_time::after_exit::check_after_exit;
 use super::super::{Pair, RunError, Stage};
 use super::cycle::{CycleSpec, ObservedCycle};
 use super::error::{EventError, failed};
@@ -98,19 +99,28 @@ pub(super) fn run(
     if let Some(registers) = load.registers {
         registers.judge(&mut of_clients);
     }
-    let seen = seen.map_err(|error| error.or_violations(&of_clients.violations))?;
+    let with_violations = |error: EventError| {
+        let mut found = Safety::default();
+        if !matches!(error, EventError::Violations(..)) {
+            check_after_exit(pair, &stage, (&load.claims, 0), None, &mut found);
+        }
+        found.violations.splice(..0, of_clients.violations.clone());
+        let (submitted, acknowledged) = (load.claims.submitted, load.claims.acknowledged.len());
+        error.or_violations(&Safety { submitted, acknowledged, registers: of_clients.registers, ..found })
+    };
+    let seen = seen.map_err(with_violations)?;
     let of_logs = match seen.is_empty() {
         true => Err(failed("interrupted")),
-        false => check_logs(pair, episode, &stage, load.claims, config, progress),
+        false => check_logs(pair, episode, &stage, load.claims.clone(), config, progress),
     };
-    let mut safety = of_logs.map_err(|error| error.or_violations(&of_clients.violations))?;
+    let mut safety = of_logs.map_err(with_violations)?;
     safety.registers = of_clients.registers;
     safety.violations.splice(..0, of_clients.violations);
     let cluster_trace =
         ClusterTrace { cycles: seen.len(), states, requests: load.trace.clone().together(), waited_share };
     let evaluated = EvaluatedCycles::new(tolerance, seen, load.trace, None);
-    if safety.violations.is_empty() {
-        stage.replica_stopped().map_or(Ok(()), Err)?;
+    if let Some(error) = stage.replica_stopped() {
+        return Err(EventError::from(error).or_violations(&safety));
     }
     Ok((ClusterRun { evaluated, safety }, cluster_trace))
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use consensus_bench_data::plan::Episode;
-use consensus_bench_data::results::Metric;
+use consensus_bench_data::results::{Metric, Safety};
 use protocol_core::{
     Action, AppliedLog, Change, ChangeError, DiskSeen, MessageKind, Observation, ReplicaId, SimulationSpec,
     Standing, Traffic,
@@ -106,12 +106,15 @@ impl<'a> SimulatedEpisode<'a> {
         }
         let seen = CycleSpec { index, offset, bandwidth: self.min_bandwidth }.run(&mut load, self.tolerance);
         let cycles = seen.as_ref().map_or(&[][..], std::slice::from_ref);
-        let found = false_acknowledgements(self.tolerance, &load.journal, cycles, &load.sent, Some(seed));
+        let violations =
+            false_acknowledgements(self.tolerance, &load.journal, cycles, &load.sent, Some(seed));
+        let (submitted, acknowledged) = (load.clients.submitted(), load.acknowledged());
+        let found = Safety { violations, submitted, acknowledged, ..Safety::default() };
         let seen = seen.map_err(|error| error.or_violations(&found))?;
         let work = load.clients.simulation.observe().total();
         let to_down = load.clients.simulation.sent().to_down();
         let mut safety = load.end().map_err(|error| EventError::from(error).or_violations(&found))?;
-        safety.violations.splice(..0, found);
+        safety.violations.splice(..0, found.violations);
         self.events += load.clients.simulation.events();
         let mut evaluated = EvaluatedCycles::new(self.tolerance, vec![seen], load.trace(), Some(seed));
         evaluated.work.push(work);

@@ -101,7 +101,7 @@ pub(super) fn live(
     while living.commands() < commands && started.elapsed().as_secs_f64() < limit_s && !interrupt::requested()
     {
         progress.step(&format!("{} commands", living.commands()));
-        living.run_slice()?;
+        living.run_slice().inspect_err(|_| living.closed.check_after_exit(pair, &mut result.safety))?;
         let resident: u64 = cluster.processes().iter().map(|process| process.resident_bytes).sum();
         let heap = HeapCounts::now()
             .zip(heap_before)

@@ -9,6 +9,7 @@ use consensus_bench_data::scenario::Scenario;
 use consensus_bench_load::load::{ClosedLoop, ClosedLoopError, SpanTotals};
 
 use super::super::{Pair, RunError};
+use super::after_exit::check_after_exit;
 use super::stage::Stage;
 use crate::safety::Claims;
 
@@ -97,6 +98,13 @@ impl ClosedStage {
             registers.judge(&mut safety);
         }
         Ok(safety)
+    }
+
+    /// Adds the violations of all rounds so far to `safety`, if a round has failed because a node exited.
+    pub(in crate::run) fn check_after_exit(&self, pair: &Pair, safety: &mut Safety) {
+        let claims =
+            Claims { submitted: self.clients.submitted(), acknowledged: self.clients.acknowledged() };
+        check_after_exit(pair, &self.stage, (&claims, 0), self.clients.registers(), safety);
     }
 
     /// Returns the CPU time of the nodes' processes so far, or `None` if the nodes are threads of this process or

@@ -1,5 +1,6 @@
 //! Runs in real time.
 
+pub(super) mod after_exit;
 mod aged_rate;
 pub(crate) mod capacity;
 mod closed;

@@ -21,6 +21,7 @@ use hdrhistogram::Histogram;
 use protocol_core::{Cluster, Floors};
 
 use super::super::{Pair, RunError};
+use super::after_exit::check_after_exit;
 use super::generators::Generators;
 use super::ladder::{self, Ladder};
 use super::machine_record::{MachineRecord, outside_stalls};
@@ -133,6 +134,8 @@ impl PhaseRunner<'_> {
         let mut load = load.wait(limit).map_err(|error| stage.cause_of(error))?;
         // A cluster that has run out of space may be unreadable, and its numbers are not reliable.
         if let Some(why) = stage.cluster().refuses() {
+            let claims = (&load.claims, load.sent_again);
+            check_after_exit(pair, &stage, claims, load.book.take_registers(), &mut result.safety);
             return Err(RunError::Failed(why));
         }
         let mut safety = stage.check_load(load.claims.clone(), load.sent_again)?;
@@ -149,7 +152,7 @@ impl PhaseRunner<'_> {
             load.take_cpu_from_replay(&**stage.cluster());
         }
         load.hosts = hosts;
-        stage.replica_stopped().filter(|_| result.safety.violations.is_empty()).map_or(Ok(load), Err)
+        stage.replica_stopped().map_or(Ok(load), Err)
     }
 }
 

@@ -53,9 +53,10 @@ pub(crate) fn run(
                 progress.step(&format!("{replicas} replicas, {clients} clients"));
                 // The first pass fixes the number of commands per round. In later passes, sizing only warms up the
                 // cluster.
-                let sized = shape_of_round(&closed, clients, sweep)?;
+                let mut on_error = |_: &RunError| closed.check_after_exit(pair, &mut result.safety);
+                let sized = shape_of_round(&closed, clients, sweep).inspect_err(&mut on_error)?;
                 let shape = *shapes.entry((replicas, clients)).or_insert(sized);
-                let block = measure_closed(&closed, BlockShape { rounds, ..shape })?;
+                let block = measure_closed(&closed, BlockShape { rounds, ..shape }).inspect_err(on_error)?;
                 let rounds_per_s = block.rounds.iter().map(MeasuredRound::per_s).collect();
                 measured.push(Rounds { replicas, clients, rounds_per_s });
             }
