@@ -117,14 +117,14 @@ pub fn ask_within<T: DeserializeOwned>(
     })
 }
 
-/// Runs a suite's program like [`run_to_end`], and returns its answer or the error that its exit code stands for.
+/// Runs a suite's program like [`run_for_answer`], and returns its answer or the error that its exit code stands for.
 pub fn answer_of(
     command: Command,
     input: &[u8],
     limit: Duration,
     program: &Path,
 ) -> Result<String, ChildError> {
-    let ended = run_to_end(command, input, limit, program)?;
+    let ended = run_for_answer(command, input, limit, program)?;
     let (program, reason) = (program.into(), ended.reason());
     match ended.status.code().and_then(|code| u8::try_from(code).ok()) {
         Some(EXIT_OK) => Ok(ended.answer()),
@@ -145,9 +145,9 @@ pub fn needed_to_start() -> BTreeMap<OsString, OsString> {
     std::env::vars_os().filter(|(name, _)| is_needed(name)).collect()
 }
 
-/// Runs a command until it exits, an interrupt is requested, or `limit` has passed. `program` is used in error
-/// messages.
-pub fn run_to_end(
+/// Runs a command until it exits, an interrupt is requested, or `limit` has passed. Unlike `protocol_live::run_for_answer`,
+/// this sends `input` and keeps standard output in full. `program` is used in error messages.
+pub fn run_for_answer(
     mut command: Command,
     input: &[u8],
     limit: Duration,

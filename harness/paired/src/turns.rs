@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use consensus_bench_data::child::InteractiveChild;
 use consensus_bench_data::output::say;
-use consensus_bench_data::plan::{Plan, Work, placement_of};
+use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::Row;
 use consensus_bench_load::interrupt;
@@ -23,6 +23,7 @@ use consensus_bench_load::spin::{SPIN_VARIABLE, spins};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::place::{HOSTS, is_server};
 use consensus_bench_run::run::Limits;
+use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::{Suite, SuiteError};
 use consensus_bench_stats::order;
 use serde::{Deserialize, Serialize};
@@ -174,15 +175,9 @@ pub struct TurnsResponse {
 pub fn run_as_child(suite: &Suite, asked: TurnsRequest) -> Result<TurnsResponse, SuiteError> {
     interrupt::listen_silently().ok();
     let TurnsRequest { protocol, settings, scenario, folder } = asked;
-    let known = suite.get(&protocol)?;
-    let job = Job {
-        name: known.name.clone(),
-        protocol: known.protocol.clone(),
-        plan: Plan { placement: placement_of(&known.name), ..scenario },
-        settings,
-        may_spin: true,
-        limits: Limits::default().for_start_of(known.protocol.slowest_start()),
-    };
+    // The parent has settled the plan already. Only its placement is missing, which requests do not hold.
+    let here = job_of(suite.get(&protocol)?, &scenario, Limits::default());
+    let job = Job { plan: Plan { placement: here.plan.placement.clone(), ..scenario }, settings, ..here };
     let progress = Progress::default();
     let row = job.run_in_turns(&folder, Box::new(ChildTurns(progress.clone())), &progress);
     Ok(TurnsResponse { served_nothing: row.served_nothing, result: row })

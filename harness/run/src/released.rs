@@ -5,7 +5,8 @@ use std::ops::Deref;
 use std::path::Path;
 
 use consensus_bench_data::inner::ToInner;
-use consensus_bench_data::plan::Plan;
+use consensus_bench_data::plan::{Plan, Where, placement_of};
+use consensus_bench_data::scenario::Place;
 
 use crate::job::{Job, Limits};
 use crate::run::{ClosedStage, RunError, Stage};
@@ -20,6 +21,11 @@ pub trait Pairable: ToInner<Plan> {
 
 impl<P: Deref<Target: Pairable>> Pairable for P {
     type Pair = <P::Target as Pairable>::Pair;
+}
+
+/// Returns the placement of the named protocol, with the hosts and generators that the program chose for all its runs.
+pub(crate) fn registered_placement(name: &str) -> Where {
+    placement_of(name)
 }
 
 impl Suite {
@@ -40,6 +46,12 @@ impl Suite {
 }
 
 impl Registration {
+    /// Returns the place of the replicas, or `None` if they are threads of this process.
+    #[doc(hidden)]
+    pub fn place(&self) -> Option<Place> {
+        Place::in_name(&self.name)
+    }
+
     /// Pairs the protocol with a scenario, rounding cluster sizes up to sizes that the protocol supports.
     pub fn pair<S: Pairable>(&self, scenario: &S, limits: Limits) -> S::Pair {
         job_of(self, &scenario.to_inner(), limits).into()

@@ -7,7 +7,6 @@ mod event_lines;
 pub(crate) mod file;
 pub(crate) mod measure;
 pub(crate) mod place;
-pub(crate) mod placement;
 pub(crate) mod plan;
 mod procedure;
 mod ranges;

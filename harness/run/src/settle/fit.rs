@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use consensus_bench_data::plan::{Deployment, Event, Plan, Where, Work, placement_of};
+use consensus_bench_data::plan::{Deployment, Event, Plan, Where, Work};
 use consensus_bench_data::scenario::{ExactPlan, Sweep, Target, TimingConfig, TransportKind};
 use consensus_bench_data::topology;
 use protocol_core::{Descriptor, Order, Timing};
 
+use crate::released::registered_placement;
 use crate::suite::Registration;
 
 /// The p99 latency target for gossip. Gossip spreads an update in rounds, so the target for a commit does not apply.
@@ -29,7 +30,7 @@ pub(super) fn fitted(plan: &Plan, one: &Registration) -> Plan {
     } else {
         extend_timeouts_for_backlog(&mut plan);
     }
-    let own = placement_of(&one.name);
+    let own = registered_placement(&one.name);
     plan.placement = Where {
         place: own.place,
         hosts: plan.placement.hosts.or(own.hosts),

@@ -1,4 +1,5 @@
-//! The placement that a protocol's name states, with the hosts and generators that a program set for all its runs.
+//! Placement as in released versions. A registration can't gain fields, so the protocol's name includes the place, and
+//! statics hold the hosts and generators.
 
 use std::sync::OnceLock;
 
