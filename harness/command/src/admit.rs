@@ -2,7 +2,8 @@
 
 use consensus_bench_data::plan::Plan;
 use consensus_bench_load::quantity::in_unit;
-use consensus_bench_run::job::{Admission, Job, jobs_of};
+use consensus_bench_run::admission::{Admission, jobs_of};
+use consensus_bench_run::job::Job;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
 

@@ -8,7 +8,6 @@ use std::ops::Deref;
 
 use crate::plan::Plan;
 use crate::row::{Row, Run};
-use crate::store::Store;
 
 /// A value that can be viewed as the harness's own type `T`.
 pub trait ToInner<T: Clone> {
@@ -37,12 +36,6 @@ impl ToInner<Row> for Row {
 
 impl ToInner<Run> for Run {
     fn to_inner(&self) -> Cow<'_, Run> {
-        Cow::Borrowed(self)
-    }
-}
-
-impl ToInner<Store> for Store {
-    fn to_inner(&self) -> Cow<'_, Store> {
         Cow::Borrowed(self)
     }
 }

@@ -31,7 +31,10 @@ pub mod plan {
 pub mod quantity;
 mod released;
 pub mod results;
-pub mod row;
+/// Rows and runs. They are internal to the harness and not exported to programs.
+pub mod row {
+    pub use crate::results::row::*;
+}
 pub mod scenario;
 pub mod store;
 pub mod stored;

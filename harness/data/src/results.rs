@@ -17,6 +17,7 @@ mod quorums;
 mod ranking;
 mod reads;
 mod resources;
+pub(crate) mod row;
 mod scalability;
 mod throughput;
 pub(crate) mod topic;

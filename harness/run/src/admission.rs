@@ -9,7 +9,7 @@ use consensus_bench_data::row::Refused;
 
 use crate::job::{Job, Limits};
 use crate::place::{is_program, is_server};
-use crate::run::needs::Needs;
+pub use crate::run::needs::Needs;
 use crate::settle::checked_job;
 use crate::suite::{Registration, Suite, SuiteError};
 

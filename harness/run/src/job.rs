@@ -9,9 +9,6 @@ use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::plan::Plan;
 use protocol_core::{Protocol, patient};
 
-pub use crate::admission::{Admission, floor_of, jobs_of, suite_for};
-pub use crate::run::needs::Needs;
-
 /// One protocol under one plan. [`job_of`](crate::settle::job_of) creates it.
 #[derive(Clone)]
 pub struct Job {

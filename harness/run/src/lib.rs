@@ -2,7 +2,7 @@
 //!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
-mod admission;
+pub mod admission;
 /// Measured blocks and the open loop. They are for the crates of the harness, and not exported to programs.
 pub mod block {
     pub use crate::run::block::*;

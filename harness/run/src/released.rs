@@ -5,7 +5,7 @@ use std::ops::Deref;
 use std::path::Path;
 
 use consensus_bench_data::inner::ToInner;
-use consensus_bench_data::plan::{Plan, Where, placement_of};
+use consensus_bench_data::plan::Plan;
 use consensus_bench_data::scenario::Place;
 
 use crate::job::{Job, Limits};
@@ -21,11 +21,6 @@ pub trait Pairable: ToInner<Plan> {
 
 impl<P: Deref<Target: Pairable>> Pairable for P {
     type Pair = <P::Target as Pairable>::Pair;
-}
-
-/// Returns the placement of the named protocol, with the hosts and generators that the program chose for all its runs.
-pub(crate) fn registered_placement(name: &str) -> Where {
-    placement_of(name)
 }
 
 impl Suite {

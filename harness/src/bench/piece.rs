@@ -2,7 +2,7 @@
 
 use consensus_bench_data::plan::{Plan, Plans, Work};
 use consensus_bench_data::scenario::ScenarioError;
-use consensus_bench_run::job::suite_for;
+use consensus_bench_run::admission::suite_for;
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
 use protocol_core::Order;
 use thiserror::Error;

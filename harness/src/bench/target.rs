@@ -8,7 +8,7 @@ use consensus_bench_data::store::check_name;
 use consensus_bench_history::{HistoryError, Retention};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Verbosity;
-use consensus_bench_run::job::{Admission, floor_of};
+use consensus_bench_run::admission::{Admission, floor_of};
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::settle::shorten::for_test;

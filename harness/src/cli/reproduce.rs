@@ -15,7 +15,8 @@ use consensus_bench_data::topology;
 use consensus_bench_exchange::receipt::{Finding, Receipt, ReceiptRow};
 use consensus_bench_load::interrupt;
 use consensus_bench_model::calibration::check_costs;
-use consensus_bench_run::job::{Admission, Job, jobs_of};
+use consensus_bench_run::admission::{Admission, jobs_of};
+use consensus_bench_run::job::Job;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
 

@@ -10,7 +10,8 @@ use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::{Line, Progress};
 use consensus_bench_paired::fresh_life::run_with_fresh_lives;
 use consensus_bench_paired::turns::{can_take_turns, run_in_turns};
-use consensus_bench_run::job::{Admission, Job};
+use consensus_bench_run::admission::Admission;
+use consensus_bench_run::job::Job;
 
 use super::Session;
 

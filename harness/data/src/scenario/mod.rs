@@ -10,6 +10,7 @@ pub(crate) mod place;
 pub(crate) mod plan;
 mod procedure;
 mod ranges;
+pub(crate) mod stored;
 mod tables;
 mod topologies;
 
@@ -20,7 +21,6 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-pub use crate::stored::series::{PlannedFault, Series};
 pub use consensus_bench_load::phase::{Arrivals, Phase, PhaseKind, Ramp};
 pub use costs::{CostsConfig, NamedCosts, WorkCosts};
 pub use disk_trouble::DiskTrouble;
@@ -32,6 +32,7 @@ pub use measure::{
 pub use place::Place;
 pub use plan::Where;
 pub use procedure::Procedure;
+pub use stored::series::{PlannedFault, Series};
 
 /// The default seed of a scenario.
 pub const USUAL_SEED: u64 = 1;

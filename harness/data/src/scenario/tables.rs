@@ -10,13 +10,13 @@ use super::measure::{
 use super::plan::{
     Clock, Deployment, Event, EventLoad, Where, Work, disk_faults, joining_events, member_changes,
 };
+use super::stored::measure::without_redundant_keys;
+use super::stored::series::implied_series_hint;
 use super::{
     Arrivals, ExactPlan, Hooks, KneeSearch, NetworkConfig, Phase, StorageConfig, Sweep, Target, TimingConfig,
 };
 use crate::output::{escape_value, read_printable};
 use crate::plan::Plan;
-use crate::stored::measure::without_redundant_keys;
-use crate::stored::series::implied_series_hint;
 
 /// `[[scenario]]`. [`Plan`] explains the keys and has their defaults.
 #[derive(Deserialize, JsonSchema)]

@@ -6,14 +6,12 @@
 
 mod episodes;
 pub(crate) mod failure;
-pub(crate) mod measure;
 mod metric_names;
 mod plans;
 mod results;
-pub(crate) mod series;
 mod work;
 
+pub use crate::scenario::stored::series::parse_size;
 pub use plans::RunPlans;
 pub use results::ResultsFile;
-pub use series::parse_size;
 pub use work::StoredWork;

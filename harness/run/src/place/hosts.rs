@@ -26,7 +26,7 @@ pub fn hosts_for_children() -> Option<(&'static str, String)> {
 fn selected_host_list(planned: Option<&str>) -> Option<String> {
     let list = planned
         .map(String::from)
-        .or(crate::released::registered_placement("").hosts)
+        .or(super::released::registered_placement("").hosts)
         .or_else(|| std::env::var(HOSTS).ok());
     list.filter(|list| !list.trim().is_empty())
 }

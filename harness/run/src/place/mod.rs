@@ -2,6 +2,7 @@
 //! in one process each, and `raft-rs@ssh` on other hosts.
 
 pub(crate) mod hosts;
+pub(crate) mod released;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;

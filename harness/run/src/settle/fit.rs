@@ -7,7 +7,7 @@ use consensus_bench_data::scenario::{ExactPlan, Sweep, Target, TimingConfig, Tra
 use consensus_bench_data::topology;
 use protocol_core::{Descriptor, Order, Timing};
 
-use crate::released::registered_placement;
+use crate::place::released::registered_placement;
 use crate::suite::Registration;
 
 /// The p99 latency target for gossip. Gossip spreads an update in rounds, so the target for a commit does not apply.

@@ -11,7 +11,7 @@ use consensus_bench_data::store::Store;
 use consensus_bench_explore::{FINDINGS, Hang};
 use consensus_bench_load::interrupt;
 use consensus_bench_paired::PAIRED_METRICS;
-use consensus_bench_run::job::jobs_of;
+use consensus_bench_run::admission::jobs_of;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
 

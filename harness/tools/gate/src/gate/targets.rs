@@ -10,7 +10,7 @@ use consensus_bench_data::row::Row;
 use consensus_bench_data::store::reason_not_to_compare;
 use consensus_bench_data::threshold::{Kept, kept};
 use consensus_bench_load::progress::Progress;
-use consensus_bench_run::job::jobs_of;
+use consensus_bench_run::admission::jobs_of;
 use consensus_bench_run::run::Limits;
 use consensus_bench_table::quantity::of_metric;
 

@@ -10,7 +10,8 @@ use consensus_bench_data::results::{Better, Class, Knob, Metric, Number, NumberK
 use consensus_bench_data::row::Row;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
-use consensus_bench_run::job::{Admission, Job};
+use consensus_bench_run::admission::Admission;
+use consensus_bench_run::job::Job;
 use consensus_bench_table::missing_numbers;
 
 /// The factor, up or down, from which a number counts as following a knob. It is the geometric mean of no change and a

@@ -1,0 +1,9 @@
+//! Reads a placement from a name, because a registration is a released type and has no field for it.
+
+use consensus_bench_data::plan::{Where, placement_of};
+
+/// Returns the placement of the named protocol, with the hosts and generators that the program chose for all its runs.
+pub(crate) fn registered_placement(name: &str) -> Where {
+    placement_of(name)
+}
+
