@@ -1,4 +1,4 @@
-//! The A/B engine of consensus-bench: compares a base and a head on a noisy machine. The two may be programs, protocols
+//! The engine for paired comparisons of consensus-bench: compares a base and a head on a noisy machine. The two may be programs, protocols
 //! or settings. Their blocks are interleaved, and only the differences between neighbouring blocks are judged. A third
 //! side, a byte-identical copy of the base, shows how much of a difference is noise.
 //!

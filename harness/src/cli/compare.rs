@@ -33,13 +33,15 @@ const OTHERS_HEADING: &str = "For programs and protocols";
 pub(super) struct Compare {
     /// A baseline, a run id, `latest` (the newest run; after `cargo bench`, its last target), the path of a run,
     /// `exact` for the committed virtual-time counts, the path of a build of this program, or a protocol
+    #[arg(value_name = "BASE")]
     pub(super) a: String,
-    /// The side to compare with A, of the same kind
+    /// The side to compare with the base, of the same kind
+    #[arg(value_name = "HEAD")]
     pub(super) b: String,
     /// Also shows all stored numbers, with or without a verdict
     #[arg(long, help_heading = RUNS_HEADING)]
     all: bool,
-    /// Exits with 3 if anything is worse, and otherwise with 5 if a row of B could not be compared
+    /// Exits with 3 if anything is worse, and otherwise with 5 if a row of the head could not be compared
     #[arg(long, help_heading = RUNS_HEADING)]
     fail_on_regression: bool,
     /// Time for the first interleaved comparison of all rows, as in 30s or 5m; by default 2 minutes. Blocks are

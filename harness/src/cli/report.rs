@@ -34,11 +34,11 @@ pub(super) struct ReportCommand {
     #[arg(long, value_enum, default_value_t = ReportFormat::Html)]
     format: ReportFormat,
     /// Output file, `-` for standard output. Text goes to standard output by default. A page goes to `report.html` in
-    /// the run's folder (beside the runs for a whole `cargo bench`), to `compare.html` in B's folder for two runs,
+    /// the run's folder (beside the runs for a whole `cargo bench`), to `compare.html` in the head's folder for two runs,
     /// and to `together.html` beside the runs for combined runs or a baseline
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
-    /// Also writes the data of every chart to this folder, as CSV and JSON; two runs get the subfolders A and B
+    /// Also writes the data of every chart to this folder, as CSV and JSON; the base gets the subfolder A, and the head B
     #[arg(long, value_name = "FOLDER")]
     data: Option<PathBuf>,
 }

@@ -6,4 +6,3 @@ use consensus_bench_data::plan::{Where, placement_of};
 pub(crate) fn registered_placement(name: &str) -> Where {
     placement_of(name)
 }
-

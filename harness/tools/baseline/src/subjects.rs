@@ -45,8 +45,8 @@ pub(super) fn from_measured<'a>(
         line: name.clone(),
         name,
         row: base_row.row,
-        sides: side_setup(options.store, "A", base, base_row)
-            .and_then(|setup| Ok([setup, side_setup(options.store, "B", head, head_row)?])),
+        sides: side_setup(options.store, "base", base, base_row)
+            .and_then(|setup| Ok([setup, side_setup(options.store, "head", head, head_row)?])),
         questions: questions::for_row(
             base_row.row,
             (options.known)(&base_row.row.protocol).map(|known| known.order),
@@ -77,8 +77,8 @@ pub(super) fn from_deferred<'a>(
                 name: name_of(base_row.row),
                 line: protocol.clone(),
                 row: base_row.row,
-                sides: side_setup(store, "A", baseline, base_row).and_then(|setup| {
-                    Ok([setup, head_setup(current_program().map_err(|error| ("B", error))?)])
+                sides: side_setup(store, "base", baseline, base_row).and_then(|setup| {
+                    Ok([setup, head_setup(current_program().map_err(|error| ("head", error))?)])
                 }),
                 questions: Ok(questions::for_overview(base_row.row, has_simulated_outage(protocol))),
             });

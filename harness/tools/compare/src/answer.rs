@@ -157,7 +157,8 @@ impl Answer {
     /// Returns the text of the screen. With `all`, every stored number is appended.
     pub fn shown(&self, all: bool) -> String {
         let comparison = &self.judged.comparison;
-        let mut text = format!("A = {}, B = {}; changes are from A to B", comparison.a, comparison.b);
+        let mut text =
+            format!("base = {}, head = {}; changes are from base to head", comparison.a, comparison.b);
         let grid = self.grid();
         if !grid.is_empty() {
             write!(text, "\n{}", grid.compact().terminal()).ok();
@@ -259,7 +260,7 @@ impl Answer {
         let not_run =
             self.judged.side_by_side.iter().filter_map(|row| Some((&row.name, row.why_not.as_deref()?)));
         let refused = comparison.refused.iter().map(|row| (&row.name, row.reason.as_str()));
-        let new = comparison.only_in_b.iter().map(|name| (name, "only B has it"));
+        let new = comparison.only_in_b.iter().map(|name| (name, "only the head has it"));
         let reasons = Vec::from_iter(not_run.chain(refused).chain(new));
         let line = |reason: &str| {
             let mut rows = reasons.iter().filter(|(_, why)| *why == reason).map(|(name, _)| name.as_str());
@@ -312,7 +313,7 @@ mod tests {
         let gone = |name: &str| RanRow {
             name: name.into(),
             metrics: Vec::new(),
-            why_not: Some("A: its program was removed".into()),
+            why_not: Some("base: its program was removed".into()),
             lost_program: true,
         };
         let (a, b) = ("before".into(), "this run".into());
@@ -341,7 +342,7 @@ mod tests {
         };
         assert_eq!(codes(None, false, 0), [0, 0]);
         assert_eq!(codes(Some("A differs from its copy"), false, 0), [0, 5]);
-        assert_eq!(codes(Some("A: its program was removed"), true, 0), [5, 5]);
-        assert_eq!(codes(Some("B: SAFETY VIOLATION"), false, 6), [6, 6]);
+        assert_eq!(codes(Some("base: its program was removed"), true, 0), [5, 5]);
+        assert_eq!(codes(Some("head: SAFETY VIOLATION"), false, 6), [6, 6]);
     }
 }

@@ -1,4 +1,4 @@
-//! Compares two sets of results, the base (A) and the head (B), row by row and metric by metric. It finds the exact
+//! Compares two sets of results, the base and the head, row by row and metric by metric. It finds the exact
 //! counts that changed, and also the timings that changed if both programs are available. Rows that can't be compared
 //! are refused with a reason.
 //!
@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 /// The metric of commits per second. A side on which it is zero served nothing.
 const THROUGHPUT: &str = "throughput_per_s";
 /// The end of the note for a metric that the head lacks.
-const ONLY_IN_BASE_NOTE: &str = "only A has it";
+const ONLY_IN_BASE_NOTE: &str = "only the base has it";
 
 pub mod answer;
 mod exact;
@@ -166,7 +166,11 @@ pub fn compare_rows(a: &Recorded, b: &Recorded) -> Comparison {
                 Err(reason) => comparison.refused.push(RefusedRow { name, reason }),
             },
             (in_base, in_head) => {
-                let counts = format!("A has {} results of this row and B {}", in_base.len(), in_head.len());
+                let counts = format!(
+                    "the base has {} results of this row and the head {}",
+                    in_base.len(),
+                    in_head.len()
+                );
                 let reason =
                     format!("{counts}: it is unclear which results to pair; compare runs that have one each");
                 comparison.refused.push(RefusedRow { name, reason });
@@ -259,7 +263,7 @@ fn compare_row(a: RowOfRun, b: RowOfRun) -> Result<ComparedRow, String> {
     }
     for metric in b.row.sound_metrics().filter(comparable) {
         if !in_base.contains_key(metric.name.as_str()) {
-            notes.push(format!("{}: only B has it", metric.name));
+            notes.push(format!("{}: only the head has it", metric.name));
         }
     }
     if !bounds.is_empty() {
@@ -274,7 +278,7 @@ fn compare_row(a: RowOfRun, b: RowOfRun) -> Result<ComparedRow, String> {
     };
     Ok(ComparedRow {
         name: name_of(a.row),
-        disturbed: [why("A", a), why("B", b)].concat(),
+        disturbed: [why("base", a), why("head", b)].concat(),
         settings: different_settings(a.row, b.row),
         notes,
         metrics,

@@ -11,7 +11,7 @@ use serde_json::{Map, Value, json};
 /// Checks that the rows are comparable. The error is the reason why they are not.
 pub(super) fn check(a: RowOfRun, b: RowOfRun) -> Result<(), String> {
     check_equal("results schema", &a.run.schema_version, &b.run.schema_version)?;
-    for (side, row) in [("A", a.row), ("B", b.row)] {
+    for (side, row) in [("base", a.row), ("head", b.row)] {
         if let Some(reason) = reason_not_to_compare(row) {
             return Err(format!("{side}: {reason}"));
         }

@@ -86,13 +86,13 @@ fn exact_metrics_are_compared_for_equality_on_any_machine() {
 fn what_cannot_be_compared_is_refused_with_the_first_reason() {
     type Edit = fn(&mut Run);
     let cases: [(Edit, &str); 13] = [
-        (|run| run.rows[0].outcome = Outcome::Interrupted, "B: it was interrupted"),
+        (|run| run.rows[0].outcome = Outcome::Interrupted, "head: it was interrupted"),
         (
             |run| run.rows[0].outcome = Outcome::Failed { reason: "no leader".into() },
-            "B: it failed: no leader",
+            "head: it failed: no leader",
         ),
-        (|run| run.rows[0].outcome = Outcome::Unsafe, "B: it violated safety"),
-        (|run| run.rows[0].safety.checked = false, "B: its safety was not checked"),
+        (|run| run.rows[0].outcome = Outcome::Unsafe, "head: it violated safety"),
+        (|run| run.rows[0].safety.checked = false, "head: its safety was not checked"),
         (|run| run.rows[0].plan.payload_bytes = 256, "scenario differs: payload_bytes 128 ≠ 256"),
         (
             |run| run.rows[0].plan.phases[1].rate_per_s = 20e3,
@@ -189,7 +189,7 @@ fn rows_without_a_partner_and_rows_with_two_are_named() {
     let comparison = compare_rows(&side("a", vec![a]), &side("b", vec![b]));
     assert_eq!(comparison.only_in_a, ["high_load openraft [channel, wal]"]);
     assert_eq!(comparison.only_in_b, ["high_load openraft [channel, memory]"]);
-    assert!(comparison.refused[0].reason.starts_with("A has 1 results of this row and B 2: "));
+    assert!(comparison.refused[0].reason.starts_with("the base has 1 results of this row and the head 2: "));
 }
 
 #[test]
@@ -277,7 +277,7 @@ fn summary_lists_inconclusive_metrics() {
             "No change in the 1 metric that could be judged.\nInconclusive, so there may be a change: {row}: response_ns_p50"
         )
     );
-    assert!(one.contains("A, stored") && one.contains("interleaved runs"), "{one}");
+    assert!(one.contains("base, stored") && one.contains("interleaved runs"), "{one}");
     let none = judged([Verdict::Unknown; 2], None);
     assert_eq!(
         beginning(&none),

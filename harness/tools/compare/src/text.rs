@@ -52,7 +52,7 @@ impl fmt::Display for Comparison {
 impl fmt::Display for ComparisonDisplay<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let comparison = self.comparison;
-        write!(f, "A = {}, B = {}; changes are from A to B", comparison.a, comparison.b)?;
+        write!(f, "base = {}, head = {}; changes are from base to head", comparison.a, comparison.b)?;
         if comparison.rows.is_empty() {
             write!(f, "\n\nNothing could be compared.")?;
         } else {
@@ -64,9 +64,9 @@ impl fmt::Display for ComparisonDisplay<'_> {
         for refused in &comparison.refused {
             write!(f, "\n\nnot compared: {}: {}", refused.name, refused.reason)?;
         }
-        for (side, names) in [("A", &comparison.only_in_a), ("B", &comparison.only_in_b)] {
+        for (side, names) in [("base", &comparison.only_in_a), ("head", &comparison.only_in_b)] {
             if !names.is_empty() {
-                write!(f, "\n\nonly in {side}: {}", names.join("; "))?;
+                write!(f, "\n\nonly in the {side}: {}", names.join("; "))?;
             }
         }
         for (reason, rows) in self.unjudged_reasons() {
@@ -163,12 +163,12 @@ impl ComparisonDisplay<'_> {
             let heads = match has_run {
                 true => [
                     "metric",
-                    "A, stored",
-                    "B, stored",
+                    "base, stored",
+                    "head, stored",
                     "change (95 % interval:\ninterleaved runs)",
                     "verdict",
                 ],
-                false => ["metric", "A", "B", "change (95 % interval)", "verdict"],
+                false => ["metric", "base", "head", "change (95 % interval)", "verdict"],
             };
             let mut table = Table::new(&heads);
             for metric in metrics {

@@ -35,7 +35,7 @@ const GROWTH_CLIENT_FACTOR: usize = 4;
 const MAX_EXTRA_REPLICAS: usize = 4;
 /// The minimum and maximum duration of a profile.
 const DURATION_LIMITS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(600));
-const MISSING_ARGUMENTS: &str = "name a scenario and a protocol: `cargo consensus-bench profile SCENARIO PROTOCOL`, or `profile diff A B`";
+const MISSING_ARGUMENTS: &str = "name a scenario and a protocol: `cargo consensus-bench profile SCENARIO PROTOCOL`, or `profile diff BASE HEAD`";
 /// The file name of the differential flame graph, in the folder of the second profile.
 const DIFFERENCE_GRAPH_FILE: &str = "flamegraph-diff.svg";
 
@@ -52,7 +52,7 @@ pub struct Profile {
 
 #[derive(Subcommand)]
 enum ProfileCommand {
-    /// Shows which kinds of work and which crates cost more or less per commit in B than in A
+    /// Shows which kinds of work and which crates cost more or less per commit in the head than in the base
     #[command(after_help = "Example: cargo consensus-bench profile diff \
                             20261121T114500.123Z-profile latest")]
     Diff(ProfileDifference),
@@ -99,10 +99,12 @@ pub struct MakeProfile {
 #[derive(Args)]
 struct ProfileDifference {
     /// A profile's folder, its run id, or `latest`
+    #[arg(value_name = "BASE")]
     a: String,
     /// The profile to compare it with
+    #[arg(value_name = "HEAD")]
     b: String,
-    /// Output file of the differential flame graph; by default in B's folder
+    /// Output file of the differential flame graph; by default in the head's folder
     #[arg(long, value_name = "SVG")]
     output: Option<PathBuf>,
     /// Output format

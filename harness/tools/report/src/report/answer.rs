@@ -9,9 +9,9 @@ pub(super) fn heading(answer: &Answer) -> Markup {
     let comparison = &answer.judged.comparison;
     html! {
         p.brand { "consensus-bench" }
-        h1 { "A against B" }
+        h1 { "Base against head" }
         p.facts {
-            @for (name, side) in [("A", &comparison.a), ("B", &comparison.b)] {
+            @for (name, side) in [("base", &comparison.a), ("head", &comparison.b)] {
                 span { strong { (name) } " = " code { (side) } }
             }
         }

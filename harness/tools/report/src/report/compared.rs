@@ -21,9 +21,9 @@ pub(super) fn heading(a: &Material, b: &Material) -> Markup {
         |side: &Material| side.stored().into_iter().map(|run| run.started_unix_s).max().unwrap_or(0);
     html! {
         p.brand { "consensus-bench" }
-        h1 { "A against B" }
+        h1 { "Base against head" }
         p.facts {
-            @for (name, side) in [("A", a), ("B", b)] {
+            @for (name, side) in [("base", a), ("head", b)] {
                 span { strong { (name) } " = " code { (side.name) } ", " (format_utc_time(started(side))) }
             }
         }
@@ -49,8 +49,8 @@ pub(super) fn summary(comparison: &Comparison) -> Markup {
         @for refused in &comparison.refused {
             p { "Not compared: " strong { (refused.name) } ": " (refused.reason) }
         }
-        @for (side, names) in [("A", &comparison.only_in_a), ("B", &comparison.only_in_b)] {
-            @if !names.is_empty() { p { "Only in " (side) ": " (names.join("; ")) } }
+        @for (side, names) in [("base", &comparison.only_in_a), ("head", &comparison.only_in_b)] {
+            @if !names.is_empty() { p { "Only in the " (side) ": " (names.join("; ")) } }
         }
     }
 }
@@ -93,7 +93,7 @@ fn change_tables(comparison: &Comparison, chosen: &dyn Fn(&&ComparedMetric) -> b
                 p.note { "setting " (setting.name) ": " (format_setting(setting.a)) " → " (format_setting(setting.b)) }
             }
             @for note in &row.notes { p.note { (note) } }
-            @let table = Table::new(&["metric", "A", "B", "change, 95 % interval", "verdict"]);
+            @let table = Table::new(&["metric", "base", "head", "change, 95 % interval", "verdict"]);
             (table.with_rows(metrics.into_iter().map(metric_cells)).scrolling(format!("Changes of {}", row.name)).html())
         }
     }
@@ -177,7 +177,7 @@ pub(super) fn manifest_differences(a: &Material, b: &Material) -> Markup {
     html! {
         @if pairs.is_empty() { p { "Nothing: same commit, machine and command." } } @else {
             @let rows = pairs.into_iter().map(|((name, a), (_, b))| [name.to_string(), a, b]);
-            @let table = Table::new(&["what", "A", "B"]).with_rows(rows);
+            @let table = Table::new(&["what", "base", "head"]).with_rows(rows);
             (table.of_class("facts-table").scrolling("Differences between the manifests").html())
         }
     }

@@ -84,7 +84,7 @@ pub(super) fn side_by_side(a: &[Card], b: &[Card], looks: &Looks, detail: Detail
         html! {
             div.cards {
                 @for id in ids {
-                    @for (cards, side) in [(a, "A"), (b, "B")] { (render_side_card(cards, side, id, looks, detail)) }
+                    @for (cards, side) in [(a, "base"), (b, "head")] { (render_side_card(cards, side, id, looks, detail)) }
                 }
             }
         }
@@ -116,7 +116,7 @@ fn render_side_card(cards: &[Card], side: &str, id: &str, looks: &Looks, detail:
             let title = format!("{side}: {}", card.title);
             render_card(&Card { title, ..card.clone() }, side, looks, detail)
         }
-        None => html! { article.card { h3 { (side) } p.muted { "Not measured in " (side) "." } } },
+        None => html! { article.card { h3 { (side) } p.muted { "Not measured in the " (side) "." } } },
     }
 }
 

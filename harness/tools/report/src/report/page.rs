@@ -75,7 +75,7 @@ pub fn compare_page(a: &Material, b: &Material, comparison: &Comparison) -> Stri
             section("manifest", "What else differs between the runs", compared::manifest_differences(a, b)),
             section(
                 "charts",
-                "Charts, A beside B",
+                "Charts of the base beside those of the head",
                 figures::side_by_side(&cards_a, &cards_b, &looks, detail),
             ),
             section(

@@ -65,7 +65,7 @@ pub(super) fn comparison_section(
     differences: &[ProfileDifference],
     embedded: bool,
 ) -> Option<Markup> {
-    let sides = [("A: ", a), ("B: ", b)];
+    let sides = [("base: ", a), ("head: ", b)];
     sides.iter().any(|(_, side)| !side.profiles.is_empty()).then(|| {
         html! {
             @for one in differences { (difference_card(one, embedded)) }
@@ -92,7 +92,7 @@ fn profile_card(profile: &RunProfile, side: &str, embedded: bool) -> Markup {
 
 fn difference_card(one: &ProfileDifference, embedded: bool) -> Markup {
     let difference = &one.difference;
-    let title = format!("{}: from A to B", one.name);
+    let title = format!("{}: from base to head", one.name);
     html! {
         article.card.wide {
             h3 { (title) }
@@ -109,7 +109,7 @@ fn difference_card(one: &ProfileDifference, embedded: bool) -> Markup {
             (change_table(difference).scrolling(format!("Changes of the CPU time of {}", one.name)).html())
             @match (&one.graph, embedded) {
                 (Ok(svg), true) => {
-                    p.about { "Widths are taken from B. Red frames grew and blue frames shrank." }
+                    p.about { "Widths are taken from the head. Red frames grew and blue frames shrank." }
                     (sandboxed_frame(&title, svg))
                 }
                 (Ok(_), false) => { (too_large_note(&with_own_command("cargo consensus-bench profile diff"))) }
@@ -122,7 +122,7 @@ fn difference_card(one: &ProfileDifference, embedded: bool) -> Markup {
 /// Returns the table of changes: the total, each kind of work, and each crate.
 fn change_table(difference: &Difference) -> Table {
     let measured = difference.measured;
-    Table::new(&["CPU time", "A", "B", "change, 95 % interval", "verdict"])
+    Table::new(&["CPU time", "base", "head", "change, 95 % interval", "verdict"])
         .with_rows(difference.total.iter().map(|total| row("total", total, measured)))
         .with_rows(largest_changes(&difference.kinds).map(|change| row(&change.of, change, measured)))
         .with_rows(

@@ -226,7 +226,7 @@ fn comparison_page_shows_profile_differences() {
     };
     let (a, b) = (side("a", home_a.path(), 100), side("b", home_b.path(), 300));
     let page = compare_page(&a, &b, &comparison);
-    assert!(text(&page).contains("stress/raft-rs: from A to B"), "{}", text(&page));
+    assert!(text(&page).contains("stress/raft-rs: from base to head"), "{}", text(&page));
     // Hashing grew from 100 of 500 samples to 300 of 700.
     assert!(text(&page).contains("hashing and crypto 20.0 % 42.9 % +22.9 % ["), "{}", text(&page));
     assert!(text(&page).contains("crate blake3 20.0 % 42.9 % +22.9 % ["));

@@ -31,7 +31,7 @@ pub(in super::super) fn card(curves: &[Curve]) -> Option<Card> {
                 .collect(),
         };
         let both = |curve| {
-            [series(curve, "A", Style::Model, |(a, _)| a), series(curve, "B", Style::Line, |(_, b)| b)]
+            [series(curve, "base", Style::Model, |(a, _)| a), series(curve, "head", Style::Line, |(_, b)| b)]
         };
         let mut chart = ChartData::lines(
             format!("{label} against the offered rate"),
@@ -39,8 +39,8 @@ pub(in super::super) fn card(curves: &[Curve]) -> Option<Card> {
             Axis::of(label, "ns", Scale::Log),
             curves.iter().flat_map(both).filter(|series| !series.points.is_empty()).collect(),
         );
-        chart.notes.push("The lines with marks are B, and those without are A.".into());
-        both_scales("A and B", metric, chart)
+        chart.notes.push("The lines with marks are the head, and those without are the base.".into());
+        both_scales("base and head", metric, chart)
     });
     super::card_from_views(ids::LOAD, "How did the curves change?", ABOUT, views.collect())
 }
