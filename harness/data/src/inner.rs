@@ -10,7 +10,6 @@ use std::ops::Deref;
 use crate::plan::Plan;
 use crate::results::{ExactCell, FaultResult};
 use crate::row::{Row, Run};
-use crate::store::Store;
 
 /// A value that can be viewed as the harness's own type `T`.
 pub trait ToInner<T: Clone> {
@@ -51,12 +50,6 @@ impl ToInner<ExactCell> for ExactCell {
 
 impl ToInner<FaultResult> for FaultResult {
     fn to_inner(&self) -> Cow<'_, FaultResult> {
-        Cow::Borrowed(self)
-    }
-}
-
-impl ToInner<Store> for Store {
-    fn to_inner(&self) -> Cow<'_, Store> {
         Cow::Borrowed(self)
     }
 }

@@ -24,14 +24,18 @@ pub mod output;
 /// Plans, which describe a run as files and flags specify it. They are internal to the harness and not exported to
 /// programs.
 pub mod plan {
+    pub use crate::released::{generators, placement_of, use_generators, use_hosts};
     pub use crate::results::topic::{Topic, groups_in};
     pub use crate::scenario::file::Plans;
-    pub use crate::scenario::placement::{generators, placement_of, use_generators, use_hosts};
     pub use crate::scenario::plan::*;
 }
 pub mod quantity;
+mod released;
 pub mod results;
-pub mod row;
+/// Rows and runs. They are internal to the harness and not exported to programs.
+pub mod row {
+    pub use crate::results::row::*;
+}
 pub mod scenario;
 pub mod store;
 pub mod stored;

@@ -16,6 +16,7 @@ mod quorums;
 mod ranking;
 mod reads;
 mod resources;
+pub(crate) mod row;
 mod scalability;
 mod throughput;
 pub(crate) mod topic;

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::plan::Plan;
+use consensus_bench_data::scenario::Place;
 
 use crate::job::{Job, Limits};
 use crate::run::{ClosedStage, RunError, Stage};
@@ -40,6 +41,12 @@ impl Suite {
 }
 
 impl Registration {
+    /// Returns the place of the replicas, or `None` if they are threads of this process.
+    #[doc(hidden)]
+    pub fn place(&self) -> Option<Place> {
+        Place::in_name(&self.name)
+    }
+
     /// Pairs the protocol with a scenario, rounding cluster sizes up to sizes that the protocol supports.
     pub fn pair<S: Pairable>(&self, scenario: &S, limits: Limits) -> S::Pair {
         job_of(self, &scenario.to_inner(), limits).into()

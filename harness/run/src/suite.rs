@@ -379,12 +379,6 @@ impl Registration {
         sizes
     }
 
-    /// Returns the place of the replicas, or `None` if they are threads of this process.
-    #[doc(hidden)]
-    pub fn place(&self) -> Option<Place> {
-        Place::in_name(&self.name)
-    }
-
     /// Checks that the protocol can run in virtual time. The error gives the reason if it cannot.
     pub fn simulates(&self) -> Result<(), LaunchError> {
         let smallest = self.protocol.descriptor().size_for(3);

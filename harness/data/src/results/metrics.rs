@@ -42,8 +42,10 @@ declare! {
     // Separate response times of reads and writes, for loads with both.
     READ_RESPONSE_NS_P50 = lower("read_response_ns_p50", "ns").kind(Response).form(Percentile(5_000)).head("read p50");
     READ_RESPONSE_NS_P99 = lower("read_response_ns_p99", "ns").kind(Response).form(Percentile(9_900)).head("read p99");
-    WRITE_RESPONSE_NS_P50 = lower("write_response_ns_p50", "ns").kind(Response).form(Percentile(5_000)).head("write p50");
-    WRITE_RESPONSE_NS_P99 = lower("write_response_ns_p99", "ns").kind(Response).form(Percentile(9_900)).head("write p99");
+    WRITE_RESPONSE_NS_P50 =
+        lower("write_response_ns_p50", "ns").kind(Response).form(Percentile(5_000)).head("write p50");
+    WRITE_RESPONSE_NS_P99 =
+        lower("write_response_ns_p99", "ns").kind(Response).form(Percentile(9_900)).head("write p99");
     // Service times, measured from when a request was sent, and their stages.
     SERVICE_NS_MEAN = lower("service_ns_mean", "ns").kind(Service);
     SERVICE_NS_P50 = lower("service_ns_p50", "ns").kind(Service).form(Percentile(5_000));
@@ -82,7 +84,8 @@ declare! {
     HEARTBEATS_PER_S = descriptive("heartbeats_per_s", "1/s");
     // Sustainable rates and breaking points.
     SUSTAINABLE_PER_S = higher("sustainable_per_s", "1/s").head("sustained");
-    SATURATED_CPU_NS_PER_COMMIT = lower("saturated_cpu_ns_per_commit", "ns").kind(Resource).form(Bracket).cpu_class().head("CPU/commit");
+    SATURATED_CPU_NS_PER_COMMIT =
+        lower("saturated_cpu_ns_per_commit", "ns").kind(Resource).form(Bracket).cpu_class().head("CPU/commit");
     CURVE_CPU_NS_PER_COMMIT = descriptive("curve_cpu_ns_per_commit", "ns").cpu_class();
     YOUNG_SUSTAINABLE_PER_S = descriptive("young_sustainable_per_s", "1/s");
     AGED_BY_COMMANDS = descriptive("aged_by_commands", "1");

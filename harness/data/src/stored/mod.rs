@@ -6,15 +6,13 @@
 
 mod episodes;
 pub(crate) mod failure;
-pub(crate) mod measure;
 mod metric_names;
 mod plans;
 mod results;
-pub(crate) mod series;
 mod work;
 
+pub use crate::scenario::stored::series::parse_size;
 pub use metric_names::shown_as;
 pub use plans::RunPlans;
 pub use results::ResultsFile;
-pub use series::parse_size;
 pub use work::StoredWork;

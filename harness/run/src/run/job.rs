@@ -235,7 +235,10 @@ impl Job {
         if !has_panicked && let Outcome::Failed { reason } = &mut result.outcome {
             reason.push_str(hint_after_failure(&self.plan));
         }
-        if !result.safety.violations.is_empty() {
+        if let Some(first) = result.safety.violations.first_mut() {
+            if let Outcome::Failed { reason } = &result.outcome {
+                *first += &format!("; the run also failed: {reason}");
+            }
             result.outcome = Outcome::Unsafe;
         }
         match result.outcome {
