@@ -7,7 +7,7 @@ use consensus_bench_data::child::VARIABLE;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE};
 use consensus_bench_data::output::{note, say};
 use consensus_bench_data::plan::Plan;
-use consensus_bench_explore::{ExploreError, Series, TraceRequest};
+use consensus_bench_explore::{ExploreError, ScheduleSeries, TraceRequest};
 use consensus_bench_gate::gate::instructions::count_work;
 use consensus_bench_gate::gate::run_schedules;
 use consensus_bench_paired::measure_row_block;
@@ -91,15 +91,21 @@ fn handle_request(suite: &Suite) -> Result<String, AnswerError> {
             })?)?
         }
         ChildRequest::Count(asked) => serde_json::to_string(&count_work(suite, &asked)?)?,
-        ChildRequest::Schedules(asked) => {
-            serde_json::to_string(&run_schedules(suite.get(&asked.protocol)?, &asked, Series::Plain)?)?
-        }
-        ChildRequest::VariedSchedules(asked) => {
-            serde_json::to_string(&run_schedules(suite.get(&asked.protocol)?, &asked, Series::Varied(None))?)?
-        }
-        ChildRequest::WideSchedules(asked) => {
-            serde_json::to_string(&run_schedules(suite.get(&asked.protocol)?, &asked, Series::Wide(None))?)?
-        }
+        ChildRequest::Schedules(asked) => serde_json::to_string(&run_schedules(
+            suite.get(&asked.protocol)?,
+            &asked,
+            ScheduleSeries::Plain,
+        )?)?,
+        ChildRequest::VariedSchedules(asked) => serde_json::to_string(&run_schedules(
+            suite.get(&asked.protocol)?,
+            &asked,
+            ScheduleSeries::Varied(None),
+        )?)?,
+        ChildRequest::WideSchedules(asked) => serde_json::to_string(&run_schedules(
+            suite.get(&asked.protocol)?,
+            &asked,
+            ScheduleSeries::Wide(None),
+        )?)?,
         ChildRequest::Trace(asked) => {
             let asked: TraceRequest = serde_json::from_value(asked)?;
             let known = suite.get(&asked.protocol)?;

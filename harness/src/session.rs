@@ -26,12 +26,12 @@ use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::{Knob, Manifest, Outcome, SCHEMA_VERSION};
 use consensus_bench_data::row::{Row, Run};
 use consensus_bench_data::store::{
-    Recorded, RunFolder, SaveReport, Store, StoreError, check_name, git_commit, note_program,
+    NamedRuns, RunFolder, SaveReport, Store, StoreError, check_name, git_commit, note_program,
 };
 use consensus_bench_data::{machine, topology};
 use consensus_bench_history::{History, Retention};
 use consensus_bench_load::interrupt;
-use consensus_bench_load::progress::{Line, Progress, Verbosity};
+use consensus_bench_load::progress::{Progress, ProgressLine, Verbosity};
 use consensus_bench_load::quantity::counted;
 use consensus_bench_paired::fresh_life::run_with_fresh_lives;
 use consensus_bench_released::pair::Pair;
@@ -106,7 +106,7 @@ pub struct Session {
     history: Option<History>,
     label: String,
     options: SessionOptions,
-    baseline: Option<Recorded>,
+    baseline: Option<NamedRuns>,
     /// Whether the run started with a baseline. The comparison takes the value out of `baseline`.
     has_baseline: bool,
     results: Run,
@@ -253,7 +253,7 @@ impl Session {
         }
         self.record_topologies(job);
         let progress = Progress::default();
-        let line = Line::show(id, &progress, self.options.verbosity);
+        let line = ProgressLine::show(id, &progress, self.options.verbosity);
         let row = run_with_fresh_lives(job, &folder.path, &progress);
         drop(line);
         self.record_row(id, job, &folder, row);
@@ -305,7 +305,7 @@ impl Session {
             match History::open(&self.store.history_path()) {
                 Ok(history) => self.history = Some(history),
                 Err(error) => {
-                    // Disable the history, so that the error is not repeated for every pair.
+                    // Disable the history, so that the error is not repeated for every job.
                     self.options.history = None;
                     return self.failed("history", &error.to_string());
                 }

@@ -88,12 +88,12 @@ impl Overrides {
         }
     }
 
-    /// Fails if a flag has no effect for every pair. Otherwise prints a warning for each pair on which a flag has no
+    /// Fails if a flag has no effect for every job. Otherwise prints a warning for each job on which a flag has no
     /// effect.
     pub fn check<'a>(&self, jobs: impl IntoIterator<Item = &'a Job>) -> Result<(), Failure> {
         let jobs = Vec::from_iter(jobs);
-        let of_pair = |job: &&Job| Some(format!("{}: {}", job.name, self.ineffective_flag(job)?));
-        let idle: Vec<String> = jobs.iter().filter_map(of_pair).collect();
+        let of_job = |job: &&Job| Some(format!("{}: {}", job.name, self.ineffective_flag(job)?));
+        let idle: Vec<String> = jobs.iter().filter_map(of_job).collect();
         match idle.first() {
             Some(first) if idle.len() == jobs.len() => Err(Failure::usage(first)),
             _ => {
@@ -103,7 +103,7 @@ impl Overrides {
         }
     }
 
-    /// Returns a message that names a flag without effect on this pair and gives the reason, or `None` if there is no
+    /// Returns a message that names a flag without effect on this job and gives the reason, or `None` if there is no
     /// such flag.
     fn ineffective_flag(&self, job: &Job) -> Option<&'static str> {
         let (is_server, has_port) = (is_server(&*job.protocol), self.base_port.is_some());

@@ -23,7 +23,7 @@ use thiserror::Error;
 
 pub use self::interactive::InteractiveChild;
 use self::waiting::Running;
-pub use self::waiting::{Ended, output_of, output_with_progress};
+pub use self::waiting::{ChildExit, output_of, output_with_progress};
 use crate::codes::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE};
 use crate::machine::file_system::in_memory;
 
@@ -152,7 +152,7 @@ pub fn run_for_answer(
     input: &[u8],
     limit: Duration,
     program: &Path,
-) -> Result<Ended, ChildError> {
+) -> Result<ChildExit, ChildError> {
     if interrupt::requested() {
         return Err(ChildError::Interrupted);
     }
@@ -166,7 +166,7 @@ pub fn run_for_answer(
     ended.map_err(|error| ChildError::Failed { program: program.into(), reason: format!("it {error}") })
 }
 
-impl Ended {
+impl ChildExit {
     /// Returns the answer of a suite's program, which is the last line of its standard output.
     pub fn answer(&self) -> String {
         let text = String::from_utf8_lossy(&self.stdout);

@@ -12,7 +12,7 @@ use sysinfo::{CpuRefreshKind, MemoryRefreshKind, RefreshKind, System};
 
 use consensus_bench_load::machine::quota::CpuQuota;
 pub use consensus_bench_load::machine::{
-    CpuTimes, Side, ThreadTimes, Threads, keep_to_cores_of, run_delay_ns,
+    CpuTimes, ThreadOwner, ThreadTimes, Threads, keep_to_cores_of, run_delay_ns,
 };
 
 use crate::results::{FsyncCalibration, Machine};

@@ -4,14 +4,14 @@
 use std::sync::OnceLock;
 
 use crate::scenario::place::PLACE_SEPARATOR;
-use crate::scenario::{Place, Where};
+use crate::scenario::{Place, Placement};
 
 static HOSTS: OnceLock<String> = OnceLock::new();
 static GENERATORS: OnceLock<u64> = OnceLock::new();
 
 /// Returns the place in the protocol's name, with the hosts and generators that the program set for all its runs.
-pub fn placement_of(protocol: &str) -> Where {
-    Where { place: Place::in_name(protocol), hosts: HOSTS.get().cloned(), generators: generators() }
+pub fn placement_of(protocol: &str) -> Placement {
+    Placement { place: Place::in_name(protocol), hosts: HOSTS.get().cloned(), generators: generators() }
 }
 
 /// Sets the hosts, overriding those from the environment. `list` holds comma-separated names, each optionally followed

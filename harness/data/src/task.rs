@@ -37,7 +37,7 @@ pub struct Task {
 
 /// The first difference between two tasks.
 #[derive(Clone, Debug, PartialEq, Error)]
-pub enum Difference {
+pub enum TaskDifference {
     /// A key of the cluster, its links or its load, with both values.
     #[error("scenario differs: {0}")]
     Scenario(String),
@@ -139,15 +139,16 @@ impl Row {
 
 impl Task {
     /// Returns the first difference from `other`, or `None` if the work is equal.
-    pub fn difference(&self, other: &Task) -> Option<Difference> {
+    pub fn difference(&self, other: &Task) -> Option<TaskDifference> {
         let (ours, theirs) = (self.read_percent, other.read_percent);
         difference(&self.scenario, &other.scenario)
-            .map(Difference::Scenario)
-            .or_else(|| difference(&self.events, &other.events).map(Difference::Events))
-            .or_else(|| (ours != theirs).then_some(Difference::Reads(ours, theirs)))
-            .or_else(|| difference(&self.workload, &other.workload).map(Difference::Workload))
+            .map(TaskDifference::Scenario)
+            .or_else(|| difference(&self.events, &other.events).map(TaskDifference::Events))
+            .or_else(|| (ours != theirs).then_some(TaskDifference::Reads(ours, theirs)))
+            .or_else(|| difference(&self.workload, &other.workload).map(TaskDifference::Workload))
             .or_else(|| {
-                (self.has_unrecorded_timeline != other.has_unrecorded_timeline).then_some(Difference::Rules)
+                (self.has_unrecorded_timeline != other.has_unrecorded_timeline)
+                    .then_some(TaskDifference::Rules)
             })
     }
 }

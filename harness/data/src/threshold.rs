@@ -11,7 +11,7 @@ pub const RUN_DELAY_AT_MOST: f64 = 0.02;
 
 /// The outcome of checking a threshold, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kept {
+pub enum ThresholdOutcome {
     /// The whole interval meets the threshold.
     Yes,
     /// The interval contains the threshold, or the measurement was disturbed.
@@ -22,7 +22,7 @@ pub enum Kept {
 
 /// Returns whether a result's metric is within `[least, most]`, in the metric's unit. A value without an interval is
 /// treated as a point. A bound is treated as an interval that is open on its other side.
-pub fn kept(row: &Row, metric: &Metric, least: f64, most: f64) -> Kept {
+pub fn kept(row: &Row, metric: &Metric, least: f64, most: f64) -> ThresholdOutcome {
     let number = row.number_of(metric);
     // A throughput that is limited by the offered rate is judged as measured, because the scenario asks for no more.
     // Samples that are too few to estimate a percentile still show on which side of a limit it lies.
@@ -32,13 +32,13 @@ pub fn kept(row: &Row, metric: &Metric, least: f64, most: f64) -> Kept {
         false => number.ends(),
     };
     if !row.disturbed.is_empty() {
-        Kept::Unknown
+        ThresholdOutcome::Unknown
     } else if upper <= most && lower >= least {
-        Kept::Yes
+        ThresholdOutcome::Yes
     } else if lower > most || upper < least {
-        Kept::No
+        ThresholdOutcome::No
     } else {
-        Kept::Unknown
+        ThresholdOutcome::Unknown
     }
 }
 
@@ -57,10 +57,16 @@ mod tests {
         let metric = |lower, value, upper| Metric { lower, value, upper, ..like.clone() };
         let whole = metric(Some(9.0), 10.0, Some(11.0));
         let of = |least, most| kept(&result, &whole, least, most);
-        assert_eq!([of(0.0, 11.0), of(0.0, 10.5), of(0.0, 8.9)], [Kept::Yes, Kept::Unknown, Kept::No]);
-        assert_eq!([of(9.0, 20.0), of(9.5, 20.0), of(12.0, 20.0)], [Kept::Yes, Kept::Unknown, Kept::No]);
-        assert_eq!(kept(&result, &metric(None, 10.0, None), 0.0, 9.9), Kept::No);
+        assert_eq!(
+            [of(0.0, 11.0), of(0.0, 10.5), of(0.0, 8.9)],
+            [ThresholdOutcome::Yes, ThresholdOutcome::Unknown, ThresholdOutcome::No]
+        );
+        assert_eq!(
+            [of(9.0, 20.0), of(9.5, 20.0), of(12.0, 20.0)],
+            [ThresholdOutcome::Yes, ThresholdOutcome::Unknown, ThresholdOutcome::No]
+        );
+        assert_eq!(kept(&result, &metric(None, 10.0, None), 0.0, 9.9), ThresholdOutcome::No);
         let disturbed = Row { disturbed: vec!["noise".into()], ..result.clone() };
-        assert_eq!(kept(&disturbed, &whole, 0.0, 8.9), Kept::Unknown);
+        assert_eq!(kept(&disturbed, &whole, 0.0, 8.9), ThresholdOutcome::Unknown);
     }
 }

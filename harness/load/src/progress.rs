@@ -31,12 +31,12 @@ pub struct Progress {
 #[derive(Clone, Debug, Default)]
 struct ProgressState {
     ends: Option<Instant>,
-    seen: Seen,
+    seen: ProgressSnapshot,
 }
 
 /// A snapshot of a running measurement.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Seen {
+pub struct ProgressSnapshot {
     /// The name of the current phase or step.
     pub phase: String,
     /// The results of the last interval, or `None` before the first.
@@ -70,15 +70,15 @@ fn running() -> MutexGuard<'static, Vec<(String, Progress)>> {
 }
 
 /// Returns the name and a snapshot of every running measurement.
-pub fn now() -> Vec<(String, Seen)> {
+pub fn now() -> Vec<(String, ProgressSnapshot)> {
     running().iter().map(|(id, progress)| (id.clone(), progress.seen())).collect()
 }
 
 /// A guard that keeps a measurement in the list that [now] returns, until it is dropped.
 #[derive(Debug)]
-pub struct Listed(Progress);
+pub struct ListingGuard(Progress);
 
-impl Drop for Listed {
+impl Drop for ListingGuard {
     fn drop(&mut self) {
         running().retain(|(_, progress)| !Arc::ptr_eq(&progress.state, &self.0.state));
     }
@@ -86,18 +86,18 @@ impl Drop for Listed {
 
 impl Progress {
     /// Adds the measurement to the list that [now] returns, under the name `id`.
-    pub fn listed_as(&self, id: &str) -> Listed {
+    pub fn listed_as(&self, id: &str) -> ListingGuard {
         running().push((id.into(), self.clone()));
-        Listed(self.clone())
+        ListingGuard(self.clone())
     }
 
     /// Returns a snapshot of the progress.
-    pub fn seen(&self) -> Seen {
+    pub fn seen(&self) -> ProgressSnapshot {
         self.state().seen.clone()
     }
 
     /// Replaces the snapshot with one from the measuring process.
-    pub fn take_over(&self, seen: Seen) {
+    pub fn take_over(&self, seen: ProgressSnapshot) {
         self.state().seen = seen;
     }
 
@@ -143,7 +143,7 @@ impl Progress {
     }
 
     fn text(&self) -> String {
-        let ProgressState { ends, seen: Seen { phase, last, .. } } = self.state().clone();
+        let ProgressState { ends, seen: ProgressSnapshot { phase, last, .. } } = self.state().clone();
         let left = ends.map(|ends| ends.saturating_duration_since(Instant::now()).as_secs_f64());
         let left = left.map_or_else(String::new, |left| format!(", {left:.0} s left"));
         let rates = last.map_or_else(String::new, |last| {
@@ -170,15 +170,15 @@ pub enum Verbosity {
 
 /// The progress line of one measurement. It is cleared when dropped.
 #[derive(Debug)]
-pub struct Line {
+pub struct ProgressLine {
     done: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
-    _listed: Listed,
+    _listed: ListingGuard,
 }
 
-impl Line {
+impl ProgressLine {
     /// Shows the progress of `id` on standard error.
-    pub fn show(id: &str, progress: &Progress, verbosity: Verbosity) -> Line {
+    pub fn show(id: &str, progress: &Progress, verbosity: Verbosity) -> ProgressLine {
         let done = Arc::new(AtomicBool::new(false));
         let live = std::io::stderr().is_terminal();
         let thread = match verbosity {
@@ -197,11 +197,11 @@ impl Line {
                     .ok()
             }
         };
-        Line { done, thread, _listed: progress.listed_as(id) }
+        ProgressLine { done, thread, _listed: progress.listed_as(id) }
     }
 }
 
-impl Drop for Line {
+impl Drop for ProgressLine {
     fn drop(&mut self) {
         self.done.store(true, Relaxed);
         if let Some(thread) = self.thread.take() {
@@ -247,7 +247,7 @@ mod tests {
         progress.of_load().phase("steady", Duration::from_secs(1));
         progress.led_by(Some(ReplicaId(2)));
         assert_eq!(progress.text(), "leader killed");
-        let line = Line::show("low_load/raft-rs", &progress, Verbosity::Quiet);
+        let line = ProgressLine::show("low_load/raft-rs", &progress, Verbosity::Quiet);
         let seen = || now().into_iter().find(|(id, _)| id == "low_load/raft-rs").map(|(_, seen)| seen);
         assert_eq!(seen().map(|seen| (seen.succeeded, seen.leader)), Some((50, Some(ReplicaId(2)))));
         drop(line);

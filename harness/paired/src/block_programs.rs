@@ -10,7 +10,7 @@ use consensus_bench_stats::median;
 use thiserror::Error;
 
 use crate::block::{BLOCK_VERSION, Block, BlockSpec};
-use crate::interleave::{self, Sides, Stage, interleave};
+use crate::interleave::{self, RoundPurpose, Sides, interleave};
 
 /// The commits of the pilot blocks that estimate the cost of a commit. The second is used if the first ends too soon.
 const PILOT_COMMITS: [u64; 2] = [200, 3_000];
@@ -91,7 +91,7 @@ impl Sides for OneRound<'_> {
     type Block = Block;
     type Error = PairError;
 
-    fn sides(&self, _: Stage) -> usize {
+    fn sides(&self, _: RoundPurpose) -> usize {
         self.programs.arms.len()
     }
 

@@ -11,7 +11,7 @@ use consensus_bench_load::load_kind::LoadKind;
 
 use crate::interleave::time_per_block;
 use crate::judge::Rules;
-use crate::quantity::Quantity;
+use crate::quantity::BlockQuantity;
 use crate::request::{BlockLoad, LifeRequest, RowBlock};
 
 /// The index of the base among the sides of a round.
@@ -68,7 +68,7 @@ pub struct PairedComparison {
     /// The load.
     pub load: ComparisonLoad,
     /// The quantities to judge.
-    pub quantities: Vec<Quantity>,
+    pub quantities: Vec<BlockQuantity>,
     /// The base.
     pub base: SideSetup,
     /// A byte-identical copy of the base's program.
@@ -126,9 +126,9 @@ pub fn tcp_and_log_variants(cluster: &Plan) -> [Plan; 2] {
 pub const GOSSIP_TIMING: TimingConfig =
     TimingConfig { heartbeat_ms: 10.0, election_min_ms: 300.0, election_max_ms: 600.0 };
 
-impl Quantity {
+impl BlockQuantity {
     /// Returns the quantity with the wider tolerance for servers.
-    pub fn for_servers(self) -> Quantity {
+    pub fn for_servers(self) -> BlockQuantity {
         self.with_min_tolerance(SERVER_TOLERANCE)
     }
 }
@@ -183,7 +183,7 @@ impl SamplingPlan {
         SamplingPlan { is_thorough: true, ..self }
     }
 
-    pub(super) fn rules(&self, quantity: &Quantity) -> Rules {
+    pub(super) fn rules(&self, quantity: &BlockQuantity) -> Rules {
         Rules {
             tolerance: quantity.tolerance,
             significance: self.policy.significance,
@@ -240,7 +240,7 @@ impl SamplingPlan {
     /// Returns the measured duration of a comparison's block, in seconds.
     pub(super) fn block_s(&self, spec: &PairedComparison) -> f64 {
         let usual = self.policy.block_ms / 1e3;
-        let has_p99 = spec.quantities.iter().any(|quantity| quantity.metric == Quantity::P99.metric);
+        let has_p99 = spec.quantities.iter().any(|quantity| quantity.metric == BlockQuantity::P99.metric);
         match spec.load {
             ComparisonLoad::Timed(LoadKind::Open { rate_per_s }) => {
                 usual.max(if has_p99 { MIN_P99_REQUESTS } else { MIN_REQUESTS } / rate_per_s)

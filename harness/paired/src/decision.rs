@@ -11,14 +11,14 @@ use consensus_bench_stats::median;
 use thiserror::Error;
 
 use crate::comparison::{BASE, COPY, HEAD, SamplingPlan};
-use crate::interleave::{self, Look};
+use crate::interleave::{self, ScreeningResult};
 use crate::judge::{
-    DecidingStage, FindingVerdict, Judged, MIN_PAIRS, Shift, judge, pairs_to_detect, shift_of,
+    DecidingStage, FindingVerdict, Judgement, MIN_PAIRS, Shift, judge, pairs_to_detect, shift_of,
     suggests_change, suspicious,
 };
-use crate::quantity::Quantity;
+use crate::quantity::BlockQuantity;
 use crate::row_block::Readings;
-use crate::verdicts::{Evidence, has_low_run_delay, judge_all};
+use crate::verdicts::{BenchmarkPairs, has_low_run_delay, judge_all};
 
 /// The fraction of a suspect's change that fresh rounds must be able to detect. Chance may have inflated the first
 /// estimate.
@@ -37,8 +37,8 @@ pub type RoundReadings = Vec<Readings>;
 
 /// The rounds that were measured for a comparison.
 #[derive(Clone, Debug, Default)]
-pub struct Rounds {
-    quantities: Vec<Quantity>,
+pub struct MeasuredRounds {
+    quantities: Vec<BlockQuantity>,
     pub(super) screened: Vec<RoundReadings>,
     /// The fresh rounds, or `None` unless the comparison is a suspect.
     confirmed: Option<Vec<RoundReadings>>,
@@ -68,7 +68,7 @@ pub enum ComparisonError {
 #[derive(Clone, Debug, Default)]
 pub struct PairedResult {
     /// The verdicts, by the metrics of their quantities.
-    pub metrics: BTreeMap<&'static Key, Judged>,
+    pub metrics: BTreeMap<&'static Key, Judgement>,
     /// The medians of both sides, for every metric that their blocks report.
     pub medians: BTreeMap<&'static Key, (f64, f64)>,
     /// Whether the machine was too busy for some of its quantities.
@@ -105,21 +105,21 @@ pub struct QuantityVerdict<'a> {
     /// The index of the comparison.
     pub comparison: usize,
     /// The quantity.
-    pub quantity: &'a Quantity,
+    pub quantity: &'a BlockQuantity,
     /// The verdict, or `None` without enough pairs.
-    pub judged: Option<Judged>,
+    pub judged: Option<Judgement>,
 }
 
-impl Rounds {
+impl MeasuredRounds {
     /// Creates an empty set of rounds, in which these quantities are judged.
-    pub fn new(quantities: Vec<Quantity>) -> Rounds {
-        Rounds { quantities, ..Rounds::default() }
+    pub fn new(quantities: Vec<BlockQuantity>) -> MeasuredRounds {
+        MeasuredRounds { quantities, ..MeasuredRounds::default() }
     }
 
     /// Adds a complete round.
-    pub fn record(&mut self, stage: interleave::Stage, round: RoundReadings) {
+    pub fn record(&mut self, stage: interleave::RoundPurpose, round: RoundReadings) {
         match stage {
-            interleave::Stage::Confirm => self.confirmed.get_or_insert_default().push(round),
+            interleave::RoundPurpose::Confirm => self.confirmed.get_or_insert_default().push(round),
             _ => self.screened.push(round),
         }
     }
@@ -131,15 +131,15 @@ impl Rounds {
 
     /// Classifies the comparison by its screening rounds. When time is up, or after many rounds, only CPU time can keep
     /// it open.
-    pub fn look(&self, plan: &SamplingPlan, has_time: bool) -> Look {
-        let mut look = Look::Clear;
+    pub fn look(&self, plan: &SamplingPlan, has_time: bool) -> ScreeningResult {
+        let mut look = ScreeningResult::Clear;
         for (quantity, shift) in self.screened_shifts(plan) {
             if self.is_suspect(plan, quantity, &shift) {
-                return Look::Suspect;
+                return ScreeningResult::Suspect;
             }
             let may_go_on = has_time && self.screened.len() < plan.max_screen_pairs(false);
             if suspicious(&shift, &plan.rules(quantity)) && (may_go_on || is_cpu(quantity)) {
-                look = Look::Open;
+                look = ScreeningResult::Open;
             }
         }
         look
@@ -160,7 +160,7 @@ impl Rounds {
     /// Returns whether the comparison needs no more rounds. Screening rounds predict poorly how many rounds CPU time
     /// needs, so it gets fresh ones for as long as it is uncertain.
     pub(super) fn is_decided(&self, plan: &SamplingPlan) -> bool {
-        let is_unsure = |quantity: &Quantity| {
+        let is_unsure = |quantity: &BlockQuantity| {
             let shift = shift_of(&self.evidence(plan, quantity, [BASE, HEAD]).pairs, plan.seed);
             shift.is_some_and(|shift| is_unsure(&shift, quantity.tolerance, plan.policy.significance))
         };
@@ -174,10 +174,10 @@ impl Rounds {
     /// false alarm.
     fn is_cleared(&self, plan: &SamplingPlan) -> bool {
         let Some(fresh) = &self.confirmed else {
-            return self.screened.len() >= MIN_PAIRS && self.look(plan, true) == Look::Clear;
+            return self.screened.len() >= MIN_PAIRS && self.look(plan, true) == ScreeningResult::Clear;
         };
-        let is_cleared = |quantity: &Quantity| {
-            let Evidence { pairs, rules, stage } = self.evidence(plan, quantity, [BASE, HEAD]);
+        let is_cleared = |quantity: &BlockQuantity| {
+            let BenchmarkPairs { pairs, rules, stage } = self.evidence(plan, quantity, [BASE, HEAD]);
             shift_of(&pairs, plan.seed).is_some_and(|shift| {
                 judge(shift, &rules, stage).verdict == FindingVerdict::Passed
                     && shift.relative.abs() <= rules.tolerance
@@ -188,7 +188,7 @@ impl Rounds {
 
     /// Returns whether a quantity needs fresh rounds. CPU time that stays beyond its tolerance after a second screening
     /// always does, however much it varies.
-    fn is_suspect(&self, plan: &SamplingPlan, quantity: &Quantity, shift: &Shift) -> bool {
+    fn is_suspect(&self, plan: &SamplingPlan, quantity: &BlockQuantity, shift: &Shift) -> bool {
         let rules = plan.rules(quantity);
         let stays_beyond =
             self.screened.len() > plan.policy.screen_pairs && shift.relative > quantity.tolerance;
@@ -198,7 +198,7 @@ impl Rounds {
     }
 
     /// Returns the shifts of the head in the screening rounds, and those of the copy if it is screened too.
-    fn screened_shifts(&self, plan: &SamplingPlan) -> impl Iterator<Item = (&Quantity, Shift)> {
+    fn screened_shifts(&self, plan: &SamplingPlan) -> impl Iterator<Item = (&BlockQuantity, Shift)> {
         let shift =
             |(one, side)| Some((one, shift_of(&pairs(&self.screened, one, [BASE, side]), plan.seed)?));
         self.judgeable_quantities(plan).flat_map(|one| [(one, HEAD), (one, COPY)]).filter_map(shift)
@@ -210,15 +210,15 @@ impl Rounds {
     }
 
     /// Returns the pairs of a quantity for two sides in the deciding rounds, with the rules for judging them.
-    fn evidence(&self, plan: &SamplingPlan, quantity: &Quantity, sides: [usize; 2]) -> Evidence {
+    fn evidence(&self, plan: &SamplingPlan, quantity: &BlockQuantity, sides: [usize; 2]) -> BenchmarkPairs {
         let (rounds, stage) = self.deciding_rounds();
-        Evidence { pairs: pairs(rounds, quantity, sides), rules: plan.rules(quantity), stage }
+        BenchmarkPairs { pairs: pairs(rounds, quantity, sides), rules: plan.rules(quantity), stage }
     }
 
     /// Returns whether a regression exceeds the noise that these rounds show, for a machine without noise data. The
     /// head must also be a regression against the copy, and its smallest plausible change from the base must exceed the
     /// copy's largest.
-    pub fn is_beyond_noise(&self, plan: &SamplingPlan, quantity: &Quantity) -> bool {
+    pub fn is_beyond_noise(&self, plan: &SamplingPlan, quantity: &BlockQuantity) -> bool {
         let [of_head, of_copy, from_copy] =
             [[BASE, HEAD], [BASE, COPY], [COPY, HEAD]].map(|sides| self.evidence(plan, quantity, sides));
         let shifts = [&of_head, &of_copy, &from_copy].map(|one| shift_of(&one.pairs, plan.seed));
@@ -228,7 +228,7 @@ impl Rounds {
     }
 
     /// Returns the medians of the base and another side in the deciding rounds.
-    pub fn medians(&self, quantity: &Quantity, side: usize) -> Option<(f64, f64)> {
+    pub fn medians(&self, quantity: &BlockQuantity, side: usize) -> Option<(f64, f64)> {
         let (mut base, mut other): (Vec<f64>, Vec<f64>) =
             pairs(self.deciding_rounds().0, quantity, [BASE, side]).into_iter().unzip();
         median(&mut base).zip(median(&mut other))
@@ -236,7 +236,7 @@ impl Rounds {
 
     /// Returns the quantities that can be judged. Those that need a quiet machine need it in both the screening and the
     /// deciding rounds.
-    fn judgeable_quantities(&self, plan: &SamplingPlan) -> impl Iterator<Item = &Quantity> {
+    fn judgeable_quantities(&self, plan: &SamplingPlan) -> impl Iterator<Item = &BlockQuantity> {
         let is_quiet = |rounds: &[RoundReadings]| {
             let blocks = rounds.iter().flatten().map(|readings| &readings.block);
             rounds.is_empty() || has_low_run_delay(blocks, plan.policy.run_delay)
@@ -253,10 +253,10 @@ impl Rounds {
     }
 
     fn without_verdicts(&self, plan: &SamplingPlan) -> PairedResult {
-        let medians = |quantity: Quantity| Some((quantity.metric, self.medians(&quantity, HEAD)?));
+        let medians = |quantity: BlockQuantity| Some((quantity.metric, self.medians(&quantity, HEAD)?));
         PairedResult {
             metrics: BTreeMap::new(),
-            medians: Quantity::ALL.into_iter().filter_map(medians).collect(),
+            medians: BlockQuantity::ALL.into_iter().filter_map(medians).collect(),
             was_busy: self.was_busy(plan),
             failure: self.failed.clone(),
             exit_code: self.exit_code,
@@ -268,7 +268,11 @@ impl Rounds {
 
 /// Returns the verdicts of one side against the base for all comparisons. The significance level applies to all
 /// suspects together.
-pub fn decide_all<'a>(all: &'a [Rounds], plan: &'a SamplingPlan, side: usize) -> Vec<QuantityVerdict<'a>> {
+pub fn decide_all<'a>(
+    all: &'a [MeasuredRounds],
+    plan: &'a SamplingPlan,
+    side: usize,
+) -> Vec<QuantityVerdict<'a>> {
     let of_comparison = all.iter().enumerate();
     let asked = Vec::from_iter(
         of_comparison
@@ -285,7 +289,7 @@ pub fn decide_all<'a>(all: &'a [Rounds], plan: &'a SamplingPlan, side: usize) ->
 }
 
 /// Returns the results of all comparisons. A quantity in which the base differs from its copy is inconclusive.
-pub(super) fn judge_comparisons(all: &[Rounds], plan: &SamplingPlan) -> Vec<PairedResult> {
+pub(super) fn judge_comparisons(all: &[MeasuredRounds], plan: &SamplingPlan) -> Vec<PairedResult> {
     let mut results = Vec::from_iter(all.iter().map(|rounds| rounds.without_verdicts(plan)));
     let controls = decide_all(all, plan, COPY).into_iter().map(|control| control.judged);
     for (QuantityVerdict { comparison: index, quantity, judged }, control) in
@@ -296,7 +300,7 @@ pub(super) fn judge_comparisons(all: &[Rounds], plan: &SamplingPlan) -> Vec<Pair
             // A side that failed or violated safety must not pass on its earlier rounds.
             Some(judged) if broke_off && judged.verdict != FindingVerdict::Regressed => {}
             Some(judged) if control.as_ref().is_some_and(is_change) => {
-                let judged = Judged { verdict: FindingVerdict::Inconclusive, ..judged };
+                let judged = Judgement { verdict: FindingVerdict::Inconclusive, ..judged };
                 results[index].metrics.insert(quantity.metric, judged);
             }
             judged => results[index].metrics.extend(judged.map(|judged| (quantity.metric, judged))),
@@ -325,18 +329,18 @@ fn max_abs_change(shift: &Shift) -> f64 {
     shift.lower.abs().max(shift.upper.abs())
 }
 
-pub(super) fn is_change(judged: &Judged) -> bool {
+pub(super) fn is_change(judged: &Judgement) -> bool {
     matches!(judged.verdict, FindingVerdict::Regressed | FindingVerdict::Improved)
 }
 
 /// Returns a quantity's values for two sides, from the rounds in which both have it.
-fn pairs(rounds: &[RoundReadings], quantity: &Quantity, [from, to]: [usize; 2]) -> Vec<(f64, f64)> {
+fn pairs(rounds: &[RoundReadings], quantity: &BlockQuantity, [from, to]: [usize; 2]) -> Vec<(f64, f64)> {
     let value = |round: &RoundReadings, side: usize| round.get(side)?.metric(quantity.metric);
     rounds.iter().filter_map(|round| value(round, from).zip(value(round, to))).collect()
 }
 
-fn is_cpu(quantity: &Quantity) -> bool {
-    quantity.metric == Quantity::CPU.metric
+fn is_cpu(quantity: &BlockQuantity) -> bool {
+    quantity.metric == BlockQuantity::CPU.metric
 }
 
 #[cfg(test)]
@@ -355,7 +359,7 @@ mod tests {
         SamplingPlan::new(policy, 1)
     }
 
-    fn with_tolerance(quantity: Quantity) -> Quantity {
+    fn with_tolerance(quantity: BlockQuantity) -> BlockQuantity {
         quantity.with_min_tolerance(if is_cpu(&quantity) { 0.03 } else { 0.05 })
     }
 
@@ -375,18 +379,19 @@ mod tests {
         (0..count).map(round).collect()
     }
 
-    fn screened(times: f64, run_delay: f64) -> Rounds {
-        let quantities = Quantity::LOAD_QUANTITIES.map(with_tolerance).into();
-        Rounds { quantities, screened: rounds(10, times, run_delay), ..Rounds::default() }
+    fn screened(times: f64, run_delay: f64) -> MeasuredRounds {
+        let quantities = BlockQuantity::LOAD_QUANTITIES.map(with_tolerance).into();
+        MeasuredRounds { quantities, screened: rounds(10, times, run_delay), ..MeasuredRounds::default() }
     }
 
-    fn confirmed(count: u32, times: f64, run_delay: f64) -> Rounds {
-        Rounds { confirmed: Some(rounds(count, times, run_delay)), ..screened(times, run_delay) }
+    fn confirmed(count: u32, times: f64, run_delay: f64) -> MeasuredRounds {
+        MeasuredRounds { confirmed: Some(rounds(count, times, run_delay)), ..screened(times, run_delay) }
     }
 
-    fn verdicts(all: &[Rounds]) -> [Option<FindingVerdict>; 3] {
+    fn verdicts(all: &[MeasuredRounds]) -> [Option<FindingVerdict>; 3] {
         let results = judge_comparisons(all, &plan());
-        Quantity::LOAD_QUANTITIES.map(|one| results[0].metrics.get(one.metric).map(|judged| judged.verdict))
+        BlockQuantity::LOAD_QUANTITIES
+            .map(|one| results[0].metrics.get(one.metric).map(|judged| judged.verdict))
     }
 
     #[test]
@@ -394,7 +399,7 @@ mod tests {
         use FindingVerdict::{Inconclusive, Passed, Regressed};
         assert_eq!(
             [1.2, 1.0].map(|times| screened(times, 0.0).look(&plan(), true)),
-            [Look::Suspect, Look::Clear]
+            [ScreeningResult::Suspect, ScreeningResult::Clear]
         );
         assert_eq!(screened(1.2, 0.0).confirm_rounds_needed(&plan()), 14);
         assert_eq!(verdicts(&[screened(1.2, 0.0)]), [Some(Inconclusive); 3]);
@@ -404,7 +409,8 @@ mod tests {
 
     #[test]
     fn comparison_stops_once_relevant_changes_are_excluded() {
-        let after = |(count, times)| Rounds { screened: rounds(count, times, 0.0), ..screened(times, 0.0) };
+        let after =
+            |(count, times)| MeasuredRounds { screened: rounds(count, times, 0.0), ..screened(times, 0.0) };
         let is_cleared = |first| after(first).is_cleared(&plan());
         assert_eq!([(6, 1.0), (5, 1.0), (6, 1.04), (6, 0.9)].map(is_cleared), [true, false, false, false]);
         let is_cleared = |(count, times)| confirmed(count, times, 0.0).is_cleared(&plan());
@@ -415,7 +421,7 @@ mod tests {
     fn cpu_regression_gets_more_rounds_until_it_is_certain() {
         let after = |slower, faster| {
             let fresh = [rounds(slower, 1.2, 0.0), rounds(faster, 0.7, 0.0)].concat();
-            Rounds { confirmed: Some(fresh), ..screened(1.2, 0.0) }.is_decided(&plan())
+            MeasuredRounds { confirmed: Some(fresh), ..screened(1.2, 0.0) }.is_decided(&plan())
         };
         assert_eq!([after(13, 0), after(14, 0), after(12, 2), after(58, 2)], [false, true, false, true]);
     }
@@ -424,14 +430,18 @@ mod tests {
     fn noisy_cpu_time_gets_more_rounds_until_change_is_excluded() {
         let times = [0.7, 0.8, 0.9, 1.0, 1.1, 1.25, 1.4];
         let varying = |count| times.iter().cycle().take(count).flat_map(|&by| rounds(1, by, 0.0)).collect();
-        let fresh = Rounds { confirmed: Some(varying(28)), ..screened(1.2, 0.0) };
+        let fresh = MeasuredRounds { confirmed: Some(varying(28)), ..screened(1.2, 0.0) };
         assert!(!fresh.is_decided(&plan()));
-        let look = |quantity: Quantity, count| {
+        let look = |quantity: BlockQuantity, count| {
             let quantities = vec![with_tolerance(quantity)];
-            Rounds { quantities, screened: varying(count), ..Rounds::default() }.look(&plan(), true)
+            MeasuredRounds { quantities, screened: varying(count), ..MeasuredRounds::default() }
+                .look(&plan(), true)
         };
-        assert_eq!([look(Quantity::P50, 21), look(Quantity::P50, 35)], [Look::Open, Look::Clear]);
-        assert_eq!(look(Quantity::CPU, 35), Look::Open);
+        assert_eq!(
+            [look(BlockQuantity::P50, 21), look(BlockQuantity::P50, 35)],
+            [ScreeningResult::Open, ScreeningResult::Clear]
+        );
+        assert_eq!(look(BlockQuantity::CPU, 35), ScreeningResult::Open);
     }
 
     #[test]
@@ -481,7 +491,7 @@ mod tests {
 
     #[test]
     fn a_side_that_fails_after_some_rounds_does_not_pass() {
-        let failed = |why| verdicts(&[Rounds { failed: Some(why), ..screened(1.0, 0.0) }])[0];
+        let failed = |why| verdicts(&[MeasuredRounds { failed: Some(why), ..screened(1.0, 0.0) }])[0];
         assert_eq!(failed(ComparisonError::Head("SAFETY VIOLATION".into())), None);
         assert_eq!(failed(ComparisonError::Interrupted), Some(FindingVerdict::Passed));
     }

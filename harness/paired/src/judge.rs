@@ -101,7 +101,7 @@ pub struct Shift {
 
 /// A verdict with its evidence.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Judged {
+pub struct Judgement {
     /// The verdict.
     pub verdict: FindingVerdict,
     /// The shift, with its p-value as it was passed in.
@@ -179,7 +179,7 @@ pub(super) fn suggests_change(shift: &Shift, rules: &Rules) -> bool {
 
 /// Returns the verdict on a shift. Only the confirmation stage can report a regression or an improvement, because
 /// suspects were selected by their screening blocks.
-pub fn judge(shift: Shift, rules: &Rules, stage: DecidingStage) -> Judged {
+pub fn judge(shift: Shift, rules: &Rules, stage: DecidingStage) -> Judgement {
     let worse = worsening(&shift, rules.better);
     let certain = stage == DecidingStage::Confirmed && shift.p <= rules.significance;
     let verdict = if certain && worse.lower > 0.0 && worse.estimate > rules.tolerance {
@@ -191,7 +191,7 @@ pub fn judge(shift: Shift, rules: &Rules, stage: DecidingStage) -> Judged {
     } else {
         FindingVerdict::Inconclusive
     };
-    Judged { verdict, shift }
+    Judgement { verdict, shift }
 }
 
 /// A shift, oriented so that positive values are worse.

@@ -2,7 +2,7 @@
 //! or settings. Their blocks are interleaved, and only the differences between neighbouring blocks are judged. A third
 //! side, a byte-identical copy of the base, shows how much of a difference is noise.
 //!
-//! [`interleave`] orders the rounds, [`request`] defines what child processes are asked, [`Rounds`] and [`decide_all`]
+//! [`interleave`] orders the rounds, [`request`] defines what child processes are asked, [`MeasuredRounds`] and [`decide_all`]
 //! decide, and [`run_comparisons`] combines the three.
 //!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
@@ -37,12 +37,14 @@ pub use comparison::{
 };
 pub use consensus_bench_load::load::burn_ns;
 pub use consensus_bench_stats::order;
-pub use decision::{ComparisonError, PairedResult, QuantityVerdict, RoundReadings, Rounds, decide_all};
-pub use judge::{
-    DecidingStage, FindingVerdict, Judged, LogShift, MIN_PAIRS, Rules, Shift, judge, shift_of, suspicious,
+pub use decision::{
+    ComparisonError, MeasuredRounds, PairedResult, QuantityVerdict, RoundReadings, decide_all,
 };
-pub use quantity::Quantity;
+pub use judge::{
+    DecidingStage, FindingVerdict, Judgement, LogShift, MIN_PAIRS, Rules, Shift, judge, shift_of, suspicious,
+};
+pub use quantity::BlockQuantity;
 pub use released::{Blocks, is_quiet, pairs_of};
 pub use row_block::{Readings, WARM_UP_SHARE, measure_row_block, open_loop};
 pub use runner::{ROW_BLOCK_TIMEOUT, count_false_alarms, replay, run_comparisons};
-pub use verdicts::{Evidence, judge_all};
+pub use verdicts::{BenchmarkPairs, judge_all};

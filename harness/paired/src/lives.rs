@@ -16,9 +16,9 @@ use crate::comparison::{BASE, HEAD, PairedComparison};
 use crate::decision::{ComparisonError, PairedResult};
 use crate::duet::run_concurrently;
 use crate::fresh_life::request_life;
-use crate::judge::{FindingVerdict, Judged, Shift};
+use crate::judge::{FindingVerdict, Judgement, Shift};
 use crate::pauses::{self, Pauses};
-use crate::quantity::Quantity;
+use crate::quantity::BlockQuantity;
 
 const ROUNDS: usize = 3;
 /// The number of bytes by which memory must grow in addition to its tolerance.
@@ -76,7 +76,7 @@ fn run_both_lives(
 }
 
 fn run_comparison(
-    quantities: &[Quantity],
+    quantities: &[BlockQuantity],
     mut round: impl FnMut() -> Result<[Life; 2], (usize, ChildError)>,
 ) -> PairedResult {
     let (mut result, mut rounds) = (PairedResult::default(), Vec::new());
@@ -107,7 +107,7 @@ fn run_comparison(
                 result.medians.insert(quantity.metric, (last.0.max(1.0), last.1));
             }
             // Without a counting allocator there is no memory to compare.
-            None if quantity.metric == Quantity::SETTLED_HEAP.metric => {}
+            None if quantity.metric == BlockQuantity::SETTLED_HEAP.metric => {}
             None => result.failure = Some(ComparisonError::TooSlow),
         }
     }
@@ -120,8 +120,8 @@ fn run_comparison(
     result
 }
 
-fn is_pause(quantity: &Quantity) -> bool {
-    quantity.metric == Quantity::PAUSE.metric
+fn is_pause(quantity: &BlockQuantity) -> bool {
+    quantity.metric == BlockQuantity::PAUSE.metric
 }
 
 /// Returns the pauses that each side has had in all rounds, of which there is at least one.
@@ -135,7 +135,7 @@ fn recurring_pauses(rounds: &[[Life; 2]]) -> [Pauses; 2] {
 }
 
 /// Returns whether the rounds so far show a change, which another round has to confirm.
-fn needs_another_round(quantity: &Quantity, rounds: &[[Life; 2]]) -> bool {
+fn needs_another_round(quantity: &BlockQuantity, rounds: &[[Life; 2]]) -> bool {
     if is_pause(quantity) {
         // A stall of the base looks like a pause that has moved, so any pause that the base lacks calls for another
         // round.
@@ -148,27 +148,27 @@ fn needs_another_round(quantity: &Quantity, rounds: &[[Life; 2]]) -> bool {
 }
 
 /// Returns a quantity of both sides in one round.
-fn values(quantity: &Quantity, [base, head]: &[Life; 2]) -> Option<(f64, f64)> {
+fn values(quantity: &BlockQuantity, [base, head]: &[Life; 2]) -> Option<(f64, f64)> {
     let (aged, speed) = (base.old_age()?, base.computation_ns());
     match quantity.metric {
         _ if is_pause(quantity) => {
             Some((Pauses::from_life(base).longest_ns(), Pauses::from_life(head).longest_ns()))
         }
-        metric if metric == Quantity::AGED_CPU.metric => {
+        metric if metric == BlockQuantity::AGED_CPU.metric => {
             Some((base.cost_ns(aged.clone(), speed), head.cost_ns(aged, speed)))
         }
         _ => base.peak_bytes(0).zip(head.peak_bytes(0)),
     }
 }
 
-fn exceeds(quantity: &Quantity, value: f64, other: f64) -> bool {
+fn exceeds(quantity: &BlockQuantity, value: f64, other: f64) -> bool {
     if is_pause(quantity) {
         return pauses::exceeds(value, other, quantity.tolerance);
     }
     value > (1.0 + quantity.tolerance) * other + if quantity.unit == "bytes" { MIN_GROWTH_BYTES } else { 0.0 }
 }
 
-fn verdict(quantity: &Quantity, seen: &[(f64, f64)]) -> FindingVerdict {
+fn verdict(quantity: &BlockQuantity, seen: &[(f64, f64)]) -> FindingVerdict {
     let always = |is: &dyn Fn(&(f64, f64)) -> bool| !seen.is_empty() && seen.iter().all(is);
     let worse = seen.iter().filter(|&&(before, after)| exceeds(quantity, after, before)).count();
     match worse {
@@ -180,14 +180,14 @@ fn verdict(quantity: &Quantity, seen: &[(f64, f64)]) -> FindingVerdict {
 }
 
 /// Returns the verdict, with the last round's change and the range of all.
-fn judge_quantity(quantity: &Quantity, seen: &[(f64, f64)], rounds: usize) -> Judged {
+fn judge_quantity(quantity: &BlockQuantity, seen: &[(f64, f64)], rounds: usize) -> Judgement {
     let changes = Vec::from_iter(seen.iter().map(|(before, after)| after.max(1.0) / before.max(1.0) - 1.0));
     let [lower, upper] = [f64::min, f64::max].map(|pick| changes.iter().copied().reduce(pick).unwrap_or(0.0));
     // The probability that this many rounds agree in direction by chance.
     let p = 0.5_f64.powi(rounds as i32 - 1);
     let relative = changes.last().copied().unwrap_or(0.0);
     let shift = Shift { relative, lower, upper, p, pairs: rounds, detectable: quantity.tolerance };
-    Judged { verdict: verdict(quantity, seen), shift }
+    Judgement { verdict: verdict(quantity, seen), shift }
 }
 
 #[cfg(test)]
@@ -204,9 +204,9 @@ mod tests {
 
     fn verdicts(rounds: Vec<[Life; 2]>) -> ([FindingVerdict; 3], PairedResult) {
         let mut rounds = rounds.into_iter();
-        let result = run_comparison(&Quantity::LIFE_QUANTITIES, || Ok(rounds.next().unwrap()));
+        let result = run_comparison(&BlockQuantity::LIFE_QUANTITIES, || Ok(rounds.next().unwrap()));
         assert!(rounds.next().is_none(), "it needs every round");
-        (Quantity::LIFE_QUANTITIES.map(|quantity| result.metrics[quantity.metric].verdict), result)
+        (BlockQuantity::LIFE_QUANTITIES.map(|quantity| result.metrics[quantity.metric].verdict), result)
     }
 
     #[test]

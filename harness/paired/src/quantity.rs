@@ -6,7 +6,7 @@ use consensus_bench_data::results::Better;
 
 /// A number that blocks report.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Quantity {
+pub struct BlockQuantity {
     /// The metric that blocks report, and that the policy's rules name.
     pub metric: &'static Key,
     /// The unit.
@@ -19,54 +19,56 @@ pub struct Quantity {
     pub tolerance: f64,
 }
 
-impl Quantity {
+impl BlockQuantity {
     /// The CPU time per commit.
-    pub const CPU: Quantity = Quantity::lower_is_better(metric::CPU_NS_PER_COMMIT, "ns");
+    pub const CPU: BlockQuantity = BlockQuantity::lower_is_better(metric::CPU_NS_PER_COMMIT, "ns");
     /// The commits per second.
-    pub const THROUGHPUT: Quantity = Quantity {
+    pub const THROUGHPUT: BlockQuantity = BlockQuantity {
         better: Better::Higher,
         needs_quiet: true,
-        ..Quantity::lower_is_better(metric::THROUGHPUT_PER_S, "1/s")
+        ..BlockQuantity::lower_is_better(metric::THROUGHPUT_PER_S, "1/s")
     };
     /// The median response time.
-    pub const P50: Quantity =
-        Quantity { needs_quiet: true, ..Quantity::lower_is_better(metric::RESPONSE_NS_P50, "ns") };
+    pub const P50: BlockQuantity =
+        BlockQuantity { needs_quiet: true, ..BlockQuantity::lower_is_better(metric::RESPONSE_NS_P50, "ns") };
     /// The p99 of a block depends on a few requests.
-    pub const P99: Quantity = Quantity {
+    pub const P99: BlockQuantity = BlockQuantity {
         needs_quiet: true,
         tolerance: 0.5,
-        ..Quantity::lower_is_better(metric::RESPONSE_NS_P99, "ns")
+        ..BlockQuantity::lower_is_better(metric::RESPONSE_NS_P99, "ns")
     };
     /// The heap hardly varies.
-    pub const MEMORY: Quantity =
-        Quantity { tolerance: 0.02, ..Quantity::lower_is_better(metric::OWN_HEAP_BYTES, "bytes") };
+    pub const MEMORY: BlockQuantity =
+        BlockQuantity { tolerance: 0.02, ..BlockQuantity::lower_is_better(metric::OWN_HEAP_BYTES, "bytes") };
     /// An outage ends with a timer, whose phase differs from block to block.
-    pub const OUTAGE: Quantity =
-        Quantity { tolerance: 0.1, ..Quantity::lower_is_better(metric::UNAVAILABILITY_NS, "ns") };
+    pub const OUTAGE: BlockQuantity =
+        BlockQuantity { tolerance: 0.1, ..BlockQuantity::lower_is_better(metric::UNAVAILABILITY_NS, "ns") };
 
     /// A pause is a single event, whose length varies with the caches.
-    pub const PAUSE: Quantity =
-        Quantity { tolerance: 0.5, ..Quantity::lower_is_better(metric::LONGEST_PAUSE_NS, "ns") };
+    pub const PAUSE: BlockQuantity =
+        BlockQuantity { tolerance: 0.5, ..BlockQuantity::lower_is_better(metric::LONGEST_PAUSE_NS, "ns") };
     /// The CPU time per commit late in a long life.
-    pub const AGED_CPU: Quantity =
-        Quantity { tolerance: 0.15, ..Quantity::lower_is_better(metric::AGED_NS_PER_COMMIT, "ns") };
+    pub const AGED_CPU: BlockQuantity =
+        BlockQuantity { tolerance: 0.15, ..BlockQuantity::lower_is_better(metric::AGED_NS_PER_COMMIT, "ns") };
     /// The heap late in a long life.
-    pub const SETTLED_HEAP: Quantity =
-        Quantity { tolerance: 0.02, ..Quantity::lower_is_better(metric::SETTLED_HEAP_BYTES, "bytes") };
+    pub const SETTLED_HEAP: BlockQuantity = BlockQuantity {
+        tolerance: 0.02,
+        ..BlockQuantity::lower_is_better(metric::SETTLED_HEAP_BYTES, "bytes")
+    };
     /// The quantities of a long life.
-    pub const LIFE_QUANTITIES: [Quantity; 3] = [Self::PAUSE, Self::AGED_CPU, Self::SETTLED_HEAP];
+    pub const LIFE_QUANTITIES: [BlockQuantity; 3] = [Self::PAUSE, Self::AGED_CPU, Self::SETTLED_HEAP];
 
-    pub(super) const ALL: [Quantity; 6] =
+    pub(super) const ALL: [BlockQuantity; 6] =
         [Self::CPU, Self::THROUGHPUT, Self::P50, Self::P99, Self::MEMORY, Self::OUTAGE];
     /// The quantities of every block with a load.
-    pub const LOAD_QUANTITIES: [Quantity; 3] = [Self::CPU, Self::THROUGHPUT, Self::P50];
+    pub const LOAD_QUANTITIES: [BlockQuantity; 3] = [Self::CPU, Self::THROUGHPUT, Self::P50];
 
-    const fn lower_is_better(metric: &'static Key, unit: &'static str) -> Quantity {
-        Quantity { metric, unit, better: Better::Lower, needs_quiet: false, tolerance: 0.0 }
+    const fn lower_is_better(metric: &'static Key, unit: &'static str) -> BlockQuantity {
+        BlockQuantity { metric, unit, better: Better::Lower, needs_quiet: false, tolerance: 0.0 }
     }
 
     /// Returns the quantity with at least this tolerance.
-    pub fn with_min_tolerance(self, tolerance: f64) -> Quantity {
-        Quantity { tolerance: self.tolerance.max(tolerance), ..self }
+    pub fn with_min_tolerance(self, tolerance: f64) -> BlockQuantity {
+        BlockQuantity { tolerance: self.tolerance.max(tolerance), ..self }
     }
 }

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 
 use crate::block::{BLOCK_VERSION, Block, measure_closed_block, measure_saturated_block};
-use crate::quantity::Quantity;
+use crate::quantity::BlockQuantity;
 use crate::request::{BlockLoad, RowBlock};
 
 /// The length of the warm-up that precedes a block, as a share of the block's length.
@@ -60,9 +60,9 @@ impl Readings {
     /// Returns the value of a quantity's metric, or `None` if it was not measured.
     pub(super) fn metric(&self, key: &Key) -> Option<f64> {
         let others = [
-            (Quantity::P99, self.response_ns_p99),
-            (Quantity::MEMORY, self.own_heap_bytes),
-            (Quantity::OUTAGE, self.unavailability_ns),
+            (BlockQuantity::P99, self.response_ns_p99),
+            (BlockQuantity::MEMORY, self.own_heap_bytes),
+            (BlockQuantity::OUTAGE, self.unavailability_ns),
         ];
         let other = others.into_iter().find(|(quantity, _)| quantity.metric == key);
         other.map_or_else(|| self.block.metric(key.name()), |(_, value)| value)
@@ -108,7 +108,7 @@ pub fn measure_row_block(suite: &Suite, spec: &RowBlock) -> Result<Readings, Run
                 response_ns_p50: metric(metric::RESPONSE_NS_P50).unwrap_or_default(),
                 run_delay: metric(metric::RUN_DELAY_RATIO),
             };
-            let response_ns_p99 = result.headline(Quantity::P99.metric).map(|metric| metric.value);
+            let response_ns_p99 = result.headline(BlockQuantity::P99.metric).map(|metric| metric.value);
             Ok(Readings { response_ns_p99, ..block.into() })
         }
         BlockLoad::Heap { commits } => {

@@ -17,9 +17,13 @@ use rand_chacha::ChaCha8Rng;
 use crate::comparison::{
     BASE, CONFIRM_SIDES, COPY, ComparisonLoad, HEAD, PairedComparison, SCREEN_SIDES, SamplingPlan,
 };
-use crate::decision::{ComparisonError, PairedResult, RoundReadings, Rounds, is_change, judge_comparisons};
+use crate::decision::{
+    ComparisonError, MeasuredRounds, PairedResult, RoundReadings, is_change, judge_comparisons,
+};
 use crate::duet::run_concurrently;
-use crate::interleave::{self, Design, Look, Screening, Sides, Stage, interleave, screen_and_confirm};
+use crate::interleave::{
+    self, RoundPurpose, RoundsDesign, Screening, ScreeningResult, Sides, interleave, screen_and_confirm,
+};
 use crate::request::{BlockLoad, ChildRequest, RowBlock};
 use crate::row_block::Readings;
 use crate::{burn_ns, lives};
@@ -43,7 +47,7 @@ struct RunningComparison<'a> {
     recorded: Option<VecDeque<RoundReadings>>,
     /// The blocks of the other sides, if all sides of a round run at once.
     pending: BTreeMap<usize, Readings>,
-    rounds: Rounds,
+    rounds: MeasuredRounds,
     /// Whether the comparison needs no more rounds.
     is_decided: bool,
 }
@@ -83,7 +87,8 @@ pub fn count_false_alarms(
 ) -> Result<usize, ComparisonError> {
     let mut itself = SelfComparison { running: calibrate(spec, plan, &progress), progress: &progress };
     let Ok(report) = interleave(&mut itself, plan.seed, 0..rounds as u64);
-    let RunningComparison { load, rounds: Rounds { screened: recorded, failed, .. }, .. } = itself.running;
+    let RunningComparison { load, rounds: MeasuredRounds { screened: recorded, failed, .. }, .. } =
+        itself.running;
     if let Some(reason) = failed.or_else(|| report.interrupted.first().map(|_| ComparisonError::Interrupted))
     {
         return Err(reason);
@@ -122,7 +127,7 @@ fn run_until_decided(
     progress: impl Fn(&str),
 ) -> Vec<PairedResult> {
     let policy = &plan.policy;
-    let design = Design {
+    let design = RoundsDesign {
         comparisons: running.len(),
         seed: plan.seed,
         screen_rounds: policy.screen_pairs,
@@ -156,13 +161,13 @@ impl Sides for ComparisonRunner<'_, '_> {
     type Block = Readings;
     type Error = Infallible;
 
-    fn sides(&self, stage: Stage) -> usize {
-        if stage == Stage::Confirm { CONFIRM_SIDES } else { SCREEN_SIDES }
+    fn sides(&self, stage: RoundPurpose) -> usize {
+        if stage == RoundPurpose::Confirm { CONFIRM_SIDES } else { SCREEN_SIDES }
     }
 
     fn announce(&self, round: interleave::Round) {
         let (stage, before) = match round.stage {
-            Stage::Confirm => ("confirming", round.index as u64),
+            RoundPurpose::Confirm => ("confirming", round.index as u64),
             _ => ("screening", round.number),
         };
         let name = &self.running[round.comparison].spec.name;
@@ -183,7 +188,7 @@ impl Sides for ComparisonRunner<'_, '_> {
 }
 
 impl Screening for ComparisonRunner<'_, '_> {
-    fn look(&self, comparisons: &[usize]) -> Vec<Look> {
+    fn look(&self, comparisons: &[usize]) -> Vec<ScreeningResult> {
         let has_time = self.started.elapsed() < self.plan.rescreen_budget;
         comparisons.iter().map(|&index| self.running[index].rounds.look(self.plan, has_time)).collect()
     }
@@ -204,7 +209,7 @@ impl Sides for SelfComparison<'_> {
     type Block = Readings;
     type Error = Infallible;
 
-    fn sides(&self, _: Stage) -> usize {
+    fn sides(&self, _: RoundPurpose) -> usize {
         CONFIRM_SIDES
     }
 
@@ -295,12 +300,12 @@ impl<'a> RunningComparison<'a> {
             burn: 0,
             recorded: None,
             pending: BTreeMap::new(),
-            rounds: Rounds::new(spec.quantities.clone()),
+            rounds: MeasuredRounds::new(spec.quantities.clone()),
             is_decided: false,
         }
     }
 
-    fn record(&mut self, stage: Stage, blocks: RoundReadings) {
+    fn record(&mut self, stage: RoundPurpose, blocks: RoundReadings) {
         if let Some(recorded) = &mut self.recorded {
             recorded.pop_front();
         }

@@ -18,7 +18,7 @@ use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::Row;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::Turns;
-use consensus_bench_load::progress::{Listed, Progress};
+use consensus_bench_load::progress::{ListingGuard, Progress};
 use consensus_bench_load::spin::{SPIN_VARIABLE, spins};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::place::{HOSTS, is_server};
@@ -84,7 +84,7 @@ pub fn run_in_turns(jobs: &[(String, Job)], folder: &Path, progress: &Progress) 
 struct Participant<'a> {
     job: &'a Job,
     progress: Progress,
-    _listed: Listed,
+    _listed: ListingGuard,
     process: Option<InteractiveChild>,
     result: Option<Row>,
 }

@@ -3,10 +3,10 @@
 use consensus_bench_stats as stats;
 
 use crate::block::Block;
-use crate::judge::{DecidingStage, Judged, Rules, Shift, judge, shift_of};
+use crate::judge::{DecidingStage, Judgement, Rules, Shift, judge, shift_of};
 
 /// The pairs of a benchmark, and the rules for judging them.
-pub struct Evidence {
+pub struct BenchmarkPairs {
     /// A metric of the base and of another side, round by round.
     pub(crate) pairs: Vec<(f64, f64)>,
     pub(crate) rules: Rules,
@@ -21,7 +21,7 @@ pub(super) fn has_low_run_delay<'a>(blocks: impl Iterator<Item = &'a Block>, run
 
 /// Returns the verdict on each benchmark, or `None` for one without enough pairs. The p-values of the confirmation
 /// stage are adjusted for multiple comparisons (Holm's correction).
-pub fn judge_all(all: &[Evidence], seed: u64) -> Vec<Option<Judged>> {
+pub fn judge_all(all: &[BenchmarkPairs], seed: u64) -> Vec<Option<Judgement>> {
     let shifts: Vec<Option<Shift>> = all.iter().map(|one| shift_of(&one.pairs, seed)).collect();
     let p_of_suspects: Vec<f64> = all
         .iter()
@@ -30,7 +30,7 @@ pub fn judge_all(all: &[Evidence], seed: u64) -> Vec<Option<Judged>> {
         .map(|(_, shift)| shift.map_or(1.0, |shift| shift.p))
         .collect();
     let mut adjusted = stats::holm(&p_of_suspects).into_iter();
-    let mut judged = |(one, shift): (&Evidence, Option<Shift>)| {
+    let mut judged = |(one, shift): (&BenchmarkPairs, Option<Shift>)| {
         let p = if one.stage == DecidingStage::Confirmed { adjusted.next() } else { None };
         let shift = shift.map(|shift| Shift { p: p.unwrap_or(shift.p), ..shift })?;
         Some(judge(shift, &one.rules, one.stage))

@@ -8,7 +8,7 @@ use consensus_bench_data::results::{Manifest, Outcome, Qualified, Safety};
 use consensus_bench_data::row::{Row, Run};
 use consensus_bench_data::stored::StoredWork;
 use consensus_bench_exchange::export::{self, Export, ExportError, ToolFormat};
-use consensus_bench_exchange::receipt::{self, Bounded, Checked, Comparison, Tally};
+use consensus_bench_exchange::receipt::{self, CheckedNumber, ReceiptComparison, Tally, ValueWithInterval};
 use serde::{Deserialize, Serialize};
 
 use crate::convert;
@@ -72,12 +72,12 @@ pub struct ReceiptRow {
     /// The counts, which are equal on every machine.
     pub equal: BTreeMap<String, f64>,
     /// The ratios that should hold on another machine, by reference protocol and metric.
-    pub ratios: BTreeMap<String, BTreeMap<String, Bounded>>,
+    pub ratios: BTreeMap<String, BTreeMap<String, ValueWithInterval>>,
     /// The results of real-time fault cycles that should hold on another machine too, by fault and question.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub verdicts: BTreeMap<String, Tally>,
     /// The times and rates, which are specific to this machine.
-    pub own: BTreeMap<String, Bounded>,
+    pub own: BTreeMap<String, ValueWithInterval>,
     /// The kinds of those counts, times and rates that are not plain exact or measured values, such as bounds.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub numbers: BTreeMap<String, Qualified>,
@@ -184,7 +184,7 @@ impl Receipt {
 
     /// Pairs every number of this receipt with its counterpart in `other`. Overlapping intervals do not show that two
     /// runs agree: [`compare`](Receipt::compare) tests that.
-    pub fn check(&self, other: &Receipt) -> Vec<Checked> {
+    pub fn check(&self, other: &Receipt) -> Vec<CheckedNumber> {
         receipt::Receipt::from(self).check(&other.into())
     }
 
@@ -201,7 +201,7 @@ impl Receipt {
     }
 
     /// Compares this receipt with the receipt of a new run of its rows.
-    pub fn compare(&self, new: &Receipt) -> Comparison {
+    pub fn compare(&self, new: &Receipt) -> ReceiptComparison {
         receipt::Receipt::from(self).compare(&new.into())
     }
 }

@@ -7,8 +7,8 @@ use std::time::Duration;
 use consensus_bench_data::results::{Better, Class, Goal, Sample, SettingValues};
 use consensus_bench_data::row::Row;
 use consensus_bench_history::{
-    self as history, Change, EntryId, ExportFormat, Filter, HistoryError, Observation, PlannedEntry, Point,
-    Prune, Pruned, Retention, SeriesOptions, Summary, TrialConditions, TrialEntry,
+    self as history, EntryId, ExportFormat, Filter, HistoryError, LevelChange, MetricPoint, Observation,
+    PlannedEntry, Prune, Pruned, Retention, SeriesOptions, Summary, TrialConditions, TrialEntry,
 };
 use serde::Serialize;
 
@@ -113,7 +113,7 @@ impl History {
 
     /// Returns a metric's values over time, oldest first. If no entry has the metric, the error lists the most similar
     /// names.
-    pub fn query(&self, metric: &str, filter: &Filter) -> Result<Vec<Point>, HistoryError> {
+    pub fn query(&self, metric: &str, filter: &Filter) -> Result<Vec<MetricPoint>, HistoryError> {
         self.0.query(metric, filter)
     }
 
@@ -264,7 +264,7 @@ pub struct Series {
     pub observations: Vec<Observation>,
 }
 
-impl From<&Series> for history::Series {
+impl From<&Series> for history::MetricSeries {
     fn from(series: &Series) -> Self {
         let Series {
             namespace,
@@ -293,9 +293,9 @@ impl From<&Series> for history::Series {
     }
 }
 
-impl From<history::Series> for Series {
-    fn from(series: history::Series) -> Self {
-        let history::Series {
+impl From<history::MetricSeries> for Series {
+    fn from(series: history::MetricSeries) -> Self {
+        let history::MetricSeries {
             namespace,
             key,
             metric,
@@ -359,7 +359,7 @@ pub struct Trend {
     pub left_out: usize,
     /// The change points, oldest first. A drift consists of one or more of them. The list is empty if the series has
     /// fewer than [`Trends::fewest_observations`] values.
-    pub changes: Vec<Change>,
+    pub changes: Vec<LevelChange>,
 }
 
 impl From<&Trend> for history::Trend {

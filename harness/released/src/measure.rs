@@ -1,6 +1,6 @@
 //! The calculation of metrics from records.
 
-use consensus_bench_data::analysis::{self, Rounds};
+use consensus_bench_data::analysis::{self, CellRounds};
 use consensus_bench_data::metric;
 use consensus_bench_data::results::{FaultCycle, GrowthFit, ResourceSample, Scalability};
 use consensus_bench_load::load::PhaseRecord;
@@ -111,7 +111,7 @@ pub fn resource_metrics(samples: &[ResourceSample], seed: u64) -> Vec<Metric> {
 ///
 /// The throughput of a cell is the harmonic mean of its rounds. Each round commits the same number of commands, so this
 /// equals total commits over total time. A median would be more stable, but would hide a stall in every tenth round.
-pub fn scalability(measured: &[Rounds], seed: u64) -> (Scalability, Vec<Metric>) {
+pub fn scalability(measured: &[CellRounds], seed: u64) -> (Scalability, Vec<Metric>) {
     let (found, metrics) = analysis::scalability(measured, seed);
     (found, convert(metrics))
 }

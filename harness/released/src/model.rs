@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_model::expectation;
-use consensus_bench_model::model::{Measured, cells};
-use consensus_bench_model::validate::{self, Effort, LoadKind, Quantity, Validation};
+use consensus_bench_model::model::{MeasuredCells, cells};
+use consensus_bench_model::validate::{
+    self, ComparedQuantity, Validation, ValidationEffort, ValidationLoadKind,
+};
 use consensus_bench_run::costs::Calibration;
 use consensus_bench_run::run::RunError;
 use consensus_bench_run::suite::Registration;
@@ -23,23 +25,23 @@ pub struct Load {
     /// A description of the load.
     pub about: &'static str,
     /// The way in which requests arrive.
-    pub kind: LoadKind,
+    pub kind: ValidationLoadKind,
     /// One-way delay of every link, in milliseconds.
     pub delay_ms: f64,
     /// The storage of the logs.
     pub storage: StorageConfig,
 }
 
-impl From<&Load> for validate::Load {
+impl From<&Load> for validate::ValidationLoad {
     fn from(load: &Load) -> Self {
         let Load { name, about, kind, delay_ms, storage } = load.clone();
         Self { name, about, kind, delay_ms, storage }
     }
 }
 
-impl From<validate::Load> for Load {
-    fn from(load: validate::Load) -> Self {
-        let validate::Load { name, about, kind, delay_ms, storage } = load;
+impl From<validate::ValidationLoad> for Load {
+    fn from(load: validate::ValidationLoad) -> Self {
+        let validate::ValidationLoad { name, about, kind, delay_ms, storage } = load;
         Self { name, about, kind, delay_ms, storage }
     }
 }
@@ -47,25 +49,25 @@ impl From<validate::Load> for Load {
 impl Load {
     /// Returns the largest acceptable error of a quantity under this load, or `None` if there is no limit. The
     /// throughput of an open loop is not compared, because below saturation it equals the offered rate.
-    pub fn aim(&self, quantity: Quantity) -> Option<f64> {
-        validate::Load::from(self).aim(quantity)
+    pub fn aim(&self, quantity: ComparedQuantity) -> Option<f64> {
+        validate::ValidationLoad::from(self).aim(quantity)
     }
 
     /// Returns whether the load is light enough for servers, whose commits take a thousand times as long as those of
     /// libraries.
     pub fn is_for_servers(&self) -> bool {
-        validate::Load::from(self).is_for_servers()
+        validate::ValidationLoad::from(self).is_for_servers()
     }
 
     /// Returns the median idle time between requests.
     pub fn pause(&self) -> Duration {
-        validate::Load::from(self).pause()
+        validate::ValidationLoad::from(self).pause()
     }
 
     /// Returns the load's scenario for a protocol, without phases. It has three replicas, or the nearest size that the
     /// protocol supports.
     pub fn scenario(&self, registration: &Registration) -> Scenario {
-        validate::Load::from(self).scenario(registration).into()
+        validate::ValidationLoad::from(self).scenario(registration).into()
     }
 }
 
@@ -83,7 +85,7 @@ pub fn validate(
     protocols: &[Registration],
     loads: &[Load],
     calibration: &Calibration,
-    effort: Effort,
+    effort: ValidationEffort,
     folder: &Path,
     step: impl Fn(&str),
 ) -> Result<Validation, RunError> {
@@ -100,6 +102,6 @@ pub fn against(home: &Path, results: &[ScenarioResult]) -> Vec<String> {
 /// Results that did not complete or that violated a guarantee have no numbers and give no cells. Probes and phases in
 /// which the generator fell behind are skipped, because they do not measure the cluster. Cells with the same size and
 /// load are merged by their geometric mean.
-pub fn cells(protocol: &str, results: &[ScenarioResult]) -> Vec<Measured> {
+pub fn cells(protocol: &str, results: &[ScenarioResult]) -> Vec<MeasuredCells> {
     cells::cells(protocol, &convert(results))
 }

@@ -12,7 +12,7 @@ use consensus_bench_data::results::{
     Ranking, ResourceUse, Safety, Scalability, ThroughputSummary, TimingUsed, Verdict,
 };
 use consensus_bench_data::row::{Record, Row, Run};
-use consensus_bench_data::threshold::{self, Kept};
+use consensus_bench_data::threshold::{self, ThresholdOutcome};
 use consensus_bench_data::{analysis, findings};
 use protocol_core::Descriptor;
 use schemars::JsonSchema;
@@ -403,7 +403,7 @@ pub fn bottlenecks(result: &ScenarioResult, descriptor: Option<&Descriptor>) -> 
 
 /// Returns whether a result's metric is within `[least, most]`, in the metric's unit. A value without an interval is
 /// treated as a point. A bound is treated as an interval that is open on its other side.
-pub fn kept(result: &ScenarioResult, metric: &Metric, least: f64, most: f64) -> Kept {
+pub fn kept(result: &ScenarioResult, metric: &Metric, least: f64, most: f64) -> ThresholdOutcome {
     threshold::kept(&result.into(), &metric.into(), least, most)
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::output::{note, read_printable};
-use consensus_bench_data::plan::{Plan, Plans, Where, Work};
+use consensus_bench_data::plan::{Placement, Plan, Plans, Work};
 use consensus_bench_data::scenario::{
     Arrivals, ExactPlan, FaultPlan, Hooks, KneeSearch, NetworkConfig, Phase, ScenarioError, Series,
     StorageConfig, Sweep, Target, TimingConfig, VirtualFaultPlan, no_more_keys,
@@ -381,14 +381,14 @@ pub fn profile(name: &str) -> Result<Vec<Scenario>, ScenarioError> {
 /// Reads the scenarios of a file. Paths in the file are relative to the file.
 pub fn read(path: &Path) -> Result<Vec<Scenario>, ScenarioError> {
     let (scenarios, at) = read_with_place(path)?;
-    if at != Where::default() {
+    if at != Placement::default() {
         note!("{}: `place`, `hosts` and `generators` apply only to `run --file`", path.display());
     }
     Ok(scenarios)
 }
 
 /// Reads the scenarios of a file, together with their placement.
-pub fn read_with_place(path: &Path) -> Result<(Vec<Scenario>, Where), ScenarioError> {
+pub fn read_with_place(path: &Path) -> Result<(Vec<Scenario>, Placement), ScenarioError> {
     let plans = Plans::read(path)?;
     let placement = plans.all.first().map(|plan| plan.placement.clone()).unwrap_or_default();
     Ok((scenarios_in(plans)?, placement))

@@ -55,16 +55,16 @@ pub struct Recorded {
     pub runs: Vec<RunResults>,
 }
 
-impl From<&Recorded> for store::Recorded {
+impl From<&Recorded> for store::NamedRuns {
     fn from(recorded: &Recorded) -> Self {
         let Recorded { name, runs } = recorded.clone();
         Self { name, runs: convert(&runs) }
     }
 }
 
-impl From<store::Recorded> for Recorded {
-    fn from(recorded: store::Recorded) -> Self {
-        let store::Recorded { name, runs } = recorded;
+impl From<store::NamedRuns> for Recorded {
+    fn from(recorded: store::NamedRuns) -> Self {
+        let store::NamedRuns { name, runs } = recorded;
         Self { name, runs: convert(runs) }
     }
 }
@@ -222,13 +222,13 @@ impl Store {
 
     /// Loads results like [`Store::locate`], but as rows.
     #[doc(hidden)]
-    pub fn rows(&self, reference: &str) -> Result<(store::Recorded, Option<PathBuf>), StoreError> {
+    pub fn rows(&self, reference: &str) -> Result<(store::NamedRuns, Option<PathBuf>), StoreError> {
         self.inner().locate(reference)
     }
 
     /// Loads a baseline like [`Store::load_baseline`], but as rows.
     #[doc(hidden)]
-    pub fn baseline_rows(&self, name: &str) -> Result<store::Recorded, StoreError> {
+    pub fn baseline_rows(&self, name: &str) -> Result<store::NamedRuns, StoreError> {
         self.inner().load_baseline(name)
     }
 

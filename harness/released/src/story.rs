@@ -25,9 +25,9 @@ pub struct Story {
     pub matrix: Matrix,
 }
 
-impl From<inner::Story> for Story {
-    fn from(story: inner::Story) -> Self {
-        let inner::Story { capacity, costs, leader, protocols, matrix } = story;
+impl From<inner::RunSummary> for Story {
+    fn from(story: inner::RunSummary) -> Self {
+        let inner::RunSummary { capacity, costs, leader, protocols, matrix } = story;
         Self {
             capacity: capacity.map(Into::into),
             costs: costs.into_iter().map(convert).collect(),
@@ -41,7 +41,7 @@ impl From<inner::Story> for Story {
 impl Story {
     /// Summarizes the findings of the material.
     pub fn of(material: &Material) -> Story {
-        inner::Story::of(&material.into()).into()
+        inner::RunSummary::of(&material.into()).into()
     }
 }
 
@@ -101,9 +101,9 @@ pub struct Group {
     pub rows: Vec<BoardRow>,
 }
 
-impl From<inner::Group> for Group {
-    fn from(group: inner::Group) -> Self {
-        let inner::Group { title, verdict, rows } = group;
+impl From<inner::BoardGroup> for Group {
+    fn from(group: inner::BoardGroup) -> Self {
+        let inner::BoardGroup { title, verdict, rows } = group;
         Self { title, verdict, rows: convert(rows) }
     }
 }

@@ -8,7 +8,7 @@ use consensus_bench_advise::trial::{
     self, Goal, LoadKind, P99Target, Sample, SettingValues, SideBySide, TrialError, TrialLength,
 };
 use consensus_bench_advise::tune::{
-    self, LiveOptions, LiveRun, Searched, Tried, TuneError, TuneOptions, Tuning,
+    self, LiveOptions, LiveRun, SearchResults, SearchTrial, TuneError, TuneOptions, Tuning,
 };
 use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::results::{Cell, Recommendation, Status};
@@ -223,7 +223,7 @@ pub fn tune(
     options: &TuneOptions,
     calibration: Option<&Calibration>,
     known: &[(SettingValues, Sample)],
-    tried: impl FnMut(&Tried),
+    tried: impl FnMut(&SearchTrial),
 ) -> Result<Tuning, TuneError> {
     tune::tune(&trial.into(), options, calibration, known, tried)
 }
@@ -235,8 +235,8 @@ pub fn search(
     options: &TuneOptions,
     calibration: Option<&Calibration>,
     known: &[(SettingValues, Sample)],
-    tried: impl FnMut(&Tried),
-) -> Result<Searched, TuneError> {
+    tried: impl FnMut(&SearchTrial),
+) -> Result<SearchResults, TuneError> {
     tune::search(&trial.into(), options, calibration, known, tried)
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use consensus_bench_data::plan::{Plan, Where, Work};
+use consensus_bench_data::plan::{Placement, Plan, Work};
 use consensus_bench_data::results::NO_OP;
 use consensus_bench_data::row::Refused;
 
@@ -42,7 +42,7 @@ fn has_floor(plan: &Plan) -> bool {
         && plan.phases.iter().all(|phase| phase.ramp.is_none())
         && plan.hooks.is_empty()
         && plan.read_percent.is_none()
-        && plan.placement == Where::default()
+        && plan.placement == Placement::default()
 }
 
 /// Returns the suite adapted to a plan's place, reads and hosts.

@@ -9,7 +9,7 @@ use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use consensus_bench_data::machine::{Side, keep_to_cores_of};
+use consensus_bench_data::machine::{ThreadOwner, keep_to_cores_of};
 use consensus_bench_load::interrupt;
 use protocol_core::{Cluster, LaunchError, LaunchSpec, Protocol};
 use thiserror::Error;
@@ -63,7 +63,7 @@ impl Host {
         let (quit, quitting) = oneshot::channel::<()>();
         let (tell_id, id) = sync_channel(1);
         let thread = std::thread::Builder::new().name(CLUSTER_THREAD.into()).spawn(move || {
-            keep_to_cores_of(Side::Cluster);
+            keep_to_cores_of(ThreadOwner::Cluster);
             tell_id.send(thread_id()).ok();
             runtime.block_on(async { quitting.await.ok() });
             // Blocking tasks must not delay the shutdown.

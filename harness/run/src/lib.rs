@@ -8,7 +8,7 @@ pub mod block {
     pub use crate::run::block::*;
     pub use crate::run::core_use::CoreUse;
     pub use crate::run::flushes::count_flushes;
-    pub use crate::run::open::{OpenClients, OpenLoad, check_book};
+    pub use crate::run::open::{OpenClients, OpenLoad, check_tracker};
 }
 pub mod control;
 pub mod costs;

@@ -6,14 +6,14 @@ use protocol_core::{Descriptor, Operation, Order, Protocol, Settings, Tunable};
 
 /// A read mode.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Reading {
+pub struct ReadMode {
     /// The mode's name in the names of rows and metrics.
     pub name: &'static str,
     /// The settings that select the mode.
     pub settings: BTreeMap<String, f64>,
 }
 
-impl Reading {
+impl ReadMode {
     /// Returns the name of a protocol in this mode: `raft-rs:lease`.
     pub fn name_of(&self, protocol: &str) -> String {
         format!("{protocol}:{}", self.name)
@@ -27,7 +27,7 @@ impl Reading {
 }
 
 /// Returns a protocol's read modes, the default first. The list is empty if its commands only write.
-pub fn read_modes(protocol: &Descriptor) -> Vec<Reading> {
+pub fn read_modes(protocol: &Descriptor) -> Vec<ReadMode> {
     if protocol.order == Order::Set || !protocol.lists(&Operation::READ_PERCENT) {
         return Vec::new();
     }
@@ -42,7 +42,7 @@ pub fn read_modes(protocol: &Descriptor) -> Vec<Reading> {
             |(name, flag): &(&str, Tunable)| (flag.name.to_string(), f64::from(u8::from(*name == chosen)));
         others.iter().map(flag).collect()
     };
-    names.map(|name| Reading { name, settings: settings(name) }).collect()
+    names.map(|name| ReadMode { name, settings: settings(name) }).collect()
 }
 
 /// Returns the protocol's guarantee under these settings. Lease reads are linearizable only under further conditions,

@@ -13,7 +13,7 @@ use protocol_live::Service;
 use thiserror::Error;
 
 use crate::place::{Place, protocol_at};
-use crate::reading::{Reading, read_modes};
+use crate::reading::{ReadMode, read_modes};
 
 /// A registered protocol.
 #[derive(Clone)]
@@ -79,7 +79,7 @@ const DEFAULT_READ_PERCENT: f64 = 50.0;
 pub struct Suite {
     registered: Vec<Registration>,
     /// The same protocols with each flag, at each place and in each read mode. They can only be found by name.
-    variants: Vec<Variant>,
+    variants: Vec<ProtocolVariant>,
     /// The servers whose clients a manifest can name.
     pub(crate) clients: Vec<Arc<dyn Service>>,
 }
@@ -96,25 +96,25 @@ impl Default for Suite {
 
 /// A protocol with one flag turned on, in one read mode, at one place, or any combination of these.
 #[derive(Clone)]
-struct Variant {
+struct ProtocolVariant {
     registration: Registration,
     /// The name under which the protocol was registered.
     base: String,
     /// The protocol as it runs in this process.
     here: Arc<dyn Protocol>,
     flag: Option<&'static str>,
-    way: Option<Reading>,
+    way: Option<ReadMode>,
     place: Option<Place>,
 }
 
-impl Variant {
+impl ProtocolVariant {
     fn new(
         base: &Registration,
         flag: Option<&'static str>,
-        way: Option<&Reading>,
+        way: Option<&ReadMode>,
         place: Option<Place>,
-    ) -> Variant {
-        let mut variant = Variant {
+    ) -> ProtocolVariant {
+        let mut variant = ProtocolVariant {
             registration: base.clone(),
             base: base.name.clone(),
             here: base.protocol.clone(),
@@ -145,7 +145,7 @@ impl Variant {
     }
 
     /// Returns whether settings for `other` also apply to this variant.
-    fn is_covered_by(&self, other: &Variant) -> bool {
+    fn is_covered_by(&self, other: &ProtocolVariant) -> bool {
         let same_way = other.way.is_none() || other.way == self.way;
         let same_flag = other.flag.is_none() || other.flag == self.flag;
         self.base == other.base
@@ -190,7 +190,8 @@ impl Suite {
         for flag in [None].into_iter().chain(flags.map(|flag| Some(flag.name))) {
             for way in [None].into_iter().chain(ways.iter().map(Some)) {
                 let places = [None].into_iter().chain(Place::ALL.map(Some));
-                self.variants.extend(places.map(|place| Variant::new(&registration, flag, way, place)));
+                self.variants
+                    .extend(places.map(|place| ProtocolVariant::new(&registration, flag, way, place)));
             }
         }
         self.registered.push(registration);
@@ -201,7 +202,7 @@ impl Suite {
     pub fn knowing(mut self, name: &str, protocol: impl Protocol + 'static) -> Suite {
         let (name, protocol) = (name.to_string(), Arc::new(protocol));
         let (settings, microbenchmarks) = (BTreeMap::new(), Vec::new());
-        self.variants.push(Variant::new(
+        self.variants.push(ProtocolVariant::new(
             &Registration { name, protocol, settings, microbenchmarks },
             None,
             None,
@@ -255,7 +256,7 @@ impl Suite {
         self
     }
 
-    fn variant(&self, name: &str) -> Result<&Variant, SuiteError> {
+    fn variant(&self, name: &str) -> Result<&ProtocolVariant, SuiteError> {
         self.variants
             .iter()
             .find(|variant| variant.registration.name == name)
@@ -334,7 +335,7 @@ impl Suite {
             );
             return Err(LaunchError::Settings(why).into());
         }
-        for Variant { registration, flag, way, .. } in
+        for ProtocolVariant { registration, flag, way, .. } in
             self.variants.iter_mut().filter(|one| one.is_covered_by(&asked))
         {
             let name = registration.name.clone();

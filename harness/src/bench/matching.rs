@@ -8,7 +8,7 @@ use consensus_bench_run::suite::Suite;
 
 use super::args::BenchArgs;
 use super::environment::configured_plans;
-use super::piece::{ClosedLoopMode, Piece, SetupError};
+use super::target_scenario::{ClosedLoopMode, SetupError, TargetScenario};
 use crate::call::Call;
 
 /// The reason why a target runs nothing.
@@ -19,17 +19,17 @@ pub(super) enum Unmatched {
     NoBenchmark(String),
 }
 
-/// Returns the pieces that a target runs under the filter, and whether the filter has matched in an earlier target.
+/// Returns the scenarios that a target runs under the filter, and whether the filter has matched in an earlier target.
 pub(super) fn match_filter(
-    own: Vec<Piece>,
+    own: Vec<TargetScenario>,
     suite: &Suite,
     args: &BenchArgs,
-) -> Result<(Vec<Piece>, bool), Unmatched> {
+) -> Result<(Vec<TargetScenario>, bool), Unmatched> {
     let Some(pattern) = required_filter(args) else { return Ok((own, false)) };
     let (call, store) = (Call::of_this_process(), Store::from_environment(""));
     let earlier = call.and_then(|call| call.earlier_matches(&store));
-    let (pieces, stood_in) = select_pieces(own, suite, args, earlier.as_deref());
-    match (pieces.is_empty(), earlier) {
+    let (scenarios, stood_in) = select_scenarios(own, suite, args, earlier.as_deref());
+    match (scenarios.is_empty(), earlier) {
         (true, Some(_)) => Err(Unmatched::AlreadyRun),
         (true, None) => {
             let names = Vec::from_iter(suite.all().iter().map(|protocol| protocol.name.as_str()));
@@ -43,38 +43,38 @@ pub(super) fn match_filter(
         (false, earlier) => {
             // If this cannot be recorded, a later target merely repeats the same benchmarks.
             call.map(|call| call.record_match(&store, stood_in));
-            Ok((pieces, earlier.is_some()))
+            Ok((scenarios, earlier.is_some()))
         }
     }
 }
 
-/// Returns the matching pieces, and the ids of their benchmarks if they belong to other targets. `earlier` holds the
+/// Returns the matching scenarios, and the ids of their benchmarks if they belong to other targets. `earlier` holds the
 /// ids that earlier targets ran on behalf of others, or is `None` if the filter has not matched yet.
-fn select_pieces(
-    own: Vec<Piece>,
+fn select_scenarios(
+    own: Vec<TargetScenario>,
     suite: &Suite,
     args: &BenchArgs,
     earlier: Option<&[String]>,
-) -> (Vec<Piece>, Vec<String>) {
-    let is_open = |piece: &Piece| {
-        // A piece with reads has the ids of the plain scenario, but does other work.
-        let done = earlier.filter(|_| piece.plan.read_percent.is_none()).unwrap_or_default();
-        piece.matching_ids(args).iter().any(|id| !done.contains(id))
+) -> (Vec<TargetScenario>, Vec<String>) {
+    let is_open = |scenario: &TargetScenario| {
+        // A scenario with reads has the ids of the plain scenario, but does other work.
+        let done = earlier.filter(|_| scenario.plan.read_percent.is_none()).unwrap_or_default();
+        scenario.matching_ids(args).iter().any(|id| !done.contains(id))
     };
     let own = Vec::from_iter(own.into_iter().filter(is_open));
     if !own.is_empty() || earlier.is_some() {
         return (own, Vec::new());
     }
-    let others = Vec::from_iter(all_pieces(suite).unwrap_or_default().into_iter().filter(is_open));
-    let ids = others.iter().flat_map(|piece| piece.matching_ids(args)).collect();
+    let others = Vec::from_iter(all_scenarios(suite).unwrap_or_default().into_iter().filter(is_open));
+    let ids = others.iter().flat_map(|scenario| scenario.matching_ids(args)).collect();
     (others, ids)
 }
 
 /// Returns the closed loops of `commit` and every scenario, as their own targets run them.
-pub(super) fn all_pieces(suite: &Suite) -> Result<Vec<Piece>, SetupError> {
+pub(super) fn all_scenarios(suite: &Suite) -> Result<Vec<TargetScenario>, SetupError> {
     let plans = configured_plans()?.all.into_iter();
-    let scenarios = plans.filter_map(|plan| Piece::new(plan, suite, ClosedLoopMode::Scenario).ok());
-    Ok([Piece::commit(suite)?].into_iter().chain(scenarios).collect())
+    let scenarios = plans.filter_map(|plan| TargetScenario::new(plan, suite, ClosedLoopMode::Scenario).ok());
+    Ok([TargetScenario::commit(suite)?].into_iter().chain(scenarios).collect())
 }
 
 /// Returns the filter that must match a benchmark, or `None` without a filter or with `--list`, whose output may be
@@ -119,15 +119,15 @@ mod tests {
     fn matching_scenario_runs_once_across_bench_targets() {
         let suite = Suite::default().select(&["no-op".into()]).unwrap();
         let run = |target: &str, filter: &str, earlier: Option<&[String]>| {
-            let own = Piece::new(
+            let own = TargetScenario::new(
                 configured_plans().unwrap().take(target).unwrap(),
                 &suite,
                 ClosedLoopMode::Scenario,
             )
             .unwrap();
             let args = BenchArgs::parse(["--bench", filter].map(String::from)).unwrap();
-            let (pieces, stood_in) = select_pieces(vec![own], &suite, &args, earlier);
-            (Vec::from_iter(pieces.into_iter().map(|piece| piece.plan.name)).join(" "), stood_in)
+            let (scenarios, stood_in) = select_scenarios(vec![own], &suite, &args, earlier);
+            (Vec::from_iter(scenarios.into_iter().map(|scenario| scenario.plan.name)).join(" "), stood_in)
         };
         assert_eq!(run("cost", "no-op", None), ("cost".into(), Vec::new()));
         assert_eq!(run("cost", "no_op", None).0, "");

@@ -10,10 +10,10 @@ mod environment;
 mod matching;
 mod overhead;
 mod overview;
-mod piece;
 mod profiler;
 mod samples;
 mod target;
+mod target_scenario;
 mod times;
 
 use std::process::ExitCode;
@@ -33,9 +33,9 @@ use criterion::measurement::WallTime;
 pub use environment::{FILE_VARIABLE, PRESET_VARIABLE, PROFILE_VARIABLE, PROTOCOLS_VARIABLE};
 use environment::{chosen_protocols, configured_plans};
 pub use overhead::{Bare, Commit, overhead};
-use piece::{ClosedLoopMode, Piece, SetupError, commit_scenario};
 pub use profiler::PprofProfiler;
 use target::{BenchTarget, usage_error};
+use target_scenario::{ClosedLoopMode, SetupError, TargetScenario, commit_scenario};
 
 /// Runs the overview of these protocols: the main scenarios in a short form, then one summary with measured advice.
 ///
@@ -47,13 +47,16 @@ pub fn overview_of(protocols: &[&str], suite: &Suite) -> ExitCode {
 
 /// Runs the target `commit`, which has only the closed loop, with 1, 64 and 256 clients.
 pub fn commit(suite: &Suite) -> ExitCode {
-    run(suite, || Ok(BenchTarget::new("commit", vec![Piece::commit(suite)?])))
+    run(suite, || Ok(BenchTarget::new("commit", vec![TargetScenario::commit(suite)?])))
 }
 
 /// Runs [`commit`] for the given protocols only, unless a filter or [`PROTOCOLS_VARIABLE`] selects others.
 pub fn commit_of(protocols: &[&str], suite: &Suite) -> ExitCode {
     run(suite, || {
-        Ok(BenchTarget::new("commit", vec![Piece::commit(&select_protocols("commit", protocols, suite)?)?]))
+        Ok(BenchTarget::new(
+            "commit",
+            vec![TargetScenario::commit(&select_protocols("commit", protocols, suite)?)?],
+        ))
     })
 }
 
@@ -93,15 +96,16 @@ pub fn overview(_names: &[&str], _protocols: &[&str], suite: &Suite) -> Option<E
 pub fn reads(percent: f64, suite: &Suite) -> ExitCode {
     run(suite, || {
         let plan = Plan { read_percent: Some(percent), ..configured_plans()?.take("latency")? };
-        Ok(BenchTarget::new("reads", vec![Piece::new(plan, suite, ClosedLoopMode::Off)?]))
+        Ok(BenchTarget::new("reads", vec![TargetScenario::new(plan, suite, ClosedLoopMode::Off)?]))
     })
 }
 
 /// Runs every scenario of the preset for every protocol, without Criterion.
 pub fn comprehensive(suite: &Suite) -> ExitCode {
     run(suite, || {
-        let pieces = Piece::from_plans(configured_plans()?.take_all(), suite, ClosedLoopMode::Off)?;
-        Ok(BenchTarget::new("comprehensive", pieces))
+        let scenarios =
+            TargetScenario::from_plans(configured_plans()?.take_all(), suite, ClosedLoopMode::Off)?;
+        Ok(BenchTarget::new("comprehensive", scenarios))
     })
 }
 
@@ -116,7 +120,7 @@ fn scenarios_target(names: &[&str], suite: &Suite) -> Result<BenchTarget, SetupE
     let plans = names.iter().map(|name| file.take(name)).collect::<Result<_, _>>()?;
     Ok(BenchTarget::new(
         names.first().unwrap_or(&"scenarios"),
-        Piece::from_plans(plans, suite, ClosedLoopMode::Scenario)?,
+        TargetScenario::from_plans(plans, suite, ClosedLoopMode::Scenario)?,
     ))
 }
 

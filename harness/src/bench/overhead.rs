@@ -27,9 +27,9 @@ use super::closed::{
     SAMPLE_TIMEOUT, checked_round, clients_parameter, configured_criterion, is_measuring, launch_checked,
     run_captured, shows_output, time_rounds,
 };
-use super::piece::commit_scenario;
 use super::samples::{SampleStore, TimeEstimate};
 use super::target::{report_error, usage_error};
+use super::target_scenario::commit_scenario;
 use super::times::{LoopTiming, format_timing};
 
 /// The number of blocks that Criterion requests for each side, and their total duration. Blocks are short enough that
@@ -149,8 +149,8 @@ impl OverheadBench<'_> {
         }
         let [mut bare, mut adapter] = times;
         // Criterion measured one side after the other, so its times would contradict the ratio.
-        estimate_from_blocks(&mut bare, pairs.iter().map(|job| job.0));
-        estimate_from_blocks(&mut adapter, pairs.iter().map(|job| job.1));
+        estimate_from_blocks(&mut bare, pairs.iter().map(|pair| pair.0));
+        estimate_from_blocks(&mut adapter, pairs.iter().map(|pair| pair.1));
         Ok(OverheadRow { protocol: job.name, bare, adapter, pairs })
     }
 

@@ -7,9 +7,9 @@ use consensus_bench_run::suite::{Registration, Suite};
 
 use super::args::BenchArgs;
 use super::environment::{FILE_VARIABLE, chosen_protocols, configured_plans, has_quick_loads};
-use super::matching::all_pieces;
-use super::piece::{ClosedLoopMode, Piece, SetupError};
+use super::matching::all_scenarios;
 use super::target::BenchTarget;
+use super::target_scenario::{ClosedLoopMode, SetupError, TargetScenario};
 
 const LABEL: &str = "overview";
 /// The scenarios that have a table of their own, and run first.
@@ -23,30 +23,30 @@ const SUMMARISED_SCENARIOS: [&str; 6] =
 pub(super) fn target(usual: &[&str], suite: &Suite, args: &BenchArgs) -> Result<BenchTarget, SetupError> {
     let suite = suite.select(&chosen_protocols(usual, args))?;
     if args.list || variable(FILE_VARIABLE).is_some() {
-        return Ok(BenchTarget::new(LABEL, all_pieces(&suite)?));
+        return Ok(BenchTarget::new(LABEL, all_scenarios(&suite)?));
     }
-    let Some(named) = named_protocols(&pieces(&suite)?, &suite, args) else {
-        return Ok(BenchTarget::new(LABEL, all_pieces(&suite)?));
+    let Some(named) = named_protocols(&scenarios(&suite)?, &suite, args) else {
+        return Ok(BenchTarget::new(LABEL, all_scenarios(&suite)?));
     };
-    let pieces = pieces(&suite.select(&named)?)?;
-    Ok(BenchTarget { summarised: Some(&SUMMARISED_SCENARIOS), ..BenchTarget::new(LABEL, pieces) })
+    let scenarios = scenarios(&suite.select(&named)?)?;
+    Ok(BenchTarget { summarised: Some(&SUMMARISED_SCENARIOS), ..BenchTarget::new(LABEL, scenarios) })
 }
 
-fn pieces(suite: &Suite) -> Result<Vec<Piece>, SetupError> {
-    let (file, mut pieces) = (configured_plans()?, vec![Piece::commit(suite)?]);
+fn scenarios(suite: &Suite) -> Result<Vec<TargetScenario>, SetupError> {
+    let (file, mut scenarios) = (configured_plans()?, vec![TargetScenario::commit(suite)?]);
     for name in SCENARIOS_WITH_TABLES.iter().chain(&SUMMARISED_SCENARIOS) {
         let plan = if has_quick_loads() { for_overview(file.take(name)?) } else { file.take(name)? };
-        let mut piece = Piece::new(plan, suite, ClosedLoopMode::Off)?;
+        let mut scenario = TargetScenario::new(plan, suite, ClosedLoopMode::Off)?;
         if *name == "virtual_byzantine" {
             let tolerant = suite.all().iter().filter(|one| is_byzantine(one));
             match Vec::from_iter(tolerant.map(|one| one.name.clone())) {
                 names if names.is_empty() => continue,
-                names => piece.suite = piece.suite.select(&names)?,
+                names => scenario.suite = scenario.suite.select(&names)?,
             }
         }
-        pieces.push(piece);
+        scenarios.push(scenario);
     }
-    Ok(pieces)
+    Ok(scenarios)
 }
 
 fn is_byzantine(one: &Registration) -> bool {
@@ -55,10 +55,11 @@ fn is_byzantine(one: &Registration) -> bool {
 
 /// Returns the protocols that the filter selects, or `None` if it selects no benchmark or only some of a protocol's
 /// benchmarks.
-fn named_protocols(pieces: &[Piece], suite: &Suite, args: &BenchArgs) -> Option<Vec<String>> {
+fn named_protocols(scenarios: &[TargetScenario], suite: &Suite, args: &BenchArgs) -> Option<Vec<String>> {
     let mut named = Vec::new();
     for protocol in suite.all() {
-        let ids = Vec::from_iter(pieces.iter().flat_map(|piece| piece.benchmark_ids(protocol, args)));
+        let ids =
+            Vec::from_iter(scenarios.iter().flat_map(|scenario| scenario.benchmark_ids(protocol, args)));
         match ids.iter().filter(|id| args.wants(id)).count() {
             0 => {}
             wanted if wanted == ids.len() => named.push(protocol.name.clone()),
@@ -77,7 +78,7 @@ mod tests {
         let suite = Suite::default().select(&["no-op".into(), "reference".into()]).unwrap();
         let named = |filter: &str| {
             let args = BenchArgs::parse(["--bench", filter].map(String::from)).unwrap();
-            named_protocols(&pieces(&suite).unwrap(), &suite, &args)
+            named_protocols(&scenarios(&suite).unwrap(), &suite, &args)
         };
         assert_eq!(named("no-op").unwrap(), ["no-op"]);
         assert_eq!(named("/").unwrap(), ["no-op", "reference"]);

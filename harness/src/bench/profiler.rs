@@ -7,8 +7,8 @@ use consensus_bench_data::machine;
 use consensus_bench_data::output::{note, report_error, say};
 use consensus_bench_data::store::git_commit;
 use consensus_bench_profile::{
-    Authors, Bounded, MeasuredLoad, Places, ProfileError, ProfileFiles, Profiled, ProfiledLoad, Sampling,
-    attribute,
+    EditablePackages, FunctionCosts, MeasuredLoad, ProfileError, ProfileFiles, ProfiledLoad,
+    ProfiledWorkload, Sampling, ValueWithInterval, attribute,
 };
 use criterion::profiler::Profiler;
 
@@ -57,22 +57,24 @@ fn write_profile(
     let sampled = sampling.stop_with_details()?;
     let samples = &sampled.samples;
     let machine = machine::describe().fingerprint;
-    let profiled = Profiled { commits, machine, commit: git_commit(), ..parse_id(id) };
-    let cpu_ns =
-        samples.cpu_s.zip(commits).map(|(cpu_s, commits)| Bounded::exactly(cpu_s * 1e9 / commits as f64));
+    let profiled = ProfiledWorkload { commits, machine, commit: git_commit(), ..parse_id(id) };
+    let cpu_ns = samples
+        .cpu_s
+        .zip(commits)
+        .map(|(cpu_s, commits)| ValueWithInterval::exactly(cpu_s * 1e9 / commits as f64));
     let files = ProfileFiles::write(folder, samples, &attribute(samples, profiled, cpu_ns))?;
     let measured = MeasuredLoad { cpu_ns_per_commit: cpu_ns, commits_of_halves: None };
-    files.write_places(&Places::of(&sampled, &Authors::of(&samples.stacks), measured))?;
+    files.write_places(&FunctionCosts::of(&sampled, &EditablePackages::of(&samples.stacks), measured))?;
     Ok(files)
 }
 
 /// Parses an id of the form `scenario/protocol/parameter=value`.
-fn parse_id(id: &str) -> Profiled {
+fn parse_id(id: &str) -> ProfiledWorkload {
     let mut parts = id.splitn(3, '/').map(str::to_string);
     let (scenario, protocol) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
     let clients = parts.next().and_then(|parameter| parameter.strip_prefix("clients=")?.parse().ok());
     let load = clients.map_or(ProfiledLoad::Other, |clients| ProfiledLoad::Closed { clients });
-    Profiled { scenario, protocol, load, ..Profiled::default() }
+    ProfiledWorkload { scenario, protocol, load, ..ProfiledWorkload::default() }
 }
 
 #[cfg(test)]

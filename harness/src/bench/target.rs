@@ -1,4 +1,4 @@
-//! Runs the pieces of a target in one session.
+//! Runs the scenarios of a target in one session.
 
 use std::io::IsTerminal;
 
@@ -19,22 +19,22 @@ use super::args::{BenchArgs, CriterionFlags};
 use super::closed::{ClosedLoops, criterion};
 use super::environment::has_quick_loads;
 use super::matching::{self, Unmatched};
-use super::piece::Piece;
 use super::samples::SampleStore;
+use super::target_scenario::TargetScenario;
 use crate::call::Call;
 use crate::session::{Baselines, Session, SessionError, SessionOptions};
 
 /// A bench target before it runs.
 pub(super) struct BenchTarget {
     pub(super) label: String,
-    pub(super) pieces: Vec<Piece>,
+    pub(super) scenarios: Vec<TargetScenario>,
     /// The scenarios that the overview's summary shows in place of their tables; `None` in other targets.
     pub(super) summarised: Option<&'static [&'static str]>,
 }
 
 impl BenchTarget {
-    pub(super) fn new(label: &str, pieces: Vec<Piece>) -> BenchTarget {
-        BenchTarget { label: label.into(), pieces, summarised: None }
+    pub(super) fn new(label: &str, scenarios: Vec<TargetScenario>) -> BenchTarget {
+        BenchTarget { label: label.into(), scenarios, summarised: None }
     }
 
     /// Runs the target and returns its exit code.
@@ -50,12 +50,12 @@ impl BenchTarget {
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will lose results: {error}");
         }
-        let (mut pieces, is_served) = match matching::match_filter(self.pieces, suite, &args) {
+        let (mut scenarios, is_served) = match matching::match_filter(self.scenarios, suite, &args) {
             Ok(matched) => matched,
             Err(Unmatched::AlreadyRun) => return EXIT_OK,
             Err(Unmatched::NoBenchmark(why)) => return report_error(&why, EXIT_BASELINE),
         };
-        let has_rows = pieces.iter().any(Piece::has_rows);
+        let has_rows = scenarios.iter().any(TargetScenario::has_rows);
         let options = match session_options(&args, &criterion_flags, has_rows) {
             Ok(options) => options,
             Err(error) => return usage_error(&error),
@@ -76,24 +76,24 @@ impl BenchTarget {
             return report_error(&why, EXIT_BASELINE);
         }
         // The comparison replaces Criterion's closed loops.
-        pieces.retain(|piece| piece.has_rows() || !session.only_compares());
+        scenarios.retain(|scenario| scenario.has_rows() || !session.only_compares());
         let samples = SampleStore::new(&args, &criterion_flags);
         if let Some(missing) = samples.missing_baseline_error(&args, "commit").filter(|_| !has_rows) {
             return report_error(&missing, EXIT_BASELINE);
         }
         let mut loops =
             ClosedLoops { criterion: samples.configure(criterion), samples, args: &args, criterion_flags };
-        for piece in &pieces {
-            let clients = piece.clients();
+        for scenario in &scenarios {
+            let clients = scenario.clients();
             if !clients.is_empty() && !session.is_over() {
-                loops.run(&mut session, &piece.suite, &piece.plan, &clients);
+                loops.run(&mut session, &scenario.suite, &scenario.plan, &clients);
             }
-            if piece.has_rows() && !session.defer(&piece.plan, &piece.suite) {
-                measure(&mut session, &args, piece);
+            if scenario.has_rows() && !session.defer(&scenario.plan, &scenario.suite) {
+                measure(&mut session, &args, scenario);
                 session.show_new_rows();
             }
         }
-        let has_loops = pieces.iter().any(|piece| !piece.clients().is_empty());
+        let has_loops = scenarios.iter().any(|scenario| !scenario.clients().is_empty());
         if has_loops {
             loops.finish();
         }
@@ -130,7 +130,7 @@ fn session_options(
     })
 }
 
-fn measure(session: &mut Session, args: &BenchArgs, Piece { plan, suite, .. }: &Piece) {
+fn measure(session: &mut Session, args: &BenchArgs, TargetScenario { plan, suite, .. }: &TargetScenario) {
     if args.profile || session.is_over() {
         return;
     }

@@ -11,8 +11,8 @@ use consensus_bench_data::output::{note, say};
 use consensus_bench_data::store::Store;
 use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
 use consensus_bench_model::calibration::{
-    self, Calibration, CalibrationError, Design, ProtocolCosts, SCHEMA_VERSION, costs_path, is_not_simulated,
-    make_room, measure_machine, measure_protocol, reason_to_replace, whole_costs,
+    self, Calibration, CalibrationDesign, CalibrationError, ProtocolCosts, SCHEMA_VERSION, costs_path,
+    is_not_simulated, make_room, measure_machine, measure_protocol, reason_to_replace, whole_costs,
 };
 use consensus_bench_run::run::RunError;
 use consensus_bench_run::suite::Suite;
@@ -30,7 +30,7 @@ use super::{Format, step_line};
 /// The number of probes for each of the machine's timings.
 const PROBES: usize = 1_000;
 const BRIEF_PROBES: usize = 80;
-/// The warning attached to numbers measured with [`Design::brief`].
+/// The warning attached to numbers measured with [`CalibrationDesign::brief`].
 const BRIEF_WARNING: &str = "measured only briefly, with --brief: unreliable";
 /// The largest median error of the fit to the closed loops. Costs with a larger error are marked as disturbed.
 const MAX_FIT_ERROR: f64 = 0.15;
@@ -100,8 +100,8 @@ impl Calibrate {
         let scratch = scratch_folder(&store)
             .map_err(|error| Failure::tool(format!("the folder for logs can't be created: {error}")))?;
         let (design, probes) = match self.brief {
-            true => (Design::brief(), BRIEF_PROBES),
-            false => (Design::default(), PROBES),
+            true => (CalibrationDesign::brief(), BRIEF_PROBES),
+            false => (CalibrationDesign::default(), PROBES),
         };
         let mut calibration = Calibration {
             schema_version: SCHEMA_VERSION,
@@ -134,7 +134,7 @@ impl Calibrate {
     fn measure(
         &self,
         suite: &Suite,
-        design: &Design,
+        design: &CalibrationDesign,
         probes: usize,
         folder: &Path,
         calibration: &mut Calibration,

@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::time::Duration;
 
 use consensus_bench_exchange::export::escaped;
-use consensus_bench_load::progress::{Seen, now};
+use consensus_bench_load::progress::{ProgressSnapshot, now};
 
 /// The read and write timeout of a connection.
 const IO_TIMEOUT: Duration = Duration::from_secs(2);
@@ -45,23 +45,25 @@ fn handle_request(mut stream: TcpStream) -> io::Result<()> {
     )
 }
 
-fn format_metrics(now: &[(String, Seen)]) -> String {
+fn format_metrics(now: &[(String, ProgressSnapshot)]) -> String {
     // Skip the step that groups interleaved protocols, whose id names no protocol.
     let labelled = now.iter().filter_map(|(id, seen)| {
         let (scenario, protocol) = id.split_once('/')?;
         Some((format!("scenario=\"{}\",protocol=\"{}\"", escaped(scenario), escaped(protocol)), seen))
     });
-    let labelled: Vec<(String, &Seen)> = labelled.collect();
+    let labelled: Vec<(String, &ProgressSnapshot)> = labelled.collect();
     let mut text = String::new();
-    let mut family = |name: &str, kind: &str, help: &str, values: &dyn Fn(&Seen) -> Vec<(String, f64)>| {
-        let suffix = if kind == "counter" { "_total" } else { "" };
-        let _ = writeln!(text, "# TYPE consensus_bench_{name} {kind}\n# HELP consensus_bench_{name} {help}");
-        for (labels, seen) in &labelled {
-            for (more, value) in values(seen) {
-                let _ = writeln!(text, "consensus_bench_{name}{suffix}{{{labels}{more}}} {value}");
+    let mut family =
+        |name: &str, kind: &str, help: &str, values: &dyn Fn(&ProgressSnapshot) -> Vec<(String, f64)>| {
+            let suffix = if kind == "counter" { "_total" } else { "" };
+            let _ =
+                writeln!(text, "# TYPE consensus_bench_{name} {kind}\n# HELP consensus_bench_{name} {help}");
+            for (labels, seen) in &labelled {
+                for (more, value) in values(seen) {
+                    let _ = writeln!(text, "consensus_bench_{name}{suffix}{{{labels}{more}}} {value}");
+                }
             }
-        }
-    };
+        };
     let only = |value: Option<f64>| value.map(|value| (String::new(), value)).into_iter().collect::<Vec<_>>();
     family("phase", "gauge", "The current activity.", &|seen| {
         vec![(format!(",phase=\"{}\"", escaped(&seen.phase)), 1.0)]
@@ -103,11 +105,12 @@ mod tests {
             p99_ns: 4_000_000,
         };
         let leader = Some(ReplicaId(2));
-        let seen = Seen { phase: "steady".into(), last: Some(last), succeeded: 12, failed: 1, leader };
+        let seen =
+            ProgressSnapshot { phase: "steady".into(), last: Some(last), succeeded: 12, failed: 1, leader };
         let text = format_metrics(&[
-            ("low_load: 2 protocols in turns".into(), Seen::default()),
+            ("low_load: 2 protocols in turns".into(), ProgressSnapshot::default()),
             ("low_load/a\"b".into(), seen),
-            ("low_load/swim".into(), Seen::default()),
+            ("low_load/swim".into(), ProgressSnapshot::default()),
         ]);
         for line in [
             r#"consensus_bench_requests_total{scenario="low_load",protocol="a\"b",outcome="succeeded"} 12"#,

@@ -139,13 +139,13 @@ impl Recommend {
             let measured = |row: &&Row| (&row.protocol, &row.plan.name) == (&one.protocol, &one.scenario);
             let is_next = left > 0 && self.is_selected(&one.protocol);
             let Some(row) = rows.iter().find(measured).filter(|_| is_next) else { continue };
-            let Some(pair) = job_of_row(row, one.cell.as_ref(), suite, Default::default()) else {
+            let Some(job) = job_of_row(row, one.cell.as_ref(), suite, Default::default()) else {
                 continue;
             };
-            line.set_message(format!("trying {} on {}", one.rule, pair.id()));
-            let plan = TrialLength::of(&pair);
+            line.set_message(format!("trying {} on {}", one.rule, job.id()));
+            let length = TrialLength::of(&job);
             let mut one = one.clone();
-            let was_tried = try_out(&mut one, pair, &plan, None);
+            let was_tried = try_out(&mut one, job, &length, None);
             if interrupt::requested()
                 && !was_tried.as_ref().is_err_and(|error| error.exit_code() == EXIT_UNSAFE)
             {

@@ -8,7 +8,7 @@ use consensus_bench_compare::compare_rows;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::{is_standard_output, write_atomically};
 use consensus_bench_data::output::{note, say};
-use consensus_bench_data::store::{Recorded, Store};
+use consensus_bench_data::store::{NamedRuns, Store};
 use consensus_bench_exchange::export::{ToolFormat, export};
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::page::{compare_page, page};
@@ -101,7 +101,7 @@ impl ReportCommand {
             }
             ReportFormat::Json => self.print(&data::json(material)?)?,
             ReportFormat::OpenMetrics => {
-                let recorded = Recorded {
+                let recorded = NamedRuns {
                     name: material.name.clone(),
                     runs: material.stored().into_iter().cloned().collect(),
                 };

@@ -12,7 +12,7 @@ use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::{note, printable, quoted, say};
 use consensus_bench_data::store::lock_file_of;
 use consensus_bench_data::topology;
-use consensus_bench_exchange::receipt::{Finding, Receipt, ReceiptRow};
+use consensus_bench_exchange::receipt::{NumberVerdict, Receipt, ReceiptRow};
 use consensus_bench_load::interrupt;
 use consensus_bench_model::calibration::check_costs;
 use consensus_bench_run::admission::{Admission, jobs_of};
@@ -72,8 +72,8 @@ impl Reproduce {
         findings::print(&comparison, self.verbose);
         claimed.differences(&found).iter().for_each(|line| say!("{}", printable(line)));
         let (verdict, code) = match comparison.finding() {
-            Finding::Agrees => ("reproduced: all counts, ratios and verdicts agree".into(), EXIT_OK),
-            Finding::Undecided(why) => (format!("undecided: {why}"), EXIT_INCONCLUSIVE),
+            NumberVerdict::Agrees => ("reproduced: all counts, ratios and verdicts agree".into(), EXIT_OK),
+            NumberVerdict::Undecided(why) => (format!("undecided: {why}"), EXIT_INCONCLUSIVE),
             _ => ("not reproduced: counts, ratios, verdicts or safety differ".into(), EXIT_REGRESSION),
         };
         say!("{verdict}");

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use clap::builder::StringValueParser;
 use consensus_bench_data::output::note;
-use consensus_bench_data::plan::{Plan, Where};
+use consensus_bench_data::plan::{Placement, Plan};
 use consensus_bench_data::results::Knob;
 use consensus_bench_history::Retention;
 use consensus_bench_load::interrupt;
@@ -200,8 +200,8 @@ impl Run {
         };
         for plan in &mut chosen {
             self.overrides.apply(plan);
-            let Where { place, hosts, generators } = plan.placement.clone();
-            plan.placement = Where {
+            let Placement { place, hosts, generators } = plan.placement.clone();
+            plan.placement = Placement {
                 place: self.place.or(place),
                 hosts: self.hosts.clone().or(hosts),
                 generators: self.generators.or(generators),

@@ -2,7 +2,7 @@
 
 #[doc(hidden)]
 pub mod analysis {
-    pub use consensus_bench_data::analysis::Rounds;
+    pub use consensus_bench_data::analysis::CellRounds as Rounds;
     pub use consensus_bench_released::measure::scalability;
     pub use consensus_bench_released::results::{are_peers, compare_protocols, is_same_scenario, rankings};
 }
@@ -61,8 +61,9 @@ pub mod interrupt {
 #[doc(hidden)]
 pub mod load {
     pub use consensus_bench_load::load::{
-        BlockCounts, Book, ClosedLoop, ClosedLoopError, Ended, IntervalRecord, OpenLoop, Others,
-        OutsideStalls, Pacer, Part, PartOfPhase, PartTimes, PhaseRecord, Recorder, Schedule, Share,
+        ArrivalSchedule as Schedule, BlockCounts, ClosedLoop, ClosedLoopError, GeneratorShare as Share,
+        IntervalRecord, LatencyPart as Part, OpenLoop, OtherGenerators as Others, OutsideStalls, Pacer,
+        PartOfPhase, PartTimes, PhaseRecord, Recorder, RequestEnd as Ended, RequestTracker as Book,
         SpanTotals, Trace, Turns, Window, burn, burn_ns, drain, run_phase, run_phase_in_turns,
         run_phase_with_others,
     };
@@ -75,8 +76,8 @@ pub mod load {
 #[doc(hidden)]
 pub mod machine {
     pub use consensus_bench_data::machine::{
-        CpuTimes, Side, ThreadTimes, Threads, calibrate_fsync, describe, free_memory_bytes, keep_to_cores_of,
-        reservable_memory_bytes, run_delay_ns, short_digest,
+        CpuTimes, ThreadOwner as Side, ThreadTimes, Threads, calibrate_fsync, describe, free_memory_bytes,
+        keep_to_cores_of, reservable_memory_bytes, run_delay_ns, short_digest,
     };
 
     pub mod file_system {
@@ -93,9 +94,9 @@ pub mod measure {
     };
     pub use consensus_bench_released::pair::{conduct_of_phase, derived_metrics};
     pub use consensus_bench_run::measure::{
-        ACHIEVED_AT_LEAST, Churn, DiskCycle, Dissemination, ExactRecord, FaultMarks, Latencies, LinkTimes,
-        Looks, OF, RUN_DELAY_AT_MOST, Steadiness, Succession, conduct, fault_cycle, generator_kept_up,
-        interval, keep_one_timeline,
+        ACHIEVED_AT_LEAST, Churn, DiskCycle, Dissemination, ExactRecord, FaultMarks, LagSums as Looks,
+        Latencies, LinkTimes, OF, RUN_DELAY_AT_MOST, Steadiness, Succession, conduct, fault_cycle,
+        generator_kept_up, interval, keep_one_timeline,
     };
 }
 
@@ -118,7 +119,10 @@ pub mod place {
 
 #[doc(hidden)]
 pub mod progress {
-    pub use consensus_bench_load::progress::{LastInterval, Line, Listed, Progress, Seen, Verbosity, now};
+    pub use consensus_bench_load::progress::{
+        LastInterval, ListingGuard as Listed, Progress, ProgressLine as Line, ProgressSnapshot as Seen,
+        Verbosity, now,
+    };
 }
 
 #[doc(hidden)]
@@ -133,9 +137,9 @@ pub mod run {
     pub use consensus_bench_released::pair::{Pair, complete, live_real, live_virtual};
     pub use consensus_bench_run::run::{
         Adapt, COUNTED_FUNCTION, ClosedStage, CountedCommits, CountedHeap, GeneratorPart, Limits,
-        LiveInterval, LiveLoad, Load, MOST_GENERATORS, RunError, Stage, Stopped, VirtualCluster,
-        VirtualOpenLoop, VirtualRecord, await_first_commit, bears_faults, count_commits, generators,
-        simulate, simulation_spec, stoppable, time_limit, use_generators,
+        LiveInterval, LiveLoad, MOST_GENERATORS, RunError, RunningLoad as Load, Stage, StopReason as Stopped,
+        VirtualCluster, VirtualOpenLoop, VirtualRecord, await_first_commit, bears_faults, count_commits,
+        generators, simulate, simulation_spec, stoppable, time_limit, use_generators,
     };
 }
 
@@ -144,16 +148,19 @@ pub mod safety {
     pub use consensus_bench_run::safety::{Claims, Registers, check, settle_and_check, stopped};
 
     pub mod linearizable {
-        pub use consensus_bench_run::safety::linearizable::{Broken, Register, Value};
+        pub use consensus_bench_run::safety::linearizable::{NotLinearizable as Broken, Register, Value};
     }
 
     pub mod search {
-        pub use consensus_bench_run::safety::search::{Effect, Found, Moment, search};
+        pub use consensus_bench_run::safety::search::{
+            Found, HistoryEvent as Moment, OperationEffect as Effect, search,
+        };
     }
 
     pub mod transactions {
         pub use consensus_bench_run::safety::transactions::{
-            Anomaly, AppendedTwice, Element, Fate, Key, Link, Promise, Step, Transaction, Why, check,
+            Anomaly, AppendedTwice, DependencyKind as Why, Element, IsolationLevel as Promise, Key, Link,
+            Transaction, TransactionOutcome as Fate, TransactionStep as Step, check,
         };
     }
 }
@@ -174,8 +181,9 @@ pub mod stats {
 #[doc(hidden)]
 pub mod store {
     pub use consensus_bench_data::store::{
-        BaselineEntry, EXACT_BASELINE, ExactValues, NotSaved, Place, ProgramError, RESULTS_FILE, RunFolder,
-        SaveReport, StoreError, check_name, git_commit, lock_file_of, note_program, write_stripped,
+        BaselineEntry, BaselineLocation as Place, EXACT_BASELINE, ExactValues, NotSaved, ProgramError,
+        RESULTS_FILE, RunFolder, SaveReport, StoreError, check_name, git_commit, lock_file_of, note_program,
+        write_stripped,
     };
     pub use consensus_bench_released::store::{Recorded, Store, reason_not_to_compare, row_of};
 }
@@ -206,7 +214,9 @@ pub mod table {
 
 #[doc(hidden)]
 pub mod threshold {
-    pub use consensus_bench_data::threshold::{ACHIEVED_AT_LEAST, Kept, RUN_DELAY_AT_MOST};
+    pub use consensus_bench_data::threshold::{
+        ACHIEVED_AT_LEAST, RUN_DELAY_AT_MOST, ThresholdOutcome as Kept,
+    };
     pub use consensus_bench_released::results::kept;
 }
 

@@ -45,9 +45,9 @@ pub mod results {
 pub mod scenario {
     pub use consensus_bench_data::scenario::{
         Arrivals, CostsConfig, DiskTrouble, ExactPlan, FaultConfig, FaultKind, FaultPlan, FaultTarget, Hooks,
-        KneeSearch, MOST_GENERATORS, NamedCosts, NetworkConfig, Phase, PhaseKind, Place, PlannedFault,
-        Procedure, Ramp, ScenarioError, Series, StorageConfig, Sweep, Target, TimingConfig, TransportKind,
-        USUAL_SEED, VirtualFaultPlan, Where, WorkCosts, use_profile, usual_profile,
+        KneeSearch, MOST_GENERATORS, NamedCosts, NetworkConfig, Phase, PhaseKind, Place, Placement as Where,
+        PlannedFault, Procedure, Ramp, ScenarioError, Series, StorageConfig, Sweep, Target, TimingConfig,
+        TransportKind, USUAL_SEED, VirtualFaultPlan, WorkCosts, use_profile, usual_profile,
     };
     pub use consensus_bench_released::scenario::{
         Measure, Scenario, find, parse, profile, read, read_with_place,

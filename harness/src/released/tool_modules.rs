@@ -8,8 +8,8 @@ pub mod advice {
     pub use consensus_bench_advise::text::{markdown, text};
     pub use consensus_bench_advise::trial::goal_of;
     pub use consensus_bench_data::findings::{
-        Background, CODE_RULES, CONNECTIONS, DISK_RULES, Facts, Finding, GENERATOR_LIMITED, Knob, NOT_SERVED,
-        PROXY, Places, RULES, Rule, UNBATCHED, find,
+        Background, CODE_RULES, CONNECTIONS, DISK_RULES, Facts, Finding, GENERATOR_LIMITED, NOT_SERVED,
+        PROXY, RULES, Rule, TopFunctions as Places, TunableValue as Knob, UNBATCHED, find,
     };
     pub use consensus_bench_released::advice::advise;
     pub use consensus_bench_released::advice::{background_of, on_code};
@@ -25,10 +25,10 @@ pub mod advice {
 #[doc(hidden)]
 pub mod calibration {
     pub use consensus_bench_model::calibration::{
-        COSTS_FILE, Calibration, CalibrationError, CostModel, Design, FittedCell, MachineTimes,
-        ProtocolCosts, SCHEMA_VERSION, WorkCosts, fit, is_not_simulated, make_room, measure_flushes,
-        measure_machine, measure_primitive, measure_protocol, measure_rare_flushes, of_this_machine, parse,
-        read, read_for, reason_to_replace, slowness, whole_costs, within, write,
+        COSTS_FILE, Calibration, CalibrationDesign as Design, CalibrationError, CostModel, FittedCell,
+        MachineTimes, ProtocolCosts, SCHEMA_VERSION, WorkCosts, fit, is_not_simulated, make_room,
+        measure_flushes, measure_machine, measure_primitive, measure_protocol, measure_rare_flushes,
+        of_this_machine, parse, read, read_for, reason_to_replace, slowness, whole_costs, within, write,
     };
     pub use consensus_bench_released::pair::check_costs;
     pub use consensus_bench_released::store::costs_path;
@@ -37,8 +37,9 @@ pub mod calibration {
 #[doc(hidden)]
 pub mod compare {
     pub use consensus_bench_compare::{
-        Change, ComparedMetric, ComparedRow, Comparison, ExactChange, ExactComparison, ExactValues,
-        JudgedComparison, RanMetric, RanRow, Reading, RefusedRow, SettingDifference, Verdict, compare_exact,
+        ComparedMetric, ComparedRow, Comparison, ExactChange, ExactComparison, ExactValues, JudgedComparison,
+        Measurement as Reading, RanMetric, RanRow, RefusedRow, RelativeChange as Change, SettingDifference,
+        Verdict, compare_exact,
     };
     pub use consensus_bench_released::compare::{
         Row, compare, compare_run_exact, paired_rows, same_scenario,
@@ -49,8 +50,8 @@ pub mod compare {
 #[doc(hidden)]
 pub mod expectation {
     pub use consensus_bench_model::expectation::{
-        Expected, HostSurvey, OUTAGE_WITHIN, RATE_WITHIN, Survey, Times, expected, keep, longest_flush,
-        outage_of_stall,
+        ExpectedNumbers as Expected, HostSurvey, OUTAGE_WITHIN, RATE_WITHIN, Survey, Times, expected, keep,
+        longest_flush, outage_of_stall,
     };
     pub use consensus_bench_released::model::against;
 }
@@ -58,9 +59,9 @@ pub mod expectation {
 #[doc(hidden)]
 pub mod explore {
     pub use consensus_bench_explore::{
-        Action, Conditions, ExploreError, Finding, Outcome, Plan, Promise, Schedule, Shrunk, Step, Survey,
-        Sweep, SweepReport, Violation, differs_again, not_deterministic, run, shrink, survey, survey_varied,
-        sweep, varied_differs_again,
+        Action, Conditions, ExploreError, FailingSeed as Finding, Outcome, Promise, Schedule,
+        ScheduleParameters as Plan, Shrunk, Step, Survey, SweepOptions as Sweep, SweepReport, Violation,
+        differs_again, not_deterministic, run, shrink, survey, survey_varied, sweep, varied_differs_again,
     };
 }
 
@@ -75,10 +76,10 @@ pub mod export {
 #[doc(hidden)]
 pub mod gate {
     pub use consensus_bench_gate::gate::{
-        CLIENTS, Conformance, FailedTest, GateError, GateOptions, Known, Library, PAIRED_METRICS,
+        CLIENTS, Conformance, FailedTest, GateError, GateOptions, Library, PAIRED_METRICS,
         PROOF_SCHEMA_VERSION, Patch, PatchError, ProgramComparison as Contest, Programs, Proof, ProofVerdict,
-        ProveError, ProveOptions, Reference, SCHEDULES, as_typed, blocked_unmeasured,
-        judge_programs as judge_contest, judge_safety, judge_values, row,
+        ProveError, ProveOptions, ReferenceSource as Reference, SCHEDULES, UnitAndDirection as Known,
+        as_typed, blocked_unmeasured, judge_programs as judge_contest, judge_safety, judge_values, row,
     };
     pub use consensus_bench_released::gate::{
         Counted, count, false_verdicts, head_target, judge_counts, judge_targets, prove, run_gate,
@@ -87,8 +88,8 @@ pub mod gate {
 
     pub mod instructions {
         pub use consensus_bench_gate::gate::instructions::{
-            Counted, InstructionsError, NO_VALGRIND, Per, has_valgrind, judge, measure, measure_suite,
-            not_run,
+            InstructionsError, NO_VALGRIND, Per, WorkloadCounts as Counted, has_valgrind, judge, measure,
+            measure_suite, not_run,
         };
     }
 
@@ -101,15 +102,15 @@ pub mod gate {
 
     pub mod policy {
         pub use consensus_bench_gate::gate::policy::{
-            BuildPolicy, ExactPolicy, InstructionsPolicy, PairedPolicy, Policy, PolicyError, Rule, Ruling,
-            SafetyPolicy, TargetsPolicy,
+            BuildPolicy, ExactPolicy, InstructionsPolicy, PairedPolicy, Policy, PolicyError,
+            PolicyRule as Rule, Ruling, SafetyPolicy, TargetsPolicy,
         };
     }
 
     pub mod report {
         pub use consensus_bench_gate::gate::report::{
-            Control, Effect, Finding, FindingVerdict, GATE_SCHEMA_VERSION, GateReport, GateVerdict, Shift,
-            Side, Tier, TierReport, TierStatus,
+            Control, Finding, FindingVerdict, GATE_SCHEMA_VERSION, GateReport, GateVerdict, Shift,
+            SideDescription as Side, Tier, TierReport, TierStatus, VerdictEffect as Effect,
         };
     }
 
@@ -122,10 +123,10 @@ pub mod gate {
 #[doc(hidden)]
 pub mod history {
     pub use consensus_bench_history::{
-        Change, DEFAULT_NAMESPACE, DEFAULT_RETENTION, DEFAULT_SIGNIFICANCE, Direction, EntryId, ExportFormat,
-        Filter, HistoryError, KEEP_FOR_VARIABLE, MOST_OBSERVATIONS, NAMESPACE_VARIABLE, Observation, Point,
-        Prune, Pruned, Retention, SeriesOptions, Summary, TRIAL_RETENTION, TrialConditions, TrialEntry,
-        before, check_namespace, now_unix_ms, timestamp,
+        DEFAULT_NAMESPACE, DEFAULT_RETENTION, DEFAULT_SIGNIFICANCE, Direction, EntryId, ExportFormat, Filter,
+        HistoryError, KEEP_FOR_VARIABLE, LevelChange as Change, MOST_OBSERVATIONS, MetricPoint as Point,
+        NAMESPACE_VARIABLE, Observation, Prune, Pruned, Retention, SeriesOptions, Summary, TRIAL_RETENTION,
+        TrialConditions, TrialEntry, before, check_namespace, now_unix_ms, timestamp,
     };
     pub use consensus_bench_released::history::{
         AllSeries, Entry, History, Series, Trend, Trends, metrics_of,
@@ -135,16 +136,19 @@ pub mod history {
 #[doc(hidden)]
 pub mod import {
     pub use consensus_bench_exchange::import::{
-        HEADS, ImportError, Imported, Known, Options, Row, Verdict, beside, cells, import, import_with,
-        imported_table, parse, parse_with, put_beside, put_files_beside, safety,
+        HEADS, HistoryVerdict as Verdict, ImportError, Imported, ImportedRow as Row, Options,
+        SuppliedDetails as Known, beside, cells, import, import_with, imported_table, parse, parse_with,
+        put_beside, put_files_beside, safety,
     };
 }
 
 #[doc(hidden)]
 pub mod model {
     pub use consensus_bench_model::model::{
-        Cell, Chosen, CommitCost, ErrorSummary, FitError, HeldOut, Load, Measured, Model, Move, PlaceModel,
-        PredictError, Prediction, Quantity, Setting, Standing, Surroundings, place_text, predictions, text,
+        ChosenLaw as Chosen, CommitCost, ErrorSummary, FitError, HeldOut, MeasuredCell as Cell,
+        MeasuredCells as Measured, Model, ModelledLoad as Load, Move, PlaceModel, PredictError,
+        PredictedQuantity as Quantity, Prediction, Setting, Standing, Surroundings, place_text, predictions,
+        text,
     };
 
     pub mod by_simulation {
@@ -152,7 +156,9 @@ pub mod model {
     }
 
     pub mod cells {
-        pub use consensus_bench_model::model::cells::{Cell, Load, Measured, Surroundings, falls_behind};
+        pub use consensus_bench_model::model::cells::{
+            MeasuredCell as Cell, MeasuredCells as Measured, ModelledLoad as Load, Surroundings, falls_behind,
+        };
         pub use consensus_bench_released::model::cells;
     }
 
@@ -166,8 +172,8 @@ pub mod model {
 
     pub mod folds {
         pub use consensus_bench_model::model::folds::{
-            Candidate, Chosen, Compared, ErrorSummary, Fitter, Fold, HeldOut, Move, Predicts, Quantity,
-            Standing, choose, sizes_of, summaries,
+            Candidate, ChosenLaw as Chosen, CrossValidation as Compared, ErrorSummary, Fitter, Fold, HeldOut,
+            Move, PredictedQuantity as Quantity, Predicts, Standing, choose, sizes_of, summaries,
         };
     }
 
@@ -176,7 +182,9 @@ pub mod model {
     }
 
     pub mod quorum_latency {
-        pub use consensus_bench_model::model::quorum_latency::{Access, Pattern, Sites, quantile_of};
+        pub use consensus_bench_model::model::quorum_latency::{
+            CommandKind as Access, Pattern, Sites, quantile_of,
+        };
     }
 
     pub mod shape {
@@ -192,10 +200,10 @@ pub mod pair {
         study_of,
     };
     pub use consensus_bench_paired::{
-        BLOCK_VERSION, Block, BlockProgram as Arm, BlockPrograms as Arms, BlockSpec, Blocks,
-        DecidingStage as Stage, Evidence, Judged, NamedBlocks as Round, PAIRED_METRICS, PairError, Rules,
-        burn_ns, calibrate_commits, cost_of, cpu_per_commit_ns, is_quiet, judge, judge_all, measure_block,
-        order, pairs_of, run_round, shift_of, suspicious,
+        BLOCK_VERSION, BenchmarkPairs as Evidence, Block, BlockProgram as Arm, BlockPrograms as Arms,
+        BlockSpec, Blocks, DecidingStage as Stage, Judgement as Judged, NamedBlocks as Round, PAIRED_METRICS,
+        PairError, Rules, burn_ns, calibrate_commits, cost_of, cpu_per_commit_ns, is_quiet, judge, judge_all,
+        measure_block, order, pairs_of, run_round, shift_of, suspicious,
     };
     pub use consensus_bench_released::gate::{Rematch, Side, compare_side_by_side, why_not_judged};
 }
@@ -203,14 +211,16 @@ pub mod pair {
 #[doc(hidden)]
 pub mod profile {
     pub use consensus_bench_profile::{
-        AllocationSite, AllocationSites, Attribution, Authors, Bounded, Causes, Change, CodePlace, Cost,
-        Counted, Difference, FEWEST_SAMPLES, FlameGraphError, Folded, FoldedError, FoundAllocations,
-        FoundProfile, Frame, HeapProfile, HeapProfileError, Kind, Lines, LoadRecord, Measured, MeasuredLoad,
-        Origin, PLACES_FILE, PROFILE_FOLDER, PROFILE_SCHEMA_VERSION, PhaseWait, Places, ProfileError,
-        ProfileFiles, Profiled, ProfiledLoad, RuntimeUse, Sampled, Samples, Sampling, SamplingError,
-        SamplingFacts, SeenCauses, SeenHeap, Sensitivity, Share, Size, Stack, TakenProfile, Waits,
-        WatchedLoad, Work, allocations_text, attribute, attribution_text, difference, difference_text,
-        over_floor, profile_text,
+        AllocationSite, AllocationSites, Attribution, Causes, CodePlace, ComparedCost as Measured,
+        CostChange as Change, CountedEvent as Counted, CpuCost as Cost, CpuShare as Share, Difference,
+        EditablePackages as Authors, FEWEST_SAMPLES, FlameGraphError, FoldedError, FoldedStacks as Folded,
+        FoundAllocations, FoundProfile, Frame, FunctionCosts as Places, FunctionWork as Work, HeapProfile,
+        HeapProfileError, LoadRecord, LocatableSamples as Sampled, MeasuredLoad, Origin, PLACES_FILE,
+        PROFILE_FOLDER, PROFILE_SCHEMA_VERSION, PhaseWait, ProfileError, ProfileFiles, ProfiledLoad,
+        ProfiledWorkload as Profiled, RuntimeUse, SampledLines as Lines, Samples, Sampling, SamplingError,
+        SamplingFacts, SeenCauses, SeenHeap, Sensitivity, Size, Stack, TakenProfile,
+        ValueWithInterval as Bounded, Waits, WatchedLoad, WorkCategory as Kind, allocations_text, attribute,
+        attribution_text, difference, difference_text, over_floor, profile_text,
     };
     pub use consensus_bench_released::profile::{
         allocations_of, profiles_of, run_load, take_profile, watch_load,
@@ -225,16 +235,17 @@ pub mod profile {
 #[doc(hidden)]
 pub mod quorum_choice {
     pub use consensus_bench_model::quorum_choice::{
-        AtReplica, Choice, Latency, MeasuredLatency, QuorumError, Ranked, Wishes, at_replicas, rank, text,
-        verify,
+        AtReplica, Choice, Latency, MeasuredLatency, QuorumError, QuorumRanking as Ranked, Wishes,
+        at_replicas, rank, text, verify,
     };
 }
 
 #[doc(hidden)]
 pub mod receipt {
     pub use consensus_bench_exchange::receipt::{
-        Bounded, Checked, Compared, Comparison, Expectation, Finding, Holds, Kind, MACHINE_MARGIN,
-        TIME_MARGIN, TRAFFIC_MARGIN, Tally, Value, digest,
+        CheckedNumber as Checked, ComparedNumber as Compared, ComparisonKind as Kind, Expectation, Holds,
+        MACHINE_MARGIN, NumberVerdict as Finding, ReceiptComparison as Comparison, TIME_MARGIN,
+        TRAFFIC_MARGIN, Tally, Value, ValueWithInterval as Bounded, digest,
     };
     pub use consensus_bench_released::exchange::{Receipt, ReceiptRow};
 }
@@ -257,7 +268,8 @@ pub mod report {
 
         pub mod chart {
             pub use consensus_bench_report::report::charts::chart::{
-                Axis, Band, Card, ChartData, Form, Held, Point, Reference, Scale, Series, Style, View,
+                Axis, AxisRanges as Held, Band, Card, ChartData, ChartForm as Form, ChartPoint as Point,
+                ChartSeries as Series, ReferenceLine as Reference, Scale, Style, View,
             };
         }
 
@@ -279,7 +291,7 @@ pub mod report {
 
     pub mod identity {
         pub use consensus_bench_report::report::identity::{
-            COLOURS, DASHES, Look, Looks, SHAPES, definitions,
+            Appearance as Look, Appearances as Looks, COLOURS, DASHES, SHAPES, definitions,
         };
     }
 
@@ -298,7 +310,8 @@ pub mod report {
         pub use consensus_bench_released::report::{families, is_rising, shown, step_in_words};
         pub use consensus_bench_released::story::{Board, BoardRow as Row, Group, Story};
         pub use consensus_bench_report::report::story::{
-            Cell, Column, Held, Matrix, ProtocolStory, Targets, ordinal,
+            CheckedTarget as Held, Matrix, MatrixCell as Cell, MatrixColumn as Column, ProtocolStory,
+            Targets, ordinal,
         };
     }
 
@@ -312,7 +325,7 @@ pub mod report {
 pub mod trial {
     pub use consensus_bench_advise::trial::{
         Goal, LoadKind, NOMINAL, P99Target, Sample, SettingValues, SideBySide, TargetError, TrialError,
-        TrialLength as Plan, Verdict, goal_of,
+        TrialLength as Plan, TrialVerdict as Verdict, goal_of,
     };
     pub use consensus_bench_released::trial::{
         Trial, TwinCosts, open_loop, pair_of, side_by_side, simulation_of, twin, verify,
@@ -322,8 +335,9 @@ pub mod trial {
 #[doc(hidden)]
 pub mod tune {
     pub use consensus_bench_advise::tune::{
-        Changed, Dimension, Finalist, LiveOptions, LiveRun, Proposal, SearchClock, Searched, Space,
-        SpaceError, Tried, TuneError, TuneOptions, Tuning, this_program,
+        Dimension, Finalist, LiveOptions, LiveRun, Proposal, ProposedSetting as Changed, SearchClock,
+        SearchResults as Searched, SearchTrial as Tried, Space, SpaceError, TuneError, TuneOptions, Tuning,
+        this_program,
     };
     pub use consensus_bench_released::trial::{conditions, live, search, simulated, tune};
 }
@@ -331,7 +345,8 @@ pub mod tune {
 #[doc(hidden)]
 pub mod validate {
     pub use consensus_bench_model::validate::{
-        Comparison, Effort, LoadKind, Quantity, Validation, markdown, text,
+        ComparedQuantity as Quantity, ValidatedQuantity as Comparison, Validation,
+        ValidationEffort as Effort, ValidationLoadKind as LoadKind, markdown, text,
     };
     pub use consensus_bench_released::model::{Load, loads, validate};
 }

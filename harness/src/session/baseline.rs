@@ -11,7 +11,7 @@ use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_UNSAFE, EXIT_USAGE
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::output::{note, say};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::store::Recorded;
+use consensus_bench_data::store::NamedRuns;
 use consensus_bench_report::report::page::answer_page;
 use consensus_bench_run::job::Job;
 use consensus_bench_run::suite::Suite;
@@ -79,13 +79,13 @@ impl Session {
         }
     }
 
-    fn compare_with(&mut self, baseline: &Recorded) {
+    fn compare_with(&mut self, baseline: &NamedRuns) {
         let deferred = self.overview.as_ref().map(|overview| overview.deferred.clone()).unwrap_or_default();
         let mut run = self.results.clone();
         // An overview that is also saved has rows for the deferred scenarios. Drop them, because the comparison judges
         // those scenarios by blocks.
         run.rows.retain(|row| deferred.iter().all(|one| one.scenario != row.plan.name));
-        let now = Recorded { name: "this run".into(), runs: vec![run] };
+        let now = NamedRuns { name: "this run".into(), runs: vec![run] };
         // The overview reports rows that the baseline lacks in its answer instead.
         let needs_a_row = !(self.options.baselines.lenient || self.is_overview());
         if needs_a_row && compare_rows(baseline, &now).rows.is_empty() {

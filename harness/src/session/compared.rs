@@ -7,7 +7,7 @@ use std::sync::mpsc::channel;
 
 use consensus_bench_data::row::Row;
 use consensus_bench_load::interrupt;
-use consensus_bench_load::progress::{Line, Progress};
+use consensus_bench_load::progress::{Progress, ProgressLine};
 use consensus_bench_paired::fresh_life::run_with_fresh_lives;
 use consensus_bench_paired::turns::{can_take_turns, run_in_turns};
 use consensus_bench_run::admission::Admission;
@@ -62,7 +62,7 @@ impl Session {
         jobs.iter().for_each(|(_, job)| self.record_topologies(job));
         let progress = Progress::default();
         let id = format!("{name}: {} protocols {how}", jobs.len());
-        let line = Line::show(&id, &progress, self.options.verbosity);
+        let line = ProgressLine::show(&id, &progress, self.options.verbosity);
         let results = run(jobs, &folder.path, &progress);
         drop(line);
         for (place, result) in results {

@@ -4,7 +4,7 @@ use consensus_bench_data::output::{printable, say};
 use consensus_bench_data::results::{FOLLOWS_MARK, Knob, Metric, Number};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::store::RunFolder;
-use consensus_bench_load::progress::{Line, Progress};
+use consensus_bench_load::progress::{Progress, ProgressLine};
 use consensus_bench_model::doubling::mark_knob_dependent_metrics;
 use consensus_bench_run::job::Job;
 use consensus_bench_table::{labelled, shows_numbers};
@@ -27,7 +27,7 @@ impl Session {
             return;
         }
         let progress = Progress::default();
-        let line = Line::show(&format!("{id}, doubled"), &progress, self.options.verbosity);
+        let line = ProgressLine::show(&format!("{id}, doubled"), &progress, self.options.verbosity);
         let found = mark_knob_dependent_metrics(job, row, &self.knobs, (&folder.path, &progress));
         drop(line);
         for (knob, why) in &found.failed {

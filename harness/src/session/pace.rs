@@ -3,8 +3,8 @@
 
 use std::time::{Duration, Instant};
 
-/// Writing takes at most about 1/`RUN_TO_WRITE_RATIO` of the run's time. A real-time run still writes after every pair,
-/// because a pair takes seconds and a write takes milliseconds.
+/// Writing takes at most about 1/`RUN_TO_WRITE_RATIO` of the run's time. A real-time run still writes after every job,
+/// because a job takes seconds and a write takes milliseconds.
 const RUN_TO_WRITE_RATIO: u32 = 10;
 
 /// The time that a run has spent writing its results.

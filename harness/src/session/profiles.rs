@@ -12,7 +12,7 @@ use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::{Row, Run};
 use consensus_bench_load::load_kind::LoadKind;
-use consensus_bench_load::progress::{Line, Progress};
+use consensus_bench_load::progress::{Progress, ProgressLine};
 use consensus_bench_profile::take_profile;
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::story::families;
@@ -53,8 +53,11 @@ impl Session {
         let Some(job) = job.filter(|job| !is_server(&*job.protocol)) else { return Ok(()) };
         let Some(folder) = self.store.folder_of(run) else { return Ok(()) };
         let load = saturating_load(material, row, job.protocol.descriptor().order);
-        let line =
-            Line::show(&format!("profile of {}", job.name), &Progress::default(), self.options.verbosity);
+        let line = ProgressLine::show(
+            &format!("profile of {}", job.name),
+            &Progress::default(),
+            self.options.verbosity,
+        );
         let own_folder = self.store.create_run("profile")?.path;
         take_profile(&job, load.into(), PROFILE_TIME, &own_folder)?.write(&own_folder)?;
         drop(line);

@@ -8,7 +8,7 @@ use consensus_bench_advise::trial::{TrialError, TrialLength, goal_of, job_of_row
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Change, Outcome, Recommendation, Status};
 use consensus_bench_data::row::{Row, Run};
-use consensus_bench_load::progress::{Line, Progress};
+use consensus_bench_load::progress::{Progress, ProgressLine};
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::story::families;
 use consensus_bench_run::place::is_server;
@@ -18,7 +18,7 @@ use super::Session;
 use super::extra_error::ExtraError;
 
 /// The plan of a trial, with the fewest rounds that give a confidence interval. Disturbed rounds are repeated.
-const TRIAL_PLAN: TrialLength = TrialLength { rounds: 6, block: Duration::from_millis(100), seed: 1 };
+const TRIAL_LENGTH: TrialLength = TrialLength { rounds: 6, block: Duration::from_millis(100), seed: 1 };
 
 impl Session {
     /// Runs a trial of each family's most promising setting, and stores the outcome with its run. No round starts after
@@ -42,17 +42,20 @@ impl Session {
         (run, result): (&Run, &Row),
         until: Instant,
     ) -> Result<(), ExtraError> {
-        let pair = job_of_row(result, one.cell.as_ref(), suite, Default::default());
+        let job = job_of_row(result, one.cell.as_ref(), suite, Default::default());
         // Skip servers, which would take seconds to start for every block.
-        let Some(pair) = pair.filter(|pair| !is_server(&*pair.protocol)) else { return Ok(()) };
+        let Some(job) = job.filter(|job| !is_server(&*job.protocol)) else { return Ok(()) };
         let Some(folder) = self.store.folder_of(run) else { return Ok(()) };
         let mut kept = kept_advice::read(&folder)?.unwrap_or_default();
         let Some(stored) = kept.recommendations.iter_mut().find(|stored| *stored == one) else {
             return Ok(());
         };
-        let line =
-            Line::show(&format!("trial of {}", pair.name), &Progress::default(), self.options.verbosity);
-        match try_out(stored, pair, &TRIAL_PLAN, Some(until)) {
+        let line = ProgressLine::show(
+            &format!("trial of {}", job.name),
+            &Progress::default(),
+            self.options.verbosity,
+        );
+        match try_out(stored, job, &TRIAL_LENGTH, Some(until)) {
             Err(TrialError::Interrupted) => return Ok(()),
             tried => tried?,
         };

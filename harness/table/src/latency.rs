@@ -2,7 +2,7 @@
 
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::row::Row;
-use consensus_bench_load::load::Part;
+use consensus_bench_load::load::LatencyPart;
 
 use super::numbers::{format_with_bounds, render_wide_table};
 use super::quantity::{self, NOTHING};
@@ -64,14 +64,14 @@ fn part_row(result: &Row) -> Vec<String> {
         let metric = result.metric(key);
         metric.map_or_else(|| NOTHING.into(), |metric| quantity::in_unit(metric.value, "ns"))
     };
-    let mean = |part: Part| time(metric::of_stage(part)[0]);
-    let addends = Part::ALL.iter().filter(|&&part| part != Part::Fsync).map(|&part| mean(part));
+    let mean = |part: LatencyPart| time(metric::of_stage(part)[0]);
+    let addends = LatencyPart::ALL.iter().filter(|&&part| part != LatencyPart::Fsync).map(|&part| mean(part));
     let mut row = vec![result.row_name()];
     row.extend(addends);
     row.push(time(metric::SERVICE_NS_MEAN));
     // A log in memory has no fsync.
     let on_disk = result.fsync.is_some();
-    row.push(if on_disk { mean(Part::Fsync) } else { NOTHING.into() });
+    row.push(if on_disk { mean(LatencyPart::Fsync) } else { NOTHING.into() });
     row
 }
 
@@ -88,7 +88,7 @@ mod tests {
         for result in &mut results {
             let like = result.metric(metric::RESPONSE_NS_P99).unwrap().clone();
             let names = PERCENTILES.map(Key::to_string).into_iter();
-            let parts = Part::ALL.iter().map(|part| format!("{}_ns_mean", part.name()));
+            let parts = LatencyPart::ALL.iter().map(|part| format!("{}_ns_mean", part.name()));
             let names = names.chain(parts).chain(["service_ns_mean".to_string()]);
             for (index, name) in names.enumerate() {
                 let value = 1_000.0 * 1.7f64.powi(index as i32);

@@ -112,7 +112,7 @@ fn format_number(value: f64) -> String {
 mod tests {
     use std::path::Path;
 
-    use consensus_bench_data::analysis::{Rounds, scalability};
+    use consensus_bench_data::analysis::{CellRounds, scalability};
     use consensus_bench_data::files;
     use consensus_bench_data::results::Outcome;
 
@@ -129,7 +129,7 @@ mod tests {
             for &clients in clients {
                 let rate = throughput(clients as f64);
                 let rounds_per_s = [0.97, 0.99, 1.0, 1.01, 1.03].map(|by| by * rate).into();
-                rounds.push(Rounds { replicas, clients, rounds_per_s });
+                rounds.push(CellRounds { replicas, clients, rounds_per_s });
             }
         };
         let clients = [1, 4, 16, 64, 256, 1_024];

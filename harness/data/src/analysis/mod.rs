@@ -6,7 +6,7 @@ use crate::plan::Plan;
 use crate::results::{Analysis, Cost, Costs, NotRanked, Ranking};
 use crate::row::Row;
 use crate::store::reason_not_to_compare;
-use crate::task::Difference;
+use crate::task::TaskDifference;
 
 mod blocks;
 mod curves;
@@ -16,7 +16,7 @@ mod scalability;
 
 use effort::ExtraWork;
 
-pub use scalability::{Rounds, scalability};
+pub use scalability::{CellRounds, scalability};
 
 /// The names of the metrics for costs per commit.
 const COST_METRICS: [&Key; 5] = [
@@ -111,7 +111,7 @@ fn report_unequal_work(groups: &mut [Group]) {
         let task = row.task();
         let is_alike = |other: &Row| {
             have_same_requirements(other, row)
-                && !matches!(task.difference(&other.task()), Some(Difference::Scenario(_)))
+                && !matches!(task.difference(&other.task()), Some(TaskDifference::Scenario(_)))
         };
         let alike = (0..groups.len()).filter(|&other| is_alike(groups[other].first));
         let Some(largest) = alike.rev().max_by_key(|&other| rows[other]) else { continue };

@@ -12,7 +12,7 @@ const RESAMPLES: usize = 400;
 
 /// The rounds of one combination. Every round commits the same number of commands.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Rounds {
+pub struct CellRounds {
     /// Replicas.
     pub replicas: usize,
     /// Clients, each with one request in flight.
@@ -33,7 +33,7 @@ type Rates = BTreeMap<(usize, usize), Vec<f64>>;
 ///
 /// The throughput of a cell is the harmonic mean of its rounds. Each round commits the same number of commands, so this
 /// equals total commits over total time. A median would be more stable, but would hide a stall in every tenth round.
-pub fn scalability(measured: &[Rounds], seed: u64) -> (Scalability, Vec<Metric>) {
+pub fn scalability(measured: &[CellRounds], seed: u64) -> (Scalability, Vec<Metric>) {
     let mut rates = Rates::new();
     for rounds in measured {
         let known = rates.entry((rounds.replicas, rounds.clients)).or_default();
@@ -152,12 +152,12 @@ mod tests {
     use super::*;
     use crate::results::{Better, Class};
 
-    fn cell_rounds(replicas: usize, clients: usize, rounds: &[f64]) -> Rounds {
-        Rounds { replicas, clients, rounds_per_s: rounds.into() }
+    fn cell_rounds(replicas: usize, clients: usize, rounds: &[f64]) -> CellRounds {
+        CellRounds { replicas, clients, rounds_per_s: rounds.into() }
     }
 
     /// Returns rounds with X = 1000 c / (1 + 0.05 (c − 1) + 0.001 c (c − 1)), and 20 % less on five replicas.
-    fn sample() -> Vec<Rounds> {
+    fn sample() -> Vec<CellRounds> {
         let mut cells = Vec::new();
         for (replicas, share) in [(5, 0.8), (3, 1.0)] {
             for clients in [1usize, 4, 16, 64] {
@@ -245,7 +245,7 @@ mod tests {
 
     #[test]
     fn throughput_that_keeps_rising_has_no_peak() {
-        let cells: Vec<Rounds> = [1usize, 2, 4, 8]
+        let cells: Vec<CellRounds> = [1usize, 2, 4, 8]
             .map(|clients| cell_rounds(3, clients, &[10.0, 10.0].map(|rate| rate * clients as f64)))
             .into();
         let (found, metrics) = scalability(&cells, 1);
@@ -283,7 +283,7 @@ mod tests {
         fn any_rounds_can_be_written_and_read_again(
             cells in vec((1usize..4, 1usize..9, vec(any_rate(), 0..3)), 0..6),
         ) {
-            let cells: Vec<Rounds> =
+            let cells: Vec<CellRounds> =
                 cells.iter().map(|(replicas, clients, rounds)| cell_rounds(*replicas, *clients, rounds)).collect();
             let (found, _) = scalability(&cells, 1);
             let read: Scalability = serde_json::from_str(&serde_json::to_string(&found).unwrap()).unwrap();

@@ -25,7 +25,7 @@ const MAX_QUEUED_LINES: usize = 64;
 
 /// The exit status and output of a finished child process.
 #[derive(Debug)]
-pub struct Ended {
+pub struct ChildExit {
     /// The exit status.
     pub status: ExitStatus,
     /// The standard output.
@@ -34,7 +34,7 @@ pub struct Ended {
     pub stderr: ChildOutput,
 }
 
-impl Ended {
+impl ChildExit {
     /// Returns one line with the exit status, the first error and the last lines. It continues a sentence that begins
     /// with the command.
     pub fn summary(&self) -> String {
@@ -44,7 +44,7 @@ impl Ended {
 
 /// Runs a command without input until it exits. Fails if it can't be started, or is killed after `limit`, which is
 /// longer on a busy machine. The command also runs after an interrupt, because it may be needed to clean up.
-pub fn output_of(command: &mut Command, limit: Duration) -> io::Result<Ended> {
+pub fn output_of(command: &mut Command, limit: Duration) -> io::Result<ChildExit> {
     output_with_progress(command, &[], limit, &|_| {})
 }
 
@@ -54,7 +54,7 @@ pub fn output_with_progress(
     input: &[u8],
     limit: Duration,
     on_line: &dyn Fn(&[u8]),
-) -> io::Result<Ended> {
+) -> io::Result<ChildExit> {
     Running::start(command, input)?.wait(limit, &|| false, on_line)
 }
 
@@ -87,14 +87,14 @@ impl Running {
         limit: Duration,
         is_interrupted: &dyn Fn() -> bool,
         on_line: &dyn Fn(&[u8]),
-    ) -> io::Result<Ended> {
+    ) -> io::Result<ChildExit> {
         let ended = self.read_answer(shortened_in_tests(limit), is_interrupted, on_line);
         if !ended.as_ref().is_ok_and(|(status, _)| status.success()) {
             end_group(&mut self.child);
         }
         let stderr = self.errors.after_exit();
         match ended {
-            Ok((status, stdout)) => Ok(Ended { status, stdout, stderr }),
+            Ok((status, stdout)) => Ok(ChildExit { status, stdout, stderr }),
             Err(error) => Err(io::Error::new(error.kind(), format!("{error}; {stderr}"))),
         }
     }
@@ -143,7 +143,7 @@ mod tests {
 
     const LONG: Duration = Duration::from_secs(600);
 
-    fn run(script: &str, input: &[u8], limit: Duration) -> io::Result<Ended> {
+    fn run(script: &str, input: &[u8], limit: Duration) -> io::Result<ChildExit> {
         output_with_progress(Command::new("sh").args(["-c", script]), input, limit, &|_| {})
     }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use protocol_core::{Descriptor, Order, Role};
 
 use super::faults::outage_after_crash;
-use super::tunables::{Knob, knobs};
+use super::tunables::{TunableValue, knobs};
 use crate::inner::ToInner;
 use crate::metric::{self, Key, Part, Variant, part_of};
 use crate::results::{
@@ -34,7 +34,7 @@ pub struct Facts {
     /// The kind of order that replicas agree on, or `None` for a protocol that is not registered.
     pub order: Option<Order>,
     /// The protocol's tunables with their values.
-    pub knobs: Vec<Knob>,
+    pub knobs: Vec<TunableValue>,
     /// The effective failure-detection times.
     pub timing: Option<TimingUsed>,
     /// Whether the protocol uses its own times instead of the scenario's.
@@ -108,12 +108,12 @@ pub struct Facts {
     /// Shares of CPU time by kind of work, from a profile; empty without one.
     pub work_shares: BTreeMap<String, f64>,
     /// The functions that the profiles point to.
-    pub places: Places,
+    pub places: TopFunctions,
 }
 
 /// The top few functions for each kind of work, as profiles name them. The lists are empty without a profile.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Places {
+pub struct TopFunctions {
     /// The functions with the most of the protocol's own CPU time.
     pub protocol: Vec<Evidence>,
     /// The functions that encode and decode messages.
@@ -128,7 +128,7 @@ pub struct Background {
     /// Shares of CPU time by kind of work, by protocol and scenario, from the profiles in the run's folder.
     pub work_shares: BTreeMap<(String, String), BTreeMap<String, f64>>,
     /// The functions that the profiles point to, by protocol and scenario.
-    pub places: BTreeMap<(String, String), Places>,
+    pub places: BTreeMap<(String, String), TopFunctions>,
     /// Medians of earlier runs' metrics, by protocol and scenario.
     pub usual: BTreeMap<(String, String), BTreeMap<String, f64>>,
 }
@@ -309,7 +309,7 @@ impl Facts {
     }
 
     /// Returns the tunables with this role.
-    pub fn knobs_of(&self, role: Role) -> impl Iterator<Item = &Knob> {
+    pub fn knobs_of(&self, role: Role) -> impl Iterator<Item = &TunableValue> {
         self.knobs.iter().filter(move |knob| knob.role == role)
     }
 

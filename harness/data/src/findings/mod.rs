@@ -15,13 +15,13 @@ use std::cmp::Reverse;
 use protocol_core::Descriptor;
 
 pub use crate::stored::failure::NOT_SERVED;
-pub use facts::{Background, Facts, Places};
+pub use facts::{Background, Facts, TopFunctions};
 pub use finding::{Finding, by_arithmetic};
 pub use rules::{
     CODE_RULES, CONNECTIONS, DISK_RULES, GENERATOR_LIMITED, LONG_LIFE, PROXY, RULES, Rule, UNBATCHED,
     explains_disturbance, find,
 };
-pub use tunables::Knob;
+pub use tunables::TunableValue;
 
 use rules::{
     idle_after_failure, is_affordable_linger, long_life, quota_exhausted, stalled_leader, unbatched,

@@ -8,7 +8,7 @@ use crate::results::Change;
 
 /// A protocol's tunable with its current value.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Knob {
+pub struct TunableValue {
     /// The name, which ends in the unit.
     pub name: String,
     /// The purpose of the tunable.
@@ -23,9 +23,9 @@ pub struct Knob {
 
 /// Returns the tunables of a protocol under these settings. The list is empty if the settings are invalid for the
 /// protocol.
-pub fn knobs(descriptor: &Descriptor, values: &BTreeMap<String, f64>) -> Vec<Knob> {
+pub fn knobs(descriptor: &Descriptor, values: &BTreeMap<String, f64>) -> Vec<TunableValue> {
     let Ok(settings) = Settings::checked(values.clone(), descriptor) else { return Vec::new() };
-    let knob = |tunable: &protocol_core::Tunable| Knob {
+    let knob = |tunable: &protocol_core::Tunable| TunableValue {
         name: tunable.name.into(),
         role: tunable.role,
         value: settings.get(tunable),
@@ -35,7 +35,7 @@ pub fn knobs(descriptor: &Descriptor, values: &BTreeMap<String, f64>) -> Vec<Kno
     descriptor.tunables.iter().map(knob).collect()
 }
 
-impl Knob {
+impl TunableValue {
     /// Returns the number of commands that fit in a batch, for a tunable that limits batches.
     pub fn commands(&self, payload_bytes: f64) -> f64 {
         if self.name.ends_with("_bytes") {
@@ -61,7 +61,7 @@ impl Knob {
     /// Converts a time to this tunable's unit, rounded up and clamped to its range. Returns `None` if the unit is not a
     /// unit of time.
     pub fn of_nanoseconds(&self, ns: f64) -> Option<f64> {
-        let one = Knob { value: 1.0, ..self.clone() }.nanoseconds()?;
+        let one = TunableValue { value: 1.0, ..self.clone() }.nanoseconds()?;
         Some(self.within((ns / one).ceil()))
     }
 

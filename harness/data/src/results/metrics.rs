@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use consensus_bench_load::load::Part;
+use consensus_bench_load::load::LatencyPart;
 
 use super::declared::Form::{Bracket, CyclePercentile, Floor, Percentile, Share};
 use super::declared::Kind::{Outage, Recovery, Requests, Resource, Response, Service, Stage, Traffic};
@@ -281,14 +281,14 @@ pub const RESPONSE_PERCENTILES: [(&Key, f64); 4] =
     [(RESPONSE_NS_P50, 0.5), (RESPONSE_NS_P95, 0.95), (RESPONSE_NS_P99, 0.99), (RESPONSE_NS_P999, 0.999)];
 
 /// Returns the keys of the mean, the median and the p99 of one stage of a request.
-pub fn of_stage(stage: Part) -> [&'static Key; 3] {
+pub fn of_stage(stage: LatencyPart) -> [&'static Key; 3] {
     match stage {
-        Part::Submission => [SUBMISSION_NS_MEAN, SUBMISSION_NS_P50, SUBMISSION_NS_P99],
-        Part::Replication => [REPLICATION_NS_MEAN, REPLICATION_NS_P50, REPLICATION_NS_P99],
-        Part::QuorumWait => [QUORUM_WAIT_NS_MEAN, QUORUM_WAIT_NS_P50, QUORUM_WAIT_NS_P99],
-        Part::Application => [APPLICATION_NS_MEAN, APPLICATION_NS_P50, APPLICATION_NS_P99],
-        Part::Answer => [ANSWER_NS_MEAN, ANSWER_NS_P50, ANSWER_NS_P99],
-        Part::Fsync => [FSYNC_NS_MEAN, FSYNC_NS_P50, FSYNC_NS_P99],
+        LatencyPart::Submission => [SUBMISSION_NS_MEAN, SUBMISSION_NS_P50, SUBMISSION_NS_P99],
+        LatencyPart::Replication => [REPLICATION_NS_MEAN, REPLICATION_NS_P50, REPLICATION_NS_P99],
+        LatencyPart::QuorumWait => [QUORUM_WAIT_NS_MEAN, QUORUM_WAIT_NS_P50, QUORUM_WAIT_NS_P99],
+        LatencyPart::Application => [APPLICATION_NS_MEAN, APPLICATION_NS_P50, APPLICATION_NS_P99],
+        LatencyPart::Answer => [ANSWER_NS_MEAN, ANSWER_NS_P50, ANSWER_NS_P99],
+        LatencyPart::Fsync => [FSYNC_NS_MEAN, FSYNC_NS_P50, FSYNC_NS_P99],
     }
 }
 

@@ -5,7 +5,7 @@ use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, Error, ValueDeserializer};
 
-use super::plan::{Event, Line, Work};
+use super::plan::{Event, SourceLine, Work};
 use crate::plan::Plan;
 use crate::text::Lines;
 
@@ -35,11 +35,11 @@ impl<'a> EventLines<'a> {
         if let (Some(deployment), Some(table)) = (&mut plan.deployment, self.scenarios.get(scenario)) {
             let regions =
                 table.get_ref().get("deployment").and_then(|one| one.get_ref().get("client_regions"));
-            deployment.line = Line(regions.map(|written| self.lines.number_at(written.span().start)));
+            deployment.line = SourceLine(regions.map(|written| self.lines.number_at(written.span().start)));
         }
         let Work::Events { timeline, .. } = &mut plan.work else { return };
         for (event, written) in timeline.iter_mut().zip(self.list(scenario, "event")) {
-            event.line = Line(Some(self.lines.number_at(written.span().start)));
+            event.line = SourceLine(Some(self.lines.number_at(written.span().start)));
         }
     }
 

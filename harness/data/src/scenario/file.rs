@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::event_lines::EventLines;
-use super::plan::Where;
+use super::plan::Placement;
 use super::tables::ScenarioTable;
 use super::topologies::Topologies;
 use super::{Place, ScenarioError};
@@ -134,7 +134,7 @@ fn parse_in(folder: Option<&Path>, file: &str, text: &str) -> Result<Plans, Scen
     if tables.is_empty() {
         return Err(refused("it has no scenario: add a `[[scenario]]` with a `name`".into()));
     }
-    let placement = Where { place, hosts, generators };
+    let placement = Placement { place, hosts, generators };
     let (mut plans, mut names) =
         (Plans { source: file.into(), all: Vec::new(), hints: Vec::new() }, BTreeSet::new());
     let topologies = Topologies::default();
@@ -190,8 +190,8 @@ mod tests {
     fn file_specifies_the_placement_of_its_scenarios() {
         let text = format!("place = \"ssh\"\nhosts = \"a,b\"\ngenerators = 2\n{MINIMAL_FILE}");
         let at = parse_in(None, "s.toml", &text).unwrap().all.remove(0).placement;
-        assert_eq!(at, Where { place: Some(Place::Ssh), hosts: Some("a,b".into()), generators: Some(2) });
-        assert_eq!(parse_in(None, "s.toml", MINIMAL_FILE).unwrap().all[0].placement, Where::default());
+        assert_eq!(at, Placement { place: Some(Place::Ssh), hosts: Some("a,b".into()), generators: Some(2) });
+        assert_eq!(parse_in(None, "s.toml", MINIMAL_FILE).unwrap().all[0].placement, Placement::default());
         let error = error_of(&format!("generators = 0\n{MINIMAL_FILE}"));
         assert_eq!(error, "s.toml: generators = 0; expected 1 to 256");
         assert!(

@@ -30,7 +30,7 @@ pub use measure::{
     VirtualFaultPlan, no_more_keys,
 };
 pub use place::Place;
-pub use plan::Where;
+pub use plan::Placement;
 pub use procedure::Procedure;
 pub use stored::series::{PlannedFault, Series};
 

@@ -8,7 +8,7 @@ use super::measure::{
     default_topology, default_virtual_clients, default_virtual_fault_rate, no_more_keys,
 };
 use super::plan::{
-    Clock, Deployment, Event, EventLoad, Where, Work, disk_faults, joining_events, member_changes,
+    Clock, Deployment, Event, EventLoad, Placement, Work, disk_faults, joining_events, member_changes,
 };
 use super::stored::measure::without_redundant_keys;
 use super::stored::series::implied_series_hint;
@@ -108,7 +108,7 @@ enum BuiltInEvents {
 impl ScenarioTable {
     /// Returns the plan, with a hint if its work was inferred by the rules of released versions. An error is one line
     /// without the file's name.
-    pub(super) fn into_plan(self, placement: Where) -> Result<(Plan, Option<String>), String> {
+    pub(super) fn into_plan(self, placement: Placement) -> Result<(Plan, Option<String>), String> {
         let lists_sizes = matches!(self.measure, MeasureTable::Joining(_) | MeasureTable::VirtualJoining(_));
         let work = self
             .measure

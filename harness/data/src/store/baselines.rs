@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use super::{EXACT_BASELINE, Recorded, Store, StoreError, folder_error, is_safe_name, list_names};
+use super::{EXACT_BASELINE, NamedRuns, Store, StoreError, folder_error, is_safe_name, list_names};
 use crate::files::{self, remove_leftovers};
 use crate::results::{Outcome, verdict_of};
 use crate::row::{Row, Run};
@@ -17,7 +17,7 @@ pub struct BaselineEntry {
     /// The baseline's name.
     pub name: String,
     /// The baseline's location.
-    pub place: Place,
+    pub place: BaselineLocation,
     /// The baseline's folder.
     pub path: PathBuf,
     /// The number of rows.
@@ -26,19 +26,19 @@ pub struct BaselineEntry {
 
 /// The location of a baseline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum BaselineLocation {
     /// In the target folder.
     Local,
     /// In the workspace, for this machine.
     Committed,
 }
 
-impl Place {
+impl BaselineLocation {
     /// Returns the name used in lists.
     pub fn name(self) -> &'static str {
         match self {
-            Place::Local => "local",
-            Place::Committed => "committed",
+            BaselineLocation::Local => "local",
+            BaselineLocation::Committed => "committed",
         }
     }
 }
@@ -93,18 +93,20 @@ impl Store {
     }
 
     /// Loads a baseline: the local one if it exists, and otherwise the committed one for this machine.
-    pub fn load_baseline(&self, name: &str) -> Result<Recorded, StoreError> {
+    pub fn load_baseline(&self, name: &str) -> Result<NamedRuns, StoreError> {
         check_name(name)?;
         let folder = self.baseline_folder(name).ok_or_else(|| self.unknown_baseline(name))?;
         let runs = row_files(&folder)?.iter().map(|path| read_row(path)).collect::<Result<_, _>>()?;
-        Ok(Recorded { name: name.into(), runs })
+        Ok(NamedRuns { name: name.into(), runs })
     }
 
     /// Lists the local baselines and this machine's committed ones, including hidden ones, sorted by name.
     pub fn list_baselines(&self) -> Result<Vec<BaselineEntry>, StoreError> {
         let mut found = Vec::new();
-        let places =
-            [(Place::Local, Some(self.local_baselines())), (Place::Committed, self.committed_baselines())];
+        let places = [
+            (BaselineLocation::Local, Some(self.local_baselines())),
+            (BaselineLocation::Committed, self.committed_baselines()),
+        ];
         for (place, folder) in places {
             let Some(folder) = folder else { continue };
             for name in list_names(&folder)? {

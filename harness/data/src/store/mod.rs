@@ -20,7 +20,7 @@ mod run_folder;
 mod strip;
 
 pub use baselines::reason_not_to_compare;
-pub use baselines::{BaselineEntry, NotSaved, Place, SaveReport, check_name};
+pub use baselines::{BaselineEntry, BaselineLocation, NotSaved, SaveReport, check_name};
 pub use exact_values::{ExactValues, row_of};
 pub use made_by::{git_commit, lock_file_of, note_program};
 pub use programs::{ProgramError, write_stripped, write_with_symbols};
@@ -58,14 +58,14 @@ pub struct Store {
 /// Results under one name. A baseline has a run per row, because its rows may have been saved by
 /// different runs.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Recorded {
+pub struct NamedRuns {
     /// The display name: a run's id, a baseline's name, or a path.
     pub name: String,
     /// The results, each under the manifest it was measured with.
     pub runs: Vec<Run>,
 }
 
-impl Recorded {
+impl NamedRuns {
     /// Returns all rows, in the order in which they ran.
     pub fn rows(&self) -> impl Iterator<Item = RowOfRun<'_>> {
         self.runs.iter().flat_map(|run| run.rows.iter().map(move |row| RowOfRun { run, row }))
@@ -262,18 +262,18 @@ impl Store {
 
     /// Loads the results that `reference` names. It is tried in this order: as the path of a results file or a run's
     /// folder, as `latest`, as a baseline's name, and as a run's id.
-    pub fn load(&self, reference: &str) -> Result<Recorded, StoreError> {
+    pub fn load(&self, reference: &str) -> Result<NamedRuns, StoreError> {
         Ok(self.locate(reference)?.0)
     }
 
     /// Loads results like [`Store::load`], and also returns the run's folder. The folder is `None` for a baseline, and
     /// for a file that is not named `results.json`.
-    pub fn locate(&self, reference: &str) -> Result<(Recorded, Option<PathBuf>), StoreError> {
+    pub fn locate(&self, reference: &str) -> Result<(NamedRuns, Option<PathBuf>), StoreError> {
         let path = Path::new(reference);
         let in_home = self.home.join(reference);
         let one = |file: &Path, folder: Option<&Path>| {
             let runs = vec![files::read_results(file)?];
-            Ok((Recorded { name: reference.into(), runs }, folder.map(Path::to_path_buf)))
+            Ok((NamedRuns { name: reference.into(), runs }, folder.map(Path::to_path_buf)))
         };
         let in_folder = |folder: &Path| one(&folder.join(RESULTS_FILE), Some(folder));
         if reference.is_empty() {
@@ -285,7 +285,7 @@ impl Store {
             in_folder(path)
         } else if reference == "latest" {
             let (run, folder) = self.latest_with_folder()?;
-            Ok((Recorded { name: run.run_id.clone(), runs: vec![run] }, Some(folder)))
+            Ok((NamedRuns { name: run.run_id.clone(), runs: vec![run] }, Some(folder)))
         } else if self.baseline_folder(reference).is_some() {
             Ok((self.load_baseline(reference)?, None))
         } else if run_folder::is_id(reference) && in_home.join(RESULTS_FILE).is_file() {

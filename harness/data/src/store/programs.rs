@@ -15,7 +15,7 @@ use thiserror::Error;
 
 use super::baselines::file_name;
 use super::strip::{Symbols, stripped};
-use super::{BaselineEntry, Place, SaveReport, Store, list_names};
+use super::{BaselineEntry, BaselineLocation, SaveReport, Store, list_names};
 use crate::child::{ChildError, query_protocols};
 use crate::files::{self, Document, FileError, hold, remove_leftovers, write_atomically};
 use crate::row::{Row, Run};
@@ -187,7 +187,7 @@ impl Store {
         }
         let mut in_use = BTreeSet::new();
         for baseline in self.list_baselines().unwrap_or_default() {
-            if baseline.place == Place::Local {
+            if baseline.place == BaselineLocation::Local {
                 // An unreadable record might refer to any candidate, so the error stops the removal.
                 in_use.extend(ProgramRecord::read(&baseline.path)?.rows.into_values());
             }

@@ -222,7 +222,7 @@ fn promoted_baselines_are_found_on_the_machine_that_measured_them() {
 fn unknown_name_error_lists_the_known_names() {
     let folder = scratch();
     let store = store(&folder);
-    let error = |outcome: Result<Recorded, StoreError>| outcome.unwrap_err().to_string();
+    let error = |outcome: Result<NamedRuns, StoreError>| outcome.unwrap_err().to_string();
     assert_eq!(error(store.load_baseline("main")), "no baseline `main`; there are no baselines yet");
     store.save_baseline("v1.0", &run()).unwrap();
     store.save_baseline("main", &run()).unwrap();

@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::episodes::reconstruct_work;
 use super::failure::served_nothing;
 use super::plans::RunPlans;
-use crate::plan::{Plan, Where};
+use crate::plan::{Placement, Plan};
 use crate::results::{Analysis, Manifest};
 use crate::row::{Row, Run};
 use crate::scenario::Place;
@@ -112,7 +112,7 @@ impl Plan {
     /// Returns the plan as it would be read back from its `scenario` in a file.
     pub fn as_stored(&self) -> Plan {
         let work = self.work.as_stored();
-        let placement = Where::default();
+        let placement = Placement::default();
         Plan { work, read_percent: None, deployment: None, placement, ..self.clone() }.with_implied_work()
     }
 

@@ -7,7 +7,7 @@ use crate::phase::Arrivals;
 
 /// The offsets in nanoseconds at which requests are due. They are ascending and less than the duration.
 #[derive(Clone, Debug)]
-pub struct Schedule {
+pub struct ArrivalSchedule {
     arrivals: Arrivals,
     rate_per_s: f64,
     end_ns: u64,
@@ -15,10 +15,10 @@ pub struct Schedule {
     random: ChaCha8Rng,
 }
 
-impl Schedule {
+impl ArrivalSchedule {
     /// Creates a schedule at `rate_per_s` for `duration_s`. The same seed gives the same offsets on every machine.
     pub fn new(arrivals: Arrivals, rate_per_s: f64, duration_s: f64, seed: u64) -> Self {
-        let mut schedule = Schedule {
+        let mut schedule = ArrivalSchedule {
             arrivals,
             rate_per_s,
             end_ns: (duration_s * 1e9).round() as u64,
@@ -66,7 +66,7 @@ impl Schedule {
     }
 }
 
-impl Iterator for Schedule {
+impl Iterator for ArrivalSchedule {
     type Item = u64;
 
     fn next(&mut self) -> Option<u64> {
@@ -89,13 +89,13 @@ mod tests {
 
     #[test]
     fn constant_arrivals_are_evenly_spaced() {
-        let due: Vec<u64> = Schedule::new(Arrivals::Constant, 1_000.0, 0.005, 1).collect();
+        let due: Vec<u64> = ArrivalSchedule::new(Arrivals::Constant, 1_000.0, 0.005, 1).collect();
         assert_eq!(due, [0, 1_000_000, 2_000_000, 3_000_000, 4_000_000]);
     }
 
     #[test]
     fn poisson_arrivals_have_the_expected_rate_and_variance() {
-        let due: Vec<u64> = Schedule::new(Arrivals::Poisson, 10_000.0, 10.0, 1).collect();
+        let due: Vec<u64> = ArrivalSchedule::new(Arrivals::Poisson, 10_000.0, 10.0, 1).collect();
         // 100,000 are expected. The standard deviation of a Poisson count is its square root, 316.
         assert!(due.len().abs_diff(100_000) < 1_600, "{}", due.len());
         let gaps: Vec<f64> = due.windows(2).map(|pair| (pair[1] - pair[0]) as f64).collect();
@@ -107,7 +107,7 @@ mod tests {
 
     #[test]
     fn the_seed_decides_the_offsets() {
-        let offsets = |seed| Schedule::new(Arrivals::Poisson, 1_000.0, 1.0, seed).collect::<Vec<_>>();
+        let offsets = |seed| ArrivalSchedule::new(Arrivals::Poisson, 1_000.0, 1.0, seed).collect::<Vec<_>>();
         assert_eq!(offsets(7), offsets(7));
         assert_ne!(offsets(7), offsets(8));
     }
@@ -116,8 +116,8 @@ mod tests {
     fn extending_a_schedule_gives_the_same_offsets() {
         for arrivals in [Arrivals::Constant, Arrivals::Poisson] {
             for (rate, seconds) in [(1.0, 4), (3.0, 4), (10.0, 4), (4.0, 4), (2_500.0, 2)] {
-                let whole: Vec<u64> = Schedule::new(arrivals, rate, seconds as f64, 3).collect();
-                let mut pieces = Schedule::new(arrivals, rate, 0.0, 3);
+                let whole: Vec<u64> = ArrivalSchedule::new(arrivals, rate, seconds as f64, 3).collect();
+                let mut pieces = ArrivalSchedule::new(arrivals, rate, 0.0, 3);
                 let mut found = Vec::new();
                 for piece in 1..=12 {
                     pieces.go_on(rate, seconds * 1_000_000_000 * piece / 12);
@@ -134,7 +134,7 @@ mod tests {
     #[test]
     fn remaining_gap_is_scaled_to_the_new_rate() {
         // At 1/s, 0.5 s of the gap remain after 1.5 s. At twice the rate they take 0.25 s.
-        let mut schedule = Schedule::new(Arrivals::Constant, 1.0, 1.5, 1);
+        let mut schedule = ArrivalSchedule::new(Arrivals::Constant, 1.0, 1.5, 1);
         assert_eq!(schedule.by_ref().collect::<Vec<_>>(), [0, 1_000_000_000]);
         schedule.go_on(2.0, 3_000_000_000);
         assert_eq!(schedule.collect::<Vec<_>>(), [1_750_000_000, 2_250_000_000, 2_750_000_000]);

@@ -1,4 +1,4 @@
-//! Load generation: the arrival schedule, the thread that sends requests on time, and the `Book` that tracks them.
+//! Load generation: the arrival schedule, the thread that sends requests on time, and the `RequestTracker` that tracks them.
 //!
 //! The open loop is the main mode. Arrivals are scheduled in advance and latency counts from each request's *intended*
 //! time, so a stalled system cannot hide the requests that it delayed (coordinated omission). The closed loop, in which
@@ -6,21 +6,21 @@
 
 mod arrivals;
 mod blocks;
-mod book;
 mod closed_loop;
 mod open_loop;
 mod outside_stalls;
 mod share;
 mod trace;
+mod tracker;
 
 pub use crate::pacer::Pacer;
-pub use crate::recorder::{Part, PartTimes, Recorder, SpanTotals, encoded};
-pub use arrivals::Schedule;
+pub use crate::recorder::{LatencyPart, PartTimes, Recorder, SpanTotals, encoded};
+pub use arrivals::ArrivalSchedule;
 pub use blocks::BlockCounts;
-pub use book::{Book, Window};
 pub use closed_loop::{ClosedLoop, ClosedLoopError, burn, burn_ns};
 pub use open_loop::{IntervalRecord, OpenLoop, PhaseRecord, run_phase};
 pub use open_loop::{Turns, drain, run_phase_in_turns, run_phase_with_others};
 pub use outside_stalls::OutsideStalls;
-pub use share::{Others, PartOfPhase, Share};
-pub use trace::{Ended, SentRequest, Trace};
+pub use share::{GeneratorShare, OtherGenerators, PartOfPhase};
+pub use trace::{RequestEnd, SentRequest, Trace};
+pub use tracker::{RequestTracker, Window};

@@ -6,8 +6,8 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use protocol_core::{Answers, Cluster, CommandSource, Observation, Reply, Request};
 
-use super::book::Book;
-use super::{Others, Pacer, Schedule};
+use super::tracker::RequestTracker;
+use super::{ArrivalSchedule, OtherGenerators, Pacer};
 use crate::interrupt;
 use crate::machine::{CpuTimes, run_delay_ns};
 use crate::phase::{Arrivals, Phase, PhaseKind, Ramp};
@@ -78,7 +78,7 @@ pub struct OpenLoop<'a> {
     /// The system under test.
     pub cluster: &'a Arc<dyn Cluster>,
     /// The tracker that records the requests.
-    pub book: &'a Arc<Book>,
+    pub book: &'a Arc<RequestTracker>,
     /// The arrival process.
     pub arrivals: Arrivals,
     /// The payload of every command.
@@ -112,12 +112,12 @@ pub fn run_phase_in_turns(
     run(pacer, load, phase, turns, None)
 }
 
-/// Runs one phase as one of several generators. The book determines which requests this generator sends.
+/// Runs one phase as one of several generators. The tracker determines which requests this generator sends.
 pub fn run_phase_with_others(
     pacer: &Pacer,
     load: &OpenLoop<'_>,
     phase: &Phase,
-    others: &mut dyn Others,
+    others: &mut dyn OtherGenerators,
 ) -> PhaseRecord {
     run(pacer, load, phase, None, Some(others))
 }
@@ -127,7 +127,7 @@ fn run(
     load: &OpenLoop<'_>,
     phase: &Phase,
     mut turns: Option<&mut dyn Turns>,
-    mut others: Option<&mut dyn Others>,
+    mut others: Option<&mut dyn OtherGenerators>,
 ) -> PhaseRecord {
     let mut intervals = Intervals::for_phase(phase);
     if load.book.is_shared() {
@@ -143,7 +143,7 @@ fn run(
         pacer,
         load,
         commands: CommandSource::default(),
-        schedule: Schedule::new(load.arrivals, phase.rate_per_s, 0.0, load.seed),
+        schedule: ArrivalSchedule::new(load.arrivals, phase.rate_per_s, 0.0, load.seed),
         origin_ns: 0,
         due: 0,
         // Loads that take turns, and generators that share a load, must end together.
@@ -230,11 +230,11 @@ fn run(
 }
 
 /// Waits until every request has been answered or has timed out. After Ctrl-C it waits only briefly.
-pub fn drain(pacer: &Pacer, book: &Book) {
+pub fn drain(pacer: &Pacer, tracker: &RequestTracker) {
     const GRACE: Duration = Duration::from_millis(300);
-    while book.open() > 0 && !interrupt::is_overdue(GRACE) {
+    while tracker.open() > 0 && !interrupt::is_overdue(GRACE) {
         pacer.sleep_until(pacer.now_ns() + 1_000_000);
-        book.give_up_overdue();
+        tracker.give_up_overdue();
     }
 }
 
@@ -283,12 +283,12 @@ impl Intervals {
 
     /// Returns whether all requests ended soon after an interval. A cluster with a backlog keeps its turn, because a
     /// pause would let it catch up and appear to sustain the load.
-    fn wait_until_idle(&self, pacer: &Pacer, book: &Book) -> bool {
+    fn wait_until_idle(&self, pacer: &Pacer, tracker: &RequestTracker) -> bool {
         let deadline_ns = pacer.now_ns() + (MAX_DRAIN_SHARE * self.length_ns) as u64;
-        while book.open() > 0 && pacer.now_ns() < deadline_ns {
+        while tracker.open() > 0 && pacer.now_ns() < deadline_ns {
             pacer.sleep_until(pacer.now_ns() + 500_000);
         }
-        book.open() == 0
+        tracker.open() == 0
     }
 
     /// Returns the start and the end of an interval within the schedule.
@@ -298,10 +298,10 @@ impl Intervals {
     }
 
     /// Returns whether the phase should be extended: too much of it was stalled, and the limit is not yet reached.
-    fn needs_extension(&self, records: &[IntervalRecord], book: &Book) -> bool {
+    fn needs_extension(&self, records: &[IntervalRecord], tracker: &RequestTracker) -> bool {
         let wanted_ns = MIN_UNSTALLED_SHARE * self.length_ns * self.planned as f64;
         let calm = |record: &IntervalRecord| {
-            record.duration_ns - book.stalled_ns(record.start_ns, record.start_ns + record.duration_ns)
+            record.duration_ns - tracker.stalled_ns(record.start_ns, record.start_ns + record.duration_ns)
         };
         !interrupt::requested()
             && records.len() < self.max_count
@@ -314,7 +314,7 @@ struct Sender<'a> {
     pacer: &'a Pacer,
     load: &'a OpenLoop<'a>,
     commands: CommandSource,
-    schedule: Schedule,
+    schedule: ArrivalSchedule,
     /// The start of the schedule, on the pacer's clock.
     origin_ns: u64,
     /// The number of requests due so far, including those of other generators.
@@ -343,7 +343,7 @@ impl Sender<'_> {
             lateness,
         } = self;
         let answers: Arc<dyn Answers> = load.book.clone();
-        // Read these once, not for every command, because the book is in the cache of the answering core.
+        // Read these once, not for every command, because the tracker is in the cache of the answering core.
         let (spin, sizes) = (load.book.spin(), load.book.sizes());
         let give_up_ns = *origin_ns + from_ns + 2 * (to_ns - from_ns);
         let (mut burst, mut ids) = (Vec::with_capacity(MAX_BURST), Vec::with_capacity(MAX_BURST));

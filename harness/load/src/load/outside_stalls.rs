@@ -68,7 +68,7 @@ impl OutsideStalls {
     }
 }
 
-/// The recording windows of a run, into which the book enters every request.
+/// The recording windows of a run, into which the tracker enters every request.
 #[derive(Debug)]
 pub(super) struct StallWindows {
     stalls: Arc<Stalls>,

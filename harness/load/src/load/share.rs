@@ -11,14 +11,14 @@ use crate::recorder::add_histogram;
 
 /// The part of a load that one generator sends. All generators compute the same schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Share {
+pub struct GeneratorShare {
     /// The generator's index, from 0. The index `of` denotes an observer that sends none of the scheduled requests.
     pub generator: u64,
     /// The number of sending generators.
     pub of: u64,
 }
 
-impl Share {
+impl GeneratorShare {
     /// Returns whether this generator sends the request with this number in the schedule.
     pub(super) fn owns_request(self, number: u64) -> bool {
         number % self.of == self.generator
@@ -44,7 +44,7 @@ impl Share {
 }
 
 /// One generator's connection to the other generators of the same load.
-pub trait Others {
+pub trait OtherGenerators {
     /// Takes this generator's counts of acknowledged and due requests in a ramp interval, and returns the sums over all
     /// generators.
     fn sum(&mut self, own: (u64, u64)) -> (u64, u64);
@@ -146,7 +146,8 @@ mod tests {
 
     #[test]
     fn every_request_is_sent_once_with_a_unique_id() {
-        let shares: Vec<Share> = (0..5).map(|generator| Share { generator, of: 4 }).collect();
+        let shares: Vec<GeneratorShare> =
+            (0..5).map(|generator| GeneratorShare { generator, of: 4 }).collect();
         for number in 0..20 {
             let senders: Vec<u64> = shares
                 .iter()

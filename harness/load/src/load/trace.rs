@@ -22,9 +22,9 @@ impl SentRequest {
     }
 }
 
-/// The end of one request, in nanoseconds since the book's epoch.
+/// The end of one request, in nanoseconds since the tracker's epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Ended {
+pub struct RequestEnd {
     /// The time at which the request was due.
     pub intended_ns: u64,
     /// The time at which the request was answered or timed out.
@@ -37,18 +37,18 @@ pub struct Ended {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Trace {
     /// The ends of writes. Without registers, all commands count as writes.
-    pub writes: Vec<Ended>,
+    pub writes: Vec<RequestEnd>,
     /// The ends of reads.
-    pub reads: Vec<Ended>,
+    pub reads: Vec<RequestEnd>,
 }
 
 impl Trace {
-    pub(super) fn record(&mut self, end: Ended, is_read: bool) {
+    pub(super) fn record(&mut self, end: RequestEnd, is_read: bool) {
         if is_read { &mut self.reads } else { &mut self.writes }.push(end);
     }
 
     /// Merges reads and writes into one chronological list.
-    pub fn together(mut self) -> Vec<Ended> {
+    pub fn together(mut self) -> Vec<RequestEnd> {
         if !self.reads.is_empty() {
             self.writes.append(&mut self.reads);
             self.writes.sort_by_key(|one| one.ended_ns);

@@ -131,7 +131,7 @@ pub fn run_delay_ns() -> Option<u64> {
 
 /// The owner of a thread. The two sides run on separate cores if there are enough cores.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Side {
+pub enum ThreadOwner {
     /// The load generator, alone on the last core.
     Generator,
     /// The system under test, on all other cores. Threads that it starts inherit these cores.
@@ -141,7 +141,7 @@ pub enum Side {
 /// Pins the calling thread to its side's cores. Otherwise the kernel tends to wake the cluster on the generator's core,
 /// where the cluster waits until the generator sleeps. Does nothing with a single core, or if the system does not
 /// support CPU affinity.
-pub fn keep_to_cores_of(side: Side) {
+pub fn keep_to_cores_of(side: ThreadOwner) {
     #[cfg(target_os = "linux")]
     {
         use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
@@ -151,8 +151,8 @@ pub fn keep_to_cores_of(side: Side) {
             return;
         }
         match side {
-            Side::Cluster => allowed.unset(last),
-            Side::Generator => {
+            ThreadOwner::Cluster => allowed.unset(last),
+            ThreadOwner::Generator => {
                 allowed.clear();
                 allowed.set(last);
             }

@@ -9,7 +9,7 @@ use protocol_core::locked;
 
 use super::quota::{CpuQuota, Periods};
 use super::stalls::{Stalls, WakeUp};
-use super::{CpuTimes, Side, keep_to_cores_of, thread_id};
+use super::{CpuTimes, ThreadOwner, keep_to_cores_of, thread_id};
 #[cfg(target_os = "linux")]
 use super::{pin_to_core, proc_file::ProcFile, threads::parse_schedstat};
 use crate::pacer::Pacer;
@@ -47,7 +47,7 @@ impl StallWatch {
     /// stalled machine.
     pub fn start(pacer: &Pacer, cluster_thread: Option<i32>) -> Option<StallWatch> {
         CpuTimes::now_coarse()?;
-        let sides = [(Side::Generator, thread_id()), (Side::Cluster, cluster_thread)];
+        let sides = [(ThreadOwner::Generator, thread_id()), (ThreadOwner::Cluster, cluster_thread)];
         let quota = CpuQuota::of_this_process();
         let mut watch = StallWatch {
             periods: Mutex::new(quota.periods()),
@@ -115,7 +115,7 @@ impl Drop for StallWatch {
 
 fn run_control_thread(
     index: usize,
-    side: Side,
+    side: ThreadOwner,
     mut watched: Option<&mut WatchedThread>,
     pacer: &Pacer,
     stalls: &Stalls,
@@ -201,10 +201,10 @@ fn last_core(stat: &str) -> Option<usize> {
 }
 
 /// Returns the CPU time that a side's threads have used.
-fn side_cpu_ns(side: Side, now: CpuTimes, stalls: &Stalls) -> u64 {
+fn side_cpu_ns(side: ThreadOwner, now: CpuTimes, stalls: &Stalls) -> u64 {
     match side {
-        Side::Generator => stalls.generator_cpu_ns(),
-        Side::Cluster => now.process_ns.saturating_sub(stalls.generator_cpu_ns()),
+        ThreadOwner::Generator => stalls.generator_cpu_ns(),
+        ThreadOwner::Cluster => now.process_ns.saturating_sub(stalls.generator_cpu_ns()),
     }
 }
 

@@ -9,7 +9,7 @@ use hdrhistogram::Histogram;
 use protocol_core::Phases;
 use serde::{Deserialize, Serialize};
 
-pub use parts::{Part, PartTimes, SpanTotals};
+pub use parts::{LatencyPart, PartTimes, SpanTotals};
 
 /// The number of significant decimal digits of every histogram.
 const PRECISION: u8 = 3;

@@ -11,7 +11,7 @@ const PRECISION: u8 = 2;
 
 /// A part of a request's service time. All parts except `Fsync` add up to the service time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Part {
+pub enum LatencyPart {
     /// The time from sending until a replica accepted the command.
     Submission,
     /// The time until that replica had sent the command to its peers and to its log.
@@ -26,20 +26,26 @@ pub enum Part {
     Fsync,
 }
 
-impl Part {
+impl LatencyPart {
     /// All parts, in chronological order.
-    pub const ALL: [Part; 6] =
-        [Part::Submission, Part::Replication, Part::QuorumWait, Part::Application, Part::Answer, Part::Fsync];
+    pub const ALL: [LatencyPart; 6] = [
+        LatencyPart::Submission,
+        LatencyPart::Replication,
+        LatencyPart::QuorumWait,
+        LatencyPart::Application,
+        LatencyPart::Answer,
+        LatencyPart::Fsync,
+    ];
 
     /// Returns the prefix of the part's metric names.
     pub fn name(self) -> &'static str {
         match self {
-            Part::Submission => "submission",
-            Part::Replication => "replication",
-            Part::QuorumWait => "quorum_wait",
-            Part::Application => "application",
-            Part::Answer => "answer",
-            Part::Fsync => "fsync",
+            LatencyPart::Submission => "submission",
+            LatencyPart::Replication => "replication",
+            LatencyPart::QuorumWait => "quorum_wait",
+            LatencyPart::Application => "application",
+            LatencyPart::Answer => "answer",
+            LatencyPart::Fsync => "fsync",
         }
     }
 }
@@ -48,8 +54,8 @@ impl Part {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PartTimes {
     #[serde(with = "super::encoded::all")]
-    histograms: [Histogram<u64>; Part::ALL.len()],
-    totals: [u64; Part::ALL.len()],
+    histograms: [Histogram<u64>; LatencyPart::ALL.len()],
+    totals: [u64; LatencyPart::ALL.len()],
 }
 
 impl PartTimes {
@@ -59,7 +65,7 @@ impl PartTimes {
             Ok(histogram) => histogram,
             Err(error) => unreachable!("histogram bounds 1 to {highest} should be valid: {error}"),
         };
-        PartTimes { histograms: std::array::from_fn(histogram), totals: [0; Part::ALL.len()] }
+        PartTimes { histograms: std::array::from_fn(histogram), totals: [0; LatencyPart::ALL.len()] }
     }
 
     /// Records the cluster's phases of one request, and the rest of its service time as the part `Answer`.
@@ -82,12 +88,12 @@ impl PartTimes {
     }
 
     /// Returns the histogram of one part.
-    pub fn histogram(&self, part: Part) -> &Histogram<u64> {
+    pub fn histogram(&self, part: LatencyPart) -> &Histogram<u64> {
         &self.histograms[part as usize]
     }
 
     /// Returns the exact sum of the times of one part.
-    pub fn total_ns(&self, part: Part) -> u64 {
+    pub fn total_ns(&self, part: LatencyPart) -> u64 {
         self.totals[part as usize]
     }
 }
@@ -97,8 +103,8 @@ impl PartTimes {
 pub struct SpanTotals {
     requests: u64,
     service_ns: u64,
-    /// The sums of [`Phases`], in the order of [`Part::ALL`]. The entry for the answer stays 0.
-    phases_ns: [u64; Part::ALL.len()],
+    /// The sums of [`Phases`], in the order of [`LatencyPart::ALL`]. The entry for the answer stays 0.
+    phases_ns: [u64; LatencyPart::ALL.len()],
 }
 
 impl SpanTotals {
@@ -119,7 +125,7 @@ impl SpanTotals {
     pub fn include(&mut self, requests: u64, service_ns: u64, times: &PartTimes) {
         self.requests += requests;
         self.add_service_ns(service_ns);
-        for part in Part::ALL.into_iter().filter(|&part| part != Part::Answer) {
+        for part in LatencyPart::ALL.into_iter().filter(|&part| part != LatencyPart::Answer) {
             self.phases_ns[part as usize] += times.total_ns(part);
         }
     }
@@ -130,11 +136,12 @@ impl SpanTotals {
     }
 
     /// Returns the total time of one part. The answer's time is the service time minus the other parts.
-    pub fn total_ns(&self, part: Part) -> u64 {
+    pub fn total_ns(&self, part: LatencyPart) -> u64 {
         match part {
-            Part::Answer => {
-                let others =
-                    Part::ALL.into_iter().filter(|&part| part != Part::Fsync && part != Part::Answer);
+            LatencyPart::Answer => {
+                let others = LatencyPart::ALL
+                    .into_iter()
+                    .filter(|&part| part != LatencyPart::Fsync && part != LatencyPart::Answer);
                 self.service_ns.saturating_sub(others.map(|part| self.total_ns(part)).sum())
             }
             part => self.phases_ns[part as usize],
@@ -142,8 +149,8 @@ impl SpanTotals {
     }
 }
 
-/// Returns the times in the order of [`Part::ALL`].
-fn part_times_ns(phases: &Phases, answer_ns: u64) -> [u64; Part::ALL.len()] {
+/// Returns the times in the order of [`LatencyPart::ALL`].
+fn part_times_ns(phases: &Phases, answer_ns: u64) -> [u64; LatencyPart::ALL.len()] {
     [
         phases.submission_ns,
         phases.replication_ns,
@@ -169,10 +176,10 @@ mod tests {
         };
         let mut parts = PartTimes::new(1_000_000);
         parts.record(&phases, 50_000);
-        let addends = Part::ALL.iter().filter(|&&part| part != Part::Fsync);
+        let addends = LatencyPart::ALL.iter().filter(|&&part| part != LatencyPart::Fsync);
         assert_eq!(addends.map(|&part| parts.total_ns(part)).sum::<u64>(), 50_000);
-        assert_eq!(parts.total_ns(Part::Answer), 50_000 - phases.total_ns());
-        assert_eq!(parts.histogram(Part::Fsync).len(), 1);
+        assert_eq!(parts.total_ns(LatencyPart::Answer), 50_000 - phases.total_ns());
+        assert_eq!(parts.histogram(LatencyPart::Fsync).len(), 1);
 
         // `SpanTotals` gives the same sums, whichever way it is filled.
         let (mut recorded, mut included) = (SpanTotals::default(), SpanTotals::default());
@@ -180,6 +187,6 @@ mod tests {
         recorded.add_service_ns(50_000);
         included.include(1, 50_000, &parts);
         assert_eq!(recorded, included);
-        assert!(Part::ALL.iter().all(|&part| recorded.total_ns(part) == parts.total_ns(part)));
+        assert!(LatencyPart::ALL.iter().all(|&part| recorded.total_ns(part) == parts.total_ns(part)));
     }
 }

@@ -23,7 +23,7 @@ const NEVER: u64 = u64::MAX;
 
 /// The reason why a history is not linearizable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Broken {
+pub enum NotLinearizable {
     /// A read returned a value that was not yet written, or that was overwritten before the read began.
     NoSuchValue {
         /// The value that the read returned.
@@ -55,7 +55,7 @@ struct Zone {
 pub struct Register {
     zones: BTreeMap<Value, Zone>,
     check_threshold: usize,
-    violation: Option<Broken>,
+    violation: Option<NotLinearizable>,
     /// The invocation and the response of the most recently answered write.
     newest_write: Option<(u64, u64)>,
     stale_reads: u64,
@@ -110,7 +110,7 @@ impl Register {
         let zone = self.zones.get_mut(&value).filter(|zone| zone.wrote_from < until);
         let Some(zone) = zone else {
             self.stale_reads += 1;
-            self.violation.get_or_insert(Broken::NoSuchValue { value });
+            self.violation.get_or_insert(NotLinearizable::NoSuchValue { value });
             return;
         };
         zone.first_response = zone.first_response.min(until);
@@ -138,7 +138,7 @@ impl Register {
     }
 
     /// Checks the values, and returns the violation if the history is not linearizable.
-    pub fn check(&mut self) -> Option<Broken> {
+    pub fn check(&mut self) -> Option<NotLinearizable> {
         if self.violation.is_none() {
             self.violation = find_conflict(&self.zones);
         }
@@ -179,7 +179,7 @@ impl Register {
 /// Finds two values that must each come before the other. A zone is *forward* if its first response precedes its last
 /// invocation, and *backward* otherwise. Forward zones must not overlap, and a backward zone must not lie within a
 /// forward zone.
-fn find_conflict(zones: &BTreeMap<Value, Zone>) -> Option<Broken> {
+fn find_conflict(zones: &BTreeMap<Value, Zone>) -> Option<NotLinearizable> {
     // An unanswered write whose value was never read may not have happened.
     let effective = zones.iter().filter(|(_, zone)| zone.first_response != NEVER);
     let zones = effective.map(|(&value, zone)| (zone.first_response, zone.last_invocation, value));
@@ -187,12 +187,12 @@ fn find_conflict(zones: &BTreeMap<Value, Zone>) -> Option<Broken> {
     forward.sort_unstable();
     for pair in forward.windows(2) {
         if pair[1].0 < pair[0].1 {
-            return Some(Broken::BothBeforeEachOther { values: [pair[0].2, pair[1].2] });
+            return Some(NotLinearizable::BothBeforeEachOther { values: [pair[0].2, pair[1].2] });
         }
     }
     backward.into_iter().find_map(|(first, last, value)| {
         let before = forward.partition_point(|&(begins, ..)| begins < last);
         let &(_, ends, other) = forward.get(before.checked_sub(1)?)?;
-        (first < ends).then_some(Broken::BothBeforeEachOther { values: [other, value] })
+        (first < ends).then_some(NotLinearizable::BothBeforeEachOther { values: [other, value] })
     })
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use protocol_core::{CommandId, Descriptor, Operation, Order, Settings};
 
 use super::check::{RegisterCheck, Safety};
-use super::linearizable::{Broken, Register, Value};
+use super::linearizable::{NotLinearizable, Register, Value};
 
 /// The maximum number of violated keys that are listed individually.
 const MAX_LISTED_KEYS: usize = 5;
@@ -82,11 +82,11 @@ impl Registers {
     pub fn broken(&mut self) -> Vec<String> {
         let broken = self.registers.iter_mut().filter_map(|(key, register)| {
             let reason = match register.check()? {
-                Broken::NoSuchValue { value } => format!(
+                NotLinearizable::NoSuchValue { value } => format!(
                     "a read returned {}, which was overwritten before the read began, or not yet written",
                     describe_value(value)
                 ),
-                Broken::BothBeforeEachOther { values: [one, other] } => {
+                NotLinearizable::BothBeforeEachOther { values: [one, other] } => {
                     format!("{} and {} each replaced the other", describe_value(one), describe_value(other))
                 }
             };

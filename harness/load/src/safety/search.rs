@@ -24,7 +24,7 @@ const FIRST_ATTEMPT_STATES: usize = 20;
 
 /// The effect or the result of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Effect {
+pub enum OperationEffect {
     /// A read that returned this value.
     Read(Value),
     /// A write of this value.
@@ -36,7 +36,7 @@ pub enum Effect {
 /// The invocation or the response of an operation, identified by its index among the effects. An operation that may
 /// have taken effect but was never answered has only an invocation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Moment {
+pub enum HistoryEvent {
     /// A client sends the operation.
     Begins(usize),
     /// The client receives the answer.
@@ -107,7 +107,7 @@ impl StateSet {
 
 /// The operations in flight.
 struct OpenOperations<'a> {
-    effects: &'a [Effect],
+    effects: &'a [OperationEffect],
     /// Whether each operation is eventually answered.
     answered: Vec<bool>,
     /// The operation that each bit represents.
@@ -116,7 +116,7 @@ struct OpenOperations<'a> {
 
 /// Searches for a valid order of the operations on a register that initially held 0. `moments` must be in chronological
 /// order.
-pub fn search(effects: &[Effect], moments: &[Moment]) -> Found {
+pub fn search(effects: &[OperationEffect], moments: &[HistoryEvent]) -> Found {
     match search_with_limit(effects, moments, FIRST_ATTEMPT_STATES) {
         Found::Linearizable => Found::Linearizable,
         _ => search_with_limit(effects, moments, usize::MAX),
@@ -124,11 +124,11 @@ pub fn search(effects: &[Effect], moments: &[Moment]) -> Found {
 }
 
 /// Searches while keeping at most `max_states` states. If states were dropped, only `Linearizable` is conclusive.
-fn search_with_limit(effects: &[Effect], moments: &[Moment], max_states: usize) -> Found {
+fn search_with_limit(effects: &[OperationEffect], moments: &[HistoryEvent], max_states: usize) -> Found {
     let mut compared = 0;
     let mut answered = vec![false; effects.len()];
     for moment in moments {
-        if let Moment::Ends(operation) = *moment {
+        if let HistoryEvent::Ends(operation) = *moment {
             answered[operation] = true;
         }
     }
@@ -137,7 +137,7 @@ fn search_with_limit(effects: &[Effect], moments: &[Moment], max_states: usize) 
     states.insert((0, 0, 0));
     for moment in moments {
         match *moment {
-            Moment::Begins(operation) => {
+            HistoryEvent::Begins(operation) => {
                 let place = open.places.iter().position(Option::is_none).unwrap_or(open.places.len());
                 if place == MAX_OPEN_OPERATIONS {
                     return Found::Undecided;
@@ -150,7 +150,7 @@ fn search_with_limit(effects: &[Effect], moments: &[Moment], max_states: usize) 
                 }
                 states = after;
             }
-            Moment::Ends(operation) => {
+            HistoryEvent::Ends(operation) => {
                 let Some(place) = open.places.iter().position(|one| *one == Some(operation)) else {
                     continue;
                 };
@@ -195,8 +195,8 @@ impl OpenOperations<'_> {
                 let Some(operation) = operation.filter(|_| (done | unanswered) & own == 0) else { continue };
                 let effect = self.effects[operation];
                 let written = match effect {
-                    Effect::Write(written) => written,
-                    Effect::CompareAndSet(expected, written) if expected == value => written,
+                    OperationEffect::Write(written) => written,
+                    OperationEffect::CompareAndSet(expected, written) if expected == value => written,
                     _ => continue,
                 };
                 let is_answered = self.answered[operation];
@@ -225,8 +225,9 @@ impl OpenOperations<'_> {
     /// Applies all open reads that would return the state's value. Reads change nothing, so they can take effect
     /// immediately.
     fn with_reads(&self, (value, done, unanswered): State) -> State {
-        let reads =
-            |operation: &Option<usize>| operation.is_some_and(|one| self.effects[one] == Effect::Read(value));
+        let reads = |operation: &Option<usize>| {
+            operation.is_some_and(|one| self.effects[one] == OperationEffect::Read(value))
+        };
         let places = self.places.iter().enumerate().filter(|(_, operation)| reads(operation));
         (value, places.fold(done, |done, (place, _)| done | 1 << place), unanswered)
     }
@@ -239,11 +240,11 @@ mod tests {
     use rand_chacha::ChaCha8Rng;
 
     use super::*;
-    use Effect::{CompareAndSet, Read, Write};
-    use Moment::{Begins, Ends};
+    use HistoryEvent::{Begins, Ends};
+    use OperationEffect::{CompareAndSet, Read, Write};
 
     /// Checks operations that run sequentially.
-    fn check_sequential(effects: &[Effect]) -> Found {
+    fn check_sequential(effects: &[OperationEffect]) -> Found {
         search(effects, &(0..effects.len()).flat_map(|one| [Begins(one), Ends(one)]).collect::<Vec<_>>())
     }
 
@@ -270,7 +271,7 @@ mod tests {
     #[test]
     fn too_many_concurrent_operations_are_undecided() {
         let effects = vec![Write(1); MAX_OPEN_OPERATIONS + 1];
-        let moments: Vec<Moment> = (0..effects.len()).map(Begins).collect();
+        let moments: Vec<HistoryEvent> = (0..effects.len()).map(Begins).collect();
         assert_eq!(search(&effects, &moments), Found::Undecided);
     }
 
@@ -278,9 +279,10 @@ mod tests {
     fn many_unanswered_writes_of_few_values_are_decidable() {
         // Each value can reappear once for every unanswered write of that value.
         const UNANSWERED: usize = 60;
-        let mut effects: Vec<Effect> = (0..UNANSWERED).map(|one| Write(1 + one as u64 % 3)).collect();
+        let mut effects: Vec<OperationEffect> =
+            (0..UNANSWERED).map(|one| Write(1 + one as u64 % 3)).collect();
         effects.extend((0..UNANSWERED).map(|one| Read(1 + one as u64 % 3)));
-        let mut moments: Vec<Moment> = (0..UNANSWERED).map(Begins).collect();
+        let mut moments: Vec<HistoryEvent> = (0..UNANSWERED).map(Begins).collect();
         moments.extend((UNANSWERED..2 * UNANSWERED).flat_map(|one| [Begins(one), Ends(one)]));
         assert_eq!(search(&effects, &moments), Found::Linearizable);
         moments.extend([Begins(2 * UNANSWERED), Ends(2 * UNANSWERED)]);
@@ -290,7 +292,7 @@ mod tests {
 
     /// Returns a random linearizable history. Some of its updates are never answered, and half of those never take
     /// effect.
-    fn random_history(count: usize, random: &mut ChaCha8Rng) -> (Vec<Effect>, Vec<Moment>) {
+    fn random_history(count: usize, random: &mut ChaCha8Rng) -> (Vec<OperationEffect>, Vec<HistoryEvent>) {
         let (mut holds, mut effects, mut moments) = (0, Vec::new(), Vec::new());
         for one in 0..count {
             let (new, is_answered) = (random.random_range(1..5), random.random_bool(0.7));
@@ -318,7 +320,12 @@ mod tests {
     }
 
     /// Tries all orders by brute force. Unanswered operations may be left out.
-    fn brute_force(value: Value, effects: &[Effect], spans: &[(usize, usize)], left: &[usize]) -> bool {
+    fn brute_force(
+        value: Value,
+        effects: &[OperationEffect],
+        spans: &[(usize, usize)],
+        left: &[usize],
+    ) -> bool {
         let first_end = left.iter().map(|&one| spans[one].1).min().unwrap_or(usize::MAX);
         first_end == usize::MAX
             || left.iter().filter(|&&one| spans[one].0 < first_end).any(|&one| {
@@ -332,7 +339,7 @@ mod tests {
             })
     }
 
-    fn any_effect() -> impl Strategy<Value = Effect> {
+    fn any_effect() -> impl Strategy<Value = OperationEffect> {
         let value = 0u64..3;
         prop_oneof![
             value.clone().prop_map(Read),
@@ -352,20 +359,20 @@ mod tests {
         fn search_agrees_with_brute_force(
             operations in prop::collection::vec((any_effect(), 0usize..12, 1usize..6, prop::bool::weighted(0.8)), 0..7)
         ) {
-            let effects: Vec<Effect> = operations.iter().map(|one| one.0).collect();
+            let effects: Vec<OperationEffect> = operations.iter().map(|one| one.0).collect();
             // Responses and invocations of different operations never coincide.
             let end = |from, length, answered: bool| if answered { 2 * (from + length) + 1 } else { usize::MAX };
             let spans: Vec<(usize, usize)> = operations
                 .iter()
                 .map(|&(_, from, length, answered)| (2 * from, end(from, length, answered)))
                 .collect();
-            let mut moments: Vec<(usize, Moment)> = Vec::new();
+            let mut moments: Vec<(usize, HistoryEvent)> = Vec::new();
             for (one, span) in spans.iter().enumerate() {
                 moments.push((span.0, Begins(one)));
                 moments.extend((span.1 < usize::MAX).then_some((span.1, Ends(one))));
             }
             moments.sort_by_key(|(at, _)| *at);
-            let moments: Vec<Moment> = moments.into_iter().map(|(_, moment)| moment).collect();
+            let moments: Vec<HistoryEvent> = moments.into_iter().map(|(_, moment)| moment).collect();
             let expected = brute_force(0, &effects, &spans, &(0..effects.len()).collect::<Vec<_>>());
             prop_assert_eq!(search(&effects, &moments) == Found::Linearizable, expected);
         }

@@ -24,7 +24,7 @@ use budget::{Deadline, PlannedRounds};
 
 /// The purpose of a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stage {
+pub enum RoundPurpose {
     /// A round that fills caches and measures how long a round takes. Its blocks are not recorded.
     WarmUp,
     /// A screening round, which every comparison gets.
@@ -39,7 +39,7 @@ pub struct Round {
     /// The index of the comparison.
     pub comparison: usize,
     /// The purpose of the round.
-    pub stage: Stage,
+    pub stage: RoundPurpose,
     /// The number that determines the order of the sides. It is unique among the recorded rounds of a comparison.
     pub number: u64,
     /// The position of the round in its series, from 0.
@@ -56,7 +56,7 @@ pub trait Sides {
     type Error;
 
     /// Returns the number of sides that take part in a stage.
-    fn sides(&self, stage: Stage) -> usize;
+    fn sides(&self, stage: RoundPurpose) -> usize;
 
     /// Announces a round before it starts.
     fn announce(&self, _round: Round) {}
@@ -71,7 +71,7 @@ pub trait Sides {
 
 /// The interim result of a comparison's screening rounds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Look {
+pub enum ScreeningResult {
     /// There is no change.
     Clear,
     /// A change is neither evident nor excluded.
@@ -83,7 +83,7 @@ pub enum Look {
 /// The interface through which the engine judges screening rounds.
 pub trait Screening: Sides {
     /// Returns the interim result of each of these comparisons, based on the recorded rounds.
-    fn look(&self, comparisons: &[usize]) -> Vec<Look>;
+    fn look(&self, comparisons: &[usize]) -> Vec<ScreeningResult>;
 
     /// Returns the number of fresh rounds that a suspect needs. `usual` is the design's default.
     fn rounds_to_confirm(&self, _comparison: usize, usual: usize) -> usize {
@@ -93,7 +93,7 @@ pub trait Screening: Sides {
 
 /// The numbers of rounds and the other parameters of a set of comparisons.
 #[derive(Clone, Copy, Debug)]
-pub struct Design {
+pub struct RoundsDesign {
     /// The number of comparisons.
     pub comparisons: usize,
     /// Seed of the order.
@@ -133,7 +133,7 @@ pub fn interleave<S: Sides>(
     let mut engine = Engine::new(sides, seed, &interrupt::requested);
     let count = numbers.end.saturating_sub(numbers.start) as usize;
     engine.run_rounds(
-        Stage::Screen,
+        RoundPurpose::Screen,
         numbers.start,
         &[PlannedRounds { comparison: 0, round_duration: Duration::ZERO, count }],
     )?;
@@ -141,7 +141,10 @@ pub fn interleave<S: Sides>(
 }
 
 /// Screens all comparisons, and gives suspects fresh rounds.
-pub fn screen_and_confirm<S: Screening>(sides: &mut S, design: &Design) -> Result<ScheduleReport, S::Error> {
+pub fn screen_and_confirm<S: Screening>(
+    sides: &mut S,
+    design: &RoundsDesign,
+) -> Result<ScheduleReport, S::Error> {
     Engine::new(sides, design.seed, &interrupt::requested).screen_and_confirm(design)
 }
 
@@ -160,7 +163,12 @@ impl<'a, S: Sides> Engine<'a, S> {
     }
 
     /// Runs the planned rounds: one round of every comparison, then the next round of every comparison.
-    fn run_rounds(&mut self, stage: Stage, first: u64, planned: &[PlannedRounds]) -> Result<(), S::Error> {
+    fn run_rounds(
+        &mut self,
+        stage: RoundPurpose,
+        first: u64,
+        planned: &[PlannedRounds],
+    ) -> Result<(), S::Error> {
         for index in 0..planned.iter().map(|one| one.count).max().unwrap_or(0) {
             for &PlannedRounds { comparison, count, .. } in planned.iter().filter(|one| index < one.count) {
                 let round = Round { comparison, stage, number: first + index as u64, index, count };
@@ -186,7 +194,7 @@ impl<'a, S: Sides> Engine<'a, S> {
             let Some(block) = measured? else { return Ok(false) };
             blocks.push((side, block));
         }
-        if round.stage != Stage::WarmUp {
+        if round.stage != RoundPurpose::WarmUp {
             blocks.sort_by_key(|(side, _)| *side);
             self.sides.record(round, blocks.into_iter().map(|(_, block)| block).collect());
         }
@@ -195,7 +203,7 @@ impl<'a, S: Sides> Engine<'a, S> {
 }
 
 impl<S: Screening> Engine<'_, S> {
-    fn screen_and_confirm(mut self, design: &Design) -> Result<ScheduleReport, S::Error> {
+    fn screen_and_confirm(mut self, design: &RoundsDesign) -> Result<ScheduleReport, S::Error> {
         let deadline = Deadline(design.until);
         let mut all = Vec::new();
         for comparison in 0..design.comparisons {
@@ -203,7 +211,7 @@ impl<S: Screening> Engine<'_, S> {
                 (PlannedRounds { comparison, round_duration: Duration::ZERO, count: 1 }, Instant::now());
             let mut round_duration = Duration::ZERO;
             if design.warms_up {
-                self.run_rounds(Stage::WarmUp, 0, &[one])?;
+                self.run_rounds(RoundPurpose::WarmUp, 0, &[one])?;
                 round_duration = started.elapsed();
             }
             all.push(PlannedRounds { round_duration, count: design.screen_rounds, ..one });
@@ -224,21 +232,21 @@ impl<S: Screening> Engine<'_, S> {
         self.report.shortened_to =
             deadline.reduce_rounds(&mut all).filter(|&fewest| fewest < design.confirm_rounds);
         let first = if screens { design.max_screen_rounds as u64 } else { 0 };
-        self.run_rounds(Stage::Confirm, first, &all)?;
+        self.run_rounds(RoundPurpose::Confirm, first, &all)?;
         Ok(self.report)
     }
 
     /// Screens in several series, because a busy machine needs more rounds to exclude a change than a quiet one.
-    fn screen(&mut self, mut open: Vec<PlannedRounds>, design: &Design) -> Result<(), S::Error> {
+    fn screen(&mut self, mut open: Vec<PlannedRounds>, design: &RoundsDesign) -> Result<(), S::Error> {
         for series in 0..design.max_screen_rounds / design.screen_rounds.max(1) {
-            self.run_rounds(Stage::Screen, (series * design.screen_rounds) as u64, &open)?;
+            self.run_rounds(RoundPurpose::Screen, (series * design.screen_rounds) as u64, &open)?;
             open.retain(|one| !self.ended.contains(&one.comparison));
             let looks = self.sides.look(&open.iter().map(|one| one.comparison).collect::<Vec<_>>());
             for (one, look) in std::mem::take(&mut open).into_iter().zip(looks) {
                 match look {
-                    Look::Clear => {}
-                    Look::Open => open.push(one),
-                    Look::Suspect => self.report.suspects.extend([one.comparison]),
+                    ScreeningResult::Clear => {}
+                    ScreeningResult::Open => open.push(one),
+                    ScreeningResult::Suspect => self.report.suspects.extend([one.comparison]),
                 }
             }
             if open.is_empty() {

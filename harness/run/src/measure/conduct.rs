@@ -10,12 +10,12 @@ use super::has_counters;
 
 /// The lag of each replica, summed over several observations.
 #[derive(Clone, Debug, Default)]
-pub struct Looks {
+pub struct LagSums {
     behind: Vec<u64>,
     count: u64,
 }
 
-impl Looks {
+impl LagSums {
     /// Adds an observation.
     pub fn take(&mut self, observed: &Observation) {
         let furthest = observed.replicas.iter().map(|replica| replica.delivered).max().unwrap_or(0);
@@ -85,7 +85,7 @@ impl LinkTimes {
 /// Returns the cluster's behaviour between two observations.
 pub fn conduct(
     (before, after): (&Observation, &Observation),
-    looks: &Looks,
+    looks: &LagSums,
     timing: Timing,
     links: LinkTimes,
 ) -> ClusterConduct {
@@ -123,7 +123,7 @@ pub fn conduct_of_phase(
     if !has_counters(&last.observed.1.total()) {
         return None;
     }
-    let mut looks = Looks::default();
+    let mut looks = LagSums::default();
     record.intervals.iter().for_each(|block| looks.take(&block.observed.1));
     let links = LinkTimes::of_scenario(plan, floors);
     Some(conduct((&first.observed.0, &last.observed.1), &looks, timing, links))
@@ -144,7 +144,7 @@ mod tests {
 
     #[test]
     fn lag_is_measured_from_the_most_advanced_replica() {
-        let mut looks = Looks::default();
+        let mut looks = LagSums::default();
         looks.take(&observed(&[10, 8, 0], 1));
         looks.take(&observed(&[20, 22, 10], 3));
         let (before, after) = (observed(&[0, 0, 0], 1), observed(&[20, 22, 10], 3));

@@ -2,7 +2,7 @@
 
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::Metric;
-use consensus_bench_load::load::{Part, PhaseRecord, Recorder};
+use consensus_bench_load::load::{LatencyPart, PhaseRecord, Recorder};
 use consensus_bench_stats::bootstrap_interval;
 
 use super::{PhaseTotals, RESAMPLES};
@@ -20,7 +20,7 @@ pub fn latency_metrics(record: &PhaseRecord, seed: u64) -> Vec<Metric> {
     metrics.push(moments.metric(metric::RESPONSE_NS_MEAN, seed, PowerSums::mean));
     metrics.push(moments.metric(metric::RESPONSE_NS_SD, seed, PowerSums::deviation));
     metrics.push(phase.mean(metric::SERVICE_NS_MEAN, |recorder| recorder.service_total_ns));
-    for part in Part::ALL {
+    for part in LatencyPart::ALL {
         let [mean, p50, p99] = metric::of_stage(part);
         metrics.push(phase.mean(mean, |recorder| recorder.parts.total_ns(part)));
         for (key, quantile) in [(p50, 0.5), (p99, 0.99)] {
@@ -28,7 +28,7 @@ pub fn latency_metrics(record: &PhaseRecord, seed: u64) -> Vec<Metric> {
         }
     }
     metrics.push(phase.mean(metric::CONSENSUS_NS_MEAN, |recorder| {
-        recorder.parts.total_ns(Part::Replication) + recorder.parts.total_ns(Part::QuorumWait)
+        recorder.parts.total_ns(LatencyPart::Replication) + recorder.parts.total_ns(LatencyPart::QuorumWait)
     }));
     metrics.retain(|metric| metric.value.is_finite());
     metrics

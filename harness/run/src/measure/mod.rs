@@ -18,7 +18,7 @@ use hdrhistogram::Histogram;
 use protocol_core::{Counters, Floors, MessageKind};
 
 pub(crate) use changes::{ProcedureCosts, procedure_floor, procedure_metrics, transfer_floor};
-pub use conduct::{LinkTimes, Looks, conduct, conduct_of_phase};
+pub use conduct::{LagSums, LinkTimes, conduct, conduct_of_phase};
 pub use consensus_bench_data::results::OF;
 pub use consensus_bench_data::threshold::{ACHIEVED_AT_LEAST, RUN_DELAY_AT_MOST};
 pub use disks::{DiskCycle, disk_metrics, virtual_disk_metrics};

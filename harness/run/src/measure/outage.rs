@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use consensus_bench_data::metric::{self, Key, Part, Variant};
 use consensus_bench_data::results::{FaultCycle, FaultResult, FaultTimeline, Metric};
-use consensus_bench_load::load::Ended;
+use consensus_bench_load::load::RequestEnd;
 use consensus_bench_stats::{self as stats, median_interval, nearest_rank};
 
 /// The share of the rate before the fault that counts as recovered.
@@ -56,7 +56,7 @@ pub(crate) struct CyclePeriods {
 }
 
 /// Computes the numbers of a cycle with one fault. `trace` holds the ends of requests in chronological order.
-pub fn fault_cycle(trace: &[Ended], marks: &FaultMarks) -> FaultCycle {
+pub fn fault_cycle(trace: &[RequestEnd], marks: &FaultMarks) -> FaultCycle {
     // If the cluster cannot serve during the fault, recovery is timed from the fault's end.
     let since_ns = if marks.tolerated { marks.fault_ns } else { marks.end_ns };
     let [during, in_force] =
@@ -66,7 +66,7 @@ pub fn fault_cycle(trace: &[Ended], marks: &FaultMarks) -> FaultCycle {
 
 /// Computes the numbers of a cycle with any number of events.
 pub(crate) fn fault_cycle_with_periods(
-    trace: &[Ended],
+    trace: &[RequestEnd],
     marks: &FaultMarks,
     periods: &CyclePeriods,
 ) -> FaultCycle {
@@ -106,13 +106,14 @@ pub(crate) fn fault_cycle_with_periods(
 }
 
 /// Returns the number of requests that were both due and acknowledged within `time`.
-fn count_acknowledged<'a>(requests: impl IntoIterator<Item = &'a Ended>, time: &Range<u64>) -> u64 {
-    let counts = |one: &&Ended| one.acknowledged && one.intended_ns >= time.start && one.ended_ns < time.end;
+fn count_acknowledged<'a>(requests: impl IntoIterator<Item = &'a RequestEnd>, time: &Range<u64>) -> u64 {
+    let counts =
+        |one: &&RequestEnd| one.acknowledged && one.intended_ns >= time.start && one.ended_ns < time.end;
     requests.into_iter().filter(counts).count() as u64
 }
 
 /// Returns the longest period without an acknowledgement.
-pub(crate) fn longest_outage(trace: &[Ended], marks: &FaultMarks) -> Range<u64> {
+pub(crate) fn longest_outage(trace: &[RequestEnd], marks: &FaultMarks) -> Range<u64> {
     CycleTrace::new(trace, marks).longest_gap()
 }
 
@@ -132,15 +133,15 @@ pub fn keep_one_timeline(cycles: &mut [FaultCycle]) {
 struct CycleTrace<'a> {
     marks: &'a FaultMarks,
     /// The requests that were due between the start of the undisturbed period and the end of the observation.
-    requests: Vec<Ended>,
+    requests: Vec<RequestEnd>,
     /// The times of all acknowledgements in that period, ascending, regardless of when the requests were due.
     acks: Vec<u64>,
 }
 
 impl<'a> CycleTrace<'a> {
-    fn new(trace: &[Ended], marks: &'a FaultMarks) -> Self {
+    fn new(trace: &[RequestEnd], marks: &'a FaultMarks) -> Self {
         let span = marks.calm_ns..marks.watched_ns;
-        let mut requests: Vec<Ended> =
+        let mut requests: Vec<RequestEnd> =
             trace.iter().filter(|one| span.contains(&one.intended_ns)).copied().collect();
         requests.sort_by_key(|one| one.intended_ns);
         let in_time = trace.iter().filter(|one| one.acknowledged && span.contains(&one.ended_ns));
@@ -149,7 +150,7 @@ impl<'a> CycleTrace<'a> {
         CycleTrace { marks, requests, acks }
     }
 
-    fn requests_due_in(&self, from: u64, to: u64) -> impl Iterator<Item = &Ended> {
+    fn requests_due_in(&self, from: u64, to: u64) -> impl Iterator<Item = &RequestEnd> {
         let later = &self.requests[self.requests.partition_point(|one| one.intended_ns < from)..];
         later.iter().take_while(move |one| one.intended_ns < to)
     }
@@ -227,7 +228,7 @@ impl<'a> CycleTrace<'a> {
     }
 }
 
-pub(crate) fn response_ns_p99<'a>(requests: impl Iterator<Item = &'a Ended>) -> Option<u64> {
+pub(crate) fn response_ns_p99<'a>(requests: impl Iterator<Item = &'a RequestEnd>) -> Option<u64> {
     let mut times: Vec<u64> = requests.map(|one| one.ended_ns.saturating_sub(one.intended_ns)).collect();
     times.sort_unstable();
     nearest_rank(&times, 0.99)
@@ -310,7 +311,7 @@ pub(super) fn median_metric(key: &Key, mut values: Vec<f64>) -> Metric {
 }
 
 /// Returns the longest time without an acknowledgement before a fault, in nanoseconds.
-pub(crate) fn longest_gap_before(trace: &[Ended], marks: &FaultMarks) -> f64 {
+pub(crate) fn longest_gap_before(trace: &[RequestEnd], marks: &FaultMarks) -> f64 {
     let acks = CycleTrace::new(trace, marks).acks;
     let calm = &acks[..acks.partition_point(|&at| at < marks.fault_ns)];
     calm.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(0) as f64
@@ -367,8 +368,8 @@ mod tests {
 
     /// Returns a trace with one request per millisecond, each answered after 1 ms. Requests due during the outage are
     /// answered after it, two per millisecond.
-    fn trace(outage: Range<u64>) -> Vec<Ended> {
-        let mut ended: Vec<Ended> = (500..4_500u64)
+    fn trace(outage: Range<u64>) -> Vec<RequestEnd> {
+        let mut ended: Vec<RequestEnd> = (500..4_500u64)
             .map(|due| {
                 let at = if outage.contains(&due) {
                     outage.end * MS + (due - outage.start + 1) * MS / 2
@@ -378,7 +379,7 @@ mod tests {
                     let queued = (outage.end..drained).contains(&due);
                     if queued { outage.end * MS + (due - outage.start + 1) * MS / 2 } else { (due + 1) * MS }
                 };
-                Ended { intended_ns: due * MS, ended_ns: at.max((due + 1) * MS), acknowledged: true }
+                RequestEnd { intended_ns: due * MS, ended_ns: at.max((due + 1) * MS), acknowledged: true }
             })
             .collect();
         ended.sort_by_key(|one| one.ended_ns);
@@ -465,7 +466,7 @@ mod tests {
     #[test]
     fn successful_reads_do_not_hide_a_write_outage() {
         let (writes, reads) = (trace(2_000..2_300), trace(0..0));
-        let of = |ends: &[Ended]| fault_cycle(ends, &marks(true));
+        let of = |ends: &[RequestEnd]| fault_cycle(ends, &marks(true));
         let beside = read_metrics(&[of(&reads)], 1);
         let named: Vec<(&str, f64)> = beside.iter().map(|metric| (metric.key.name(), metric.value)).collect();
         assert_eq!(named, [("reads_unavailability_ns", 1e6), ("reads_failed_requests", 0.0)]);

@@ -13,7 +13,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 use consensus_bench_data::child;
-use consensus_bench_data::plan::Where;
+use consensus_bench_data::plan::Placement;
 use consensus_bench_data::scenario::DiskTrouble;
 use protocol_core::{Descriptor, Protocol, Settings};
 use protocol_live::{Agent, Assignment, Distributed, PROXY, Server, Start, Talk, out_of_reach};
@@ -145,7 +145,7 @@ pub(crate) fn host_agent(question: String) -> Agent {
 
 /// Starts this program once for each question, on the hosts in round-robin order. The hosts are those of the replicas,
 /// or this machine if there are none.
-pub(crate) fn start_on_hosts(placement: &Where, questions: Vec<String>) -> io::Result<Vec<Talk>> {
+pub(crate) fn start_on_hosts(placement: &Placement, questions: Vec<String>) -> io::Result<Vec<Talk>> {
     let hosts = hosts::resolve(placement.place.unwrap_or(Place::Processes), placement.hosts.as_deref())?;
     hosts
         .iter()

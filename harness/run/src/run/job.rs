@@ -20,7 +20,7 @@ use protocol_live::COUNT_FLUSHES;
 use super::cpu_share::cluster_cpu_share;
 use super::life::{self, Life};
 use super::real_time::phases::PhaseRunner;
-use super::{RunError, Stopped, events, groups, isolated, real_time, try_launch, virtual_time};
+use super::{RunError, StopReason, events, groups, isolated, real_time, try_launch, virtual_time};
 use crate::deployed::hint_after_failure;
 use crate::host::HostError;
 use crate::job::Job;
@@ -225,10 +225,10 @@ impl Job {
                 served_nothing = self.served_nothing(&error);
                 result.outcome = Outcome::Failed { reason: error.to_string() };
             }
-            Err(panic) => match Stopped::of(&*panic) {
-                Some(Stopped::Interrupted) => result.outcome = Outcome::Interrupted,
+            Err(panic) => match StopReason::of(&*panic) {
+                Some(StopReason::Interrupted) => result.outcome = Outcome::Interrupted,
                 // The code that set the time limit handles this.
-                Some(Stopped::OutOfTime) => resume_unwind(panic),
+                Some(StopReason::OutOfTime) => resume_unwind(panic),
                 None => result.outcome = Outcome::Failed { reason: panic_message(&*panic) },
             },
         }

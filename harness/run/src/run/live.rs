@@ -12,7 +12,7 @@ use protocol_core::{Floors, SimulationSpec};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::open::{OpenLoad, check_book};
+use super::open::{OpenLoad, check_tracker};
 use super::{RunError, Stage, VirtualCluster, VirtualOpenLoop};
 use crate::job::Job;
 use crate::measure::phase_metrics;
@@ -103,8 +103,8 @@ pub fn live_real(
     })?;
     let lasts = Duration::from_secs_f64(2.0 * load.interval_s * load.intervals as f64);
     let limit = lasts + job.plan.timeout() * 2 + job.limits.start + job.limits.grace;
-    let (book, intervals) = running.wait(limit).map_err(|error| stage.cause_of(error))?;
-    intervals_if_safe(check_book(&stage, &book)?, intervals)
+    let (tracker, intervals) = running.wait(limit).map_err(|error| stage.cause_of(error))?;
+    intervals_if_safe(check_tracker(&stage, &tracker)?, intervals)
 }
 
 /// Runs the load in virtual time, where each interval's requests end before the next interval begins.

@@ -27,10 +27,10 @@ pub use events::bears_faults;
 pub use live::{Adapt, LiveInterval, LiveLoad, live_real, live_virtual};
 pub(crate) use real_time::capacity::estimate as estimate_capacity;
 pub(crate) use real_time::open;
-pub use real_time::{ClosedStage, GeneratorPart, Load, Stage, await_first_commit};
+pub use real_time::{ClosedStage, GeneratorPart, RunningLoad, Stage, await_first_commit};
 pub use virtual_time::{
-    COUNTED_FUNCTION, CountedCommits, CountedHeap, Stopped, VirtualCluster, VirtualOpenLoop, VirtualRecord,
-    count_commits, isolated, simulate, simulation_spec, stoppable, time_limit, uninterrupted,
+    COUNTED_FUNCTION, CountedCommits, CountedHeap, StopReason, VirtualCluster, VirtualOpenLoop,
+    VirtualRecord, count_commits, isolated, simulate, simulation_spec, stoppable, time_limit, uninterrupted,
 };
 pub(crate) use virtual_time::{flushes, try_launch};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use consensus_bench_data::plan::{Deployment, Event, Plan, Where, Work};
+use consensus_bench_data::plan::{Deployment, Event, Placement, Plan, Work};
 use consensus_bench_data::scenario::{ExactPlan, Sweep, Target, TimingConfig, TransportKind};
 use consensus_bench_data::topology;
 use protocol_core::{Descriptor, Order, Timing};
@@ -31,7 +31,7 @@ pub(super) fn fitted(plan: &Plan, one: &Registration) -> Plan {
         extend_timeouts_for_backlog(&mut plan);
     }
     let own = registered_placement(&one.name);
-    plan.placement = Where {
+    plan.placement = Placement {
         place: own.place,
         hosts: plan.placement.hosts.or(own.hosts),
         generators: plan.placement.generators.or(own.generators),

@@ -1,33 +1,35 @@
 //! Prints how a new run compares with a receipt's numbers, and the smallest differences that it could detect.
 
 use consensus_bench_data::output::{printable, quoted, say};
-use consensus_bench_exchange::receipt::{Bounded, Compared, Comparison, Finding, Kind, Value};
+use consensus_bench_exchange::receipt::{
+    ComparedNumber, ComparisonKind, NumberVerdict, ReceiptComparison, Value, ValueWithInterval,
+};
 use consensus_bench_exchange::receipt::{MACHINE_MARGIN, TIME_MARGIN, TRAFFIC_MARGIN};
 use consensus_bench_table::Table;
 use consensus_bench_table::quantity::{NOTHING, count};
 
-const KIND_LABELS: [(Kind, &str); 5] = [
-    (Kind::Safety, "safety checks"),
-    (Kind::Count, "counts"),
-    (Kind::Ratio, "ratios"),
-    (Kind::Verdict, "verdicts on faults"),
-    (Kind::Time, "times and rates"),
+const KIND_LABELS: [(ComparisonKind, &str); 5] = [
+    (ComparisonKind::Safety, "safety checks"),
+    (ComparisonKind::Count, "counts"),
+    (ComparisonKind::Ratio, "ratios"),
+    (ComparisonKind::Verdict, "verdicts on faults"),
+    (ComparisonKind::Time, "times and rates"),
 ];
 const FINDING_LABELS: [&str; 4] = ["agrees", "differs", "undecided", "not checked"];
 
 /// Prints the important numbers (all with `verbose`), and then the totals for each kind.
-pub(super) fn print(comparison: &Comparison, verbose: bool) {
-    let is_shown = |one: &&Compared| {
+pub(super) fn print(comparison: &ReceiptComparison, verbose: bool) {
+    let is_shown = |one: &&ComparedNumber| {
         verbose
-            || matches!(one.kind, Kind::Ratio | Kind::Verdict)
-            || !matches!(one.finding, Finding::Agrees | Finding::NotChecked)
+            || matches!(one.kind, ComparisonKind::Ratio | ComparisonKind::Verdict)
+            || !matches!(one.finding, NumberVerdict::Agrees | NumberVerdict::NotChecked)
     };
     let mut numbers = Table::new(&["row", "number", "receipt", "here", "apart at most", "finding"]);
     for one in comparison.numbers.iter().filter(is_shown) {
         let name = one.base.as_ref().map_or(one.name.clone(), |base| format!("{} ÷ {base}", one.name));
         let apart = one.apart_at_most.map_or(String::new(), |factor| format!("{factor:.2}×"));
         let finding = match one.finding {
-            Finding::Undecided(why) => format!("undecided: {why}"),
+            NumberVerdict::Undecided(why) => format!("undecided: {why}"),
             finding => finding_label(finding).into(),
         };
         let cells =
@@ -59,34 +61,34 @@ pub(super) fn print(comparison: &Comparison, verbose: bool) {
     }
 }
 
-fn detectable_difference(kind: Kind) -> Option<String> {
+fn detectable_difference(kind: ComparisonKind) -> Option<String> {
     match kind {
-        Kind::Count => Some("any difference in the first 12 digits".into()),
-        Kind::Ratio => Some(format!(
+        ComparisonKind::Count => Some("any difference in the first 12 digits".into()),
+        ComparisonKind::Ratio => Some(format!(
             "for ratios that agree, a factor of {TIME_MARGIN} in times and of {TRAFFIC_MARGIN} in messages and bytes"
         )),
-        Kind::Verdict => Some("a different outcome in half of the cycles".into()),
-        Kind::Time => Some(format!(
+        ComparisonKind::Verdict => Some("a different outcome in half of the cycles".into()),
+        ComparisonKind::Time => Some(format!(
             "only a factor of {MACHINE_MARGIN} in CPU time per commit or in an undisturbed median response time"
         )),
         _ => None,
     }
 }
 
-fn finding_label(finding: Finding) -> &'static str {
+fn finding_label(finding: NumberVerdict) -> &'static str {
     let [agrees, differs, undecided, not_checked] = FINDING_LABELS;
     match finding {
-        Finding::Agrees => agrees,
-        Finding::Differs => differs,
-        Finding::Undecided(_) => undecided,
+        NumberVerdict::Agrees => agrees,
+        NumberVerdict::Differs => differs,
+        NumberVerdict::Undecided(_) => undecided,
         _ => not_checked,
     }
 }
 
 fn format_value(value: Option<Value>) -> String {
     match value {
-        Some(Value::Bounded(Bounded(value, lower, upper))) if lower == upper => value.to_string(),
-        Some(Value::Bounded(Bounded(value, lower, upper))) => {
+        Some(Value::Bounded(ValueWithInterval(value, lower, upper))) if lower == upper => value.to_string(),
+        Some(Value::Bounded(ValueWithInterval(value, lower, upper))) => {
             format!("{} [{}, {}]", count(value), count(lower), count(upper))
         }
         Some(Value::Tally(tally)) => format!("{} of {}", tally.yes, tally.cycles),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use consensus_bench::explore::{Plan, Schedule, Sweep, run, shrink, survey_varied, sweep};
 use consensus_bench::suite::Suite;
-use consensus_bench_explore::{Effort, Search, Series};
+use consensus_bench_explore::{ScheduleSeries, Search, ShrinkLimits};
 use protocol_conformance::conformance::{disks, recovery};
 use protocol_core::{
     ClusterSpec, Descriptor, DriverOptions, Family, Floors, LaunchError, Protocol, Replicas, Settings,
@@ -87,10 +87,13 @@ fn forgotten_vote_is_explained_as_two_leaders_in_one_term() {
     let suite = Suite::of([Arc::new(Quarry(Planted::ForgetVote)) as Arc<dyn Protocol>]).unwrap();
     let (registration, settings) = (&suite.all()[0], Settings::default());
     let (name, protocol) = (&registration.name, &*registration.protocol);
-    let search = Search { name, protocol, settings: &settings, plan: plan(746), series: Series::Plain };
+    let search =
+        Search { name, protocol, settings: &settings, plan: plan(746), series: ScheduleSeries::Plain };
     let mut survey = search.run(1, &|| ()).unwrap();
-    let case =
-        search.shrink((&mut survey, 0), Effort { runs: 60, events: u64::MAX }, |_| ()).unwrap().unwrap();
+    let case = search
+        .shrink((&mut survey, 0), ShrinkLimits { runs: 60, events: u64::MAX }, |_| ())
+        .unwrap()
+        .unwrap();
     let explained = case.run(registration).unwrap();
     let story = explained.story();
     assert!(explained.violations[0].what.contains(" both lead term "), "{:?}", explained.violations);

@@ -14,7 +14,8 @@ use consensus_bench_data::results::{
 use consensus_bench_data::store::Store;
 
 use consensus_bench_profile::{
-    Attribution, Bounded, CodePlace, Counted, Places, ProfileError, ProfileFiles, ProfiledLoad, Work,
+    Attribution, CodePlace, CountedEvent, FunctionCosts, FunctionWork, ProfileError, ProfileFiles,
+    ProfiledLoad, ValueWithInterval,
 };
 use consensus_bench_table::quantity;
 
@@ -48,7 +49,7 @@ struct Diagnosis {
 }
 
 /// Returns recommendations for the functions in a profile that are worth changing, the most expensive first.
-pub fn of_profile(profile: &Attribution, places: &Places, source: &str) -> Vec<Recommendation> {
+pub fn of_profile(profile: &Attribution, places: &FunctionCosts, source: &str) -> Vec<Recommendation> {
     let mut spent = places.to_change();
     spent.extend(places.with_spread_cost(WORTH_A_LOOK));
     spent.sort_by_key(|place| Reverse(place.alone.samples));
@@ -61,15 +62,15 @@ pub fn of_profile(profile: &Attribution, places: &Places, source: &str) -> Vec<R
 /// needs.
 fn advise_on_excess<'a>(
     profile: &'a Attribution,
-    places: &'a Places,
+    places: &'a FunctionCosts,
     source: &'a str,
 ) -> impl Iterator<Item = Recommendation> + 'a {
     let phases = || profile.waits.iter().flat_map(|waits| &waits.phases);
     let flushing: f64 = phases().filter(|phase| phase.phase == "fsync").map(|phase| phase.share).sum();
     let own = places.all.map_or(0.0, |all| all.share.value);
     let kinds = [
-        (Counted::Flushes, FLUSHES_OVER_FLOOR, flushing, CODE_RULES[7], "flushes"),
-        (Counted::Messages, MESSAGES_OVER_FLOOR, own, CODE_RULES[8], "messages"),
+        (CountedEvent::Flushes, FLUSHES_OVER_FLOOR, flushing, CODE_RULES[7], "flushes"),
+        (CountedEvent::Messages, MESSAGES_OVER_FLOOR, own, CODE_RULES[8], "messages"),
     ];
     kinds.into_iter().filter_map(move |(counted, limit, share, rule, name)| {
         let over = places.over_floor.get(&counted).copied().filter(|over| *over >= limit)?;
@@ -192,7 +193,7 @@ fn profile_command(profile: &Attribution) -> String {
 
 fn advise_on_hotspot(
     place: &CodePlace,
-    (profile, places): (&Attribution, &Places),
+    (profile, places): (&Attribution, &FunctionCosts),
     source: &str,
 ) -> Recommendation {
     let share = place.alone.share;
@@ -282,7 +283,7 @@ fn describe_longest_wait(profile: &Attribution) -> String {
 
 /// Describes the growth of a function's cost, if it grows.
 fn describe_growth(place: &CodePlace) -> Option<String> {
-    let is_more = |growth: &Bounded| growth.lower > MIN_GROWTH_FACTOR;
+    let is_more = |growth: &ValueWithInterval| growth.lower > MIN_GROWTH_FACTOR;
     if let Some(growth) = place.growth.filter(is_more) {
         return Some(format!(
             ". This code cost {:.1} times as much per commit in the second half of the profile as in the first",
@@ -308,14 +309,14 @@ fn diagnose(place: &CodePlace) -> Diagnosis {
             work: None,
         };
     }
-    let much = |work: Work| place.work.get(&work).copied().filter(|share| *share >= MIN_WORK_SHARE);
+    let much = |work: FunctionWork| place.work.get(&work).copied().filter(|share| *share >= MIN_WORK_SHARE);
     let kinds = [
-        (Work::Copies, copies, "copies"),
-        (Work::Encoding, encoding, "encoding and decoding"),
-        (Work::Hashing, hashing, "hashes and signatures"),
-        (Work::Waking, waking, "locks, channels and wake-ups"),
-        (Work::Allocation, allocations, "allocations"),
-        (Work::Lookups, costly, "lookups in maps and sets"),
+        (FunctionWork::Copies, copies, "copies"),
+        (FunctionWork::Encoding, encoding, "encoding and decoding"),
+        (FunctionWork::Hashing, hashing, "hashes and signatures"),
+        (FunctionWork::Waking, waking, "locks, channels and wake-ups"),
+        (FunctionWork::Allocation, allocations, "allocations"),
+        (FunctionWork::Lookups, costly, "lookups in maps and sets"),
     ];
     let found = kinds.into_iter().find_map(|(kind, rule, on)| Some((rule, on, much(kind)?)));
     let Some((rule, on, share)) = found else {
@@ -326,13 +327,13 @@ fn diagnose(place: &CodePlace) -> Diagnosis {
     Diagnosis { rule, explanation, action: format!("look at its {on}"), work: Some((on, share)) }
 }
 
-fn counted_label(counted: Counted) -> &'static str {
+fn counted_label(counted: CountedEvent) -> &'static str {
     match counted {
-        Counted::Allocations => "allocations",
-        Counted::AllocatedBytes => "allocated bytes",
-        Counted::Messages => "messages to peers",
-        Counted::Flushes => "flushes requested",
-        Counted::Signatures => "signatures created or verified",
+        CountedEvent::Allocations => "allocations",
+        CountedEvent::AllocatedBytes => "allocated bytes",
+        CountedEvent::Messages => "messages to peers",
+        CountedEvent::Flushes => "flushes requested",
+        CountedEvent::Signatures => "signatures created or verified",
     }
 }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::code_advice;
 use crate::measured::without_disturbed_verdict;
 use consensus_bench_data::files::{Document, FileError};
-use consensus_bench_data::findings::{Background, Places};
+use consensus_bench_data::findings::{Background, TopFunctions};
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{Advice, Evidence, Recommendation};
 use consensus_bench_data::row::{Row, Run};
@@ -15,7 +15,7 @@ use consensus_bench_stats::median;
 
 use consensus_bench_history::{Filter, History, SeriesOptions};
 use consensus_bench_profile::{
-    AllocationSite, Attribution, CodePlace, FoundProfile, Kind, Share, allocations_of, profiles_of,
+    AllocationSite, Attribution, CodePlace, CpuShare, FoundProfile, WorkCategory, allocations_of, profiles_of,
 };
 
 /// The number of functions that are named for each kind of work.
@@ -60,12 +60,16 @@ pub fn background_of(folder: &Path, run: &Run, store: &Store) -> Background {
                 _ => {
                     let shares = profile.kinds.iter().map(|kind| (kind.of.name().to_string(), kind.lower));
                     background.work_shares.insert(key.clone(), shares.collect());
-                    functions_of_kinds(&profile, &[Kind::ProtocolLogic, Kind::Encoding], &source)
+                    functions_of_kinds(
+                        &profile,
+                        &[WorkCategory::ProtocolLogic, WorkCategory::Encoding],
+                        &source,
+                    )
                 }
             };
-            let places = Places {
+            let places = TopFunctions {
                 protocol,
-                encoding: functions_of_kinds(&profile, &[Kind::Encoding], &source),
+                encoding: functions_of_kinds(&profile, &[WorkCategory::Encoding], &source),
                 allocations: Vec::new(),
             };
             background.places.insert(key, places);
@@ -101,7 +105,7 @@ pub fn on_code(folder: &Path, run: &Run, store: &Store) -> Vec<Recommendation> {
 }
 
 /// Returns the author's most expensive functions, including the libraries that they call.
-fn costliest_functions(places: &consensus_bench_profile::Places, source: &str) -> Vec<Evidence> {
+fn costliest_functions(places: &consensus_bench_profile::FunctionCosts, source: &str) -> Vec<Evidence> {
     let place = |place: CodePlace| Evidence {
         what: format!("{} {}", place.place(), place.name),
         value: place.alone.share.value,
@@ -113,8 +117,8 @@ fn costliest_functions(places: &consensus_bench_profile::Places, source: &str) -
 }
 
 /// Returns the functions that do these kinds of work, with their shares of the CPU time.
-fn functions_of_kinds(profile: &Attribution, kinds: &[Kind], source: &str) -> Vec<Evidence> {
-    let place = |function: &Share<String>| Evidence {
+fn functions_of_kinds(profile: &Attribution, kinds: &[WorkCategory], source: &str) -> Vec<Evidence> {
+    let place = |function: &CpuShare<String>| Evidence {
         what: function.of.clone(),
         value: function.share,
         threshold: None,

@@ -22,7 +22,7 @@ const HEAD_SOURCE: &str = "trial, with the change";
 
 /// The medians of a metric in a trial, without and with a change.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Shift {
+pub struct MedianShift {
     /// The metric.
     pub metric: String,
     /// Its median without the change.
@@ -31,7 +31,7 @@ pub struct Shift {
     pub after: f64,
 }
 
-impl Shift {
+impl MedianShift {
     /// Formats the shift, as in `p50 20.0 µs → 550 µs`.
     pub fn describe(&self) -> String {
         let [before, after] = [self.before, self.after].map(|value| quantity::in_unit(value, self.unit()));
@@ -55,9 +55,14 @@ impl Shift {
 
 /// Records the outcome of a trial, replacing any earlier one. `shifts` covers the trial's own metric and every metric
 /// that got worse. `disturbed_blocks` explains a trial that ended without a status.
-pub fn enter_trial(one: &mut Recommendation, status: Status, shifts: &[Shift], disturbed_blocks: usize) {
+pub fn enter_trial(
+    one: &mut Recommendation,
+    status: Status,
+    shifts: &[MedianShift],
+    disturbed_blocks: usize,
+) {
     one.evidence.retain(|seen| !is_from_trial(seen));
-    one.evidence.extend(shifts.iter().flat_map(Shift::evidence));
+    one.evidence.extend(shifts.iter().flat_map(MedianShift::evidence));
     if status == Status::Untested && disturbed_blocks > 0 {
         one.evidence.push(Evidence {
             what: "disturbed blocks, which verify nothing".into(),
@@ -134,7 +139,7 @@ pub fn describe_trade_off(one: &Recommendation) -> Option<String> {
     let (gain, mut price) = match &one.status {
         Status::Verified { effect, .. } if is_measured(one) => {
             let others = shifts.iter().filter(|shift| shift.metric != effect.metric);
-            (format_gain(effect), Vec::from_iter(others.map(Shift::describe)))
+            (format_gain(effect), Vec::from_iter(others.map(MedianShift::describe)))
         }
         Status::Rescued { .. } if is_measured(one) => {
             ("commits where the current settings do not".into(), Vec::new())
@@ -162,9 +167,9 @@ fn known_price(rule: &str) -> Option<&'static str> {
     }
 }
 
-fn trial_shifts(one: &Recommendation) -> Vec<Shift> {
+fn trial_shifts(one: &Recommendation) -> Vec<MedianShift> {
     let from = |source: &'static str| one.evidence.iter().filter(move |seen| seen.source == source);
-    let shift = |(before, after): (&Evidence, &Evidence)| Shift {
+    let shift = |(before, after): (&Evidence, &Evidence)| MedianShift {
         metric: before.what.clone(),
         before: before.value,
         after: after.value,

@@ -169,7 +169,7 @@ fn recommended_rules(advice: &Advice) -> Vec<&str> {
 
 #[cfg(test)]
 mod tests {
-    use crate::measured::{Shift, enter_trial};
+    use crate::measured::{MedianShift, enter_trial};
     use consensus_bench_data::results::{
         Bottleneck, Cell, CellLoad, Change, Resource, Severity, Symptom, Withheld,
     };
@@ -221,7 +221,7 @@ mod tests {
             ..other.clone()
         };
         let shifts = [("cpu_ns_per_commit", 12e3, 9e3), ("response_ns_p50", 20e3, 550e3)]
-            .map(|(metric, before, after)| Shift { metric: metric.into(), before, after });
+            .map(|(metric, before, after)| MedianShift { metric: metric.into(), before, after });
         let effect = effect("cpu_ns_per_commit", (0.72, 0.78), "8 pairs in real time");
         enter_trial(&mut traded, Status::Verified { effect, disturbed: Default::default() }, &shifts, 0);
         let bottleneck = Bottleneck {

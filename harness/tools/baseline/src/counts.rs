@@ -1,12 +1,12 @@
 //! The grid cells that come from virtual time: all counts, the outage and the flushes.
 
-use consensus_bench_compare::answer::{Basis, Cell};
+use consensus_bench_compare::answer::{AnswerCell, VerdictBasis};
 use consensus_bench_compare::{ComparedMetric, ComparedRow, Verdict};
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::Class;
 use consensus_bench_data::row::Row;
 use consensus_bench_gate::gate::output::describe_count_changes;
-use consensus_bench_gate::report::{Effect, Finding, FindingVerdict};
+use consensus_bench_gate::report::{Finding, FindingVerdict, VerdictEffect};
 
 use super::questions::OUTAGE_COLUMN;
 
@@ -15,7 +15,7 @@ pub(super) type VirtualRows<'a> = [(&'a Row, &'a ComparedRow)];
 
 /// Returns the cell that says whether any count has changed, and names the most basic one that has. Returns `None`
 /// without counts.
-pub(super) fn counts_cell(line: &str, rows: &VirtualRows) -> Option<Cell> {
+pub(super) fn counts_cell(line: &str, rows: &VirtualRows) -> Option<AnswerCell> {
     let all = Vec::from_iter(
         rows.iter().flat_map(|&(row, compared)| exact_metrics(compared).map(move |one| (row, one))),
     );
@@ -24,20 +24,20 @@ pub(super) fn counts_cell(line: &str, rows: &VirtualRows) -> Option<Cell> {
         verdicts.into_iter().find(|&verdict| all.iter().any(|(_, metric)| metric.verdict == verdict))?;
     let findings = Vec::from_iter(all.iter().filter_map(|(row, metric)| count_finding(row, metric)));
     let cause = describe_count_changes(&rows[0].0.protocol, &findings);
-    Some(Cell::new(line, "counts", verdict, Basis::Counts { cause }))
+    Some(AnswerCell::new(line, "counts", verdict, VerdictBasis::Counts { cause }))
 }
 
 /// Returns the cells for the outage after a leader crash and for the sequential flushes, each from the first cluster
 /// that has the metric.
-pub(super) fn simulated_cells(line: &str, rows: &VirtualRows) -> Vec<Cell> {
+pub(super) fn simulated_cells(line: &str, rows: &VirtualRows) -> Vec<AnswerCell> {
     let cell = |(column, key, unit)| {
         let mut metrics = rows.iter().flat_map(|(_, compared)| exact_metrics(compared));
         let metric = metrics.find(|metric| Key::parse(&metric.name).is(key))?;
-        Some(Cell::new(
+        Some(AnswerCell::new(
             line,
             column,
             metric.verdict,
-            Basis::Simulated { unit, before: metric.a.value, after: metric.b.value },
+            VerdictBasis::Simulated { unit, before: metric.a.value, after: metric.b.value },
         ))
     };
     [(OUTAGE_COLUMN, metric::RECOVERY_NS, "ns"), ("flushes", metric::FLUSHES_IN_SEQUENCE, "1")]
@@ -65,6 +65,6 @@ fn count_finding(row: &Row, metric: &ComparedMetric) -> Option<Finding> {
         verdict,
         base: Some(metric.a.value),
         head: Some(metric.b.value),
-        ..Finding::about(&format!("{}/{}", row.plan.name, row.protocol), Effect::Block)
+        ..Finding::about(&format!("{}/{}", row.plan.name, row.protocol), VerdictEffect::Block)
     })
 }

@@ -1,9 +1,11 @@
 //! The latency curves of both programs for the HTML page, from a few blocks at fractions of the baseline's highest
 //! rate. They do not affect any verdict.
 
-use consensus_bench_compare::answer::{Curve, CurvePoint};
+use consensus_bench_compare::answer::{PairedCurve, PairedCurvePoint};
 use consensus_bench_load::load_kind::LoadKind;
-use consensus_bench_paired::{ComparisonLoad, PairedComparison, Quantity, SamplingPlan, run_comparisons};
+use consensus_bench_paired::{
+    BlockQuantity, ComparisonLoad, PairedComparison, SamplingPlan, run_comparisons,
+};
 
 const RATE_FRACTIONS: [f64; 3] = [0.1, 0.4, 0.7];
 const ROUNDS: usize = 3;
@@ -15,7 +17,7 @@ pub(super) fn measure_curve(
     highest_per_s: f64,
     plan: &SamplingPlan,
     progress: impl Fn(&str),
-) -> Curve {
+) -> PairedCurve {
     let rates = RATE_FRACTIONS.map(|share| (share * highest_per_s).ceil());
     let at = |rate_per_s| PairedComparison {
         load: ComparisonLoad::Timed(LoadKind::Open { rate_per_s }),
@@ -26,10 +28,10 @@ pub(super) fn measure_curve(
     (plan.policy.screen_pairs, plan.policy.block_ms) = (ROUNDS, BLOCK_MS);
     let points = rates.into_iter().zip(run_comparisons(&rates.map(at), &plan, progress)).map(
         |(rate_per_s, result)| {
-            let [p50_ns, p99_ns, cpu_ns] = [Quantity::P50, Quantity::P99, Quantity::CPU]
+            let [p50_ns, p99_ns, cpu_ns] = [BlockQuantity::P50, BlockQuantity::P99, BlockQuantity::CPU]
                 .map(|one| result.medians.get(one.metric).copied());
-            CurvePoint { rate_per_s, p50_ns, p99_ns, cpu_ns }
+            PairedCurvePoint { rate_per_s, p50_ns, p99_ns, cpu_ns }
         },
     );
-    Curve { protocol: spec.base.protocol.clone(), points: points.collect() }
+    PairedCurve { protocol: spec.base.protocol.clone(), points: points.collect() }
 }

@@ -14,15 +14,15 @@ mod verdicts;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use consensus_bench_compare::answer::{Answer, Cell};
+use consensus_bench_compare::answer::{Answer, AnswerCell};
 use consensus_bench_compare::{
     ComparedRow, Comparison, JudgedComparison, common_rows, compare_rows, name_of,
 };
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK};
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::{Row, RowOfRun};
-use consensus_bench_data::store::{Recorded, Store};
-use consensus_bench_data::task::Difference;
+use consensus_bench_data::store::{NamedRuns, Store};
+use consensus_bench_data::task::TaskDifference;
 use consensus_bench_gate::policy::{PolicyError, workspace_policy};
 use protocol_core::Descriptor;
 
@@ -39,7 +39,7 @@ pub const OVERVIEW_BUDGET: Duration = Duration::from_secs(45);
 #[derive(Clone, Copy)]
 pub struct RecordedSide<'a> {
     /// The measured results.
-    pub recorded: &'a Recorded,
+    pub recorded: &'a NamedRuns,
     /// The reference by which the store found the results, or `None` if this process measured them.
     pub reference: Option<&'a str>,
 }
@@ -103,15 +103,16 @@ pub fn answer(
     }
     rerun.run(&mut answer, is_overview, say, progress);
     // Insert the simulated outages after the real-time outages, or else after the memory column.
-    let is_before =
-        |cell: &Cell| [questions::MEMORY_COLUMN, questions::OUTAGE_COLUMN].contains(&cell.column.as_str());
+    let is_before = |cell: &AnswerCell| {
+        [questions::MEMORY_COLUMN, questions::OUTAGE_COLUMN].contains(&cell.column.as_str())
+    };
     let place = answer.cells.iter().rposition(is_before);
     let place = place.map_or(answer.cells.len(), |index| index + 1);
     answer.cells.splice(place..place, outages);
     answer.cells.extend(counts);
     let is_older = |side: RecordedSide<'_>| side.recorded.rows().any(|one| one.row.has_unrecorded_timeline());
     if is_older(base) != is_older(head) {
-        answer.notes.push(format!("Timelines may differ because {}.", Difference::Rules));
+        answer.notes.push(format!("Timelines may differ because {}.", TaskDifference::Rules));
     }
     Ok(answer)
 }
@@ -124,7 +125,11 @@ fn has_lost_counts(base: &Row, head: &Row) -> bool {
 }
 
 /// Returns the cells for the counts and, in the overview, the cells for the outage and the flushes.
-fn virtual_time_cells(base: &Recorded, comparison: &Comparison, is_overview: bool) -> (Vec<Cell>, Vec<Cell>) {
+fn virtual_time_cells(
+    base: &NamedRuns,
+    comparison: &Comparison,
+    is_overview: bool,
+) -> (Vec<AnswerCell>, Vec<AnswerCell>) {
     let compared = BTreeMap::from_iter(comparison.rows.iter().map(|row| (row.name.as_str(), row)));
     let mut lines: Vec<(String, Vec<(&Row, &ComparedRow)>)> = Vec::new();
     for RowOfRun { row, .. } in base.rows().filter(|one| one.row.plan.work.is_virtual()) {
@@ -142,7 +147,7 @@ fn virtual_time_cells(base: &Recorded, comparison: &Comparison, is_overview: boo
 
 /// Returns the reason why the timings of a baseline's `wanted` rows cannot be judged, with the remedy, or `None` if
 /// they can.
-pub fn reason_unusable(store: &Store, baseline: &Recorded, wanted: impl Fn(&Row) -> bool) -> Option<String> {
+pub fn reason_unusable(store: &Store, baseline: &NamedRuns, wanted: impl Fn(&Row) -> bool) -> Option<String> {
     let mut real = baseline.rows().filter(|one| !one.row.plan.work.is_virtual() && wanted(one.row));
     real.find_map(|RowOfRun { run, row }| match &run.manifest.machine.fingerprint {
         other if *other != store.fingerprint => Some(format!(

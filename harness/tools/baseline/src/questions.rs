@@ -9,7 +9,7 @@ use consensus_bench_data::summary::{MEMORY_COMMANDS, OUTAGE, is_durable};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_paired::request::BlockLoad;
 use consensus_bench_paired::{
-    ComparisonLoad, GOSSIP_TIMING, Quantity, SATURATING_CLIENTS, tcp_and_log_variants,
+    BlockQuantity, ComparisonLoad, GOSSIP_TIMING, SATURATING_CLIENTS, tcp_and_log_variants,
 };
 use protocol_core::{Family, Order};
 
@@ -40,7 +40,7 @@ pub(super) struct Question {
 
 /// A quantity that blocks measure, and the row's metric that it represents.
 pub(super) struct QuantityColumn {
-    pub(super) quantity: Quantity,
+    pub(super) quantity: BlockQuantity,
     /// The heading of the quantity's column in the grid.
     pub(super) column: String,
     /// The row's metric.
@@ -92,10 +92,13 @@ pub(super) fn for_row(row: &Row, order: Option<Order>) -> Result<Vec<Question>, 
             let kept_up =
                 row.metric(metric::SUCCESS_RATIO).is_some_and(|success| success.value >= MIN_SUCCESS_RATIO);
             let load = block_load(&row.plan, order, kept_up);
-            let usual =
-                [(Quantity::CPU, "CPU/commit"), (Quantity::THROUGHPUT, "throughput"), (Quantity::P50, "p50")];
+            let usual = [
+                (BlockQuantity::CPU, "CPU/commit"),
+                (BlockQuantity::THROUGHPUT, "throughput"),
+                (BlockQuantity::P50, "p50"),
+            ];
             let has_tail = matches!(load, LoadKind::Open { rate_per_s } if rate_per_s >= RATE_RANGE_PER_S.0);
-            let asked = usual.into_iter().chain(has_tail.then_some((Quantity::P99, "p99")));
+            let asked = usual.into_iter().chain(has_tail.then_some((BlockQuantity::P99, "p99")));
             [load_question(&row.plan, load, asked)].into_iter().chain(memory_question(row)).collect()
         }
     })
@@ -160,7 +163,7 @@ fn durability_questions(row: &Row) -> Vec<Question> {
     let question = |(cluster, (column, metric))| Question {
         cluster,
         load: ComparisonLoad::Saturated(SATURATING_CLIENTS),
-        asked: vec![quantity_column(Quantity::CPU, column, metric)],
+        asked: vec![quantity_column(BlockQuantity::CPU, column, metric)],
     };
     let mut cluster = row.plan.cluster(CLUSTER_NAME);
     cluster.network = Default::default();
@@ -170,7 +173,7 @@ fn durability_questions(row: &Row) -> Vec<Question> {
 }
 
 fn life_question(row: &Row, span: Lifespan) -> Question {
-    let columns = Quantity::LIFE_QUANTITIES.into_iter().zip(["pause", "aged CPU", MEMORY_COLUMN]);
+    let columns = BlockQuantity::LIFE_QUANTITIES.into_iter().zip(["pause", "aged CPU", MEMORY_COLUMN]);
     let asked =
         columns.map(|(quantity, column)| quantity_column(quantity, column, quantity.metric)).collect();
     Question { cluster: row.plan.cluster(CLUSTER_NAME), load: ComparisonLoad::Life(span), asked }
@@ -179,7 +182,7 @@ fn life_question(row: &Row, span: Lifespan) -> Question {
 fn load_question<'a>(
     plan: &Plan,
     load: LoadKind,
-    asked: impl IntoIterator<Item = (Quantity, &'a str)>,
+    asked: impl IntoIterator<Item = (BlockQuantity, &'a str)>,
 ) -> Question {
     let mut cluster = plan.cluster(CLUSTER_NAME);
     if matches!(load, LoadKind::Open { .. }) {
@@ -191,7 +194,7 @@ fn load_question<'a>(
     Question { cluster, load: ComparisonLoad::Timed(load), asked: asked.collect() }
 }
 
-fn quantity_column(quantity: Quantity, column: &str, metric: impl ToString) -> QuantityColumn {
+fn quantity_column(quantity: BlockQuantity, column: &str, metric: impl ToString) -> QuantityColumn {
     QuantityColumn { quantity, column: column.into(), metric: metric.to_string() }
 }
 
@@ -199,8 +202,8 @@ fn quantity_column(quantity: Quantity, column: &str, metric: impl ToString) -> Q
 /// is bounded by the capacity, which a closed loop measures directly.
 fn highest_rate_question(row: &Row) -> Question {
     let asked = vec![
-        quantity_column(Quantity::THROUGHPUT, "highest rate", metric::SUSTAINABLE_PER_S),
-        quantity_column(Quantity::CPU, "CPU/commit", metric::SATURATED_CPU_NS_PER_COMMIT),
+        quantity_column(BlockQuantity::THROUGHPUT, "highest rate", metric::SUSTAINABLE_PER_S),
+        quantity_column(BlockQuantity::CPU, "CPU/commit", metric::SATURATED_CPU_NS_PER_COMMIT),
     ];
     Question {
         asked,
@@ -214,7 +217,7 @@ fn size_questions(row: &Row) -> Vec<Question> {
     let load = saturating_load(row, sweep.clients.iter().copied().max().unwrap_or(1));
     let of_size = |&replicas: &usize| {
         let metric = metric::BEST_PER_S.at(Part::Size(replicas));
-        let asked = vec![quantity_column(Quantity::THROUGHPUT, &format!("{replicas} replicas"), metric)];
+        let asked = vec![quantity_column(BlockQuantity::THROUGHPUT, &format!("{replicas} replicas"), metric)];
         Question { asked, cluster: Plan { replicas, ..row.plan.cluster(CLUSTER_NAME) }, load }
     };
     sweep.replicas.iter().map(of_size).collect()
@@ -228,7 +231,7 @@ fn heap_question(plan: &Plan) -> Question {
     Question {
         cluster: plan.cluster(CLUSTER_NAME),
         load: ComparisonLoad::Fixed(BlockLoad::Heap { commits: MEMORY_COMMANDS }, HEAP_BLOCK_S),
-        asked: vec![quantity_column(Quantity::MEMORY, MEMORY_COLUMN, metric::OWN_HEAP_BYTES)],
+        asked: vec![quantity_column(BlockQuantity::MEMORY, MEMORY_COLUMN, metric::OWN_HEAP_BYTES)],
     }
 }
 
@@ -248,7 +251,7 @@ fn outage_question(row: &Row) -> Option<Question> {
     Some(Question {
         cluster,
         load: ComparisonLoad::Fixed(BlockLoad::Fault, for_s + FAULT_MARGINS_S.0 + FAULT_MARGINS_S.1),
-        asked: vec![quantity_column(Quantity::OUTAGE, OUTAGE_COLUMN, &*OUTAGE)],
+        asked: vec![quantity_column(BlockQuantity::OUTAGE, OUTAGE_COLUMN, &*OUTAGE)],
     })
 }
 

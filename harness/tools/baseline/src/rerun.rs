@@ -12,7 +12,7 @@ use consensus_bench_data::summary::young_rate;
 use consensus_bench_gate::policy::{Policy, sampling_plan, with_policy_tolerance};
 use consensus_bench_load::load_kind::{self, LoadKind};
 use consensus_bench_paired::{
-    ComparisonLoad, PairedComparison, PairedResult, Quantity, SideSetup, run_comparisons,
+    BlockQuantity, ComparisonLoad, PairedComparison, PairedResult, SideSetup, run_comparisons,
 };
 use consensus_bench_profile::find_causes;
 use consensus_bench_run::place::are_servers;
@@ -162,8 +162,8 @@ impl<'a> Rerun<'a> {
                 for (cell, asked) in answer.cells[first..].iter_mut().zip(&question.asked) {
                     // One CPU profile per protocol is enough.
                     let cause = (&spec.name, asked.quantity.metric);
-                    let is_profiled = Quantity::LIFE_QUANTITIES.contains(&asked.quantity)
-                        || asked.quantity.metric == Quantity::CPU.metric;
+                    let is_profiled = BlockQuantity::LIFE_QUANTITIES.contains(&asked.quantity)
+                        || asked.quantity.metric == BlockQuantity::CPU.metric;
                     if cell.verdict == Verdict::Worse
                         && is_profiled
                         && !profiled.contains(&cause)

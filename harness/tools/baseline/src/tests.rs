@@ -6,8 +6,8 @@ use consensus_bench_data::plan::Plans;
 use consensus_bench_gate::policy::{Policy, sampling_plan, with_policy_tolerance};
 use consensus_bench_paired::request::BlockLoad;
 use consensus_bench_paired::{
-    Block, ComparisonLoad, FindingVerdict, NamedBlocks, PairedComparison, Quantity, RoundReadings, SideSetup,
-    replay,
+    Block, BlockQuantity, ComparisonLoad, FindingVerdict, NamedBlocks, PairedComparison, RoundReadings,
+    SideSetup, replay,
 };
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
@@ -31,7 +31,7 @@ fn at_most_one_whole_comparison_in_a_hundred_raises_a_false_alarm() {
         name: "p".into(),
         cluster: Plans::of_profile("quick").unwrap().all.remove(0),
         load: ComparisonLoad::Fixed(load, 0.0),
-        quantities: Quantity::LOAD_QUANTITIES.map(|one| with_policy_tolerance(one, &policy, "p")).into(),
+        quantities: BlockQuantity::LOAD_QUANTITIES.map(|one| with_policy_tolerance(one, &policy, "p")).into(),
         base: setup.clone(),
         copy: "".into(),
         head: setup,

@@ -1,7 +1,7 @@
 //! Converts the results of comparisons to grid cells and to the verdicts of a row.
 
-use consensus_bench_compare::answer::{Basis, Cell};
-use consensus_bench_compare::{Change, RanMetric, Verdict};
+use consensus_bench_compare::answer::{AnswerCell, VerdictBasis};
+use consensus_bench_compare::{RanMetric, RelativeChange, Verdict};
 use consensus_bench_gate::report::FindingVerdict;
 use consensus_bench_paired::PairedResult;
 
@@ -13,35 +13,35 @@ pub(super) fn cell_and_metric(
     line: &str,
     asked: &QuantityColumn,
     result: Option<&PairedResult>,
-) -> (Cell, Option<RanMetric>) {
+) -> (AnswerCell, Option<RanMetric>) {
     let (verdict, basis, pairs) = match result {
-        None => (Verdict::Same, Basis::SameProgram, 0),
+        None => (Verdict::Same, VerdictBasis::SameProgram, 0),
         Some(result) => verdict_and_basis(asked, result),
     };
     let (change, interval) = match basis {
-        Basis::Blocks { change, interval, .. } => (change, interval),
-        _ => (0.0, Change { lower: 0.0, upper: 0.0 }),
+        VerdictBasis::Blocks { change, interval, .. } => (change, interval),
+        _ => (0.0, RelativeChange { lower: 0.0, upper: 0.0 }),
     };
     // A quantity omitted because the machine was busy is no reason to fail: it was measured, but is inconclusive.
-    let metric = (basis != Basis::LeftOut).then(|| RanMetric {
+    let metric = (basis != VerdictBasis::LeftOut).then(|| RanMetric {
         name: asked.metric.clone(),
         ratio: 1.0 + change,
         change: interval,
         pairs,
         verdict,
     });
-    (Cell::new(line, &asked.column, verdict, basis), metric)
+    (AnswerCell::new(line, &asked.column, verdict, basis), metric)
 }
 
 fn verdict_and_basis(
     QuantityColumn { quantity, .. }: &QuantityColumn,
     result: &PairedResult,
-) -> (Verdict, Basis, usize) {
+) -> (Verdict, VerdictBasis, usize) {
     let (Some(judged), Some(&(before, _))) =
         (result.metrics.get(quantity.metric), result.medians.get(quantity.metric))
     else {
         let was_busy = result.was_busy && quantity.needs_quiet && result.failure.is_none();
-        return (Verdict::Unknown, if was_busy { Basis::Busy } else { Basis::LeftOut }, 0);
+        return (Verdict::Unknown, if was_busy { VerdictBasis::Busy } else { VerdictBasis::LeftOut }, 0);
     };
     let verdict = match judged.verdict {
         FindingVerdict::Regressed => Verdict::Worse,
@@ -50,6 +50,6 @@ fn verdict_and_basis(
         _ => Verdict::Unknown,
     };
     let (shift, unit, tolerance) = (judged.shift, quantity.unit, quantity.tolerance);
-    let interval = Change { lower: shift.lower, upper: shift.upper };
-    (verdict, Basis::Blocks { unit, before, change: shift.relative, interval, tolerance }, shift.pairs)
+    let interval = RelativeChange { lower: shift.lower, upper: shift.upper };
+    (verdict, VerdictBasis::Blocks { unit, before, change: shift.relative, interval, tolerance }, shift.pairs)
 }

@@ -9,7 +9,7 @@ use consensus_bench_table::Table;
 use consensus_bench_table::distinct;
 use consensus_bench_table::quantity::{self, NOTHING};
 
-use super::{Change, JudgedComparison, Verdict};
+use super::{JudgedComparison, RelativeChange, Verdict};
 
 /// The maximum number of lines for the changes, and for the omitted results.
 const MAX_LINES: usize = 16;
@@ -22,9 +22,9 @@ pub struct Answer {
     /// The stored numbers and the verdicts.
     pub judged: JudgedComparison,
     /// The grid, line by line.
-    pub cells: Vec<Cell>,
+    pub cells: Vec<AnswerCell>,
     /// Response times of both sides against the offered rate.
-    pub curves: Vec<Curve>,
+    pub curves: Vec<PairedCurve>,
     /// Further notes for the reader, one line each.
     pub notes: Vec<String>,
     /// The exit code that applies regardless of the verdicts, for a failure or violation of the head or an incomplete
@@ -34,7 +34,7 @@ pub struct Answer {
 
 /// One quantity of one protocol or row.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Cell {
+pub struct AnswerCell {
     /// The protocol, or the row.
     pub line: String,
     /// The column heading of the quantity.
@@ -42,7 +42,7 @@ pub struct Cell {
     /// The verdict.
     pub verdict: Verdict,
     /// The evidence for the verdict.
-    pub basis: Basis,
+    pub basis: VerdictBasis,
     /// The causes of a change, such as the functions whose CPU time grew, a line each.
     pub causes: Vec<String>,
 }
@@ -50,9 +50,9 @@ pub struct Cell {
 /// The evidence for a verdict.
 #[derive(Clone, Debug, PartialEq)]
 #[allow(missing_docs)]
-pub enum Basis {
+pub enum VerdictBasis {
     /// Both programs ran in interleaved blocks. `change` and `tolerance` are relative.
-    Blocks { unit: &'static str, before: f64, change: f64, interval: Change, tolerance: f64 },
+    Blocks { unit: &'static str, before: f64, change: f64, interval: RelativeChange, tolerance: f64 },
     /// A number from virtual time.
     Simulated { unit: &'static str, before: f64, after: f64 },
     /// All exact counts. If any changed, `cause` names the most basic change.
@@ -67,27 +67,27 @@ pub enum Basis {
 
 /// The measurements of a protocol's base and head at several offered rates.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Curve {
+pub struct PairedCurve {
     /// The protocol.
     pub protocol: String,
     /// The points, by ascending rate.
-    pub points: Vec<CurvePoint>,
+    pub points: Vec<PairedCurvePoint>,
 }
 
 /// The medians of the blocks at one rate. In each pair the base comes first.
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[allow(missing_docs)]
-pub struct CurvePoint {
+pub struct PairedCurvePoint {
     pub rate_per_s: f64,
     pub p50_ns: Option<(f64, f64)>,
     pub p99_ns: Option<(f64, f64)>,
     pub cpu_ns: Option<(f64, f64)>,
 }
 
-impl Cell {
+impl AnswerCell {
     /// Creates a cell without causes.
-    pub fn new(line: &str, column: &str, verdict: Verdict, basis: Basis) -> Cell {
-        Cell { line: line.into(), column: column.into(), verdict, basis, causes: Vec::new() }
+    pub fn new(line: &str, column: &str, verdict: Verdict, basis: VerdictBasis) -> AnswerCell {
+        AnswerCell { line: line.into(), column: column.into(), verdict, basis, causes: Vec::new() }
     }
 
     fn has_changed(&self) -> bool {
@@ -106,16 +106,16 @@ impl Cell {
 
     fn text(&self) -> String {
         match (&self.basis, self.verdict) {
-            (Basis::Busy | Basis::LeftOut, _) => NOTHING.into(),
-            (Basis::Blocks { .. }, Verdict::Same) => self.verdict_label().into(),
+            (VerdictBasis::Busy | VerdictBasis::LeftOut, _) => NOTHING.into(),
+            (VerdictBasis::Blocks { .. }, Verdict::Same) => self.verdict_label().into(),
             (_, Verdict::Same) => "equal".into(),
-            (Basis::Blocks { unit, before, change, .. }, _) if *change > MAX_RELATIVE_CHANGE => {
+            (VerdictBasis::Blocks { unit, before, change, .. }, _) if *change > MAX_RELATIVE_CHANGE => {
                 format!("+{} {}", quantity::in_unit(before * change, unit), self.verdict_label())
             }
-            (Basis::Blocks { change, .. }, _) => {
+            (VerdictBasis::Blocks { change, .. }, _) => {
                 format!("{} {}", quantity::change(*change), self.verdict_label())
             }
-            (Basis::Simulated { before, after, .. }, _) if *before > 0.0 => {
+            (VerdictBasis::Simulated { before, after, .. }, _) if *before > 0.0 => {
                 format!("{} {}", quantity::change(after / before - 1.0), self.verdict_label())
             }
             _ => self.verdict_label().into(),
@@ -129,17 +129,21 @@ impl Cell {
             format!("{}: {} {} {before} → {after}", self.verdict_label(), self.line, self.column)
         };
         match &self.basis {
-            Basis::Blocks { unit, before, change, .. } if *change > MAX_RELATIVE_CHANGE => {
+            VerdictBasis::Blocks { unit, before, change, .. } if *change > MAX_RELATIVE_CHANGE => {
                 // A side with a value of zero is stored as 1, so that the change is finite.
                 values(if *before > 1.0 { *before } else { 0.0 }, before * (1.0 + change), *unit)
             }
-            Basis::Blocks { unit, before, change, interval, .. } => {
+            VerdictBasis::Blocks { unit, before, change, interval, .. } => {
                 let [by, lower, upper] = [*change, interval.lower, interval.upper].map(quantity::change);
                 format!("{}, {by} [{lower}, {upper}]", values(*before, before * (1.0 + change), *unit))
             }
-            Basis::Simulated { unit, before, after } => values(*before, *after, *unit) + ", in virtual time",
-            Basis::Counts { cause, .. } => format!("counts: {}", cause.as_deref().unwrap_or(&self.line)),
-            Basis::SameProgram | Basis::Busy | Basis::LeftOut => String::new(),
+            VerdictBasis::Simulated { unit, before, after } => {
+                values(*before, *after, *unit) + ", in virtual time"
+            }
+            VerdictBasis::Counts { cause, .. } => {
+                format!("counts: {}", cause.as_deref().unwrap_or(&self.line))
+            }
+            VerdictBasis::SameProgram | VerdictBasis::Busy | VerdictBasis::LeftOut => String::new(),
         }
     }
 }
@@ -177,7 +181,7 @@ impl Answer {
         let columns = distinct(self.cells.iter().map(|cell| cell.column.as_str()));
         let text = |line: &str, column: &str| {
             let cell = self.cells.iter().find(|cell| cell.line == line && cell.column == column);
-            cell.map_or(String::new(), Cell::text)
+            cell.map_or(String::new(), AnswerCell::text)
         };
         let row = |line: &&str| {
             Vec::from_iter(
@@ -192,7 +196,7 @@ impl Answer {
     pub fn legend(&self) -> Vec<String> {
         let mut tolerances: Vec<(String, Vec<&str>)> = Vec::new();
         for cell in &self.cells {
-            let Basis::Blocks { tolerance, .. } = cell.basis else { continue };
+            let VerdictBasis::Blocks { tolerance, .. } = cell.basis else { continue };
             let share = format!("{} %", (tolerance * 1e4).round() / 1e2);
             match tolerances.iter_mut().find(|(known, _)| *known == share) {
                 Some((_, columns)) => columns.push(&cell.column),
@@ -213,11 +217,11 @@ impl Answer {
         if self
             .cells
             .iter()
-            .any(|cell| cell.verdict == Verdict::Unknown && matches!(cell.basis, Basis::Blocks { .. }))
+            .any(|cell| cell.verdict == Verdict::Unknown && matches!(cell.basis, VerdictBasis::Blocks { .. }))
         {
             lines.push("?: the blocks varied too much to confirm or to exclude such a change".into());
         }
-        if self.cells.iter().any(|cell| cell.basis == Basis::SameProgram) {
+        if self.cells.iter().any(|cell| cell.basis == VerdictBasis::SameProgram) {
             lines.push("Where both sides are the same program, nothing was timed.".into());
         }
         lines
@@ -249,7 +253,10 @@ impl Answer {
     pub fn left_out(&self) -> Vec<String> {
         let comparison = &self.judged.comparison;
         let busy = distinct(
-            self.cells.iter().filter(|cell| cell.basis == Basis::Busy).map(|cell| cell.column.as_str()),
+            self.cells
+                .iter()
+                .filter(|cell| cell.basis == VerdictBasis::Busy)
+                .map(|cell| cell.column.as_str()),
         );
         let busy = (!busy.is_empty()).then(|| {
             format!(
@@ -289,26 +296,31 @@ mod tests {
     #[test]
     fn one_screen_has_the_grid_the_changes_with_their_causes_and_what_was_left_out() {
         let blocks = |change: f64, tolerance| {
-            let interval = Change { lower: change - 0.02, upper: change + 0.02 };
-            Basis::Blocks { unit: "ns", before: 1e3, change, interval, tolerance }
+            let interval = RelativeChange { lower: change - 0.02, upper: change + 0.02 };
+            VerdictBasis::Blocks { unit: "ns", before: 1e3, change, interval, tolerance }
         };
-        let counts = |cause: Option<&str>| Basis::Counts { cause: cause.map(String::from) };
-        let slower = Cell::new("raft", "CPU/commit", Verdict::Worse, blocks(0.08, 0.03));
+        let counts = |cause: Option<&str>| VerdictBasis::Counts { cause: cause.map(String::from) };
+        let slower = AnswerCell::new("raft", "CPU/commit", Verdict::Worse, blocks(0.08, 0.03));
         let cells = vec![
-            Cell::new("raft", "p50", Verdict::Better, blocks(-0.2, 0.05)),
-            Cell { causes: vec!["+75.0 ns per commit in raft::step".into()], ..slower },
-            Cell::new(
+            AnswerCell::new("raft", "p50", Verdict::Better, blocks(-0.2, 0.05)),
+            AnswerCell { causes: vec!["+75.0 ns per commit in raft::step".into()], ..slower },
+            AnswerCell::new(
                 "raft",
                 "outage",
                 Verdict::Worse,
-                Basis::Simulated { unit: "ns", before: 3e8, after: 4.5e8 },
+                VerdictBasis::Simulated { unit: "ns", before: 3e8, after: 4.5e8 },
             ),
-            Cell::new("raft", "counts", Verdict::Worse, counts(Some("raft regressed: messages: 8 → 9"))),
-            Cell::new("bft", "p50", Verdict::Same, blocks(0.01, 0.05)),
-            Cell::new("bft", "CPU/commit", Verdict::Unknown, blocks(0.02, 0.03)),
-            Cell::new("bft", "p99", Verdict::Unknown, Basis::Busy),
-            Cell::new("bft", "counts", Verdict::Same, counts(None)),
-            Cell::new("gossip", "p50", Verdict::Unknown, Basis::LeftOut),
+            AnswerCell::new(
+                "raft",
+                "counts",
+                Verdict::Worse,
+                counts(Some("raft regressed: messages: 8 → 9")),
+            ),
+            AnswerCell::new("bft", "p50", Verdict::Same, blocks(0.01, 0.05)),
+            AnswerCell::new("bft", "CPU/commit", Verdict::Unknown, blocks(0.02, 0.03)),
+            AnswerCell::new("bft", "p99", Verdict::Unknown, VerdictBasis::Busy),
+            AnswerCell::new("bft", "counts", Verdict::Same, counts(None)),
+            AnswerCell::new("gossip", "p50", Verdict::Unknown, VerdictBasis::LeftOut),
         ];
         let gone = |name: &str| RanRow {
             name: name.into(),
@@ -331,7 +343,7 @@ mod tests {
             Answer { judged, cells, curves: Vec::new(), notes: Vec::new(), min_exit_code: EXIT_OK };
         insta::assert_snapshot!(answer.shown(false));
 
-        let change = Change { lower: 0.0, upper: 0.0 };
+        let change = RelativeChange { lower: 0.0, upper: 0.0 };
         let passed = RanMetric { name: "cpu".into(), ratio: 1.0, change, pairs: 10, verdict: Verdict::Same };
         let mut codes = |why_not: Option<&str>, lost_program, min_exit_code| {
             let why_not = why_not.map(String::from);

@@ -5,7 +5,7 @@ use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_data::results::Class;
 use serde::{Deserialize, Serialize};
 
-use super::{Change, ComparedRow, Comparison, ONLY_IN_BASE_NOTE, Verdict};
+use super::{ComparedRow, Comparison, ONLY_IN_BASE_NOTE, RelativeChange, Verdict};
 
 /// The maximum number of rows that one line names.
 const MAX_ROWS_NAMED: usize = 3;
@@ -42,7 +42,7 @@ pub struct RanMetric {
     /// The ratio of the head to the base.
     pub ratio: f64,
     /// 95 % interval of the relative change.
-    pub change: Change,
+    pub change: RelativeChange,
     /// The number of pairs of blocks.
     pub pairs: usize,
     /// The verdict.

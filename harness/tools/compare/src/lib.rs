@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{Better, Class, Metric, NumberKind};
 use consensus_bench_data::row::{Row, RowOfRun};
-use consensus_bench_data::store::Recorded;
+use consensus_bench_data::store::NamedRuns;
 use consensus_bench_stats::{self as stats, Estimate};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -29,7 +29,7 @@ pub use refusal::same_scenario;
 
 pub use consensus_bench_data::store::{ExactValues, row_of};
 
-/// The result of [`compare`].
+/// The result of [`compare_rows`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Comparison {
     /// Name of the first side.
@@ -93,20 +93,20 @@ pub struct ComparedMetric {
     /// The direction in which the metric is better.
     pub better: Better,
     /// The first side.
-    pub a: Reading,
+    pub a: Measurement,
     /// The second side.
-    pub b: Reading,
+    pub b: Measurement,
     /// `b` divided by `a`; none if the ratio is undefined.
     pub ratio: Option<f64>,
     /// The 95 % interval of the relative change from `a` to `b`; none if it cannot be computed.
-    pub change: Option<Change>,
+    pub change: Option<RelativeChange>,
     /// The verdict on the change.
     pub verdict: Verdict,
 }
 
 /// A number and its interval.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Reading {
+pub struct Measurement {
     /// The estimate.
     pub value: f64,
     /// Lower end of the 95 % interval.
@@ -117,7 +117,7 @@ pub struct Reading {
 
 /// The interval of a relative change, where 0.1 means 10 % more.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Change {
+pub struct RelativeChange {
     /// Lower end.
     pub lower: f64,
     /// Upper end.
@@ -147,7 +147,7 @@ pub fn name_of(row: &Row) -> String {
 }
 
 /// Compares the rows that both sides have, in the order of the base.
-pub fn compare_rows(a: &Recorded, b: &Recorded) -> Comparison {
+pub fn compare_rows(a: &NamedRuns, b: &NamedRuns) -> Comparison {
     let mut comparison = Comparison {
         a: a.name.clone(),
         b: b.name.clone(),
@@ -180,7 +180,7 @@ pub fn compare_rows(a: &Recorded, b: &Recorded) -> Comparison {
 }
 
 /// Returns the rows that each side has exactly once, with their names.
-pub fn common_rows<'a>(a: &'a Recorded, b: &'a Recorded) -> Vec<(String, RowOfRun<'a>, RowOfRun<'a>)> {
+pub fn common_rows<'a>(a: &'a NamedRuns, b: &'a NamedRuns) -> Vec<(String, RowOfRun<'a>, RowOfRun<'a>)> {
     unique_pairs(group_by_name(a.rows(), b.rows(), |one| name_of(one.row)))
 }
 
@@ -224,7 +224,7 @@ fn compare_row(a: RowOfRun, b: RowOfRun) -> Result<ComparedRow, String> {
 
     let mut notes = difference_notes(a, b);
     if a.row.has_unrecorded_timeline() != b.row.has_unrecorded_timeline() {
-        notes.push(consensus_bench_data::task::Difference::Rules.to_string());
+        notes.push(consensus_bench_data::task::TaskDifference::Rules.to_string());
     }
     if !same_machine {
         let [a, b] = machines;
@@ -328,10 +328,10 @@ fn compare_metrics(a: &Metric, b: &Metric, served: ServingSides) -> ComparedMetr
         unit: a.unit.clone(),
         class: a.class,
         better: a.better,
-        a: Reading { value: a.value, lower: a.lower, upper: a.upper },
-        b: Reading { value: b.value, lower: b.lower, upper: b.upper },
+        a: Measurement { value: a.value, lower: a.lower, upper: a.upper },
+        b: Measurement { value: b.value, lower: b.lower, upper: b.upper },
         ratio: stats::ratio(a.value, b.value),
-        change: change.map(|(lower, upper)| Change { lower, upper }),
+        change: change.map(|(lower, upper)| RelativeChange { lower, upper }),
         verdict: verdict(a, b, served),
     }
 }

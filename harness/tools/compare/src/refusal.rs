@@ -4,7 +4,7 @@ use consensus_bench_data::output::printable;
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::row::RowOfRun;
 use consensus_bench_data::store::reason_not_to_compare;
-use consensus_bench_data::task::{Difference, difference, links_of};
+use consensus_bench_data::task::{TaskDifference, difference, links_of};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
@@ -25,9 +25,9 @@ pub(super) fn check(a: RowOfRun, b: RowOfRun) -> Result<(), String> {
     check_equal("definition of a commit", &a.row.commit_means, &b.row.commit_means)?;
     check_equal("clients", &a.run.manifest.client_placement, &b.run.manifest.client_placement)?;
     match a.row.task().difference(&b.row.task()) {
-        Some(other @ Difference::Scenario(_)) => return Err(other.to_string()),
+        Some(other @ TaskDifference::Scenario(_)) => return Err(other.to_string()),
         // Baselines of released versions stay comparable, and the comparison gets a note instead.
-        Some(Difference::Rules) => {}
+        Some(TaskDifference::Rules) => {}
         Some(other) => {
             return Err(format!("{other}; save the baseline again, or give the scenario another name"));
         }

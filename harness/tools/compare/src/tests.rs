@@ -5,7 +5,7 @@ use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::Run;
 use consensus_bench_data::scenario::{ExactPlan, StorageConfig};
-use consensus_bench_data::store::Recorded;
+use consensus_bench_data::store::NamedRuns;
 use consensus_bench_data::{files, topology};
 
 use super::*;
@@ -14,8 +14,8 @@ fn run() -> Run {
     files::parse_results(Path::new("sample"), files::SAMPLE).unwrap()
 }
 
-fn side(name: &str, runs: Vec<Run>) -> Recorded {
-    Recorded { name: name.into(), runs }
+fn side(name: &str, runs: Vec<Run>) -> NamedRuns {
+    NamedRuns { name: name.into(), runs }
 }
 
 /// Compares the sample with a modified copy of itself.
@@ -259,7 +259,7 @@ fn summary_lists_inconclusive_metrics() {
                 RanMetric {
                     name: metric.into(),
                     ratio: 1.04,
-                    change: Change { lower: -0.02, upper: 0.11 },
+                    change: RelativeChange { lower: -0.02, upper: 0.11 },
                     pairs: 12,
                     verdict,
                 }

@@ -9,8 +9,8 @@ use consensus_bench_data::stored::shown_as;
 
 use super::judged::{RanMetric, RanRow};
 use super::{
-    Change, ComparedMetric, ComparedRow, Comparison, JudgedComparison, ONLY_IN_BASE_NOTE, Reading,
-    SettingDifference, Verdict,
+    ComparedMetric, ComparedRow, Comparison, JudgedComparison, Measurement, ONLY_IN_BASE_NOTE,
+    RelativeChange, SettingDifference, Verdict,
 };
 use consensus_bench_table::Table;
 use consensus_bench_table::quantity::{self, NOTHING};
@@ -221,7 +221,7 @@ impl ComparisonDisplay<'_> {
     /// stored numbers has none, because no interval covers the machine's drift between the runs.
     fn format_change(&self, row: &ComparedRow, metric: &ComparedMetric) -> String {
         match self.interleaved_metric(&row.name, &metric.name) {
-            Some(RanMetric { ratio, change: Change { lower, upper }, .. }) => {
+            Some(RanMetric { ratio, change: RelativeChange { lower, upper }, .. }) => {
                 let [change, lower, upper] = [ratio - 1.0, *lower, *upper].map(quantity::change);
                 format!("{change} ({lower} to {upper})")
             }
@@ -255,7 +255,7 @@ fn format_setting(setting: &SettingDifference) -> String {
     format!("  setting {}: {} → {}", setting.name, shown(setting.a), shown(setting.b))
 }
 
-fn format_reading(reading: Reading, metric: &ComparedMetric) -> String {
+fn format_reading(reading: Measurement, metric: &ComparedMetric) -> String {
     // Rounding would make numbers look equal that are compared for equality.
     let value = match metric.class {
         Class::Exact => reading.value.to_string(),

@@ -14,8 +14,8 @@ use std::collections::BTreeMap;
 use consensus_bench_data::metric::{self, Key};
 use serde::{Deserialize, Serialize};
 
-pub use check::{Checked, Expectation, Holds};
-pub use comparison::{Compared, Comparison, Finding, Kind, Value};
+pub use check::{CheckedNumber, Expectation, Holds};
+pub use comparison::{ComparedNumber, ComparisonKind, NumberVerdict, ReceiptComparison, Value};
 pub use comparison::{MACHINE_MARGIN, TIME_MARGIN, TRAFFIC_MARGIN};
 pub use consensus_bench_data::files::digest;
 pub use verdicts::Tally;
@@ -80,12 +80,12 @@ pub struct ReceiptRow {
     /// The counts, which are equal on every machine.
     pub equal: BTreeMap<String, f64>,
     /// The ratios that should hold on another machine, by reference protocol and metric.
-    pub ratios: BTreeMap<String, BTreeMap<String, Bounded>>,
+    pub ratios: BTreeMap<String, BTreeMap<String, ValueWithInterval>>,
     /// The results of real-time fault cycles that should hold on another machine too, by fault and question.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub verdicts: BTreeMap<String, Tally>,
     /// The times and rates, which are specific to this machine.
-    pub own: BTreeMap<String, Bounded>,
+    pub own: BTreeMap<String, ValueWithInterval>,
     /// The kinds of those counts, times and rates that are not plain exact or measured values, such as bounds.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub numbers: BTreeMap<String, Qualified>,
@@ -95,7 +95,7 @@ pub struct ReceiptRow {
 
 /// A value with the lower and upper end of its confidence interval. Without an interval, all three are equal.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Bounded(pub f64, pub f64, pub f64);
+pub struct ValueWithInterval(pub f64, pub f64, pub f64);
 
 impl Receipt {
     /// Builds a receipt from a run's results. The caller adds the lock file, the program and the histograms, which are
@@ -132,7 +132,7 @@ impl ReceiptRow {
                 let headline = |row: &Row| {
                     stored_metric(row, &row.number(key).filter(|number| number.kind.is_value())?.metric.key)
                 };
-                Some((key.to_string(), Bounded::ratio(headline(row)?, headline(base)?)?))
+                Some((key.to_string(), ValueWithInterval::ratio(headline(row)?, headline(base)?)?))
             };
             (base.protocol.clone(), RATIO_METRICS.iter().filter_map(ratio).collect())
         };
@@ -161,15 +161,15 @@ impl ReceiptRow {
 }
 
 /// Returns a row's metric in the form that a receipt stores. All metric values in a receipt go through this function.
-fn stored_metric(row: &Row, key: &Key) -> Option<Bounded> {
+fn stored_metric(row: &Row, key: &Key) -> Option<ValueWithInterval> {
     let metric = row.metric(key)?;
     if metric.class == Class::Exact {
         let count = round_to_digits(metric.value, EXACT_DIGITS);
-        return Some(Bounded(count, count, count));
+        return Some(ValueWithInterval(count, count, count));
     }
     let number = Some(row.number_of(metric)).filter(|number| number.kind != NumberKind::Absent)?;
     let Metric { value, lower, upper, .. } = number.metric;
-    Some(Bounded::new([value, lower.unwrap_or(value), upper.unwrap_or(value)]))
+    Some(ValueWithInterval::new([value, lower.unwrap_or(value), upper.unwrap_or(value)]))
 }
 
 /// Returns whether the row was checked and interleaved with others at a fixed rate. A rising rate is excluded, because
@@ -181,22 +181,25 @@ fn is_interleaved(row: &Row) -> bool {
         && scenario.phases.iter().all(|phase| phase.ramp.is_none())
 }
 
-impl Bounded {
-    fn new(numbers: [f64; 3]) -> Bounded {
+impl ValueWithInterval {
+    fn new(numbers: [f64; 3]) -> ValueWithInterval {
         let [value, lower, upper] = numbers.map(|number| round_to_digits(number, TIMED_DIGITS));
-        Bounded(value, lower.min(value), upper.max(value))
+        ValueWithInterval(value, lower.min(value), upper.max(value))
     }
 
     /// Divides two values and adds their logarithmic errors in quadrature. Noise that affected both interleaved rows
     /// cancels in the ratio, so the interval tends to be too wide.
-    fn ratio(Bounded(value, lower, upper): Bounded, Bounded(base, least, most): Bounded) -> Option<Bounded> {
+    fn ratio(
+        ValueWithInterval(value, lower, upper): ValueWithInterval,
+        ValueWithInterval(base, least, most): ValueWithInterval,
+    ) -> Option<ValueWithInterval> {
         let error = |one: f64, other: f64| one.ln().hypot(other.ln()).exp() * RUN_TO_RUN_FACTOR;
         let ratio = value / base;
         let ends = match value > 0.0 {
             true => [ratio / error(value / lower, most / base), ratio * error(upper / value, base / least)],
             false => [0.0, upper / least * RUN_TO_RUN_FACTOR],
         };
-        (least > 0.0).then(|| Bounded::new([ratio, ends[0], ends[1]]))
+        (least > 0.0).then(|| ValueWithInterval::new([ratio, ends[0], ends[1]]))
     }
 }
 

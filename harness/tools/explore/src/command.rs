@@ -9,7 +9,9 @@ use std::sync::Mutex;
 
 use crate::memory::MEMORY_GROWTH_PREFIX;
 use crate::repeat::REPEATED_SCHEDULES;
-use crate::{ExploreError, Plan, Promise, Search, Series, Survey, SweepReport, Violation};
+use crate::{
+    ExploreError, Promise, ScheduleParameters, ScheduleSeries, Search, Survey, SweepReport, Violation,
+};
 use crate::{StackOf, with_watchdog};
 use clap::Args;
 use clap::builder::StringValueParser;
@@ -63,10 +65,10 @@ pub struct Explore {
     #[arg(long = "byzantine", alias = "liars", default_value_t = 0, help_heading = help::SCHEDULES)]
     byzantine: usize,
     /// Commands that clients send per schedule
-    #[arg(long, default_value_t = Plan::default().commands, help_heading = help::SCHEDULES)]
+    #[arg(long, default_value_t = ScheduleParameters::default().commands, help_heading = help::SCHEDULES)]
     commands: usize,
     /// Length of the period with faults, in milliseconds of virtual time
-    #[arg(long, default_value_t = Plan::default().horizon_ms, value_parser = clap::value_parser!(u64).range(1..=86_400_000), help_heading = help::SCHEDULES)]
+    #[arg(long, default_value_t = ScheduleParameters::default().horizon_ms, value_parser = clap::value_parser!(u64).range(1..=86_400_000), help_heading = help::SCHEDULES)]
     horizon_ms: u64,
     /// Makes links deliver messages in order, as TCP does
     #[arg(long, help_heading = help::SCHEDULES)]
@@ -178,9 +180,9 @@ impl Explore {
             .map_err(|error| failed(error.into()))?;
         let plan = self.plan(&protocol.descriptor(), &settings)?;
         let series = match (self.wide, self.varied) {
-            (true, _) => Series::Wide(self.replicas),
-            (false, true) => Series::Varied(self.replicas),
-            (false, false) => Series::Plain,
+            (true, _) => ScheduleSeries::Wide(self.replicas),
+            (false, true) => ScheduleSeries::Varied(self.replicas),
+            (false, false) => ScheduleSeries::Plain,
         };
         let search = Search { name: &name, protocol, settings: &settings, plan, series };
         let bar = progress_bar(&name, self.seeds);
@@ -253,7 +255,7 @@ impl Explore {
             not_simulated: None,
             not_deterministic,
             report: Some(report),
-            varied: series != Series::Plain,
+            varied: series != ScheduleSeries::Plain,
             not_covered,
             shrunk_varied,
             files,
@@ -268,12 +270,13 @@ impl Explore {
         }
     }
 
-    fn plan(&self, protocol: &Descriptor, settings: &Settings) -> Result<Plan, Failure> {
-        let replicas = self.replicas.unwrap_or(Plan::default().replicas.max(protocol.cluster_sizes.0));
+    fn plan(&self, protocol: &Descriptor, settings: &Settings) -> Result<ScheduleParameters, Failure> {
+        let replicas =
+            self.replicas.unwrap_or(ScheduleParameters::default().replicas.max(protocol.cluster_sizes.0));
         if let Some(why) = byzantine_refusal(self.byzantine, replicas, protocol, settings) {
             return Err(Failure::usage(format!("`--byzantine {}`: {why}", self.byzantine)));
         }
-        Ok(Plan {
+        Ok(ScheduleParameters {
             seed: self.first_seed,
             replicas,
             commands: self.commands,
@@ -285,7 +288,7 @@ impl Explore {
     }
 
     /// Returns the command that reruns one seed.
-    fn replay_command(&self, name: &str, plan: &Plan, seed: u64) -> String {
+    fn replay_command(&self, name: &str, plan: &ScheduleParameters, seed: u64) -> String {
         let fifo = if self.fifo { " --fifo" } else { "" };
         let byzantine =
             if self.byzantine > 0 { format!(" --byzantine {}", self.byzantine) } else { String::new() };

@@ -11,8 +11,8 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::event::{DiskCondition, ScheduleEvent, TimedEvent};
-use super::operator::Task;
-use super::schedule::{Conditions, FaultSchedule, Plan};
+use super::operator::OperatorTask;
+use super::schedule::{Conditions, FaultSchedule, ScheduleParameters};
 
 /// The largest clock skew. Real clocks are off by about 100 ppm, but a larger skew finds bugs sooner.
 const MAX_SKEW_PPM: i64 = 50_000;
@@ -22,7 +22,7 @@ const MAX_MAJORITY_DOWNTIME_US: f64 = 200_000.0;
 
 impl FaultSchedule {
     /// Draws faults of replicas, links and disks.
-    pub(super) fn draw(plan: &Plan) -> FaultSchedule {
+    pub(super) fn draw(plan: &ScheduleParameters) -> FaultSchedule {
         let mut draw = ScheduleBuilder {
             random: ChaCha8Rng::seed_from_u64(plan.seed),
             replicas: plan.replicas as u32,
@@ -65,10 +65,10 @@ impl FaultSchedule {
     pub(super) fn draw_tolerated(
         protocol: &Descriptor,
         settings: &Settings,
-        plan: &Plan,
+        plan: &ScheduleParameters,
         seed: u64,
     ) -> FaultSchedule {
-        let mut schedule = FaultSchedule::draw(&Plan { seed, ..*plan });
+        let mut schedule = FaultSchedule::draw(&ScheduleParameters { seed, ..*plan });
         if !bears_faults(protocol, plan.replicas, settings) {
             schedule.events.retain(|timed| {
                 use Fault::{Crash, Cut, Restart};
@@ -86,26 +86,28 @@ impl FaultSchedule {
     pub(super) fn for_protocol(
         protocol: &dyn Protocol,
         settings: &Settings,
-        plan: &Plan,
+        plan: &ScheduleParameters,
         seed: u64,
     ) -> FaultSchedule {
         let mut schedule = FaultSchedule::draw_tolerated(&protocol.descriptor(), settings, plan, seed);
         let is_supported = |timed: &TimedEvent| matches!(timed.event, ScheduleEvent::Task(task, _) if task.is_supported(protocol));
-        schedule.events.extend(operator_events(&Plan { seed, ..*plan }).into_iter().filter(is_supported));
+        schedule
+            .events
+            .extend(operator_events(&ScheduleParameters { seed, ..*plan }).into_iter().filter(is_supported));
         schedule.events.sort_by_key(|timed| timed.at_us);
         schedule
     }
 }
 
 /// Draws operator tasks for half of the schedules. A separate random stream keeps the faults independent of them.
-fn operator_events(plan: &Plan) -> Vec<TimedEvent> {
+fn operator_events(plan: &ScheduleParameters) -> Vec<TimedEvent> {
     const OPERATOR_STREAM: u64 = 3;
     let mut random = ChaCha8Rng::seed_from_u64(plan.seed);
     random.set_stream(OPERATOR_STREAM);
     // Removing members would reduce the number of Byzantine replicas that the cluster tolerates.
     let tasks = if plan.liars == 0 && random.random_bool(0.5) { random.random_range(1..=30) } else { 0 };
     let timed = |_| {
-        let task = Task::ALL[random.random_range(0..Task::ALL.len())];
+        let task = OperatorTask::ALL[random.random_range(0..OperatorTask::ALL.len())];
         let event = ScheduleEvent::Task(task, ReplicaId(random.random_range(0..plan.replicas as u32)));
         TimedEvent { at_us: random.random_range(0..(plan.horizon_ms * 1_000).max(1)), event }
     };
@@ -114,7 +116,7 @@ fn operator_events(plan: &Plan) -> Vec<TimedEvent> {
 
 /// Draws the behaviours of Byzantine replicas. Each starts with one behaviour and may change to others. A separate
 /// random stream keeps the rest of a schedule the same with and without Byzantine replicas.
-fn byzantine_events(plan: &Plan) -> Vec<TimedEvent> {
+fn byzantine_events(plan: &ScheduleParameters) -> Vec<TimedEvent> {
     const BYZANTINE_STREAM: u64 = 1;
     let mut random = ChaCha8Rng::seed_from_u64(plan.seed);
     random.set_stream(BYZANTINE_STREAM);
@@ -136,7 +138,7 @@ fn byzantine_events(plan: &Plan) -> Vec<TimedEvent> {
 
 /// Draws disk faults for half of the schedules, from a separate random stream. A disk stalls, slows down or fails
 /// flushes. A fault affects one disk or, as with shared storage, all disks at once.
-fn disk_events(plan: &Plan) -> Vec<TimedEvent> {
+fn disk_events(plan: &ScheduleParameters) -> Vec<TimedEvent> {
     const DISK_STREAM: u64 = 2;
     let mut random = ChaCha8Rng::seed_from_u64(plan.seed);
     random.set_stream(DISK_STREAM);
@@ -311,8 +313,8 @@ impl ScheduleBuilder {
 mod tests {
     use super::*;
 
-    fn plan(seed: u64) -> Plan {
-        Plan { seed, replicas: 5, ..Plan::default() }
+    fn plan(seed: u64) -> ScheduleParameters {
+        ScheduleParameters { seed, replicas: 5, ..ScheduleParameters::default() }
     }
 
     #[test]
@@ -338,7 +340,8 @@ mod tests {
             }
             assert!(schedule.clock_skew_ppm.iter().all(|skew| skew.abs() <= MAX_SKEW_PPM), "seed {seed}");
         }
-        let fifo = |seed| FaultSchedule::draw(&Plan { fifo: true, ..plan(seed) }).conditions.fifo;
+        let fifo =
+            |seed| FaultSchedule::draw(&ScheduleParameters { fifo: true, ..plan(seed) }).conditions.fifo;
         assert!((0..100).all(fifo));
     }
 
@@ -356,7 +359,7 @@ mod tests {
     fn byzantine_replicas_use_listed_behaviours_and_change_nothing_else() {
         let honest = FaultSchedule::draw(&plan(5));
         let with_byzantine =
-            Plan { liars: 2, behaviours: &[Behaviour::Silent, Behaviour::Replay], ..plan(5) };
+            ScheduleParameters { liars: 2, behaviours: &[Behaviour::Silent, Behaviour::Replay], ..plan(5) };
         let mut schedule = FaultSchedule::draw(&with_byzantine);
         let corrupted: Vec<(u32, Behaviour)> = schedule
             .events

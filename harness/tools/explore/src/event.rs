@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use protocol_core::{DiskFault, Fault, ReplicaId};
 
-use super::operator::Task;
+use super::operator::OperatorTask;
 
 /// A fault or an operator task.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -15,7 +15,7 @@ pub(super) enum ScheduleEvent {
     /// A replica's disk changes its condition.
     Disk(ReplicaId, DiskCondition),
     /// The operator begins a task.
-    Task(Task, ReplicaId),
+    Task(OperatorTask, ReplicaId),
 }
 
 /// The condition of a disk in a schedule.

@@ -12,7 +12,7 @@ use protocol_core::{Fault, ReplicaId, View};
 
 use super::case::Case;
 use super::event::{DiskCondition, ScheduleEvent, TimedEvent};
-use super::operator::Task;
+use super::operator::OperatorTask;
 use super::schedule::{
     ANY_REPLICA_SENTENCE, Conditions, DURABILITY_TEST_SENTENCE, Ending, FaultSchedule, Variation,
 };
@@ -273,7 +273,7 @@ fn parse_event(shape: &str, numbers: &[f64], replicas: usize) -> Result<Schedule
         (from, to) if from == to => Err("a link must connect two different replicas".to_string()),
         link => Ok(link),
     };
-    let task = Task::ALL.into_iter().find(|task| shape == format!("{task} #"));
+    let task = OperatorTask::ALL.into_iter().find(|task| shape == format!("{task} #"));
     Ok(match (shape, numbers, task) {
         (_, &[one], Some(task)) => ScheduleEvent::Task(task, id(one)?),
         ("crash #", &[one], _) => ScheduleEvent::Fault(Fault::Crash(id(one)?)),
@@ -323,7 +323,7 @@ fn parse_strike(words: &str) -> Result<Strike, String> {
     let faults = simple
         .into_iter()
         .chain([StrikeFault::IsolateWith(places), StrikeFault::IsolateWithLast(places)])
-        .chain(Task::ALL.map(|task| StrikeFault::Task(task, places)));
+        .chain(OperatorTask::ALL.map(|task| StrikeFault::Task(task, places)));
     let mut all =
         faults.flat_map(|fault| Trigger::ALL.map(|trigger| Strike { wait_us, trigger, fault, lasts_us }));
     all.find(|strike| extract_numbers(&strike.to_string()).0 == shape)
@@ -365,14 +365,22 @@ mod tests {
     use protocol_core::Behaviour;
 
     use super::*;
-    use crate::Plan;
+    use crate::ScheduleParameters;
 
     const SHORT: &str = "format 1\nprotocol p\nreplicas 3\n5 ms crash 2\n1 ms command\n9 ms all faults end\n";
 
     fn drawn(seed: u64) -> Case {
-        let plan = Plan { seed, replicas: 7, liars: 2, behaviours: &Behaviour::LIES, ..Plan::default() };
+        let plan = ScheduleParameters {
+            seed,
+            replicas: 7,
+            liars: 2,
+            behaviours: &Behaviour::LIES,
+            ..ScheduleParameters::default()
+        };
         let mut schedule = FaultSchedule::draw(&plan);
-        schedule.events.extend(Task::ALL.map(|task| ScheduleEvent::Task(task, ReplicaId(2)).at(5_000_000)));
+        schedule
+            .events
+            .extend(OperatorTask::ALL.map(|task| ScheduleEvent::Task(task, ReplicaId(2)).at(5_000_000)));
         let lasting = [
             StrikeFault::Isolate,
             StrikeFault::IsolateWith(3),
@@ -380,7 +388,8 @@ mod tests {
             StrikeFault::Crash,
             StrikeFault::Pause,
         ];
-        let at_once = [StrikeFault::Reboot, StrikeFault::RebootAll, StrikeFault::Task(Task::Remove, 4)];
+        let at_once =
+            [StrikeFault::Reboot, StrikeFault::RebootAll, StrikeFault::Task(OperatorTask::Remove, 4)];
         let (trigger, lasts_us) = (Trigger::ALL[seed as usize % 5], seed.checked_sub(10));
         schedule.strikes.extend(lasting.map(|fault| Strike { wait_us: seed, trigger, fault, lasts_us }));
         schedule.strikes.extend(at_once.map(|fault| Strike { wait_us: 0, trigger, fault, lasts_us: None }));

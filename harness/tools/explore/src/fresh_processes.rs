@@ -8,7 +8,7 @@ use std::time::Duration;
 use consensus_bench_data::child::{ChildError, ask, own_program};
 use consensus_bench_load::interrupt;
 use consensus_bench_run::place::is_program;
-use consensus_bench_run::run::Stopped;
+use consensus_bench_run::run::StopReason;
 use consensus_bench_run::suite::Registration;
 use protocol_core::simulation::Trace;
 use protocol_core::{LaunchError, Settings};
@@ -73,7 +73,7 @@ impl Case {
             )
         });
         if interrupt::requested() {
-            std::panic::resume_unwind(Box::new(Stopped::Interrupted));
+            std::panic::resume_unwind(Box::new(StopReason::Interrupted));
         }
         let mut differences = traces.into_iter().map(|trace| Ok(here.difference(&trace?)));
         differences.find_map(Result::transpose).transpose()

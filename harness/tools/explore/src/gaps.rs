@@ -8,10 +8,10 @@ use protocol_core::simulation::{Step, Witness};
 use protocol_core::{Family, Operation, Order, Protocol, Settings, SimulationSpec, Time};
 
 use super::memory;
-use super::operator::Task;
+use super::operator::OperatorTask;
 use super::panics;
-use super::schedule::Plan;
-use super::sweep::{Search, Series};
+use super::schedule::ScheduleParameters;
+use super::sweep::{ScheduleSeries, Search};
 use super::wide::{FIRST_LONG_RUN, is_long_run};
 
 /// The time after which a new cluster has a leader, and therefore an inner state to show.
@@ -21,17 +21,20 @@ const FIRST_ELECTION_TIME: Duration = Duration::from_secs(1);
 pub fn out_of_reach(protocol: &dyn Protocol) -> Vec<String> {
     let descriptor = protocol.descriptor();
     let lacking = [
-        (Task::Remove.is_supported(protocol), "changes of members"),
-        (Task::MoveLeader.is_supported(protocol), "transfers of the leadership"),
-        (Task::Compact.is_supported(protocol), "compaction on request"),
+        (OperatorTask::Remove.is_supported(protocol), "changes of members"),
+        (OperatorTask::MoveLeader.is_supported(protocol), "transfers of the leadership"),
+        (OperatorTask::Compact.is_supported(protocol), "compaction on request"),
         (descriptor.lists(&Operation::READ_PERCENT_OF_LOG), "reads"),
         (shows_state(protocol), "inner invariants, because the adapter exposes no inner state"),
         (descriptor.family != Family::Paxos, "two leaders in one term, which only the Raft family forbids"),
     ];
     let lacking = lacking.into_iter().filter(|(has, _)| descriptor.order == Order::Total && !has);
     let memory = memory::skip_reason(protocol).map(|why| format!("growth of memory, because {why}"));
-    let has_faults =
-        bears_faults(&descriptor, descriptor.size_for(Plan::default().replicas), &Settings::default());
+    let has_faults = bears_faults(
+        &descriptor,
+        descriptor.size_for(ScheduleParameters::default().replicas),
+        &Settings::default(),
+    );
     let faults =
         (!has_faults).then(|| "crashes, power failures and cut links, because it tolerates no fault".into());
     faults.into_iter().chain(lacking.map(|(_, what)| what.into())).chain(memory).collect()
@@ -41,7 +44,8 @@ pub fn out_of_reach(protocol: &dyn Protocol) -> Vec<String> {
 fn shows_state(protocol: &dyn Protocol) -> bool {
     let descriptor = protocol.descriptor();
     let shows = || {
-        let (witness, replicas) = (Witness::of_decisions(), descriptor.size_for(Plan::default().replicas));
+        let (witness, replicas) =
+            (Witness::of_decisions(), descriptor.size_for(ScheduleParameters::default().replicas));
         let spec = SimulationSpec::uniform(replicas, Duration::from_millis(1), 0);
         let run =
             || simulate(protocol, &spec).map(|mut cluster| cluster.run_until(Time(0) + FIRST_ELECTION_TIME));
@@ -54,7 +58,8 @@ fn shows_state(protocol: &dyn Protocol) -> bool {
 impl Search<'_> {
     /// Returns the cases that `seeds` seeds do not cover, each with the option that would cover it, if any.
     pub(super) fn not_covered(&self, seeds: u64) -> Vec<String> {
-        let (is_plain, is_wide) = (self.series == Series::Plain, matches!(self.series, Series::Wide(_)));
+        let (is_plain, is_wide) =
+            (self.series == ScheduleSeries::Plain, matches!(self.series, ScheduleSeries::Wide(_)));
         let has_byzantine_behaviours = !self.plan.behaviours.is_empty();
         let can_run_long = memory::skip_reason(self.protocol).is_none();
         let ran_long = is_wide && (0..seeds).any(|index| is_long_run(self.plan.seed.wrapping_add(index)));

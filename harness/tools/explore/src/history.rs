@@ -10,7 +10,7 @@ use super::event::ScheduleEvent;
 
 /// An entry of the history, with its time.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Entry {
+pub(super) struct HistoryEntry {
     pub(super) at: Time,
     pub(super) what: EntryKind,
 }
@@ -59,11 +59,11 @@ struct Linker {
 }
 
 /// Returns the entries in order of time, each with its cause.
-pub(super) fn link_causes(mut entries: Vec<Entry>) -> Vec<LinkedEntry> {
+pub(super) fn link_causes(mut entries: Vec<HistoryEntry>) -> Vec<LinkedEntry> {
     // Answers are recorded out of order, when they reach their clients.
     entries.sort_by_key(|entry| entry.at);
     let (mut linker, end) = (Linker::default(), entries.last().map_or(Time(0), |last| last.at));
-    for Entry { at, what } in entries {
+    for HistoryEntry { at, what } in entries {
         let (replica, cause) = match &what {
             EntryKind::Step(replica, step) => (Some(*replica), linker.find_cause(at, *replica, step)),
             EntryKind::Answer(answer, _) => {

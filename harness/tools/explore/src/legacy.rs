@@ -13,11 +13,11 @@ use protocol_core::{Behaviour, Descriptor, DiskFault, Fault, Protocol, ReplicaId
 use serde::{Deserialize, Serialize};
 
 use super::event::{DiskCondition, ScheduleEvent, TimedEvent};
-use super::operator::Task;
+use super::operator::OperatorTask;
 use super::outcome::{ExploreError, Outcome};
 use super::repeat::first_difference;
 use super::run::{ScheduleResult, run_schedule};
-use super::schedule::{Conditions, FaultSchedule, Plan};
+use super::schedule::{Conditions, FaultSchedule, ScheduleParameters};
 use super::shrink::minimize;
 
 /// The replica number that represents the operator in an [`Action`].
@@ -130,19 +130,29 @@ impl Schedule {
     /// Draws a schedule. Each kind of fault is left out in one seed of four, and the frequencies of the others vary by
     /// two orders of magnitude, because some bugs appear only when other faults are absent (swarm testing, Groce et
     /// al., 2012).
-    pub fn draw(plan: &Plan) -> Schedule {
+    pub fn draw(plan: &ScheduleParameters) -> Schedule {
         (&FaultSchedule::draw(plan)).into()
     }
 
     /// Draws a schedule that the protocol tolerates. Crashes, cuts and disk faults are left out if the protocol
     /// guarantees nothing under them.
-    pub fn borne(protocol: &Descriptor, settings: &Settings, plan: &Plan, seed: u64) -> Schedule {
+    pub fn borne(
+        protocol: &Descriptor,
+        settings: &Settings,
+        plan: &ScheduleParameters,
+        seed: u64,
+    ) -> Schedule {
         (&FaultSchedule::draw_tolerated(protocol, settings, plan, seed)).into()
     }
 
     /// Draws a schedule that the protocol tolerates, and adds the operator tasks that it supports, such as membership
     /// changes and snapshots.
-    pub fn of(protocol: &dyn Protocol, settings: &Settings, plan: &Plan, seed: u64) -> Schedule {
+    pub fn of(
+        protocol: &dyn Protocol,
+        settings: &Settings,
+        plan: &ScheduleParameters,
+        seed: u64,
+    ) -> Schedule {
         (&FaultSchedule::for_protocol(protocol, settings, plan, seed)).into()
     }
 
@@ -190,9 +200,9 @@ impl From<Action> for ScheduleEvent {
     fn from(action: Action) -> ScheduleEvent {
         match action {
             Action::Degrade { from: OPERATOR, to, extra_delay_us: number, .. }
-                if number < Task::ALL.len() as u64 =>
+                if number < OperatorTask::ALL.len() as u64 =>
             {
-                ScheduleEvent::Task(Task::ALL[number as usize], ReplicaId(to))
+                ScheduleEvent::Task(OperatorTask::ALL[number as usize], ReplicaId(to))
             }
             Action::Cut { from, to } if from == to => Self::Disk(ReplicaId(to), DiskCondition::Stalled),
             Action::Degrade { from, to, extra_delay_us, loss } if from == to => {
@@ -282,7 +292,7 @@ impl From<&FaultSchedule> for Schedule {
 enum WrittenStep {
     Task {
         at_us: u64,
-        change: Task,
+        change: OperatorTask,
         replica: u32,
     },
     Fault {
@@ -331,9 +341,15 @@ mod tests {
     #[test]
     fn every_event_survives_the_released_types_and_json() {
         for seed in 0..50 {
-            let plan = Plan { seed, replicas: 7, liars: 2, behaviours: &Behaviour::LIES, ..Plan::default() };
+            let plan = ScheduleParameters {
+                seed,
+                replicas: 7,
+                liars: 2,
+                behaviours: &Behaviour::LIES,
+                ..ScheduleParameters::default()
+            };
             let mut inner = FaultSchedule::draw(&plan);
-            let tasks = Task::ALL.map(|task| ScheduleEvent::Task(task, ReplicaId(2)).at(7));
+            let tasks = OperatorTask::ALL.map(|task| ScheduleEvent::Task(task, ReplicaId(2)).at(7));
             inner.events.extend(tasks);
             let json = serde_json::to_string(&Schedule::from(&inner)).unwrap();
             assert!(json.contains(r#"{"at_us":7,"change":"remove","replica":2}"#), "{json}");

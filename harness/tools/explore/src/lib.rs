@@ -41,6 +41,9 @@ pub use legacy::{Action, Schedule, Shrunk, Step, differs_again, run, shrink};
 pub use outcome::{ExploreError, Outcome, Promise, Violation};
 pub use page::render_finding_page;
 pub use repeat::{not_deterministic, varied_differs_again};
-pub use schedule::{Conditions, Plan};
+pub use schedule::{Conditions, ScheduleParameters};
 pub use shrink::are_alike;
-pub use sweep::{Effort, Finding, Search, Series, Survey, Sweep, SweepReport, survey, survey_varied, sweep};
+pub use sweep::{
+    FailingSeed, ScheduleSeries, Search, ShrinkLimits, Survey, SweepOptions, SweepReport, survey,
+    survey_varied, sweep,
+};

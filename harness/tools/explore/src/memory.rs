@@ -15,7 +15,7 @@ use protocol_core::{
     CommandId, Operation, Order, Protocol, Role, Settings, SimulationSpec, StorageSpec, Tunable,
 };
 
-use super::operator::Task;
+use super::operator::OperatorTask;
 use super::outcome::ExploreError;
 use super::schedule::FaultSchedule;
 
@@ -41,7 +41,7 @@ const MAX_EVENTS: u64 = 50_000_000;
 /// Returns the reason why a long run cannot check the protocol's memory, or `None` if it can.
 pub(super) fn skip_reason(protocol: &dyn Protocol) -> Option<&'static str> {
     let descriptor = protocol.descriptor();
-    let compacts = Task::Compact.is_supported(protocol)
+    let compacts = OperatorTask::Compact.is_supported(protocol)
         || descriptor.lists(&StorageSpec::COMPACTION)
         || descriptor.tunables.iter().any(is_snapshot_interval);
     if is_program(protocol) {

@@ -15,7 +15,7 @@ const STATE_BYTES: u64 = 100;
 /// An operator's task for one replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Task {
+pub(super) enum OperatorTask {
     Add,
     /// Removes the replica. If fewer than two members would be left, all other replicas become the members.
     Remove,
@@ -23,26 +23,27 @@ pub(super) enum Task {
     Compact,
 }
 
-impl Task {
+impl OperatorTask {
     /// All tasks, in the order of their discriminants.
-    pub(super) const ALL: [Task; 4] = [Task::Add, Task::Remove, Task::MoveLeader, Task::Compact];
+    pub(super) const ALL: [OperatorTask; 4] =
+        [OperatorTask::Add, OperatorTask::Remove, OperatorTask::MoveLeader, OperatorTask::Compact];
 
     pub(super) fn is_supported(self, protocol: &dyn Protocol) -> bool {
         match self {
-            Task::Add | Task::Remove => can_change_members(protocol),
-            Task::MoveLeader => can_move_leader(protocol),
-            Task::Compact => protocol.supports(&Change::Compact { state_bytes: STATE_BYTES }),
+            OperatorTask::Add | OperatorTask::Remove => can_change_members(protocol),
+            OperatorTask::MoveLeader => can_move_leader(protocol),
+            OperatorTask::Compact => protocol.supports(&Change::Compact { state_bytes: STATE_BYTES }),
         }
     }
 }
 
-impl fmt::Display for Task {
+impl fmt::Display for OperatorTask {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Task::Add => "add member",
-            Task::Remove => "remove member",
-            Task::MoveLeader => "move the leader to",
-            Task::Compact => "compact the log of",
+            OperatorTask::Add => "add member",
+            OperatorTask::Remove => "remove member",
+            OperatorTask::MoveLeader => "move the leader to",
+            OperatorTask::Compact => "compact the log of",
         })
     }
 }
@@ -66,20 +67,22 @@ impl Operator {
         }
     }
 
-    pub(super) fn begin(&mut self, task: Task, id: ReplicaId, simulation: &mut dyn Simulation) {
+    pub(super) fn begin(&mut self, task: OperatorTask, id: ReplicaId, simulation: &mut dyn Simulation) {
         match task {
-            Task::Add => self.wanted.iter_mut().for_each(|wanted| wanted.extend([id])),
-            Task::Remove => {
+            OperatorTask::Add => self.wanted.iter_mut().for_each(|wanted| wanted.extend([id])),
+            OperatorTask::Remove => {
                 let without =
                     |members: &Members| Some(members - &Members::from([id])).filter(|left| left.len() > 1);
                 self.wanted = self.wanted.as_ref().and_then(without).or_else(|| without(&self.all));
                 self.min_members = self.min_members.min(self.wanted.as_ref().unwrap_or(&self.all).len());
             }
-            Task::MoveLeader => {
+            OperatorTask::MoveLeader => {
                 let leader = simulation.observe().leader.unwrap_or(id);
                 simulation.change(leader, Change::Leader(id)).ok();
             }
-            Task::Compact => drop(simulation.change(id, Change::Compact { state_bytes: STATE_BYTES })),
+            OperatorTask::Compact => {
+                drop(simulation.change(id, Change::Compact { state_bytes: STATE_BYTES }))
+            }
         }
     }
 

@@ -3,7 +3,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-use consensus_bench_run::run::Stopped;
+use consensus_bench_run::run::StopReason;
 use protocol_core::LaunchError;
 pub(super) use protocol_core::panics::take_latest;
 use protocol_core::panics::{set_quiet, watch};
@@ -17,7 +17,7 @@ pub(super) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, LaunchError> {
     let outcome = catch_unwind(AssertUnwindSafe(work));
     set_quiet(was_quiet);
     let message = take_latest().unwrap_or_default();
-    outcome.map_err(|panic| match Stopped::of(&*panic) {
+    outcome.map_err(|panic| match StopReason::of(&*panic) {
         Some(_) => resume_unwind(panic),
         None => panic.downcast().map_or(LaunchError::Library(message), |error| *error),
     })

@@ -6,7 +6,7 @@ use protocol_core::{Descriptor, Protocol, Settings};
 
 use super::outcome::ExploreError;
 use super::run::run_schedule;
-use super::schedule::{FaultSchedule, Plan};
+use super::schedule::{FaultSchedule, ScheduleParameters};
 
 /// The number of schedules that are run twice before counting. They cover a few kinds of faults, and take milliseconds.
 pub(super) const REPEATED_SCHEDULES: u64 = 3;
@@ -30,7 +30,7 @@ pub(super) fn first_difference(
 pub fn varied_differs_again(
     protocol: &dyn Protocol,
     settings: &Settings,
-    plan: &Plan,
+    plan: &ScheduleParameters,
     replicas: Option<usize>,
 ) -> Result<Option<String>, ExploreError> {
     first_difference(
@@ -50,6 +50,9 @@ pub fn not_deterministic(protocol: &dyn Protocol, settings: &Settings) -> Option
     })
 }
 
-pub(super) fn default_plan(protocol: &Descriptor) -> Plan {
-    Plan { replicas: protocol.size_for(Plan::default().replicas), ..Plan::default() }
+pub(super) fn default_plan(protocol: &Descriptor) -> ScheduleParameters {
+    ScheduleParameters {
+        replicas: protocol.size_for(ScheduleParameters::default().replicas),
+        ..ScheduleParameters::default()
+    }
 }

@@ -28,7 +28,7 @@ pub(super) const ANY_REPLICA_SENTENCE: &str = "clients ask any replica";
 
 /// The parameters from which a schedule is drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub struct Plan {
+pub struct ScheduleParameters {
     /// The seed of all random choices. The same plan with the same seed gives the same schedule.
     pub seed: u64,
     /// Size of the cluster.
@@ -46,9 +46,9 @@ pub struct Plan {
     pub behaviours: &'static [Behaviour],
 }
 
-impl Default for Plan {
+impl Default for ScheduleParameters {
     fn default() -> Self {
-        Plan {
+        ScheduleParameters {
             seed: 0,
             replicas: 3,
             commands: 200,

@@ -105,7 +105,7 @@ impl<F: FnMut(&FaultSchedule) -> bool> Shrinker<F> {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Action, Plan, Schedule, shrink};
+    use crate::{Action, Schedule, ScheduleParameters, shrink};
 
     fn crashes(schedule: &Schedule) -> usize {
         schedule.steps.iter().filter(|step| matches!(step.action, Action::Crash { .. })).count()
@@ -113,7 +113,7 @@ mod tests {
 
     fn busy() -> Schedule {
         (0..)
-            .map(|seed| Schedule::draw(&Plan { seed, ..Plan::default() }))
+            .map(|seed| Schedule::draw(&ScheduleParameters { seed, ..ScheduleParameters::default() }))
             .find(|it| crashes(it) > 5)
             .unwrap()
     }

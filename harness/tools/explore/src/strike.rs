@@ -8,7 +8,7 @@ use consensus_bench_run::control::live_leader;
 use protocol_core::{Fault, MessageKind, Observation, ReplicaId, ReplicaStatus, Time};
 
 use super::event::ScheduleEvent;
-use super::operator::Task;
+use super::operator::OperatorTask;
 
 /// If a strike's moment has not come after this long, the strike hits the leader, so that elections keep happening.
 const MOMENT_TIMEOUT: Duration = Duration::from_millis(600);
@@ -43,7 +43,7 @@ pub(super) enum StrikeFault {
     RebootAll,
     Pause,
     /// The operator begins a task on the replica whose number is this much higher, wrapping around.
-    Task(Task, u32),
+    Task(OperatorTask, u32),
 }
 
 /// One fault at one moment.

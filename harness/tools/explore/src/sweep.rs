@@ -18,7 +18,7 @@ use super::legacy::Schedule;
 use super::outcome::{ExploreError, Outcome, Promise, Violation};
 use super::repeat::{NOT_DETERMINISTIC_PREFIX, first_difference};
 use super::run::{MAX_EVENTS, ScheduleResult, cut_off_violation, run_watched};
-use super::schedule::{FaultSchedule, Plan};
+use super::schedule::{FaultSchedule, ScheduleParameters};
 use super::shrink::{are_alike, minimize};
 use super::watch::Watch;
 
@@ -32,9 +32,9 @@ const MIN_EVENTS_PER_RUN: u64 = 2_000;
 
 /// The seeds to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Sweep {
+pub struct SweepOptions {
     /// The parameters from which schedules are drawn, including the first seed.
-    pub plan: Plan,
+    pub plan: ScheduleParameters,
     /// The number of seeds, starting at the plan's seed.
     pub seeds: u64,
     /// The most runs for shrinking one schedule.
@@ -43,7 +43,7 @@ pub struct Sweep {
 
 /// A seed that violated a guarantee.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Finding {
+pub struct FailingSeed {
     /// The seed.
     pub seed: u64,
     /// The violations under the seed's schedule.
@@ -53,7 +53,7 @@ pub struct Finding {
     pub shrunk: Option<(Schedule, Vec<Violation>)>,
 }
 
-impl Finding {
+impl FailingSeed {
     /// Returns whether this is the first finding for its first violated guarantee. Such a finding was shrunk, or says
     /// why it could not be.
     pub fn is_first_of_its_kind(&self) -> bool {
@@ -66,7 +66,7 @@ impl Finding {
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct SweepReport {
     /// The parameters from which schedules were drawn, including the first seed.
-    pub plan: Plan,
+    pub plan: ScheduleParameters,
     /// The number of seeds that were run. It is lower than requested after Ctrl-C, a timeout, or repeated hangs of a
     /// program.
     pub seeds: u64,
@@ -79,7 +79,7 @@ pub struct SweepReport {
     /// Commands acknowledged in all runs: a sweep that acknowledged nothing has tested nothing.
     pub acknowledged: u64,
     /// The seeds that violated a guarantee, ascending.
-    pub findings: Vec<Finding>,
+    pub findings: Vec<FailingSeed>,
 }
 
 /// The results of a sweep, including the seeds without a verdict.
@@ -90,7 +90,7 @@ pub struct Survey {
     pub report: SweepReport,
     /// The seeds that were cut off at the event limit before any violation, ascending. They neither passed nor failed.
     pub undecided: Vec<u64>,
-    /// The equivalent of [`Finding::shrunk`] for varied schedules, by seed: the smaller schedule as text, and its
+    /// The equivalent of [`FailingSeed::shrunk`] for varied schedules, by seed: the smaller schedule as text, and its
     /// violations.
     pub shrunk_varied: BTreeMap<u64, (String, Vec<Violation>)>,
 }
@@ -126,7 +126,7 @@ struct Totals {
     seeds: u64,
     events: u64,
     acknowledged: u64,
-    findings: Vec<Finding>,
+    findings: Vec<FailingSeed>,
     undecided: Vec<u64>,
     /// The number of seeds that crashed only after a long time.
     hangs: usize,
@@ -139,11 +139,11 @@ struct Totals {
 pub fn sweep(
     protocol: &dyn Protocol,
     settings: &Settings,
-    sweep: &Sweep,
+    sweep: &SweepOptions,
     progress: impl Fn() + Sync,
 ) -> Result<SweepReport, ExploreError> {
     let Survey { mut report, undecided, .. } = survey(protocol, settings, sweep, progress)?;
-    let not_live = |seed| Finding { seed, violations: vec![cut_off_violation()], shrunk: None };
+    let not_live = |seed| FailingSeed { seed, violations: vec![cut_off_violation()], shrunk: None };
     report.findings.extend(undecided.into_iter().map(not_live));
     report.findings.sort_by_key(|finding| finding.seed);
     Ok(report)
@@ -154,11 +154,12 @@ pub fn sweep(
 pub fn survey(
     protocol: &dyn Protocol,
     settings: &Settings,
-    sweep: &Sweep,
+    sweep: &SweepOptions,
     progress: impl Fn() + Sync,
 ) -> Result<Survey, ExploreError> {
     let name = protocol.descriptor().name;
-    Search { name, protocol, settings, plan: sweep.plan, series: Series::Plain }.survey(sweep, &progress)
+    Search { name, protocol, settings, plan: sweep.plan, series: ScheduleSeries::Plain }
+        .survey(sweep, &progress)
 }
 
 /// Runs a [`survey`] of varied schedules. Each seed also draws the cluster size unless `replicas` is given, tunables
@@ -167,11 +168,11 @@ pub fn survey(
 pub fn survey_varied(
     protocol: &dyn Protocol,
     settings: &Settings,
-    sweep: &Sweep,
+    sweep: &SweepOptions,
     replicas: Option<usize>,
     progress: impl Fn() + Sync,
 ) -> Result<Survey, ExploreError> {
-    let (name, series) = (protocol.descriptor().name, Series::Varied(replicas));
+    let (name, series) = (protocol.descriptor().name, ScheduleSeries::Varied(replicas));
     Search { name, protocol, settings, plan: sweep.plan, series }.survey(sweep, &progress)
 }
 
@@ -185,14 +186,14 @@ pub struct Search<'a> {
     /// The settings that are given.
     pub settings: &'a Settings,
     /// The parameters from which schedules are drawn, including the first seed.
-    pub plan: Plan,
+    pub plan: ScheduleParameters,
     /// The kind of schedules that the seeds produce.
-    pub series: Series,
+    pub series: ScheduleSeries,
 }
 
 /// A kind of schedules, with its own series of seeds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Series {
+pub enum ScheduleSeries {
     /// The schedules of [`survey`].
     Plain,
     /// The schedules of [`survey_varied`], with an optional cluster size.
@@ -203,7 +204,7 @@ pub enum Series {
 
 /// The limits for shrinking one schedule. There is no time limit, so the result is the same on every machine.
 #[derive(Clone, Copy, Debug)]
-pub struct Effort {
+pub struct ShrinkLimits {
     /// The most runs.
     pub runs: usize,
     /// The total number of events after which no further run begins.
@@ -223,8 +224,8 @@ impl Search<'_> {
         observe: &(dyn Fn(u64, &[Violation]) + Sync),
     ) -> Result<Survey, ExploreError> {
         let size = match self.series {
-            Series::Plain => Some(self.plan.replicas),
-            Series::Varied(size) | Series::Wide(size) => size,
+            ScheduleSeries::Plain => Some(self.plan.replicas),
+            ScheduleSeries::Varied(size) | ScheduleSeries::Wide(size) => size,
         };
         size.map_or(Ok(()), |size| check_size(&self.protocol.descriptor(), size))?;
         let begin = Instant::now();
@@ -269,7 +270,7 @@ impl Search<'_> {
     pub fn shrink(
         &self,
         (survey, index): (&mut Survey, usize),
-        effort: Effort,
+        effort: ShrinkLimits,
         progress: impl Fn(usize),
     ) -> Result<Option<Case>, ExploreError> {
         let finding = &mut survey.report.findings[index];
@@ -301,9 +302,9 @@ impl Search<'_> {
     }
 
     /// Runs the sweep's seeds, and shrinks the first finding of each kind.
-    pub fn survey(&self, sweep: &Sweep, progress: &(dyn Fn() + Sync)) -> Result<Survey, ExploreError> {
+    pub fn survey(&self, sweep: &SweepOptions, progress: &(dyn Fn() + Sync)) -> Result<Survey, ExploreError> {
         let mut survey = self.run(sweep.seeds, progress)?;
-        let effort = Effort { runs: sweep.shrink_budget, events: u64::MAX };
+        let effort = ShrinkLimits { runs: sweep.shrink_budget, events: u64::MAX };
         let shrink_all = || {
             let firsts = survey.first_of_each_kind();
             firsts
@@ -318,9 +319,9 @@ impl Search<'_> {
     fn draw(&self, seed: u64) -> FaultSchedule {
         let (protocol, settings, fifo) = (self.protocol, self.settings, self.plan.fifo);
         match self.series {
-            Series::Plain => FaultSchedule::for_protocol(protocol, settings, &self.plan, seed),
-            Series::Varied(size) => FaultSchedule::varied(protocol, settings, (size, fifo), seed),
-            Series::Wide(size) => FaultSchedule::wide(protocol, settings, (size, fifo), seed),
+            ScheduleSeries::Plain => FaultSchedule::for_protocol(protocol, settings, &self.plan, seed),
+            ScheduleSeries::Varied(size) => FaultSchedule::varied(protocol, settings, (size, fifo), seed),
+            ScheduleSeries::Wide(size) => FaultSchedule::wide(protocol, settings, (size, fifo), seed),
         }
     }
 
@@ -363,14 +364,14 @@ impl Totals {
         self.acknowledged += outcome.acknowledged;
         self.hangs += usize::from(has_hung(&outcome, took));
         if !outcome.violations.is_empty() {
-            self.findings.push(Finding { seed, violations: outcome.violations, shrunk: None });
+            self.findings.push(FailingSeed { seed, violations: outcome.violations, shrunk: None });
         } else if is_cut_off {
             self.undecided.push(seed);
         }
         self.hangs < MAX_HANGS
     }
 
-    fn into_survey(self, plan: Plan, elapsed: Duration) -> Result<Survey, ExploreError> {
+    fn into_survey(self, plan: ScheduleParameters, elapsed: Duration) -> Result<Survey, ExploreError> {
         let Totals { seeds, events, acknowledged, mut findings, mut undecided, error, .. } = self;
         if let Some((index, error)) = error {
             // A seed that can't be run must not hide the violation of another seed.

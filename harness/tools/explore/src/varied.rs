@@ -16,9 +16,9 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::event::ScheduleEvent;
-use super::operator::Task;
+use super::operator::OperatorTask;
 use super::panics;
-use super::schedule::{FaultSchedule, Plan, TIMING, Variation};
+use super::schedule::{FaultSchedule, ScheduleParameters, TIMING, Variation};
 use super::strike::{Strike, StrikeFault, Trigger};
 
 /// The cluster sizes to draw from. Common sizes are repeated to make them more likely.
@@ -48,8 +48,15 @@ impl FaultSchedule {
             if behaviours.is_empty() { 0 } else { (descriptor.tolerates)(replicas, settings) };
         let byzantine = random.random_range(0..=most_byzantine);
         let commands = *[30, 100, 100, 300].choose(&mut random).unwrap_or(&100);
-        let plan =
-            Plan { seed, replicas, commands, horizon_ms: HORIZON_MS, fifo, liars: byzantine, behaviours };
+        let plan = ScheduleParameters {
+            seed,
+            replicas,
+            commands,
+            horizon_ms: HORIZON_MS,
+            fifo,
+            liars: byzantine,
+            behaviours,
+        };
 
         let mut schedule = FaultSchedule::for_protocol(protocol, settings, &plan, seed);
         // A strike must happen before the messages of its moment arrive, so the cluster is inspected once per link
@@ -103,7 +110,7 @@ impl FaultSchedule {
 fn draw_size(protocol: &Descriptor, settings: &Settings, random: &mut ChaCha8Rng) -> usize {
     let sizes =
         Vec::from_iter(CLUSTER_SIZES.into_iter().filter(|&size| is_valid_config(protocol, settings, size)));
-    sizes.choose(random).copied().unwrap_or(protocol.size_for(Plan::default().replicas))
+    sizes.choose(random).copied().unwrap_or(protocol.size_for(ScheduleParameters::default().replicas))
 }
 
 fn is_valid_config(protocol: &Descriptor, settings: &Settings, replicas: usize) -> bool {
@@ -158,11 +165,11 @@ fn unusual_value(tunable: &Tunable, random: &mut ChaCha8Rng) -> Option<f64> {
 }
 
 /// Draws strikes from a few kinds of faults and a few kinds of moments.
-fn draw_strikes(protocol: &dyn Protocol, plan: &Plan, random: &mut ChaCha8Rng) -> Vec<Strike> {
+fn draw_strikes(protocol: &dyn Protocol, plan: &ScheduleParameters, random: &mut ChaCha8Rng) -> Vec<Strike> {
     use StrikeFault::{Crash, Isolate, IsolateWith, Pause, Reboot, RebootAll};
     let mut faults = vec![Isolate, Isolate, Crash, Crash, IsolateWith(0), Reboot, RebootAll, Pause];
     // Removing members would reduce the number of Byzantine replicas that the cluster tolerates.
-    let tasks = Task::ALL.into_iter().filter(|task| plan.liars == 0 && task.is_supported(protocol));
+    let tasks = OperatorTask::ALL.into_iter().filter(|task| plan.liars == 0 && task.is_supported(protocol));
     faults.extend(tasks.map(|task| StrikeFault::Task(task, 0)));
     let (kinds_of_faults, kinds_of_triggers) = (random.random_range(1..=4), random.random_range(1..=3));
     let faults = Vec::from_iter(faults.choose_multiple(random, kinds_of_faults).copied());

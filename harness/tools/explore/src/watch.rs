@@ -7,7 +7,7 @@ use protocol_core::simulation::{Seen, Witness};
 use protocol_core::{ReplicaId, Time};
 
 use super::event::ScheduleEvent;
-use super::history::{Entry, EntryKind};
+use super::history::{EntryKind, HistoryEntry};
 use super::invariants::{BlamedViolation, Invariants};
 use super::outcome::{Promise, Violation};
 use super::running::{NamedSchedule, RunningSchedule};
@@ -37,7 +37,7 @@ pub(super) struct Watch {
     /// The cause of the first violation.
     pub(super) blame: Blame,
     /// The history up to the first violation, if it was requested.
-    pub(super) history: Option<Vec<Entry>>,
+    pub(super) history: Option<Vec<HistoryEntry>>,
     /// The situation at each moment with faults, up to the first violation.
     pub(super) situations: Vec<(Time, Situation)>,
     /// The schedule's registration with the watchdog, while replicas run.
@@ -81,9 +81,10 @@ impl Watch {
 
     /// Adds an entry to the history, if one is kept.
     pub(super) fn record(&mut self, at: Time, what: impl FnOnce() -> EntryKind) {
-        let is_open = |history: &&mut Vec<Entry>| self.violations.is_empty() && history.len() < MAX_ENTRIES;
+        let is_open =
+            |history: &&mut Vec<HistoryEntry>| self.violations.is_empty() && history.len() < MAX_ENTRIES;
         if let Some(history) = self.history.as_mut().filter(is_open) {
-            history.push(Entry { at, what: what() });
+            history.push(HistoryEntry { at, what: what() });
         }
     }
 
@@ -93,7 +94,7 @@ impl Watch {
             self.situations.push((at, before));
         }
         match self.history.as_mut().and_then(|history| history.last_mut()) {
-            Some(Entry { at: then, what: EntryKind::Events(events) })
+            Some(HistoryEntry { at: then, what: EntryKind::Events(events) })
                 if *then == at && self.violations.is_empty() =>
             {
                 events.push(event);

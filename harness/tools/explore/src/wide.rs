@@ -11,8 +11,8 @@ use rand_chacha::ChaCha8Rng;
 
 use super::event::ScheduleEvent;
 use super::memory;
-use super::operator::Task;
-use super::schedule::{Ending, FaultSchedule, Plan, Variation};
+use super::operator::OperatorTask;
+use super::schedule::{Ending, FaultSchedule, ScheduleParameters, Variation};
 use super::strike::{Strike, StrikeFault, Trigger};
 
 /// The stream of random numbers that other schedules do not use.
@@ -42,8 +42,15 @@ impl FaultSchedule {
     ) -> FaultSchedule {
         let descriptor = protocol.descriptor();
         if is_long_run(seed) && memory::skip_reason(protocol).is_none() {
-            let replicas = replicas.unwrap_or(descriptor.size_for(Plan::default().replicas));
-            let nothing = Plan { seed, replicas, commands: 0, horizon_ms: 0, fifo, ..Plan::default() };
+            let replicas = replicas.unwrap_or(descriptor.size_for(ScheduleParameters::default().replicas));
+            let nothing = ScheduleParameters {
+                seed,
+                replicas,
+                commands: 0,
+                horizon_ms: 0,
+                fifo,
+                ..ScheduleParameters::default()
+            };
             let variation = Variation { is_wide: true, ending: Ending::LongRun, ..Variation::default() };
             return FaultSchedule { variation: Some(variation), ..FaultSchedule::draw(&nothing) };
         }
@@ -82,11 +89,11 @@ impl FaultSchedule {
     /// Makes the last replicas permanent learners, and changes every second strike to cut its replica off together with
     /// them.
     fn keep_learners(&mut self, learners: u32) {
-        let changes_members = |task| matches!(task, Task::Add | Task::Remove);
+        let changes_members = |task| matches!(task, OperatorTask::Add | OperatorTask::Remove);
         self.events
             .retain(|timed| !matches!(timed.event, ScheduleEvent::Task(task, _) if changes_members(task)));
         let last = ReplicaId::all(self.replicas).skip(self.replicas - learners as usize);
-        self.events.extend(last.map(|id| ScheduleEvent::Task(Task::Remove, id).at(LEARNERS_FROM_US)));
+        self.events.extend(last.map(|id| ScheduleEvent::Task(OperatorTask::Remove, id).at(LEARNERS_FROM_US)));
         self.events.sort_by_key(|timed| timed.at_us);
         self.strikes
             .retain(|strike| !matches!(strike.fault, StrikeFault::Task(task, _) if changes_members(task)));

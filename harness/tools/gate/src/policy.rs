@@ -21,7 +21,7 @@ use thiserror::Error;
 use toml::{Table, Value};
 
 use self::scenarios::ScenariosPolicy;
-use crate::report::{Effect, Tier};
+use crate::report::{Tier, VerdictEffect};
 
 /// The policy that ships with the harness, for workspaces without one of their own.
 const SHIPPED: &str = include_str!("../policy.toml");
@@ -51,7 +51,7 @@ pub struct Policy {
     pub targets: TargetsPolicy,
     /// The rules for single metrics. If several match, the last one that sets a key wins.
     #[serde(rename = "rule")]
-    pub rules: Vec<Rule>,
+    pub rules: Vec<PolicyRule>,
     /// Whether the rules are the file's own. Shipped rules may name scenarios that a workspace does not run.
     #[serde(skip)]
     own_rules: bool,
@@ -90,7 +90,7 @@ pub(crate) struct BudgetPolicy {
 #[serde(deny_unknown_fields)]
 pub struct SafetyPolicy {
     /// The effect of a violation.
-    pub effect: Effect,
+    pub effect: VerdictEffect,
     /// The number of fault schedules per protocol. The same number runs again with a Byzantine replica.
     pub schedules: u64,
 }
@@ -100,7 +100,7 @@ pub struct SafetyPolicy {
 #[serde(deny_unknown_fields)]
 pub struct ExactPolicy {
     /// The effect of a changed count.
-    pub effect: Effect,
+    pub effect: VerdictEffect,
     /// The scenarios to count.
     pub scenarios: Vec<String>,
     /// Additional seeds, besides the scenarios' own.
@@ -116,7 +116,7 @@ pub struct ExactPolicy {
 #[serde(deny_unknown_fields)]
 pub struct InstructionsPolicy {
     /// The effect of a changed count.
-    pub effect: Effect,
+    pub effect: VerdictEffect,
     /// Tolerated relative change.
     pub tolerance: f64,
     /// Whether a machine without valgrind fails the gate.
@@ -128,7 +128,7 @@ pub struct InstructionsPolicy {
 #[serde(deny_unknown_fields)]
 pub struct PairedPolicy {
     /// The effect of a regression.
-    pub effect: Effect,
+    pub effect: VerdictEffect,
     /// Tolerated relative change.
     pub tolerance: f64,
     /// The family-wise rate of false positives among confirmed suspects.
@@ -148,7 +148,7 @@ pub struct PairedPolicy {
 #[serde(deny_unknown_fields)]
 pub struct TargetsPolicy {
     /// The effect of a missed threshold.
-    pub effect: Effect,
+    pub effect: VerdictEffect,
     /// The scenarios to run.
     pub scenarios: Vec<String>,
     /// The protocols to run.
@@ -158,7 +158,7 @@ pub struct TargetsPolicy {
 /// A rule for some metrics. In its names, `*` matches anything.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Rule {
+pub struct PolicyRule {
     /// The tier, or all tiers if omitted.
     #[serde(default)]
     pub tier: Option<Tier>,
@@ -173,7 +173,7 @@ pub struct Rule {
     pub metric: String,
     /// The effect of a finding.
     #[serde(default)]
-    pub effect: Option<Effect>,
+    pub effect: Option<VerdictEffect>,
     /// Tolerated relative change.
     #[serde(default)]
     pub tolerance: Option<f64>,
@@ -192,7 +192,7 @@ pub struct Rule {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Ruling {
     /// The effect of a finding.
-    pub effect: Effect,
+    pub effect: VerdictEffect,
     /// Tolerated relative change.
     pub tolerance: f64,
     /// The person or team responsible for the metric.
@@ -293,7 +293,7 @@ impl Policy {
     /// tolerance for counts or CPU time, and no time limit.
     pub(crate) fn for_proof(&self, schedules: u64) -> Result<Policy, PolicyError> {
         let shipped = Policy::shipped()?;
-        let any_cpu_time = Rule {
+        let any_cpu_time = PolicyRule {
             tier: Some(Tier::Paired),
             scenario: anything(),
             protocol: anything(),
@@ -307,8 +307,8 @@ impl Policy {
         Ok(Policy {
             build: self.build.clone(),
             scenarios: self.scenarios.clone(),
-            exact: ExactPolicy { effect: Effect::Block, tolerance: 0.0, ..self.exact.clone() },
-            safety: SafetyPolicy { effect: Effect::Block, schedules },
+            exact: ExactPolicy { effect: VerdictEffect::Block, tolerance: 0.0, ..self.exact.clone() },
+            safety: SafetyPolicy { effect: VerdictEffect::Block, schedules },
             budget: BudgetPolicy { minutes: UNLIMITED_MINUTES },
             rules: vec![any_cpu_time],
             ..shipped
@@ -373,7 +373,7 @@ impl Policy {
             if known.clone().any(|(row, metric)| rule.matches(tier, row, metric)) {
                 continue;
             }
-            let Rule { scenario, protocol, metric, .. } = rule;
+            let PolicyRule { scenario, protocol, metric, .. } = rule;
             let reason = format!("tier {tier} has no metric `{metric}` for {scenario}/{protocol}");
             return Err(PolicyError::Rule { path: path.into(), number, reason });
         }
@@ -394,41 +394,42 @@ impl Policy {
 
     /// Returns the numbers of the rules without a tier that match nothing in `known`.
     pub fn rules_without_effect(&self, known: &[(Tier, &str, &str)]) -> Vec<usize> {
-        let fits = |rule: &Rule| known.iter().any(|(tier, row, metric)| rule.matches(*tier, row, metric));
+        let fits =
+            |rule: &PolicyRule| known.iter().any(|(tier, row, metric)| rule.matches(*tier, row, metric));
         let without = self.numbered_own_rules().filter(|(_, rule)| rule.tier.is_none() && !fits(rule));
         without.map(|(number, _)| number).collect()
     }
 
     /// Returns the file's own rules, numbered from 1.
-    fn numbered_own_rules(&self) -> impl Iterator<Item = (usize, &Rule)> {
+    fn numbered_own_rules(&self) -> impl Iterator<Item = (usize, &PolicyRule)> {
         self.rules.iter().enumerate().filter(|_| self.own_rules).map(|(index, rule)| (index + 1, rule))
     }
 
     /// Returns whether a rule sets a threshold for some metric of a row.
     pub(crate) fn has_target(&self, row: &str) -> bool {
-        let is_target = |rule: &&Rule| rule.at_most.is_some() || rule.at_least.is_some();
+        let is_target = |rule: &&PolicyRule| rule.at_most.is_some() || rule.at_least.is_some();
         self.rules.iter().filter(is_target).any(|rule| rule.matches_row(row))
     }
 
     /// Returns whether any metric of a row can block a change.
     pub(crate) fn may_block(&self, tier: Tier, row: &str) -> bool {
         let named = self.rules.iter().map(|rule| rule.metric.as_str());
-        named.chain([""]).any(|metric| self.ruling(tier, row, metric).effect == Effect::Block)
+        named.chain([""]).any(|metric| self.ruling(tier, row, metric).effect == VerdictEffect::Block)
     }
 
     /// Returns whether a tier runs, which its section or any of its rules can require. For the safety tier only the
     /// section counts, because violations are not metrics.
     pub fn runs(&self, tier: Tier) -> bool {
         if tier == Tier::Safety {
-            return self.safety.effect != Effect::Ignore;
+            return self.safety.effect != VerdictEffect::Ignore;
         }
-        let for_tier = |rule: &&Rule| rule.tier.is_none_or(|own| own == tier);
+        let for_tier = |rule: &&PolicyRule| rule.tier.is_none_or(|own| own == tier);
         let of_rules = self.rules.iter().filter(for_tier).filter_map(|rule| rule.effect);
-        self.section_effect(tier) != Effect::Ignore
-            || of_rules.into_iter().any(|effect| effect != Effect::Ignore)
+        self.section_effect(tier) != VerdictEffect::Ignore
+            || of_rules.into_iter().any(|effect| effect != VerdictEffect::Ignore)
     }
 
-    fn section_effect(&self, tier: Tier) -> Effect {
+    fn section_effect(&self, tier: Tier) -> VerdictEffect {
         match tier {
             Tier::Safety => self.safety.effect,
             Tier::Exact => self.exact.effect,
@@ -446,7 +447,7 @@ impl Ruling {
     }
 }
 
-impl Rule {
+impl PolicyRule {
     fn check(&self) -> Result<(), String> {
         let is_target = self.at_most.is_some() || self.at_least.is_some();
         if is_target && self.tier != Some(Tier::Targets) {

@@ -26,9 +26,9 @@ pub struct GateReport {
     /// The overall verdict.
     pub verdict: GateVerdict,
     /// The side that the change is compared with, or none if only committed baselines are used.
-    pub base: Option<Side>,
+    pub base: Option<SideDescription>,
     /// The change.
-    pub head: Side,
+    pub head: SideDescription,
     /// The machine that ran the gate.
     pub machine: Machine,
     /// The tiers that were asked for, in their order.
@@ -41,7 +41,8 @@ pub struct GateReport {
 
 /// One side of a comparison.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Side {
+#[schemars(rename = "Side")]
+pub struct SideDescription {
     /// The name as it was given, such as `origin/main` or a path.
     pub name: String,
     /// The commit, with `+` if the working tree had changes, or none outside git.
@@ -178,7 +179,7 @@ pub struct Finding {
     /// The verdict.
     pub verdict: FindingVerdict,
     /// Whether the finding may block the change.
-    pub effect: Effect,
+    pub effect: VerdictEffect,
     /// The base's value.
     pub base: Option<f64>,
     /// The head's value.
@@ -197,7 +198,7 @@ pub struct Finding {
 
 impl Finding {
     /// Creates a finding about a whole row, with the verdict `Passed`.
-    pub fn about(row: &str, effect: Effect) -> Finding {
+    pub fn about(row: &str, effect: VerdictEffect) -> Finding {
         Finding {
             row: row.into(),
             metric: String::new(),
@@ -218,7 +219,8 @@ impl Finding {
 /// The effect of a finding on the overall verdict.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum Effect {
+#[schemars(rename = "Effect")]
+pub enum VerdictEffect {
     /// The finding blocks the change.
     #[default]
     Block,
@@ -267,7 +269,8 @@ impl GateVerdict {
             TierStatus::NotRun { .. } | TierStatus::Failed { .. } => GateVerdict::ToolFailure,
         });
         let findings = tiers.iter().flat_map(|tier| &tier.findings);
-        let of_findings = findings.filter(|finding| finding.effect == Effect::Block).map(GateVerdict::from);
+        let of_findings =
+            findings.filter(|finding| finding.effect == VerdictEffect::Block).map(GateVerdict::from);
         of_tiers.chain(of_findings).max_by_key(|verdict| verdict.rank()).unwrap_or(GateVerdict::Pass)
     }
 
@@ -328,7 +331,7 @@ impl From<&Finding> for GateVerdict {
 mod tests {
     use super::*;
 
-    fn finding(verdict: FindingVerdict, effect: Effect) -> Finding {
+    fn finding(verdict: FindingVerdict, effect: VerdictEffect) -> Finding {
         Finding { metric: "messages_per_commit".into(), verdict, ..Finding::about("cost/a", effect) }
     }
 
@@ -340,20 +343,20 @@ mod tests {
     #[test]
     fn the_worst_finding_that_may_block_decides() {
         use FindingVerdict as Found;
-        let verdict = |found: &[(Found, Effect)]| {
+        let verdict = |found: &[(Found, VerdictEffect)]| {
             let findings = found.iter().map(|&(verdict, effect)| finding(verdict, effect)).collect();
             GateVerdict::of(&[tier(TierStatus::Ran, findings)])
         };
         assert_eq!(verdict(&[]), GateVerdict::Pass);
-        assert_eq!(verdict(&[(Found::Regressed, Effect::Warn)]), GateVerdict::Pass);
-        assert_eq!(verdict(&[(Found::Improved, Effect::Block)]), GateVerdict::Pass);
-        assert_eq!(verdict(&[(Found::Changed, Effect::Block)]), GateVerdict::BaselineMissing);
-        let both = [(Found::Missing, Effect::Block), (Found::Regressed, Effect::Block)];
+        assert_eq!(verdict(&[(Found::Regressed, VerdictEffect::Warn)]), GateVerdict::Pass);
+        assert_eq!(verdict(&[(Found::Improved, VerdictEffect::Block)]), GateVerdict::Pass);
+        assert_eq!(verdict(&[(Found::Changed, VerdictEffect::Block)]), GateVerdict::BaselineMissing);
+        let both = [(Found::Missing, VerdictEffect::Block), (Found::Regressed, VerdictEffect::Block)];
         assert_eq!(verdict(&both), GateVerdict::Regression);
         assert_eq!(verdict(&both[..1]), GateVerdict::BaselineMissing);
-        let worst = [(Found::Regressed, Effect::Block), (Found::Unsafe, Effect::Block)];
+        let worst = [(Found::Regressed, VerdictEffect::Block), (Found::Unsafe, VerdictEffect::Block)];
         assert_eq!(verdict(&worst), GateVerdict::Unsafe);
-        assert_eq!(verdict(&[(Found::Inconclusive, Effect::Block)]), GateVerdict::Inconclusive);
+        assert_eq!(verdict(&[(Found::Inconclusive, VerdictEffect::Block)]), GateVerdict::Inconclusive);
     }
 
     #[test]
@@ -368,7 +371,7 @@ mod tests {
         assert_eq!(GateVerdict::of(&[failed(false, vec![])]), GateVerdict::ToolFailure);
         assert_eq!(GateVerdict::of(&[failed(true, vec![])]), GateVerdict::BaselineMissing);
         // Another tier's violation takes precedence.
-        let unsafe_tier = tier(TierStatus::Ran, vec![finding(FindingVerdict::Unsafe, Effect::Block)]);
+        let unsafe_tier = tier(TierStatus::Ran, vec![finding(FindingVerdict::Unsafe, VerdictEffect::Block)]);
         assert_eq!(GateVerdict::of(&[unsafe_tier, failed(true, vec![])]), GateVerdict::Unsafe);
     }
 

@@ -32,10 +32,12 @@ mod trials;
 
 pub use error::HistoryError;
 pub use export::{ExportFormat, timestamp};
-pub use query::{Entry, Filter, Point, Summary};
+pub use query::{Entry, Filter, MetricPoint, Summary};
 pub use rows::PlannedEntry;
-pub use series::{AllSeries, Observation, Series, SeriesOptions};
-pub use trend::{Change, DEFAULT_SIGNIFICANCE, Direction, Drift, MOST_OBSERVATIONS, Trend, Trends, drifts};
+pub use series::{AllSeries, MetricSeries, Observation, SeriesOptions};
+pub use trend::{
+    DEFAULT_SIGNIFICANCE, Direction, Drift, LevelChange, MOST_OBSERVATIONS, Trend, Trends, drifts,
+};
 pub use trials::{TRIAL_RETENTION, TrialConditions, TrialEntry};
 
 /// The default time for which an entry is kept. A trend needs a dozen runs, which may take weeks.

@@ -74,7 +74,7 @@ pub struct Entry {
 
 /// A metric of one entry.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Point {
+pub struct MetricPoint {
     /// The entry.
     #[serde(flatten)]
     pub summary: Summary,
@@ -164,7 +164,7 @@ impl History {
 
     /// Returns a metric's values over time, oldest first. If no entry has the metric, the error lists the most similar
     /// names.
-    pub fn query(&self, metric: &str, filter: &Filter) -> Result<Vec<Point>, HistoryError> {
+    pub fn query(&self, metric: &str, filter: &Filter) -> Result<Vec<MetricPoint>, HistoryError> {
         let sql = format!(
             "SELECT {SUMMARY_COLUMNS}, metrics.name, metrics.value, metrics.lower, metrics.upper, metrics.unit \
              FROM entries JOIN metrics ON metrics.entry = entries.id AND metrics.name = :metric \
@@ -274,8 +274,8 @@ pub(super) fn read_raw_entry(row: &rusqlite::Row<'_>) -> rusqlite::Result<RawEnt
     Ok((read_summary(row)?, row.get(SUMMARY_COLUMN_COUNT)?, row.get(SUMMARY_COLUMN_COUNT + 1)?))
 }
 
-fn read_point(row: &rusqlite::Row<'_>) -> rusqlite::Result<Point> {
-    Ok(Point {
+fn read_point(row: &rusqlite::Row<'_>) -> rusqlite::Result<MetricPoint> {
+    Ok(MetricPoint {
         summary: read_summary(row)?,
         metric: row.get(SUMMARY_COLUMN_COUNT)?,
         value: row.get(SUMMARY_COLUMN_COUNT + 1)?,

@@ -26,7 +26,7 @@ pub struct SeriesOptions {
 /// All values were measured with equal work and the same settings. They also come from one machine, unless the metric
 /// is exact and therefore the same on every machine.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Series {
+pub struct MetricSeries {
     /// The namespace of the entries.
     pub namespace: String,
     /// The key, as `scenario/protocol/network/storage`.
@@ -68,7 +68,7 @@ pub struct Observation {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct AllSeries {
     /// The series, sorted by namespace, key and metric.
-    pub series: Vec<Series>,
+    pub series: Vec<MetricSeries>,
     /// The number of entries that match the filter.
     pub entries: usize,
     /// The number of entries left out because they are interrupted, failed or unsafe.
@@ -113,7 +113,7 @@ impl History {
         like: &Row,
         limit: Option<u32>,
         options: &SeriesOptions,
-    ) -> Result<Vec<Series>, HistoryError> {
+    ) -> Result<Vec<MetricSeries>, HistoryError> {
         let (protocol, scenario) = (Some(like.protocol.clone()), Some(like.plan.name.clone()));
         let (mut builder, conditions) =
             (SeriesBuilder::new(options, usize::MAX), serialize_conditions(like, None));
@@ -151,7 +151,7 @@ struct SeriesBuilder<'a> {
 }
 
 struct PartialSeries {
-    series: Series,
+    series: MetricSeries,
     /// The number of older observations that were dropped.
     older: usize,
     /// The most recently processed entry.
@@ -185,7 +185,7 @@ impl<'a> SeriesBuilder<'a> {
         let fingerprint = (metric.class != Class::Exact).then(|| summary.fingerprint.clone());
         let (namespace, key) = (summary.namespace.clone(), summary.key.clone());
         let identity = (namespace, key, metric.key.to_string(), fingerprint.clone(), conditions.to_string());
-        let series = || Series {
+        let series = || MetricSeries {
             namespace: summary.namespace.clone(),
             key: summary.key.clone(),
             metric: metric.key.to_string(),

@@ -10,8 +10,8 @@ use consensus_bench_data::results::Better;
 use consensus_bench_stats::{self as stats, FEWEST_VALUES, change_points, median};
 use serde::Serialize;
 
-use self::drift::Ramp;
-use super::series::{AllSeries, Observation, Series};
+use self::drift::Slope;
+use super::series::{AllSeries, MetricSeries, Observation};
 
 /// The maximum number of observations analysed per series; the newest are used. The running time is quadratic in this
 /// number.
@@ -28,17 +28,17 @@ const SEED: u64 = 1;
 pub struct Trend {
     /// The series.
     #[serde(flatten)]
-    pub series: Series,
+    pub series: MetricSeries,
     /// The number of older observations that were not analysed.
     pub left_out: usize,
     /// The change points, oldest first. A drift consists of one or more of them. The list is empty if the series has
     /// fewer than [`FEWEST_VALUES`] values.
-    pub changes: Vec<Change>,
+    pub changes: Vec<LevelChange>,
 }
 
 /// A change of level.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Change {
+pub struct LevelChange {
     /// The first observation after the change.
     #[serde(flatten)]
     pub first: Observation,
@@ -80,7 +80,7 @@ pub struct Drift {
 /// Returns the drifts of a series, oldest first.
 pub fn drifts(Trend { series, changes, .. }: &Trend) -> Vec<Drift> {
     let values = Vec::from_iter(series.observations.iter().map(|observation| observation.value));
-    let drift = |Ramp { changes, from, to, before, after }| {
+    let drift = |Slope { changes, from, to, before, after }| {
         let (direction, relative) = (direction(series.better, before, after), relative_change(before, after));
         Drift { changes, from, to, direction, before, after, relative }
     };
@@ -162,7 +162,7 @@ impl Trends {
 }
 
 impl Trend {
-    fn from_series(mut series: Series, older: usize, significance: f64) -> Trend {
+    fn from_series(mut series: MetricSeries, older: usize, significance: f64) -> Trend {
         let too_many = series.observations.len().saturating_sub(MOST_OBSERVATIONS);
         series.observations.drain(..too_many);
         let left_out = older + too_many;
@@ -177,7 +177,7 @@ impl Trend {
             .filter_map(|(change, around)| {
                 let before = median(&mut values[around[0]..around[1]].to_vec())?;
                 let after = median(&mut values[around[1]..around[2]].to_vec())?;
-                Some(Change {
+                Some(LevelChange {
                     first: series.observations[change.index].clone(),
                     index: change.index,
                     commit_before: series.observations[change.index - 1].commit.clone(),

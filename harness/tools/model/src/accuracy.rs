@@ -91,7 +91,7 @@ pub struct AnswerCheck {
 
 /// The relation of a measured number to the true value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Finding {
+pub enum AccuracyFinding {
     /// The number is within the tolerance, or is a floor.
     Holds,
     /// The number is outside the tolerance, but is marked as disturbed or as a bound.
@@ -317,17 +317,17 @@ impl AnswerCheck {
     }
 
     /// Compares the measured number with the true value.
-    pub fn finding(&self) -> Finding {
-        let Some((truth, tolerance)) = self.answer.truth else { return Finding::Holds };
+    pub fn finding(&self) -> AccuracyFinding {
+        let Some((truth, tolerance)) = self.answer.truth else { return AccuracyFinding::Holds };
         let is_value = self.measured.as_ref().is_some_and(|number| number.kind.is_value());
         let is_true_bound = self.measured.as_ref().is_some_and(|number| {
             let (lower, upper) = number.ends();
             !is_value && (lower..=upper).contains(&truth)
         });
         match self.ratio() {
-            Some(ratio) if is_value && (ratio - 1.0).abs() <= tolerance => Finding::Holds,
-            _ if is_true_bound || !self.disturbed.is_empty() => Finding::Marked,
-            _ => Finding::Wrong,
+            Some(ratio) if is_value && (ratio - 1.0).abs() <= tolerance => AccuracyFinding::Holds,
+            _ if is_true_bound || !self.disturbed.is_empty() => AccuracyFinding::Marked,
+            _ => AccuracyFinding::Wrong,
         }
     }
 
@@ -337,9 +337,9 @@ impl AnswerCheck {
         let mark = if self.disturbed.is_empty() { "" } else { " *" };
         let verdict = match (self.answer.truth, self.finding()) {
             (None, _) => "floor",
-            (_, Finding::Holds) => "holds",
-            (_, Finding::Marked) => "marked",
-            (_, Finding::Wrong) => "WRONG",
+            (_, AccuracyFinding::Holds) => "holds",
+            (_, AccuracyFinding::Marked) => "marked",
+            (_, AccuracyFinding::Wrong) => "WRONG",
         };
         [
             self.answer.quantity.into(),

@@ -46,7 +46,7 @@ const SIMULATED_STALL: Duration = Duration::from_secs(5);
 
 /// The predictions for one protocol.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Expected {
+pub struct ExpectedNumbers {
     /// The highest rate of three nodes with a p99 below 100 ms. It is `None` if the server's speed is unknown, or if
     /// the hosts cannot meet that latency target at all.
     pub held_per_s: Option<f64>,
@@ -59,17 +59,17 @@ pub struct Expected {
 }
 
 /// Returns the predictions for a protocol on these hosts.
-pub fn expected(protocol: &dyn Protocol, survey: &Survey) -> Expected {
+pub fn expected(protocol: &dyn Protocol, survey: &Survey) -> ExpectedNumbers {
     let timing = protocol.timing(Timing::default(), &Settings::default());
     let longer_times_ms = advised_timing_ms(timing, survey);
     let Some(usual) = Server::behind(protocol).and_then(Server::usual) else {
-        return Expected { held_per_s: None, outage_s: None, limit: None, longer_times_ms };
+        return ExpectedNumbers { held_per_s: None, outage_s: None, limit: None, longer_times_ms };
     };
     let (held_per_s, limit) = predict_rate(&usual, survey);
     let flush = max_over_hosts(survey, |host| host.flush.p50_ns);
     let more = ELECTION_STEPS * (flush + max_round_trip(survey));
     let outage_s = Some((usual.outage + more).as_secs_f64());
-    Expected { held_per_s, outage_s, limit: Some(limit), longer_times_ms }
+    ExpectedNumbers { held_per_s, outage_s, limit: Some(limit), longer_times_ms }
 }
 
 fn max_over_hosts(survey: &Survey, of: impl Fn(&HostSurvey) -> u64) -> Duration {
@@ -151,11 +151,11 @@ fn simulate_disk_stall(one: &Registration) -> Option<DiskStall> {
 #[derive(Serialize, Deserialize)]
 struct StoredPredictions {
     schema_version: u32,
-    expected: BTreeMap<String, Expected>,
+    expected: BTreeMap<String, ExpectedNumbers>,
 }
 
 /// Stores the predictions by protocol, for comparison with the next run.
-pub fn keep(home: &Path, expected: BTreeMap<String, Expected>) -> Result<(), FileError> {
+pub fn keep(home: &Path, expected: BTreeMap<String, ExpectedNumbers>) -> Result<(), FileError> {
     let stored = StoredPredictions { schema_version: EXPECTED_DOCUMENT.version, expected };
     let path = home.join(EXPECTED_FILE);
     let text = serde_json::to_vec_pretty(&stored).unwrap_or_default();
@@ -243,7 +243,7 @@ mod tests {
         let home = tempfile::tempdir().unwrap();
         assert!(against(home.path(), &[]).is_empty());
         let expected =
-            Expected { held_per_s: Some(1_000.0), outage_s: None, limit: None, longer_times_ms: None };
+            ExpectedNumbers { held_per_s: Some(1_000.0), outage_s: None, limit: None, longer_times_ms: None };
         let mut results = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows;
         results.truncate(1);
         let held = &mut results[0].metrics[0];

@@ -17,7 +17,7 @@ use super::attribution::attribute_stack;
 use super::attribution::kind_of_function;
 #[cfg(any(feature = "dhat", test))]
 use super::{Frame, Stack};
-use super::{Kind, Profiled};
+use super::{ProfiledWorkload, WorkCategory};
 
 /// Version of the schema of [`AllocationSites`].
 const ALLOCATIONS_SCHEMA_VERSION: u32 = 1;
@@ -57,7 +57,7 @@ pub struct AllocationSites {
     /// Version of the writer's schema.
     pub schema_version: u32,
     /// The workload that ran during the profile.
-    pub profiled: Profiled,
+    pub profiled: ProfiledWorkload,
     /// The number of commands committed during the profile.
     pub commits: u64,
     /// Allocations per commit, of the whole process.
@@ -199,7 +199,7 @@ fn parse_address(frame: &str) -> Option<usize> {
 
 impl AllocationSites {
     /// Converts a heap profile, during which `commits` commands were committed, to counts per commit.
-    pub fn of(heap: &SeenHeap, profiled: Profiled, commits: u64) -> AllocationSites {
+    pub fn of(heap: &SeenHeap, profiled: ProfiledWorkload, commits: u64) -> AllocationSites {
         let per_commit = |count: u64| count as f64 / commits.max(1) as f64;
         let all: u64 = heap.by_site.values().map(|(blocks, _)| blocks).sum();
         let mut sites: Vec<_> = heap.by_site.iter().collect();
@@ -239,7 +239,7 @@ impl AllocationSites {
 
     /// Returns the sites outside the harness, the most frequent first.
     pub fn beside_harness(&self) -> impl Iterator<Item = &AllocationSite> {
-        self.sites.iter().filter(|site| kind_of_function(&site.function) != Some(Kind::Harness))
+        self.sites.iter().filter(|site| kind_of_function(&site.function) != Some(WorkCategory::Harness))
     }
 
     /// Returns the profile's name, as `scenario/protocol`.
@@ -282,7 +282,7 @@ mod tests {
         let heap = folder.path().join(DHAT_FILE);
         std::fs::write(&heap, SAMPLE_HEAP_JSON).unwrap();
         let heap = SeenHeap::read(&heap, functions).unwrap();
-        let sites = AllocationSites::of(&heap, Profiled::default(), 100);
+        let sites = AllocationSites::of(&heap, ProfiledWorkload::default(), 100);
         assert_eq!((sites.allocations_per_commit, sites.bytes_per_commit), (5.01, 80.07));
         let shown: Vec<_> = sites.sites.iter().map(|site| site.function.as_str()).collect();
         assert_eq!(shown[..2], ["protobuf/src/rt.rs: bytes", "raft/src/raft.rs: send_append"]);

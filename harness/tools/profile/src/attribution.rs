@@ -1,6 +1,6 @@
 //! Attributes CPU time: every stack is assigned to one kind of work, one crate and one function.
 //!
-//! - *Kind*: that of the innermost function that matches the table of [rules](Kind). A memory copy inside an encoder
+//! - *Kind*: that of the innermost function that matches the table of [rules](WorkCategory). A memory copy inside an encoder
 //!   counts as encoding, but allocating counts as allocation regardless of the caller.
 //! - *Crate and function*: the innermost function outside the standard library and the allocator, because that is the
 //!   code that someone could change.
@@ -15,7 +15,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::rules::{is_general_purpose, kind_of};
-use super::{Frame, Kind, Origin, RuntimeUse, Samples, Stack, Waits};
+use super::{Frame, Origin, RuntimeUse, Samples, Stack, Waits, WorkCategory};
 
 /// Version of the schema of [`Attribution`]. Files of a later version are refused.
 pub const PROFILE_SCHEMA_VERSION: u32 = 1;
@@ -41,19 +41,19 @@ pub struct Attribution {
     /// The [`PROFILE_SCHEMA_VERSION`] of the program that wrote the file.
     pub schema_version: u32,
     /// The workload that ran during the profile.
-    pub profiled: Profiled,
+    pub profiled: ProfiledWorkload,
     /// The statistics of the sampling.
     pub sampling: SamplingFacts,
     /// CPU time of the whole process per commit; none where commits or CPU time are not known.
-    pub cpu_ns_per_commit: Option<Bounded>,
+    pub cpu_ns_per_commit: Option<ValueWithInterval>,
     /// The share of each kind of work, the most expensive first. The shares add up to 1.
-    pub kinds: Vec<Share<Kind>>,
+    pub kinds: Vec<CpuShare<WorkCategory>>,
     /// The share of each crate, the most expensive first. The shares add up to 1.
-    pub crates: Vec<Share<String>>,
+    pub crates: Vec<CpuShare<String>>,
     /// The functions with the most time in their own code and in their calls to the standard library.
-    pub functions: Vec<Share<String>>,
+    pub functions: Vec<CpuShare<String>>,
     /// The share of each thread name, the most expensive first. The shares add up to 1.
-    pub threads: Vec<Share<String>>,
+    pub threads: Vec<CpuShare<String>>,
     /// The breakdown of the requests' time, on and off the CPU, if it was recorded.
     pub waits: Option<Waits>,
     /// The activity of the async runtime on the cluster's thread; none if it was not measured.
@@ -64,7 +64,8 @@ pub struct Attribution {
 
 /// The workload that ran during a profile.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Profiled {
+#[schemars(rename = "Profiled")]
+pub struct ProfiledWorkload {
     /// Scenario.
     pub scenario: String,
     /// Protocol.
@@ -122,7 +123,8 @@ pub struct SamplingFacts {
 
 /// A number with its 95 % interval. If the error is unknown, both ends equal the number.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Bounded {
+#[schemars(rename = "Bounded")]
+pub struct ValueWithInterval {
     /// The number.
     pub value: f64,
     /// Lower end.
@@ -133,7 +135,8 @@ pub struct Bounded {
 
 /// A part of the CPU time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Share<N> {
+#[schemars(rename = "Share")]
+pub struct CpuShare<N> {
     /// The kind of work, crate, function or thread.
     pub of: N,
     /// Samples.
@@ -145,7 +148,7 @@ pub struct Share<N> {
     /// Upper end.
     pub upper: f64,
     /// The share of the CPU time per commit, in nanoseconds; none where that is not known.
-    pub ns_per_commit: Option<Bounded>,
+    pub ns_per_commit: Option<ValueWithInterval>,
 }
 
 impl Attribution {
@@ -177,22 +180,26 @@ impl Attribution {
     }
 
     /// Returns the listed functions that do these kinds of work, the most expensive first.
-    pub fn functions_of(&self, kinds: &[Kind]) -> impl Iterator<Item = &Share<String>> {
+    pub fn functions_of(&self, kinds: &[WorkCategory]) -> impl Iterator<Item = &CpuShare<String>> {
         let is_of = |function: &str| kind_of_function(function).is_some_and(|kind| kinds.contains(&kind));
         self.functions.iter().filter(move |share| is_of(&share.of))
     }
 
     /// Returns the share of one kind of work. Kinds without samples have a share too.
-    pub fn kind(&self, kind: Kind) -> Option<&Share<Kind>> {
+    pub fn kind(&self, kind: WorkCategory) -> Option<&CpuShare<WorkCategory>> {
         self.kinds.iter().find(|share| share.of == kind)
     }
 }
 
 /// Attributes samples. `cpu_ns_per_commit` is the load's measurement, if there is one.
-pub fn attribute(samples: &Samples, profiled: Profiled, cpu_ns_per_commit: Option<Bounded>) -> Attribution {
+pub fn attribute(
+    samples: &Samples,
+    profiled: ProfiledWorkload,
+    cpu_ns_per_commit: Option<ValueWithInterval>,
+) -> Attribution {
     let (mut kinds, mut crates) = (SampleCounts::default(), SampleCounts::default());
     let (mut functions, mut threads) = (SampleCounts::default(), SampleCounts::default());
-    for kind in Kind::ALL {
+    for kind in WorkCategory::ALL {
         kinds.add(kind, 0);
     }
     for stack in &samples.stacks {
@@ -229,7 +236,7 @@ pub fn attribute(samples: &Samples, profiled: Profiled, cpu_ns_per_commit: Optio
 /// The kind of work, the crate and the function that a stack is attributed to.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct StackOwner {
-    pub(super) kind: Kind,
+    pub(super) kind: WorkCategory,
     pub(super) krate: String,
     pub(super) function: String,
 }
@@ -244,7 +251,7 @@ pub(super) fn attribute_stack(stack: &Stack) -> StackOwner {
         let origin = Origin::of(frame);
         let of_frame = kind_of(frame, origin);
         let is_shared_code =
-            origin.krate.is_empty() || origin.is_standard() || of_frame == Some(Kind::Allocation);
+            origin.krate.is_empty() || origin.is_standard() || of_frame == Some(WorkCategory::Allocation);
         if owner.is_none() && !is_shared_code {
             owner = Some((package_name(origin), qualified_name(frame, origin)));
         }
@@ -255,10 +262,10 @@ pub(super) fn attribute_stack(stack: &Stack) -> StackOwner {
         kind = kind.or(match of_frame {
             // The driver calls almost nothing but replicas, so the library is the protocol's. The adapter between the
             // two may have been inlined.
-            Some(_) if saw_specific && drives_replicas => Some(Kind::ProtocolLogic),
+            Some(_) if saw_specific && drives_replicas => Some(WorkCategory::ProtocolLogic),
             // A runtime polls arbitrary tasks, so it does not count as the library's caller.
-            Some(Kind::Runtime) if saw_unlisted && !origin.is_local && !drives_replicas => {
-                Some(Kind::Unknown)
+            Some(WorkCategory::Runtime) if saw_unlisted && !origin.is_local && !drives_replicas => {
+                Some(WorkCategory::Unknown)
             }
             known => known,
         });
@@ -269,7 +276,7 @@ pub(super) fn attribute_stack(stack: &Stack) -> StackOwner {
     let innermost = || stack.frames.iter().map(|frame| frame.function.as_str()).find(|name| !name.is_empty());
     let (krate, function) =
         owner.unwrap_or_else(|| (NO_CRATE.into(), innermost().unwrap_or(NO_CRATE).into()));
-    StackOwner { kind: kind.unwrap_or(Kind::Unknown), krate, function }
+    StackOwner { kind: kind.unwrap_or(WorkCategory::Unknown), krate, function }
 }
 
 /// Returns the package name of a frame's crate. A crate known only from a function's name has underscores instead of
@@ -286,7 +293,7 @@ fn qualified_name(frame: &Frame, origin: Origin<'_>) -> String {
 
 /// Returns the kind of work of a function named as by [`qualified_name`], or `None` if the name does not show it. A
 /// function in a file that no rule matches counts as protocol logic, because protocols can be in any crate.
-pub(super) fn kind_of_function(function: &str) -> Option<Kind> {
+pub(super) fn kind_of_function(function: &str) -> Option<WorkCategory> {
     let in_file = function.split_once(": ").and_then(|(place, name)| Some((place.split_once('/')?, name)));
     let name = in_file.map_or(function, |(_, name)| name);
     let frame = Frame { function: name.into(), file: String::new() };
@@ -316,12 +323,12 @@ impl<N: Ord> SampleCounts<N> {
     }
 
     /// Returns the `limit` largest shares, largest first. Ties are ordered by name.
-    fn shares(self, cpu_ns_per_commit: Option<Bounded>, limit: usize) -> Vec<Share<N>> {
+    fn shares(self, cpu_ns_per_commit: Option<ValueWithInterval>, limit: usize) -> Vec<CpuShare<N>> {
         let total = self.total;
-        let mut shares: Vec<Share<N>> = self
+        let mut shares: Vec<CpuShare<N>> = self
             .by_name
             .into_iter()
-            .map(|(of, samples)| Share::new(of, samples, total, cpu_ns_per_commit))
+            .map(|(of, samples)| CpuShare::new(of, samples, total, cpu_ns_per_commit))
             .collect();
         shares.sort_by_key(|share| std::cmp::Reverse(share.samples));
         shares.truncate(limit);
@@ -363,34 +370,34 @@ impl ProfiledLoad {
     }
 }
 
-impl<N> Share<N> {
+impl<N> CpuShare<N> {
     /// Returns a copy with another name.
-    pub(super) fn with_name<M>(&self, name: M) -> Share<M> {
-        let Share { samples, share, lower, upper, ns_per_commit, .. } = *self;
-        Share { of: name, samples, share, lower, upper, ns_per_commit }
+    pub(super) fn with_name<M>(&self, name: M) -> CpuShare<M> {
+        let CpuShare { samples, share, lower, upper, ns_per_commit, .. } = *self;
+        CpuShare { of: name, samples, share, lower, upper, ns_per_commit }
     }
 
-    fn new(of: N, samples: u64, total: u64, cpu_ns_per_commit: Option<Bounded>) -> Share<N> {
+    fn new(of: N, samples: u64, total: u64, cpu_ns_per_commit: Option<ValueWithInterval>) -> CpuShare<N> {
         let (lower, upper) = wilson_interval(samples, total);
         let share = if total == 0 { 0.0 } else { samples as f64 / total as f64 };
-        let bounded = Bounded { value: share, lower, upper };
+        let bounded = ValueWithInterval { value: share, lower, upper };
         let ns_per_commit = cpu_ns_per_commit.map(|cpu| bounded.times(cpu));
-        Share { of, samples, share, lower, upper, ns_per_commit }
+        CpuShare { of, samples, share, lower, upper, ns_per_commit }
     }
 }
 
-impl Bounded {
+impl ValueWithInterval {
     /// Returns a number whose error is unknown, so that both ends equal the value.
-    pub const fn exactly(value: f64) -> Bounded {
-        Bounded { value, lower: value, upper: value }
+    pub const fn exactly(value: f64) -> ValueWithInterval {
+        ValueWithInterval { value, lower: value, upper: value }
     }
 
     /// Multiplies two independent numbers. Their errors add in quadrature, separately for the lower and the upper side
     /// (G. Y. Zou and A. Donner, Statistics in Medicine 2008, for the interval of a combination).
-    pub fn times(self, other: Bounded) -> Bounded {
+    pub fn times(self, other: ValueWithInterval) -> ValueWithInterval {
         let value = self.value * other.value;
         let side = |own: f64, others: f64| (own * other.value).hypot(others * self.value);
-        Bounded {
+        ValueWithInterval {
             value,
             lower: value - side(self.value - self.lower, other.value - other.lower),
             upper: value + side(self.upper - self.value, other.upper - other.value),
@@ -398,9 +405,9 @@ impl Bounded {
     }
 
     /// Subtracts an independent number, combining the errors in the same way as `times`.
-    pub fn minus(self, other: Bounded) -> Bounded {
+    pub fn minus(self, other: ValueWithInterval) -> ValueWithInterval {
         let value = self.value - other.value;
-        Bounded {
+        ValueWithInterval {
             value,
             lower: value - (self.value - self.lower).hypot(other.upper - other.value),
             upper: value + (self.upper - self.value).hypot(other.value - other.lower),

@@ -13,14 +13,14 @@ use serde::Deserialize;
 
 use super::attribution::package_name;
 use super::rules::{is_general_purpose, kind_of};
-use super::{Frame, Kind, Origin, Stack};
+use super::{Frame, Origin, Stack, WorkCategory};
 
 /// All current and former package names of the contract, and the harness, which re-exports it.
 const CONTRACT_PACKAGES: [&str; 3] = ["consensus-bench", "consensus-bench-protocol", "protocol-core"];
 
 /// The packages that an adapter's author can change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Authors {
+pub struct EditablePackages {
     /// The packages that implement a protocol. All their functions are the author's.
     adapters: BTreeSet<String>,
     /// The folders of those packages. They are needed because a folder may have the same name as one of the
@@ -50,9 +50,9 @@ enum Dependency {
     Version(#[allow(dead_code)] String),
 }
 
-impl Authors {
+impl EditablePackages {
     /// Finds the author's packages among those whose functions are on these stacks.
-    pub fn of(stacks: &[Stack]) -> Authors {
+    pub fn of(stacks: &[Stack]) -> EditablePackages {
         let frames = stacks.iter().flat_map(|stack| &stack.frames);
         let folders: BTreeMap<&str, String> = frames
             .filter_map(|frame| {
@@ -61,7 +61,7 @@ impl Authors {
                 (!origin.is_standard()).then(|| (folder, package_name(origin)))
             })
             .collect();
-        let mut authors = Authors::default();
+        let mut authors = EditablePackages::default();
         for (folder, package) in folders {
             if let Ok(manifest) = text::read(&Path::new(folder).join("Cargo.toml")) {
                 authors.add_if_adapter((folder, &package), &manifest);
@@ -113,8 +113,8 @@ impl Authors {
             return false;
         }
         // A helper library in the table of rules, such as one for signatures, is never the library under test.
-        let is_helper =
-            !matches!(kind_of(frame, origin), None | Some(Kind::ProtocolLogic)) || is_general_purpose(origin);
+        let is_helper = !matches!(kind_of(frame, origin), None | Some(WorkCategory::ProtocolLogic))
+            || is_general_purpose(origin);
         let is_known = !self.adapters.is_empty();
         self.adapters.contains(&package)
             || (!is_helper && (origin.is_local || !is_known || self.libraries.contains_key(&package)))
@@ -135,7 +135,7 @@ fn with_dashes(name: &str) -> String {
 mod tests {
     use super::*;
 
-    fn owns(authors: &Authors, function: &str, file: &str) -> bool {
+    fn owns(authors: &EditablePackages, function: &str, file: &str) -> bool {
         let frame = Frame { function: function.into(), file: file.into() };
         authors.owns(&frame, Origin::of(&frame))
     }
@@ -156,7 +156,7 @@ mod tests {
                         ed25519-dalek = \"2\"\n[profile.release]\ndebug = 1\n";
         std::fs::write(suite.join("Cargo.toml"), manifest).unwrap();
         let own = suite.join("src/adapter.rs").display().to_string();
-        let authors = Authors::of(&stack(std::slice::from_ref(&own)));
+        let authors = EditablePackages::of(&stack(std::slice::from_ref(&own)));
         for (function, file, expected) in [
             ("step", own.as_str(), true),
             // Without debug information, only the name is available.
@@ -168,7 +168,7 @@ mod tests {
             ("bytes::Bytes::slice", "", false),
             ("some_tree::Tree::get", "", false),
             ("protocol_core::replica_cluster::driver::run", "", false),
-            ("consensus_bench_load::book::Book::answer", "", false),
+            ("consensus_bench_load::tracker::Book::answer", "", false),
             ("alloc", "/w/harness/load/src/resources/allocator.rs", false),
             ("tokio::runtime::park", "", false),
             ("push", "/rustc/1/library/alloc/src/vec/mod.rs", false),
@@ -180,8 +180,8 @@ mod tests {
 
     #[test]
     fn without_a_manifest_unknown_crates_are_the_authors() {
-        let authors = Authors::of(&stack(&["/nowhere/suite/src/lib.rs".into()]));
-        assert_eq!(authors, Authors::default());
+        let authors = EditablePackages::of(&stack(&["/nowhere/suite/src/lib.rs".into()]));
+        assert_eq!(authors, EditablePackages::default());
         assert!(owns(&authors, "some_tree::Tree::get", ""));
         assert!(owns(&authors, "f", "/nowhere/suite/src/lib.rs"));
         assert!(!owns(&authors, "consensus_bench_run::host::launch", ""));
@@ -191,7 +191,7 @@ mod tests {
 
     #[test]
     fn package_names_are_spelled_as_in_the_manifest() {
-        let mut authors = Authors::default();
+        let mut authors = EditablePackages::default();
         let manifest = "[package]\nname = \"mine\"\n[dependencies]\nprotocol-core = \"0.1\"\nhotstuff_rs = \"0.4\"\n\
                         iroh-gossip = \"1\"\n";
         authors.add_if_adapter(("/mine/", "mine"), manifest);
@@ -204,7 +204,7 @@ mod tests {
 
     #[test]
     fn package_without_the_contract_dependency_is_no_adapter() {
-        let mut authors = Authors::default();
+        let mut authors = EditablePackages::default();
         authors.add_if_adapter(
             ("/c/raft/", "raft"),
             "[package]\nname = \"raft\"\n[dependencies]\nslog = \"2\"\n",
@@ -214,12 +214,12 @@ mod tests {
             "[package]\nname = \"consensus-bench-run\"\n[dependencies]\nprotocol-core = \"0.1\"\n",
         );
         authors.add_if_adapter(("/x/", "x"), "no manifest");
-        assert_eq!(authors, Authors::default());
+        assert_eq!(authors, EditablePackages::default());
     }
 
     #[test]
     fn adapter_folder_may_share_a_name_with_the_benchmark() {
-        let mut authors = Authors::default();
+        let mut authors = EditablePackages::default();
         let manifest = "[package]\nname = \"mine\"\n[dependencies]\nconsensus-bench = \"0.1\"\n";
         authors.add_if_adapter(("/me/harness/", "consensus-bench"), manifest);
         assert!(owns(&authors, "step", "/me/harness/src/adapter.rs"));

@@ -4,9 +4,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::{
-    AllocationSites, Attribution, Authors, Bounded, Causes, HeapProfile, HeapProfileError, PLACES_FILE,
-    PROFILE_FOLDER, Places, ProfileError, ProfileFiles, Profiled, Sampling, SeenCauses, Sensitivity, Size,
-    allocations_text, difference, difference_text, profile_text, run_load, take_profile, watch_load,
+    AllocationSites, Attribution, Causes, EditablePackages, FunctionCosts, HeapProfile, HeapProfileError,
+    PLACES_FILE, PROFILE_FOLDER, ProfileError, ProfileFiles, ProfiledWorkload, Sampling, SeenCauses,
+    Sensitivity, Size, ValueWithInterval, allocations_text, difference, difference_text, profile_text,
+    run_load, take_profile, watch_load,
 };
 use clap::{Args, Subcommand};
 use consensus_bench_data::exit::EXIT_OK;
@@ -125,7 +126,7 @@ impl Profile {
 impl MakeProfile {
     fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let time = self.time()?;
-        let job = self.pair(suite)?;
+        let job = self.job(suite)?;
         let load = self.load(&job)?;
         if self.allocations && !HeapProfile::IS_BUILT {
             return Err(ProfileError::from(HeapProfileError::NotBuilt).into());
@@ -155,7 +156,7 @@ impl MakeProfile {
         })
     }
 
-    fn pair(&self, suite: &Suite) -> Result<Job, Failure> {
+    fn job(&self, suite: &Suite) -> Result<Job, Failure> {
         let (Some(scenario), Some(protocol)) = (&self.scenario, &self.protocol) else {
             return Err(Failure::usage(MISSING_ARGUMENTS));
         };
@@ -254,8 +255,8 @@ impl MakeProfile {
         (load, messages): (LoadKind, f64),
         time: Duration,
         run_folder: &Path,
-        authors: &Authors,
-        places: &mut Places,
+        authors: &EditablePackages,
+        places: &mut FunctionCosts,
     ) -> Result<(), Failure> {
         let LoadKind::Closed { clients } = load else { return Ok(()) };
         let replicas = job.plan.replicas;
@@ -289,7 +290,11 @@ impl MakeProfile {
             let more_replicas = replicas as f64 / job.plan.replicas as f64;
             let more_messages = messages_per_commit(&watched.counters, watched.record.commits) / messages;
             let expected = more_replicas.max(if more_messages.is_finite() { more_messages } else { 1.0 });
-            places.compare_with(size, &Places::of(&watched.seen, authors, watched.measured()), expected);
+            places.compare_with(
+                size,
+                &FunctionCosts::of(&watched.seen, authors, watched.measured()),
+                expected,
+            );
         }
         Ok(())
     }
@@ -300,7 +305,7 @@ impl MakeProfile {
         &self,
         job: &Job,
         load: LoadKind,
-        cpu_ns_per_commit: Option<Bounded>,
+        cpu_ns_per_commit: Option<ValueWithInterval>,
         run_folder: &Path,
     ) -> Result<(Vec<SeenCauses>, u64, Option<Sensitivity>), ProfileError> {
         if interrupt::requested() {
@@ -318,12 +323,17 @@ impl MakeProfile {
         Ok((seen, counted.commits, sensitivity))
     }
 
-    fn print(&self, attribution: &Attribution, places: &Places, files: &ProfileFiles) -> Result<(), Failure> {
+    fn print(
+        &self,
+        attribution: &Attribution,
+        places: &FunctionCosts,
+        files: &ProfileFiles,
+    ) -> Result<(), Failure> {
         #[derive(Serialize)]
         struct JsonOutput<'a> {
             #[serde(flatten)]
             attribution: &'a Attribution,
-            places: &'a Places,
+            places: &'a FunctionCosts,
         }
         if self.format == Format::Json {
             say!("{}", serde_json::to_string_pretty(&JsonOutput { attribution, places })?);
@@ -351,7 +361,8 @@ impl MakeProfile {
             move || Ok(HeapProfile::start(&folder)?)
         };
         let (record, heap) = run_load(job, load.into(), time, run_folder, start, |heap| Ok(heap.stop()?))?;
-        let sites = AllocationSites::of(&heap, Profiled::of(job, load.into(), &record), record.commits);
+        let sites =
+            AllocationSites::of(&heap, ProfiledWorkload::of(job, load.into(), &record), record.commits);
         let path = sites.write(&folder)?;
         if self.format == Format::Json {
             say!("{}", serde_json::to_string_pretty(&sites)?);

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::names::short_name;
 use super::places::is_harness;
-use super::{Authors, Origin, Stack};
+use super::{EditablePackages, Origin, Stack};
 
 /// The culprit of a pause must be on at least this share of its stacks.
 const MIN_CULPRIT_SHARE: f64 = 0.5;
 
 /// Returns the samples of each of the author's functions, including those of its callees.
 pub fn inclusive_samples(stacks: &[Stack]) -> BTreeMap<String, u64> {
-    let (authors, mut samples) = (Authors::of(stacks), BTreeMap::new());
+    let (authors, mut samples) = (EditablePackages::of(stacks), BTreeMap::new());
     for stack in stacks {
         for function in BTreeSet::from_iter(author_functions(stack, &authors)) {
             *samples.entry(function).or_default() += stack.samples;
@@ -22,7 +22,7 @@ pub fn inclusive_samples(stacks: &[Stack]) -> BTreeMap<String, u64> {
 
 /// Returns the innermost of the author's functions in which most samples lie, or `None` if the time was not the author's.
 pub fn culprit(stacks: &[Stack]) -> Option<String> {
-    let (authors, within) = (Authors::of(stacks), inclusive_samples(stacks));
+    let (authors, within) = (EditablePackages::of(stacks), inclusive_samples(stacks));
     let all: u64 = stacks.iter().map(|stack| stack.samples).sum();
     let has_most = |function: &String| within[function] as f64 >= MIN_CULPRIT_SHARE * all as f64;
     let mut votes: BTreeMap<String, u64> = BTreeMap::new();
@@ -35,7 +35,10 @@ pub fn culprit(stacks: &[Stack]) -> Option<String> {
 }
 
 /// Returns the author's functions on a stack with their packages, the innermost first. A closure counts as its caller.
-fn author_functions<'a>(stack: &'a Stack, authors: &'a Authors) -> impl Iterator<Item = String> + 'a {
+fn author_functions<'a>(
+    stack: &'a Stack,
+    authors: &'a EditablePackages,
+) -> impl Iterator<Item = String> + 'a {
     // Frames beyond the harness belong to the code that started the load.
     stack.frames.iter().take_while(|frame| !is_harness(frame, Origin::of(frame))).filter_map(|frame| {
         let (origin, name) = (Origin::of(frame), short_name(&frame.function));

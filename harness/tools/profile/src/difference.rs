@@ -6,25 +6,25 @@ use consensus_bench_stats::wilson_interval;
 use serde::Serialize;
 
 use super::attribution::total_cpu_ns_per_commit;
-use super::{Attribution, Bounded, Share};
+use super::{Attribution, CpuShare, ValueWithInterval};
 use consensus_bench_table::quantity;
 
 /// The quantity that is compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Measured {
+pub enum ComparedCost {
     /// CPU time per commit, in nanoseconds.
     NsPerCommit,
     /// Shares of the CPU time from 0 to 1, used if a profile has no CPU time per commit.
     Share,
 }
 
-impl Measured {
+impl ComparedCost {
     /// Formats a number in this unit. Shares are rounded to a tenth of a per cent, because sampling is no more precise.
     pub fn number(self, value: f64) -> String {
         match self {
-            Measured::NsPerCommit => quantity::in_unit(value, "ns"),
-            Measured::Share => format!("{:.1} %", value * 100.0),
+            ComparedCost::NsPerCommit => quantity::in_unit(value, "ns"),
+            ComparedCost::Share => format!("{:.1} %", value * 100.0),
         }
     }
 
@@ -37,15 +37,15 @@ impl Measured {
 
 /// One kind of work or crate in both profiles.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Change {
+pub struct CostChange {
     /// The name of the kind of work or crate.
     pub of: String,
     /// The value in the first profile.
-    pub before: Bounded,
+    pub before: ValueWithInterval,
     /// The value in the second profile.
-    pub after: Bounded,
+    pub after: ValueWithInterval,
     /// The second value minus the first.
-    pub change: Bounded,
+    pub change: ValueWithInterval,
 }
 
 /// The difference between two profiles. The intervals cover the sampling error and the variation between a run's
@@ -53,20 +53,20 @@ pub struct Change {
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Difference {
     /// The quantity that is compared.
-    pub measured: Measured,
+    pub measured: ComparedCost,
     /// The change of the total, or `None` if shares are compared.
-    pub total: Option<Change>,
+    pub total: Option<CostChange>,
     /// Kinds of work, the largest change first.
-    pub kinds: Vec<Change>,
+    pub kinds: Vec<CostChange>,
     /// Crates, the largest change first.
-    pub crates: Vec<Change>,
+    pub crates: Vec<CostChange>,
     /// The reasons why the two profiles are hard to compare, if any.
     pub notes: Vec<String>,
 }
 
-impl Change {
-    fn new(of: &str, before: Bounded, after: Bounded) -> Change {
-        Change { of: of.into(), before, after, change: after.minus(before) }
+impl CostChange {
+    fn new(of: &str, before: ValueWithInterval, after: ValueWithInterval) -> CostChange {
+        CostChange { of: of.into(), before, after, change: after.minus(before) }
     }
 
     /// Returns whether either profile has samples of this item.
@@ -83,11 +83,11 @@ impl Change {
 /// Compares two profiles, per commit if both have a CPU time per commit.
 pub fn difference(before: &Attribution, after: &Attribution) -> Difference {
     let totals = before.cpu_ns_per_commit.zip(after.cpu_ns_per_commit);
-    let measured = if totals.is_some() { Measured::NsPerCommit } else { Measured::Share };
-    let named = |profile: &Attribution| -> Vec<Share<String>> {
+    let measured = if totals.is_some() { ComparedCost::NsPerCommit } else { ComparedCost::Share };
+    let named = |profile: &Attribution| -> Vec<CpuShare<String>> {
         profile.kinds.iter().map(|share| share.with_name(share.of.name().to_string())).collect()
     };
-    let sides = |before_shares: &[Share<String>], after_shares: &[Share<String>]| {
+    let sides = |before_shares: &[CpuShare<String>], after_shares: &[CpuShare<String>]| {
         let names: BTreeSet<&str> =
             before_shares.iter().chain(after_shares).map(|share| share.of.as_str()).collect();
         let change = |name: &&str| {
@@ -95,15 +95,15 @@ pub fn difference(before: &Attribution, after: &Attribution) -> Difference {
                 value_in_profile(before, before_shares, name, measured),
                 value_in_profile(after, after_shares, name, measured),
             );
-            Change::new(name, a, b)
+            CostChange::new(name, a, b)
         };
-        let mut changes: Vec<Change> = names.iter().map(change).collect();
+        let mut changes: Vec<CostChange> = names.iter().map(change).collect();
         changes.sort_by(|a, b| b.change.value.abs().total_cmp(&a.change.value.abs()));
         changes
     };
     Difference {
         measured,
-        total: totals.map(|(before, after)| Change::new("all", before, after)),
+        total: totals.map(|(before, after)| CostChange::new("all", before, after)),
         kinds: sides(&named(before), &named(after)),
         crates: sides(&before.crates, &after.crates),
         notes: comparability_notes(before, after),
@@ -113,19 +113,19 @@ pub fn difference(before: &Attribution, after: &Attribution) -> Difference {
 /// Returns the share or cost of `name` in a profile. A name without samples gets 0 with an interval.
 fn value_in_profile(
     profile: &Attribution,
-    shares: &[Share<String>],
+    shares: &[CpuShare<String>],
     name: &str,
-    measured: Measured,
-) -> Bounded {
+    measured: ComparedCost,
+) -> ValueWithInterval {
     let share = match shares.iter().find(|share| share.of == name) {
-        Some(share) => Bounded { value: share.share, lower: share.lower, upper: share.upper },
+        Some(share) => ValueWithInterval { value: share.share, lower: share.lower, upper: share.upper },
         None => {
             let (lower, upper) = wilson_interval(0, profile.sampling.samples);
-            Bounded { value: 0.0, lower, upper }
+            ValueWithInterval { value: 0.0, lower, upper }
         }
     };
     match (measured, profile.cpu_ns_per_commit) {
-        (Measured::NsPerCommit, Some(cpu)) => share.times(cpu),
+        (ComparedCost::NsPerCommit, Some(cpu)) => share.times(cpu),
         _ => share,
     }
 }
@@ -149,20 +149,20 @@ fn comparability_notes(before: &Attribution, after: &Attribution) -> Vec<String>
 
 /// Returns the factor that converts a profile's samples to a common unit: nanoseconds per 1,000 commits, or parts per
 /// million.
-pub(super) fn sample_weight(profile: &Attribution, measured: Measured) -> f64 {
+pub(super) fn sample_weight(profile: &Attribution, measured: ComparedCost) -> f64 {
     let whole = match measured {
-        Measured::NsPerCommit => total_cpu_ns_per_commit(profile) * 1e3,
-        Measured::Share => 1e6,
+        ComparedCost::NsPerCommit => total_cpu_ns_per_commit(profile) * 1e3,
+        ComparedCost::Share => 1e6,
     };
     whole / profile.sampling.samples.max(1) as f64
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Frame, Profiled, ProfiledLoad, Samples, Stack, attribute};
+    use super::super::{Frame, ProfiledLoad, ProfiledWorkload, Samples, Stack, attribute};
     use super::*;
 
-    fn profile(of: &[(&str, u64)], cpu_ns_per_commit: Option<Bounded>) -> Attribution {
+    fn profile(of: &[(&str, u64)], cpu_ns_per_commit: Option<ValueWithInterval>) -> Attribution {
         let stack = |(krate, samples): &(&str, u64)| Stack {
             thread: "cluster".into(),
             frames: vec![Frame { function: format!("{krate}::f"), file: String::new() }],
@@ -170,20 +170,21 @@ mod tests {
         };
         let samples =
             Samples { stacks: of.iter().map(stack).collect(), asked_per_s: 997.0, ..Samples::default() };
-        attribute(&samples, Profiled::default(), cpu_ns_per_commit)
+        attribute(&samples, ProfiledWorkload::default(), cpu_ns_per_commit)
     }
 
-    fn find_change<'a>(changes: &'a [Change], name: &str) -> &'a Change {
+    fn find_change<'a>(changes: &'a [CostChange], name: &str) -> &'a CostChange {
         changes.iter().find(|change| change.of == name).unwrap()
     }
 
     #[test]
     fn doubled_cost_is_detected_and_unchanged_cost_is_not() {
         // Hashing costs 2 µs more; the rest is unchanged.
-        let before = profile(&[("raft", 2_000), ("blake3", 2_000)], Some(Bounded::exactly(4_000.0)));
-        let after = profile(&[("raft", 1_340), ("blake3", 2_660)], Some(Bounded::exactly(6_000.0)));
+        let before =
+            profile(&[("raft", 2_000), ("blake3", 2_000)], Some(ValueWithInterval::exactly(4_000.0)));
+        let after = profile(&[("raft", 1_340), ("blake3", 2_660)], Some(ValueWithInterval::exactly(6_000.0)));
         let difference = difference(&before, &after);
-        assert_eq!(difference.measured, Measured::NsPerCommit);
+        assert_eq!(difference.measured, ComparedCost::NsPerCommit);
         let blake3 = find_change(&difference.crates, "blake3");
         assert!((blake3.change.value - 1_990.0).abs() < 1e-6 && blake3.is_certain(), "{blake3:?}");
         let raft = find_change(&difference.crates, "raft");
@@ -198,10 +199,10 @@ mod tests {
     #[test]
     fn without_commits_shares_are_compared_including_new_crates() {
         let before = profile(&[("raft", 500)], None);
-        let mut after = profile(&[("raft", 400), ("protobuf", 100)], Some(Bounded::exactly(1.0)));
+        let mut after = profile(&[("raft", 400), ("protobuf", 100)], Some(ValueWithInterval::exactly(1.0)));
         after.profiled.load = ProfiledLoad::Closed { clients: 8 };
         let difference = difference(&before, &after);
-        assert_eq!((difference.measured, &difference.total), (Measured::Share, &None));
+        assert_eq!((difference.measured, &difference.total), (ComparedCost::Share, &None));
         let new = find_change(&difference.crates, "protobuf");
         assert_eq!((new.before.value, new.after.value), (0.0, 0.2));
         assert!(new.is_certain());
@@ -210,8 +211,8 @@ mod tests {
 
     #[test]
     fn the_widths_of_both_graphs_are_in_one_unit() {
-        let before = profile(&[("raft", 400)], Some(Bounded::exactly(4_000.0)));
-        assert_eq!(sample_weight(&before, Measured::NsPerCommit) * 400.0, 4_000_000.0);
-        assert_eq!(sample_weight(&before, Measured::Share) * 400.0, 1_000_000.0);
+        let before = profile(&[("raft", 400)], Some(ValueWithInterval::exactly(4_000.0)));
+        assert_eq!(sample_weight(&before, ComparedCost::NsPerCommit) * 400.0, 4_000_000.0);
+        assert_eq!(sample_weight(&before, ComparedCost::Share) * 400.0, 1_000_000.0);
     }
 }

@@ -14,8 +14,8 @@ use thiserror::Error;
 use super::difference::sample_weight;
 use super::flame_graph::{Labels, difference_graph, flame_graph};
 use super::{
-    Attribution, FEWEST_SAMPLES, FlameGraphError, Folded, FoldedError, HeapProfileError, Measured, Places,
-    Samples, SamplingError,
+    Attribution, ComparedCost, FEWEST_SAMPLES, FlameGraphError, FoldedError, FoldedStacks, FunctionCosts,
+    HeapProfileError, Samples, SamplingError,
 };
 
 /// The name of a profile's folder within its run's folder.
@@ -89,7 +89,7 @@ impl ProfileFiles {
         std::fs::create_dir_all(folder)
             .map_err(|source| ProfileError::Folder { path: folder.into(), source })?;
         let files = ProfileFiles { folder: folder.into() };
-        let folded = Folded::of(&samples.stacks);
+        let folded = FoldedStacks::of(&samples.stacks);
         let title = attribution.name();
         let facts = &attribution.sampling;
         let subtitle = match facts.cpu_s {
@@ -105,13 +105,13 @@ impl ProfileFiles {
     }
 
     /// Writes the costs of the author's functions.
-    pub fn write_places(&self, places: &Places) -> Result<(), ProfileError> {
+    pub fn write_places(&self, places: &FunctionCosts) -> Result<(), ProfileError> {
         Ok(places.write(&self.folder.join(PLACES_FILE))?)
     }
 
     /// Reads the costs of the author's functions, or returns `None` for an older profile without them.
-    pub fn places(&self) -> Result<Option<Places>, ProfileError> {
-        match Places::read(&self.folder.join(PLACES_FILE)) {
+    pub fn places(&self) -> Result<Option<FunctionCosts>, ProfileError> {
+        match FunctionCosts::read(&self.folder.join(PLACES_FILE)) {
             Err(FileError::Missing { .. }) => Ok(None),
             read => Ok(Some(read?)),
         }
@@ -159,9 +159,9 @@ impl ProfileFiles {
     pub fn draw_difference(
         &self,
         before: &ProfileFiles,
-        measured: Measured,
+        measured: ComparedCost,
     ) -> Result<Vec<u8>, ProfileError> {
-        let weighed = |files: &ProfileFiles| -> Result<Folded, ProfileError> {
+        let weighed = |files: &ProfileFiles| -> Result<FoldedStacks, ProfileError> {
             Ok(files.folded()?.scaled(sample_weight(&files.attribution()?, measured)))
         };
         let (from, to) = (before.attribution()?.name(), self.attribution()?.name());
@@ -170,8 +170,8 @@ impl ProfileFiles {
             title: &title,
             subtitle: "widths from the second profile; red grew, blue shrank",
             unit: match measured {
-                Measured::NsPerCommit => "ns per 1,000 commits",
-                Measured::Share => "ppm of the CPU time",
+                ComparedCost::NsPerCommit => "ns per 1,000 commits",
+                ComparedCost::Share => "ppm of the CPU time",
             },
         };
         Ok(difference_graph(&weighed(before)?, &weighed(self)?, &labels)?)
@@ -186,13 +186,13 @@ impl ProfileFiles {
     }
 
     /// Reads the collapsed stacks.
-    pub fn folded(&self) -> Result<Folded, ProfileError> {
+    pub fn folded(&self) -> Result<FoldedStacks, ProfileError> {
         let path = self.folder.join(FOLDED_FILE);
         let text = std::fs::read_to_string(&path).map_err(|source| match source.kind() {
             std::io::ErrorKind::NotFound => FileError::Missing { path: path.clone() },
             _ => FileError::Unreadable { path: path.clone(), source },
         })?;
-        Folded::parse(&text).map_err(|source| ProfileError::Folded { path, source })
+        FoldedStacks::parse(&text).map_err(|source| ProfileError::Folded { path, source })
     }
 
     /// Returns the path of `profile.json`.
@@ -229,7 +229,7 @@ fn require_enough_samples(attribution: &Attribution, what: &str) -> Result<(), P
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Frame, Profiled, Stack, attribute};
+    use super::super::{Frame, ProfiledWorkload, Stack, attribute};
     use super::*;
 
     fn samples(count: u64) -> Samples {
@@ -246,7 +246,7 @@ mod tests {
 
     fn write(folder: &Path, count: u64) -> Result<ProfileFiles, ProfileError> {
         let samples = samples(count);
-        ProfileFiles::write(folder, &samples, &attribute(&samples, Profiled::default(), None))
+        ProfileFiles::write(folder, &samples, &attribute(&samples, ProfiledWorkload::default(), None))
     }
 
     #[test]

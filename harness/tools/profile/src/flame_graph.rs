@@ -4,7 +4,7 @@ use inferno::differential;
 use inferno::flamegraph::{self, Options};
 use thiserror::Error;
 
-use super::Folded;
+use super::FoldedStacks;
 
 /// An error while drawing a flame graph.
 #[derive(Debug, Error)]
@@ -22,7 +22,7 @@ pub struct Labels<'a> {
 }
 
 /// Draws a flame graph of the stacks.
-pub fn flame_graph(folded: &Folded, labels: &Labels<'_>) -> Result<Vec<u8>, FlameGraphError> {
+pub fn flame_graph(folded: &FoldedStacks, labels: &Labels<'_>) -> Result<Vec<u8>, FlameGraphError> {
     let mut svg = Vec::new();
     flamegraph::from_reader(&mut options(labels), folded.text().as_bytes(), &mut svg)?;
     Ok(svg)
@@ -31,8 +31,8 @@ pub fn flame_graph(folded: &Folded, labels: &Labels<'_>) -> Result<Vec<u8>, Flam
 /// Draws the stacks of `after`, red where they grew and blue where they shrank since `before`. Both must be weighted in
 /// the same unit.
 pub fn difference_graph(
-    before: &Folded,
-    after: &Folded,
+    before: &FoldedStacks,
+    after: &FoldedStacks,
     labels: &Labels<'_>,
 ) -> Result<Vec<u8>, FlameGraphError> {
     let mut lines = Vec::new();
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn a_flame_graph_holds_every_function_with_its_weight() {
-        let folded = Folded::parse("cluster;outer;Vec<T>::push 30\ncluster;other 10\n").unwrap();
+        let folded = FoldedStacks::parse("cluster;outer;Vec<T>::push 30\ncluster;other 10\n").unwrap();
         let svg = String::from_utf8(flame_graph(&folded, &LABELS).unwrap()).unwrap();
         for part in [
             "cost/raft-rs",
@@ -81,8 +81,8 @@ mod tests {
 
     #[test]
     fn a_difference_says_what_grew() {
-        let before = Folded::parse("t;a 100\nt;b 100\n").unwrap();
-        let after = Folded::parse("t;a 100\nt;b 300\n").unwrap();
+        let before = FoldedStacks::parse("t;a 100\nt;b 100\n").unwrap();
+        let after = FoldedStacks::parse("t;a 100\nt;b 300\n").unwrap();
         let svg = String::from_utf8(difference_graph(&before, &after, &LABELS).unwrap()).unwrap();
         assert!(svg.contains("b (300 samples, 75.00%; +50.00%)"), "{svg}");
     }

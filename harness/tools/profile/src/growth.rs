@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Bounded, CodePlace, Places};
+use super::{CodePlace, FunctionCosts, ValueWithInterval};
 
 /// The dimension in which a second profile is larger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
@@ -25,11 +25,11 @@ impl Size {
     }
 }
 
-impl Places {
+impl FunctionCosts {
     /// Records the ratio of each function's cost per commit in `larger`, a profile with more of `size`, to its cost
     /// here. The ratio is divided by the `expected` factor, because each extra replica has to do its part of every
     /// commit.
-    pub fn compare_with(&mut self, size: Size, larger: &Places, expected: f64) {
+    pub fn compare_with(&mut self, size: Size, larger: &FunctionCosts, expected: f64) {
         for place in &mut self.functions {
             let same = |other: &&CodePlace| {
                 (&other.krate, &other.file, &other.name) == (&place.krate, &place.file, &place.name)
@@ -38,7 +38,7 @@ impl Places {
             let (Some(after), Some(before)) = (costs, place.alone.ns_per_commit) else { continue };
             if before.lower > 0.0 && after.lower > 0.0 {
                 let ratio = |after: f64, before: f64| after / before / expected;
-                let growth = Bounded {
+                let growth = ValueWithInterval {
                     value: ratio(after.value, before.value),
                     lower: ratio(after.lower, before.upper),
                     upper: ratio(after.upper, before.lower),

@@ -38,30 +38,32 @@ mod work;
 
 pub use allocations::{AllocationSite, AllocationSites, HeapProfile, HeapProfileError, SeenHeap};
 pub use attribution::{
-    Attribution, Bounded, FEWEST_SAMPLES, PROFILE_SCHEMA_VERSION, Profiled, ProfiledLoad, SamplingFacts,
-    Share, attribute,
+    Attribution, CpuShare, FEWEST_SAMPLES, PROFILE_SCHEMA_VERSION, ProfiledLoad, ProfiledWorkload,
+    SamplingFacts, ValueWithInterval, attribute,
 };
-pub use authors::Authors;
+pub use authors::EditablePackages;
 pub use culprits::{culprit, inclusive_samples};
-pub use difference::{Change, Difference, Measured, difference};
+pub use difference::{ComparedCost, CostChange, Difference, difference};
 pub use files::{PLACES_FILE, PROFILE_FOLDER, ProfileError, ProfileFiles};
 pub use flame_graph::FlameGraphError;
 pub use floors::over_floor;
 pub use growth::Size;
 pub use life::run_life_here;
-pub use lines::Lines;
+pub use lines::SampledLines;
 pub use load::{LoadRecord, WatchedLoad, run_load, watch_load};
 pub use of_run::{FoundAllocations, FoundProfile, allocations_of, profiles_of};
 pub use origin::Origin;
-pub use places::{CodePlace, Cost, MeasuredLoad, Places};
+pub use places::{CodePlace, CpuCost, FunctionCosts, MeasuredLoad};
 pub use regression::{find_causes, sample_block};
-pub use rules::Kind;
-pub use sampling::{Causes, Counted, Sampled, Samples, Sampling, SamplingError, SeenCauses, ThreadSampling};
+pub use rules::WorkCategory;
+pub use sampling::{
+    Causes, CountedEvent, LocatableSamples, Samples, Sampling, SamplingError, SeenCauses, ThreadSampling,
+};
 pub use sensitivity::Sensitivity;
-pub use stacks::{Folded, FoldedError, Frame, Stack};
+pub use stacks::{FoldedError, FoldedStacks, Frame, Stack};
 #[doc(hidden)]
 pub use stuck::stack_of_thread;
 pub use take::{TakenProfile, stacks_of, take_profile};
 pub use text::{allocations_text, attribution_text, difference_text, profile_text};
 pub use waits::{PhaseWait, RuntimeUse, Waits};
-pub use work::Work;
+pub use work::FunctionWork;

@@ -11,16 +11,16 @@ use super::Frame;
 
 /// A sampled source line for each frame of each stack, in the same order. Frames without debug information have none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Lines(Vec<Vec<u32>>);
+pub struct SampledLines(Vec<Vec<u32>>);
 
 /// A cache of source files.
 #[derive(Default)]
 pub(super) struct SourceCache(RefCell<BTreeMap<String, Vec<String>>>);
 
-impl Lines {
+impl SampledLines {
     /// Wraps lines that are indexed by stack and then by frame. An unknown line is 0.
-    pub fn of(lines: Vec<Vec<u32>>) -> Lines {
-        Lines(lines)
+    pub fn of(lines: Vec<Vec<u32>>) -> SampledLines {
+        SampledLines(lines)
     }
 
     /// Returns the line of the frame at `depth` in the stack with index `stack`, if it is known.
@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn unknown_lines_are_none() {
-        let lines = Lines::of(vec![vec![7, 0]]);
+        let lines = SampledLines::of(vec![vec![7, 0]]);
         assert_eq!(
             [(0, 0), (0, 1), (0, 2), (1, 0)].map(|(stack, depth)| lines.at(stack, depth)),
             [Some(7), None, None, None]

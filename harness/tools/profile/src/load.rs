@@ -10,7 +10,7 @@ use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{PhaseRecord, Recorder, SpanTotals};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::block::{
-    BlockShape, OpenLoad, ROUND_LIMIT, check_book, measure_closed, require_safe,
+    BlockShape, OpenLoad, ROUND_LIMIT, check_tracker, measure_closed, require_safe,
 };
 use consensus_bench_run::job::Job;
 use consensus_bench_run::measure::{disturbances, phase_metrics};
@@ -19,7 +19,7 @@ use consensus_bench_stats::bootstrap_interval;
 use protocol_core::{Counters, patient};
 
 use super::waits::RuntimeSnapshot;
-use super::{Bounded, MeasuredLoad, ProfileError, ProfiledLoad, RuntimeUse, Waits};
+use super::{MeasuredLoad, ProfileError, ProfiledLoad, RuntimeUse, ValueWithInterval, Waits};
 
 /// The duration of the load before the observer starts.
 const WARM_UP: Duration = Duration::from_millis(500);
@@ -45,7 +45,7 @@ pub struct LoadRecord {
     /// Commands committed.
     pub commits: u64,
     /// The CPU time of the process per commit in nanoseconds, or `None` if the system does not report it.
-    pub cpu_ns_per_commit: Option<Bounded>,
+    pub cpu_ns_per_commit: Option<ValueWithInterval>,
     /// The breakdown of the requests' time, or `None` if no request was acknowledged.
     pub waits: Option<Waits>,
     /// The activity of the runtime on the cluster's thread.
@@ -216,7 +216,7 @@ fn watch_open_loop<W: 'static, S: Send + 'static>(
         let snapshot = RuntimeSnapshot::take(&runtime);
         let watcher = match start() {
             Ok(watcher) => watcher,
-            Err(error) => return Ok((Err(error), clients.book)),
+            Err(error) => return Ok((Err(error), clients.tracker)),
         };
         let condition = StopCondition::from_now(time);
         let mut measured = clients.run(1, &phase(PhaseKind::Steady, time));
@@ -227,15 +227,15 @@ fn watch_open_loop<W: 'static, S: Send + 'static>(
         let commits = measured.intervals.iter().map(|block| block.recorder.succeeded).sum();
         let runtime = snapshot.usage_since(&runtime, Some(commits));
         let seen = stop(watcher);
-        let book = clients.finish();
-        measured.tail = Some(book.turn(Recorder::new(timeout)));
-        Ok((seen.map(|seen| (measured, runtime, seen)), book))
+        let tracker = clients.finish();
+        measured.tail = Some(tracker.turn(Recorder::new(timeout)));
+        Ok((seen.map(|seen| (measured, runtime, seen)), tracker))
     })?;
     let limits = job.limits.start + job.limits.grace + job.plan.timeout() * 2;
-    let (seen, book) = load
+    let (seen, tracker) = load
         .wait(2 * (time * MAX_EXTENSION_FACTOR + WARM_UP) + limits + STOP_TIMEOUT)
         .map_err(|error| stage.cause_of(error))?;
-    require_safe(&check_book(&stage, &book)?)?;
+    require_safe(&check_tracker(&stage, &tracker)?)?;
     if let Some(stopped) = stage.replica_stopped() {
         return Err(stopped.into());
     }
@@ -314,7 +314,7 @@ fn record_from_blocks(
     }
 }
 
-fn cpu_per_commit(blocks: &[(Option<u64>, u64)], seed: u64) -> Option<Bounded> {
+fn cpu_per_commit(blocks: &[(Option<u64>, u64)], seed: u64) -> Option<ValueWithInterval> {
     let known: Option<Vec<(u64, u64)>> = blocks.iter().map(|&(cpu, commits)| Some((cpu?, commits))).collect();
     let known = known?;
     let ratio = |blocks: &[&(u64, u64)]| {
@@ -323,7 +323,7 @@ fn cpu_per_commit(blocks: &[(Option<u64>, u64)], seed: u64) -> Option<Bounded> {
     };
     let value = ratio(&known.iter().collect::<Vec<_>>());
     let ends = bootstrap_interval(&known, RESAMPLES, seed, ratio).unwrap_or((value, value));
-    let bounded = Bounded { value, lower: ends.0.min(value), upper: ends.1.max(value) };
+    let bounded = ValueWithInterval { value, lower: ends.0.min(value), upper: ends.1.max(value) };
     [bounded.value, bounded.upper].iter().all(|end| end.is_finite()).then_some(bounded)
 }
 
@@ -341,7 +341,7 @@ mod tests {
             (10.0..100.0).contains(&bounded.lower) && (300.0..1_500.0).contains(&bounded.upper),
             "{bounded:?}"
         );
-        assert_eq!(cpu_per_commit(&[(Some(500), 5)], 1), Some(Bounded::exactly(100.0)));
+        assert_eq!(cpu_per_commit(&[(Some(500), 5)], 1), Some(ValueWithInterval::exactly(100.0)));
         assert_eq!(cpu_per_commit(&[(Some(500), 0)], 1), None);
         assert_eq!(cpu_per_commit(&[(None, 5)], 1), None);
     }

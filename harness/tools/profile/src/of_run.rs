@@ -7,7 +7,7 @@ use consensus_bench_data::row::{Row, Run};
 use consensus_bench_data::store::{RunFolder, Store};
 
 use super::allocations::ALLOCATIONS_FILE;
-use super::{AllocationSites, Attribution, PROFILE_FOLDER, ProfileFiles, Profiled};
+use super::{AllocationSites, Attribution, PROFILE_FOLDER, ProfileFiles, ProfiledWorkload};
 
 /// A profile with its numbers.
 #[derive(Clone, Debug)]
@@ -44,7 +44,7 @@ fn nearest_matches<F: Clone>(
     folder: &Path,
     store: &Store,
     found_in: impl Fn(&Path) -> Option<F>,
-    profiled: impl Fn(&F) -> &Profiled,
+    profiled: impl Fn(&F) -> &ProfiledWorkload,
 ) -> Vec<F> {
     let mut known: Vec<(Duration, F)> = store
         .run_folders()
@@ -79,7 +79,7 @@ fn time_between(run: &Run, folder: &Path) -> Duration {
     })
 }
 
-fn matches_result(profiled: &Profiled, run: &Run, row: &Row) -> bool {
+fn matches_result(profiled: &ProfiledWorkload, run: &Run, row: &Row) -> bool {
     let is_known_commit = profiled.commit.is_some() && run.manifest.commit.is_some();
     let same_code = !is_known_commit || profiled.commit == run.manifest.commit;
     let here = run.manifest.machine.fingerprint.as_str();
@@ -102,12 +102,12 @@ mod tests {
     fn profile(store: &Store, id: &str, commit: &str, settings: &[(&str, f64)]) {
         let settings: BTreeMap<String, f64> =
             settings.iter().map(|(name, value)| (name.to_string(), *value)).collect();
-        let profiled = Profiled {
+        let profiled = ProfiledWorkload {
             scenario: "resources".into(),
             protocol: "raft-rs".into(),
             settings,
             commit: Some(commit.into()),
-            ..Profiled::default()
+            ..ProfiledWorkload::default()
         };
         let frames = vec![Frame { function: "raft::raft::step".into(), file: String::new() }];
         let stacks = vec![Stack { thread: "cluster".into(), frames, samples: 400 }];

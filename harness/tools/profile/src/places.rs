@@ -13,10 +13,10 @@ use serde::{Deserialize, Serialize};
 use super::attribution::package_name;
 use super::lines::SourceCache;
 use super::names::short_name;
-use super::sampling::{Counted, Sampled, SeenCauses};
+use super::sampling::{CountedEvent, LocatableSamples, SeenCauses};
 use super::sensitivity::Sensitivity;
-use super::work::{Work, classify_callees, is_derived_method, is_encoder, to_shares};
-use super::{Authors, Bounded, Frame, Kind, Lines, Origin, Size, Stack};
+use super::work::{FunctionWork, classify_callees, is_derived_method, is_encoder, to_shares};
+use super::{EditablePackages, Frame, Origin, SampledLines, Size, Stack, ValueWithInterval, WorkCategory};
 use crate::rules::kind_of;
 
 /// The number of functions that are kept, the most expensive first.
@@ -34,14 +34,14 @@ const DOCUMENT: Document = Document { what: "profile of functions", version: 1 }
 
 /// The costs of the author's functions: `places.json`. The costs overlap, because functions call each other.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Places {
+pub struct FunctionCosts {
     /// The total cost of the author's functions and their callees, if there are samples.
-    pub all: Option<Cost>,
+    pub all: Option<CpuCost>,
     /// The functions, by descending cost including callees.
     pub functions: Vec<CodePlace>,
     /// Messages and flushes per proposal, as multiples of their theoretical minimum, if that is known.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub over_floor: BTreeMap<Counted, f64>,
+    pub over_floor: BTreeMap<CountedEvent, f64>,
     /// The effect of CPU savings on throughput and latency. It is missing for an open loop, or if it was not measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sensitivity: Option<Sensitivity>,
@@ -59,11 +59,11 @@ pub struct CodePlace {
     /// The line of the declaration, or a sampled line if the source is missing. It is unknown without line tables.
     pub line: Option<u32>,
     /// The cost including all callees. A stack counts once, even if the function is on it several times.
-    pub inclusive: Cost,
+    pub inclusive: CpuCost,
     /// The cost of the function's own code and of its calls to code that is not the author's.
-    pub alone: Cost,
+    pub alone: CpuCost,
     /// The cost of the function's own code and of its calls to the standard library and the allocator.
-    pub own: Cost,
+    pub own: CpuCost,
     /// The most frequent call path through the author's functions, outermost first.
     pub path: Vec<String>,
     /// The callee in which nearly all of this function's time is spent, if there is one.
@@ -74,29 +74,30 @@ pub struct CodePlace {
     pub serves: Option<usize>,
     /// The kinds of work in `alone`, as shares of it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub work: BTreeMap<Work, f64>,
+    pub work: BTreeMap<FunctionWork, f64>,
     /// The events that the function causes per commit, excluding the author's other functions.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub causes: BTreeMap<Counted, Bounded>,
+    pub causes: BTreeMap<CountedEvent, ValueWithInterval>,
     /// The ratio of the cost per commit in the profile's second half to that in the first, if there are enough commits
     /// and samples.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub growth: Option<Bounded>,
+    pub growth: Option<ValueWithInterval>,
     /// The factor by which the cost per commit grows with four times as many clients, and the factor by which it
     /// exceeds the expected growth with more replicas. It is empty if such clusters were not profiled.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub growth_with: BTreeMap<Size, Bounded>,
+    pub growth_with: BTreeMap<Size, ValueWithInterval>,
 }
 
 /// A CPU cost, with 95 % confidence intervals.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Cost {
+#[schemars(rename = "Cost")]
+pub struct CpuCost {
     /// Samples.
     pub samples: u64,
     /// Share of the CPU time, 0 to 1.
-    pub share: Bounded,
+    pub share: ValueWithInterval,
     /// CPU time per commit, in nanoseconds; none where commits were not counted.
-    pub ns_per_commit: Option<Bounded>,
+    pub ns_per_commit: Option<ValueWithInterval>,
 }
 
 /// The identity of a function. A closure counts as part of its enclosing function, if the source can be read.
@@ -116,7 +117,7 @@ struct FunctionSamples {
     /// The samples in `alone` that fall into the second half of the profile.
     late: u64,
     own: u64,
-    work: BTreeMap<Work, u64>,
+    work: BTreeMap<FunctionWork, u64>,
     callees: BTreeMap<usize, u64>,
     /// The lowest sampled line, used if the line of the declaration is unknown.
     seen_line: Option<u32>,
@@ -128,7 +129,7 @@ struct AuthorStack {
     /// Whether the time was spent in the innermost function itself, or in the standard library on its behalf.
     is_own: bool,
     /// The kind of work done in the callees of the innermost function.
-    work: Work,
+    work: FunctionWork,
     samples: u64,
     late: u64,
 }
@@ -137,23 +138,38 @@ struct AuthorStack {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MeasuredLoad {
     /// CPU time per commit, in nanoseconds.
-    pub cpu_ns_per_commit: Option<Bounded>,
+    pub cpu_ns_per_commit: Option<ValueWithInterval>,
     /// Commits in the first and in the second half of the CPU time.
     pub commits_of_halves: Option<[u64; 2]>,
 }
 
-impl Places {
+impl FunctionCosts {
     /// Finds the author's functions on the stacks, and computes their costs from the load's measurements.
-    pub fn of(sampled: &Sampled, authors: &Authors, measured: MeasuredLoad) -> Places {
-        Places::from_stacks((&sampled.samples.stacks, &sampled.late), &sampled.lines, authors, measured)
+    pub fn of(
+        sampled: &LocatableSamples,
+        authors: &EditablePackages,
+        measured: MeasuredLoad,
+    ) -> FunctionCosts {
+        FunctionCosts::from_stacks(
+            (&sampled.samples.stacks, &sampled.late),
+            &sampled.lines,
+            authors,
+            measured,
+        )
     }
 
     /// Adds the events that each function causes per commit. Functions that are not yet listed, because they take
     /// almost no time, are appended.
-    pub fn with_causes(mut self, seen: &[SeenCauses], authors: &Authors, commits: u64) -> Places {
+    pub fn with_causes(
+        mut self,
+        seen: &[SeenCauses],
+        authors: &EditablePackages,
+        commits: u64,
+    ) -> FunctionCosts {
         for one in seen {
             let all = one.all as f64 / commits.max(1) as f64;
-            let found = Places::from_stacks((&one.stacks, &[]), &one.lines, authors, MeasuredLoad::default());
+            let found =
+                FunctionCosts::from_stacks((&one.stacks, &[]), &one.lines, authors, MeasuredLoad::default());
             for place in found.functions.into_iter().filter(|place| place.alone.samples > 0) {
                 let is_same = |known: &&mut CodePlace| {
                     (&known.krate, &known.file, &known.name) == (&place.krate, &place.file, &place.name)
@@ -161,14 +177,15 @@ impl Places {
                 // A share's uncertainty depends on the number of samples, not on their weights.
                 let share = place.alone.share.value;
                 let (lower, upper) = wilson_interval((share * one.looks as f64).round() as u64, one.looks);
-                let count = Bounded { value: share, lower: lower.min(share), upper: upper.max(share) }
-                    .times(Bounded::exactly(all));
+                let count =
+                    ValueWithInterval { value: share, lower: lower.min(share), upper: upper.max(share) }
+                        .times(ValueWithInterval::exactly(all));
                 match self.functions.iter_mut().find(is_same) {
                     Some(known) => drop(known.causes.insert(one.of, count)),
                     None => self.functions.push(CodePlace {
-                        inclusive: Cost::NONE,
-                        alone: Cost::NONE,
-                        own: Cost::NONE,
+                        inclusive: CpuCost::NONE,
+                        alone: CpuCost::NONE,
+                        own: CpuCost::NONE,
                         work: BTreeMap::new(),
                         causes: [(one.of, count)].into(),
                         passes_on_to: None,
@@ -185,13 +202,13 @@ impl Places {
 
     fn from_stacks(
         (stacks, late): (&[Stack], &[u64]),
-        lines: &Lines,
-        authors: &Authors,
+        lines: &SampledLines,
+        authors: &EditablePackages,
         measured: MeasuredLoad,
-    ) -> Places {
+    ) -> FunctionCosts {
         let total: u64 = stacks.iter().map(|stack| stack.samples).sum();
         if total == 0 {
-            return Places::default();
+            return FunctionCosts::default();
         }
         let mut table = FunctionTable::default();
         let late_of = |index: usize| late.get(index).copied().unwrap_or_default();
@@ -204,7 +221,7 @@ impl Places {
             })
             .collect();
         let counts = count_samples(&stacks, table);
-        let cost = |samples: u64| Cost::new(samples, total, measured.cpu_ns_per_commit);
+        let cost = |samples: u64| CpuCost::new(samples, total, measured.cpu_ns_per_commit);
         let all = stacks.iter().filter(|stack| !stack.functions.is_empty()).map(|stack| stack.samples).sum();
         let mut order: Vec<usize> = (0..counts.len()).collect();
         // In a chain of calls with equal inclusive costs, put the innermost first, because it is the most informative.
@@ -240,15 +257,15 @@ impl Places {
                 ),
             }
         };
-        Places {
+        FunctionCosts {
             all: Some(cost(all)),
             functions: order.iter().copied().map(place).collect(),
-            ..Places::default()
+            ..FunctionCosts::default()
         }
     }
 
     /// Reads a `places.json`.
-    pub fn read(path: &Path) -> Result<Places, FileError> {
+    pub fn read(path: &Path) -> Result<FunctionCosts, FileError> {
         DOCUMENT.read(path)
     }
 
@@ -311,7 +328,7 @@ impl CodePlace {
 
 /// Returns the ratio of the cost per commit in the second half of a profile to that in the first, from their sample
 /// counts.
-fn growth_between_halves(early: u64, late: u64, commits: Option<[u64; 2]>) -> Option<Bounded> {
+fn growth_between_halves(early: u64, late: u64, commits: Option<[u64; 2]>) -> Option<ValueWithInterval> {
     let [before, after] = commits.filter(|commits| !commits.contains(&0))?;
     if early.min(late) < MIN_SAMPLES_PER_HALF {
         return None;
@@ -319,16 +336,16 @@ fn growth_between_halves(early: u64, late: u64, commits: Option<[u64; 2]>) -> Op
     let ratio = (late as f64 / after as f64) / (early as f64 / before as f64);
     // Samples are independent of each other.
     let error = (1.96 * (1.0 / early as f64 + 1.0 / late as f64).sqrt()).exp();
-    Some(Bounded { value: ratio, lower: ratio / error, upper: ratio * error })
+    Some(ValueWithInterval { value: ratio, lower: ratio / error, upper: ratio * error })
 }
 
-impl Cost {
-    const NONE: Cost = Cost { samples: 0, share: Bounded::exactly(0.0), ns_per_commit: None };
+impl CpuCost {
+    const NONE: CpuCost = CpuCost { samples: 0, share: ValueWithInterval::exactly(0.0), ns_per_commit: None };
 
-    fn new(samples: u64, total: u64, cpu_ns_per_commit: Option<Bounded>) -> Cost {
+    fn new(samples: u64, total: u64, cpu_ns_per_commit: Option<ValueWithInterval>) -> CpuCost {
         let (lower, upper) = wilson_interval(samples, total);
-        let share = Bounded { value: samples as f64 / total as f64, lower, upper };
-        Cost { samples, share, ns_per_commit: cpu_ns_per_commit.map(|cpu| share.times(cpu)) }
+        let share = ValueWithInterval { value: samples as f64 / total as f64, lower, upper };
+        CpuCost { samples, share, ns_per_commit: cpu_ns_per_commit.map(|cpu| share.times(cpu)) }
     }
 }
 
@@ -347,12 +364,12 @@ impl FunctionTable {
         &mut self,
         stack: &Stack,
         line: impl Fn(usize) -> Option<u32>,
-        authors: &Authors,
+        authors: &EditablePackages,
     ) -> AuthorStack {
         let mut result = AuthorStack {
             functions: Vec::new(),
             is_own: false,
-            work: Work::Own,
+            work: FunctionWork::Own,
             samples: stack.samples,
             late: 0,
         };
@@ -381,7 +398,7 @@ impl FunctionTable {
             let is_shared_code = origin.krate.is_empty()
                 || origin.is_standard()
                 || is_derived_method(frame)
-                || kind_of(frame, origin) == Some(Kind::Allocation);
+                || kind_of(frame, origin) == Some(WorkCategory::Allocation);
             is_innermost &= is_shared_code;
         }
         if result.functions.is_empty() {
@@ -413,7 +430,7 @@ impl FunctionTable {
 pub(super) fn is_harness(frame: &Frame, origin: Origin<'_>) -> bool {
     let is_client = origin.krate == "protocol-core" && origin.file.starts_with("src/client");
     (is_client || HARNESS_CRATES.contains(&package_name(origin).as_str()))
-        && kind_of(frame, origin) != Some(Kind::Allocation)
+        && kind_of(frame, origin) != Some(WorkCategory::Allocation)
 }
 
 /// Returns the sample counts of all functions, indexed by id.

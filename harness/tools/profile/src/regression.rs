@@ -13,7 +13,7 @@ use consensus_bench_load::quantity::{count, in_unit};
 use consensus_bench_paired::fresh_life::request_life;
 use consensus_bench_paired::request::{BlockLoad, ChildRequest, RowBlock};
 use consensus_bench_paired::{
-    BASE, ComparisonLoad, HEAD, PairedComparison, PairedResult, Quantity, ROW_BLOCK_TIMEOUT, SideSetup,
+    BASE, BlockQuantity, ComparisonLoad, HEAD, PairedComparison, PairedResult, ROW_BLOCK_TIMEOUT, SideSetup,
 };
 use consensus_bench_run::life::{Life, Pause};
 use consensus_bench_run::run::RunError;
@@ -65,20 +65,22 @@ pub fn sample_block(suite: &Suite, block: &RowBlock, seconds: f64) -> Result<Fun
 /// sections.
 pub fn find_causes(
     spec: &PairedComparison,
-    quantity: &Quantity,
+    quantity: &BlockQuantity,
     result: &PairedResult,
     debug_program: &Path,
 ) -> Vec<String> {
     let grown = match (spec.load, &result.head_life) {
         (ComparisonLoad::Life(span), Some((life, Some(pause))))
-            if quantity.metric == Quantity::PAUSE.metric =>
+            if quantity.metric == BlockQuantity::PAUSE.metric =>
         {
             return vec![describe_pause(pause, spec, (span, life), debug_program)];
         }
-        (ComparisonLoad::Life(span), Some((life, _))) if quantity.metric == Quantity::AGED_CPU.metric => {
+        (ComparisonLoad::Life(span), Some((life, _)))
+            if quantity.metric == BlockQuantity::AGED_CPU.metric =>
+        {
             grown_with_age(spec, span, life)
         }
-        _ if quantity.metric == Quantity::CPU.metric => grown_in_blocks(spec, result),
+        _ if quantity.metric == BlockQuantity::CPU.metric => grown_in_blocks(spec, result),
         _ => None,
     };
     let line = |(function, ns): (String, f64)| format!("+{} per commit in {function}", in_unit(ns, "ns"));
@@ -129,8 +131,8 @@ fn grown_with_age(spec: &PairedComparison, span: Lifespan, life: &Life) -> Optio
 
 /// Returns the functions that grew, or `None` if a side can't profile itself.
 fn grown_in_blocks(spec: &PairedComparison, result: &PairedResult) -> Option<Vec<(String, f64)>> {
-    let (base, _) = *result.medians.get(Quantity::CPU.metric)?;
-    let cpu_ns = [base, base * (1.0 + result.metrics.get(Quantity::CPU.metric)?.shift.relative)];
+    let (base, _) = *result.medians.get(BlockQuantity::CPU.metric)?;
+    let cpu_ns = [base, base * (1.0 + result.metrics.get(BlockQuantity::CPU.metric)?.shift.relative)];
     let loads = match spec.load {
         ComparisonLoad::Timed(load) => vec![BlockLoad::new(load, 0, PROFILE_S)],
         // Earlier versions know only the second load.

@@ -11,7 +11,8 @@ use super::{Frame, Origin};
 /// A kind of work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum Kind {
+#[schemars(rename = "Kind")]
+pub enum WorkCategory {
     /// The protocol itself: the library under test and its adapter.
     ProtocolLogic,
     /// Serializing and parsing messages and records.
@@ -32,81 +33,81 @@ pub enum Kind {
     Unknown,
 }
 
-impl Kind {
+impl WorkCategory {
     /// All kinds.
-    pub const ALL: [Kind; 9] = [
-        Kind::ProtocolLogic,
-        Kind::Encoding,
-        Kind::HashingAndCrypto,
-        Kind::Allocation,
-        Kind::Network,
-        Kind::Storage,
-        Kind::Runtime,
-        Kind::Harness,
-        Kind::Unknown,
+    pub const ALL: [WorkCategory; 9] = [
+        WorkCategory::ProtocolLogic,
+        WorkCategory::Encoding,
+        WorkCategory::HashingAndCrypto,
+        WorkCategory::Allocation,
+        WorkCategory::Network,
+        WorkCategory::Storage,
+        WorkCategory::Runtime,
+        WorkCategory::Harness,
+        WorkCategory::Unknown,
     ];
 
     /// Returns the name used in tables.
     pub fn name(self) -> &'static str {
         match self {
-            Kind::ProtocolLogic => "protocol logic",
-            Kind::Encoding => "encoding",
-            Kind::HashingAndCrypto => "hashing and crypto",
-            Kind::Allocation => "allocation",
-            Kind::Network => "network",
-            Kind::Storage => "storage",
-            Kind::Runtime => "runtime",
-            Kind::Harness => "harness itself",
-            Kind::Unknown => "unknown",
+            WorkCategory::ProtocolLogic => "protocol logic",
+            WorkCategory::Encoding => "encoding",
+            WorkCategory::HashingAndCrypto => "hashing and crypto",
+            WorkCategory::Allocation => "allocation",
+            WorkCategory::Network => "network",
+            WorkCategory::Storage => "storage",
+            WorkCategory::Runtime => "runtime",
+            WorkCategory::Harness => "harness itself",
+            WorkCategory::Unknown => "unknown",
         }
     }
 }
 
 /// A row of the table. A pattern is a whole name, or a prefix followed by `*`. An empty list matches everything.
 struct Rule {
-    kind: Kind,
+    kind: WorkCategory,
     crates: &'static [&'static str],
     files: &'static [&'static str],
     functions: &'static [&'static str],
 }
 
 /// Returns a rule for every function in these crates.
-const fn crates(kind: Kind, crates: &'static [&'static str]) -> Rule {
+const fn crates(kind: WorkCategory, crates: &'static [&'static str]) -> Rule {
     Rule { kind, crates, files: &[], functions: &[] }
 }
 
 /// Returns a rule for these files in these crates.
-const fn files(kind: Kind, crates: &'static [&'static str], files: &'static [&'static str]) -> Rule {
+const fn files(kind: WorkCategory, crates: &'static [&'static str], files: &'static [&'static str]) -> Rule {
     Rule { kind, crates, files, functions: &[] }
 }
 
 /// Returns a rule for functions from the C library, the compiler or assembly, which have a name but no crate.
-const fn functions(kind: Kind, functions: &'static [&'static str]) -> Rule {
+const fn functions(kind: WorkCategory, functions: &'static [&'static str]) -> Rule {
     Rule { kind, crates: &[""], files: &[], functions }
 }
 
 #[rustfmt::skip]
 const RULES: &[Rule] = &[
     // The heap.
-    functions(Kind::Allocation, &[
+    functions(WorkCategory::Allocation, &[
         "malloc", "malloc_consolidate", "calloc", "realloc", "reallocarray", "free", "cfree", "aligned_alloc",
         "posix_memalign", "memalign", "_int_malloc", "_int_free*", "_int_realloc", "_int_memalign",
         "unlink_chunk*", "sysmalloc*", "systrim*", "tcache_*", "brk", "sbrk", "default_morecore",
         "__rust_alloc*", "__rust_dealloc", "__rust_realloc", "__rdl_*", "__rg_*",
     ]),
     // These shims have the source file of the binary that chose the allocator.
-    Rule { kind: Kind::Allocation, crates: &[], files: &[], functions: &["__rustc::__r*", "__rust_alloc*"] },
-    files(Kind::Allocation, &["alloc"], &["src/alloc.rs"]),
-    files(Kind::Allocation, &["std"], &["src/alloc.rs", "src/sys/alloc/*"]),
-    files(Kind::Allocation, &["consensus-bench-load"], &["src/resources/allocator.rs"]),
-    crates(Kind::Allocation, &["dhat"]),
+    Rule { kind: WorkCategory::Allocation, crates: &[], files: &[], functions: &["__rustc::__r*", "__rust_alloc*"] },
+    files(WorkCategory::Allocation, &["alloc"], &["src/alloc.rs"]),
+    files(WorkCategory::Allocation, &["std"], &["src/alloc.rs", "src/sys/alloc/*"]),
+    files(WorkCategory::Allocation, &["consensus-bench-load"], &["src/resources/allocator.rs"]),
+    crates(WorkCategory::Allocation, &["dhat"]),
 
     // Hashes and cryptography.
-    functions(Kind::HashingAndCrypto, &["blake3_*", "_blake3_*", "sha256_*", "sha512_*"]),
-    files(Kind::HashingAndCrypto, &["core", "std"], &["src/hash/*"]),
-    files(Kind::HashingAndCrypto, &["protocol-pbft"], &["src/authenticator/*"]),
-    files(Kind::HashingAndCrypto, &["protocol-tendermint"], &["src/keys.rs", "src/signature.rs"]),
-    crates(Kind::HashingAndCrypto, &[
+    functions(WorkCategory::HashingAndCrypto, &["blake3_*", "_blake3_*", "sha256_*", "sha512_*"]),
+    files(WorkCategory::HashingAndCrypto, &["core", "std"], &["src/hash/*"]),
+    files(WorkCategory::HashingAndCrypto, &["protocol-pbft"], &["src/authenticator/*"]),
+    files(WorkCategory::HashingAndCrypto, &["protocol-tendermint"], &["src/keys.rs", "src/signature.rs"]),
+    crates(WorkCategory::HashingAndCrypto, &[
         "aes", "aes-gcm", "ahash", "blake2", "blake2b_simd", "blake3", "blst", "bls12_381", "chacha20",
         "chacha20poly1305", "crc32fast", "crypto-bigint", "curve25519-dalek", "digest", "ecdsa", "ed25519",
         "ed25519-dalek", "elliptic-curve", "foldhash", "fxhash", "hmac", "k256", "keccak", "merlin", "p256", "poly1305",
@@ -115,42 +116,42 @@ const RULES: &[Rule] = &[
     ]),
 
     // Serialization.
-    files(Kind::Encoding, &["protocol-core"], &["src/wire.rs"]),
-    files(Kind::Encoding, &["protocol-*"], &["src/codec.rs", "src/encoding.rs", "src/messages.rs", "src/packet.rs"]),
-    crates(Kind::Encoding, &[
+    files(WorkCategory::Encoding, &["protocol-core"], &["src/wire.rs"]),
+    files(WorkCategory::Encoding, &["protocol-*"], &["src/codec.rs", "src/encoding.rs", "src/messages.rs", "src/packet.rs"]),
+    crates(WorkCategory::Encoding, &[
         "base64", "bincode", "bincode-*", "borsh", "ciborium", "cobs", "postcard", "prost", "protobuf", "raft-proto", "rkyv",
         "rmp", "rmp-serde", "serde", "serde_core", "serde_json",
     ]),
 
     // Logs.
-    functions(Kind::Storage, &["fdatasync", "fsync", "pread64", "preadv", "pwrite64", "pwritev", "ftruncate64"]),
-    files(Kind::Storage, &["std"], &["src/fs.rs", "src/sys/fs/*"]),
-    files(Kind::Storage, &["protocol-*"], &["src/storage.rs", "src/storage/*", "src/log_store.rs"]),
+    functions(WorkCategory::Storage, &["fdatasync", "fsync", "pread64", "preadv", "pwrite64", "pwritev", "ftruncate64"]),
+    files(WorkCategory::Storage, &["std"], &["src/fs.rs", "src/sys/fs/*"]),
+    files(WorkCategory::Storage, &["protocol-*"], &["src/storage.rs", "src/storage/*", "src/log_store.rs"]),
 
     // Links.
-    functions(Kind::Network, &["send", "sendto", "sendmsg", "sendmmsg", "recv", "recvfrom", "recvmsg", "recvmmsg"]),
-    files(Kind::Network, &["std"], &["src/net/*", "src/sys/net/*"]),
-    files(Kind::Network, &["mio", "tokio"], &["src/net/*"]),
-    files(Kind::Network, &["tokio-util"], &["src/codec/*"]),
-    files(Kind::Network, &["protocol-*"], &["src/network.rs", "src/network/*", "src/append_stream.rs"]),
-    crates(Kind::Network, &["socket2"]),
+    functions(WorkCategory::Network, &["send", "sendto", "sendmsg", "sendmmsg", "recv", "recvfrom", "recvmsg", "recvmmsg"]),
+    files(WorkCategory::Network, &["std"], &["src/net/*", "src/sys/net/*"]),
+    files(WorkCategory::Network, &["mio", "tokio"], &["src/net/*"]),
+    files(WorkCategory::Network, &["tokio-util"], &["src/codec/*"]),
+    files(WorkCategory::Network, &["protocol-*"], &["src/network.rs", "src/network/*", "src/append_stream.rs"]),
+    crates(WorkCategory::Network, &["socket2"]),
 
     // Tasks.
-    files(Kind::Runtime, &["protocol-core"], &["src/replica_cluster/*", "src/timers.rs"]),
-    crates(Kind::Runtime, &[
+    files(WorkCategory::Runtime, &["protocol-core"], &["src/replica_cluster/*", "src/timers.rs"]),
+    crates(WorkCategory::Runtime, &[
         "async-channel", "crossbeam-channel", "flume", "futures-channel", "futures-core", "futures-executor",
         "futures-util", "mio", "openraft-rt", "openraft-rt-*", "signal-hook-registry", "smol", "tokio",
         "tokio-macros", "tokio-stream", "tokio-util",
     ]),
 
     // The benchmark. This comes after the rules for the parts of the contract that do a replica's work.
-    crates(Kind::Harness, &[
+    crates(WorkCategory::Harness, &[
         "consensus-bench", "consensus-bench-*", "criterion", "gungraun", "hdrhistogram", "plotters", "pprof",
         "protocol-core", "rayon", "rayon-core",
     ]),
 
     // Protocols come last, and get the rest of their crates.
-    crates(Kind::ProtocolLogic, &[
+    crates(WorkCategory::ProtocolLogic, &[
         "commonware-*", "hotstuff*", "libp2p-*",
         "arc-malachitebft-*", "foca", "informalsystems-malachitebft-*", "iroh-gossip", "malachitebft-*",
         "omnipaxos", "omnipaxos_*", "openraft", "openraft-macros", "protocol-*", "quorum-set", "raft",
@@ -177,7 +178,7 @@ pub(super) fn is_general_purpose(origin: Origin<'_>) -> bool {
 }
 
 /// Returns a function's kind of work, or `None` if it is attributed to its caller.
-pub(super) fn kind_of(frame: &Frame, origin: Origin<'_>) -> Option<Kind> {
+pub(super) fn kind_of(frame: &Frame, origin: Origin<'_>) -> Option<WorkCategory> {
     // A function's path has underscores where its package name has dashes.
     let dashed = origin.krate.replace('_', "-");
     let fits = |rule: &&Rule| {
@@ -187,7 +188,7 @@ pub(super) fn kind_of(frame: &Frame, origin: Origin<'_>) -> Option<Kind> {
             && (matches_any(rule.functions, &frame.function)
                 || matches_any(rule.functions, strip_libc_prefixes(&frame.function)))
     };
-    RULES.iter().find(fits).map(|rule| rule.kind).or(origin.is_local.then_some(Kind::ProtocolLogic))
+    RULES.iter().find(fits).map(|rule| rule.kind).or(origin.is_local.then_some(WorkCategory::ProtocolLogic))
 }
 
 /// Returns whether a function without a source file is in the module that a file pattern describes, judging by its
@@ -218,7 +219,7 @@ fn matches_any(patterns: &[&str], name: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn kind(function: &str, file: &str) -> Option<Kind> {
+    fn kind(function: &str, file: &str) -> Option<WorkCategory> {
         let frame = Frame { function: function.into(), file: file.into() };
         kind_of(&frame, Origin::of(&frame))
     }
@@ -226,25 +227,28 @@ mod tests {
     #[test]
     fn the_table_knows_its_own_crates_by_their_files() {
         for (file, expected) in [
-            ("/w/protocols/consensus-bench-protocol/src/wire.rs", Kind::Encoding),
-            ("/w/protocols/consensus-bench-protocol/src/network/tcp.rs", Kind::Network),
-            ("/w/protocols/consensus-bench-protocol/src/storage/wal.rs", Kind::Storage),
-            ("/w/protocols/consensus-bench-protocol/src/replica_cluster/driver.rs", Kind::Runtime),
-            ("/w/protocols/consensus-bench-protocol/src/applied.rs", Kind::Harness),
-            ("/w/protocols/protocol-pbft/src/authenticator/mac.rs", Kind::HashingAndCrypto),
-            ("/w/protocols/protocol-pbft/src/codec.rs", Kind::Encoding),
-            ("/w/protocols/protocol-pbft/src/agreement.rs", Kind::ProtocolLogic),
-            ("/w/protocols/protocol-mine/src/lib.rs", Kind::ProtocolLogic),
-            ("/w/somebodys-raft/src/lib.rs", Kind::ProtocolLogic),
-            ("/w/harness/load/src/load/book.rs", Kind::Harness),
-            ("/w/harness/load/src/resources/allocator.rs", Kind::Allocation),
-            ("/w/benches/src/lib.rs", Kind::Harness),
-            ("/c/registry/src/i/omnipaxos_macros-0.1.0/src/lib.rs", Kind::ProtocolLogic),
-            ("/c/registry/src/i/arc-malachitebft-core-driver-0.8.2/src/driver.rs", Kind::ProtocolLogic),
-            ("/c/registry/src/i/tokio-1.54.1/src/net/tcp/stream.rs", Kind::Network),
-            ("/c/registry/src/i/tokio-1.54.1/src/sync/mpsc/chan.rs", Kind::Runtime),
-            ("/rustc/1/library/core/src/hash/sip.rs", Kind::HashingAndCrypto),
-            ("/rustc/1/library/alloc/src/alloc.rs", Kind::Allocation),
+            ("/w/protocols/consensus-bench-protocol/src/wire.rs", WorkCategory::Encoding),
+            ("/w/protocols/consensus-bench-protocol/src/network/tcp.rs", WorkCategory::Network),
+            ("/w/protocols/consensus-bench-protocol/src/storage/wal.rs", WorkCategory::Storage),
+            ("/w/protocols/consensus-bench-protocol/src/replica_cluster/driver.rs", WorkCategory::Runtime),
+            ("/w/protocols/consensus-bench-protocol/src/applied.rs", WorkCategory::Harness),
+            ("/w/protocols/protocol-pbft/src/authenticator/mac.rs", WorkCategory::HashingAndCrypto),
+            ("/w/protocols/protocol-pbft/src/codec.rs", WorkCategory::Encoding),
+            ("/w/protocols/protocol-pbft/src/agreement.rs", WorkCategory::ProtocolLogic),
+            ("/w/protocols/protocol-mine/src/lib.rs", WorkCategory::ProtocolLogic),
+            ("/w/somebodys-raft/src/lib.rs", WorkCategory::ProtocolLogic),
+            ("/w/harness/load/src/load/tracker.rs", WorkCategory::Harness),
+            ("/w/harness/load/src/resources/allocator.rs", WorkCategory::Allocation),
+            ("/w/benches/src/lib.rs", WorkCategory::Harness),
+            ("/c/registry/src/i/omnipaxos_macros-0.1.0/src/lib.rs", WorkCategory::ProtocolLogic),
+            (
+                "/c/registry/src/i/arc-malachitebft-core-driver-0.8.2/src/driver.rs",
+                WorkCategory::ProtocolLogic,
+            ),
+            ("/c/registry/src/i/tokio-1.54.1/src/net/tcp/stream.rs", WorkCategory::Network),
+            ("/c/registry/src/i/tokio-1.54.1/src/sync/mpsc/chan.rs", WorkCategory::Runtime),
+            ("/rustc/1/library/core/src/hash/sip.rs", WorkCategory::HashingAndCrypto),
+            ("/rustc/1/library/alloc/src/alloc.rs", WorkCategory::Allocation),
         ] {
             assert_eq!(kind("f", file), Some(expected), "{file}");
         }
@@ -258,39 +262,42 @@ mod tests {
             std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../load/src/resources/allocator.rs");
         // This fails if the file does not exist.
         let allocator = allocator.canonicalize().unwrap();
-        assert_eq!(kind("alloc", &allocator.display().to_string()), Some(Kind::Allocation));
+        assert_eq!(kind("alloc", &allocator.display().to_string()), Some(WorkCategory::Allocation));
     }
 
     #[test]
     fn functions_without_files_are_classified_by_name() {
         for (function, expected) in [
-            ("malloc", Some(Kind::Allocation)),
-            ("__rust_alloc", Some(Kind::Allocation)),
-            ("__rustc::__rust_dealloc", Some(Kind::Allocation)),
-            ("fdatasync", Some(Kind::Storage)),
-            ("__GI_fdatasync", Some(Kind::Storage)),
-            ("__GI___libc_malloc", Some(Kind::Allocation)),
-            ("__libc_send", Some(Kind::Network)),
-            ("_int_malloc", Some(Kind::Allocation)),
+            ("malloc", Some(WorkCategory::Allocation)),
+            ("__rust_alloc", Some(WorkCategory::Allocation)),
+            ("__rustc::__rust_dealloc", Some(WorkCategory::Allocation)),
+            ("fdatasync", Some(WorkCategory::Storage)),
+            ("__GI_fdatasync", Some(WorkCategory::Storage)),
+            ("__GI___libc_malloc", Some(WorkCategory::Allocation)),
+            ("__libc_send", Some(WorkCategory::Network)),
+            ("_int_malloc", Some(WorkCategory::Allocation)),
             ("__GI___libc_write", None),
-            ("sendto", Some(Kind::Network)),
-            ("blake3_hash_many_avx2", Some(Kind::HashingAndCrypto)),
-            ("curve25519_dalek::edwards::EdwardsPoint::compress", Some(Kind::HashingAndCrypto)),
+            ("sendto", Some(WorkCategory::Network)),
+            ("blake3_hash_many_avx2", Some(WorkCategory::HashingAndCrypto)),
+            ("curve25519_dalek::edwards::EdwardsPoint::compress", Some(WorkCategory::HashingAndCrypto)),
             ("__memmove_avx_unaligned_erms", None),
             ("mallory", None),
             (
                 "<consensus_bench_load::resources::allocator::CountingAllocator as GlobalAlloc>::alloc",
-                Some(Kind::Allocation),
+                Some(WorkCategory::Allocation),
             ),
-            ("protocol_core::replica_cluster::driver::Driver<R>::run", Some(Kind::Runtime)),
-            ("<protocol_core::wire::Reader as core::fmt::Debug>::fmt", Some(Kind::Encoding)),
-            ("protocol_core::applied::Applied::deliver", Some(Kind::Harness)),
+            ("protocol_core::replica_cluster::driver::Driver<R>::run", Some(WorkCategory::Runtime)),
+            ("<protocol_core::wire::Reader as core::fmt::Debug>::fmt", Some(WorkCategory::Encoding)),
+            ("protocol_core::applied::Applied::deliver", Some(WorkCategory::Harness)),
         ] {
             assert_eq!(kind(function, ""), expected, "{function}");
         }
-        assert_eq!(kind("__rustc::__rust_alloc", "/w/benches/src/lib.rs"), Some(Kind::Allocation));
+        assert_eq!(kind("__rustc::__rust_alloc", "/w/benches/src/lib.rs"), Some(WorkCategory::Allocation));
         // A Rust function with the same name as a C function does not match its rule.
-        assert_eq!(kind("send", "/w/protocols/protocol-pbft/src/exchange.rs"), Some(Kind::ProtocolLogic));
+        assert_eq!(
+            kind("send", "/w/protocols/protocol-pbft/src/exchange.rs"),
+            Some(WorkCategory::ProtocolLogic)
+        );
     }
 
     #[test]

@@ -17,13 +17,13 @@ use std::time::{Duration, Instant, SystemTime};
 
 use thiserror::Error;
 
-pub use causes::{Causes, Counted, SeenCauses};
+pub use causes::{Causes, CountedEvent, SeenCauses};
 use consensus_bench_data::machine::{CpuTimes, run_delay_ns};
 use consensus_bench_run::measure::RUN_DELAY_AT_MOST;
 use ticks::{Tick, Ticks};
 
 use super::lines::SourceCache;
-use super::{Frame, Lines, Origin, Stack};
+use super::{Frame, Origin, SampledLines, Stack};
 
 /// The requested samples per CPU second. The number is prime, so that sampling does not synchronise with periodic work.
 const REQUESTED_SAMPLES_PER_S: i32 = 997;
@@ -66,11 +66,11 @@ pub struct Samples {
 
 /// The samples, with the details needed to locate functions in their sources and to detect growing costs.
 #[derive(Clone, Debug, Default)]
-pub struct Sampled {
+pub struct LocatableSamples {
     /// The samples.
     pub samples: Samples,
     /// Lines of the functions on each stack.
-    pub lines: Lines,
+    pub lines: SampledLines,
     /// For each stack, the number of its samples that fall into the second half of the profile.
     pub late: Vec<u64>,
 }
@@ -94,7 +94,7 @@ impl Sampling {
     }
 
     /// Stops sampling like `stop`, and also returns the sampled lines and the counts of the second half.
-    pub fn stop_with_details(self) -> Result<Sampled, SamplingError> {
+    pub fn stop_with_details(self) -> Result<LocatableSamples, SamplingError> {
         let cpu = CpuTimes::now().zip(self.cpu).map(|(now, before)| now - before);
         let length = self.started.elapsed();
         let wall_s = length.as_secs_f64();
@@ -112,7 +112,7 @@ impl Sampling {
             disturbed: disturbed.into_iter().chain(line_tables_warning(&stacks)).collect(),
             encoded: encoding::encode_pprof(
                 &by_lines,
-                &Lines::of(their_lines),
+                &SampledLines::of(their_lines),
                 process,
                 (self.started_at, length),
             ),
@@ -127,7 +127,7 @@ impl Sampling {
             let is_it = |late: &Stack| (&late.thread, &late.frames) == (&stack.thread, &stack.frames);
             of_second_half.next_if(is_it).map_or(0, |late| late.samples)
         });
-        Ok(Sampled { late: late.collect(), lines, samples })
+        Ok(LocatableSamples { late: late.collect(), lines, samples })
     }
 }
 
@@ -170,7 +170,7 @@ impl Symbolizer {
     }
 
     /// Resolves weighted samples into distinct stacks of functions, and returns those with their lines.
-    fn stacks(&mut self, ticks: impl IntoIterator<Item = (Tick, u64)>) -> (Vec<Stack>, Lines) {
+    fn stacks(&mut self, ticks: impl IntoIterator<Item = (Tick, u64)>) -> (Vec<Stack>, SampledLines) {
         let mut by_lines = self.stacks_by_line(ticks);
         // Merge stacks that differ only in their lines, because one line is enough to locate each function.
         by_lines.dedup_by(|(later, _), (first, _)| {
@@ -179,7 +179,7 @@ impl Symbolizer {
             is_same
         });
         let (stacks, lines) = by_lines.into_iter().unzip();
-        (stacks, Lines::of(lines))
+        (stacks, SampledLines::of(lines))
     }
 
     /// Resolves weighted samples into a stack for each combination of lines, sorted by thread and functions.

@@ -16,7 +16,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::load::{COMMANDS_PER_CLIENT, PROBE_COMMANDS, warm_up};
-use super::{Bounded, ProfileError};
+use super::{ProfileError, ValueWithInterval};
 
 /// The number of pairs of rounds, each with one round with extra cost and one without.
 const PAIRS: u64 = 12;
@@ -31,9 +31,9 @@ const RESAMPLES: usize = 400;
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Sensitivity {
     /// The elasticity of the throughput.
-    pub throughput: Bounded,
+    pub throughput: ValueWithInterval,
     /// The elasticity of the p99 response time.
-    pub p99: Bounded,
+    pub p99: ValueWithInterval,
 }
 
 /// The result of one pair of rounds, as logarithms of the ratio with extra cost to without.
@@ -92,29 +92,36 @@ impl Sensitivity {
             };
             let value = ratio(&ratios.iter().collect::<Vec<_>>());
             let ends = bootstrap_interval(ratios, RESAMPLES, seed, ratio).unwrap_or((value, value));
-            let bounded = Bounded { value, lower: ends.0.min(value), upper: ends.1.max(value) };
+            let bounded = ValueWithInterval { value, lower: ends.0.min(value), upper: ends.1.max(value) };
             [bounded.lower, bounded.upper].iter().all(|end| end.is_finite()).then_some(bounded)
         };
         Some(Sensitivity { throughput: elasticity(|one| one.time)?, p99: elasticity(|one| one.p99)? })
     }
 
     /// Returns the factor by which the throughput changes if this share of a commit's CPU time is saved.
-    pub fn throughput_without(&self, share: f64) -> Bounded {
+    pub fn throughput_without(&self, share: f64) -> ValueWithInterval {
         // A measured value above 1 is noise: by Amdahl's law a saving gains no more than its share.
-        let Bounded { value, lower, upper } = self.throughput;
-        speedup(share, Bounded { value: value.min(1.0), lower: lower.min(1.0), upper: upper.min(1.0) })
+        let ValueWithInterval { value, lower, upper } = self.throughput;
+        speedup(
+            share,
+            ValueWithInterval { value: value.min(1.0), lower: lower.min(1.0), upper: upper.min(1.0) },
+        )
     }
 
     /// Returns the factor by which the p99 response time changes if this share of a commit's CPU time is saved.
-    pub fn p99_without(&self, share: f64) -> Bounded {
-        let Bounded { value, lower, upper } = speedup(share, self.p99);
-        Bounded { value: 1.0 / value, lower: 1.0 / upper, upper: 1.0 / lower }
+    pub fn p99_without(&self, share: f64) -> ValueWithInterval {
+        let ValueWithInterval { value, lower, upper } = speedup(share, self.p99);
+        ValueWithInterval { value: 1.0 / value, lower: 1.0 / upper, upper: 1.0 / lower }
     }
 }
 
-fn speedup(share: f64, elasticity: Bounded) -> Bounded {
+fn speedup(share: f64, elasticity: ValueWithInterval) -> ValueWithInterval {
     let of = |elasticity: f64| (1.0 - share.clamp(0.0, 0.99)).powf(-elasticity);
-    Bounded { value: of(elasticity.value), lower: of(elasticity.lower), upper: of(elasticity.upper) }
+    ValueWithInterval {
+        value: of(elasticity.value),
+        lower: of(elasticity.lower),
+        upper: of(elasticity.upper),
+    }
 }
 
 #[cfg(test)]
@@ -123,7 +130,7 @@ mod tests {
 
     #[test]
     fn a_saving_gains_no_more_than_its_share_allows() {
-        let noisy = Bounded { value: 1.3, lower: 0.5, upper: 2.0 };
+        let noisy = ValueWithInterval { value: 1.3, lower: 0.5, upper: 2.0 };
         let gained = Sensitivity { throughput: noisy, p99: noisy }.throughput_without(0.2);
         assert!(
             gained.lower < 1.2 && [gained.value, gained.upper].iter().all(|most| (most - 1.25).abs() < 1e-9)

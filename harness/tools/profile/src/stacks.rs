@@ -28,7 +28,7 @@ pub struct Stack {
 
 /// Distinct stacks in collapsed form, with their sample counts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Folded(BTreeMap<String, u64>);
+pub struct FoldedStacks(BTreeMap<String, u64>);
 
 /// An error while parsing collapsed stacks.
 #[derive(Debug, PartialEq, Eq, Error)]
@@ -44,20 +44,20 @@ pub enum FoldedError {
     Empty,
 }
 
-impl Folded {
+impl FoldedStacks {
     /// Collapses stacks.
-    pub fn of(stacks: &[Stack]) -> Folded {
+    pub fn of(stacks: &[Stack]) -> FoldedStacks {
         let mut folded = BTreeMap::new();
         for stack in stacks {
             let frames = stack.frames.iter().rev().map(frame_name);
             let names = std::iter::once(sanitize_name(&stack.thread)).chain(frames);
             *folded.entry(names.collect::<Vec<_>>().join(";")).or_default() += stack.samples;
         }
-        Folded(folded)
+        FoldedStacks(folded)
     }
 
-    /// Parses the output of [`text`](Folded::text) or of another tool.
-    pub fn parse(text: &str) -> Result<Folded, FoldedError> {
+    /// Parses the output of [`text`](FoldedStacks::text) or of another tool.
+    pub fn parse(text: &str) -> Result<FoldedStacks, FoldedError> {
         let mut folded = BTreeMap::new();
         for (index, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
             let parts = line.trim_end().rsplit_once(' ');
@@ -66,7 +66,7 @@ impl Folded {
             let sum = folded.entry(stack.to_string()).or_insert(0_u64);
             *sum = sum.saturating_add(samples);
         }
-        if folded.is_empty() { Err(FoldedError::Empty) } else { Ok(Folded(folded)) }
+        if folded.is_empty() { Err(FoldedError::Empty) } else { Ok(FoldedStacks(folded)) }
     }
 
     /// Returns a line for each stack, sorted.
@@ -85,12 +85,12 @@ impl Folded {
 
     /// Returns the stacks with their weights multiplied by `factor` and rounded. Stacks whose weight becomes 0 are
     /// dropped.
-    pub fn scaled(&self, factor: f64) -> Folded {
+    pub fn scaled(&self, factor: f64) -> FoldedStacks {
         let scale = |(stack, &samples): (&String, &u64)| {
             let weight = (samples as f64 * factor).round() as u64;
             (weight > 0).then(|| (stack.clone(), weight))
         };
-        Folded(self.0.iter().filter_map(scale).collect())
+        FoldedStacks(self.0.iter().filter_map(scale).collect())
     }
 }
 
@@ -144,7 +144,7 @@ mod tests {
             stack("cluster", &["leaf", "caller"], 3),
             stack("load", &["<[u8; 32] as Hash>::hash", ""], 1),
         ];
-        let folded = Folded::of(&stacks);
+        let folded = FoldedStacks::of(&stacks);
         assert_eq!(folded.text(), "cluster;caller;leaf 5\nload;[unknown];<[u8, 32] as Hash>::hash 1\n");
         assert_eq!(folded.samples(), 6);
         assert_eq!(folded.scaled(0.4).text(), "cluster;caller;leaf 2\n");
@@ -154,15 +154,18 @@ mod tests {
     fn async_body_without_a_name_is_named_after_its_file() {
         let mut unnamed = stack("cluster", &["{async_fn#0}<a::B>", "{async_block#1}"], 1);
         unnamed.frames[0].file = "/registry/openraft/src/core/raft_core.rs".into();
-        assert_eq!(Folded::of(&[unnamed]).text(), "cluster;async block;async fn in core/raft_core.rs 1\n");
+        assert_eq!(
+            FoldedStacks::of(&[unnamed]).text(),
+            "cluster;async block;async fn in core/raft_core.rs 1\n"
+        );
     }
 
     #[test]
     fn parse_errors_give_the_line_number() {
-        assert_eq!(Folded::parse("a;b 3\n\nc;d x\n"), Err(FoldedError::NoCount { line: 3 }));
-        assert_eq!(Folded::parse("a;b"), Err(FoldedError::NoCount { line: 1 }));
-        assert_eq!(Folded::parse("\n"), Err(FoldedError::Empty));
-        assert_eq!(Folded::parse("a b;c 3").unwrap().samples(), 3);
+        assert_eq!(FoldedStacks::parse("a;b 3\n\nc;d x\n"), Err(FoldedError::NoCount { line: 3 }));
+        assert_eq!(FoldedStacks::parse("a;b"), Err(FoldedError::NoCount { line: 1 }));
+        assert_eq!(FoldedStacks::parse("\n"), Err(FoldedError::Empty));
+        assert_eq!(FoldedStacks::parse("a b;c 3").unwrap().samples(), 3);
     }
 
     proptest! {
@@ -176,13 +179,13 @@ mod tests {
                     stack(thread, &names.iter().map(String::as_str).collect::<Vec<_>>(), *samples)
                 })
                 .collect();
-            let folded = Folded::of(&stacks);
-            prop_assert_eq!(Folded::parse(&folded.text()).unwrap(), folded);
+            let folded = FoldedStacks::of(&stacks);
+            prop_assert_eq!(FoldedStacks::parse(&folded.text()).unwrap(), folded);
         }
 
         #[test]
         fn no_text_makes_the_reader_panic(text in any::<String>()) {
-            Folded::parse(&text).ok();
+            FoldedStacks::parse(&text).ok();
         }
     }
 }

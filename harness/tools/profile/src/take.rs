@@ -10,8 +10,8 @@ use consensus_bench_run::job::Job;
 use protocol_core::Counters;
 
 use super::{
-    Attribution, Authors, LoadRecord, PROFILE_FOLDER, Places, ProfileError, ProfileFiles, Profiled,
-    ProfiledLoad, Samples, Sampling, WatchedLoad, attribute, over_floor, watch_load,
+    Attribution, EditablePackages, FunctionCosts, LoadRecord, PROFILE_FOLDER, ProfileError, ProfileFiles,
+    ProfiledLoad, ProfiledWorkload, Samples, Sampling, WatchedLoad, attribute, over_floor, watch_load,
 };
 
 /// A profile that has not been written yet.
@@ -20,9 +20,9 @@ pub struct TakenProfile {
     /// The profile's numbers.
     pub attribution: Attribution,
     /// The costs of the author's functions.
-    pub places: Places,
+    pub places: FunctionCosts,
     /// The author's packages.
-    pub authors: Authors,
+    pub authors: EditablePackages,
     /// The replicas' counters during the profile.
     pub counters: Counters,
     samples: Samples,
@@ -37,12 +37,12 @@ pub fn take_profile(
 ) -> Result<TakenProfile, ProfileError> {
     let watched =
         watch_load(job, load, time, folder, || Ok(Sampling::start()?), |one| Ok(one.stop_with_details()?))?;
-    let authors = Authors::of(&watched.seen.samples.stacks);
-    let mut places = Places::of(&watched.seen, &authors, watched.measured());
+    let authors = EditablePackages::of(&watched.seen.samples.stacks);
+    let mut places = FunctionCosts::of(&watched.seen, &authors, watched.measured());
     let WatchedLoad { record, counters, seen, .. } = watched;
     places.over_floor = over_floor(&job.protocol.descriptor(), job.plan.replicas, &counters);
     let mut attribution =
-        attribute(&seen.samples, Profiled::of(job, load, &record), record.cpu_ns_per_commit);
+        attribute(&seen.samples, ProfiledWorkload::of(job, load, &record), record.cpu_ns_per_commit);
     if !record.disturbed.is_empty() {
         attribution.disturbed = record.disturbed;
     }
@@ -64,11 +64,11 @@ impl TakenProfile {
     }
 }
 
-impl Profiled {
+impl ProfiledWorkload {
     /// Describes a load that ran on this machine at the current commit.
-    pub fn of(job: &impl ToInner<Job>, load: ProfiledLoad, record: &LoadRecord) -> Profiled {
+    pub fn of(job: &impl ToInner<Job>, load: ProfiledLoad, record: &LoadRecord) -> ProfiledWorkload {
         let job = &*job.to_inner();
-        Profiled {
+        ProfiledWorkload {
             scenario: job.plan.name.clone(),
             protocol: job.name.clone(),
             settings: job.settings.clone(),

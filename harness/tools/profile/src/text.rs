@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::{
-    AllocationSites, Attribution, Bounded, Change, CodePlace, Difference, Measured, Places, Share, Waits,
+    AllocationSites, Attribution, CodePlace, ComparedCost, CostChange, CpuShare, Difference, FunctionCosts,
+    ValueWithInterval, Waits,
 };
 use consensus_bench_table::{Table, quantity};
 
@@ -21,18 +22,18 @@ pub fn attribution_text(attribution: &Attribution) -> String {
 }
 
 /// Formats a profile like `attribution_text`, with the costs of the author's functions first.
-pub fn profile_text(attribution: &Attribution, places: &Places) -> String {
+pub fn profile_text(attribution: &Attribution, places: &FunctionCosts) -> String {
     format_profile(attribution, Some(places))
 }
 
-fn format_profile(attribution: &Attribution, places: Option<&Places>) -> String {
+fn format_profile(attribution: &Attribution, places: Option<&FunctionCosts>) -> String {
     let profiled = &attribution.profiled;
     let mut heading = format!("{}: {}", attribution.name(), profiled.load.in_words());
     if !profiled.settings.is_empty() {
         let settings = profiled.settings.iter().map(|(name, value)| format!("{name}={value}"));
         heading += &format!(", {}", settings.collect::<Vec<_>>().join(" "));
     }
-    let kinds: Vec<Share<String>> =
+    let kinds: Vec<CpuShare<String>> =
         attribution.kinds.iter().map(|share| share.with_name(share.of.name().to_string())).collect();
     let mut parts = vec![format!("{heading}\n{}", sampling_text(attribution))];
     parts.extend(places.map(places_text));
@@ -58,7 +59,7 @@ fn format_profile(attribution: &Attribution, places: Option<&Places>) -> String 
 }
 
 /// Formats the author's functions, omitting those that only call another one.
-fn places_text(places: &Places) -> String {
+fn places_text(places: &FunctionCosts) -> String {
     let (passing, shown): (Vec<&CodePlace>, Vec<&CodePlace>) =
         places.functions.iter().partition(|place| place.passes_on_to.is_some());
     if shown.is_empty() {
@@ -133,7 +134,7 @@ fn sampling_text(attribution: &Attribution) -> String {
     line
 }
 
-fn shares_table(head: &str, shares: &[Share<String>], most: usize) -> String {
+fn shares_table(head: &str, shares: &[CpuShare<String>], most: usize) -> String {
     let per_commit = shares.iter().any(|share| share.ns_per_commit.is_some());
     let mut heads = vec![head, "share", "95 % interval", "samples"];
     heads.extend(per_commit.then_some("CPU/commit"));
@@ -183,11 +184,11 @@ fn waits_text(waits: &Waits) -> String {
 pub fn difference_text(difference: &Difference) -> String {
     let mut parts = Vec::new();
     let mut judged = 0;
-    let totals: Vec<Change> = difference.total.iter().cloned().collect();
+    let totals: Vec<CostChange> = difference.total.iter().cloned().collect();
     for (head, changes) in
         [("CPU", &totals), ("kind of work", &difference.kinds), ("crate", &difference.crates)]
     {
-        let changes: Vec<&Change> = changes.iter().filter(|change| change.is_seen()).collect();
+        let changes: Vec<&CostChange> = changes.iter().filter(|change| change.is_seen()).collect();
         judged += changes.len();
         if !changes.is_empty() {
             parts.push(changes_table(head, &changes, difference.measured));
@@ -197,18 +198,18 @@ pub fn difference_text(difference: &Difference) -> String {
         "{} \"?\" marks changes that may be chance. The intervals cover sampling error, not differences\n\
          between processes. By chance, about one in twenty of these {judged} changes lies outside its interval.",
         match difference.measured {
-            Measured::NsPerCommit => "CPU time per commit.",
-            Measured::Share => "Shares of the CPU time, because a profile does not count commits.",
+            ComparedCost::NsPerCommit => "CPU time per commit.",
+            ComparedCost::Share => "Shares of the CPU time, because a profile does not count commits.",
         }
     ));
     parts.extend(difference.notes.iter().map(|note| format!("NOTE: {note}")));
     parts.join("\n\n")
 }
 
-fn changes_table(head: &str, changes: &[&Change], measured: Measured) -> String {
+fn changes_table(head: &str, changes: &[&CostChange], measured: ComparedCost) -> String {
     let mut table = Table::new(&[head, "before", "after", "change", "95 % interval", ""]);
     for change in changes.iter().take(MAX_ROWS) {
-        let Bounded { value, lower, upper } = change.change;
+        let ValueWithInterval { value, lower, upper } = change.change;
         table.add_row([
             shorten_name(&change.of),
             measured.number(change.before.value),
@@ -225,7 +226,7 @@ fn changes_table(head: &str, changes: &[&Change], measured: Measured) -> String 
     text
 }
 
-fn verdict(change: &Change) -> &'static str {
+fn verdict(change: &CostChange) -> &'static str {
     match change.is_certain() {
         false => "?",
         true if change.change.value > 0.0 => "grew",
@@ -276,8 +277,8 @@ mod tests {
     use consensus_bench_load::load::SpanTotals;
 
     use super::super::{
-        Authors, Frame, MeasuredLoad, Profiled, ProfiledLoad, RuntimeUse, Sampled, Samples, Stack, attribute,
-        difference,
+        EditablePackages, Frame, LocatableSamples, MeasuredLoad, ProfiledLoad, ProfiledWorkload, RuntimeUse,
+        Samples, Stack, attribute, difference,
     };
     use super::*;
 
@@ -295,7 +296,7 @@ mod tests {
             disturbed: vec!["threads waited for a core during 3.1 % of the time (limit 2 %)".into()],
             ..Samples::default()
         };
-        let profiled = Profiled {
+        let profiled = ProfiledWorkload {
             scenario: "high_load".into(),
             protocol: "raft-rs".into(),
             settings: [("max_inflight_messages".to_string(), 16.0)].into(),
@@ -304,7 +305,7 @@ mod tests {
             machine: "abc".into(),
             commit: None,
         };
-        let cpu = Bounded { value: 4_000.0, lower: 3_900.0, upper: 4_120.0 };
+        let cpu = ValueWithInterval { value: 4_000.0, lower: 3_900.0, upper: 4_120.0 };
         let mut attribution = attribute(&samples, profiled, Some(cpu));
         let mut spans = SpanTotals::default();
         spans.record(&protocol_core::Phases {
@@ -350,10 +351,14 @@ mod tests {
             ],
             ..Samples::default()
         };
-        let cpu = Some(Bounded::exactly(89e6));
+        let cpu = Some(ValueWithInterval::exactly(89e6));
         let measured = MeasuredLoad { cpu_ns_per_commit: cpu, commits_of_halves: None };
-        let attribution = attribute(&samples, Profiled::default(), cpu);
-        let places = Places::of(&Sampled { samples, ..Sampled::default() }, &Authors::default(), measured);
+        let attribution = attribute(&samples, ProfiledWorkload::default(), cpu);
+        let places = FunctionCosts::of(
+            &LocatableSamples { samples, ..LocatableSamples::default() },
+            &EditablePackages::default(),
+            measured,
+        );
         let shown = profile_text(&attribution, &places);
         assert!(shown.find("your code").unwrap() < shown.find("kind of work").unwrap());
         insta::assert_snapshot!(places_text(&places));

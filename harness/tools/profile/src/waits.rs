@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use consensus_bench_load::load::{Part, SpanTotals};
+use consensus_bench_load::load::{LatencyPart, SpanTotals};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
@@ -46,12 +46,20 @@ impl Waits {
             return None;
         }
         let mean = |part| spans.total_ns(part) as f64 / requests as f64;
-        let quorum_wait = mean(Part::QuorumWait);
-        let fsync = mean(Part::Fsync).min(quorum_wait);
+        let quorum_wait = mean(LatencyPart::QuorumWait);
+        let fsync = mean(LatencyPart::Fsync).min(quorum_wait);
         let network = (round_trip_ns - fsync).clamp(0.0, quorum_wait - fsync);
         let parts = [
-            ("submission", "a replica to dequeue it (the leader's input queue)", mean(Part::Submission)),
-            ("replication", "the replica to submit it to the network and the log", mean(Part::Replication)),
+            (
+                "submission",
+                "a replica to dequeue it (the leader's input queue)",
+                mean(LatencyPart::Submission),
+            ),
+            (
+                "replication",
+                "the replica to submit it to the network and the log",
+                mean(LatencyPart::Replication),
+            ),
             ("fsync", "the replica's own log to be flushed", fsync),
             ("network", "one round trip of the links' configured delay, beyond the flush", network),
             (
@@ -59,8 +67,8 @@ impl Waits {
                 "the other replicas: their work, their logs, further rounds",
                 quorum_wait - fsync - network,
             ),
-            ("application", "the command to be applied", mean(Part::Application)),
-            ("answer", "the answer to reach the client", mean(Part::Answer)),
+            ("application", "the command to be applied", mean(LatencyPart::Application)),
+            ("answer", "the answer to reach the client", mean(LatencyPart::Answer)),
         ];
         let service_ns: f64 = parts.iter().map(|(_, _, mean_ns)| mean_ns).sum();
         let phase = |&(phase, waits_for, mean_ns): &(&str, &str, f64)| PhaseWait {

@@ -8,12 +8,13 @@ use serde::{Deserialize, Serialize};
 
 use super::names::short_name;
 use super::rules::kind_of;
-use super::{Frame, Kind, Origin};
+use super::{Frame, Origin, WorkCategory};
 
 /// A kind of work on which a function spends CPU time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum Work {
+#[schemars(rename = "Work")]
+pub enum FunctionWork {
     /// The function's own instructions, including small helpers of the standard library.
     Own,
     /// Copying values and bytes, including allocations for the copies.
@@ -74,12 +75,12 @@ fn last_segment(frame: &Frame) -> String {
 }
 
 /// Classifies the work in a function's callees, which are given innermost first.
-pub(super) fn classify_callees(frames: &[Frame]) -> Work {
+pub(super) fn classify_callees(frames: &[Frame]) -> FunctionWork {
     if frames.iter().any(is_encoder) {
-        return Work::Encoding;
+        return FunctionWork::Encoding;
     }
     if frames.iter().any(is_copy_function) {
-        return Work::Copies;
+        return FunctionWork::Copies;
     }
     let is_in = |parts: &[&str]| {
         frames.iter().any(|frame| {
@@ -93,17 +94,17 @@ pub(super) fn classify_callees(frames: &[Frame]) -> Work {
     };
     let kind = frames.iter().find_map(|frame| kind_of(frame, Origin::of(frame)));
     match kind {
-        Some(Kind::Allocation) => Work::Allocation,
-        Some(Kind::Encoding) => Work::Encoding,
+        Some(WorkCategory::Allocation) => FunctionWork::Allocation,
+        Some(WorkCategory::Encoding) => FunctionWork::Encoding,
         // Maps hash their keys.
-        Some(Kind::HashingAndCrypto) if is_in(&LOOKUP_MODULES) => Work::Lookups,
-        Some(Kind::HashingAndCrypto) => Work::Hashing,
-        Some(Kind::Runtime) => Work::Waking,
-        Some(Kind::Storage) => Work::Storage,
-        Some(Kind::Network) => Work::Network,
-        _ if is_in(&LOCK_MODULES) => Work::Waking,
-        _ if is_in(&LOOKUP_MODULES) => Work::Lookups,
-        _ => Work::Own,
+        Some(WorkCategory::HashingAndCrypto) if is_in(&LOOKUP_MODULES) => FunctionWork::Lookups,
+        Some(WorkCategory::HashingAndCrypto) => FunctionWork::Hashing,
+        Some(WorkCategory::Runtime) => FunctionWork::Waking,
+        Some(WorkCategory::Storage) => FunctionWork::Storage,
+        Some(WorkCategory::Network) => FunctionWork::Network,
+        _ if is_in(&LOCK_MODULES) => FunctionWork::Waking,
+        _ if is_in(&LOOKUP_MODULES) => FunctionWork::Lookups,
+        _ => FunctionWork::Own,
     }
 }
 
@@ -116,7 +117,7 @@ fn is_copy_function(frame: &Frame) -> bool {
 }
 
 /// Converts counts to shares of their total.
-pub(super) fn to_shares(counts: &BTreeMap<Work, u64>) -> BTreeMap<Work, f64> {
+pub(super) fn to_shares(counts: &BTreeMap<FunctionWork, u64>) -> BTreeMap<FunctionWork, f64> {
     let total: u64 = counts.values().sum();
     counts.iter().map(|(work, count)| (*work, *count as f64 / total.max(1) as f64)).collect()
 }
@@ -125,7 +126,7 @@ pub(super) fn to_shares(counts: &BTreeMap<Work, u64>) -> BTreeMap<Work, f64> {
 mod tests {
     use super::*;
 
-    fn classify(frames: &[(&str, &str)]) -> Work {
+    fn classify(frames: &[(&str, &str)]) -> FunctionWork {
         let frame =
             |(function, file): &(&str, &str)| Frame { function: (*function).into(), file: (*file).into() };
         classify_callees(&frames.iter().map(frame).collect::<Vec<_>>())
@@ -135,9 +136,9 @@ mod tests {
     fn work_is_classified_by_the_callees() {
         let sip = ("write", "/rustc/1/library/core/src/hash/sip.rs");
         for (frames, expected) in [
-            (vec![], Work::Own),
-            (vec![("next", "/rustc/1/library/core/src/slice/iter.rs")], Work::Own),
-            (vec![("__memmove_avx_unaligned_erms", "")], Work::Copies),
+            (vec![], FunctionWork::Own),
+            (vec![("next", "/rustc/1/library/core/src/slice/iter.rs")], FunctionWork::Own),
+            (vec![("__memmove_avx_unaligned_erms", "")], FunctionWork::Copies),
             (
                 vec![
                     ("malloc", ""),
@@ -146,17 +147,26 @@ mod tests {
                         "/rustc/1/library/alloc/src/vec/mod.rs",
                     ),
                 ],
-                Work::Copies,
+                FunctionWork::Copies,
             ),
-            (vec![("malloc", ""), ("push", "/rustc/1/library/alloc/src/vec/mod.rs")], Work::Allocation),
-            (vec![sip, ("get", "/rust/deps/hashbrown-0.16.1/src/map.rs")], Work::Lookups),
-            (vec![("push_back", "/rustc/1/library/alloc/src/collections/vec_deque/mod.rs")], Work::Own),
-            (vec![sip], Work::Hashing),
-            (vec![("sha2::compress", "")], Work::Hashing),
-            (vec![("lock", "/rustc/1/library/std/src/sync/poison/mutex.rs")], Work::Waking),
-            (vec![("wake_by_ref", "/c/registry/src/i/tokio-1.54.1/src/runtime/task/waker.rs")], Work::Waking),
-            (vec![("insert", "/rustc/1/library/alloc/src/collections/btree/map.rs")], Work::Lookups),
-            (vec![("write_to", "/c/registry/src/i/protobuf-2.28.0/src/stream.rs")], Work::Encoding),
+            (
+                vec![("malloc", ""), ("push", "/rustc/1/library/alloc/src/vec/mod.rs")],
+                FunctionWork::Allocation,
+            ),
+            (vec![sip, ("get", "/rust/deps/hashbrown-0.16.1/src/map.rs")], FunctionWork::Lookups),
+            (
+                vec![("push_back", "/rustc/1/library/alloc/src/collections/vec_deque/mod.rs")],
+                FunctionWork::Own,
+            ),
+            (vec![sip], FunctionWork::Hashing),
+            (vec![("sha2::compress", "")], FunctionWork::Hashing),
+            (vec![("lock", "/rustc/1/library/std/src/sync/poison/mutex.rs")], FunctionWork::Waking),
+            (
+                vec![("wake_by_ref", "/c/registry/src/i/tokio-1.54.1/src/runtime/task/waker.rs")],
+                FunctionWork::Waking,
+            ),
+            (vec![("insert", "/rustc/1/library/alloc/src/collections/btree/map.rs")], FunctionWork::Lookups),
+            (vec![("write_to", "/c/registry/src/i/protobuf-2.28.0/src/stream.rs")], FunctionWork::Encoding),
         ] {
             assert_eq!(classify(&frames), expected, "{frames:?}");
         }

@@ -6,7 +6,7 @@ use protocol_core::{Order, Role};
 
 use crate::findings::facts::Facts;
 use crate::findings::finding::{Finding, best_case_effect, format_duration};
-use crate::findings::tunables::Knob;
+use crate::findings::tunables::TunableValue;
 use crate::metric::{self, Variant};
 use crate::results::{Confidence, Resource, Severity};
 use crate::row::Row;
@@ -41,9 +41,10 @@ const WIDE_WINDOW: f64 = 16.0;
 
 pub(super) fn too_small(facts: &Facts) -> Option<Finding> {
     let (in_flight, batch) = (facts.in_flight?, facts.commands_per_proposal?);
-    let room = |knob: &Knob| knob.commands(facts.payload_bytes);
+    let room = |knob: &TunableValue| knob.commands(facts.payload_bytes);
     let small = facts.knobs_of(Role::BatchSize).filter(|knob| room(knob) <= AMORTISED_BATCH_COMMANDS);
-    let mut small: Vec<&Knob> = small.filter(|knob| in_flight >= MIN_DEMAND_RATIO * room(knob)).collect();
+    let mut small: Vec<&TunableValue> =
+        small.filter(|knob| in_flight >= MIN_DEMAND_RATIO * room(knob)).collect();
     small.sort_by(|a, b| room(a).total_cmp(&room(b)));
     let &tightest = small.first()?;
     let limit = room(tightest);
@@ -60,7 +61,7 @@ pub(super) fn too_small(facts: &Facts) -> Option<Finding> {
         if limit == 1.0 { "command" } else { "commands" }
     );
     let to = recommended_limit(tightest, in_flight, facts.payload_bytes);
-    let shared = in_flight.min(Knob { value: to, ..tightest.clone() }.commands(facts.payload_bytes));
+    let shared = in_flight.min(TunableValue { value: to, ..tightest.clone() }.commands(facts.payload_bytes));
     let with: BTreeMap<String, f64> = small[1..]
         .iter()
         .map(|knob| (knob.name.clone(), recommended_limit(knob, in_flight, facts.payload_bytes)))
@@ -88,8 +89,8 @@ pub(super) fn too_small(facts: &Facts) -> Option<Finding> {
 }
 
 /// Returns the default if it allows large enough batches, and otherwise the next power of two that does.
-fn recommended_limit(knob: &Knob, in_flight: f64, payload_bytes: f64) -> f64 {
-    let default = Knob { value: knob.default, ..knob.clone() };
+fn recommended_limit(knob: &TunableValue, in_flight: f64, payload_bytes: f64) -> f64 {
+    let default = TunableValue { value: knob.default, ..knob.clone() };
     if default.commands(payload_bytes) >= in_flight.min(2.0 * AMORTISED_BATCH_COMMANDS) {
         return knob.default;
     }
@@ -177,15 +178,15 @@ pub(super) fn linger_too_long(facts: &Facts) -> Option<Finding> {
 
 /// Finds a minimum batch size above the number of requests in flight. Such a batch never fills, and always waits its
 /// full time.
-fn find_unfillable_batch(facts: &Facts, in_flight: f64, excess: f64) -> Option<(&Knob, f64, f64)> {
-    let unfilled = |knob: &&Knob| knob.value > knob.range.0.max(1.0) && knob.value > in_flight;
+fn find_unfillable_batch(facts: &Facts, in_flight: f64, excess: f64) -> Option<(&TunableValue, f64, f64)> {
+    let unfilled = |knob: &&TunableValue| knob.value > knob.range.0.max(1.0) && knob.value > in_flight;
     let knob = facts.knobs_of(Role::MinimumBatch).find(unfilled)?;
     Some((knob, excess, knob.within(knob.default.min(in_flight.floor()).max(1.0))))
 }
 
 /// Finds a configured linger that explains the excess response time.
-fn find_long_linger(facts: &Facts, excess: f64) -> Option<(&Knob, f64, f64)> {
-    let seen = |knob: &&Knob| {
+fn find_long_linger(facts: &Facts, excess: f64) -> Option<(&TunableValue, f64, f64)> {
+    let seen = |knob: &&TunableValue| {
         let linger = knob.nanoseconds().unwrap_or(0.0);
         linger > 0.0
             && excess >= MIN_OBSERVED_LINGER_SHARE * linger

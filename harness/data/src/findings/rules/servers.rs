@@ -4,7 +4,7 @@ use protocol_core::Role;
 
 use crate::findings::facts::Facts;
 use crate::findings::finding::Finding;
-use crate::findings::tunables::Knob;
+use crate::findings::tunables::TunableValue;
 use crate::results::{Confidence, Resource, Severity};
 
 /// The tunable for the benchmark's own connections to a server. All servers have it.
@@ -41,11 +41,13 @@ pub(super) fn snapshot_storm(facts: &Facts) -> Option<Finding> {
 pub(super) fn far_from_default(facts: &Facts) -> Option<Finding> {
     let of_the_bench = [CONNECTIONS, PROXY];
     // Flags and values of 0 are deliberate choices, so they are not compared with the default.
-    let is_amount = |knob: &&Knob| knob.default >= 1.0 && knob.value > 0.0 && !knob.name.ends_with("_flag");
+    let is_amount =
+        |knob: &&TunableValue| knob.default >= 1.0 && knob.value > 0.0 && !knob.name.ends_with("_flag");
     // Skip the snapshot interval if `snapshot_storm` already reports it.
-    let is_named = |knob: &Knob| knob.role == Role::SnapshotInterval && snapshot_storm(facts).is_some();
+    let is_named =
+        |knob: &TunableValue| knob.role == Role::SnapshotInterval && snapshot_storm(facts).is_some();
     let own = facts.knobs.iter().filter(|_| is_server(facts)).filter(is_amount);
-    let distance = |knob: &Knob| (knob.value.max(f64::MIN_POSITIVE) / knob.default).ln().abs();
+    let distance = |knob: &TunableValue| (knob.value.max(f64::MIN_POSITIVE) / knob.default).ln().abs();
     let knob = own
         .filter(|knob| !of_the_bench.contains(&knob.name.as_str()) && !is_named(knob))
         .filter(|knob| distance(knob) >= UNUSUAL_FACTOR.ln())
@@ -71,11 +73,11 @@ mod tests {
     use super::*;
     use crate::results::Change;
 
-    fn knob(name: &str, role: Role, value: f64, default: f64) -> Knob {
-        Knob { name: name.into(), role, value, default, range: (0.0, 1e9) }
+    fn knob(name: &str, role: Role, value: f64, default: f64) -> TunableValue {
+        TunableValue { name: name.into(), role, value, default, range: (0.0, 1e9) }
     }
 
-    fn server(own: Knob) -> Facts {
+    fn server(own: TunableValue) -> Facts {
         let knobs = vec![knob(PROXY, Role::Other, 1.0, 1.0), own];
         Facts { knobs, commits_per_s: Some(1_000.0), ..Facts::default() }
     }

@@ -3,11 +3,11 @@
 use protocol_core::{Order, Role};
 
 use super::*;
-use crate::findings::tunables::Knob;
+use crate::findings::tunables::TunableValue;
 use crate::results::{Change, ClusterConduct, Evidence, ReplicaConduct, Resource, Severity, TimingUsed};
 
-fn knob(name: &str, role: Role, value: f64, default: f64) -> Knob {
-    Knob { name: name.into(), role, value, default, range: (0.0, 1e9) }
+fn knob(name: &str, role: Role, value: f64, default: f64) -> TunableValue {
+    TunableValue { name: name.into(), role, value, default, range: (0.0, 1e9) }
 }
 
 /// Returns the facts of a healthy cluster in one data centre, with 64 clients whose commands share batches.

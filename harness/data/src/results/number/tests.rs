@@ -4,7 +4,7 @@ use super::*;
 use crate::files;
 use crate::metric::{self, Key};
 use crate::results::{FaultCycle, FaultResult};
-use crate::threshold::{Kept, kept};
+use crate::threshold::{ThresholdOutcome, kept};
 
 const MS: u64 = 1_000_000;
 
@@ -93,7 +93,7 @@ fn row_classifies_fault_metrics_using_their_fault() {
         vec![Metric { key: Key::parse("cut_leader_unavailability_ns"), ..row.faults[0].metrics[0].clone() }];
     assert_eq!(row.number(&Key::parse("cut_leader_unavailability_ns")).unwrap().kind, NumberKind::AtLeast);
     let of = |most| kept(&row, &row.metrics[0], 0.0, most);
-    assert_eq!([of(2e9), of(60e9)], [Kept::No, Kept::Unknown]);
+    assert_eq!([of(2e9), of(60e9)], [ThresholdOutcome::No, ThresholdOutcome::Unknown]);
 }
 
 #[test]

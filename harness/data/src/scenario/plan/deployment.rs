@@ -4,7 +4,7 @@ use protocol_core::simulation::Card;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::event::Line;
+use super::event::SourceLine;
 
 /// `[scenario.deployment]`: a machine for each replica.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -21,7 +21,7 @@ pub struct Deployment {
     pub client_regions: Vec<String>,
     /// The line of `client_regions` in the scenario file.
     #[serde(skip)]
-    pub line: Line,
+    pub line: SourceLine,
 }
 
 /// The bandwidth of a network card in bytes per second.

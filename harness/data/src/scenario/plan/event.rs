@@ -59,21 +59,21 @@ pub struct Event {
     pub jump_ms: Option<f64>,
     /// The line of the event in the scenario file.
     #[serde(skip)]
-    pub line: Line,
+    pub line: SourceLine,
 }
 
 /// The line at which an event begins in its file, for error messages. All lines compare equal, so that an event's
 /// position does not affect equality.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Line(pub Option<usize>);
+pub struct SourceLine(pub Option<usize>);
 
-impl PartialEq for Line {
-    fn eq(&self, _: &Line) -> bool {
+impl PartialEq for SourceLine {
+    fn eq(&self, _: &SourceLine) -> bool {
         true
     }
 }
 
-impl Line {
+impl SourceLine {
     /// Prepends the line number to `text`, if it is known.
     pub fn before(self, text: String) -> String {
         self.0.map(|line| format!("line {line}: ")).unwrap_or_default() + &text
@@ -163,7 +163,7 @@ impl Event {
             extra_delay_ms: None,
             state_mb: None,
             jump_ms: None,
-            line: Line(None),
+            line: SourceLine(None),
         }
     }
 

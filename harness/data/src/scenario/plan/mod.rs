@@ -22,7 +22,7 @@ use crate::output::read_printable;
 
 pub use deployment::{CardRate, Deployment};
 pub use episode::{Clock, Episode, EventLoad, TIMELINE};
-pub use event::{Event, EventKind, ExclusiveFault, Line, all_links, nanos};
+pub use event::{Event, EventKind, ExclusiveFault, SourceLine, all_links, nanos};
 pub use named::Named;
 pub use work::{Lifespan, Work, disk_faults, joining_events, member_changes};
 
@@ -92,12 +92,12 @@ pub struct Plan {
     pub deployment: Option<Deployment>,
     /// The placement of replicas and generators. A stored row has the place, but not the hosts and generators.
     #[serde(skip)]
-    pub placement: Where,
+    pub placement: Placement,
 }
 
 /// The placement of a file's scenarios, unless the command line overrides it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Where {
+pub struct Placement {
     /// The place where replicas run. If `None`, they all run in one process.
     pub place: Option<Place>,
     /// Hosts of that place, separated by commas.
@@ -128,7 +128,7 @@ impl Plan {
             phases: Vec::new(),
             read_percent: None,
             deployment: None,
-            placement: Where::default(),
+            placement: Placement::default(),
         }
     }
 

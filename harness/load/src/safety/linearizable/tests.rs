@@ -199,7 +199,7 @@ fn long_history_is_checked_in_bounded_memory() {
     assert_eq!(register.check(), None);
     assert!(register.value_count() <= 2 * MIN_CHECK_THRESHOLD, "{} values kept", register.value_count());
     register.read_answered(17, 2_000_000, 2_000_001);
-    assert_eq!(register.check(), Some(Broken::NoSuchValue { value: 17 }));
+    assert_eq!(register.check(), Some(NotLinearizable::NoSuchValue { value: 17 }));
     assert_eq!(register.stale_reads(), 1);
 }
 

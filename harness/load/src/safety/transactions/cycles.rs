@@ -6,7 +6,7 @@ use petgraph::algo::kosaraju_scc;
 use petgraph::graph::{DiGraph, NodeIndex};
 use petgraph::visit::EdgeRef;
 
-use super::{Anomaly, Key, Link, Promise, Transaction, Why};
+use super::{Anomaly, DependencyKind, IsolationLevel, Key, Link, Transaction};
 
 /// The maximum number of links followed while searching for a short cycle among many.
 const MAX_SEARCH_STEPS: usize = 5_000_000;
@@ -18,7 +18,7 @@ pub(super) struct DependencyGraph {
     /// The number of nodes. Transactions are numbered first, then points.
     nodes: usize,
     /// The links as `(from, to, reason)`. A link that leaves a point has no reason.
-    all: Vec<(usize, usize, Option<Why>)>,
+    all: Vec<(usize, usize, Option<DependencyKind>)>,
     /// Two transactions that appended to the same state of a list, where no read shows whose element came first.
     lost_update: Option<([usize; 2], Key)>,
 }
@@ -38,7 +38,7 @@ impl DependencyGraph {
         for (_, one, is_end) in moments {
             if is_end {
                 let point = links.add_point();
-                links.all.push((one, point, Some(Why::Ended)));
+                links.all.push((one, point, Some(DependencyKind::Ended)));
                 links.all.extend(last.map(|last| (last, point, None)));
                 last = Some(point);
             } else {
@@ -53,7 +53,7 @@ impl DependencyGraph {
         self.nodes - 1
     }
 
-    fn add(&mut self, from: usize, to: usize, why: Why) {
+    fn add(&mut self, from: usize, to: usize, why: DependencyKind) {
         if from != to {
             self.all.push((from, to, Some(why)));
         }
@@ -69,7 +69,7 @@ impl DependencyGraph {
         reads: impl Iterator<Item = (usize, usize)> + Clone,
     ) {
         for pair in order.windows(2) {
-            self.add(pair[0], pair[1], Why::AppendedBefore(key));
+            self.add(pair[0], pair[1], DependencyKind::AppendedBefore(key));
         }
         unseen.sort_unstable();
         unseen.dedup();
@@ -82,22 +82,22 @@ impl DependencyGraph {
         self.lost_update = self.lost_update.or(lost_update.map(|both| (both, key)));
         let later = UnseenWriters::new(self, unseen);
         if let Some(&last) = order.last() {
-            later.link_from(self, last, Why::AppendedBefore(key));
+            later.link_from(self, last, DependencyKind::AppendedBefore(key));
         }
         for (reader, seen) in reads {
             if let Some(last) = seen.checked_sub(1) {
-                self.add(order[last], reader, Why::SeenBy(key));
+                self.add(order[last], reader, DependencyKind::SeenBy(key));
             }
             match order.get(seen) {
-                Some(&next) => self.add(reader, next, Why::Missed(key)),
-                None => later.link_from(self, reader, Why::Missed(key)),
+                Some(&next) => self.add(reader, next, DependencyKind::Missed(key)),
+                None => later.link_from(self, reader, DependencyKind::Missed(key)),
             }
         }
     }
 
     /// Returns a cycle that violates the weakest violated guarantee, if there is a cycle.
     pub(super) fn find_cycle(&self) -> Option<Anomaly> {
-        use Promise::{ReadCommitted, Serializable, SnapshotIsolation, StrictlySerializable};
+        use IsolationLevel::{ReadCommitted, Serializable, SnapshotIsolation, StrictlySerializable};
         // Check the strongest guarantee first: its graph has all links, and usually has no cycle.
         let of_all = self.cycle_violating(StrictlySerializable)?;
         let lesser = [ReadCommitted, SnapshotIsolation, Serializable].into_iter();
@@ -109,9 +109,10 @@ impl DependencyGraph {
 
     /// Returns the cycle of a lost update. Snapshot isolation allows two transactions to miss each other's writes, but
     /// not if both change the same list. The links alone do not show which came first and was missed by the other.
-    fn lost_update_violating(&self, promise: Promise) -> Option<Vec<Link>> {
-        let ([one, other], key) = self.lost_update.filter(|_| promise == Promise::SnapshotIsolation)?;
-        let why = Why::Missed(key);
+    fn lost_update_violating(&self, promise: IsolationLevel) -> Option<Vec<Link>> {
+        let ([one, other], key) =
+            self.lost_update.filter(|_| promise == IsolationLevel::SnapshotIsolation)?;
+        let why = DependencyKind::Missed(key);
         Some(vec![Link { from: one, to: other, why }, Link { from: other, to: one, why }])
     }
 
@@ -120,19 +121,20 @@ impl DependencyGraph {
     /// Snapshot isolation allows cycles with two consecutive `Missed` links (Cerone and Gotsman, "Analysing Snapshot
     /// Isolation", 2018). Each node therefore has two copies: one reached by a `Missed` link, and one reached
     /// otherwise.
-    fn cycle_violating(&self, promise: Promise) -> Option<Vec<Link>> {
-        let of_snapshots = promise == Promise::SnapshotIsolation;
-        let mut graph: DiGraph<(), Option<Why>> = DiGraph::with_capacity(2 * self.nodes, self.all.len());
+    fn cycle_violating(&self, promise: IsolationLevel) -> Option<Vec<Link>> {
+        let of_snapshots = promise == IsolationLevel::SnapshotIsolation;
+        let mut graph: DiGraph<(), Option<DependencyKind>> =
+            DiGraph::with_capacity(2 * self.nodes, self.all.len());
         (0..2 * self.nodes).for_each(|_| {
             graph.add_node(());
         });
         let node = |one: usize, missed: bool| NodeIndex::new(2 * one + usize::from(missed));
         for &(from, to, why) in &self.all {
-            let is_miss = matches!(why, Some(Why::Missed(_)));
+            let is_miss = matches!(why, Some(DependencyKind::Missed(_)));
             let counts = match why {
-                None | Some(Why::AppendedBefore(_) | Why::SeenBy(_)) => true,
-                Some(Why::Missed(_)) => promise >= Promise::SnapshotIsolation,
-                Some(Why::Ended) => promise == Promise::StrictlySerializable,
+                None | Some(DependencyKind::AppendedBefore(_) | DependencyKind::SeenBy(_)) => true,
+                Some(DependencyKind::Missed(_)) => promise >= IsolationLevel::SnapshotIsolation,
+                Some(DependencyKind::Ended) => promise == IsolationLevel::StrictlySerializable,
             };
             if !counts {
                 continue;
@@ -161,14 +163,14 @@ impl DependencyGraph {
 
 /// Returns the shortest cycle through `start`, if it has fewer than `max_links` links. Points do not count.
 fn shortest_cycle_through(
-    graph: &DiGraph<(), Option<Why>>,
+    graph: &DiGraph<(), Option<DependencyKind>>,
     is_member: &[bool],
     start: NodeIndex,
     max_links: usize,
     steps: &mut usize,
 ) -> Option<Vec<Link>> {
     // The predecessor of each node, with the reason of the link.
-    let mut came_from: HashMap<NodeIndex, (NodeIndex, Option<Why>)> = HashMap::new();
+    let mut came_from: HashMap<NodeIndex, (NodeIndex, Option<DependencyKind>)> = HashMap::new();
     let mut to_do = VecDeque::from([(start, None, 0)]);
     while let Some((node, way, links)) = to_do.pop_front() {
         if let Some(way) = way {
@@ -237,7 +239,7 @@ impl UnseenWriters {
     }
 
     /// Links `earlier` to all of these transactions except itself.
-    fn link_from(&self, links: &mut DependencyGraph, earlier: usize, why: Why) {
+    fn link_from(&self, links: &mut DependencyGraph, earlier: usize, why: DependencyKind) {
         let (before, behind) = match self.transactions.binary_search(&earlier) {
             Ok(own) => (own.checked_sub(1), own + 1),
             Err(_) => (self.up_to.len().checked_sub(1), self.from.len()),

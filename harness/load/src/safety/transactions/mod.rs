@@ -1,7 +1,7 @@
 //! Checks the isolation of transactions that append to and read lists.
 //!
 //! Every element is appended only once, so a read shows which transactions preceded it and in which order. This gives
-//! the dependencies between transactions. A dependency cycle violates a guarantee, and the cycle's [links](Why)
+//! the dependencies between transactions. A dependency cycle violates a guarantee, and the cycle's [links](DependencyKind)
 //! determine which (Adya, "Weak Consistency", 1999; Kingsbury and Alvaro, "Elle", 2020).
 
 mod cycles;
@@ -19,24 +19,24 @@ pub type Element = u64;
 
 /// An operation within a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Step {
+pub enum TransactionStep {
     /// An append of an element to a list.
     Append(Key, Element),
     /// A read of a list that returned these elements.
     Read(Key, Vec<Element>),
 }
 
-impl Step {
+impl TransactionStep {
     /// Returns the step's list.
     pub fn key(&self) -> Key {
-        let (Step::Append(key, _) | Step::Read(key, _)) = self;
+        let (TransactionStep::Append(key, _) | TransactionStep::Read(key, _)) = self;
         *key
     }
 }
 
 /// The outcome of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum TransactionOutcome {
     /// The transaction took effect.
     Committed,
     /// The transaction did not take effect.
@@ -49,9 +49,9 @@ pub enum Fate {
 #[derive(Clone, Debug)]
 pub struct Transaction {
     /// The steps, in order.
-    pub steps: Vec<Step>,
+    pub steps: Vec<TransactionStep>,
     /// The outcome.
-    pub fate: Fate,
+    pub fate: TransactionOutcome,
     /// The time of the client's request. All times in a history are distinct.
     pub began: usize,
     /// The time of the answer, if there was one.
@@ -60,7 +60,7 @@ pub struct Transaction {
 
 /// An isolation guarantee. The variants are ordered from weakest to strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Promise {
+pub enum IsolationLevel {
     /// Transactions see only committed writes.
     ReadCommitted,
     /// Each transaction reads from one snapshot, and no two concurrent transactions change the same list.
@@ -73,7 +73,7 @@ pub enum Promise {
 
 /// The reason why one transaction must precede another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Why {
+pub enum DependencyKind {
     /// The earlier transaction's element precedes the later transaction's element in the list.
     AppendedBefore(Key),
     /// The later transaction saw the earlier transaction's element.
@@ -92,7 +92,7 @@ pub struct Link {
     /// The later transaction.
     pub to: usize,
     /// The reason for the dependency.
-    pub why: Why,
+    pub why: DependencyKind,
 }
 
 /// A violation of an isolation guarantee. Transactions are identified by their indices in the history.
@@ -144,16 +144,16 @@ pub enum Anomaly {
         /// The links, in order.
         links: Vec<Link>,
         /// The weakest guarantee that the cycle violates.
-        breaks: Promise,
+        breaks: IsolationLevel,
     },
 }
 
 impl Anomaly {
     /// Returns the weakest guarantee that the anomaly violates. It also violates all stronger guarantees.
-    pub fn breaks(&self) -> Promise {
+    pub fn breaks(&self) -> IsolationLevel {
         match self {
             Anomaly::Cycle { breaks, .. } => *breaks,
-            _ => Promise::ReadCommitted,
+            _ => IsolationLevel::ReadCommitted,
         }
     }
 }
@@ -223,8 +223,8 @@ fn index_writers(transactions: &[Transaction]) -> Result<Writers, AppendedTwice>
     let mut writers = Writers::new();
     for (transaction, Transaction { steps, fate, .. }) in transactions.iter().enumerate() {
         let mut later = BTreeSet::new();
-        for step in steps.iter().rev().filter(|_| *fate != Fate::Aborted) {
-            let Step::Append(key, element) = *step else { continue };
+        for step in steps.iter().rev().filter(|_| *fate != TransactionOutcome::Aborted) {
+            let TransactionStep::Append(key, element) = *step else { continue };
             let writer = Writer { transaction, is_last: later.insert(key) };
             if writers.insert((key, element), writer).is_some() {
                 return Err(AppendedTwice { key, element });
@@ -241,42 +241,45 @@ fn collect_lists<'a>(
     anomalies: &mut Vec<Anomaly>,
 ) -> BTreeMap<Key, ListHistory<'a>> {
     let mut lists: BTreeMap<Key, ListHistory> = BTreeMap::new();
-    let committed = |(_, transaction): &(usize, &Transaction)| transaction.fate == Fate::Committed;
+    let committed =
+        |(_, transaction): &(usize, &Transaction)| transaction.fate == TransactionOutcome::Committed;
     for (reader, transaction) in transactions.iter().enumerate().filter(committed) {
         let mut own: BTreeMap<Key, Vec<Element>> = BTreeMap::new();
         let mut later: HashSet<(Key, Element)> = transaction.steps.iter().filter_map(appended).collect();
         for step in &transaction.steps {
             if let Some(key) = read_of_later_append(step, &later) {
-                let links = vec![Link { from: reader, to: reader, why: Why::SeenBy(key) }];
-                anomalies.push(Anomaly::Cycle { links, breaks: Promise::ReadCommitted });
+                let links = vec![Link { from: reader, to: reader, why: DependencyKind::SeenBy(key) }];
+                anomalies.push(Anomaly::Cycle { links, breaks: IsolationLevel::ReadCommitted });
                 continue;
             }
             match step {
-                Step::Append(key, element) => {
+                TransactionStep::Append(key, element) => {
                     later.remove(&(*key, *element));
                     own.entry(*key).or_default().push(*element);
                     lists.entry(*key).or_default().appended.push((*element, reader));
                 }
-                Step::Read(key, elements) => match elements.strip_suffix(&own.entry(*key).or_default()[..]) {
-                    Some(others) => {
-                        let read = ListRead { reader, elements, len_before_own: others.len() };
-                        lists.entry(*key).or_default().reads.push(read);
+                TransactionStep::Read(key, elements) => {
+                    match elements.strip_suffix(&own.entry(*key).or_default()[..]) {
+                        Some(others) => {
+                            let read = ListRead { reader, elements, len_before_own: others.len() };
+                            lists.entry(*key).or_default().reads.push(read);
+                        }
+                        None => anomalies.push(Anomaly::NotItsOwn { reader, key: *key }),
                     }
-                    None => anomalies.push(Anomaly::NotItsOwn { reader, key: *key }),
-                },
+                }
             }
         }
     }
     lists
 }
 
-fn appended(step: &Step) -> Option<(Key, Element)> {
-    if let Step::Append(key, element) = *step { Some((key, element)) } else { None }
+fn appended(step: &TransactionStep) -> Option<(Key, Element)> {
+    if let TransactionStep::Append(key, element) = *step { Some((key, element)) } else { None }
 }
 
 /// Returns the list's key if `read` saw an element that its own transaction appended only later.
-fn read_of_later_append(read: &Step, later: &HashSet<(Key, Element)>) -> Option<Key> {
-    let Step::Read(key, elements) = read else { return None };
+fn read_of_later_append(read: &TransactionStep, later: &HashSet<(Key, Element)>) -> Option<Key> {
+    let TransactionStep::Read(key, elements) = read else { return None };
     elements.iter().any(|element| later.contains(&(*key, *element))).then_some(*key)
 }
 

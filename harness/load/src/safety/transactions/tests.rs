@@ -3,13 +3,13 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::*;
-use Step::{Append, Read};
+use TransactionStep::{Append, Read};
 
 /// Returns transactions that run sequentially.
-fn sequential(steps: &[&[Step]]) -> Vec<Transaction> {
-    let transaction = |(one, steps): (usize, &&[Step])| Transaction {
+fn sequential(steps: &[&[TransactionStep]]) -> Vec<Transaction> {
+    let transaction = |(one, steps): (usize, &&[TransactionStep])| Transaction {
         steps: steps.to_vec(),
-        fate: Fate::Committed,
+        fate: TransactionOutcome::Committed,
         began: 2 * one,
         ended: Some(2 * one + 1),
     };
@@ -17,7 +17,7 @@ fn sequential(steps: &[&[Step]]) -> Vec<Transaction> {
 }
 
 /// Returns transactions that all run concurrently.
-fn concurrent(steps: &[&[Step]]) -> Vec<Transaction> {
+fn concurrent(steps: &[&[TransactionStep]]) -> Vec<Transaction> {
     let mut transactions = sequential(steps);
     for (one, transaction) in transactions.iter_mut().enumerate() {
         (transaction.began, transaction.ended) = (one, Some(steps.len() + one));
@@ -25,7 +25,7 @@ fn concurrent(steps: &[&[Step]]) -> Vec<Transaction> {
     transactions
 }
 
-fn violated_guarantees(transactions: &[Transaction]) -> Vec<Promise> {
+fn violated_guarantees(transactions: &[Transaction]) -> Vec<IsolationLevel> {
     check(transactions).unwrap().iter().map(Anomaly::breaks).collect()
 }
 
@@ -37,17 +37,17 @@ fn cycles_are_classified_by_the_violated_guarantee() {
         &[Append(1, 2), Append(2, 2)],
         &[Read(1, vec![1, 2]), Read(2, vec![2, 1])],
     ];
-    assert_eq!(violated_guarantees(&concurrent(&overwritten)), [Promise::ReadCommitted]);
+    assert_eq!(violated_guarantees(&concurrent(&overwritten)), [IsolationLevel::ReadCommitted]);
     // A lost update: both appended to the state that they had read.
     let lost =
         [&[Read(1, vec![]), Append(1, 1)][..], &[Read(1, vec![]), Append(1, 2)], &[Read(1, vec![1, 2])]];
-    assert_eq!(violated_guarantees(&concurrent(&lost)), [Promise::SnapshotIsolation]);
+    assert_eq!(violated_guarantees(&concurrent(&lost)), [IsolationLevel::SnapshotIsolation]);
     // Write skew: each read a list that the other then changed.
     let skewed = [&[Read(1, vec![]), Append(2, 1)][..], &[Read(2, vec![]), Append(1, 1)]];
-    assert_eq!(violated_guarantees(&concurrent(&skewed)), [Promise::Serializable]);
+    assert_eq!(violated_guarantees(&concurrent(&skewed)), [IsolationLevel::Serializable]);
     // A stale read, which would be valid if it had run earlier.
     let stale = [&[Append(1, 1)][..], &[Read(1, vec![])]];
-    assert_eq!(violated_guarantees(&sequential(&stale)), [Promise::StrictlySerializable]);
+    assert_eq!(violated_guarantees(&sequential(&stale)), [IsolationLevel::StrictlySerializable]);
     assert_eq!(violated_guarantees(&concurrent(&stale)), []);
 }
 
@@ -58,13 +58,14 @@ fn two_that_append_to_the_same_state_of_a_list_lose_an_update() {
         let append = |key, element| vec![Read(1, vec![0]), Read(2, vec![]), Append(key, element)];
         [vec![Append(1, 0)], append(keys[0], 1), append(keys[1], 2)]
     };
-    let violated_guarantees =
-        |steps: [Vec<Step>; 3]| violated_guarantees(&concurrent(&steps.each_ref().map(Vec::as_slice)));
-    assert_eq!(violated_guarantees(lost([1, 1])), [Promise::SnapshotIsolation]);
-    assert_eq!(violated_guarantees(lost([2, 2])), [Promise::SnapshotIsolation]);
+    let violated_guarantees = |steps: [Vec<TransactionStep>; 3]| {
+        violated_guarantees(&concurrent(&steps.each_ref().map(Vec::as_slice)))
+    };
+    assert_eq!(violated_guarantees(lost([1, 1])), [IsolationLevel::SnapshotIsolation]);
+    assert_eq!(violated_guarantees(lost([2, 2])), [IsolationLevel::SnapshotIsolation]);
     assert_eq!(
         violated_guarantees(lost([1, 2])),
-        [Promise::Serializable],
+        [IsolationLevel::Serializable],
         "snapshots allow changes of different lists"
     );
     let alone = [Read(1, vec![0]), Append(1, 1), Append(1, 2)];
@@ -76,14 +77,17 @@ fn shortest_cycle_is_reported_with_its_dependencies() {
     // Longer cycles also exist, through the transactions in between.
     let all = Read(7, vec![1, 2, 3]);
     let stale = sequential(&[&[Append(7, 1)], &[Append(7, 2)], &[Append(7, 3)], &[all], &[Read(7, vec![])]]);
-    let links = [Link { from: 0, to: 4, why: Why::Ended }, Link { from: 4, to: 0, why: Why::Missed(7) }];
+    let links = [
+        Link { from: 0, to: 4, why: DependencyKind::Ended },
+        Link { from: 4, to: 0, why: DependencyKind::Missed(7) },
+    ];
     let [Anomaly::Cycle { links: found, .. }] = &check(&stale).unwrap()[..] else { panic!("no cycle") };
     assert!(links.iter().all(|link| found.contains(link)) && found.len() == 2, "{found:?}");
 }
 
 #[test]
 fn invalid_reads_are_reported_as_anomalies() {
-    let first = |steps: &[&[Step]]| check(&concurrent(steps)).unwrap().remove(0);
+    let first = |steps: &[&[TransactionStep]]| check(&concurrent(steps)).unwrap().remove(0);
     let (reader, key) = (1, 1);
     let appended = &[Append(1, 1), Append(1, 2)][..];
     assert_eq!(first(&[appended, &[Read(1, vec![1])]]), Anomaly::Half { reader, key, writer: 0 });
@@ -94,8 +98,8 @@ fn invalid_reads_are_reported_as_anomalies() {
     );
     assert_eq!(first(&[appended, &[Append(1, 3), Read(1, vec![1, 2])]]), Anomaly::NotItsOwn { reader, key });
     let early = Anomaly::Cycle {
-        links: vec![Link { from: reader, to: reader, why: Why::SeenBy(key) }],
-        breaks: Promise::ReadCommitted,
+        links: vec![Link { from: reader, to: reader, why: DependencyKind::SeenBy(key) }],
+        breaks: IsolationLevel::ReadCommitted,
     };
     assert_eq!(first(&[appended, &[Read(1, vec![1, 2, 3]), Append(1, 3)]]), early);
     assert_eq!(first(&[appended, &[Append(1, 3), Read(1, vec![1, 2, 4, 3]), Append(1, 4)]]), early);
@@ -103,9 +107,9 @@ fn invalid_reads_are_reported_as_anomalies() {
     assert!(matches!(first(&other_order), Anomaly::Disagree { key: 1, .. }));
 
     let mut refused = concurrent(&[&[Append(1, 1)], &[Read(1, vec![1])]]);
-    refused[0].fate = Fate::Aborted;
+    refused[0].fate = TransactionOutcome::Aborted;
     assert_eq!(check(&refused).unwrap(), [Anomaly::NeverAppended { reader, key, element: 1 }]);
-    (refused[0].fate, refused[0].ended) = (Fate::Unknown, None);
+    (refused[0].fate, refused[0].ended) = (TransactionOutcome::Unknown, None);
     assert_eq!(check(&refused).unwrap(), [], "what may have happened did");
     let twice = concurrent(&[&[Append(1, 1)], &[Append(1, 1)]]);
     assert_eq!(check(&twice), Err(AppendedTwice { key: 1, element: 1 }));
@@ -169,7 +173,7 @@ fn any_history() -> impl Strategy<Value = Vec<Transaction>> {
             // All times are distinct.
             let moment = |at: usize| at * 2 * count + one;
             let (began, ended) = (moment(from), Some(moment(from + length) + count));
-            Transaction { steps, fate: Fate::Committed, began, ended }
+            Transaction { steps, fate: TransactionOutcome::Committed, began, ended }
         };
         transactions.into_iter().enumerate().map(transaction).collect()
     })
@@ -186,7 +190,7 @@ proptest! {
     fn serializability_check_agrees_with_brute_force(transactions in any_history()) {
         let anomalies = check(&transactions).unwrap();
         let all: Vec<usize> = (0..transactions.len()).collect();
-        for (promise, strict) in [(Promise::Serializable, false), (Promise::StrictlySerializable, true)] {
+        for (promise, strict) in [(IsolationLevel::Serializable, false), (IsolationLevel::StrictlySerializable, true)] {
             let holds = anomalies.iter().all(|anomaly| anomaly.breaks() > promise);
             prop_assert_eq!(holds, brute_force(&transactions, strict, &BTreeMap::new(), &all), "{:?}: {:?}", promise, anomalies);
         }

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use consensus_bench_data::metric::{self, Variant};
 use consensus_bench_data::results::Metric;
-use consensus_bench_load::load::Ended;
+use consensus_bench_load::load::RequestEnd;
 use consensus_bench_stats::{median, median_interval, nearest_rank};
 
 use crate::measure::FaultMarks;
@@ -25,7 +25,7 @@ const SPREAD_FACTOR: u64 = 2;
 /// After a commit, the next commit is expected after the same gap as that between their requests. A silence lasts from
 /// that time until the commit arrives. Thus neither the gaps of a sparse load nor a long but steady response time
 /// reduce availability.
-pub(super) fn availability(trace: &[Ended], marks: &FaultMarks, during: &[Range<u64>]) -> Option<f64> {
+pub(super) fn availability(trace: &[RequestEnd], marks: &FaultMarks, during: &[Range<u64>]) -> Option<f64> {
     let FaultMarks { calm_ns, fault_ns, watched_ns, .. } = *marks;
     let length_ns =
         Some(during.iter().map(|time| time.end - time.start).sum::<u64>()).filter(|&ns| ns > 0)?;
@@ -55,7 +55,7 @@ pub(super) fn availability(trace: &[Ended], marks: &FaultMarks, during: &[Range<
 
 /// Returns how long a commit may be overdue before that counts as a silence, based on the commits before the fault.
 /// Protocols that commit in rounds are always up to a round late.
-fn silence_threshold_ns(calm: &[Ended]) -> u64 {
+fn silence_threshold_ns(calm: &[RequestEnd]) -> u64 {
     let mut times = Vec::from_iter(calm.iter().map(|one| one.ended_ns.saturating_sub(one.intended_ns)));
     times.sort_unstable();
     let [fast, slow] = [0.1, 0.9].map(|share| nearest_rank(&times, share).unwrap_or(0));
@@ -129,7 +129,11 @@ mod tests {
     fn during(times: &[Range<u64>], due: &[u64], answer: impl Fn(u64) -> Option<u64>) -> f64 {
         let ended = |&intended_ns: &u64| {
             let answered = answer(intended_ns);
-            Ended { intended_ns, ended_ns: answered.unwrap_or(9_000 * MS), acknowledged: answered.is_some() }
+            RequestEnd {
+                intended_ns,
+                ended_ns: answered.unwrap_or(9_000 * MS),
+                acknowledged: answered.is_some(),
+            }
         };
         availability(&Vec::from_iter(due.iter().map(ended)), &marks(), times).unwrap()
     }

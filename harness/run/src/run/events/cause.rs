@@ -6,7 +6,7 @@ use std::ops::Range;
 use consensus_bench_data::plan::EventKind;
 use consensus_bench_data::row::{CycleRecord, Demand, Strike};
 use consensus_bench_data::scenario::DiskTrouble;
-use consensus_bench_load::load::Ended;
+use consensus_bench_load::load::RequestEnd;
 
 /// The share of a fault that an outage must cover for the cluster to count as stopped throughout. It is below 1 because
 /// requests in flight are still answered.
@@ -17,7 +17,7 @@ const MIN_WAITING_REQUESTS: usize = 10;
 /// Returns how long the outage had lasted when the fault that caused it was lifted, or `None` if the cluster recovered
 /// while the fault was in force. The record's times count from `zero_ns`, and the other times from the load's start.
 pub(super) fn unrecovered_ns(
-    trace: &[Ended],
+    trace: &[RequestEnd],
     outage: Range<u64>,
     record: &CycleRecord,
     zero_ns: u64,
@@ -98,7 +98,7 @@ mod tests {
     fn bound_ms(record: &CycleRecord, outage: Range<u64>) -> Option<u64> {
         let request = |ms| {
             let ended = if outage.contains(&ms) { outage.end } else { ms };
-            Ended { intended_ns: ms * MS, ended_ns: ended * MS, acknowledged: true }
+            RequestEnd { intended_ns: ms * MS, ended_ns: ended * MS, acknowledged: true }
         };
         unrecovered_ns(
             &Vec::from_iter((0..3_000).map(request)),

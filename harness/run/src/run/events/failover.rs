@@ -4,7 +4,7 @@
 use std::cell::RefCell;
 
 use consensus_bench_data::results::FaultCycle;
-use consensus_bench_load::load::Ended;
+use consensus_bench_load::load::RequestEnd;
 use protocol_core::Observation;
 use serde_json::{Value, json};
 
@@ -48,7 +48,7 @@ pub(super) struct Failover<'a> {
     pub(super) succession: &'a Succession,
     pub(super) cycle: &'a FaultCycle,
     pub(super) states: &'a StateHistory,
-    pub(super) requests: &'a [Ended],
+    pub(super) requests: &'a [RequestEnd],
 }
 
 /// The process id in the trace. Viewers treat process 0 and thread 0 as a machine's idle time.
@@ -142,7 +142,7 @@ impl Failover<'_> {
     fn requests(&self) -> Vec<Value> {
         let span = self.starts_ns()..self.ends_ns();
         let shown = self.requests.iter().filter(|one| span.contains(&one.intended_ns)).take(MAX_REQUESTS);
-        let ends = |(id, one): (usize, &Ended)| {
+        let ends = |(id, one): (usize, &RequestEnd)| {
             let name = if one.acknowledged { "request" } else { "failed" };
             let end = |phase: &str, at| {
                 json!({
@@ -192,11 +192,11 @@ mod tests {
             tolerated: true,
             views: 1,
         };
-        let requests: Vec<Ended> = (0..300)
+        let requests: Vec<RequestEnd> = (0..300)
             .map(|number| number * 10 * MS)
             .map(|due| {
                 let served = if (1_000 * MS..1_400 * MS).contains(&due) { 1_400 * MS } else { due };
-                Ended { intended_ns: due, ended_ns: served + MS, acknowledged: true }
+                RequestEnd { intended_ns: due, ended_ns: served + MS, acknowledged: true }
             })
             .collect();
         let states = StateHistory::default();

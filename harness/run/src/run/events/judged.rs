@@ -4,7 +4,7 @@ use consensus_bench_data::metric::{self, Kind};
 use consensus_bench_data::plan::{Clock, EventKind};
 use consensus_bench_data::results::{FaultCycle, Metric, Safety};
 use consensus_bench_data::scenario::FaultKind;
-use consensus_bench_load::load::{Ended, Trace};
+use consensus_bench_load::load::{RequestEnd, Trace};
 use protocol_core::{Counters, Traffic};
 
 use super::availability::{availability, availability_metric, virtual_availability_metrics};
@@ -54,7 +54,7 @@ impl EvaluatedCycles {
         trace: Trace,
         seed: Option<u64>,
     ) -> EvaluatedCycles {
-        let cycles_of = |ends: &[Ended]| {
+        let cycles_of = |ends: &[RequestEnd]| {
             let cycle = |one: &ObservedCycle| {
                 let found = fault_cycle_with_periods(ends, &one.marks, &one.periods);
                 let p99_before_ns = p99_undisturbed(ends, &one.marks).unwrap_or(found.p99_before_ns);
@@ -189,12 +189,12 @@ impl EvaluatedCycles {
 
 /// Returns the 99th percentile of the requests that began and ended before the first event. Requests still in flight
 /// are excluded, because the event affects them and on slow links they exceed 1 % of the requests.
-fn p99_undisturbed(ends: &[Ended], marks: &FaultMarks) -> Option<u64> {
+fn p99_undisturbed(ends: &[RequestEnd], marks: &FaultMarks) -> Option<u64> {
     response_ns_p99(
         ends.iter().filter(|one| one.intended_ns >= marks.calm_ns && one.ended_ns < marks.fault_ns),
     )
 }
 
-fn p99_after(ends: &[Ended], marks: &FaultMarks) -> Option<u64> {
+fn p99_after(ends: &[RequestEnd], marks: &FaultMarks) -> Option<u64> {
     response_ns_p99(ends.iter().filter(|one| (marks.ended_ns..marks.watched_ns).contains(&one.intended_ns)))
 }

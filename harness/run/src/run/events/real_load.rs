@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use consensus_bench_data::scenario::{Phase, PhaseKind};
 use consensus_bench_load::interrupt;
-use consensus_bench_load::load::{Book, Pacer, SentRequest, Trace};
+use consensus_bench_load::load::{Pacer, RequestTracker, SentRequest, Trace};
 use consensus_bench_load::progress::Progress;
 use protocol_core::Cluster;
 
@@ -23,14 +23,14 @@ const MARGIN_S: f64 = 0.05;
 /// The length of the further phases if the cycles take longer than planned.
 const LATE_SLICE_S: f64 = 0.25;
 
-/// Runs `act` while the cluster is under `rate_per_s` requests per second. `act` receives the load's epoch and book,
+/// Runs `act` while the cluster is under `rate_per_s` requests per second. `act` receives the load's epoch and tracker,
 /// and is planned to take `planned_s` seconds. Returns its result and the load's record.
 pub(super) fn under_load<T>(
     job: &Job,
     (rate_per_s, planned_s): (f64, f64),
     stage: &Stage,
     progress: &Progress,
-    act: impl FnOnce(Instant, Arc<Book>) -> T,
+    act: impl FnOnce(Instant, Arc<RequestTracker>) -> T,
 ) -> Result<(T, FaultLoadRecord), RunError> {
     let (started, has_started) = channel();
     let over = Arc::new(AtomicBool::new(false));
@@ -39,8 +39,8 @@ pub(super) fn under_load<T>(
     let load = FaultLoad { open, rate_per_s, planned_s, started, over: over.clone() };
     let load = stage.start_load(move |cluster| load.drive(cluster))?;
     let patience = job.limits.start + job.limits.grace;
-    let acted =
-        interrupt::receive(&has_started, patience, Duration::ZERO).map(|(epoch, book)| act(epoch, book));
+    let acted = interrupt::receive(&has_started, patience, Duration::ZERO)
+        .map(|(epoch, tracker)| act(epoch, tracker));
     over.store(true, Relaxed);
     // If the load failed before it started, its own error gives the reason.
     let load = load.wait(job.plan.timeout() * 2 + patience).map_err(|error| stage.cause_of(error))?;
@@ -52,8 +52,8 @@ struct FaultLoad {
     open: OpenLoad,
     rate_per_s: f64,
     planned_s: f64,
-    /// The channel that receives the epoch and the book once the cluster serves.
-    started: Sender<(Instant, Arc<Book>)>,
+    /// The channel that receives the epoch and the tracker once the cluster serves.
+    started: Sender<(Instant, Arc<RequestTracker>)>,
     over: Arc<AtomicBool>,
 }
 
@@ -69,8 +69,8 @@ impl FaultLoad {
     /// Sends requests on the load's own thread until `over` is set.
     fn drive(self, cluster: &Arc<dyn Cluster>) -> Result<FaultLoadRecord, RunError> {
         let FaultLoad { open, rate_per_s, .. } = self;
-        let clients = open.start_with(cluster, Pacer::start(), Book::traced)?;
-        self.started.send((clients.pacer.epoch(), clients.book.clone())).ok();
+        let clients = open.start_with(cluster, Pacer::start(), RequestTracker::traced)?;
+        self.started.send((clients.pacer.epoch(), clients.tracker.clone())).ok();
         let began = Instant::now();
         for slice in 0.. {
             if self.over.load(Relaxed) {
@@ -83,9 +83,9 @@ impl FaultLoad {
             let phase = Phase { kind: PhaseKind::Steady, duration_s, requests: None, rate_per_s, ramp: None };
             clients.run(slice, &phase);
         }
-        let book = clients.finish();
-        let claims = Claims { submitted: book.submitted(), acknowledged: book.acknowledged() };
-        let (trace, sent) = (book.take_trace_apart(), book.take_sent());
-        Ok(FaultLoadRecord { claims, trace, sent, registers: book.take_registers() })
+        let tracker = clients.finish();
+        let claims = Claims { submitted: tracker.submitted(), acknowledged: tracker.acknowledged() };
+        let (trace, sent) = (tracker.take_trace_apart(), tracker.take_sent());
+        Ok(FaultLoadRecord { claims, trace, sent, registers: tracker.take_registers() })
     }
 }

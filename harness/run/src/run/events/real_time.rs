@@ -11,7 +11,7 @@ use consensus_bench_data::plan::{Episode, Plan};
 use consensus_bench_data::results::{FsyncCalibration, Safety, allows_loss, is_only_loss};
 use consensus_bench_data::scenario::DiskTrouble;
 use consensus_bench_load::interrupt;
-use consensus_bench_load::load::{Book, Ended};
+use consensus_bench_load::load::{RequestEnd, RequestTracker};
 use consensus_bench_load::progress::Progress;
 use protocol_core::{
     Action, ActionError, AppliedLog, Change, ChangeError, DiskSeen, Fault, FaultError, Observation,
@@ -49,7 +49,7 @@ const QUIET_PERIOD: Duration = Duration::from_secs(1);
 pub(super) struct ClusterTrace {
     cycles: usize,
     states: StateHistory,
-    requests: Vec<Ended>,
+    requests: Vec<RequestEnd>,
     /// The share of the time in which other programs had the cluster's core.
     pub(super) waited_share: f64,
 }
@@ -86,9 +86,9 @@ pub(super) fn run(
     let planned = (episode.load.rate_per_s, episode.cycle_s() * cycles.len() as f64);
     let before = CoreUse::of(&**stage.cluster());
     let mut journal = Journal::new(episode.replicas(), !is_server);
-    let (seen, load) = under_load(job, planned, &stage, progress, |epoch, book| {
+    let (seen, load) = under_load(job, planned, &stage, progress, |epoch, tracker| {
         let (stage, states, journal) = (&stage, &states, &mut journal);
-        let mut cluster = RealTimeCluster { stage, epoch, book, states, journal, config, is_server };
+        let mut cluster = RealTimeCluster { stage, epoch, tracker, states, journal, config, is_server };
         cluster.cycles(tolerance, cycles, bandwidth, progress)
     })?;
     let waited_share = CoreUse::of(&**stage.cluster()).share_waited_since(&before);
@@ -248,7 +248,7 @@ struct RealTimeCluster<'a> {
     stage: &'a Stage,
     epoch: Instant,
     /// The clients' record of their requests.
-    book: Arc<Book>,
+    tracker: Arc<RequestTracker>,
     states: &'a StateHistory,
     journal: &'a mut Journal,
     config: WatchConfig,
@@ -336,12 +336,12 @@ impl LoadedCluster for RealTimeCluster<'_> {
     }
 
     fn acknowledged(&self) -> u64 {
-        self.book.acknowledged().len()
+        self.tracker.acknowledged().len()
     }
 
     // The replicas' state cannot show this, because writes to registers overwrite each other.
     fn writes_served(&self, _: &Observation) -> u64 {
-        self.book.writes_acknowledged()
+        self.tracker.writes_acknowledged()
     }
 
     fn probe_reads(&self, id: ReplicaId) -> Option<ReadProbe> {

@@ -3,7 +3,7 @@
 
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::Safety;
-use consensus_bench_load::load::{Ended, SentRequest, Trace};
+use consensus_bench_load::load::{RequestEnd, SentRequest, Trace};
 use protocol_core::{Protocol, SimulationSpec, Time};
 use rand::Rng;
 
@@ -106,14 +106,14 @@ impl VirtualLoad {
         let ended = |sent: &SentRequest| {
             let limit = sent.sent_ns.saturating_add(self.timeout_ns);
             let in_time = sent.acknowledged_ns.filter(|&at| at <= limit);
-            Ended {
+            RequestEnd {
                 intended_ns: sent.sent_ns,
                 ended_ns: in_time.unwrap_or(limit),
                 acknowledged: in_time.is_some(),
             }
         };
         let [writes, reads] = [false, true].map(|is_read| {
-            let mut ends: Vec<Ended> =
+            let mut ends: Vec<RequestEnd> =
                 self.sent.iter().filter(|sent| sent.is_read == is_read).map(ended).collect();
             ends.sort_by_key(|one| one.ended_ns);
             ends

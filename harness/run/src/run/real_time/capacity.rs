@@ -23,7 +23,7 @@ pub(crate) fn estimate(job: &Job, enough_per_s: f64, folder: &Path) -> Result<f6
     let load = OpenLoad::of(job)?;
     let load = stage.start_load(move |cluster| {
         // An estimate needs no safety check.
-        let clients = load.start_with(cluster, Pacer::start(), |book| book.watched(None))?;
+        let clients = load.start_with(cluster, Pacer::start(), |tracker| tracker.watched(None))?;
         let ramp = Some(Ramp { increment_per_s: 0.0, interval_s: PROBE_S });
         Ok(find_max_throughput(enough_per_s, |rate_per_s| {
             let probe =

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use consensus_bench_load::interrupt;
-use consensus_bench_load::load::{Book, Pacer};
+use consensus_bench_load::load::{Pacer, RequestTracker};
 use protocol_core::{Answers, Cluster, Command, Reply, Request};
 
 use super::super::RunError;
@@ -22,7 +22,7 @@ const RETRY_DELAY_NS: u64 = 10_000_000;
 pub fn await_first_commit(
     pacer: &Pacer,
     cluster: &Arc<dyn Cluster>,
-    book: &Arc<Book>,
+    tracker: &Arc<RequestTracker>,
     payload: &[u8],
     limit: Duration,
 ) -> Result<(), RunError> {
@@ -32,20 +32,20 @@ pub fn await_first_commit(
             return Err(RunError::Failed(why));
         }
         let now = pacer.now_ns();
-        if let Some(id) = book.send(now, now) {
-            let answers: Arc<dyn Answers> = book.clone();
-            let command = Command::new(id, book.payload_of(id, payload));
+        if let Some(id) = tracker.send(now, now) {
+            let answers: Arc<dyn Answers> = tracker.clone();
+            let command = Command::new(id, tracker.payload_of(id, payload));
             cluster.submit(Request::new(command, Instant::now(), deadline, Reply::new(id, answers)));
         }
         let next = deadline.min(Instant::now() + RESEND_INTERVAL);
-        while book.open() > 0 && book.counts().1 == 0 && Instant::now() < next {
+        while tracker.open() > 0 && tracker.counts().1 == 0 && Instant::now() < next {
             pacer.sleep_until(pacer.now_ns() + 200_000);
         }
-        if book.counts().1 > 0 {
+        if tracker.counts().1 > 0 {
             return Ok(());
         }
-        if book.late() >= MAX_LATE_ANSWERS {
-            let timeout = book.timeout();
+        if tracker.late() >= MAX_LATE_ANSWERS {
+            let timeout = tracker.timeout();
             return Err(RunError::Failed(format!(
                 "commands are acknowledged, but none within the time-out of {timeout:?}: give the scenario a longer `timeout_ms`"
             )));

@@ -8,7 +8,8 @@ use consensus_bench_data::plan::Plan;
 use consensus_bench_data::scenario::Phase;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{
-    Book, OpenLoop, Others, Pacer, PartOfPhase, Recorder, Share, drain, run_phase_with_others,
+    GeneratorShare, OpenLoop, OtherGenerators, Pacer, PartOfPhase, Recorder, RequestTracker, drain,
+    run_phase_with_others,
 };
 use consensus_bench_load::progress::Progress;
 use consensus_bench_load::workload::Workload;
@@ -26,7 +27,7 @@ pub struct GeneratorPart {
     pub(super) protocol: String,
     pub(super) invitation: String,
     pub(super) scenario: Plan,
-    pub(super) share: Share,
+    pub(super) share: GeneratorShare,
     #[serde(default)]
     pub(super) settings: Settings,
 }
@@ -85,22 +86,23 @@ impl GeneratorPart {
         let pacer = Pacer::start();
         let watch = StallWatch::start(&pacer, None);
         let in_flight = scenario.max_in_flight.div_ceil(share.of as usize);
-        let book =
-            Book::new(pacer.epoch(), scenario.timeout(), in_flight).of_workload(workload).of_share(share);
-        let book = Arc::new(book.beside(watch.as_ref().map(|watch| watch.stalls().clone())));
+        let tracker = RequestTracker::new(pacer.epoch(), scenario.timeout(), in_flight)
+            .of_workload(workload)
+            .of_share(share);
+        let tracker = Arc::new(tracker.beside(watch.as_ref().map(|watch| watch.stalls().clone())));
         let progress = Progress::default();
         while let Ok(request) = requests.recv() {
             let answer = match request {
                 GeneratorRequest::Clock => GeneratorResponse::Clock(pacer.now_ns()),
                 GeneratorRequest::Claims => GeneratorResponse::Claims {
-                    submitted: book.submitted(),
-                    acknowledged: book.acknowledged(),
+                    submitted: tracker.submitted(),
+                    acknowledged: tracker.acknowledged(),
                     resubmissions: cluster.observe().resubmissions,
                 },
                 GeneratorRequest::Phase { phase, seed, start_ns } => {
                     let load = OpenLoop {
                         cluster,
-                        book: &book,
+                        book: &tracker,
                         arrivals: scenario.arrivals,
                         payload: workload.payload(),
                         timeout: scenario.timeout(),
@@ -112,11 +114,11 @@ impl GeneratorPart {
                     }
                     pacer.sleep_until(start_ns);
                     let mut record = run_phase_with_others(&pacer, &load, &phase, &mut Coordinator(requests));
-                    drain(&pacer, &book);
-                    record.tail = Some(book.turn(Recorder::new(scenario.timeout())));
+                    drain(&pacer, &tracker);
+                    record.tail = Some(tracker.turn(Recorder::new(scenario.timeout())));
                     let windows = record.intervals.len() + 1;
                     let machine =
-                        watch.as_ref().map(|watch| MachineRecord::collect(watch, &pacer, &book, windows));
+                        watch.as_ref().map(|watch| MachineRecord::collect(watch, &pacer, &tracker, windows));
                     GeneratorResponse::Phase(Box::new(Sent { record: record.into(), machine }))
                 }
                 GeneratorRequest::Ramp(..) | GeneratorRequest::Stop => continue,
@@ -137,7 +139,7 @@ impl GeneratorResponse {
 /// The connection to the coordinator, which represents the other generators.
 struct Coordinator<'a>(&'a Receiver<GeneratorRequest>);
 
-impl Others for Coordinator<'_> {
+impl OtherGenerators for Coordinator<'_> {
     fn sum(&mut self, own: (u64, u64)) -> (u64, u64) {
         // A failure can be ignored, because this process ends when the coordinator exits.
         GeneratorResponse::Ramp(own.0, own.1).send().ok();

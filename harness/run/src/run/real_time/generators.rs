@@ -8,13 +8,13 @@ use std::io;
 use std::time::Duration;
 
 use consensus_bench_data::metric;
-use consensus_bench_data::plan::Where;
+use consensus_bench_data::plan::Placement;
 use consensus_bench_data::results::Metric;
 use consensus_bench_data::scenario::Phase;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{
-    OpenLoop, Others, Pacer, PhaseRecord, Recorder, Share, Turns, drain, run_phase_in_turns,
-    run_phase_with_others,
+    GeneratorShare, OpenLoop, OtherGenerators, Pacer, PhaseRecord, Recorder, Turns, drain,
+    run_phase_in_turns, run_phase_with_others,
 };
 use protocol_core::{Cluster, patient};
 use protocol_live::Talk;
@@ -55,7 +55,11 @@ struct Generator {
 
 impl Generators {
     /// Starts the requested number of generators.
-    pub(super) fn start(job: &Job, placement: &Where, cluster: &dyn Cluster) -> Result<Generators, RunError> {
+    pub(super) fn start(
+        job: &Job,
+        placement: &Placement,
+        cluster: &dyn Cluster,
+    ) -> Result<Generators, RunError> {
         let Some(of) = placement.generators else { return Ok(Generators::default()) };
         let Some(invitation) = cluster.invitation() else {
             return Err(RunError::Failed(
@@ -65,7 +69,7 @@ impl Generators {
         let settings = job.checked_settings()?;
         let question = |generator| {
             let (protocol, scenario) = (job.name.clone(), job.plan.clone());
-            let share = Share { generator, of };
+            let share = GeneratorShare { generator, of };
             let (invitation, settings) = (invitation.clone(), settings.clone());
             let part = GeneratorPart { protocol, invitation, scenario, share, settings };
             let mut question = json!(part);
@@ -78,9 +82,9 @@ impl Generators {
     }
 
     /// Returns this process's share of the load, which is that of an observer, or `None` without other generators.
-    pub(super) fn own_share(&self) -> Option<Share> {
+    pub(super) fn own_share(&self) -> Option<GeneratorShare> {
         let of = self.all.len() as u64;
-        (of > 0).then_some(Share { generator: of, of })
+        (of > 0).then_some(GeneratorShare { generator: of, of })
     }
 
     /// Runs a phase. With other generators, it also waits until all requests have ended.
@@ -203,7 +207,7 @@ impl Generators {
     }
 }
 
-impl Others for Generators {
+impl OtherGenerators for Generators {
     fn sum(&mut self, own: (u64, u64)) -> (u64, u64) {
         let mut all = own;
         for generator in &self.all {

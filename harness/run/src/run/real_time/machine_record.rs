@@ -1,6 +1,6 @@
 //! The control threads' measurements of the machine during a phase.
 
-use consensus_bench_load::load::{Book, OutsideStalls, Pacer};
+use consensus_bench_load::load::{OutsideStalls, Pacer, RequestTracker};
 use consensus_bench_load::machine::quota::Periods;
 use consensus_bench_load::machine::stall_watch::StallWatch;
 use hdrhistogram::Histogram;
@@ -19,10 +19,15 @@ pub(super) struct MachineRecord {
 }
 
 impl MachineRecord {
-    /// Collects the record for the book's last `windows` windows.
-    pub(super) fn collect(watch: &StallWatch, pacer: &Pacer, book: &Book, windows: usize) -> Self {
+    /// Collects the record for the tracker's last `windows` windows.
+    pub(super) fn collect(
+        watch: &StallWatch,
+        pacer: &Pacer,
+        tracker: &RequestTracker,
+        windows: usize,
+    ) -> Self {
         let delays = watch.stalls().take_delays();
-        let outside_stalls = outside_stalls(watch, pacer, book, windows);
+        let outside_stalls = outside_stalls(watch, pacer, tracker, windows);
         MachineRecord { outside_stalls, delays, periods: watch.take_periods() }
     }
 
@@ -47,15 +52,15 @@ impl MachineRecord {
     }
 }
 
-/// Returns the book's last `count` windows, after waiting until all stalls that may affect them are known.
+/// Returns the tracker's last `count` windows, after waiting until all stalls that may affect them are known.
 pub(super) fn outside_stalls(
     watch: &StallWatch,
     pacer: &Pacer,
-    book: &Book,
+    tracker: &RequestTracker,
     count: usize,
 ) -> Vec<OutsideStalls> {
     watch.wait_until_caught_up(pacer);
-    let mut windows = book.take_outside_stalls();
+    let mut windows = tracker.take_outside_stalls();
     // Windows from before the phase are dropped.
     windows.split_off(windows.len().saturating_sub(count))
 }

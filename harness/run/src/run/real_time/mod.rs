@@ -21,4 +21,4 @@ pub(crate) mod sweep;
 pub use closed::ClosedStage;
 pub use first_commit::await_first_commit;
 pub use generator::GeneratorPart;
-pub use stage::{Load, Stage};
+pub use stage::{RunningLoad, Stage};

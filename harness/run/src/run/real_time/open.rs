@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use consensus_bench_data::machine::{Side, keep_to_cores_of};
+use consensus_bench_data::machine::{ThreadOwner, keep_to_cores_of};
 use consensus_bench_data::results::Safety;
 use consensus_bench_data::scenario::{Arrivals, Phase};
-use consensus_bench_load::load::{Book, OpenLoop, Pacer, PhaseRecord, drain, run_phase};
+use consensus_bench_load::load::{OpenLoop, Pacer, PhaseRecord, RequestTracker, drain, run_phase};
 use consensus_bench_load::progress::Progress;
 use consensus_bench_load::workload::Workload;
 use protocol_core::Cluster;
@@ -47,21 +47,22 @@ impl OpenLoad {
 
     /// Makes this thread the generator, and returns after the cluster's first commit.
     pub fn start(self, cluster: &Arc<dyn Cluster>) -> Result<OpenClients, RunError> {
-        self.start_with(cluster, Pacer::start(), |book| book)
+        self.start_with(cluster, Pacer::start(), |tracker| tracker)
     }
 
-    /// Starts the load on an existing clock. `adapt` configures what the book records.
+    /// Starts the load on an existing clock. `adapt` configures what the tracker records.
     pub(crate) fn start_with(
         self,
         cluster: &Arc<dyn Cluster>,
         pacer: Pacer,
-        adapt: impl FnOnce(Book) -> Book,
+        adapt: impl FnOnce(RequestTracker) -> RequestTracker,
     ) -> Result<OpenClients, RunError> {
-        keep_to_cores_of(Side::Generator);
-        let book = Book::new(pacer.epoch(), self.timeout, self.max_in_flight).of_workload(&self.workload);
-        let book = Arc::new(adapt(book));
-        await_first_commit(&pacer, cluster, &book, self.workload.payload(), self.start_limit)?;
-        Ok(OpenClients { pacer, book, cluster: cluster.clone(), load: self })
+        keep_to_cores_of(ThreadOwner::Generator);
+        let tracker =
+            RequestTracker::new(pacer.epoch(), self.timeout, self.max_in_flight).of_workload(&self.workload);
+        let tracker = Arc::new(adapt(tracker));
+        await_first_commit(&pacer, cluster, &tracker, self.workload.payload(), self.start_limit)?;
+        Ok(OpenClients { pacer, tracker, cluster: cluster.clone(), load: self })
     }
 }
 
@@ -70,7 +71,7 @@ pub struct OpenClients {
     /// The generator's clock.
     pub pacer: Pacer,
     /// The record of the requests and their outcomes.
-    pub book: Arc<Book>,
+    pub tracker: Arc<RequestTracker>,
     cluster: Arc<dyn Cluster>,
     load: OpenLoad,
 }
@@ -81,7 +82,7 @@ impl OpenClients {
         let OpenLoad { arrivals, progress, workload, timeout, seed, .. } = &self.load;
         OpenLoop {
             cluster: &self.cluster,
-            book: &self.book,
+            book: &self.tracker,
             arrivals: *arrivals,
             payload: workload.payload(),
             timeout: *timeout,
@@ -96,17 +97,17 @@ impl OpenClients {
     }
 
     /// Waits until every request has ended.
-    pub fn finish(self) -> Arc<Book> {
-        drain(&self.pacer, &self.book);
-        self.book
+    pub fn finish(self) -> Arc<RequestTracker> {
+        drain(&self.pacer, &self.tracker);
+        self.tracker
     }
 }
 
-/// Checks the replicas' logs and the clients' reads against a book in which all requests have ended.
-pub fn check_book(stage: &Stage, book: &Book) -> Result<Safety, RunError> {
+/// Checks the replicas' logs and the clients' reads against a tracker in which all requests have ended.
+pub fn check_tracker(stage: &Stage, tracker: &RequestTracker) -> Result<Safety, RunError> {
     let mut safety =
-        stage.check(Claims { submitted: book.submitted(), acknowledged: book.acknowledged() })?;
-    if let Some(registers) = book.take_registers() {
+        stage.check(Claims { submitted: tracker.submitted(), acknowledged: tracker.acknowledged() })?;
+    if let Some(registers) = tracker.take_registers() {
         registers.judge(&mut safety);
     }
     Ok(safety)

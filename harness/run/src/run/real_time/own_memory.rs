@@ -12,7 +12,7 @@ use consensus_bench_data::summary::MEMORY_COMMANDS;
 use consensus_bench_load::interrupt;
 
 use super::super::RunError;
-use super::open::{OpenLoad, check_book};
+use super::open::{OpenLoad, check_tracker};
 use super::stage::Stage;
 use crate::job::Job;
 use crate::resources::HeapCounts;
@@ -41,14 +41,14 @@ pub(super) fn measure(job: &Job, folder: &Path, row: &mut Row) -> Result<(), Run
             .run(0, &Phase { kind: PhaseKind::WarmUp, duration_s, requests: None, rate_per_s, ramp: None });
         Ok(clients.finish())
     })?;
-    let book = load.wait(job.longest() * 2).map_err(|error| stage.cause_of(error))?;
+    let tracker = load.wait(job.longest() * 2).map_err(|error| stage.cause_of(error))?;
     if interrupt::requested() {
         return Ok(());
     }
-    let safety = check_book(&stage, &book)?;
+    let safety = check_tracker(&stage, &tracker)?;
     let is_complete = safety.acknowledged as f64 >= MIN_COMMITTED_SHARE * MEMORY_COMMANDS as f64;
-    // A request that the cluster still holds would keep the book alive, which would then count as the cluster's.
-    let is_alone = Arc::into_inner(book).is_some();
+    // A request that the cluster still holds would keep the tracker alive, which would then count as the cluster's.
+    let is_alone = Arc::into_inner(tracker).is_some();
     let after = HeapCounts::now().filter(|_| is_complete && is_alone);
     let bytes = after.map(|after| after.live_bytes.saturating_sub(before.live_bytes) as f64);
     row.metrics.extend(bytes.map(|bytes| Metric::measured(metric::OWN_HEAP_BYTES, bytes, None, 1)));

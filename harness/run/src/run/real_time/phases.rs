@@ -14,7 +14,7 @@ use consensus_bench_data::results::{Metric, Outcome, PhaseResult, ResourceSample
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{Phase, PhaseKind};
 use consensus_bench_load::interrupt;
-use consensus_bench_load::load::{Book, Pacer, PhaseRecord, Recorder, Turns, drain};
+use consensus_bench_load::load::{Pacer, PhaseRecord, Recorder, RequestTracker, Turns, drain};
 use consensus_bench_load::progress::Progress;
 use consensus_bench_load::spin::{MAX_SPIN_RATE_PER_S, Spin};
 use hdrhistogram::Histogram;
@@ -135,11 +135,11 @@ impl PhaseRunner<'_> {
         // A cluster that has run out of space may be unreadable, and its numbers are not reliable.
         if let Some(why) = stage.cluster().refuses() {
             let claims = (&load.claims, load.sent_again);
-            check_after_exit(job, &stage, claims, load.book.take_registers(), &mut row.safety);
+            check_after_exit(job, &stage, claims, load.tracker.take_registers(), &mut row.safety);
             return Err(RunError::Failed(why));
         }
         let mut safety = stage.check_load(load.claims.clone(), load.sent_again)?;
-        if let Some(registers) = load.book.take_registers() {
+        if let Some(registers) = load.tracker.take_registers() {
             registers.judge(&mut safety);
         }
         match load.ladder {
@@ -176,7 +176,7 @@ pub(crate) fn limit(job: &Job) -> Duration {
 struct LoadRecord {
     /// The moment from which the times of intervals count.
     epoch: Instant,
-    book: Arc<Book>,
+    tracker: Arc<RequestTracker>,
     claims: Claims,
     /// The number of commands that other generators resent.
     sent_again: u64,
@@ -250,14 +250,14 @@ fn run_load(cluster: &Arc<dyn Cluster>, inputs: LoadInputs) -> Result<LoadRecord
     // The control threads would take a few per cent of a saturated core from the probes.
     let watch = ladder.is_none().then(|| StallWatch::start(&pacer, cluster_thread)).flatten();
     let stalls = watch.as_ref().map(|watch| watch.stalls().clone());
-    let clients = open.start_with(cluster, pacer, |book| {
-        let book = match generators.own_share() {
-            Some(share) => book.of_share(share),
-            None => book,
+    let clients = open.start_with(cluster, pacer, |tracker| {
+        let tracker = match generators.own_share() {
+            Some(share) => tracker.of_share(share),
+            None => tracker,
         };
-        book.beside(stalls).recording_parts(ladder.is_none())
+        tracker.beside(stalls).recording_parts(ladder.is_none())
     })?;
-    let (pacer, book) = (&clients.pacer, clients.book.clone());
+    let (pacer, tracker) = (&clients.pacer, clients.tracker.clone());
     let mut phases: Vec<MeasuredPhase> = Vec::with_capacity(scenario.phases.len());
     for (index, phase) in scenario.phases.iter().enumerate() {
         if interrupt::requested() || cluster.refuses().is_some() {
@@ -270,24 +270,24 @@ fn run_load(cluster: &Arc<dyn Cluster>, inputs: LoadInputs) -> Result<LoadRecord
         let spin = spin.clone().filter(|_| is_low_and_constant(phase));
         let spun_so_far = || spin.as_ref().map(|spin| spin.spent().process_ns);
         let spun_before = spun_so_far();
-        book.spin_with(spin.clone());
+        tracker.spin_with(spin.clone());
         let record = generators.run_phase(pacer, &clients.open_loop(index as u64), phase, turns)?;
         let spun_ns = spun_so_far().zip(spun_before).map(|(after, before)| after - before);
         let windows = record.intervals.len() + usize::from(record.tail.is_some());
-        let machine = watch.as_ref().map(|watch| MachineRecord::collect(watch, pacer, &book, windows));
+        let machine = watch.as_ref().map(|watch| MachineRecord::collect(watch, pacer, &tracker, windows));
         let machine = generators.merge_machine_records(machine);
-        let mut reads = book.take_reads();
+        let mut reads = tracker.take_reads();
         // Blocks from before the phase are dropped.
         let reads = reads.split_off(reads.len().saturating_sub(windows));
         let generators = generators.take_records();
         phases.push(MeasuredPhase { kind: phase.kind, record, machine, generators, reads, spun_ns });
     }
-    drain(pacer, &book);
+    drain(pacer, &tracker);
     if let Some(last) = phases.last_mut().filter(|last| last.record.tail.is_none()) {
-        last.record.tail = Some(book.turn(Recorder::new(scenario.timeout())));
-        last.reads.extend(book.take_reads());
+        last.record.tail = Some(tracker.turn(Recorder::new(scenario.timeout())));
+        last.reads.extend(tracker.take_reads());
         if let (Some(watch), Some(machine)) = (&watch, &mut last.machine) {
-            machine.outside_stalls.extend(outside_stalls(watch, pacer, &book, 1));
+            machine.outside_stalls.extend(outside_stalls(watch, pacer, &tracker, 1));
             machine.periods = machine.periods.worse(watch.take_periods());
         }
     }
@@ -305,12 +305,12 @@ fn run_load(cluster: &Arc<dyn Cluster>, inputs: LoadInputs) -> Result<LoadRecord
         }
         .run(ladder, |probe| clients.open_loop(first_seed + probe))?;
     }
-    let own = Claims { submitted: book.submitted(), acknowledged: book.acknowledged() };
+    let own = Claims { submitted: tracker.submitted(), acknowledged: tracker.acknowledged() };
     let (claims, sent_again) = generators.claims(own)?;
     let samples = sampler.map(Sampler::stop).unwrap_or_default();
     Ok(LoadRecord {
         epoch: pacer.epoch(),
-        book,
+        tracker,
         claims,
         sent_again,
         metrics: generators.metrics(),

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::scenario::{Arrivals, Phase, PhaseKind, Ramp};
 use consensus_bench_load::interrupt;
-use consensus_bench_load::load::{OpenLoop, Pacer, Recorder, Schedule, Turns, drain};
+use consensus_bench_load::load::{ArrivalSchedule, OpenLoop, Pacer, Recorder, Turns, drain};
 use consensus_bench_load::machine::fixed_computation_ns;
 use tokio::runtime::Handle;
 
@@ -146,7 +146,7 @@ pub(super) fn seed_with_exact_count(arrivals: Arrivals, step: PlannedProbe, seed
         return seed;
     }
     let is_exact = |&seed: &u64| {
-        let count = Schedule::new(arrivals, step.rate_per_s, step.duration_s, seed).count();
+        let count = ArrivalSchedule::new(arrivals, step.rate_per_s, step.duration_s, seed).count();
         (wanted..=wanted * (1.0 + MAX_SURPLUS_SHARE)).contains(&(count as f64))
     };
     (0..MAX_SEEDS).map(|later| seed.wrapping_add(later)).find(is_exact).unwrap_or(seed)
@@ -179,7 +179,7 @@ mod tests {
             for probe in 0..20 {
                 let step = PlannedProbe { rate_per_s, duration_s: 0.25, begins_round: false };
                 let seed = seed_with_exact_count(Arrivals::Poisson, step, probe << 32);
-                let count = Schedule::new(Arrivals::Poisson, rate_per_s, 0.25, seed).count();
+                let count = ArrivalSchedule::new(Arrivals::Poisson, rate_per_s, 0.25, seed).count();
                 assert!(counts.contains(&count), "{count} requests at {rate_per_s}/s");
             }
         }

@@ -226,18 +226,18 @@ impl Stage {
         Ok(self.host.call(what, limit, future)?)
     }
 
-    /// Starts the load on its own thread. [`wait`](Load::wait) returns its record.
+    /// Starts the load on its own thread. [`wait`](RunningLoad::wait) returns its record.
     pub fn start_load<T: Send + 'static>(
         &self,
         load: impl FnOnce(&Arc<dyn Cluster>) -> Result<T, RunError> + Send + 'static,
-    ) -> Result<Load<T>, RunError> {
+    ) -> Result<RunningLoad<T>, RunError> {
         let (sender, receiver) = sync_channel(1);
         let cluster = self.cluster().clone();
         std::thread::Builder::new()
             .name("load".into())
             .spawn(move || sender.send(load(&cluster)).ok())
             .map_err(HostError::Thread)?;
-        Ok(Load { receiver })
+        Ok(RunningLoad { receiver })
     }
 
     /// Returns the error to report for a failed load. If a replica has stopped, that is the cause, whatever symptom the
@@ -265,11 +265,11 @@ impl Stage {
 }
 
 /// A handle to a running load.
-pub struct Load<T> {
+pub struct RunningLoad<T> {
     receiver: std::sync::mpsc::Receiver<Result<T, RunError>>,
 }
 
-impl<T> Load<T> {
+impl<T> RunningLoad<T> {
     /// Waits for the load to end, for at most `limit`, and only briefly after Ctrl-C.
     pub fn wait(self, limit: Duration) -> Result<T, RunError> {
         const INTERRUPT_GRACE: Duration = Duration::from_millis(800);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use consensus_bench_data::analysis::{Rounds, scalability};
+use consensus_bench_data::analysis::{CellRounds, scalability};
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::Row;
@@ -58,7 +58,7 @@ pub(crate) fn run(
                 let shape = *shapes.entry((replicas, clients)).or_insert(sized);
                 let block = measure_closed(&closed, BlockShape { rounds, ..shape }).inspect_err(on_error)?;
                 let rounds_per_s = block.rounds.iter().map(MeasuredRound::per_s).collect();
-                measured.push(Rounds { replicas, clients, rounds_per_s });
+                measured.push(CellRounds { replicas, clients, rounds_per_s });
             }
             waited.push(CoreUse::of(&**closed.stage().cluster()).share_waited_since(&before));
             row.safety.include(closed.check()?);

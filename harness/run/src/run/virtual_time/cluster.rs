@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use consensus_bench_data::results::Safety;
 use consensus_bench_data::scenario::Arrivals;
-use consensus_bench_load::load::Schedule;
+use consensus_bench_load::load::ArrivalSchedule;
 use consensus_bench_stats::Spread;
 use protocol_core::simulation::waking_ns;
 use protocol_core::{Fault, Observation, Protocol, SimulationSpec, Time};
@@ -15,7 +15,7 @@ use rand_chacha::ChaCha8Rng;
 use super::super::RunError;
 use super::clients::VirtualClients;
 use super::simulated::NEVER;
-use crate::measure::{Latencies, Looks};
+use crate::measure::{LagSums, Latencies};
 
 /// The number of observations of the cluster during an open loop.
 const OBSERVATIONS: u64 = 32;
@@ -49,7 +49,7 @@ pub struct VirtualRecord {
     /// The load's length in virtual seconds.
     pub seconds: f64,
     /// The observations of the cluster during an open loop.
-    pub looks: Looks,
+    pub looks: LagSums,
 }
 
 impl VirtualRecord {
@@ -190,7 +190,7 @@ impl VirtualCluster {
         let mut random = ChaCha8Rng::seed_from_u64(load.seed);
         random.set_stream(1);
         let mut awake_at = started;
-        for offset in Schedule::new(load.arrivals, load.rate_per_s, load.duration_s, load.seed) {
+        for offset in ArrivalSchedule::new(load.arrivals, load.rate_per_s, load.duration_s, load.seed) {
             let due = started + offset;
             if due > awake_at {
                 let usual = load.lateness.map_or(0.0, |late| late.undisturbed_at(random.random()));

@@ -22,7 +22,7 @@ use super::simulated::{NEVER, spec, uniform_delay};
 use crate::costs::CostModel;
 use crate::job::Job;
 use crate::measure::{
-    Dissemination, ExactRecord, Latencies, LinkTimes, Looks, closed_loop_metrics, conduct,
+    Dissemination, ExactRecord, LagSums, Latencies, LinkTimes, closed_loop_metrics, conduct,
     dissemination_metrics, exact_metrics, growth_fits, growth_metrics, message_variant_metrics,
     remove_floor_ratios,
 };
@@ -139,7 +139,7 @@ impl Combination<'_> {
         let (sent_before, cards_before) =
             (run.clients.simulation.sent(), run.clients.simulation.card_bytes());
         run.spreading = Dissemination::default();
-        run.looks = Some(Looks::default());
+        run.looks = Some(LagSums::default());
         let latencies = run.commit(self.clients, self.plan.commits)?;
         let (after, ended, heap_after) = run.snapshot();
         let variants = run.clients.simulation.sent().since(&sent_before);
@@ -212,7 +212,7 @@ pub(crate) struct VirtualClosedLoop {
     /// The spread of commands that must reach every replica.
     spreading: Dissemination,
     /// The observations of the cluster while commands are counted, and `None` before and after.
-    looks: Option<Looks>,
+    looks: Option<LagSums>,
 }
 
 impl VirtualClosedLoop {

@@ -16,4 +16,4 @@ pub use cluster::{VirtualCluster, VirtualOpenLoop, VirtualRecord};
 pub use counted::{COUNTED_FUNCTION, CountedCommits, CountedHeap, count_commits};
 pub use simulated::spec as simulation_spec;
 pub(crate) use stoppable::try_launch;
-pub use stoppable::{Stopped, isolated, simulate, stoppable, time_limit, uninterrupted};
+pub use stoppable::{StopReason, isolated, simulate, stoppable, time_limit, uninterrupted};

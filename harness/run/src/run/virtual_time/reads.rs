@@ -12,7 +12,7 @@ use super::simulated::NEVER;
 use crate::control::can_move_leader;
 use crate::job::Job;
 use crate::measure::Latencies;
-use crate::reading::{Reading, read_modes};
+use crate::reading::{ReadMode, read_modes};
 
 /// The number of warm-up requests, and the number of measured reads.
 const WARM_UP_REQUESTS: u64 = 100;
@@ -93,7 +93,7 @@ struct ReadCosts {
 }
 
 /// Starts and warms up a cluster in this read mode.
-fn warm_clients(job: &Job, spec: &SimulationSpec, way: &Reading) -> Result<VirtualClients, RunError> {
+fn warm_clients(job: &Job, spec: &SimulationSpec, way: &ReadMode) -> Result<VirtualClients, RunError> {
     let mut values = spec.settings.values().clone();
     values.extend(way.with_reads(READ_PERCENT));
     let settings = Settings::checked(values, &job.protocol.descriptor())?;
@@ -106,7 +106,7 @@ fn warm_clients(job: &Job, spec: &SimulationSpec, way: &Reading) -> Result<Virtu
     Ok(clients)
 }
 
-fn measure_reads(job: &Job, spec: &SimulationSpec, way: &Reading) -> Result<ReadCosts, RunError> {
+fn measure_reads(job: &Job, spec: &SimulationSpec, way: &ReadMode) -> Result<ReadCosts, RunError> {
     let mut clients = warm_clients(job, spec, way)?;
     let sent = |clients: &VirtualClients| {
         let total = clients.simulation.observe().total();

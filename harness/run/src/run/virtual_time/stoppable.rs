@@ -43,28 +43,28 @@ thread_local! {
 
 /// The reason why a simulation was stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stopped {
+pub enum StopReason {
     /// A stop was requested.
     Interrupted,
     /// The time limit passed.
     OutOfTime,
 }
 
-impl Stopped {
+impl StopReason {
     /// Returns the reason if a caught unwind is a stop and not a real panic.
-    pub fn of(panic: &(dyn Any + Send)) -> Option<Stopped> {
+    pub fn of(panic: &(dyn Any + Send)) -> Option<StopReason> {
         panic.downcast_ref().copied()
     }
 }
 
 /// Runs `work`, stopping its simulations at `limit`, at the limit of an enclosing call, or on an interrupt. Threads
 /// that `work` starts must call this function again.
-pub fn stoppable<T>(limit: Option<Instant>, work: impl FnOnce() -> T) -> Result<T, Stopped> {
+pub fn stoppable<T>(limit: Option<Instant>, work: impl FnOnce() -> T) -> Result<T, StopReason> {
     let before = DEADLINE.get();
     DEADLINE.set(before.into_iter().chain(limit).min());
     let done = catch_unwind(AssertUnwindSafe(work));
     DEADLINE.set(before);
-    done.map_err(|panic| Stopped::of(&*panic).unwrap_or_else(|| resume_unwind(panic)))
+    done.map_err(|panic| StopReason::of(&*panic).unwrap_or_else(|| resume_unwind(panic)))
 }
 
 /// Runs `work`, whose simulations continue after an interrupt. This is for short work that explains a finding. A second
@@ -169,11 +169,11 @@ impl StoppableSimulation {
     fn run_in_chunks(&mut self, run: impl Fn(&mut dyn Simulation) -> bool) -> bool {
         loop {
             if interrupt::requested() && !IGNORES_INTERRUPT.get() {
-                resume_unwind(Box::new(Stopped::Interrupted));
+                resume_unwind(Box::new(StopReason::Interrupted));
             }
             let started = Instant::now();
             if DEADLINE.get().is_some_and(|limit| started >= limit) {
-                resume_unwind(Box::new(Stopped::OutOfTime));
+                resume_unwind(Box::new(StopReason::OutOfTime));
             }
             let piece =
                 self.events.min(STANDSTILL_CHECK_EVENTS - self.simulation.events() % STANDSTILL_CHECK_EVENTS);

@@ -320,7 +320,7 @@ fn verified_recommendation(rule: &str, setting: &str, shifts: &[(&str, f64, f64)
     (one.change, one.with) =
         (Change::Setting { name: setting.into(), from: 0.0, to: 1_000.0 }, Default::default());
     let effect = by_arithmetic(metric::CPU_NS_PER_COMMIT, (0.75, 0.75), "8 pairs").unwrap();
-    let shift = |&(metric, before, after): &(&str, f64, f64)| measured::Shift {
+    let shift = |&(metric, before, after): &(&str, f64, f64)| measured::MedianShift {
         metric: metric.into(),
         before,
         after,

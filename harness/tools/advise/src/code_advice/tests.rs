@@ -5,15 +5,15 @@ use crate::text::text;
 
 use super::*;
 use consensus_bench_profile::{
-    Cost, Frame, PROFILE_FOLDER, PROFILE_SCHEMA_VERSION, Profiled, Samples, Sensitivity, Size, Stack,
-    attribute,
+    CpuCost, Frame, PROFILE_FOLDER, PROFILE_SCHEMA_VERSION, ProfiledWorkload, Samples, Sensitivity, Size,
+    Stack, attribute,
 };
 
-fn place(name: &str, share: f64, work: &[(Work, f64)]) -> CodePlace {
-    let cost = Cost {
+fn place(name: &str, share: f64, work: &[(FunctionWork, f64)]) -> CodePlace {
+    let cost = CpuCost {
         samples: (share * 1_000.0) as u64,
-        share: Bounded { value: share, lower: share * 0.9, upper: share * 1.1 },
-        ns_per_commit: Some(Bounded::exactly(share * 20_000.0)),
+        share: ValueWithInterval { value: share, lower: share * 0.9, upper: share * 1.1 },
+        ns_per_commit: Some(ValueWithInterval::exactly(share * 20_000.0)),
     };
     CodePlace {
         name: name.into(),
@@ -39,13 +39,16 @@ fn profile() -> Attribution {
         frames: vec![Frame { function: "raft::step".into(), file: String::new() }],
         samples: 1_000,
     }];
-    let profiled =
-        Profiled { scenario: "high_load".into(), protocol: "raft-rs".into(), ..Profiled::default() };
+    let profiled = ProfiledWorkload {
+        scenario: "high_load".into(),
+        protocol: "raft-rs".into(),
+        ..ProfiledWorkload::default()
+    };
     attribute(&Samples { stacks, wall_s: 1.0, cpu_s: Some(1.0), ..Samples::default() }, profiled, None)
 }
 
 fn rules(places: Vec<CodePlace>) -> Vec<String> {
-    let places = Places { functions: places, ..Places::default() };
+    let places = FunctionCosts { functions: places, ..FunctionCosts::default() };
     of_profile(&profile(), &places, "profile 1").into_iter().map(|one| one.rule).collect()
 }
 
@@ -53,20 +56,20 @@ fn rules(places: Vec<CodePlace>) -> Vec<String> {
 fn functions_kind_of_work_selects_the_rule() {
     assert_eq!(PROFILE_SCHEMA_VERSION, 1);
     let grows = |lower| CodePlace {
-        growth: Some(Bounded { value: 2.0, lower, upper: 3.0 }),
-        ..place("scan", 0.3, &[(Work::Own, 1.0)])
+        growth: Some(ValueWithInterval { value: 2.0, lower, upper: 3.0 }),
+        ..place("scan", 0.3, &[(FunctionWork::Own, 1.0)])
     };
     let with_more_clients = |lower| CodePlace {
-        growth_with: [(Size::Clients, Bounded { value: 2.0, lower, upper: 3.0 })].into(),
-        ..place("scan", 0.3, &[(Work::Own, 1.0)])
+        growth_with: [(Size::Clients, ValueWithInterval { value: 2.0, lower, upper: 3.0 })].into(),
+        ..place("scan", 0.3, &[(FunctionWork::Own, 1.0)])
     };
     for (place, expected) in [
-        (place("own", 0.3, &[(Work::Own, 0.7), (Work::Copies, 0.3)]), "costly-function"),
-        (place("copies", 0.3, &[(Work::Copies, 0.5)]), "avoidable-copies"),
-        (place("encodes", 0.3, &[(Work::Encoding, 0.5)]), "serialisation-heavy"),
-        (place("hashes", 0.3, &[(Work::Hashing, 0.9)]), "hashing-heavy"),
-        (place("locks", 0.3, &[(Work::Waking, 0.9)]), "lock-per-command"),
-        (place("takes", 0.3, &[(Work::Allocation, 0.9)]), "allocation-heavy"),
+        (place("own", 0.3, &[(FunctionWork::Own, 0.7), (FunctionWork::Copies, 0.3)]), "costly-function"),
+        (place("copies", 0.3, &[(FunctionWork::Copies, 0.5)]), "avoidable-copies"),
+        (place("encodes", 0.3, &[(FunctionWork::Encoding, 0.5)]), "serialisation-heavy"),
+        (place("hashes", 0.3, &[(FunctionWork::Hashing, 0.9)]), "hashing-heavy"),
+        (place("locks", 0.3, &[(FunctionWork::Waking, 0.9)]), "lock-per-command"),
+        (place("takes", 0.3, &[(FunctionWork::Allocation, 0.9)]), "allocation-heavy"),
         (grows(1.5), "growing-work"),
         (grows(0.9), "costly-function"),
         (with_more_clients(1.5), "growing-work"),
@@ -82,18 +85,20 @@ fn functions_kind_of_work_selects_the_rule() {
 #[test]
 fn advice_says_where_and_what_it_costs() {
     let sensitivity = |throughput| Sensitivity {
-        throughput: Bounded { value: throughput, lower: throughput - 0.1, upper: throughput + 0.1 },
-        p99: Bounded::exactly(1.0),
+        throughput: ValueWithInterval { value: throughput, lower: throughput - 0.1, upper: throughput + 0.1 },
+        p99: ValueWithInterval::exactly(1.0),
     };
     let told = |throughput| {
-        let mut copies = place("send_append", 0.3, &[(Work::Copies, 0.8)]);
-        copies.causes =
-            [(Counted::Messages, Bounded::exactly(2.0)), (Counted::Allocations, Bounded::exactly(12.4))]
-                .into();
-        let places = Places {
+        let mut copies = place("send_append", 0.3, &[(FunctionWork::Copies, 0.8)]);
+        copies.causes = [
+            (CountedEvent::Messages, ValueWithInterval::exactly(2.0)),
+            (CountedEvent::Allocations, ValueWithInterval::exactly(12.4)),
+        ]
+        .into();
+        let places = FunctionCosts {
             functions: vec![copies],
             sensitivity: Some(sensitivity(throughput)),
-            ..Places::default()
+            ..FunctionCosts::default()
         };
         let recommendations = of_profile(&profile(), &places, "profile 1");
         text(&Advice { recommendations, ..Advice::default() })
@@ -104,8 +109,10 @@ fn advice_says_where_and_what_it_costs() {
 
 #[test]
 fn hashing_hotspot_gets_its_share_but_no_prediction() {
-    let places =
-        Places { functions: vec![place("digest", 0.16, &[(Work::Hashing, 0.9)])], ..Places::default() };
+    let places = FunctionCosts {
+        functions: vec![place("digest", 0.16, &[(FunctionWork::Hashing, 0.9)])],
+        ..FunctionCosts::default()
+    };
     let [one] = &of_profile(&profile(), &places, "profile 1")[..] else { panic!("one hotspot") };
     let place = "raft/src/raft.rs:812 (digest)";
     assert_eq!(
@@ -136,7 +143,8 @@ fn summary_line_names_top_hotspot_or_profile_command() {
         ..Samples::default()
     };
     let files = ProfileFiles::write(&folder, &samples, &profile()).unwrap();
-    let with = |share| Places { functions: vec![place("step", share, &[])], ..Places::default() };
+    let with =
+        |share| FunctionCosts { functions: vec![place("step", share, &[])], ..FunctionCosts::default() };
     files.write_places(&with(0.04)).unwrap();
     assert_eq!(told(None), "code: no function takes 5 % of the CPU time in its profile");
     files.write_places(&with(0.3)).unwrap();

@@ -10,8 +10,8 @@ use consensus_bench_data::scenario::ExactPlan;
 use super::*;
 use consensus_bench_history::Retention;
 use consensus_bench_profile::{
-    AllocationSites, Authors, Frame, MeasuredLoad, PROFILE_FOLDER, Places as Costs, ProfileFiles, Profiled,
-    Sampled, Samples, Stack, attribute,
+    AllocationSites, EditablePackages, Frame, FunctionCosts as Costs, LocatableSamples, MeasuredLoad,
+    PROFILE_FOLDER, ProfileFiles, ProfiledWorkload, Samples, Stack, attribute,
 };
 
 fn sample() -> Run {
@@ -90,11 +90,11 @@ fn profiles_supply_code_locations_as_evidence() {
     let store = Store { home: home.path().into(), committed: None, fingerprint: String::new() };
     let run = sample();
     let result = &run.rows[0];
-    let profiled = Profiled {
+    let profiled = ProfiledWorkload {
         scenario: result.plan.name.clone(),
         protocol: result.protocol.clone(),
         settings: result.settings.clone(),
-        ..Profiled::default()
+        ..ProfiledWorkload::default()
     };
     let folder = home.path().join("20261121T120000.000Z-profile");
     let stack = |function: &str, samples| Stack {
@@ -120,8 +120,9 @@ fn profiles_supply_code_locations_as_evidence() {
             .into(),
         ..stack("", 500)
     }];
-    let sampled = Sampled { samples: Samples { stacks, ..Samples::default() }, ..Sampled::default() };
-    let costs = Costs::of(&sampled, &Authors::default(), MeasuredLoad::default());
+    let sampled =
+        LocatableSamples { samples: Samples { stacks, ..Samples::default() }, ..LocatableSamples::default() };
+    let costs = Costs::of(&sampled, &EditablePackages::default(), MeasuredLoad::default());
     ProfileFiles { folder: folder.join(PROFILE_FOLDER) }.write_places(&costs).unwrap();
     assert_eq!(places(&store)[0], [("mine Log::append".to_string(), 1.0, source)]);
     let on_code: Vec<String> = on_code(home.path(), &run, &store).into_iter().map(|one| one.rule).collect();

@@ -16,7 +16,7 @@ use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::Suite;
 
 use super::side_by_side::side_by_side_until;
-use super::{Goal, SettingValues, SideBySide, Trial, TrialError, TrialLength, Verdict};
+use super::{Goal, SettingValues, SideBySide, Trial, TrialError, TrialLength, TrialVerdict};
 
 /// Returns the goal that shows the effect of a rule's change under the given load. Returns `None` if no trial of a load
 /// can show it, as with a change to the behaviour after a crash.
@@ -37,15 +37,15 @@ pub fn goal_of(rule: &str, cell: Option<&Cell>) -> Option<Goal> {
     }
 }
 
-/// Tests a recommendation on the pair that was measured, and returns its new status. Returns `None` if it cannot be
+/// Tests a recommendation on the job that was measured, and returns its new status. Returns `None` if it cannot be
 /// tested: it is not a setting, no trial metric would show its effect, or the scenario does not allow trials.
 pub fn verify(
     recommendation: &Recommendation,
     job: Job,
-    plan: &TrialLength,
+    length: &TrialLength,
 ) -> Result<Option<Status>, TrialError> {
     let mut tried = recommendation.clone();
-    Ok(try_out(&mut tried, job, plan, None)?.then_some(tried.status))
+    Ok(try_out(&mut tried, job, length, None)?.then_some(tried.status))
 }
 
 /// Tests a recommendation like [`verify`], but records the status and the price in it, and returns whether it could be
@@ -53,7 +53,7 @@ pub fn verify(
 pub fn try_out(
     recommendation: &mut Recommendation,
     job: Job,
-    plan: &TrialLength,
+    length: &TrialLength,
     until: Option<Instant>,
 ) -> Result<bool, TrialError> {
     let (Change::Setting { name, to, .. }, Some(goal)) =
@@ -63,16 +63,16 @@ pub fn try_out(
     };
     let mut changed: SettingValues = recommendation.with.clone();
     changed.insert(name.clone(), *to);
-    match side_by_side_until(&Trial::of(job, goal), [&SettingValues::new(), &changed], plan, until) {
-        Ok(found) => record_outcome(recommendation, &found, plan),
+    match side_by_side_until(&Trial::of(job, goal), [&SettingValues::new(), &changed], length, until) {
+        Ok(found) => record_outcome(recommendation, &found, length),
         Err(TrialError::Unsuitable(_)) => return Ok(false),
         Err(error) => return Err(error),
     }
     Ok(true)
 }
 
-fn record_outcome(recommendation: &mut Recommendation, found: &SideBySide, plan: &TrialLength) {
-    let status = trial_status(found, plan);
+fn record_outcome(recommendation: &mut Recommendation, found: &SideBySide, length: &TrialLength) {
+    let status = trial_status(found, length);
     let shifts = match &status {
         Status::Verified { effect, .. } => {
             found.shift(&effect.metric).into_iter().chain(found.price()).collect()
@@ -82,17 +82,17 @@ fn record_outcome(recommendation: &mut Recommendation, found: &SideBySide, plan:
     enter_trial(recommendation, status, &shifts, found.disturbed_blocks());
 }
 
-fn trial_status(found: &SideBySide, plan: &TrialLength) -> Status {
+fn trial_status(found: &SideBySide, length: &TrialLength) -> Status {
     let is_disturbed = found.disturbed_blocks() > 0;
     let disturbed = if is_disturbed { found.disturbed.clone() } else { BTreeMap::new() };
     match (found.verdict.clone(), found.effect.clone()) {
-        (Verdict::Refused { reason }, _) => Status::Refused { reason },
-        (Verdict::Better, Some(effect)) => Status::Verified { effect, disturbed },
-        (Verdict::Better, None) => Status::Rescued { rounds: found.rounds, disturbed },
-        (Verdict::Worse, Some(effect)) => Status::Refuted { effect, disturbed },
-        (Verdict::Undecided, Some(effect)) => Status::Inconclusive { effect, disturbed },
+        (TrialVerdict::Refused { reason }, _) => Status::Refused { reason },
+        (TrialVerdict::Better, Some(effect)) => Status::Verified { effect, disturbed },
+        (TrialVerdict::Better, None) => Status::Rescued { rounds: found.rounds, disturbed },
+        (TrialVerdict::Worse, Some(effect)) => Status::Refuted { effect, disturbed },
+        (TrialVerdict::Undecided, Some(effect)) => Status::Inconclusive { effect, disturbed },
         // Neither a busy machine nor a lack of time is evidence against a setting.
-        (_, None) if is_disturbed || found.rounds < plan.rounds => Status::Untested,
+        (_, None) if is_disturbed || found.rounds < length.rounds => Status::Untested,
         (_, None) if found.rounds < MIN_PAIRS => {
             Status::Refused { reason: format!("{} rounds are too few for an interval", found.rounds) }
         }

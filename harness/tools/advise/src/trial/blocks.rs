@@ -8,7 +8,7 @@ use consensus_bench_data::results::{Better, Effect};
 use consensus_bench_paired::{BASE, HEAD, LogShift, MIN_PAIRS};
 use consensus_bench_stats::median;
 
-use super::{P99Target, Sample, SideBySide, Trial, Verdict};
+use super::{P99Target, Sample, SideBySide, Trial, TrialVerdict};
 
 /// After this many rounds without a usable pair, a trial that is short of time gives up.
 const GIVE_UP_ROUNDS: usize = 3;
@@ -63,7 +63,7 @@ impl Blocks {
         let goal = trial.goal.metric();
         let side = |side: usize| counted.iter().filter_map(|round| round[side].clone()).collect();
         let mut found = SideBySide {
-            verdict: Verdict::Undecided,
+            verdict: TrialVerdict::Undecided,
             effect: effects.iter().find(|effect| effect.metric == goal).cloned(),
             effects,
             p: LogShift::new(&metric_pairs(goal, &counted)).map_or(1.0, |shift| shift.p),
@@ -74,7 +74,7 @@ impl Blocks {
             changed: side(HEAD),
         };
         if let Some(reason) = refused.or_else(|| self.describe_extra_failures()) {
-            found.verdict = Verdict::Refused { reason };
+            found.verdict = TrialVerdict::Refused { reason };
         } else if decides {
             found.verdict = verdict(trial, &found);
         }
@@ -135,27 +135,27 @@ fn effect_on(metric: &str, rounds: &[&BlockPair], basis: impl Fn(usize) -> Strin
     })
 }
 
-fn verdict(trial: &Trial, found: &SideBySide) -> Verdict {
+fn verdict(trial: &Trial, found: &SideBySide) -> TrialVerdict {
     if let Some(reason) = describe_missed_target(trial, found) {
-        return Verdict::Refused { reason };
+        return TrialVerdict::Refused { reason };
     }
     let Some(effect) = &found.effect else {
         // Six failures in six rounds without the change, and none with it, are unlikely enough by chance for the
         // interval's confidence level.
         let only_changed_serves = found.failed == [found.rounds, 0];
         let enough = found.rounds >= MIN_PAIRS;
-        return if only_changed_serves && enough { Verdict::Better } else { Verdict::Undecided };
+        return if only_changed_serves && enough { TrialVerdict::Better } else { TrialVerdict::Undecided };
     };
     // Meeting the latency target takes precedence over the goal, provided that the p99 improved significantly.
     let missed = trial.target.is_some_and(|target| found.base_misses(target).is_some());
     if missed && found.effects.iter().any(|effect| effect.metric == P99 && effect.upper < 1.0) {
-        return Verdict::Better;
+        return TrialVerdict::Better;
     }
     let (more, less) = (effect.lower > 1.0, effect.upper < 1.0);
     match (trial.goal.better(), more, less) {
-        (Better::Higher, true, _) | (Better::Lower, _, true) => Verdict::Better,
-        (Better::Higher, _, true) | (Better::Lower, true, _) => Verdict::Worse,
-        _ => Verdict::Undecided,
+        (Better::Higher, true, _) | (Better::Lower, _, true) => TrialVerdict::Better,
+        (Better::Higher, _, true) | (Better::Lower, true, _) => TrialVerdict::Worse,
+        _ => TrialVerdict::Undecided,
     }
 }
 

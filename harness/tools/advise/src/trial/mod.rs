@@ -45,14 +45,14 @@ pub use advised::{goal_of, job_of_row, try_out, verify};
 pub use consensus_bench_data::results::{Goal, Sample, SettingValues};
 pub use consensus_bench_load::load_kind::LoadKind;
 pub use consensus_bench_paired::open_loop;
-pub use side_by_side::{SideBySide, TrialLength, Verdict, side_by_side};
+pub use side_by_side::{SideBySide, TrialLength, TrialVerdict, side_by_side};
 pub use target::{P99Target, TargetError};
 pub use twin::{NOMINAL, TwinCosts, twin};
 
 /// The definition of a trial.
 #[derive(Clone)]
 pub struct Trial {
-    /// The protocol and its scenario. Every trial starts from the pair's own settings.
+    /// The protocol and its scenario. Every trial starts from the job's own settings.
     pub job: Job,
     /// The goal, which selects the metric.
     pub goal: Goal,
@@ -217,7 +217,7 @@ impl Trial {
         Some(timing.in_force_ms(tunable).or(set).unwrap_or(tunable.default))
     }
 
-    /// Returns the pair with additional settings.
+    /// Returns the job with additional settings.
     pub fn with(&self, settings: &SettingValues) -> Job {
         let mut own = self.job.settings.clone();
         own.extend(settings.clone());

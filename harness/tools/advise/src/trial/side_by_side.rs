@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use crate::measured::Shift;
+use crate::measured::MedianShift;
 use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::results::{Better, Effect};
-use consensus_bench_paired::interleave::{Round, Sides, Stage, interleave};
+use consensus_bench_paired::interleave::{Round, RoundPurpose, Sides, interleave};
 use consensus_bench_paired::{BASE, HEAD};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::place::is_server;
@@ -39,7 +39,7 @@ impl Default for TrialLength {
 }
 
 impl TrialLength {
-    /// Returns the default plan for a pair. Servers get longer blocks, because they commit less in the same time and
+    /// Returns the default length for a job. Servers get longer blocks, because they commit less in the same time and
     /// take seconds to start anyway.
     pub fn of(job: &impl ToInner<Job>) -> Self {
         let job = &*job.to_inner();
@@ -51,7 +51,7 @@ impl TrialLength {
 /// The verdict on a change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "verdict", rename_all = "snake_case")]
-pub enum Verdict {
+pub enum TrialVerdict {
     /// The interval of the goal's metric shows an improvement. Or the latency target is met only with the change, and
     /// the p99 improved significantly.
     Better,
@@ -71,7 +71,7 @@ pub enum Verdict {
 pub struct SideBySide {
     /// The verdict on the change.
     #[serde(flatten)]
-    pub verdict: Verdict,
+    pub verdict: TrialVerdict,
     /// The effect on the goal's metric, if both settings committed in at least six rounds.
     pub effect: Option<Effect>,
     /// The effects on all metrics that both sides have, including the goal's.
@@ -113,8 +113,8 @@ impl SideBySide {
     }
 
     /// Returns the medians of a metric on both sides.
-    pub(crate) fn shift(&self, metric: &str) -> Option<Shift> {
-        Some(Shift {
+    pub(crate) fn shift(&self, metric: &str) -> Option<MedianShift> {
+        Some(MedianShift {
             metric: metric.into(),
             before: self.base_median(metric)?,
             after: self.changed_median(metric)?,
@@ -122,7 +122,7 @@ impl SideBySide {
     }
 
     /// Returns the metrics other than the goal's that the change makes significantly and noticeably worse.
-    pub(crate) fn price(&self) -> Vec<Shift> {
+    pub(crate) fn price(&self) -> Vec<MedianShift> {
         let is_price = |effect: &&Effect| match Sample::METRICS
             .iter()
             .any(|(name, better)| *name == effect.metric && *better == Better::Higher)
@@ -145,9 +145,9 @@ pub fn side_by_side(
     trial: &Trial,
     base: &SettingValues,
     changed: &SettingValues,
-    plan: &TrialLength,
+    length: &TrialLength,
 ) -> Result<SideBySide, TrialError> {
-    side_by_side_until(trial, [base, changed], plan, None)
+    side_by_side_until(trial, [base, changed], length, None)
 }
 
 /// Compares settings like `side_by_side`, with an optional deadline. With a deadline, no round starts after it, or
@@ -155,19 +155,20 @@ pub fn side_by_side(
 pub(super) fn side_by_side_until(
     trial: &Trial,
     [base, changed]: [&SettingValues; 2],
-    plan: &TrialLength,
+    length: &TrialLength,
     until: Option<Instant>,
 ) -> Result<SideBySide, TrialError> {
     trial.check()?;
     trial.check_settings(base).map_err(TrialError::Base)?;
     let refused = trial.check_settings(changed).err().map(|error| error.to_string());
-    let mut sides = SettingsPair { trial, values: [base, changed], plan, blocks: Blocks::default(), refused };
+    let mut sides =
+        SettingsPair { trial, values: [base, changed], length, blocks: Blocks::default(), refused };
     let gives_up = |blocks: &Blocks| {
         until.is_some_and(|until| Instant::now() >= until || blocks.is_hopeless(trial.goal.metric()))
     };
-    while sides.refused.is_none() && sides.blocks.wants_round(plan.rounds) && !gives_up(&sides.blocks) {
+    while sides.refused.is_none() && sides.blocks.wants_round(length.rounds) && !gives_up(&sides.blocks) {
         let number = sides.blocks.rounds.len() as u64;
-        if !interleave(&mut sides, plan.seed, number..number + 1)?.interrupted.is_empty() {
+        if !interleave(&mut sides, length.seed, number..number + 1)?.interrupted.is_empty() {
             return Err(TrialError::Interrupted);
         }
     }
@@ -178,7 +179,7 @@ pub(super) fn side_by_side_until(
 struct SettingsPair<'a> {
     trial: &'a Trial,
     values: [&'a SettingValues; 2],
-    plan: &'a TrialLength,
+    length: &'a TrialLength,
     blocks: Blocks,
     /// The reason why the change was refused, after which no more blocks run.
     refused: Option<String>,
@@ -189,13 +190,16 @@ impl Sides for SettingsPair<'_> {
     type Block = Option<Sample>;
     type Error = TrialError;
 
-    fn sides(&self, _: Stage) -> usize {
+    fn sides(&self, _: RoundPurpose) -> usize {
         self.values.len()
     }
 
     fn measure(&mut self, round: Round, side: usize) -> Result<Option<Self::Block>, TrialError> {
-        match self.trial.block(self.values[side], self.plan.block, self.plan.seed.wrapping_add(round.number))
-        {
+        match self.trial.block(
+            self.values[side],
+            self.length.block,
+            self.length.seed.wrapping_add(round.number),
+        ) {
             Ok(sample) => Ok(Some(Some(sample))),
             Err(TrialError::Run(RunError::Unsafe(how))) if side == HEAD => {
                 self.refused = Some(format!("SAFETY VIOLATION: {how}"));

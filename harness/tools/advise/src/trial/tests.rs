@@ -152,7 +152,7 @@ fn contradictory_settings_are_refused_on_either_side() {
     let trial = trial(Order::Total, open_loop_scenario(), Goal::MinP99);
     let (none, broken) = (SettingValues::new(), set("heartbeat_ms", 400.0));
     let found = side_by_side(&trial, &none, &broken, &TrialLength::default()).unwrap();
-    let Verdict::Refused { reason } = &found.verdict else { panic!("{found:?}") };
+    let TrialVerdict::Refused { reason } = &found.verdict else { panic!("{found:?}") };
     assert!(reason.contains("election_min_ms = 300 has to be longer than heartbeat_ms = 400"), "{reason}");
     let error = side_by_side(&trial, &broken, &none, &TrialLength::default()).unwrap_err();
     assert!(matches!(error, TrialError::Base(_)), "{error}");
@@ -166,5 +166,5 @@ fn verdict_is_undecided_if_neither_side_commits() {
     let trial = trial(Order::Total, virtual_scenario(vec![]), Goal::MaxThroughput);
     let plan = TrialLength { rounds: 6, ..TrialLength::default() };
     let found = side_by_side(&trial, &SettingValues::new(), &set("speed_commands", 1.0), &plan).unwrap();
-    assert_eq!((found.verdict, found.failed, found.rounds), (Verdict::Undecided, [6, 6], 6));
+    assert_eq!((found.verdict, found.failed, found.rounds), (TrialVerdict::Undecided, [6, 6], 6));
 }

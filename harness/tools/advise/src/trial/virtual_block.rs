@@ -68,7 +68,7 @@ fn measure_on_this_thread(trial: &Trial, job: &Job, seed: u64) -> Result<Sample,
     })
 }
 
-/// Returns the simulated cluster that a trial's blocks run on, with the settings of `pair`.
+/// Returns the simulated cluster that a trial's blocks run on, with the settings of `job`.
 pub fn spec(trial: &Trial, job: &Job, seed: u64) -> Result<SimulationSpec, RunError> {
     match &trial.costs {
         Some(costs) => costs.spec(job, seed),

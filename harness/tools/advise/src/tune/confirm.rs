@@ -4,12 +4,12 @@
 
 use std::time::{Duration, Instant};
 
-use crate::measured::Shift;
+use crate::measured::MedianShift;
 use consensus_bench_data::results::{Better, Effect};
 
 use super::search::MISSED_TARGET_PENALTY;
-use super::{Changed, Finalist, Proposal, Space, TuneError, TuneOptions, Tuning};
-use crate::trial::{SettingValues, SideBySide, Trial, TrialLength, Verdict, side_by_side};
+use super::{Finalist, Proposal, ProposedSetting, Space, TuneError, TuneOptions, Tuning};
+use crate::trial::{SettingValues, SideBySide, Trial, TrialLength, TrialVerdict, side_by_side};
 
 /// The number of rounds in which finalists are compared. `CONFIRM_ROUNDS` is the range for confirming the best one.
 const SCREEN_ROUNDS: usize = 6;
@@ -67,8 +67,8 @@ pub(super) fn confirm(
         found.disturbed.iter().map(|(what, blocks)| format!("{blocks} blocks: {what}")).collect();
     let proven = confirmer.finalist(&proposal, &found);
     match &found.verdict {
-        Verdict::Better => tuning.best = Some(proven),
-        Verdict::Refused { reason } => {
+        TrialVerdict::Better => tuning.best = Some(proven),
+        TrialVerdict::Refused { reason } => {
             tuning.stands = Some(format!("the best candidate was rejected: {reason}"))
         }
         _ if found.disturbed_blocks() > 0 => {
@@ -145,7 +145,7 @@ impl Confirmer<'_> {
             }
             let found = self.compare(&without, &kept, SCREEN_ROUNDS, 100 + index as u64)?;
             // Disturbed blocks cannot show that a change is useless either.
-            if found.verdict != Verdict::Better && found.disturbed_blocks() == 0 {
+            if found.verdict != TrialVerdict::Better && found.disturbed_blocks() == 0 {
                 kept = without;
                 ineffective.push(name.clone());
             }
@@ -159,7 +159,7 @@ impl Confirmer<'_> {
         let none = SettingValues::new();
         let changes = proposal.settings.iter().map(|(name, &to)| {
             let from = self.trial.in_force(&none, name).unwrap_or(f64::NAN);
-            Changed { name: name.clone(), from, to }
+            ProposedSetting { name: name.clone(), from, to }
         });
         Finalist {
             changes: changes.collect(),
@@ -176,8 +176,8 @@ impl Confirmer<'_> {
 /// Returns the basis of a gain, followed by its price if it has one. [`Finalist`] is a released type and has no other
 /// field for the price.
 fn with_price(basis: &str, found: &SideBySide) -> String {
-    let price = Vec::from_iter(found.price().iter().map(Shift::describe));
-    match found.verdict == Verdict::Better && !price.is_empty() {
+    let price = Vec::from_iter(found.price().iter().map(MedianShift::describe));
+    match found.verdict == TrialVerdict::Better && !price.is_empty() {
         true => format!("{basis}; a trade-off: {}", price.join(", ")),
         false => basis.into(),
     }
@@ -189,10 +189,10 @@ fn log_gain(trial: &Trial, found: &SideBySide) -> f64 {
     let missed = trial.target.is_some_and(|target| found.base_misses(target).is_some());
     let met = if missed { MISSED_TARGET_PENALTY } else { 0.0 };
     match (&found.verdict, &found.effect) {
-        (Verdict::Refused { .. }, _) => f64::NEG_INFINITY,
+        (TrialVerdict::Refused { .. }, _) => f64::NEG_INFINITY,
         (_, Some(effect)) if trial.goal.better() == Better::Higher => met + effect.ratio.ln(),
         (_, Some(effect)) => met - effect.ratio.ln(),
-        (Verdict::Better, None) => f64::INFINITY,
+        (TrialVerdict::Better, None) => f64::INFINITY,
         (_, None) => 0.0,
     }
 }

@@ -28,12 +28,12 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::trial::{Goal, P99Target, Sample, SettingValues, Trial, TrialError, Verdict, twin};
+use crate::trial::{Goal, P99Target, Sample, SettingValues, Trial, TrialError, TrialVerdict, twin};
 use consensus_bench_model::calibration::Calibration;
 
 pub use conditions::{conditions, this_program};
 pub use live::{LiveOptions, LiveRun, live};
-pub use search::{Proposal, Searched};
+pub use search::{Proposal, SearchResults};
 pub use space::{Dimension, Space, SpaceError};
 
 use confirm::confirm;
@@ -87,7 +87,7 @@ impl Default for TuneOptions {
 
 /// One trial of the search.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Tried {
+pub struct SearchTrial {
     /// The settings that were tried, on top of the earlier ones.
     pub settings: SettingValues,
     /// Whether the trial ran in virtual time.
@@ -104,7 +104,7 @@ pub struct Tried {
 
 /// A setting that is worth changing.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Changed {
+pub struct ProposedSetting {
     /// Tunable.
     pub name: String,
     /// The current value.
@@ -117,14 +117,14 @@ pub struct Changed {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Finalist {
     /// The changed settings.
-    pub changes: Vec<Changed>,
+    pub changes: Vec<ProposedSetting>,
     /// The search's prediction of the goal's metric, as a multiple of its current value. It is missing if the search
     /// could not predict it or tried other settings.
     #[serde(default)]
     pub expected: Option<f64>,
     /// The verdict of the comparison.
     #[serde(flatten)]
-    pub verdict: Verdict,
+    pub verdict: TrialVerdict,
     /// The effect on the goal's metric, if enough blocks committed.
     pub effect: Option<Effect>,
 }
@@ -199,7 +199,7 @@ pub fn tune(
     options: &TuneOptions,
     calibration: Option<&Calibration>,
     known: &[(SettingValues, Sample)],
-    mut tried: impl FnMut(&Tried),
+    mut tried: impl FnMut(&SearchTrial),
 ) -> Result<Tuning, TuneError> {
     let started = Instant::now();
     let simulated = prepare_search(trial, options, calibration)?;
@@ -242,8 +242,8 @@ pub fn search(
     options: &TuneOptions,
     calibration: Option<&Calibration>,
     known: &[(SettingValues, Sample)],
-    mut tried: impl FnMut(&Tried),
-) -> Result<Searched, TuneError> {
+    mut tried: impl FnMut(&SearchTrial),
+) -> Result<SearchResults, TuneError> {
     let simulated = prepare_search(trial, options, calibration)?;
     Ok(run_search(trial, simulated.as_ref(), options, known, &mut tried)?.1)
 }
@@ -263,8 +263,8 @@ fn run_search(
     simulated: Option<&Trial>,
     options: &TuneOptions,
     known: &[(SettingValues, Sample)],
-    tried: &mut dyn FnMut(&Tried),
-) -> Result<(Space, Searched), TuneError> {
+    tried: &mut dyn FnMut(&SearchTrial),
+) -> Result<(Space, SearchResults), TuneError> {
     let space = Space::of(trial, &options.tunables)?;
     let arena = simulated.unwrap_or(trial);
     let budget = SearchBudget {

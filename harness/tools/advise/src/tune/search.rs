@@ -24,7 +24,7 @@ use consensus_bench_data::results::Better;
 use consensus_bench_stats::median;
 
 use super::space::{Point, Space};
-use super::{Tried, TuneError, TuneOptions};
+use super::{SearchTrial, TuneError, TuneOptions};
 use crate::trial::{Sample, SettingValues, Trial};
 
 /// The trials per tunable that are reserved for the end of the search, to find the changes that make no difference.
@@ -47,7 +47,7 @@ pub(super) struct SearchBudget {
 
 /// The results of a search.
 #[derive(Clone, Debug, Default)]
-pub struct Searched {
+pub struct SearchResults {
     /// The number of trials reused from earlier tunings.
     pub known: usize,
     /// The measurement with the current settings.
@@ -80,7 +80,7 @@ pub(super) struct Search<'a> {
     losses: BTreeMap<Point, f64>,
     /// For each tunable, whether varying it alone made a difference. If none did, all are set to true.
     has_effect: Vec<bool>,
-    found: Searched,
+    found: SearchResults,
     last_failure: Option<String>,
     random: ChaCha8Rng,
 }
@@ -111,7 +111,7 @@ impl<'a> Search<'a> {
             parameters,
             losses: BTreeMap::new(),
             has_effect: vec![false; space.dimensions().len()],
-            found: Searched::default(),
+            found: SearchResults::default(),
             last_failure: None,
             random: ChaCha8Rng::seed_from_u64(options.seed),
         })
@@ -120,8 +120,8 @@ impl<'a> Search<'a> {
     pub(super) fn run(
         mut self,
         known: &[(SettingValues, Sample)],
-        tried: &mut dyn FnMut(&Tried),
-    ) -> Result<Searched, TuneError> {
+        tried: &mut dyn FnMut(&SearchTrial),
+    ) -> Result<SearchResults, TuneError> {
         self.add_known_trials(known)?;
         let base = self.space.base();
         if !self.evaluate(&base, tried)?.is_finite() {
@@ -158,7 +158,7 @@ impl<'a> Search<'a> {
     fn screen(
         &mut self,
         reserved: usize,
-        tried: &mut dyn FnMut(&Tried),
+        tried: &mut dyn FnMut(&SearchTrial),
     ) -> Result<VecDeque<Point>, TuneError> {
         let base = self.space.base();
         let (base_loss, tolerance) = (self.losses[&base], self.tolerance());
@@ -223,7 +223,7 @@ impl<'a> Search<'a> {
     }
 
     /// Returns the loss at a point, running a trial unless it is already known.
-    fn evaluate(&mut self, point: &Point, tried: &mut dyn FnMut(&Tried)) -> Result<f64, TuneError> {
+    fn evaluate(&mut self, point: &Point, tried: &mut dyn FnMut(&SearchTrial)) -> Result<f64, TuneError> {
         if let Some(&loss) = self.losses.get(point) {
             return Ok(loss);
         }
@@ -234,7 +234,7 @@ impl<'a> Search<'a> {
             return Ok(f64::INFINITY);
         }
         let mut trial = self.ask(point)?;
-        let mut outcome = Tried {
+        let mut outcome = SearchTrial {
             settings: settings.clone(),
             is_virtual: self.measured.is_virtual(),
             blocks: 0,

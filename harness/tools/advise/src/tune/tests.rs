@@ -86,8 +86,8 @@ fn tuning() -> Tuning {
 fn finalist() -> Finalist {
     Finalist {
         expected: Some(0.48),
-        changes: vec![Changed { name: "linger_us".into(), from: 0.0, to: 512.0 }],
-        verdict: Verdict::Better,
+        changes: vec![ProposedSetting { name: "linger_us".into(), from: 0.0, to: 512.0 }],
+        verdict: TrialVerdict::Better,
         effect: Some(Effect {
             metric: "cpu_ns_per_commit".into(),
             ratio: 0.5,

@@ -5,8 +5,8 @@ use std::fmt::{Display, Formatter};
 use crate::measured::setting_owner;
 use consensus_bench_data::output::with_own_command;
 
-use super::{Changed, Finalist, Tuning};
-use crate::trial::{SettingValues, Verdict};
+use super::{Finalist, ProposedSetting, Tuning};
+use crate::trial::{SettingValues, TrialVerdict};
 
 impl Display for Tuning {
     fn fmt(&self, f: &mut Formatter<'_>) -> std::fmt::Result {
@@ -42,7 +42,7 @@ impl Display for Tuning {
             (None, Some(why)) => writeln!(f, "Keeping current settings: {why}.")?,
             (None, None) => writeln!(f, "Keeping current settings.")?,
         }
-        for Changed { name, .. } in self.best.iter().flat_map(|best| &best.changes) {
+        for ProposedSetting { name, .. } in self.best.iter().flat_map(|best| &best.changes) {
             if let Some(owner) = setting_owner(name) {
                 writeln!(f, "  {name} is a setting of {owner}")?;
             }
@@ -74,8 +74,11 @@ impl Tuning {
 }
 
 fn describe_finalist(finalist: &Finalist) -> String {
-    let changes: Vec<String> =
-        finalist.changes.iter().map(|Changed { name, from, to }| format!("{name} {from} → {to}")).collect();
+    let changes: Vec<String> = finalist
+        .changes
+        .iter()
+        .map(|ProposedSetting { name, from, to }| format!("{name} {from} → {to}"))
+        .collect();
     let effect = finalist.effect.as_ref().map_or_else(String::new, |effect| {
         format!(
             ": {} × {:.3} [{:.3}, {:.3}], {}",
@@ -84,7 +87,7 @@ fn describe_finalist(finalist: &Finalist) -> String {
     });
     let expected = finalist.expected.map_or_else(String::new, |ratio| format!(" (expected × {ratio:.3})"));
     let refused = match &finalist.verdict {
-        Verdict::Refused { reason } => format!(" (refused: {reason})"),
+        TrialVerdict::Refused { reason } => format!(" (refused: {reason})"),
         _ => String::new(),
     };
     format!("{}{effect}{expected}{refused}", changes.join(", "))

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::import::{
-    Imported, Known, Options, ViolationReport, findings_page, import_with_findings, imported_table,
+    Imported, Options, SuppliedDetails, ViolationReport, findings_page, import_with_findings, imported_table,
     put_beside, put_files_beside,
 };
 use clap::{Args, ValueEnum};
@@ -11,7 +11,7 @@ use consensus_bench_data::exit::{EXIT_OK, EXIT_UNCHECKED, EXIT_UNSAFE, record_vi
 use consensus_bench_data::files::{self, FileError};
 use consensus_bench_data::output::{printable, report_error, say, with_own_command};
 use consensus_bench_explore::FINDINGS;
-use consensus_bench_run::safety::transactions::Promise;
+use consensus_bench_run::safety::transactions::IsolationLevel;
 
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::store;
@@ -37,8 +37,8 @@ pub struct Import {
     #[arg(long, value_name = "VALUE", allow_hyphen_values = true)]
     initial: Option<String>,
     /// Isolation level to check, for a history with transactions
-    #[arg(long, value_enum, default_value_t = IsolationLevel::StrictSerializable)]
-    promise: IsolationLevel,
+    #[arg(long, value_enum, default_value_t = IsolationFlag::StrictSerializable)]
+    promise: IsolationFlag,
     /// Attaches the results to a run (its id, or `latest`), whose report shows them in a separate section
     #[arg(long, value_name = "RUN")]
     beside: Option<String>,
@@ -64,7 +64,7 @@ impl TimeUnit {
 }
 
 #[derive(Clone, Copy, ValueEnum)]
-enum IsolationLevel {
+enum IsolationFlag {
     ReadCommitted,
     SnapshotIsolation,
     Serializable,
@@ -79,13 +79,13 @@ impl Import {
             return Err(Failure::usage(format!("--name applies to one file, but {count} were given")));
         }
         let promise = match self.promise {
-            IsolationLevel::ReadCommitted => Promise::ReadCommitted,
-            IsolationLevel::SnapshotIsolation => Promise::SnapshotIsolation,
-            IsolationLevel::Serializable => Promise::Serializable,
-            IsolationLevel::StrictSerializable => Promise::StrictlySerializable,
+            IsolationFlag::ReadCommitted => IsolationLevel::ReadCommitted,
+            IsolationFlag::SnapshotIsolation => IsolationLevel::SnapshotIsolation,
+            IsolationFlag::Serializable => IsolationLevel::Serializable,
+            IsolationFlag::StrictSerializable => IsolationLevel::StrictlySerializable,
         };
         let mut options =
-            Options::from(Known { name: self.name.clone(), ns_per_unit: self.unit.ns(), promise });
+            Options::from(SuppliedDetails { name: self.name.clone(), ns_per_unit: self.unit.ns(), promise });
         options.ns_per_time = self.time_unit.ns();
         options.initial = self.initial.clone();
         // Resolve the destination first, because reading the files may take a long time.

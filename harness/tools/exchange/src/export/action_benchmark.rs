@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use consensus_bench_data::results::{Better, Class};
 use serde::Serialize;
 
-use super::{ExportError, ExportedFile, Number, Remark};
+use super::{ExportError, ExportedFile, ExportedNumber, Remark};
 
 #[derive(Serialize)]
 struct ActionEntry<'a> {
@@ -21,7 +21,7 @@ struct ActionEntry<'a> {
 }
 
 pub(super) fn files(
-    numbers: &[Number<'_>],
+    numbers: &[ExportedNumber<'_>],
     output: &Path,
 ) -> Result<(Vec<ExportedFile>, Vec<Remark>), ExportError> {
     let mut files = Vec::new();
@@ -44,7 +44,7 @@ pub(super) fn files(
     Ok((files, left_out))
 }
 
-fn entry<'a>(number: &Number<'a>) -> ActionEntry<'a> {
+fn entry<'a>(number: &ExportedNumber<'a>) -> ActionEntry<'a> {
     let metric = number.metric;
     let wider = number.interval().map(|(lower, upper)| (metric.value - lower).max(upper - metric.value));
     ActionEntry {
@@ -58,7 +58,7 @@ fn entry<'a>(number: &Number<'a>) -> ActionEntry<'a> {
 }
 
 /// Returns notes for the reader of the chart, one per line.
-fn extra_notes(number: &Number<'_>) -> String {
+fn extra_notes(number: &ExportedNumber<'_>) -> String {
     let class = match number.metric.class {
         Class::Exact => "a count, the same in every repetition",
         Class::Cpu => "CPU time",

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use super::{ExportError, ExportedFile, Number, Remark};
+use super::{ExportError, ExportedFile, ExportedNumber, Remark};
 
 /// The maximum length of a benchmark's name, in characters.
 const MAX_BENCHMARK_CHARS: usize = 1_024;
@@ -23,7 +23,7 @@ struct MeasureValue {
 }
 
 pub(super) fn files(
-    numbers: &[Number<'_>],
+    numbers: &[ExportedNumber<'_>],
     output: &Path,
 ) -> Result<(Vec<ExportedFile>, Vec<Remark>), ExportError> {
     let mut benchmarks: BTreeMap<&str, BTreeMap<&str, MeasureValue>> = BTreeMap::new();

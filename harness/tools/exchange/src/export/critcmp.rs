@@ -10,7 +10,7 @@ use std::path::Path;
 use consensus_bench_data::results::Class;
 use serde::Serialize;
 
-use super::{ExportError, ExportedFile, Number, Remark};
+use super::{ExportError, ExportedFile, ExportedNumber, Remark};
 
 /// The half-width of a 95 % confidence interval, in standard errors of a normal distribution.
 const Z_SCORE_95: f64 = 1.959_963_985;
@@ -76,7 +76,7 @@ struct TimeEstimate {
 }
 
 pub(super) fn files(
-    numbers: &[Number<'_>],
+    numbers: &[ExportedNumber<'_>],
     output: &Path,
 ) -> Result<(Vec<ExportedFile>, Vec<Remark>), ExportError> {
     // critcmp shows only the last of several baselines with the same name. File names are unique within a folder.
@@ -96,7 +96,7 @@ pub(super) fn files(
     Ok((vec![ExportedFile { path: output.into(), text, numbers: count }], left_out))
 }
 
-fn to_time_estimate(number: &Number<'_>) -> Result<TimeEstimate, &'static str> {
+fn to_time_estimate(number: &ExportedNumber<'_>) -> Result<TimeEstimate, &'static str> {
     let metric = number.metric;
     let (lower, upper) = match (number.interval(), metric.class) {
         _ if !number.qualified.kind.is_value() => {
@@ -120,7 +120,7 @@ fn to_time_estimate(number: &Number<'_>) -> Result<TimeEstimate, &'static str> {
     }
 }
 
-fn benchmark<'a>(baseline: &'a str, number: &Number<'a>, time: TimeEstimate) -> Benchmark<'a> {
+fn benchmark<'a>(baseline: &'a str, number: &ExportedNumber<'a>, time: TimeEstimate) -> Benchmark<'a> {
     let full_id = number.id();
     let (lower, upper) = time.interval;
     let standard_error = (upper - lower) / (2.0 * Z_SCORE_95);

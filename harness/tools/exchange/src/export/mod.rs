@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use clap::ValueEnum;
 use consensus_bench_data::results::{self, Metric, NumberKind};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::store::{Recorded, reason_not_to_compare};
+use consensus_bench_data::store::{NamedRuns, reason_not_to_compare};
 use thiserror::Error;
 
 /// The tool to export for.
@@ -90,7 +90,7 @@ pub enum ExportError {
 }
 
 /// One metric of one row.
-struct Number<'a> {
+struct ExportedNumber<'a> {
     row: String,
     result: &'a Row,
     metric: &'a Metric,
@@ -98,7 +98,7 @@ struct Number<'a> {
     qualified: results::Number,
 }
 
-impl Number<'_> {
+impl ExportedNumber<'_> {
     /// Returns the name that identifies this number in other tools: the row followed by the metric.
     fn id(&self) -> String {
         format!("{}/{}", self.row, self.metric.key)
@@ -121,7 +121,7 @@ impl Number<'_> {
 
 /// Converts the results of a run or a baseline into the format of another tool. `output` is the file's path. If the
 /// format needs two files, their names are derived from it.
-pub fn export(recorded: &Recorded, format: ToolFormat, output: &Path) -> Result<Export, ExportError> {
+pub fn export(recorded: &NamedRuns, format: ToolFormat, output: &Path) -> Result<Export, ExportError> {
     let (numbers, mut left_out, disturbed) = collect_numbers(recorded)?;
     let (files, unfit) = match format {
         ToolFormat::Bencher => bencher::files(&numbers, output)?,
@@ -138,11 +138,11 @@ pub fn export(recorded: &Recorded, format: ToolFormat, output: &Path) -> Result<
     Ok(Export { files, left_out, disturbed })
 }
 
-type CollectedNumbers<'a> = (Vec<Number<'a>>, Vec<Remark>, Vec<Remark>);
+type CollectedNumbers<'a> = (Vec<ExportedNumber<'a>>, Vec<Remark>, Vec<Remark>);
 
 /// Returns the numbers that may be shown, remarks on the rows and metrics that are left out, and remarks on disturbed
 /// rows.
-fn collect_numbers(recorded: &Recorded) -> Result<CollectedNumbers<'_>, ExportError> {
+fn collect_numbers(recorded: &NamedRuns) -> Result<CollectedNumbers<'_>, ExportError> {
     let mut rows: BTreeMap<String, &Row> = BTreeMap::new();
     let (mut numbers, mut left_out, mut disturbed) = (Vec::new(), Vec::new(), Vec::new());
     for result in recorded.runs.iter().flat_map(|run| &run.rows) {
@@ -159,7 +159,7 @@ fn collect_numbers(recorded: &Recorded) -> Result<CollectedNumbers<'_>, ExportEr
         }
         let number_of = result.classifier();
         for metric in result.sound_metrics() {
-            let number = Number { row: row.clone(), result, metric, qualified: number_of(metric) };
+            let number = ExportedNumber { row: row.clone(), result, metric, qualified: number_of(metric) };
             match number.qualified.reason.filter(|_| number.qualified.kind == NumberKind::Absent) {
                 None => numbers.push(number),
                 Some(reason) => left_out.push(number.left_out_remark(reason)),

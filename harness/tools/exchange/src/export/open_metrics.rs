@@ -11,7 +11,7 @@ use std::path::Path;
 use consensus_bench_data::metric::Part;
 use consensus_bench_data::results::NumberKind;
 
-use super::{ExportedFile, Number, Remark};
+use super::{ExportedFile, ExportedNumber, Remark};
 
 /// The prefix of every family's name.
 const PREFIX: &str = "consensus_bench_";
@@ -20,7 +20,7 @@ const PREFIX: &str = "consensus_bench_";
 type Families = BTreeMap<String, (String, Vec<(String, f64)>)>;
 
 /// Returns a single file with all numbers.
-pub(super) fn files(numbers: &[Number], output: &Path) -> (Vec<ExportedFile>, Vec<Remark>) {
+pub(super) fn files(numbers: &[ExportedNumber], output: &Path) -> (Vec<ExportedFile>, Vec<Remark>) {
     let mut families = Families::new();
     for number in numbers {
         let metric = number.metric;
@@ -65,7 +65,7 @@ fn format_families(families: &Families) -> String {
     text + "# EOF\n"
 }
 
-fn format_labels(number: &Number, host: Option<&str>) -> String {
+fn format_labels(number: &ExportedNumber, host: Option<&str>) -> String {
     let result = number.result;
     let kind = number.qualified.kind;
     let disturbed = if result.disturbed.is_empty() { "no" } else { "yes" };

@@ -5,7 +5,7 @@ use std::path::Path;
 use consensus_bench_data::files;
 use consensus_bench_data::metric;
 use consensus_bench_data::results::{Better, Class, Metric};
-use consensus_bench_data::store::Recorded;
+use consensus_bench_data::store::NamedRuns;
 
 /// The metrics to keep, chosen because the formats treat them differently.
 const KEPT_METRICS: [&str; 5] = [
@@ -16,7 +16,7 @@ const KEPT_METRICS: [&str; 5] = [
     "commands_per_proposal",
 ];
 
-pub(super) fn recorded() -> Recorded {
+pub(super) fn recorded() -> NamedRuns {
     let mut run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
     for result in &mut run.rows {
         result.metrics.retain(|metric| KEPT_METRICS.contains(&metric.key.name()));
@@ -32,5 +32,5 @@ pub(super) fn recorded() -> Recorded {
         });
     }
     run.rows[1].disturbed = vec!["run delay 3.1 % of wall time".into()];
-    Recorded { name: "main".into(), runs: vec![run] }
+    NamedRuns { name: "main".into(), runs: vec![run] }
 }

@@ -15,7 +15,7 @@ const BENCHER_SCHEMA: &str = include_str!("bencher.schema.json");
 /// The schema of the two documented formats of github-action-benchmark.
 const ACTION_SCHEMA: &str = include_str!("action_benchmark.schema.json");
 
-fn exported(recorded: &Recorded, format: ToolFormat) -> Export {
+fn exported(recorded: &NamedRuns, format: ToolFormat) -> Export {
     export(recorded, format, Path::new("numbers.json")).unwrap()
 }
 

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use super::moment::parse_date_ns;
-use super::notation::Form;
+use super::notation::ParsedValue;
 use super::place::Location;
 use super::values::ValueId;
 
@@ -31,10 +31,10 @@ pub(super) struct Timestamp {
 
 impl Timestamp {
     /// Parses a number, a number in a string, or a date.
-    fn parse(time: &Form, ns_per_time: f64) -> Option<Timestamp> {
+    fn parse(time: &ParsedValue, ns_per_time: f64) -> Option<Timestamp> {
         let text = match time {
-            Form::Number(number) => number,
-            Form::Text(text) => text.trim(),
+            ParsedValue::Number(number) => number,
+            ParsedValue::Text(text) => text.trim(),
             _ => return None,
         };
         let whole = |ns| Timestamp { ns, billionths_of_ns: 0 };
@@ -51,43 +51,47 @@ impl Timestamp {
 }
 
 /// The name and unit of the field that holds a history's timestamps.
-pub(super) struct Clock {
+pub(super) struct TimeField {
     pub(super) field: String,
     ns_per_time: f64,
 }
 
-impl Clock {
+impl TimeField {
     /// Chooses the field from the first client entry. A unit in the field's name overrides `ns_per_time`.
-    pub(super) fn detect(first: &Form, ns_per_time: f64) -> Clock {
-        let known = |(name, time): (&str, &Form)| {
+    pub(super) fn detect(first: &ParsedValue, ns_per_time: f64) -> TimeField {
+        let known = |(name, time): (&str, &ParsedValue)| {
             let plain = name.replace(['_', '-', '@'], "").to_ascii_lowercase();
             let ns_per_time = match TIME_FIELD_NAMES.iter().find_map(|known| plain.strip_prefix(known))? {
                 "" => ns_per_time,
                 unit => UNITS.iter().find(|(names, _)| names.contains(&unit))?.1,
             };
-            Timestamp::parse(time, ns_per_time).map(|_| Clock { field: name.into(), ns_per_time })
+            Timestamp::parse(time, ns_per_time).map(|_| TimeField { field: name.into(), ns_per_time })
         };
         let other = fields(first).find_map(known).filter(|_| first.field("time").is_none());
-        other.unwrap_or(Clock { field: "time".into(), ns_per_time })
+        other.unwrap_or(TimeField { field: "time".into(), ns_per_time })
     }
 
     /// Returns the time of an entry, if it has one.
-    pub(super) fn time_of(&self, location: Location, entry: &Form) -> Result<Option<Timestamp>, String> {
+    pub(super) fn time_of(
+        &self,
+        location: Location,
+        entry: &ParsedValue,
+    ) -> Result<Option<Timestamp>, String> {
         let read = |time| {
             Timestamp::parse(time, self.ns_per_time).ok_or_else(|| {
                 let field = &self.field;
                 format!("{location}: its `{field}` is neither a number nor a date like 2026-12-23T18:00:00Z")
             })
         };
-        entry.field(&self.field).filter(|time| **time != Form::Nil).map(read).transpose()
+        entry.field(&self.field).filter(|time| **time != ParsedValue::Nil).map(read).transpose()
     }
 }
 
-fn fields<'a>(entry: &'a Form) -> impl Iterator<Item = (&'a str, &'a Form<'a>)> {
-    let pairs = if let Form::Map(pairs) = entry { &pairs[..] } else { &[] };
-    pairs
-        .iter()
-        .filter_map(|(name, value)| if let Form::Text(name) = name { Some((&**name, value)) } else { None })
+fn fields<'a>(entry: &'a ParsedValue) -> impl Iterator<Item = (&'a str, &'a ParsedValue<'a>)> {
+    let pairs = if let ParsedValue::Map(pairs) = entry { &pairs[..] } else { &[] };
+    pairs.iter().filter_map(
+        |(name, value)| if let ParsedValue::Text(name) = name { Some((&**name, value)) } else { None },
+    )
 }
 
 /// The numeric and date fields of a history without a recognised time field. If such a field behaves like a clock but
@@ -98,24 +102,24 @@ pub(super) struct ClockCandidates {
     /// For each entry, its process and whether it is an invocation.
     entries: Vec<(Option<ValueId>, bool)>,
     /// The fields that all completions have (index 0) and that all invocations have (index 1).
-    columns: [Option<Vec<Candidate>>; 2],
+    columns: [Option<Vec<ClockCandidate>>; 2],
 }
 
-struct Candidate {
+struct ClockCandidate {
     field: String,
     times: Vec<Timestamp>,
 }
 
 impl ClockCandidates {
-    pub(super) fn add(&mut self, entry: &Form, process: Option<ValueId>, is_invocation: bool) {
+    pub(super) fn add(&mut self, entry: &ParsedValue, process: Option<ValueId>, is_invocation: bool) {
         self.entries.push((process, is_invocation));
         let columns = self.columns[usize::from(is_invocation)].get_or_insert_with(|| {
-            let is_watched = |(name, time): &(&str, &Form)| {
+            let is_watched = |(name, time): &(&str, &ParsedValue)| {
                 !KNOWN_FIELDS.iter().any(|known| name.eq_ignore_ascii_case(known))
                     && Timestamp::parse(time, 1.0).is_some()
             };
             let watched = fields(entry).filter(is_watched).take(MAX_CANDIDATES);
-            watched.map(|(name, _)| Candidate { field: name.into(), times: Vec::new() }).collect()
+            watched.map(|(name, _)| ClockCandidate { field: name.into(), times: Vec::new() }).collect()
         });
         columns.retain_mut(|column| {
             let time = entry.field(&column.field).and_then(|time| Timestamp::parse(time, 1.0));
@@ -141,7 +145,7 @@ impl ClockCandidates {
 
     /// Returns whether the values never decrease within a process, increase during some operation, and decrease
     /// somewhere in the file.
-    fn contradicts_file_order(&self, start: &Candidate, end: &Candidate) -> bool {
+    fn contradicts_file_order(&self, start: &ClockCandidate, end: &ClockCandidate) -> bool {
         let mut columns = [end.times.iter(), start.times.iter()];
         let mut latest: HashMap<Option<ValueId>, Timestamp> = HashMap::new();
         let (mut before, mut rises, mut falls) = (None, false, false);

@@ -1,7 +1,7 @@
 //! The text that etcd's `benchmark` prints at the end of a run: a summary, a histogram, percentiles, and errors if there were any.
 
-use super::runs::{Run, concat_runs};
-use super::{Options, PERCENTILES, ParsedFile, Row};
+use super::runs::{ToolRun, concat_runs};
+use super::{ImportedRow, Options, PERCENTILES, ParsedFile};
 
 /// The time units that the tool prints, with the nanoseconds per unit.
 const UNITS: [(&str, f64); 2] = [("secs", 1e9), ("ms", 1e6)];
@@ -103,15 +103,15 @@ fn parse_progress(line: &str) -> Option<(u64, u64)> {
     Some((done.split_whitespace().next_back()?.parse().ok()?, rest.split_whitespace().next()?.parse().ok()?))
 }
 
-fn rows(reports: Vec<Report>) -> Result<Vec<Row>, String> {
-    let mut runs: Vec<Run> = Vec::new();
+fn rows(reports: Vec<Report>) -> Result<Vec<ImportedRow>, String> {
+    let mut runs: Vec<ToolRun> = Vec::new();
     let mut previous = None;
     for report in reports {
         let follows = report.heading.and_then(|heading| heading.follows);
         let is_second = follows.is_some() && follows == previous;
         previous = report.heading.map(|heading| heading.requests);
         if report.is_aborted {
-            runs.push(Run::aborted());
+            runs.push(ToolRun::aborted());
             continue;
         }
         let row = report.into_row()?;
@@ -162,7 +162,7 @@ impl Report {
         Some(())
     }
 
-    fn into_row(mut self) -> Result<Row, String> {
+    fn into_row(mut self) -> Result<ImportedRow, String> {
         if self.has_summary && (self.total_ns.is_none() || self.per_s.is_none()) {
             return Err("a summary lacks `Total` or `Requests/sec`: is the file truncated?".into());
         }
@@ -178,7 +178,7 @@ impl Report {
         // A time of zero only means that it was too small for the printed digits.
         self.ns.retain(|(percent, ns)| PERCENTILES.contains(percent) && *ns > 0.0);
         self.ns.sort_by(|a, b| a.0.total_cmp(&b.0));
-        Ok(Row {
+        Ok(ImportedRow {
             requests: self.heading.map_or("requests", |heading| heading.requests).into(),
             with_waiting: Some(false),
             per_s,

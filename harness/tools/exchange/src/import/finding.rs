@@ -5,7 +5,7 @@ use consensus_bench_explore::render_finding_page;
 use consensus_bench_table::Table;
 use maud::{Markup, html};
 
-use super::operation::{Action, Operation, Outcome};
+use super::operation::{Operation, OperationKind, OperationOutcome};
 use super::place::Location;
 use super::values::{NIL, ValueId, Values};
 
@@ -51,16 +51,16 @@ impl OperationView {
             .argument
             .filter(|argument| *argument != NIL)
             .map(|argument| format!(" {}", name(argument)));
-        let has_result = operation.action.returns_content() || operation.action == Action::Transact;
+        let has_result = operation.action.returns_content() || operation.action == OperationKind::Transact;
         OperationView {
             location: operation.location,
             process: operation.process.map_or_else(|| "?".into(), name),
             call: name(operation.what) + &argument.unwrap_or_default(),
             answer: match operation.outcome {
-                Outcome::Done(Some(value)) if has_result => format!("returned {}", name(value)),
-                Outcome::Done(_) => "succeeded".into(),
-                Outcome::Refused => "failed".into(),
-                Outcome::Unknown => "has no known outcome".into(),
+                OperationOutcome::Done(Some(value)) if has_result => format!("returned {}", name(value)),
+                OperationOutcome::Done(_) => "succeeded".into(),
+                OperationOutcome::Refused => "failed".into(),
+                OperationOutcome::Unknown => "has no known outcome".into(),
             },
             began: operation.began,
             ended: operation.ended,

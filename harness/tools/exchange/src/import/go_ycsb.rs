@@ -2,8 +2,8 @@
 
 use indexmap::IndexMap;
 
-use super::runs::{Run, concat_runs};
-use super::{Options, ParsedFile, Row};
+use super::runs::{ToolRun, concat_runs};
+use super::{ImportedRow, Options, ParsedFile};
 
 const NS_PER_US: f64 = 1e3;
 /// A part of the first line of a run, which lists its properties between lines of asterisks.
@@ -20,7 +20,7 @@ const MIN_INTERVAL_S: f64 = 0.5;
 
 /// The totals of one kind of request.
 struct Totals {
-    row: Row,
+    row: ImportedRow,
     count: f64,
     seconds: f64,
     longest_us: Option<f64>,
@@ -41,7 +41,7 @@ type Report<'a> = IndexMap<&'a str, Totals>;
 /// The runs that have ended, and the state of the current one.
 #[derive(Default)]
 struct Runs<'a> {
-    ended: Vec<Run>,
+    ended: Vec<ToolRun>,
     /// Whether the properties of the current run were printed.
     has_begun: bool,
     running: Report<'a>,
@@ -63,7 +63,7 @@ fn name_and_values(line: &str) -> Option<(&str, &str)> {
     Some((name.trim(), values))
 }
 
-fn parse_runs(text: &str) -> Result<Vec<Run>, String> {
+fn parse_runs(text: &str) -> Result<Vec<ToolRun>, String> {
     let mut runs = Runs::default();
     for (index, line) in text.lines().enumerate() {
         if let Some((name, values)) = name_and_values(line) {
@@ -101,7 +101,7 @@ impl<'a> Runs<'a> {
 
     fn end_run(&mut self) {
         let (running, has_begun) = (std::mem::take(&mut self.running), std::mem::take(&mut self.has_begun));
-        let unfinished = Run { rows: rows(&running), is_unfinished: true };
+        let unfinished = ToolRun { rows: rows(&running), is_unfinished: true };
         let Some(summary) = self.summary.take() else {
             return self.ended.extend((has_begun || !running.is_empty()).then_some(unfinished));
         };
@@ -127,7 +127,7 @@ fn parse_totals(name: &str, values: &str) -> Option<Totals> {
         pairs.find(|(name, _)| name.trim() == wanted).and_then(|(_, value)| value.trim().parse::<f64>().ok())
     };
     let ns = PERCENTILES.iter().filter_map(|(percent, name)| Some((*percent, value(name)? * NS_PER_US)));
-    let row = Row {
+    let row = ImportedRow {
         requests: name.into(),
         with_waiting: Some(false),
         per_s: Some(value("OPS")?),
@@ -138,14 +138,14 @@ fn parse_totals(name: &str, values: &str) -> Option<Totals> {
     Some(Totals { row, count: value("Count")?, seconds, longest_us: value("Max(us)") })
 }
 
-fn rows(report: &Report) -> Vec<Row> {
+fn rows(report: &Report) -> Vec<ImportedRow> {
     let failures = report.iter().filter(|(name, _)| name.ends_with(ERROR_SUFFIX));
     let all_failed: f64 = failures.map(|(_, totals)| totals.count).sum();
     let with_success = |(name, Totals { row, count, .. }): (&&str, &Totals)| {
         let failed = report.get(format!("{name}{ERROR_SUFFIX}").as_str()).map_or(0.0, |failed| failed.count);
         let failed = if *name == TOTAL { all_failed } else { failed };
         let succeeded = if name.ends_with(ERROR_SUFFIX) { 0.0 } else { *count };
-        Row { success: (count + failed > 0.0).then(|| succeeded / (count + failed)), ..row.clone() }
+        ImportedRow { success: (count + failed > 0.0).then(|| succeeded / (count + failed)), ..row.clone() }
     };
     report.iter().map(with_success).collect()
 }

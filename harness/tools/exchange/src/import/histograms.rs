@@ -10,8 +10,8 @@ use hdrhistogram::Histogram;
 use hdrhistogram::serialization::Deserializer;
 use hdrhistogram::serialization::interval_log::{IntervalLogIterator, LogEntry};
 
-use super::runs::{Run, concat_runs};
-use super::{Options, PERCENTILES, ParsedFile, Row, old_histogram};
+use super::runs::{ToolRun, concat_runs};
+use super::{ImportedRow, Options, PERCENTILES, ParsedFile, old_histogram};
 
 /// The prefix of every base64-encoded histogram.
 const BASE64_PREFIX: &str = "HIST";
@@ -92,11 +92,11 @@ fn parse_log(text: &str, ns_per_unit: f64) -> Result<ParsedFile, String> {
     Ok(concat_runs(runs).into())
 }
 
-fn rows(tags: Tags, ns_per_unit: f64) -> Run {
+fn rows(tags: Tags, ns_per_unit: f64) -> ToolRun {
     let row = |(tag, Intervals { histogram, length, .. }): (String, Intervals)| {
         // In our own logs, the tag distinguishes response times from service times.
         let with_waiting = (tag == TAGS[0]).then_some(true).or((tag == TAGS[1]).then_some(false));
-        Row {
+        ImportedRow {
             with_waiting,
             requests: if tag.is_empty() { "all".into() } else { tag },
             per_s: (length > Duration::ZERO).then(|| histogram.len() as f64 / length.as_secs_f64()),

@@ -4,16 +4,16 @@
 use std::cmp::Ordering;
 use std::collections::HashMap;
 
-use super::clock::{Clock, ClockCandidates, Timestamp};
+use super::clock::{ClockCandidates, TimeField, Timestamp};
 use super::histograms::{empty_histogram, percentiles};
 use super::lines::{self, NEMESIS};
-use super::notation::{Entries, EntryResult, Form};
-use super::operation::{Action, Operation, Outcome};
+use super::notation::{Entries, EntryResult, ParsedValue};
+use super::operation::{Operation, OperationKind, OperationOutcome};
 use super::place::Location;
 use super::runs::Indexes;
 use super::values::{ValueId, Values};
-use super::verdict::{Verdict, check_history};
-use super::{Options, ParsedFile, Row};
+use super::verdict::{HistoryVerdict, check_history};
+use super::{ImportedRow, Options, ParsedFile};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum EntryType {
@@ -29,7 +29,7 @@ struct HistoryEntry {
     process: Option<ValueId>,
     kind: EntryType,
     what: ValueId,
-    action: Action,
+    action: OperationKind,
     key: Option<ValueId>,
     value: Option<ValueId>,
     at: Option<Timestamp>,
@@ -78,7 +78,7 @@ fn parse_and_check<'a>(
         let entry = parse_entry(location, &form, &mut values)?;
         indexes.add(location, &form, entry.as_ref().and_then(|entry| entry.process))?;
         let Some(mut entry) = entry else { continue };
-        let clock = clock.get_or_insert_with(|| Clock::detect(&form, options.ns_per_time));
+        let clock = clock.get_or_insert_with(|| TimeField::detect(&form, options.ns_per_time));
         entry.at = clock.time_of(entry.location, &form)?;
         if entry.at.is_none() {
             candidates.add(&form, entry.process, entry.kind == EntryType::Invoke);
@@ -92,7 +92,7 @@ fn parse_and_check<'a>(
     let rows = rows(&ordered, length_s, &values);
     if let Some(doubt) = candidates.reason_to_distrust_order() {
         let operations = ordered.iter().filter(|operation| operation.is_done()).count() as u64;
-        let verdict = Verdict { operations, undecided: vec![doubt], ..Verdict::default() };
+        let verdict = HistoryVerdict { operations, undecided: vec![doubt], ..HistoryVerdict::default() };
         return Ok(ParsedFile { rows, verdict: Some(verdict), findings: Vec::new() });
     }
     let (mut verdict, mut findings, values) = check_history(ordered, options, values);
@@ -111,8 +111,8 @@ fn parse_and_check<'a>(
     Ok(ParsedFile { rows, verdict: Some(verdict), findings })
 }
 
-fn parse_entry_type(form: &Form) -> Option<EntryType> {
-    let Form::Text(name) = form else { return None };
+fn parse_entry_type(form: &ParsedValue) -> Option<EntryType> {
+    let ParsedValue::Text(name) = form else { return None };
     match name.trim().trim_start_matches(':').to_ascii_lowercase().as_str() {
         "invoke" => Some(EntryType::Invoke),
         "ok" => Some(EntryType::Ok),
@@ -123,10 +123,14 @@ fn parse_entry_type(form: &Form) -> Option<EntryType> {
 }
 
 /// Parses an entry without its time. Returns `None` if it belongs to the fault injector rather than to a client.
-fn parse_entry(location: Location, form: &Form, values: &mut Values) -> Result<Option<HistoryEntry>, String> {
-    let Form::Map(_) = form else { return Err(format!("{location} is not an operation")) };
-    let process = form.field("process").filter(|process| **process != Form::Nil);
-    if matches!(process, Some(Form::Text(name)) if name.trim_start_matches(':').eq_ignore_ascii_case(NEMESIS))
+fn parse_entry(
+    location: Location,
+    form: &ParsedValue,
+    values: &mut Values,
+) -> Result<Option<HistoryEntry>, String> {
+    let ParsedValue::Map(_) = form else { return Err(format!("{location} is not an operation")) };
+    let process = form.field("process").filter(|process| **process != ParsedValue::Nil);
+    if matches!(process, Some(ParsedValue::Text(name)) if name.trim_start_matches(':').eq_ignore_ascii_case(NEMESIS))
     {
         return Ok(None);
     }
@@ -135,26 +139,26 @@ fn parse_entry(location: Location, form: &Form, values: &mut Values) -> Result<O
         parse_entry_type(kind).ok_or(format!("{location}: its `type` is not invoke, ok, fail or info"))?;
     let value = form.field("value");
     let what = match form.field("f") {
-        Some(Form::Text(name)) => name.trim().trim_start_matches(':').to_ascii_lowercase(),
+        Some(ParsedValue::Text(name)) => name.trim().trim_start_matches(':').to_ascii_lowercase(),
         // Elle's files contain only transactions, so they may omit `f`.
-        None | Some(Form::Nil) if value.is_some_and(is_list_of_lists) => "txn".into(),
+        None | Some(ParsedValue::Nil) if value.is_some_and(is_list_of_lists) => "txn".into(),
         _ => return Err(format!("{location} has no `f`, which names the operation")),
     };
     Ok(Some(HistoryEntry {
         location,
-        is_final: matches!(form.field("final?").or(form.field("final")), Some(Form::Text(word)) if word == "true"),
+        is_final: matches!(form.field("final?").or(form.field("final")), Some(ParsedValue::Text(word)) if word == "true"),
         process: process.map(|process| values.add(process)),
         kind,
-        action: Action::from_name(&what),
+        action: OperationKind::from_name(&what),
         what: values.add_text(&what),
-        key: form.field("key").filter(|key| **key != Form::Nil).map(|key| values.add(key)),
+        key: form.field("key").filter(|key| **key != ParsedValue::Nil).map(|key| values.add(key)),
         value: value.map(|value| values.add(value)),
         at: None,
     }))
 }
 
-fn is_list_of_lists(form: &Form) -> bool {
-    matches!(form, Form::List(steps) if steps.iter().all(|step| matches!(step, Form::List(_))))
+fn is_list_of_lists(form: &ParsedValue) -> bool {
+    matches!(form, ParsedValue::List(steps) if steps.iter().all(|step| matches!(step, ParsedValue::List(_))))
 }
 
 /// Sorts the entries by time, if they have times, and returns the history's duration in nanoseconds.
@@ -219,8 +223,9 @@ fn widen_to_ticks(operations: &mut [Operation], entries: &[HistoryEntry]) {
 
 fn pair_into_operations(entries: &[HistoryEntry], values: &Values) -> Result<Vec<Operation>, String> {
     // Completions alone are enough to check transactions, although they do not show when each one began.
-    let has_answers_only =
-        entries.iter().all(|entry| entry.kind != EntryType::Invoke && entry.action == Action::Transact);
+    let has_answers_only = entries
+        .iter()
+        .all(|entry| entry.kind != EntryType::Invoke && entry.action == OperationKind::Transact);
     let mut operations: Vec<Operation> = Vec::with_capacity(entries.len() / 2);
     // The open operation of each process: its index, its start time and its location in the file.
     let mut open: HashMap<Option<ValueId>, (usize, Option<i64>, Location)> = HashMap::new();
@@ -235,7 +240,7 @@ fn pair_into_operations(entries: &[HistoryEntry], values: &Values) -> Result<Vec
                     "{location}: {name} invokes another operation before the one in {before} has completed"
                 ));
             }
-            let (outcome, ended, ns) = (Outcome::Unknown, None, None);
+            let (outcome, ended, ns) = (OperationOutcome::Unknown, None, None);
             operations.push(Operation {
                 location,
                 process,
@@ -265,8 +270,8 @@ fn pair_into_operations(entries: &[HistoryEntry], values: &Values) -> Result<Vec
         operation.key = operation.key.or(key);
         operation.is_final |= is_final;
         operation.outcome = match kind {
-            EntryType::Ok => Outcome::Done(value),
-            EntryType::Fail => Outcome::Refused,
+            EntryType::Ok => OperationOutcome::Done(value),
+            EntryType::Fail => OperationOutcome::Refused,
             EntryType::Info | EntryType::Invoke => continue,
         };
         if !has_answers_only {
@@ -279,7 +284,7 @@ fn pair_into_operations(entries: &[HistoryEntry], values: &Values) -> Result<Vec
 
 /// Fails if a completion names another operation or key than its invocation, because then entries are missing.
 fn check_completion(operation: &Operation, completion: &HistoryEntry, values: &Values) -> Result<(), String> {
-    let is_other = operation.action != completion.action && completion.action != Action::Other;
+    let is_other = operation.action != completion.action && completion.action != OperationKind::Other;
     let names = is_other.then_some(("f", (operation.what, completion.what)));
     let keys = operation.key.zip(completion.key).filter(|(asked, answered)| asked != answered);
     let Some((field, (asked, answered))) = names.or(keys.map(|keys| ("key", keys))) else { return Ok(()) };
@@ -317,7 +322,7 @@ fn missing_invocation_error(entries: &[HistoryEntry], answer: &HistoryEntry, nam
 }
 
 /// Returns a row for each kind of operation.
-fn rows(operations: &[Operation], length_s: Option<f64>, values: &Values) -> Vec<Row> {
+fn rows(operations: &[Operation], length_s: Option<f64>, values: &Values) -> Vec<ImportedRow> {
     let mut kinds: HashMap<ValueId, Vec<&Operation>> = HashMap::new();
     operations.iter().for_each(|operation| kinds.entry(operation.what).or_default().push(operation));
     let row = |(what, operations): (ValueId, Vec<&Operation>)| {
@@ -326,7 +331,7 @@ fn rows(operations: &[Operation], length_s: Option<f64>, values: &Values) -> Vec
         done.iter()
             .filter_map(|operation| operation.ns)
             .for_each(|ns| times.record(ns as u64).unwrap_or_default());
-        Row {
+        ImportedRow {
             requests: values.format(what),
             with_waiting: Some(false),
             per_s: length_s.map(|length_s| done.len() as f64 / length_s),
@@ -334,7 +339,7 @@ fn rows(operations: &[Operation], length_s: Option<f64>, values: &Values) -> Vec
             ns: percentiles(&times, 1.0),
         }
     };
-    let mut rows: Vec<Row> = kinds.into_iter().map(row).collect();
+    let mut rows: Vec<ImportedRow> = kinds.into_iter().map(row).collect();
     rows.sort_by(|a, b| a.requests.cmp(&b.requests));
     rows
 }

@@ -1,7 +1,7 @@
 //! Histories with one entry per line, as Jepsen prints them: process, type, operation and value. An error text in any
 //! format may follow, and may span several lines. In Jepsen's logs such lines are mixed with others.
 
-use super::notation::{Entries, EntryResult, Form};
+use super::notation::{Entries, EntryResult, ParsedValue};
 use super::runs::SPLIT_HISTORY;
 
 /// The fields of an entry, in order.
@@ -82,12 +82,12 @@ fn is_process_name(word: &str) -> bool {
 }
 
 /// Parses an entry into a map, as the other notations represent it.
-fn parse_fields(text: &str) -> Option<Form<'_>> {
+fn parse_fields(text: &str) -> Option<ParsedValue<'_>> {
     let mut rest = Entries::from_edn(text);
     let mut words = Vec::with_capacity(FIELDS.len());
     for _ in FIELDS {
         match rest.next_value() {
-            Some(Ok(Form::List(all))) if words.is_empty() => return Some(with_field_names(all)),
+            Some(Ok(ParsedValue::List(all))) if words.is_empty() => return Some(with_field_names(all)),
             Some(Ok(word)) => words.push(word),
             // The details of a fault are never used, so they need not parse.
             Some(Err(_)) if text.trim_start_matches(':').starts_with(NEMESIS) => break,
@@ -98,6 +98,6 @@ fn parse_fields(text: &str) -> Option<Form<'_>> {
     Some(with_field_names(words))
 }
 
-fn with_field_names(words: Vec<Form<'_>>) -> Form<'_> {
-    Form::Map(FIELDS.iter().map(|name| Form::Text((*name).into())).zip(words).collect())
+fn with_field_names(words: Vec<ParsedValue<'_>>) -> ParsedValue<'_> {
+    ParsedValue::Map(FIELDS.iter().map(|name| ParsedValue::Text((*name).into())).zip(words).collect())
 }

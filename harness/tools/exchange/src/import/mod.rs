@@ -28,7 +28,7 @@ mod ycsb;
 use std::path::{Path, PathBuf};
 
 use consensus_bench_data::output::printable;
-use consensus_bench_run::safety::transactions::Promise;
+use consensus_bench_run::safety::transactions::IsolationLevel;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -37,7 +37,7 @@ use thiserror::Error;
 pub use beside::{beside, put_beside, put_files_beside};
 pub(crate) use finding::{ViolationReport, findings_page};
 pub use text::{HEADS, cells, imported_table, safety};
-pub use verdict::Verdict;
+pub use verdict::HistoryVerdict;
 
 /// The results imported from one file.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -47,15 +47,15 @@ pub struct Imported {
     /// The tool that wrote the file.
     pub tool: String,
     /// A row for each kind of request.
-    pub rows: Vec<Row>,
+    pub rows: Vec<ImportedRow>,
     /// The result of the safety check, or `None` if the file records no responses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub verdict: Option<Verdict>,
+    pub verdict: Option<HistoryVerdict>,
 }
 
 /// The results for one kind of request.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Row {
+pub struct ImportedRow {
     /// The tool's name for this kind of request.
     pub requests: String,
     /// Whether times are measured from when a request was due rather than from when it was sent, or `None` if the file
@@ -84,7 +84,7 @@ impl Imported {
 /// The percentiles that are imported if a tool reports them.
 const PERCENTILES: [f64; 5] = [50.0, 95.0, 99.0, 99.9, 100.0];
 
-impl Row {
+impl ImportedRow {
     /// Returns whether all numbers are finite, so that the row can be written as JSON and read back.
     fn is_finite(&self) -> bool {
         let times = self.ns.iter().map(|(_, ns)| *ns);
@@ -98,13 +98,13 @@ impl Row {
 
 /// Information about a file that the user has to supply.
 #[derive(Clone, Debug)]
-pub struct Known {
+pub struct SuppliedDetails {
     /// The name for the results. The default is the file's name.
     pub name: Option<String>,
     /// Nanoseconds in one unit of a histogram's values.
     pub ns_per_unit: f64,
     /// The isolation level that the system guarantees for transactions.
-    pub promise: Promise,
+    pub promise: IsolationLevel,
 }
 
 /// Options for reading files.
@@ -112,7 +112,7 @@ pub struct Known {
 #[non_exhaustive]
 pub struct Options {
     /// The information that the user supplies about the files.
-    pub known: Known,
+    pub known: SuppliedDetails,
     /// Nanoseconds in one unit of a history's times, if they are numbers rather than dates.
     pub ns_per_time: f64,
     /// The initial value of a history's registers, in the history's notation. By default it is inferred from the
@@ -120,8 +120,8 @@ pub struct Options {
     pub initial: Option<String>,
 }
 
-impl From<Known> for Options {
-    fn from(known: Known) -> Options {
+impl From<SuppliedDetails> for Options {
+    fn from(known: SuppliedDetails) -> Options {
         Options { known, ns_per_time: 1.0, initial: None }
     }
 }
@@ -174,14 +174,14 @@ struct Reader {
 /// The data that a reader extracts from a file.
 #[derive(Debug, Default)]
 struct ParsedFile {
-    rows: Vec<Row>,
-    verdict: Option<Verdict>,
+    rows: Vec<ImportedRow>,
+    verdict: Option<HistoryVerdict>,
     /// The details of the verdict's first violations.
     findings: Vec<ViolationReport>,
 }
 
-impl From<Vec<Row>> for ParsedFile {
-    fn from(rows: Vec<Row>) -> ParsedFile {
+impl From<Vec<ImportedRow>> for ParsedFile {
+    fn from(rows: Vec<ImportedRow>) -> ParsedFile {
         ParsedFile { rows, ..ParsedFile::default() }
     }
 }
@@ -217,7 +217,7 @@ const READERS: [Reader; 8] = [
 ];
 
 /// Reads a file in any of the known formats.
-pub fn import(path: &Path, known: &Known) -> Result<Imported, ImportError> {
+pub fn import(path: &Path, known: &SuppliedDetails) -> Result<Imported, ImportError> {
     import_with(path, &known.clone().into())
 }
 
@@ -235,7 +235,7 @@ pub(crate) fn import_with_findings(
 }
 
 /// Parses the text of a file. `path` is used only for the default name and in errors.
-pub fn parse(path: &Path, text: &str, known: &Known) -> Result<Imported, ImportError> {
+pub fn parse(path: &Path, text: &str, known: &SuppliedDetails) -> Result<Imported, ImportError> {
     parse_with(path, text, &known.clone().into())
 }
 
@@ -258,10 +258,10 @@ fn read(path: &Path, text: &str, options: &Options) -> Result<(Imported, Vec<Vio
             )));
         }
         let ParsedFile { rows, verdict, findings } = found.map_err(damaged)?;
-        if !rows.iter().any(Row::has_numbers) && verdict.is_none() {
+        if !rows.iter().any(ImportedRow::has_numbers) && verdict.is_none() {
             return Err(damaged("it has no numbers".into()));
         }
-        if !rows.iter().all(Row::is_finite) {
+        if !rows.iter().all(ImportedRow::is_finite) {
             return Err(damaged("a number is too large".into()));
         }
         let name = options.known.name.clone().unwrap_or_else(stem);
@@ -295,15 +295,15 @@ const MAX_SUMMARY_BYTES: usize = 64 << 20;
 /// of one, or `None` if it is of another tool. Returns `None` if all of them are.
 fn parse_summaries(
     text: &str,
-    rows: fn(&Value) -> Option<Vec<Row>>,
-) -> Option<Result<Vec<Vec<Row>>, String>> {
+    rows: fn(&Value) -> Option<Vec<ImportedRow>>,
+) -> Option<Result<Vec<Vec<ImportedRow>>, String>> {
     if text.len() > MAX_SUMMARY_BYTES || !text.trim_start().starts_with('{') {
         return None;
     }
     let summaries = serde_json::Deserializer::from_str(text).into_iter::<Value>();
-    let runs: Vec<Option<Vec<Row>>> =
+    let runs: Vec<Option<Vec<ImportedRow>>> =
         summaries.map(|summary| Some(rows(&summary.ok()?))).collect::<Option<_>>()?;
-    let own = |(index, rows): (usize, Option<Vec<Row>>)| {
+    let own = |(index, rows): (usize, Option<Vec<ImportedRow>>)| {
         rows.ok_or_else(|| {
             format!("JSON value {} is not a summary of this tool: put it into a file of its own", index + 1)
         })

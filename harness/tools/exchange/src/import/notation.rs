@@ -11,20 +11,21 @@ const MAX_DEPTH: usize = 50;
 
 /// A parsed value. Keywords, symbols, characters and booleans become text, sets become lists, and tags are dropped.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Form<'a> {
+pub(super) enum ParsedValue<'a> {
     Nil,
     /// A number as it is written, without a type suffix.
     Number(&'a str),
     Text(Cow<'a, str>),
-    List(Vec<Form<'a>>),
-    Map(Vec<(Form<'a>, Form<'a>)>),
+    List(Vec<ParsedValue<'a>>),
+    Map(Vec<(ParsedValue<'a>, ParsedValue<'a>)>),
 }
 
-impl Form<'_> {
+impl ParsedValue<'_> {
     /// Returns the value of a map's field. Case is ignored, because some languages capitalise field names.
     pub(super) fn field(&self, name: &str) -> Option<&Self> {
-        let Form::Map(pairs) = self else { return None };
-        let is_named = |key: &Form| matches!(key, Form::Text(key) if key.eq_ignore_ascii_case(name));
+        let ParsedValue::Map(pairs) = self else { return None };
+        let is_named =
+            |key: &ParsedValue| matches!(key, ParsedValue::Text(key) if key.eq_ignore_ascii_case(name));
         pairs.iter().find(|(key, _)| is_named(key)).map(|(_, value)| value)
     }
 }
@@ -59,7 +60,7 @@ impl<'a> Entries<'a> {
     }
 
     /// Parses the next value, reading a list as a whole. Returns `None` at the end of the text.
-    pub(super) fn next_value(&mut self) -> Option<Result<Form<'a>, ParseError>> {
+    pub(super) fn next_value(&mut self) -> Option<Result<ParsedValue<'a>, ParseError>> {
         if let Err(problem) = self.skip_ignored(0) {
             return Some(Err(problem));
         }
@@ -96,7 +97,7 @@ impl<'a> Entries<'a> {
     }
 
     /// Parses the next value one level deeper: inside a collection, or after a tag or `#_`.
-    fn parse_nested(&mut self, depth: usize) -> Result<Form<'a>, ParseError> {
+    fn parse_nested(&mut self, depth: usize) -> Result<ParsedValue<'a>, ParseError> {
         if depth >= MAX_DEPTH {
             return Err(format!("a value is nested more than {MAX_DEPTH} levels deep").into());
         }
@@ -104,18 +105,18 @@ impl<'a> Entries<'a> {
         self.parse_form(depth + 1)
     }
 
-    fn parse_form(&mut self, depth: usize) -> Result<Form<'a>, ParseError> {
+    fn parse_form(&mut self, depth: usize) -> Result<ParsedValue<'a>, ParseError> {
         let rest = self.rest();
         let Some(first) = rest.chars().next() else { return Err(UNEXPECTED_END.into()) };
         match first {
             '"' => self.parse_string(),
-            '[' | '(' => Ok(Form::List(self.parse_list(depth)?)),
+            '[' | '(' => Ok(ParsedValue::List(self.parse_list(depth)?)),
             '{' => self.parse_map(depth),
             ']' | ')' | '}' => Err(format!("`{first}` has no opening bracket").into()),
             _ if self.is_json => self.parse_atom(),
             '#' if rest.starts_with("#{") => {
                 self.at += 1;
-                Ok(Form::List(self.parse_list(depth)?))
+                Ok(ParsedValue::List(self.parse_list(depth)?))
             }
             // A regular expression.
             '#' if rest.starts_with("#\"") => {
@@ -133,14 +134,14 @@ impl<'a> Entries<'a> {
                 let length = 1 + character.len_utf8();
                 let length = length + atom_len(&rest[length..]);
                 self.at += length;
-                Ok(Form::Text(rest[1..length].into()))
+                Ok(ParsedValue::Text(rest[1..length].into()))
             }
             _ => self.parse_atom(),
         }
     }
 
     /// Parses the elements up to the closing bracket.
-    fn parse_list(&mut self, depth: usize) -> Result<Vec<Form<'a>>, ParseError> {
+    fn parse_list(&mut self, depth: usize) -> Result<Vec<ParsedValue<'a>>, ParseError> {
         let close = match self.peek() {
             Some(b'[') => b']',
             Some(b'(') => b')',
@@ -158,19 +159,19 @@ impl<'a> Entries<'a> {
         }
     }
 
-    fn parse_map(&mut self, depth: usize) -> Result<Form<'a>, ParseError> {
+    fn parse_map(&mut self, depth: usize) -> Result<ParsedValue<'a>, ParseError> {
         self.at += 1;
         let mut pairs = Vec::new();
         loop {
             self.skip_ignored(depth + 1)?;
             if self.peek() == Some(b'}') {
                 self.at += 1;
-                return Ok(Form::Map(pairs));
+                return Ok(ParsedValue::Map(pairs));
             }
             let key = self.parse_nested(depth)?;
             if self.is_json {
                 self.skip_ignored(depth)?;
-                if !matches!(key, Form::Text(_)) || self.peek() != Some(b':') {
+                if !matches!(key, ParsedValue::Text(_)) || self.peek() != Some(b':') {
                     return Err("a field has no name, or no `:` after it".into());
                 }
                 self.at += 1;
@@ -179,7 +180,7 @@ impl<'a> Entries<'a> {
         }
     }
 
-    fn parse_string(&mut self) -> Result<Form<'a>, ParseError> {
+    fn parse_string(&mut self) -> Result<ParsedValue<'a>, ParseError> {
         let rest = &self.rest()[1..];
         let mut end = 0;
         loop {
@@ -193,15 +194,15 @@ impl<'a> Entries<'a> {
         self.at += end + 2;
         let plain = &rest[..end];
         if !plain.contains('\\') {
-            return Ok(Form::Text(plain.into()));
+            return Ok(ParsedValue::Text(plain.into()));
         }
         // Both notations use the same escapes, but EDN also allows literal line breaks in strings.
         let quoted = format!("\"{}\"", plain.replace('\n', "\\n").replace('\t', "\\t"));
-        Ok(Form::Text(serde_json::from_str(&quoted).map_or_else(|_| plain.into(), Cow::Owned)))
+        Ok(ParsedValue::Text(serde_json::from_str(&quoted).map_or_else(|_| plain.into(), Cow::Owned)))
     }
 
     /// Parses a number, a keyword or another name.
-    fn parse_atom(&mut self) -> Result<Form<'a>, ParseError> {
+    fn parse_atom(&mut self) -> Result<ParsedValue<'a>, ParseError> {
         let rest = self.rest();
         let word = &rest[..atom_len(rest)];
         self.at += word.len();
@@ -209,20 +210,20 @@ impl<'a> Entries<'a> {
         let number = if self.is_json { word } else { word.strip_suffix(['N', 'M']).unwrap_or(word) };
         let begins_as_one = number.trim_start_matches(['-', '+']).starts_with(|c: char| c.is_ascii_digit());
         match word {
-            "nil" | "null" => Ok(Form::Nil),
-            _ if begins_as_one && number.parse::<f64>().is_ok() => Ok(Form::Number(number)),
+            "nil" | "null" => Ok(ParsedValue::Nil),
+            _ if begins_as_one && number.parse::<f64>().is_ok() => Ok(ParsedValue::Number(number)),
             // Some programs write the last three for non-finite numbers.
-            "true" | "false" | "NaN" | "Infinity" | "-Infinity" => Ok(Form::Text(word.into())),
+            "true" | "false" | "NaN" | "Infinity" | "-Infinity" => Ok(ParsedValue::Text(word.into())),
             _ if self.is_json || word.is_empty() => {
                 let shown: String = rest.chars().take_while(|c| *c != '\n').take(20).collect();
                 Err(format!("`{shown}` is not a value").into())
             }
-            _ => Ok(Form::Text(word.trim_start_matches(':').into())),
+            _ => Ok(ParsedValue::Text(word.trim_start_matches(':').into())),
         }
     }
 
     /// Parses the next entry, stepping into a top-level list if there is one.
-    fn next_entry(&mut self) -> Option<Result<Form<'a>, ParseError>> {
+    fn next_entry(&mut self) -> Option<Result<ParsedValue<'a>, ParseError>> {
         loop {
             if let Err(problem) = self.skip_ignored(0) {
                 return Some(Err(problem));
@@ -244,7 +245,7 @@ impl<'a> Entries<'a> {
 }
 
 /// An entry with the number of its first line, or the error that stopped parsing.
-pub(super) type EntryResult<'a> = Result<(usize, Form<'a>), String>;
+pub(super) type EntryResult<'a> = Result<(usize, ParsedValue<'a>), String>;
 
 impl<'a> Iterator for Entries<'a> {
     type Item = EntryResult<'a>;
@@ -276,11 +277,13 @@ mod tests {
         let text = r#"["a\"b" "line
 two\n" "\u00e9\ud83e\udd80" \a \newline #"x+" ##Inf #_ left out :k #inst "2026" ; said
                #{1} #object [x "y"]]"#;
-        let Some(Ok(Form::List(forms))) = Entries::from_edn(text).next_value() else { panic!("no list") };
-        let one = Form::List(vec![Form::Number("1")]);
-        let object = Form::List(vec![Form::Text("x".into()), Form::Text("y".into())]);
+        let Some(Ok(ParsedValue::List(forms))) = Entries::from_edn(text).next_value() else {
+            panic!("no list")
+        };
+        let one = ParsedValue::List(vec![ParsedValue::Number("1")]);
+        let object = ParsedValue::List(vec![ParsedValue::Text("x".into()), ParsedValue::Text("y".into())]);
         let texts = ["a\"b", "line\ntwo\n", "é🦀", "a", "newline", "x+", "##Inf", "out", "k", "2026"];
-        let texts: Vec<Form> = texts.into_iter().map(|text| Form::Text(text.into())).collect();
+        let texts: Vec<ParsedValue> = texts.into_iter().map(|text| ParsedValue::Text(text.into())).collect();
         assert_eq!(forms, [texts, vec![one, object]].concat());
     }
 

@@ -3,8 +3,8 @@
 
 use serde_json::Value;
 
-use super::runs::{Run, concat_runs};
-use super::{Options, ParsedFile, Row, json_number, parse_summaries};
+use super::runs::{ToolRun, concat_runs};
+use super::{ImportedRow, Options, ParsedFile, json_number, parse_summaries};
 
 const NS_PER_MS: f64 = 1e6;
 const NS_PER_US: f64 = 1e3;
@@ -23,14 +23,14 @@ pub(super) fn read(text: &str, _: &Options) -> Option<Result<ParsedFile, String>
         results.get("aggregatedPublishLatency50pct")?;
         Some(LATENCIES.iter().filter_map(|timed| row(results, timed)).collect())
     })?;
-    Some(runs.map(|runs| concat_runs(runs.into_iter().map(Run::from)).into()))
+    Some(runs.map(|runs| concat_runs(runs.into_iter().map(ToolRun::from)).into()))
 }
 
 pub(super) fn is_result(line: &str) -> bool {
     line.contains("\"aggregatedPublishLatency")
 }
 
-fn row(results: &Value, &(requests, key, ns_per_unit): &(&str, &str, f64)) -> Option<Row> {
+fn row(results: &Value, &(requests, key, ns_per_unit): &(&str, &str, f64)) -> Option<ImportedRow> {
     let mut ns: Vec<(f64, f64)> = PERCENTILES
         .iter()
         .filter_map(|(percent, end)| {
@@ -47,7 +47,7 @@ fn row(results: &Value, &(requests, key, ns_per_unit): &(&str, &str, f64)) -> Op
     if ns.iter().all(|(_, ns)| *ns == 0.0) {
         ns.clear();
     }
-    (!ns.is_empty() || per_s.is_some() || failed.is_some_and(|failed| failed > 0.0)).then(|| Row {
+    (!ns.is_empty() || per_s.is_some() || failed.is_some_and(|failed| failed > 0.0)).then(|| ImportedRow {
         requests: requests.into(),
         with_waiting: Some(false),
         per_s,

@@ -13,12 +13,12 @@ pub(super) struct Operation {
     pub(super) is_final: bool,
     /// The operation's name in the file.
     pub(super) what: ValueId,
-    pub(super) action: Action,
+    pub(super) action: OperationKind,
     /// The key that it acts on, if the history has a field for keys.
     pub(super) key: Option<ValueId>,
     /// The arguments, or `None` if the invocation has no value.
     pub(super) argument: Option<ValueId>,
-    pub(super) outcome: Outcome,
+    pub(super) outcome: OperationOutcome,
     /// The index of the invocation among all entries, ordered by time.
     pub(super) began: usize,
     /// The index of the completion, or `None` if it is missing or leaves the outcome unknown.
@@ -28,7 +28,7 @@ pub(super) struct Operation {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Outcome {
+pub(super) enum OperationOutcome {
     /// The operation succeeded and returned this value, which is `None` if the entry has no value.
     Done(Option<ValueId>),
     /// The operation did not take effect.
@@ -39,7 +39,7 @@ pub(super) enum Outcome {
 
 impl Operation {
     pub(super) fn is_done(&self) -> bool {
-        matches!(self.outcome, Outcome::Done(_))
+        matches!(self.outcome, OperationOutcome::Done(_))
     }
 
     pub(super) fn is_done_before(&self, moment: usize) -> bool {
@@ -48,13 +48,13 @@ impl Operation {
 
     /// Returns the operation's result, or `None` if it is not known.
     pub(super) fn answer(&self) -> Option<ValueId> {
-        if let Outcome::Done(value) = self.outcome { value } else { None }
+        if let OperationOutcome::Done(value) = self.outcome { value } else { None }
     }
 }
 
 /// The kind of an operation, as far as the checkers recognise it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Action {
+pub(super) enum OperationKind {
     Read,
     Write,
     Compare,
@@ -69,31 +69,34 @@ pub(super) enum Action {
     Other,
 }
 
-impl Action {
-    pub(super) fn from_name(name: &str) -> Action {
+impl OperationKind {
+    pub(super) fn from_name(name: &str) -> OperationKind {
         match name {
-            "read" | "r" | "get" => Action::Read,
-            "write" | "w" | "put" | "set" => Action::Write,
-            "cas" | "compare-and-set" => Action::Compare,
-            "add" => Action::Add,
-            "acquire" | "lock" => Action::Acquire,
-            "release" | "unlock" => Action::Release,
-            "enqueue" => Action::Enqueue,
-            "dequeue" => Action::Dequeue,
-            "drain" => Action::Drain,
-            "txn" | "transaction" => Action::Transact,
-            _ => Action::Other,
+            "read" | "r" | "get" => OperationKind::Read,
+            "write" | "w" | "put" | "set" => OperationKind::Write,
+            "cas" | "compare-and-set" => OperationKind::Compare,
+            "add" => OperationKind::Add,
+            "acquire" | "lock" => OperationKind::Acquire,
+            "release" | "unlock" => OperationKind::Release,
+            "enqueue" => OperationKind::Enqueue,
+            "dequeue" => OperationKind::Dequeue,
+            "drain" => OperationKind::Drain,
+            "txn" | "transaction" => OperationKind::Transact,
+            _ => OperationKind::Other,
         }
     }
 
     /// Returns whether the invocation's value holds the arguments. For other actions, the value comes with the
     /// response.
     pub(super) fn has_arguments(self) -> bool {
-        matches!(self, Action::Write | Action::Compare | Action::Add | Action::Enqueue)
+        matches!(
+            self,
+            OperationKind::Write | OperationKind::Compare | OperationKind::Add | OperationKind::Enqueue
+        )
     }
 
     /// Returns whether the response's value shows the object's content.
     pub(super) fn returns_content(self) -> bool {
-        matches!(self, Action::Read | Action::Dequeue | Action::Drain)
+        matches!(self, OperationKind::Read | OperationKind::Dequeue | OperationKind::Drain)
     }
 }

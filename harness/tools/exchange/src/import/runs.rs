@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 
-use super::Row;
-use super::notation::Form;
+use super::ImportedRow;
+use super::notation::ParsedValue;
 use super::place::Location;
 use super::values::ValueId;
 
@@ -12,37 +12,37 @@ pub(super) const SPLIT_HISTORY: &str = "begins another run: put each run into a 
 
 /// The results of one run of a tool.
 #[derive(Default)]
-pub(super) struct Run {
-    pub(super) rows: Vec<Row>,
+pub(super) struct ToolRun {
+    pub(super) rows: Vec<ImportedRow>,
     /// Whether the file shows that the run began, but lacks its final results.
     pub(super) is_unfinished: bool,
 }
 
-impl From<Vec<Row>> for Run {
-    fn from(rows: Vec<Row>) -> Run {
-        Run { rows, is_unfinished: false }
+impl From<Vec<ImportedRow>> for ToolRun {
+    fn from(rows: Vec<ImportedRow>) -> ToolRun {
+        ToolRun { rows, is_unfinished: false }
     }
 }
 
-impl Run {
+impl ToolRun {
     /// Returns a run that ended before it printed any number.
-    pub(super) fn aborted() -> Run {
-        Run { rows: Vec::new(), is_unfinished: true }
+    pub(super) fn aborted() -> ToolRun {
+        ToolRun { rows: Vec::new(), is_unfinished: true }
     }
 }
 
 /// Concatenates the rows of all runs in a file, with an empty row for a run without any. If there are several runs,
 /// each row's name gets the number of its run.
-pub(super) fn concat_runs(runs: impl IntoIterator<Item = Run>) -> Vec<Row> {
+pub(super) fn concat_runs(runs: impl IntoIterator<Item = ToolRun>) -> Vec<ImportedRow> {
     let runs = Vec::from_iter(runs);
     let are_several = runs.len() > 1;
-    let numbered = |(index, Run { mut rows, is_unfinished }): (usize, Run)| {
+    let numbered = |(index, ToolRun { mut rows, is_unfinished }): (usize, ToolRun)| {
         let number = if are_several { format!(", result {}", index + 1) } else { String::new() };
         let suffix = number + if is_unfinished { " (unfinished)" } else { "" };
         if rows.is_empty() {
-            rows.push(Row { requests: "no numbers".into(), ..Row::default() });
+            rows.push(ImportedRow { requests: "no numbers".into(), ..ImportedRow::default() });
         }
-        rows.into_iter().map(move |row| Row { requests: row.requests + &suffix, ..row })
+        rows.into_iter().map(move |row| ImportedRow { requests: row.requests + &suffix, ..row })
     };
     runs.into_iter().enumerate().flat_map(numbered).collect()
 }
@@ -63,10 +63,10 @@ impl Indexes {
     pub(super) fn add(
         &mut self,
         location: Location,
-        entry: &Form,
+        entry: &ParsedValue,
         process: Option<ValueId>,
     ) -> Result<(), String> {
-        let Some(Form::Number(index)) = entry.field("index") else { return Ok(()) };
+        let Some(ParsedValue::Number(index)) = entry.field("index") else { return Ok(()) };
         let Ok(index) = index.parse::<u64>() else { return Ok(()) };
         if index == 0 && std::mem::replace(&mut self.has_begun, true) {
             self.restart = Some(location);

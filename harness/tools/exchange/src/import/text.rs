@@ -26,7 +26,7 @@ pub(super) const MAX_LISTED: usize = 5;
 /// Returns the table cells for the rows of one file.
 pub fn cells(imported: &Imported) -> Vec<Vec<String>> {
     let or_nothing = |text: Option<String>| text.unwrap_or_else(|| NOTHING.into());
-    let row = |row: &super::Row| {
+    let row = |row: &super::ImportedRow| {
         let time = |percent: f64| {
             let found = row.ns.iter().find(|(known, _)| *known == percent);
             or_nothing(found.map(|(_, ns)| in_unit(*ns, "ns")))

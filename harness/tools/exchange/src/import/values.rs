@@ -3,7 +3,7 @@
 
 use indexmap::IndexSet;
 
-use super::notation::Form;
+use super::notation::ParsedValue;
 
 /// The maximum number of elements shown when a list is formatted.
 const MAX_SHOWN_ELEMENTS: usize = 10;
@@ -60,13 +60,13 @@ impl Values {
         ValueId(self.0.insert_full(interned).0 as u32)
     }
 
-    pub(super) fn add(&mut self, form: &Form) -> ValueId {
+    pub(super) fn add(&mut self, form: &ParsedValue) -> ValueId {
         let interned = match form {
-            Form::Nil => Interned::Nil,
-            Form::Number(number) => normalise_number(number),
-            Form::Text(text) => normalise_text(text),
-            Form::List(forms) => Interned::List(forms.iter().map(|form| self.add(form)).collect()),
-            Form::Map(pairs) => Interned::Map(
+            ParsedValue::Nil => Interned::Nil,
+            ParsedValue::Number(number) => normalise_number(number),
+            ParsedValue::Text(text) => normalise_text(text),
+            ParsedValue::List(forms) => Interned::List(forms.iter().map(|form| self.add(form)).collect()),
+            ParsedValue::Map(pairs) => Interned::Map(
                 pairs.iter().flat_map(|(name, value)| [self.add(name), self.add(value)]).collect(),
             ),
         };

@@ -4,8 +4,8 @@ use indexmap::IndexMap;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::runs::{Run, concat_runs};
-use super::{Options, ParsedFile, Row, json_number};
+use super::runs::{ToolRun, concat_runs};
+use super::{ImportedRow, Options, ParsedFile, json_number};
 
 const NS_PER_US: f64 = 1e3;
 const OVERALL: &str = "OVERALL";
@@ -110,7 +110,7 @@ fn parse_line(number: usize, text: &str) -> Result<Option<Line<'_>>, String> {
 
 /// The request counts of a row.
 #[derive(Default)]
-struct Counts {
+struct RequestCounts {
     operations: Option<f64>,
     succeeded: f64,
     answered: f64,
@@ -124,7 +124,7 @@ struct YcsbRun {
     overall: IndexMap<String, f64>,
     /// The number of rows before that section. A sorted file has some, and so has one whose beginning is missing.
     rows_before_overall: usize,
-    rows: IndexMap<String, (Row, Counts)>,
+    rows: IndexMap<String, (ImportedRow, RequestCounts)>,
 }
 
 fn rows<'a>(lines: impl Iterator<Item = Result<Line<'a>, String>>) -> Result<ParsedFile, String> {
@@ -139,7 +139,7 @@ fn rows<'a>(lines: impl Iterator<Item = Result<Line<'a>, String>>) -> Result<Par
                     .replace(now)
                     .is_some_and(|before| now < before || now == before && now < FIRST_STATUS)
                 {
-                    runs.extend(std::mem::take(&mut run).finish().into_iter().chain([Run::aborted()]));
+                    runs.extend(std::mem::take(&mut run).finish().into_iter().chain([ToolRun::aborted()]));
                 }
                 continue;
             }
@@ -164,14 +164,14 @@ fn rows<'a>(lines: impl Iterator<Item = Result<Line<'a>, String>>) -> Result<Par
             }
         }
     }
-    runs.extend(run.finish().into_iter().chain(progress.map(|_| Run::aborted())));
+    runs.extend(run.finish().into_iter().chain(progress.map(|_| ToolRun::aborted())));
     Ok(concat_runs(runs).into())
 }
 
 impl YcsbRun {
     /// Removes and returns the rows of an earlier run if a section begins again, because that run's `OVERALL` section or
     /// this one's is missing.
-    fn split_if_repeated(&mut self, section: &str, what: &str) -> Option<Run> {
+    fn split_if_repeated(&mut self, section: &str, what: &str) -> Option<ToolRun> {
         let (index, _, (_, counts)) = self.rows.get_full(section)?;
         if index >= self.rows_before_overall {
             let is_repeated = is_count(what) && counts.operations.is_some();
@@ -184,7 +184,10 @@ impl YcsbRun {
     fn add(&mut self, section: &str, what: &str, value: f64) {
         let (row, counts) = self.rows.entry(section.into()).or_insert_with(|| {
             let with_waiting = Some(section.to_ascii_uppercase().starts_with("INTENDED-"));
-            (Row { requests: section.into(), with_waiting, ..Row::default() }, Counts::default())
+            (
+                ImportedRow { requests: section.into(), with_waiting, ..ImportedRow::default() },
+                RequestCounts::default(),
+            )
         });
         match what {
             _ if is_count(what) => counts.operations = Some(value),
@@ -200,10 +203,10 @@ impl YcsbRun {
     }
 
     /// Returns the run's rows, or `None` if no line of it was read.
-    fn finish(self) -> Option<Run> {
+    fn finish(self) -> Option<ToolRun> {
         let length_s = self.overall.get("runtime(ms)").map(|ms| ms / 1e3).filter(|length_s| *length_s > 0.0);
         let mut rows = Vec::from_iter(self.rows.into_values().map(|(row, counts)| {
-            Row {
+            ImportedRow {
                 per_s: counts.operations.zip(length_s).map(|(operations, length_s)| operations / length_s),
                 // Failed requests are counted in the `Return=` lines, but not in `Operations`.
                 success: (counts.answered > 0.0)
@@ -215,7 +218,7 @@ impl YcsbRun {
         // The rate of all requests adds something only if the other rows have none.
         let per_s = self.overall.get("throughput(ops/sec)").copied();
         if per_s.is_some() && rows.iter().all(|row| row.per_s.is_none()) {
-            rows.push(Row { requests: OVERALL.into(), per_s, ..Row::default() });
+            rows.push(ImportedRow { requests: OVERALL.into(), per_s, ..ImportedRow::default() });
         }
         (!rows.is_empty() || !self.overall.is_empty()).then(|| rows.into())
     }

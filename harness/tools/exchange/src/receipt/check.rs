@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Bounded, Receipt, ReceiptRow};
+use super::{Receipt, ReceiptRow, ValueWithInterval};
 use consensus_bench_data::output::quoted;
 use consensus_bench_load::quantity::in_unit;
 
@@ -32,7 +32,7 @@ pub enum Holds {
 
 /// A number from a receipt, with its counterpart from another run.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Checked {
+pub struct CheckedNumber {
     /// The row, as `scenario/protocol`.
     pub row: String,
     /// The metric's name. For a ratio, it also names the reference protocol.
@@ -40,19 +40,19 @@ pub struct Checked {
     /// The expected relation between the two numbers.
     pub expectation: Expectation,
     /// The number in the receipt.
-    pub claimed: Bounded,
+    pub claimed: ValueWithInterval,
     /// The number in the other run.
-    pub found: Option<Bounded>,
+    pub found: Option<ValueWithInterval>,
 }
 
-impl Checked {
+impl CheckedNumber {
     /// Compares the claimed number with the one that was found.
     pub fn holds(&self) -> Holds {
-        let Bounded(claimed, least, most) = self.claimed;
+        let ValueWithInterval(claimed, least, most) = self.claimed;
         match self.found {
             None => Holds::Missing,
-            Some(Bounded(value, ..)) if value == claimed => Holds::Equal,
-            Some(Bounded(_, lower, upper)) if lower <= most && least <= upper => Holds::Within,
+            Some(ValueWithInterval(value, ..)) if value == claimed => Holds::Equal,
+            Some(ValueWithInterval(_, lower, upper)) if lower <= most && least <= upper => Holds::Within,
             Some(_) => Holds::Differs,
         }
     }
@@ -61,14 +61,14 @@ impl Checked {
 impl Receipt {
     /// Pairs every number of this receipt with its counterpart in `other`. Overlapping intervals do not show that two
     /// runs agree: [`compare`](Receipt::compare) tests that.
-    pub fn check(&self, other: &Receipt) -> Vec<Checked> {
+    pub fn check(&self, other: &Receipt) -> Vec<CheckedNumber> {
         let mut all = Vec::new();
         for row in &self.rows {
             let again = other.matching_row(row);
             let mut note = |expectation, name: &str, claimed, found| {
-                all.push(Checked { row: row.id(), name: name.into(), expectation, claimed, found });
+                all.push(CheckedNumber { row: row.id(), name: name.into(), expectation, claimed, found });
             };
-            let point = |&value: &f64| Bounded(value, value, value);
+            let point = |&value: &f64| ValueWithInterval(value, value, value);
             let passed =
                 |row: &ReceiptRow| point(&f64::from(row.safety.checked && row.safety.violations.is_empty()));
             note(Expectation::Equal, "safety_check_passed", passed(row), again.map(passed));

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Bounded, RUN_TO_RUN_FACTOR, Receipt, ReceiptRow, Tally};
+use super::{RUN_TO_RUN_FACTOR, Receipt, ReceiptRow, Tally, ValueWithInterval};
 use consensus_bench_data::metric;
 
 /// Ratios of times agree if a difference by this factor is ruled out.
@@ -21,7 +21,7 @@ const MIN_CYCLES_TO_DIFFER: u32 = 5;
 /// The kind of a number, which determines how it is compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Kind {
+pub enum ComparisonKind {
     /// Whether the safety check passed.
     Safety,
     /// A count in virtual time, which must be equal.
@@ -37,7 +37,7 @@ pub enum Kind {
 /// The result of a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Finding {
+pub enum NumberVerdict {
     /// The numbers are equal, or within their margin.
     Agrees,
     /// The numbers are unequal, or beyond their margin.
@@ -53,7 +53,7 @@ pub enum Finding {
 #[non_exhaustive]
 pub enum Value {
     /// A value with its interval.
-    Bounded(Bounded),
+    Bounded(ValueWithInterval),
     /// The answers of a fault's cycles.
     Tally(Tally),
 }
@@ -61,7 +61,7 @@ pub enum Value {
 /// The comparison of one number between a receipt and a new run.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
-pub struct Compared {
+pub struct ComparedNumber {
     /// The row, as `scenario/protocol`.
     pub row: String,
     /// The metric or the question.
@@ -69,13 +69,13 @@ pub struct Compared {
     /// The reference protocol, if the number is a ratio.
     pub base: Option<String>,
     /// The number's kind in the new run, or else in the receipt.
-    pub kind: Kind,
+    pub kind: ComparisonKind,
     /// The value in the receipt.
     pub claimed: Option<Value>,
     /// The value in the new run.
     pub found: Option<Value>,
     /// The result.
-    pub finding: Finding,
+    pub finding: NumberVerdict,
     /// For a ratio, the largest factor between the two values that their intervals allow.
     pub apart_at_most: Option<f64>,
 }
@@ -83,9 +83,9 @@ pub struct Compared {
 /// The comparison of a receipt with a new run.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
-pub struct Comparison {
+pub struct ReceiptComparison {
     /// Every number that either of them has.
-    pub numbers: Vec<Compared>,
+    pub numbers: Vec<ComparedNumber>,
     /// The rows that no count, ratio or verdict covers.
     pub unchecked_rows: Vec<String>,
 }
@@ -96,38 +96,38 @@ type EntryKey<'a> = (&'a str, Option<&'a str>);
 /// A number from either the receipt or the new run.
 #[derive(Clone, Copy)]
 struct ReceiptEntry {
-    kind: Kind,
+    kind: ComparisonKind,
     value: Value,
     /// Whether the number is based on response times or CPU times of a disturbed run.
     is_disturbed: bool,
 }
 
-impl Comparison {
-    /// Returns the overall result. It is [`Finding::Agrees`] only if at least one count, ratio or verdict was compared,
+impl ReceiptComparison {
+    /// Returns the overall result. It is [`NumberVerdict::Agrees`] only if at least one count, ratio or verdict was compared,
     /// and no number differs or is inconclusive.
-    pub fn finding(&self) -> Finding {
-        let any = |is: fn(&Compared) -> bool| self.numbers.iter().any(is);
-        if any(|one| one.finding == Finding::Differs) {
-            Finding::Differs
-        } else if any(|one| matches!(one.finding, Finding::Undecided(_))) {
-            Finding::Undecided("no difference was found, but some numbers are inconclusive")
-        } else if any(Compared::is_evidence) {
-            Finding::Agrees
+    pub fn finding(&self) -> NumberVerdict {
+        let any = |is: fn(&ComparedNumber) -> bool| self.numbers.iter().any(is);
+        if any(|one| one.finding == NumberVerdict::Differs) {
+            NumberVerdict::Differs
+        } else if any(|one| matches!(one.finding, NumberVerdict::Undecided(_))) {
+            NumberVerdict::Undecided("no difference was found, but some numbers are inconclusive")
+        } else if any(ComparedNumber::is_evidence) {
+            NumberVerdict::Agrees
         } else {
-            Finding::Undecided("only safety was compared: there is no count, ratio or verdict to check")
+            NumberVerdict::Undecided("only safety was compared: there is no count, ratio or verdict to check")
         }
     }
 }
 
-impl Compared {
+impl ComparedNumber {
     fn is_evidence(&self) -> bool {
-        matches!(self.kind, Kind::Count | Kind::Ratio | Kind::Verdict)
+        matches!(self.kind, ComparisonKind::Count | ComparisonKind::Ratio | ComparisonKind::Verdict)
     }
 }
 
 impl Receipt {
     /// Compares this receipt with the receipt of a new run of its rows.
-    pub fn compare(&self, new: &Receipt) -> Comparison {
+    pub fn compare(&self, new: &Receipt) -> ReceiptComparison {
         let only_new = new.rows.iter().filter(|row| self.matching_row(row).is_none());
         let (mut numbers, mut rows, mut checked) = (Vec::new(), Vec::new(), BTreeSet::new());
         for row in self.rows.iter().chain(only_new) {
@@ -147,7 +147,7 @@ impl Receipt {
             rows.push(row.id());
         }
         rows.retain(|row| !checked.contains(row));
-        Comparison { numbers, unchecked_rows: rows }
+        ReceiptComparison { numbers, unchecked_rows: rows }
     }
 
     fn entries<'a>(&self, row: Option<&'a ReceiptRow>) -> BTreeMap<EntryKey<'a>, ReceiptEntry> {
@@ -155,28 +155,38 @@ impl Receipt {
         let Some(row) = row else { return all };
         let mut note =
             |key, kind, value, is_disturbed| all.insert(key, ReceiptEntry { kind, value, is_disturbed });
-        let point = |value: f64| Value::Bounded(Bounded(value, value, value));
+        let point = |value: f64| Value::Bounded(ValueWithInterval(value, value, value));
         let is_disturbed = |protocol: &str| {
             let is_it = |one: &&ReceiptRow| one.protocol == protocol && one.plan.name == row.plan.name;
             self.rows.iter().filter(is_it).any(|one| !one.disturbed.is_empty())
         };
         for (name, &value) in &row.own {
-            note((name.as_str(), None), Kind::Time, Value::Bounded(value), !row.disturbed.is_empty());
+            note(
+                (name.as_str(), None),
+                ComparisonKind::Time,
+                Value::Bounded(value),
+                !row.disturbed.is_empty(),
+            );
         }
         for (name, &value) in &row.equal {
-            note((name, None), Kind::Count, point(value), false);
+            note((name, None), ComparisonKind::Count, point(value), false);
         }
         for (name, &tally) in &row.verdicts {
-            note((name, None), Kind::Verdict, Value::Tally(tally), false);
+            note((name, None), ComparisonKind::Verdict, Value::Tally(tally), false);
         }
         for (base, ratios) in &row.ratios {
             let is_disturbed = is_disturbed(&row.protocol) || is_disturbed(base);
             for (name, &ratio) in ratios {
-                note((name, Some(base)), Kind::Ratio, Value::Bounded(ratio), is_disturbed && is_time(name));
+                note(
+                    (name, Some(base)),
+                    ComparisonKind::Ratio,
+                    Value::Bounded(ratio),
+                    is_disturbed && is_time(name),
+                );
             }
         }
         let passed = row.safety.checked && row.safety.violations.is_empty();
-        note(("safety_check_passed", None), Kind::Safety, point(passed.into()), false);
+        note(("safety_check_passed", None), ComparisonKind::Safety, point(passed.into()), false);
         all
     }
 }
@@ -186,17 +196,17 @@ fn compare_entries(
     key: EntryKey,
     claimed: Option<&ReceiptEntry>,
     found: Option<&ReceiptEntry>,
-) -> Option<Compared> {
+) -> Option<ComparedNumber> {
     let (name, base) = key;
     // If the new run classifies the number as a mere time, the receipt's stricter kind still applies.
-    let kind = found.filter(|found| found.kind != Kind::Time).or(claimed).or(found)?.kind;
+    let kind = found.filter(|found| found.kind != ComparisonKind::Time).or(claimed).or(found)?.kind;
     let (finding, apart_at_most) = match comparable_values(kind, name, claimed, found) {
         Ok(values) => compare_values(kind, name, values),
         Err(finding) => (finding, None),
     };
     let [claimed, found] = [claimed, found].map(|entry| entry.map(|entry| entry.value));
     let (name, base) = (name.into(), base.map(String::from));
-    Some(Compared { row: row.id(), name, base, kind, claimed, found, finding, apart_at_most })
+    Some(ComparedNumber { row: row.id(), name, base, kind, claimed, found, finding, apart_at_most })
 }
 
 /// Returns whether released versions wrote their receipts without this metric.
@@ -218,56 +228,59 @@ fn is_absent_from_old_receipts(name: &str) -> bool {
 /// Returns the two values if they may be compared, and otherwise the resulting finding. Only this function decides
 /// that.
 fn comparable_values(
-    kind: Kind,
+    kind: ComparisonKind,
     name: &str,
     claimed: Option<&ReceiptEntry>,
     found: Option<&ReceiptEntry>,
-) -> Result<[Value; 2], Finding> {
+) -> Result<[Value; 2], NumberVerdict> {
     match (kind, claimed, found) {
-        (Kind::Time, Some(claimed), Some(found))
+        (ComparisonKind::Time, Some(claimed), Some(found))
             if PLAUSIBILITY_METRICS.contains(&name) && !(found.is_disturbed && is_response(name)) =>
         {
             Ok([claimed.value, found.value])
         }
-        (Kind::Time, ..) => Err(Finding::NotChecked),
-        (Kind::Safety | Kind::Count, _, None) => Err(Finding::Differs),
-        (_, _, None) => Err(Finding::Undecided("not in this run")),
-        (_, None, _) if is_absent_from_old_receipts(name) => Err(Finding::NotChecked),
-        (_, None, _) => Err(Finding::Undecided("not in the receipt")),
+        (ComparisonKind::Time, ..) => Err(NumberVerdict::NotChecked),
+        (ComparisonKind::Safety | ComparisonKind::Count, _, None) => Err(NumberVerdict::Differs),
+        (_, _, None) => Err(NumberVerdict::Undecided("not in this run")),
+        (_, None, _) if is_absent_from_old_receipts(name) => Err(NumberVerdict::NotChecked),
+        (_, None, _) => Err(NumberVerdict::Undecided("not in the receipt")),
         (_, Some(claimed), Some(found)) if claimed.kind != found.kind => {
-            let is_false_count = found.kind == Kind::Count && claimed.value != found.value;
+            let is_false_count = found.kind == ComparisonKind::Count && claimed.value != found.value;
             Err(if is_false_count {
-                Finding::Differs
+                NumberVerdict::Differs
             } else {
-                Finding::Undecided("a different kind of number in the receipt")
+                NumberVerdict::Undecided("a different kind of number in the receipt")
             })
         }
         (_, Some(claimed), Some(found)) if claimed.is_disturbed || found.is_disturbed => {
-            Err(Finding::Undecided("a run was disturbed"))
+            Err(NumberVerdict::Undecided("a run was disturbed"))
         }
         (_, Some(claimed), Some(found)) => Ok([claimed.value, found.value]),
     }
 }
 
-fn compare_values(kind: Kind, name: &str, values: [Value; 2]) -> (Finding, Option<f64>) {
+fn compare_values(kind: ComparisonKind, name: &str, values: [Value; 2]) -> (NumberVerdict, Option<f64>) {
     let finding = match (kind, values) {
-        (Kind::Ratio, [Value::Bounded(claimed), Value::Bounded(found)]) => {
+        (ComparisonKind::Ratio, [Value::Bounded(claimed), Value::Bounded(found)]) => {
             return test_equivalence(
                 claimed,
                 found,
                 if is_time(name) { TIME_MARGIN } else { TRAFFIC_MARGIN },
             );
         }
-        (Kind::Time, [Value::Bounded(Bounded(claimed, ..)), Value::Bounded(Bounded(found, ..))]) => {
+        (
+            ComparisonKind::Time,
+            [Value::Bounded(ValueWithInterval(claimed, ..)), Value::Bounded(ValueWithInterval(found, ..))],
+        ) => {
             if claimed.max(found) > MACHINE_MARGIN * claimed.min(found) {
-                Finding::Undecided("differs by more than a change of machine explains")
+                NumberVerdict::Undecided("differs by more than a change of machine explains")
             } else {
-                Finding::NotChecked
+                NumberVerdict::NotChecked
             }
         }
         (_, [Value::Tally(claimed), Value::Tally(found)]) => compare_tallies(claimed, found),
-        (_, [claimed, found]) if claimed == found => Finding::Agrees,
-        _ => Finding::Differs,
+        (_, [claimed, found]) if claimed == found => NumberVerdict::Agrees,
+        _ => NumberVerdict::Differs,
     };
     (finding, None)
 }
@@ -283,13 +296,22 @@ fn is_response(name: &str) -> bool {
 /// Runs an equivalence test on the quotient of two ratios, whose interval lies within the margin, beyond it, or across
 /// its limit. The errors of the two runs and the variation between runs are independent, so their logarithms add in
 /// quadrature.
-fn test_equivalence(claimed: Bounded, found: Bounded, margin: f64) -> (Finding, Option<f64>) {
-    let is_interval = |Bounded(value, lower, upper)| 0.0 < lower && lower <= value && value <= upper;
+fn test_equivalence(
+    claimed: ValueWithInterval,
+    found: ValueWithInterval,
+    margin: f64,
+) -> (NumberVerdict, Option<f64>) {
+    let is_interval =
+        |ValueWithInterval(value, lower, upper)| 0.0 < lower && lower <= value && value <= upper;
     if !is_interval(claimed) || !is_interval(found) {
         // A protocol may send no bytes at all.
-        let both_zero = claimed == found && found == Bounded(0.0, 0.0, 0.0);
+        let both_zero = claimed == found && found == ValueWithInterval(0.0, 0.0, 0.0);
         return (
-            if both_zero { Finding::Agrees } else { Finding::Undecided("an interval includes 0") },
+            if both_zero {
+                NumberVerdict::Agrees
+            } else {
+                NumberVerdict::Undecided("an interval includes 0")
+            },
             None,
         );
     }
@@ -302,23 +324,23 @@ fn test_equivalence(claimed: Bounded, found: Bounded, margin: f64) -> (Finding, 
     let most = apart * error(large.2 / large.0, small.0 / small.1);
     let at_most = most.max(1.0 / least);
     let finding = if at_most < margin {
-        Finding::Agrees
+        NumberVerdict::Agrees
     } else if least > margin {
-        Finding::Differs
+        NumberVerdict::Differs
     } else {
-        Finding::Undecided("the interval crosses the margin")
+        NumberVerdict::Undecided("the interval crosses the margin")
     };
     (finding, Some(at_most))
 }
 
-fn compare_tallies(claimed: Tally, found: Tally) -> Finding {
+fn compare_tallies(claimed: Tally, found: Tally) -> NumberVerdict {
     let share = |tally: Tally| f64::from(tally.yes) / f64::from(tally.cycles);
     let apart = (share(claimed) - share(found)).abs();
     if apart < 0.5 {
-        Finding::Agrees
+        NumberVerdict::Agrees
     } else if apart >= 1.0 && claimed.cycles.min(found.cycles) >= MIN_CYCLES_TO_DIFFER {
-        Finding::Differs
+        NumberVerdict::Differs
     } else {
-        Finding::Undecided("too few cycles to tell")
+        NumberVerdict::Undecided("too few cycles to tell")
     }
 }

@@ -72,7 +72,7 @@ fn check_accepts_slower_machine_but_not_slower_protocol() {
 }
 
 /// Returns the finding for the second row's number `name`. `is_ratio` selects the ratio rather than the number itself.
-fn finding(claimed: &Receipt, new: &Receipt, name: &str, is_ratio: bool) -> Finding {
+fn finding(claimed: &Receipt, new: &Receipt, name: &str, is_ratio: bool) -> NumberVerdict {
     let numbers = claimed.compare(new).numbers;
     numbers.iter().rfind(|one| one.name == name && one.base.is_some() == is_ratio).unwrap().finding
 }
@@ -88,71 +88,84 @@ fn the_new_run_decides_what_is_compared() {
     let moved = |count| {
         altered(&|row| {
             row.equal.clear();
-            row.own.insert("messages_per_read".into(), Bounded(count, count, count));
+            row.own.insert("messages_per_read".into(), ValueWithInterval(count, count, count));
         })
     };
     let of_count = |claimed: &Receipt| finding(claimed, &new, "messages_per_read", false);
-    assert_eq!(new.compare(&new).finding(), Finding::Agrees);
-    assert_eq!(moved(0.04).compare(&new).finding(), Finding::Differs);
-    assert_eq!(of_count(&moved(4.0)), Finding::Undecided("a different kind of number in the receipt"));
+    assert_eq!(new.compare(&new).finding(), NumberVerdict::Agrees);
+    assert_eq!(moved(0.04).compare(&new).finding(), NumberVerdict::Differs);
+    assert_eq!(of_count(&moved(4.0)), NumberVerdict::Undecided("a different kind of number in the receipt"));
     let without_counts = altered(&|row| row.equal.clear());
-    assert_eq!(of_count(&without_counts), Finding::Undecided("not in the receipt"));
-    assert_eq!(new.compare(&without_counts).finding(), Finding::Differs);
+    assert_eq!(of_count(&without_counts), NumberVerdict::Undecided("not in the receipt"));
+    assert_eq!(new.compare(&without_counts).finding(), NumberVerdict::Differs);
     let with_newer_count =
         altered(&|row| row.equal.extend([("crash_leader_availability_ratio".into(), 0.5)]));
-    assert_eq!(new.compare(&with_newer_count).finding(), Finding::Agrees);
+    assert_eq!(new.compare(&with_newer_count).finding(), NumberVerdict::Agrees);
     let without_ratios = altered(&|row| row.ratios.clear());
     assert_eq!(
         finding(&without_ratios, &new, "response_ns_p50", true),
-        Finding::Undecided("not in the receipt")
+        NumberVerdict::Undecided("not in the receipt")
     );
-    assert!(matches!(without_ratios.compare(&new).finding(), Finding::Undecided(_)));
+    assert!(matches!(without_ratios.compare(&new).finding(), NumberVerdict::Undecided(_)));
 }
 
 #[test]
 fn times_may_differ_and_are_inconclusive_on_their_own() {
     let mut new = receipt(100_000.0, 300_000.0, 4.0);
-    assert_eq!(receipt(10_000.0, 30_000.0, 4.0).compare(&new).finding(), Finding::Agrees);
+    assert_eq!(receipt(10_000.0, 30_000.0, 4.0).compare(&new).finding(), NumberVerdict::Agrees);
     assert_eq!(
         finding(&receipt(100.0, 300.0, 4.0), &new, "response_ns_p50", false),
-        Finding::Undecided("differs by more than a change of machine explains")
+        NumberVerdict::Undecided("differs by more than a change of machine explains")
     );
     assert!(new.compare(&new).unchecked_rows.is_empty());
     new.rows.pop();
     let comparison = new.compare(&new);
-    assert!(matches!(comparison.finding(), Finding::Undecided(why) if why.contains("no count, ratio")));
+    assert!(matches!(comparison.finding(), NumberVerdict::Undecided(why) if why.contains("no count, ratio")));
     assert_eq!(comparison.unchecked_rows, [new.rows[0].id()]);
 }
 
 #[test]
 fn ratio_adds_errors_in_quadrature() {
-    let around = |value: f64, error: f64| Bounded(value, value / error.exp(), value * error.exp());
+    let around = |value: f64, error: f64| ValueWithInterval(value, value / error.exp(), value * error.exp());
     let (one, zero) = (around(1.0, 0.0), around(0.0, 0.0));
     // 0.3 and 0.4 give 0.5, and e to the power of 0.5, times 1.1, is 1.8136.
-    assert_eq!(Bounded::ratio(around(6.0, 0.3), around(2.0, 0.4)), Some(Bounded(3.0, 1.654, 5.441)));
+    assert_eq!(
+        ValueWithInterval::ratio(around(6.0, 0.3), around(2.0, 0.4)),
+        Some(ValueWithInterval(3.0, 1.654, 5.441))
+    );
     // A burst in one block shifts a row's value, but its interval still covers the values of the other blocks.
-    assert_eq!(Bounded::ratio(Bounded(6.0, 1.1, 20.0), one), Some(Bounded(6.0, 1.0, 22.0)));
-    assert_eq!(Bounded::ratio(Bounded(1.0, 0.0, 2.0), one), Some(Bounded(1.0, 0.0, 2.2)));
-    assert_eq!([Bounded::ratio(zero, one), Bounded::ratio(one, zero)], [Some(zero), None]);
+    assert_eq!(
+        ValueWithInterval::ratio(ValueWithInterval(6.0, 1.1, 20.0), one),
+        Some(ValueWithInterval(6.0, 1.0, 22.0))
+    );
+    assert_eq!(
+        ValueWithInterval::ratio(ValueWithInterval(1.0, 0.0, 2.0), one),
+        Some(ValueWithInterval(1.0, 0.0, 2.2))
+    );
+    assert_eq!(
+        [ValueWithInterval::ratio(zero, one), ValueWithInterval::ratio(one, zero)],
+        [Some(zero), None]
+    );
 }
 
 #[test]
 fn ratios_agree_only_where_the_margin_is_ruled_out() {
     let with = |name: &str, ratio: f64, error: f64| {
         let mut one = receipt(100.0, 300.0, 4.0);
-        let bounded = Bounded(ratio, ratio / error / RUN_TO_RUN_FACTOR, ratio * error * RUN_TO_RUN_FACTOR);
+        let bounded =
+            ValueWithInterval(ratio, ratio / error / RUN_TO_RUN_FACTOR, ratio * error * RUN_TO_RUN_FACTOR);
         *one.rows[1].ratios.values_mut().next().unwrap() = [(name.into(), bounded)].into();
         one
     };
-    let crosses = Finding::Undecided("the interval crosses the margin");
+    let crosses = NumberVerdict::Undecided("the interval crosses the margin");
     for (name, apart, error, expected) in [
-        ("response_ns_p50", 1.2, 1.1, Finding::Agrees),
+        ("response_ns_p50", 1.2, 1.1, NumberVerdict::Agrees),
         ("response_ns_p50", 1.5, 1.0, crosses),
         ("response_ns_p50", 1.5, 1.3, crosses),
         ("response_ns_p50", 1.0, 1.4, crosses),
-        ("response_ns_p50", 2.0, 1.1, Finding::Differs),
-        ("bytes_per_commit", 1.1, 1.01, Finding::Agrees),
-        ("bytes_per_commit", 1.5, 1.01, Finding::Differs),
+        ("response_ns_p50", 2.0, 1.1, NumberVerdict::Differs),
+        ("bytes_per_commit", 1.1, 1.01, NumberVerdict::Agrees),
+        ("bytes_per_commit", 1.5, 1.01, NumberVerdict::Differs),
     ] {
         let (one, other) = (with(name, 3.0, error), with(name, 3.0 * apart, error));
         assert_eq!(finding(&one, &other, name, true), expected, "{name} {apart} {error}");
@@ -163,7 +176,10 @@ fn ratios_agree_only_where_the_margin_is_ruled_out() {
     let at_most = one.compare(&other).numbers.iter().find_map(|one| one.apart_at_most).unwrap();
     assert!((at_most - 1.2 * 1.1_f64.powf(3_f64.sqrt())).abs() < 1e-9, "{at_most}");
     other.rows[0].disturbed.push("the machine stood still".into());
-    assert_eq!(finding(&one, &other, "response_ns_p50", true), Finding::Undecided("a run was disturbed"));
+    assert_eq!(
+        finding(&one, &other, "response_ns_p50", true),
+        NumberVerdict::Undecided("a run was disturbed")
+    );
 }
 
 /// Returns a receipt of one protocol whose leader is down for `fault_ms`, with these outages and an election timeout of
@@ -205,10 +221,10 @@ fn one_row_of_faults_has_verdicts_that_can_fail() {
     );
     assert_eq!(Receipt::read(written(&claimed).0.path()).unwrap(), claimed);
     let against = |outages_ms: &[u64]| claimed.compare(&with_outages(8_000, outages_ms)).finding();
-    assert_eq!(against(&[450; 5]), Finding::Agrees);
-    assert_eq!(against(&[5; 5]), Finding::Differs);
-    assert!(matches!(against(&[5; 2]), Finding::Undecided(_)));
-    assert!(matches!(against(&[8_000; 5]), Finding::Undecided(_)));
+    assert_eq!(against(&[450; 5]), NumberVerdict::Agrees);
+    assert_eq!(against(&[5; 5]), NumberVerdict::Differs);
+    assert!(matches!(against(&[5; 2]), NumberVerdict::Undecided(_)));
+    assert!(matches!(against(&[8_000; 5]), NumberVerdict::Undecided(_)));
     assert_eq!(with_outages(1_000, &[1_000]).rows[0].verdicts.len(), 1, "the fault's end ended this outage");
 }
 

@@ -16,9 +16,9 @@ use serde::Serialize;
 
 use super::exit_code_of;
 use crate::repeat::NOT_DETERMINISTIC_PREFIX;
-use crate::{Case, EXTENSION, Effort, Explained, FINDINGS, Hang, Search, Survey, Violation};
+use crate::{Case, EXTENSION, Explained, FINDINGS, Hang, Search, ShrinkLimits, Survey, Violation};
 
-const SHRINK_EFFORT: Effort = Effort { runs: 1_500, events: 20_000_000 };
+const SHRINK_EFFORT: ShrinkLimits = ShrinkLimits { runs: 1_500, events: 20_000_000 };
 
 /// The files and the story that explain a finding.
 #[derive(Serialize)]

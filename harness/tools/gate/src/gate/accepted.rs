@@ -12,7 +12,7 @@ use serde::Deserialize;
 use toml::Spanned;
 
 use crate::policy::PolicyError;
-use crate::report::{Effect, Finding, FindingVerdict, STORY_MARKER, Tier, TierReport, TierStatus};
+use crate::report::{Finding, FindingVerdict, STORY_MARKER, Tier, TierReport, TierStatus, VerdictEffect};
 
 /// The path of the file within a workspace.
 pub(super) const FILE: &str = "ci/accepted.toml";
@@ -164,7 +164,7 @@ impl Acceptances {
             let found = finding.reason.as_deref().and_then(|said| said.split(STORY_MARKER).next());
             let found = found.map(|found| format!("; {found}")).unwrap_or_default();
             finding.reason = Some(format!("accepted in {FILE}, line {line}: {reason}{found}"));
-            (finding.verdict, finding.effect) = (FindingVerdict::Declared, Effect::Warn);
+            (finding.verdict, finding.effect) = (FindingVerdict::Declared, VerdictEffect::Warn);
         }
         if let Some(line) = unmatched {
             let reason =
@@ -246,7 +246,7 @@ mod tests {
             verdict: FindingVerdict::Regressed,
             base: Some(100.0),
             head: Some(head),
-            ..Finding::about(&format!("instructions/{protocol}"), Effect::Block)
+            ..Finding::about(&format!("instructions/{protocol}"), VerdictEffect::Block)
         };
         let mut report = TierReport {
             findings: changes.iter().map(finding).collect(),

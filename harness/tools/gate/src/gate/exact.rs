@@ -14,9 +14,9 @@ use consensus_bench_run::suite::Suite;
 use super::counting::{Counts, counted_plans, reason_not_countable, reason_not_simulated, runnable_plans};
 use super::error::GateError;
 use super::tiers::{Gate, empty_report, not_run};
-use super::values::{Known, Reference, has_task_changed, judge_values};
+use super::values::{ReferenceSource, UnitAndDirection, has_task_changed, judge_values};
 use crate::policy::Policy;
-use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport, TierStatus};
+use crate::report::{Finding, FindingVerdict, Tier, TierReport, TierStatus, VerdictEffect};
 
 /// The command that writes the committed counts.
 const BASELINE_COMMAND: &str = "cargo consensus-bench baseline exact";
@@ -164,10 +164,10 @@ fn failure_findings(counted: &Counts, policy: &Policy) -> Vec<Finding> {
     counted.rows.iter().filter(ran).filter_map(of).collect()
 }
 
-fn unit_and_direction(counted: &Counts, row: &str, metric: &str) -> Option<Known> {
+fn unit_and_direction(counted: &Counts, row: &str, metric: &str) -> Option<UnitAndDirection> {
     let result = counted.rows.iter().find(|result| row_of(result) == row)?;
     let Metric { unit, better, .. } = result.metric(&Key::parse(metric))?;
-    Some(Known { unit: unit.clone(), better: *better })
+    Some(UnitAndDirection { unit: unit.clone(), better: *better })
 }
 
 /// Judges the counts against the committed counts, or against those of the base commit. `base_committed` are the base's
@@ -191,13 +191,13 @@ fn judge(
     base_committed: Option<&ExactValues>,
     policy: &Policy,
 ) -> (usize, Vec<Finding>) {
-    let source = if committed { Reference::Committed(BASELINE_COMMAND) } else { Reference::Base };
+    let source = if committed { ReferenceSource::Committed(BASELINE_COMMAND) } else { ReferenceSource::Base };
     let known = |row: &str, metric: &str| unit_and_direction(counted, row, metric);
     let mut findings = failure_findings(counted, policy);
     for finding in &mut findings {
         let is_failure = finding.verdict == FindingVerdict::Missing;
         if is_failure && was_never_counted(&finding.row, reference) {
-            (finding.verdict, finding.effect) = (FindingVerdict::New, Effect::Warn);
+            (finding.verdict, finding.effect) = (FindingVerdict::New, VerdictEffect::Warn);
         }
     }
     let broken: Vec<String> = findings.iter().map(|finding| finding.row.clone()).collect();
@@ -206,14 +206,15 @@ fn judge(
     let (judged, found) = judge_values(Tier::Exact, reference, &now, source, known, policy);
     findings.extend(found.into_iter().filter(|finding| !broken.contains(&finding.row)));
     if let Some(before) = base_committed {
-        let (_, declared) = judge_values(Tier::Exact, before, reference, Reference::Base, known, policy);
+        let (_, declared) =
+            judge_values(Tier::Exact, before, reference, ReferenceSource::Base, known, policy);
         findings.extend(declared.into_iter().map(|finding| {
             let what = match has_task_changed(before, reference, &finding.row) {
                 true => "the change edits both the scenario and its committed counts",
                 false => "the committed count changes too",
             };
             let reason = Some(format!("{what}: the reviewer decides"));
-            Finding { verdict: FindingVerdict::Declared, effect: Effect::Warn, reason, ..finding }
+            Finding { verdict: FindingVerdict::Declared, effect: VerdictEffect::Warn, reason, ..finding }
         }));
     }
     (judged, findings)
@@ -250,7 +251,7 @@ mod tests {
         };
         assert_eq!(
             [&*other, &*own, "other/stranger"].map(effect),
-            [Effect::Warn, Effect::Block, Effect::Block]
+            [VerdictEffect::Warn, VerdictEffect::Block, VerdictEffect::Block]
         );
     }
 }

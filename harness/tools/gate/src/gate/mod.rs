@@ -59,4 +59,4 @@ pub use run::{Programs, run_gate, run_pair};
 pub use safety::judge_safety;
 pub use safety::run_schedules;
 pub use targets::judge_targets;
-pub use values::{Known, Reference, judge_values};
+pub use values::{ReferenceSource, UnitAndDirection, judge_values};

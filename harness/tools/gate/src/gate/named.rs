@@ -9,7 +9,7 @@ use consensus_bench_data::plan::Plan;
 use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_paired::{
-    ComparisonLoad, PairError, PairedComparison, Quantity, SamplingPlan, SideSetup, count_false_alarms,
+    BlockQuantity, ComparisonLoad, PairError, PairedComparison, SamplingPlan, SideSetup, count_false_alarms,
     run_comparisons,
 };
 use consensus_bench_run::place::is_server;
@@ -22,7 +22,7 @@ use super::run::{Programs, gate_report};
 use super::sides::io_error;
 use super::tiers::{empty_report, mark_not_run_if_empty, unfinished, violation_report};
 use crate::policy::{PairedPolicy, row, sampling_plan, with_policy_tolerance};
-use crate::report::{GateReport, Side, Tier, TierReport};
+use crate::report::{GateReport, SideDescription, Tier, TierReport};
 
 const BUSY_NOTE: &str = "the machine was too busy for anything but CPU time";
 
@@ -35,9 +35,9 @@ pub fn run_named_pair(
     options: &GateOptions,
     progress: impl Fn(&str),
 ) -> Result<GateReport, GateError> {
-    let ruled = |quantity: Quantity| with_policy_tolerance(quantity, &options.policy, &head.name);
+    let ruled = |quantity: BlockQuantity| with_policy_tolerance(quantity, &options.policy, &head.name);
     let (one, plan) = comparison_and_plan([base, head], scenario, &options.policy.paired, ruled)?;
-    let side = |one: &Registration| Side {
+    let side = |one: &Registration| SideDescription {
         name: format!("{} ({})", one.name, one.protocol.descriptor().implementation),
         commit: None,
     };
@@ -59,14 +59,14 @@ pub(crate) fn compare_programs_on(
     for one in
         suite.all().iter().filter(|one| known.iter().all(|side| side.contains(&(one.name.clone(), true))))
     {
-        let ruled = |quantity: Quantity| with_policy_tolerance(quantity, &options.policy, &one.name);
+        let ruled = |quantity: BlockQuantity| with_policy_tolerance(quantity, &options.policy, &one.name);
         let (mut found, own_plan) = comparison_and_plan([one, one], scenario, &options.policy.paired, ruled)?;
         (found.base.program, found.copy, found.head.program) = (base.clone(), base.clone(), head.clone());
         found.name.clone_from(&one.name);
         comparisons.push(found);
         plan = if is_server(&*one.protocol) { own_plan } else { plan };
     }
-    let side = |path: &PathBuf| Side { name: path.display().to_string(), commit: None };
+    let side = |path: &PathBuf| SideDescription { name: path.display().to_string(), commit: None };
     run_and_report(&comparisons, &plan, options, [&programs.base, &programs.head].map(side), progress)
 }
 
@@ -74,7 +74,7 @@ fn run_and_report(
     comparisons: &[PairedComparison],
     plan: &SamplingPlan,
     options: &GateOptions,
-    [base, head]: [Side; 2],
+    [base, head]: [SideDescription; 2],
     progress: impl Fn(&str),
 ) -> Result<GateReport, GateError> {
     let (started, mut tier) = (Instant::now(), empty_report(Tier::Paired));
@@ -82,7 +82,7 @@ fn run_and_report(
     let has_violation = results.iter().any(|result| result.exit_code == EXIT_UNSAFE);
     for (one, result) in comparisons.iter().zip(results) {
         let protocol = &one.head.protocol;
-        let finding = |quantity: &Quantity| {
+        let finding = |quantity: &BlockQuantity| {
             let (judged, medians) =
                 (*result.metrics.get(quantity.metric)?, result.medians.get(quantity.metric));
             Some(paired_finding(&options.policy, &row(protocol), quantity, Some(judged), medians.copied()))
@@ -119,7 +119,7 @@ pub fn false_verdicts(
     (rounds, comparisons): (usize, usize),
     progress: impl Fn(&str),
 ) -> Result<usize, String> {
-    let ruled = |quantity: Quantity| quantity.with_min_tolerance(policy.tolerance);
+    let ruled = |quantity: BlockQuantity| quantity.with_min_tolerance(policy.tolerance);
     let (one, plan) =
         comparison_and_plan([server, server], scenario, policy, ruled).map_err(|error| error.to_string())?;
     count_false_alarms(&one, &plan, (rounds, comparisons), progress).map_err(|error| error.to_string())
@@ -129,7 +129,7 @@ fn comparison_and_plan(
     [base, head]: [&Registration; 2],
     scenario: &Plan,
     policy: &PairedPolicy,
-    ruled: impl Fn(Quantity) -> Quantity,
+    ruled: impl Fn(BlockQuantity) -> BlockQuantity,
 ) -> Result<(PairedComparison, SamplingPlan), GateError> {
     let itself = std::env::current_exe().map_err(|source| io_error("this program", source))?;
     let setup = |one: &Registration| SideSetup {
@@ -138,12 +138,12 @@ fn comparison_and_plan(
         settings: one.settings.clone(),
     };
     let are_servers = is_server(&*base.protocol);
-    let ruled = |quantity: Quantity| ruled(if are_servers { quantity.for_servers() } else { quantity });
+    let ruled = |quantity: BlockQuantity| ruled(if are_servers { quantity.for_servers() } else { quantity });
     let one = PairedComparison {
         name: format!("{} and {}", base.name, head.name),
         cluster: scenario.cluster("pair"),
         load: ComparisonLoad::Timed(LoadKind::Closed { clients: scenario.clients.max(1) }),
-        quantities: Quantity::LOAD_QUANTITIES.map(ruled).into(),
+        quantities: BlockQuantity::LOAD_QUANTITIES.map(ruled).into(),
         base: setup(base),
         copy: itself.clone(),
         head: setup(head),

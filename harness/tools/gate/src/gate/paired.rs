@@ -13,7 +13,9 @@ use consensus_bench_data::child::{QUICK, output_of};
 use consensus_bench_data::named_manifests;
 use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_data::store::write_stripped;
-use consensus_bench_paired::interleave::{Design, Look, Round, Screening, Sides, Stage, screen_and_confirm};
+use consensus_bench_paired::interleave::{
+    Round, RoundPurpose, RoundsDesign, Screening, ScreeningResult, Sides, screen_and_confirm,
+};
 use consensus_bench_paired::{
     Block, BlockProgram, BlockPrograms, BlockSpec, PAIRED_METRICS, PairError, calibrate_commits, run_block,
 };
@@ -28,7 +30,7 @@ use super::tiers::{Gate, empty_report, status_after_skipping, violation_report};
 use crate::noise::{NOISE_FILE, Noise};
 use crate::policy::Policy;
 pub use crate::policy::row;
-use crate::report::{Control, Effect, Finding, FindingVerdict, Tier, TierReport};
+use crate::report::{Control, Finding, FindingVerdict, Tier, TierReport, VerdictEffect};
 
 const BASE: &str = "base";
 const HEAD: &str = "head";
@@ -72,7 +74,7 @@ impl<'a> ProgramComparison<'a> {
 
 /// The result of a comparison.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Outcome {
+pub struct ComparisonOutcome {
     /// A finding per protocol and metric.
     pub findings: Vec<Finding>,
     /// The comparison of the base with its copy.
@@ -177,7 +179,7 @@ impl Gate<'_> {
         };
         findings.extend(only(&of_base, &of_head, FindingVerdict::Missing, "this benchmark no longer exists"));
         findings.extend(only(&of_head, &of_base, FindingVerdict::New, "the base has no such protocol"));
-        findings.retain(|finding| finding.effect != Effect::Ignore);
+        findings.retain(|finding| finding.effect != VerdictEffect::Ignore);
         // A protocol that the base lacks was not compared with anything.
         let judged = findings.iter().filter(|finding| finding.verdict != FindingVerdict::New).count();
         let (control, notes) = (Some(found.control), found.notes);
@@ -258,7 +260,7 @@ pub(super) fn list_protocols(program: &Path, side: &str) -> Result<Vec<(String, 
 pub fn judge_programs(
     comparison: &ProgramComparison<'_>,
     progress: impl Fn(&str),
-) -> Result<Outcome, PairError> {
+) -> Result<ComparisonOutcome, PairError> {
     let policy = &comparison.policy.paired;
     let side =
         |name: &str, program: &Path| BlockProgram { name: name.into(), program: program.into(), burn: 0 };
@@ -272,7 +274,7 @@ pub fn judge_programs(
         let commits = calibrate_commits(&base, protocol, CLIENTS, policy.block_ms)?;
         specs.push(BlockSpec { protocol: protocol.into(), clients: CLIENTS, commits, burn: 0 });
     }
-    let design = Design {
+    let design = RoundsDesign {
         comparisons: specs.len(),
         seed: comparison.seed,
         screen_rounds: policy.screen_pairs,
@@ -314,15 +316,15 @@ impl Sides for ProgramRunner<'_> {
     type Block = Block;
     type Error = PairError;
 
-    fn sides(&self, _: Stage) -> usize {
+    fn sides(&self, _: RoundPurpose) -> usize {
         self.programs.arms.len()
     }
 
     fn announce(&self, Round { comparison, stage, index, count, .. }: Round) {
         let stage = match stage {
-            Stage::WarmUp => "warm up",
-            Stage::Screen => "screen",
-            Stage::Confirm => "confirm",
+            RoundPurpose::WarmUp => "warm up",
+            RoundPurpose::Screen => "screen",
+            RoundPurpose::Confirm => "confirm",
         };
         let protocol = &self.specs[comparison].protocol;
         (self.progress)(&format!("paired/{protocol}: {stage}, pair {} of {count}", index + 1));
@@ -338,7 +340,7 @@ impl Sides for ProgramRunner<'_> {
 }
 
 impl Screening for ProgramRunner<'_> {
-    fn look(&self, comparisons: &[usize]) -> Vec<Look> {
+    fn look(&self, comparisons: &[usize]) -> Vec<ScreeningResult> {
         comparisons.iter().map(|&index| self.benches.look(index)).collect()
     }
 

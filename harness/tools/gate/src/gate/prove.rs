@@ -31,7 +31,7 @@ use super::run::check_policy;
 use super::source::{self, Repository, SourceError};
 use super::tiers::{Gate, is_certain_violation};
 use crate::policy::Policy;
-use crate::report::{Side, Tier};
+use crate::report::{SideDescription, Tier};
 
 pub use conformance::{Conformance, FailedTest};
 pub(super) use counts::{ChangedCount, Role};
@@ -267,8 +267,8 @@ fn unsafe_base_error(how: &str) -> ProveError {
 }
 
 /// Returns the commands that reproduce the proof, in order.
-fn reproduce_commands(options: &ProveOptions, base: &Side, head: &Side) -> Vec<String> {
-    let short = |side: &Side| {
+fn reproduce_commands(options: &ProveOptions, base: &SideDescription, head: &SideDescription) -> Vec<String> {
+    let short = |side: &SideDescription| {
         let commit = side.commit.as_deref().unwrap_or(&side.name);
         commit[..SHORT_HASH_LEN.min(commit.len())].to_string()
     };

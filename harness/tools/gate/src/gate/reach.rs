@@ -14,7 +14,7 @@ const HARNESS_LIBRARY: &str = "consensus_bench";
 const NOT_BUILT: [&str; 2] = ["baselines", super::accepted::FILE];
 
 /// The difference between the base and the head.
-pub(super) struct Change {
+pub(super) struct SourceChange {
     /// The files that differ in more than comments. All paths start at the top of the repository.
     pub(super) files: Vec<PathBuf>,
     /// The workspace's folder.
@@ -34,7 +34,7 @@ struct Adapter<'a> {
     implementation: &'a str,
 }
 
-impl Change {
+impl SourceChange {
     /// Returns the names of the protocols that the change reaches, and a sentence that names both groups. `program` is
     /// the name of the program that holds the suite.
     pub(super) fn reached(&self, suite: &Suite, program: &str) -> (Vec<String>, String) {
@@ -214,7 +214,7 @@ mod tests {
             ("own", "suite::Own<()>", "o"),
         ]
         .map(|(name, path, implementation)| Adapter { name, path, implementation });
-        let change = Change {
+        let change = SourceChange {
             files: files.iter().map(PathBuf::from).collect(),
             workspace_path: "w".into(),
             manifests: ["[workspace.dependencies]\nlib = '1'", manifest].map(|text| Some(text.into())),

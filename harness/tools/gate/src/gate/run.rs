@@ -25,7 +25,8 @@ use super::sides::{BuiltPrograms, io_error};
 use super::tiers::{Gate, empty_report, is_certain_violation, mark_not_run_if_empty, not_run, unfinished};
 use crate::policy::{PolicyError, project_folder};
 use crate::report::{
-    Effect, GATE_SCHEMA_VERSION, GateReport, GateVerdict, Side, Tier, TierReport, TierStatus,
+    GATE_SCHEMA_VERSION, GateReport, GateVerdict, SideDescription, Tier, TierReport, TierStatus,
+    VerdictEffect,
 };
 
 /// Runs the tiers on the selected protocols of a suite, and returns the report. If one of several tiers fails, the
@@ -85,7 +86,7 @@ pub fn run_gate(
         options,
         tiers,
         base,
-        Side { name: HEAD.into(), commit: consensus_bench_data::store::git_commit() },
+        SideDescription { name: HEAD.into(), commit: consensus_bench_data::store::git_commit() },
         gate.sides.notes,
     ))
 }
@@ -93,9 +94,9 @@ pub fn run_gate(
 /// Returns the report of a gate that ends because a replica hangs. It blocks regardless of the policy, because nothing
 /// else is judged.
 pub(crate) fn hang_report(hang: &Hang, store: &Store, options: &GateOptions) -> GateReport {
-    let findings = Vec::from_iter(hang_finding(hang, &store.home.join(FINDINGS), Effect::Block));
-    let base = options.base.clone().map(|name| Side { name, commit: None });
-    let head = Side { name: HEAD.into(), commit: consensus_bench_data::store::git_commit() };
+    let findings = Vec::from_iter(hang_finding(hang, &store.home.join(FINDINGS), VerdictEffect::Block));
+    let base = options.base.clone().map(|name| SideDescription { name, commit: None });
+    let head = SideDescription { name: HEAD.into(), commit: consensus_bench_data::store::git_commit() };
     let notes =
         vec!["a hanging replica cannot be stopped, so the gate exited and has no other results".into()];
     gate_report(
@@ -143,7 +144,7 @@ pub fn run_pair(
         copy: copy(&programs.base, "copy")?,
         head: copy(&programs.head, HEAD)?,
     };
-    let side = |path: &Path| Side { name: path.display().to_string(), commit: None };
+    let side = |path: &Path| SideDescription { name: path.display().to_string(), commit: None };
     let mut gate = Gate::from_programs(suite, store, options, built.clone());
     let started = Instant::now();
     let mut paired = mark_not_run_if_empty(gate.run_paired_tier(&built, &progress)?);
@@ -162,8 +163,8 @@ pub fn run_pair(
 pub(super) fn gate_report(
     options: &GateOptions,
     tiers: Vec<TierReport>,
-    base: Option<Side>,
-    head: Side,
+    base: Option<SideDescription>,
+    head: SideDescription,
     notes: Vec<String>,
 ) -> GateReport {
     // A gate that judged nothing must not pass.

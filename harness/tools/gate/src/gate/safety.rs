@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use consensus_bench_data::child::{ChildError, ask_within};
 use consensus_bench_explore::{
-    self as explore, ExploreError, FINDINGS, Plan, Search, Series, Survey, Sweep, check_determinism_of,
-    out_of_reach,
+    self as explore, ExploreError, FINDINGS, ScheduleParameters, ScheduleSeries, Search, Survey,
+    SweepOptions, check_determinism_of, out_of_reach,
 };
 use consensus_bench_paired::request::{ChildRequest, Schedules};
 use consensus_bench_run::run::stoppable;
@@ -22,7 +22,7 @@ use super::error::GateError;
 use super::schedule_files::{SafetyResults, explain_finding, replay_committed, violation_finding};
 use super::tiers::{Gate, UNREACHED_REASON, empty_report, is_certain_violation, not_run, unfinished};
 use crate::policy::{SafetyPolicy, Shard};
-use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport, TierStatus};
+use crate::report::{Finding, FindingVerdict, Tier, TierReport, TierStatus, VerdictEffect};
 
 /// Sweeps shrink nothing. Only a protocol's first finding is shrunk, later, when it is explained.
 const SHRINK_BUDGET: usize = 0;
@@ -43,7 +43,7 @@ const GROUP_TIMEOUT: Duration = Duration::from_secs(3_600);
 pub struct BatchResult {
     /// The number of schedules that reached a verdict.
     pub(super) schedules: u64,
-    pub(super) findings: Vec<explore::Finding>,
+    pub(super) findings: Vec<explore::FailingSeed>,
     /// The seeds that were cut off at the event limit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) undecided: Vec<u64>,
@@ -111,8 +111,9 @@ fn describe_coverage_gaps(protocols: &[&Registration]) -> Option<String> {
 /// Builds the tier's report. A cut-off schedule is no violation, but fails the tier, so that a change that causes a
 /// message storm does not pass.
 fn safety_report(judged: usize, findings: Vec<Finding>, notes: Vec<String>) -> TierReport {
-    let is_open =
-        |found: &&Finding| found.verdict == FindingVerdict::Inconclusive && found.effect == Effect::Block;
+    let is_open = |found: &&Finding| {
+        found.verdict == FindingVerdict::Inconclusive && found.effect == VerdictEffect::Block
+    };
     let status = match findings.iter().find(is_open) {
         Some(open) => {
             TierStatus::Failed { reason: open.reason.clone().unwrap_or_default(), of_baseline: false }
@@ -125,7 +126,7 @@ fn safety_report(judged: usize, findings: Vec<Finding>, notes: Vec<String>) -> T
 /// A number of schedules of one kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Batch {
-    pub(super) series: Series,
+    pub(super) series: ScheduleSeries,
     /// The number of Byzantine replicas in plain schedules.
     pub(super) byzantine: usize,
     pub(super) first_seed: u64,
@@ -147,12 +148,12 @@ impl Batch {
             && (protocol.tolerates)(default_plan(registration).replicas, &settings) > 0;
         let wide = if registration.protocol.rare_settings().is_empty() { plain } else { varied };
         let plain = (0..=usize::from(tolerates_one)).map(|byzantine| Batch {
-            series: Series::Plain,
+            series: ScheduleSeries::Plain,
             byzantine,
             first_seed: 0,
             count: plain,
         });
-        let drawn = [(Series::Varied(None), varied), (Series::Wide(None), wide)];
+        let drawn = [(ScheduleSeries::Varied(None), varied), (ScheduleSeries::Wide(None), wide)];
         Ok(plain
             .chain(drawn.map(|(series, count)| Batch { series, byzantine: 0, first_seed: 0, count }))
             .collect())
@@ -175,10 +176,10 @@ impl Batch {
 
     fn name(self) -> &'static str {
         match (self.series, self.byzantine) {
-            (Series::Wide(_), _) => "wide schedules",
-            (Series::Varied(_), _) => "varied schedules",
-            (Series::Plain, 0) => "plain schedules",
-            (Series::Plain, _) => "schedules with a Byzantine replica",
+            (ScheduleSeries::Wide(_), _) => "wide schedules",
+            (ScheduleSeries::Varied(_), _) => "varied schedules",
+            (ScheduleSeries::Plain, 0) => "plain schedules",
+            (ScheduleSeries::Plain, _) => "schedules with a Byzantine replica",
         }
     }
 
@@ -200,7 +201,7 @@ impl Batch {
                 count,
             })?;
             (tried, all.schedules, all.findings) = (tried + count, all.schedules + schedules, findings);
-            let is_rare = self.series != Series::Plain
+            let is_rare = self.series != ScheduleSeries::Plain
                 && tried - all.schedules <= tried.div_ceil(SCHEDULES_PER_CUT_OFF);
             let was_stopped = schedules + (undecided.len() as u64) < count;
             if was_stopped || !(undecided.is_empty() || is_rare) {
@@ -228,7 +229,7 @@ impl Batch {
         program: &Path,
         protocol: &str,
         progress: impl Fn(&str),
-        mut counts: impl FnMut(&explore::Finding) -> Result<bool, E>,
+        mut counts: impl FnMut(&explore::FailingSeed) -> Result<bool, E>,
     ) -> Result<BatchResult, E> {
         self.run(protocol, progress, |asked| {
             let mut explored = self.request(Command::new(program), asked)?;
@@ -254,9 +255,9 @@ impl Batch {
     fn request(self, command: Command, asked: Schedules) -> Result<BatchResult, ChildError> {
         let program = PathBuf::from(command.get_program());
         let part = match self.series {
-            Series::Plain => ChildRequest::Schedules,
-            Series::Varied(_) => ChildRequest::VariedSchedules,
-            Series::Wide(_) => ChildRequest::WideSchedules,
+            ScheduleSeries::Plain => ChildRequest::Schedules,
+            ScheduleSeries::Varied(_) => ChildRequest::VariedSchedules,
+            ScheduleSeries::Wide(_) => ChildRequest::WideSchedules,
         };
         ask_within(command, &program, &part(asked), GROUP_TIMEOUT)
     }
@@ -264,10 +265,10 @@ impl Batch {
     /// Returns the row of a seed, and the command that repeats it.
     fn row_and_command(self, protocol: &str, seed: u64) -> (String, String) {
         let (kind, flag) = match (self.series, self.byzantine) {
-            (Series::Wide(_), _) => ("wide_", " --wide".into()),
-            (Series::Varied(_), _) => ("varied_", " --varied".into()),
-            (Series::Plain, 0) => ("", String::new()),
-            (Series::Plain, byzantine) => ("", format!(" --byzantine {byzantine}")),
+            (ScheduleSeries::Wide(_), _) => ("wide_", " --wide".into()),
+            (ScheduleSeries::Varied(_), _) => ("varied_", " --varied".into()),
+            (ScheduleSeries::Plain, 0) => ("", String::new()),
+            (ScheduleSeries::Plain, byzantine) => ("", format!(" --byzantine {byzantine}")),
         };
         (
             format!("safety/{protocol}/{kind}seed={seed}"),
@@ -275,13 +276,18 @@ impl Batch {
         )
     }
 
-    fn finding(self, protocol: &str, found: &explore::Finding, effect: Effect) -> Option<Finding> {
+    fn finding(self, protocol: &str, found: &explore::FailingSeed, effect: VerdictEffect) -> Option<Finding> {
         let (row, command) = self.row_and_command(protocol, found.seed);
         violation_finding(&row, &found.violations, &command, effect)
     }
 
     /// Returns a finding for each seed that violated a guarantee or was cut off, with the command that repeats it.
-    pub(super) fn findings(self, protocol: &str, explored: &BatchResult, effect: Effect) -> Vec<Finding> {
+    pub(super) fn findings(
+        self,
+        protocol: &str,
+        explored: &BatchResult,
+        effect: VerdictEffect,
+    ) -> Vec<Finding> {
         let broken = explored.findings.iter().filter_map(|found| self.finding(protocol, found, effect));
         let open = |&seed: &u64| {
             let (row, command) = self.row_and_command(protocol, seed);
@@ -298,7 +304,7 @@ impl Batch {
         let Ok(settings) = Settings::checked(registration.settings.clone(), &protocol.descriptor()) else {
             return finding;
         };
-        let plan = Plan { seed, liars: self.byzantine, ..default_plan(registration) };
+        let plan = ScheduleParameters { seed, liars: self.byzantine, ..default_plan(registration) };
         explain_finding(
             finding,
             &Search { name, protocol, settings: &settings, plan, series: self.series },
@@ -411,22 +417,27 @@ impl SeedRunner<'_> {
     }
 }
 
-fn default_plan(registration: &Registration) -> Plan {
+fn default_plan(registration: &Registration) -> ScheduleParameters {
     let protocol = registration.protocol.descriptor();
-    let replicas = Plan::default().replicas.max(protocol.cluster_sizes.0);
-    Plan { replicas, behaviours: protocol.particulars.behaviours, ..Plan::default() }
+    let replicas = ScheduleParameters::default().replicas.max(protocol.cluster_sizes.0);
+    ScheduleParameters {
+        replicas,
+        behaviours: protocol.particulars.behaviours,
+        ..ScheduleParameters::default()
+    }
 }
 
 /// Runs schedules in this program.
 pub fn run_schedules(
     registration: &Registration,
     asked: &Schedules,
-    series: Series,
+    series: ScheduleSeries,
 ) -> Result<BatchResult, ExploreError> {
     let protocol = &*registration.protocol;
     let settings = Settings::checked(registration.settings.clone(), &protocol.descriptor())?;
-    let plan = Plan { seed: asked.first_seed, liars: asked.byzantine, ..default_plan(registration) };
-    let sweep = Sweep { plan, seeds: asked.count, shrink_budget: SHRINK_BUDGET };
+    let plan =
+        ScheduleParameters { seed: asked.first_seed, liars: asked.byzantine, ..default_plan(registration) };
+    let sweep = SweepOptions { plan, seeds: asked.count, shrink_budget: SHRINK_BUDGET };
     let search = Search { name: &registration.name, protocol, settings: &settings, plan, series };
     let Survey { report, undecided, .. } = search.survey(&sweep, &|| ())?;
     Ok(BatchResult { schedules: report.seeds - undecided.len() as u64, findings: report.findings, undecided })
@@ -454,13 +465,13 @@ mod tests {
                 .unwrap();
             (explored.schedules, explored.undecided.len())
         };
-        let (plain, varied) = (Series::Plain, Series::Varied(None));
+        let (plain, varied) = (ScheduleSeries::Plain, ScheduleSeries::Varied(None));
         assert_eq!([run(varied, 100), run(varied, 10), run(plain, 100)], [(1_000, 0), (90, 10), (99, 1)]);
     }
 
     #[test]
     fn shards_have_every_seed_once() {
-        let all = Batch { series: Series::Plain, byzantine: 0, first_seed: 0, count: 250 };
+        let all = Batch { series: ScheduleSeries::Plain, byzantine: 0, first_seed: 0, count: 250 };
         let mut seeds = Vec::new();
         for number in 1..=3 {
             let explore = |Schedules { first_seed, count, .. }| {
@@ -481,7 +492,7 @@ mod tests {
             };
             GateVerdict::of(&[safety_report(99, vec![open], Vec::new())])
         };
-        assert_eq!(verdict(Effect::Block), GateVerdict::ToolFailure);
-        assert_eq!(verdict(Effect::Warn), GateVerdict::Pass);
+        assert_eq!(verdict(VerdictEffect::Block), GateVerdict::ToolFailure);
+        assert_eq!(verdict(VerdictEffect::Warn), GateVerdict::Pass);
     }
 }

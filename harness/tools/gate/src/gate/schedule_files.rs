@@ -7,19 +7,19 @@ use std::path::{Path, PathBuf};
 use consensus_bench_data::caller::folder_of_caller;
 use consensus_bench_data::output::{as_typed, printable, report_error};
 use consensus_bench_data::store::Store;
-use consensus_bench_explore::{Case, EXTENSION, Effort, Explained, Hang, Search, Survey, Violation};
+use consensus_bench_explore::{Case, EXTENSION, Explained, Hang, Search, ShrinkLimits, Survey, Violation};
 use consensus_bench_load::interrupt;
 use consensus_bench_run::run::{stoppable, uninterrupted};
 use consensus_bench_run::suite::{Registration, Suite};
 
 use super::tiers::is_certain_violation;
 use crate::policy::project_folder;
-use crate::report::{Effect, Finding, FindingVerdict, STORY_MARKER};
+use crate::report::{Finding, FindingVerdict, STORY_MARKER, VerdictEffect};
 
 /// The folder of a project's committed schedules.
 const FOLDER: &str = "ci/schedules";
 /// The limits for shrinking in the gate. The command that reruns a finding shrinks it further.
-const SHRINK_EFFORT: Effort = Effort { runs: 600, events: 10_000_000 };
+const SHRINK_EFFORT: ShrinkLimits = ShrinkLimits { runs: 600, events: 10_000_000 };
 
 /// The results of the safety tier so far.
 #[derive(Default)]
@@ -35,7 +35,7 @@ pub(super) fn replay_committed(
     suite: &Suite,
     store: &Store,
     is_asked_for: impl Fn(&str) -> bool,
-    effect: Effect,
+    effect: VerdictEffect,
     replayed: &mut SafetyResults,
 ) -> Result<(), String> {
     let here = folder_of_caller();
@@ -99,7 +99,7 @@ pub(super) fn violation_finding(
     row: &str,
     violations: &[Violation],
     command: &str,
-    effect: Effect,
+    effect: VerdictEffect,
 ) -> Option<Finding> {
     let (violation, later) = violations.split_first()?;
     // The first clause is enough. The rest follows from it, and the command prints everything.
@@ -155,7 +155,7 @@ pub(super) fn explain_finding(
 }
 
 /// Returns the finding of a replica that hangs, and writes its schedule into a folder.
-pub(super) fn hang_finding(hang: &Hang, folder: &Path, effect: Effect) -> Option<Finding> {
+pub(super) fn hang_finding(hang: &Hang, folder: &Path, effect: VerdictEffect) -> Option<Finding> {
     let name = &hang.case.protocol;
     let command =
         format!("explore --protocol {name} --replay {}", format_relative_path(&hang.case.path_in(folder)));

@@ -13,10 +13,10 @@ use consensus_bench_data::store::Store;
 use super::error::GateError;
 use super::manifests;
 use super::options::{BASE, FOLDER, GateOptions, HEAD, target_dir};
-use super::reach::{self, Change};
+use super::reach::{self, SourceChange};
 use super::source::metadata::Metadata;
 use super::source::{self, Repository, Worktree, comments, dependencies};
-use crate::report::{Side, Tier};
+use crate::report::{SideDescription, Tier};
 
 /// The length of a commit hash in messages.
 const SHORT_HASH_LEN: usize = 10;
@@ -40,7 +40,7 @@ pub(super) struct BuiltPrograms {
 }
 
 /// Both sides, each checked out and built when a tier first needs it.
-pub(super) struct Sides<'a> {
+pub(super) struct Checkouts<'a> {
     store: &'a Store,
     options: &'a GateOptions,
     base: Option<BaseCommit>,
@@ -53,7 +53,7 @@ pub(super) struct Sides<'a> {
     pub(super) notes: Vec<String>,
 }
 
-impl<'a> Sides<'a> {
+impl<'a> Checkouts<'a> {
     /// Finds the base. It is the merge base, because later commits on the base branch are not part of the change.
     pub(super) fn find(store: &'a Store, options: &'a GateOptions) -> Result<Self, GateError> {
         let mut sides = Self::empty(store, options);
@@ -117,11 +117,11 @@ impl<'a> Sides<'a> {
 
     /// Creates the sides from programs that are already built.
     pub(super) fn from_programs(store: &'a Store, options: &'a GateOptions, built: BuiltPrograms) -> Self {
-        Sides { built: Some(built), ..Self::empty(store, options) }
+        Checkouts { built: Some(built), ..Self::empty(store, options) }
     }
 
     fn empty(store: &'a Store, options: &'a GateOptions) -> Self {
-        Sides {
+        Checkouts {
             store,
             options,
             base: None,
@@ -133,13 +133,15 @@ impl<'a> Sides<'a> {
     }
 
     /// Returns the base as reports name it.
-    pub(super) fn base(&self) -> Option<Side> {
-        self.base.as_ref().map(|base| Side { name: base.name.clone(), commit: Some(base.commit.clone()) })
+    pub(super) fn base(&self) -> Option<SideDescription> {
+        self.base
+            .as_ref()
+            .map(|base| SideDescription { name: base.name.clone(), commit: Some(base.commit.clone()) })
     }
 
     /// Returns the head as reports name it.
-    pub(super) fn head(&self) -> Option<Side> {
-        self.base.as_ref().map(|base| Side { name: HEAD.into(), commit: Some(base.head.clone()) })
+    pub(super) fn head(&self) -> Option<SideDescription> {
+        self.base.as_ref().map(|base| SideDescription { name: HEAD.into(), commit: Some(base.head.clone()) })
     }
 
     /// Returns the changed files as paths from the top of the repository, and the top folder of the head's worktree.
@@ -174,7 +176,7 @@ impl<'a> Sides<'a> {
     }
 
     /// Returns the changes to the code, or `None` if there is no base or there are uncommitted changes.
-    pub(super) fn change(&mut self) -> Option<Change> {
+    pub(super) fn change(&mut self) -> Option<SourceChange> {
         let BaseCommit { repository, commit, head, workspace_path, .. } = self.base.as_ref()?;
         repository.check_clean().ok()?;
         let versions = |file: &str| [commit, head].map(|side| repository.file_at(side, file));
@@ -183,7 +185,7 @@ impl<'a> Sides<'a> {
         let files = Vec::from_iter(of_code.map(PathBuf::from));
         let manifests = versions(&workspace_path.join("Cargo.toml").display().to_string());
         let (workspace_path, has_code) = (workspace_path.clone(), !files.is_empty());
-        let mut change = Change { files, workspace_path, manifests, graphs: None };
+        let mut change = SourceChange { files, workspace_path, manifests, graphs: None };
         if has_code && let Ok(Some(folders)) = self.check_out() {
             let graph = |(folder, side): (&PathBuf, &str)| {
                 let top = self.store.home.join(FOLDER).join(side).canonicalize().ok()?;
@@ -406,7 +408,7 @@ mod tests {
         let store =
             Store { home: folder.path().join("home"), committed: Some(baselines), fingerprint: "x".into() };
         let options = options("main");
-        let sides = Sides::find(&store, &options).unwrap();
+        let sides = Checkouts::find(&store, &options).unwrap();
         let (path, text) = sides.file_of_base("baselines/exact.json").unwrap();
         assert_eq!(
             (path.to_str(), text.as_slice()),
@@ -421,7 +423,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let store = Store { home: folder.path().into(), committed: None, fingerprint: "x".into() };
         let options = options(&"0".repeat(40));
-        let sides = Sides::find(&store, &options).unwrap();
+        let sides = Checkouts::find(&store, &options).unwrap();
         assert!(
             sides.is_first_commit && sides.base().is_none() && sides.notes.len() == 1,
             "{:?}",

@@ -10,7 +10,7 @@ mod times;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use consensus_bench_data::child::{Ended, TOOL_TIMEOUT, output_of};
+use consensus_bench_data::child::{ChildExit, TOOL_TIMEOUT, output_of};
 use consensus_bench_data::store::Store;
 use thiserror::Error;
 
@@ -276,7 +276,7 @@ impl Drop for Worktree {
     }
 }
 
-fn git(folder: &Path, arguments: &[&str]) -> Result<Ended, SourceError> {
+fn git(folder: &Path, arguments: &[&str]) -> Result<ChildExit, SourceError> {
     let mut git = Command::new("git");
     // In other locales, git's errors begin with other words. An optional lock would remain if git were killed.
     git.current_dir(folder).args(arguments).env("LC_ALL", "C").env("GIT_OPTIONAL_LOCKS", "0");
@@ -298,7 +298,7 @@ fn git_error_message(printed: &str) -> String {
     }
 }
 
-fn stdout_text(output: &Ended) -> String {
+fn stdout_text(output: &ChildExit) -> String {
     String::from_utf8_lossy(&output.stdout).trim_end().to_string()
 }
 

@@ -8,7 +8,7 @@ use consensus_bench_compare::row_of;
 use consensus_bench_data::results::{Better, Metric, Outcome};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::store::reason_not_to_compare;
-use consensus_bench_data::threshold::{Kept, kept};
+use consensus_bench_data::threshold::{ThresholdOutcome, kept};
 use consensus_bench_load::progress::Progress;
 use consensus_bench_run::admission::jobs_of;
 use consensus_bench_run::run::Limits;
@@ -18,7 +18,7 @@ use super::error::GateError;
 use super::sides::io_error;
 use super::tiers::{Gate, empty_report, not_run, status_after_skipping};
 use crate::policy::Policy;
-use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport};
+use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect};
 
 impl Gate<'_> {
     pub(super) fn targets(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, GateError> {
@@ -119,7 +119,7 @@ fn unmeasured_row_finding(row: &str, result: &Row, reason: String, policy: &Poli
 
 fn missing_metric_finding(row: &str, metric: &str, policy: &Policy) -> Option<Finding> {
     let ruling = policy.ruling(Tier::Targets, row, metric);
-    if ruling.effect == Effect::Ignore || !ruling.is_target() {
+    if ruling.effect == VerdictEffect::Ignore || !ruling.is_target() {
         return None;
     }
     let reason = Some("this metric was not measured".to_string());
@@ -136,15 +136,15 @@ fn missing_metric_finding(row: &str, metric: &str, policy: &Policy) -> Option<Fi
 /// Judges a metric against its threshold. Returns `None` if it has no threshold.
 fn judge(row: &str, metric: &Metric, result: &Row, policy: &Policy) -> Option<Finding> {
     let ruling = policy.ruling(Tier::Targets, row, metric.key.name());
-    if ruling.effect == Effect::Ignore || !ruling.is_target() {
+    if ruling.effect == VerdictEffect::Ignore || !ruling.is_target() {
         return None;
     }
     let (most, least) =
         (ruling.at_most.unwrap_or(f64::INFINITY), ruling.at_least.unwrap_or(f64::NEG_INFINITY));
     let verdict = match kept(result, metric, least, most) {
-        Kept::Yes => FindingVerdict::Passed,
-        Kept::No => FindingVerdict::Regressed,
-        Kept::Unknown => FindingVerdict::Inconclusive,
+        ThresholdOutcome::Yes => FindingVerdict::Passed,
+        ThresholdOutcome::No => FindingVerdict::Regressed,
+        ThresholdOutcome::Unknown => FindingVerdict::Inconclusive,
     };
     let reported = |value: f64| metric.key.quantity().text(value, &metric.unit);
     let target = match (ruling.at_most, ruling.at_least) {
@@ -199,7 +199,7 @@ mod tests {
         result
     }
 
-    fn verdicts(rows: &[Row], policy: &str) -> Vec<(String, FindingVerdict, Effect)> {
+    fn verdicts(rows: &[Row], policy: &str) -> Vec<(String, FindingVerdict, VerdictEffect)> {
         let policy = Policy::parse(Path::new("p"), policy).unwrap();
         let reported = |finding: &Finding| {
             (format!("{} {}", finding.row, finding.metric), finding.verdict, finding.effect)
@@ -230,7 +230,7 @@ mod tests {
         let broken = Row { outcome: Outcome::Unsafe, ..result("a", 50.0, 40.0, 60.0) };
         let found = verdicts(&[broken], &format!("[targets]\neffect = \"warn\"\n{TARGET}"));
         assert_eq!(found.len(), 1);
-        assert_eq!((found[0].1, found[0].2), (FindingVerdict::Unsafe, Effect::Block));
+        assert_eq!((found[0].1, found[0].2), (FindingVerdict::Unsafe, VerdictEffect::Block));
     }
 
     #[test]

@@ -13,7 +13,7 @@ use consensus_bench_run::suite::Suite;
 use super::accepted::Acceptances;
 use super::error::GateError;
 use super::options::GateOptions;
-use super::sides::{BuiltPrograms, Sides};
+use super::sides::{BuiltPrograms, Checkouts};
 use super::time::TimeBudget;
 use crate::policy::Policy;
 use crate::report::{Finding, FindingVerdict, Tier, TierReport, TierStatus};
@@ -25,7 +25,7 @@ pub(super) struct Gate<'a> {
     pub(super) suite: &'a Suite,
     pub(super) store: &'a Store,
     pub(super) options: &'a GateOptions,
-    pub(super) sides: Sides<'a>,
+    pub(super) sides: Checkouts<'a>,
     pub(super) time: TimeBudget,
     /// The protocols that the change can reach, or `None` for all.
     pub(super) reached: Option<Vec<String>>,
@@ -40,7 +40,7 @@ impl<'a> Gate<'a> {
         store: &'a Store,
         options: &'a GateOptions,
     ) -> Result<Self, GateError> {
-        Ok(Gate::with_sides(suite, store, options, Sides::find(store, options)?))
+        Ok(Gate::with_sides(suite, store, options, Checkouts::find(store, options)?))
     }
 
     /// Creates a gate for programs that are already built.
@@ -50,10 +50,15 @@ impl<'a> Gate<'a> {
         options: &'a GateOptions,
         built: BuiltPrograms,
     ) -> Self {
-        Gate::with_sides(suite, store, options, Sides::from_programs(store, options, built))
+        Gate::with_sides(suite, store, options, Checkouts::from_programs(store, options, built))
     }
 
-    fn with_sides(suite: &'a Suite, store: &'a Store, options: &'a GateOptions, sides: Sides<'a>) -> Self {
+    fn with_sides(
+        suite: &'a Suite,
+        store: &'a Store,
+        options: &'a GateOptions,
+        sides: Checkouts<'a>,
+    ) -> Self {
         let time = TimeBudget::new(options.policy.budget.minutes, &options.tiers);
         Gate {
             suite,

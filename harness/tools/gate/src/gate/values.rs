@@ -4,14 +4,14 @@ use consensus_bench_compare::ExactValues;
 use consensus_bench_data::results::Better;
 
 use crate::policy::Policy;
-use crate::report::{Effect, Finding, FindingVerdict, Tier};
+use crate::report::{Finding, FindingVerdict, Tier, VerdictEffect};
 
 /// The allowance for rounding errors in a relative change. It is far below a difference of one in any count.
 const ROUNDING_TOLERANCE: f64 = 1e-12;
 
 /// The unit and direction of a metric.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Known {
+pub struct UnitAndDirection {
     /// Unit.
     pub unit: String,
     /// The direction in which the metric is better.
@@ -20,7 +20,7 @@ pub struct Known {
 
 /// The source of the reference values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reference<'a> {
+pub enum ReferenceSource<'a> {
     /// The values are committed. Any change must be committed too, with this command.
     Committed(&'a str),
     /// The values were measured on the base commit. A value that is not worse passes.
@@ -32,15 +32,16 @@ pub fn judge_values(
     tier: Tier,
     old: &ExactValues,
     new: &ExactValues,
-    reference: Reference<'_>,
-    known: impl Fn(&str, &str) -> Option<Known>,
+    reference: ReferenceSource<'_>,
+    known: impl Fn(&str, &str) -> Option<UnitAndDirection>,
     policy: &Policy,
 ) -> (usize, Vec<Finding>) {
     let mut judged = 0;
     let mut findings = Vec::new();
     let blank = |row: &str, metric: &str| {
         let ruling = policy.ruling(tier, row, metric);
-        let known = known(row, metric).unwrap_or(Known { unit: String::new(), better: Better::Neither });
+        let known =
+            known(row, metric).unwrap_or(UnitAndDirection { unit: String::new(), better: Better::Neither });
         Finding {
             metric: metric.into(),
             unit: known.unit,
@@ -66,7 +67,7 @@ pub fn judge_values(
             continue;
         }
         for finding in values.keys().map(|metric| blank(row, metric)) {
-            judged += usize::from(finding.effect != Effect::Ignore);
+            judged += usize::from(finding.effect != VerdictEffect::Ignore);
             findings.extend(judge_value(finding, reference));
         }
         let others = new.row(row).into_iter().flatten().filter(|(metric, _)| !values.contains_key(*metric));
@@ -74,7 +75,7 @@ pub fn judge_values(
             others.map(|(metric, _)| head_only_finding(blank(row, metric), "this metric", reference)),
         );
     }
-    findings.retain(|finding| finding.effect != Effect::Ignore);
+    findings.retain(|finding| finding.effect != VerdictEffect::Ignore);
     (judged, findings)
 }
 
@@ -85,31 +86,31 @@ pub(super) fn has_task_changed(old: &ExactValues, new: &ExactValues, row: &str) 
 
 /// Returns the finding for a row whose task has changed. Counts of different work are not comparable, so none is
 /// judged.
-fn changed_task_finding(finding: Finding, reference: Reference<'_>) -> Finding {
+fn changed_task_finding(finding: Finding, reference: ReferenceSource<'_>) -> Finding {
     match reference {
-        Reference::Committed(command) => {
+        ReferenceSource::Committed(command) => {
             let reason = format!(
                 "its scenario has changed, so its counts are not compared; `{command}` commits the new ones"
             );
             Finding { verdict: FindingVerdict::Changed, reason: Some(reason), ..finding }
         }
-        Reference::Base => Finding { verdict: FindingVerdict::New, ..finding },
+        ReferenceSource::Base => Finding { verdict: FindingVerdict::New, ..finding },
     }
 }
 
 /// Returns the finding for a row or metric that only the head has.
-fn head_only_finding(finding: Finding, what: &str, reference: Reference<'_>) -> Finding {
+fn head_only_finding(finding: Finding, what: &str, reference: ReferenceSource<'_>) -> Finding {
     match reference {
-        Reference::Committed(command) => {
+        ReferenceSource::Committed(command) => {
             let reason = Some(format!("{what} is not committed; `{command}` adds it"));
             Finding { verdict: FindingVerdict::Missing, reason, ..finding }
         }
-        Reference::Base => Finding { verdict: FindingVerdict::New, ..finding },
+        ReferenceSource::Base => Finding { verdict: FindingVerdict::New, ..finding },
     }
 }
 
 /// Judges one value. Returns `None` if there is nothing to report.
-fn judge_value(finding: Finding, reference: Reference<'_>) -> Option<Finding> {
+fn judge_value(finding: Finding, reference: ReferenceSource<'_>) -> Option<Finding> {
     let Some((old, new)) = finding.base.zip(finding.head) else {
         let reason = Some("this metric no longer exists".to_string());
         return Some(Finding { verdict: FindingVerdict::Missing, reason, ..finding });
@@ -125,11 +126,11 @@ fn judge_value(finding: Finding, reference: Reference<'_>) -> Option<Finding> {
     };
     let (verdict, reason) = match (worse, reference) {
         (true, _) => (FindingVerdict::Regressed, None),
-        (false, Reference::Committed(command)) => {
+        (false, ReferenceSource::Committed(command)) => {
             (FindingVerdict::Changed, Some(format!("not committed; `{command}` commits it")))
         }
-        (false, Reference::Base) if finding.better == Better::Neither => (FindingVerdict::New, None),
-        (false, Reference::Base) => (FindingVerdict::Improved, None),
+        (false, ReferenceSource::Base) if finding.better == Better::Neither => (FindingVerdict::New, None),
+        (false, ReferenceSource::Base) => (FindingVerdict::Improved, None),
     };
     Some(Finding { verdict, reason, ..finding })
 }
@@ -148,7 +149,7 @@ mod tests {
         ExactValues::from(rows.iter().map(row).collect::<BTreeMap<_, _>>())
     }
 
-    fn verdicts(reference: Reference<'_>, policy: &str) -> Vec<(String, FindingVerdict)> {
+    fn verdicts(reference: ReferenceSource<'_>, policy: &str) -> Vec<(String, FindingVerdict)> {
         let old = values(&[
             ("cost/a", &[("gone", 1.0), ("less", 4.0), ("more", 4.0), ("odd", 4.0), ("same", 4.0)]),
             ("cost/b", &[("same", 1.0)]),
@@ -159,12 +160,12 @@ mod tests {
         ]);
         let known = |_: &str, metric: &str| {
             let better = if metric == "odd" { Better::Neither } else { Better::Lower };
-            Some(Known { unit: "1".into(), better })
+            Some(UnitAndDirection { unit: "1".into(), better })
         };
         let policy = Policy::parse(Path::new("p"), policy).unwrap();
         let (judged, found) = judge_values(Tier::Exact, &old, &new, reference, known, &policy);
         // Ignored metrics are not counted as judged.
-        let ignored = policy.rules.iter().filter(|rule| rule.effect == Some(Effect::Ignore)).count();
+        let ignored = policy.rules.iter().filter(|rule| rule.effect == Some(VerdictEffect::Ignore)).count();
         assert_eq!(judged + ignored, 5);
         let name = |finding: &Finding| format!("{} {}", finding.row, finding.metric).trim().to_string();
         found.iter().map(|finding| (name(finding), finding.verdict)).collect()
@@ -173,7 +174,7 @@ mod tests {
     #[test]
     fn any_difference_from_committed_values_fails() {
         use FindingVerdict::{Changed, Missing, Regressed};
-        let found = verdicts(Reference::Committed("cargo consensus-bench baseline exact"), "");
+        let found = verdicts(ReferenceSource::Committed("cargo consensus-bench baseline exact"), "");
         let expected = [
             ("cost/b", Missing),
             ("cost/a gone", Missing),
@@ -189,7 +190,7 @@ mod tests {
     #[test]
     fn against_the_base_only_worse_or_missing_values_fail() {
         use FindingVerdict::{Improved, Missing, New, Regressed};
-        let found = verdicts(Reference::Base, "");
+        let found = verdicts(ReferenceSource::Base, "");
         let expected = [
             ("cost/b", Missing),
             ("cost/a gone", Missing),
@@ -207,8 +208,9 @@ mod tests {
         let one = |before, now, tolerance: &str| {
             let side = |value| values(&[("cost/a", &[("m", value)])]);
             let policy = Policy::parse(Path::new("p"), &format!("[exact]\ntolerance = {tolerance}")).unwrap();
-            let known = |_: &str, _: &str| Some(Known { unit: "1".into(), better: Better::Lower });
-            let judge = judge_values(Tier::Exact, &side(before), &side(now), Reference::Base, known, &policy);
+            let known = |_: &str, _: &str| Some(UnitAndDirection { unit: "1".into(), better: Better::Lower });
+            let judge =
+                judge_values(Tier::Exact, &side(before), &side(now), ReferenceSource::Base, known, &policy);
             judge.1.first().map(|finding| finding.verdict)
         };
         assert_eq!(one(1000.0, 1000.0, "0.01"), None);
@@ -227,10 +229,16 @@ mod tests {
     fn changes_from_and_to_zero_are_judged() {
         let side =
             |lost: f64, regained: f64| values(&[("faults/a", &[("lost", lost), ("regained", regained)])]);
-        let known = |_: &str, _: &str| Some(Known { unit: "1".into(), better: Better::Lower });
+        let known = |_: &str, _: &str| Some(UnitAndDirection { unit: "1".into(), better: Better::Lower });
         let policy = Policy::shipped().unwrap();
-        let (_, found) =
-            judge_values(Tier::Exact, &side(0.0, 3.0), &side(2.0, 0.0), Reference::Base, known, &policy);
+        let (_, found) = judge_values(
+            Tier::Exact,
+            &side(0.0, 3.0),
+            &side(2.0, 0.0),
+            ReferenceSource::Base,
+            known,
+            &policy,
+        );
         let verdicts: Vec<_> =
             found.iter().map(|finding| (finding.metric.as_str(), finding.verdict)).collect();
         assert_eq!(verdicts, [("lost", FindingVerdict::Regressed), ("regained", FindingVerdict::Improved)]);
@@ -239,7 +247,7 @@ mod tests {
     #[test]
     fn tolerated_and_ignored_changes_are_not_reported() {
         let policy = "[exact]\ntolerance = 0.25\n[[rule]]\nmetric = \"less\"\neffect = \"ignore\"";
-        let reported = verdicts(Reference::Base, policy);
+        let reported = verdicts(ReferenceSource::Base, policy);
         assert!(
             reported.iter().all(|(name, _)| name != "cost/a more" && name != "cost/a less"),
             "{reported:?}"

@@ -1,7 +1,7 @@
 //! Estimates how often paired verdicts are wrong on this machine, by judging windows of recorded rounds as a gate
 //! would.
 
-use consensus_bench_paired::{DecidingStage, Judged, NamedBlocks, Rules, judge, shift_of, suspicious};
+use consensus_bench_paired::{DecidingStage, Judgement, NamedBlocks, Rules, judge, shift_of, suspicious};
 use consensus_bench_stats as stats;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -51,14 +51,14 @@ pub fn study_of(study: &Study<'_>, plan: &StudyPlan) -> Option<BenchNoise> {
     // Windows are consecutive rounds, as in a gate, so that they keep noise that lasts longer than a round.
     let starts: Vec<usize> =
         (0..plan.windows).map(|_| random.random_range(0..=control.len() - size)).collect();
-    let verdicts = |pairs: &[(f64, f64)]| -> Vec<Judged> {
+    let verdicts = |pairs: &[(f64, f64)]| -> Vec<Judgement> {
         let window = |(index, &start): (usize, &usize)| {
             judge_window(&pairs[start..start + size], plan, plan.seed.wrapping_add(index as u64))
         };
         starts.iter().enumerate().filter_map(window).collect()
     };
     let alarm =
-        |judged: &Judged| matches!(judged.verdict, FindingVerdict::Regressed | FindingVerdict::Improved);
+        |judged: &Judgement| matches!(judged.verdict, FindingVerdict::Regressed | FindingVerdict::Improved);
     let judged = verdicts(&control);
     let mut detectable: Vec<f64> = judged.iter().map(|judged| judged.shift.detectable).collect();
     let effects = study.slower.iter().filter_map(|(arm, asked)| {
@@ -89,7 +89,7 @@ fn pairs_of(study: &Study<'_>, arm: &str) -> Option<Vec<(f64, f64)>> {
 
 /// Runs both stages on a window. The p-value is not adjusted, because a window has only one suspect. A gate with more
 /// suspects raises fewer false alarms.
-fn judge_window(pairs: &[(f64, f64)], plan: &StudyPlan, seed: u64) -> Option<Judged> {
+fn judge_window(pairs: &[(f64, f64)], plan: &StudyPlan, seed: u64) -> Option<Judgement> {
     let (screen, confirm) = pairs.split_at(plan.screen_pairs);
     let screened = shift_of(screen, seed)?;
     if suspicious(&screened, &plan.rules) {

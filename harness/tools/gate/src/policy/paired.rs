@@ -1,12 +1,12 @@
 //! Passes a policy's tolerances and numbers of pairs to the paired engine.
 
-use consensus_bench_paired::{Quantity, SamplingPlan, SamplingPolicy};
+use consensus_bench_paired::{BlockQuantity, SamplingPlan, SamplingPolicy};
 
 use super::{PairedPolicy, Policy};
 use crate::report::Tier;
 
 /// Returns the quantity with the policy's tolerance for a protocol, unless it has its own tolerance.
-pub fn with_policy_tolerance(quantity: Quantity, policy: &Policy, protocol: &str) -> Quantity {
+pub fn with_policy_tolerance(quantity: BlockQuantity, policy: &Policy, protocol: &str) -> BlockQuantity {
     if quantity.tolerance > 0.0 {
         return quantity;
     }

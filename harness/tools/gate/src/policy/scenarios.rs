@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use consensus_bench_data::plan::{Plan, Plans, Where};
+use consensus_bench_data::plan::{Placement, Plan, Plans};
 use consensus_bench_data::scenario::ScenarioError;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -54,7 +54,7 @@ impl Policy {
 
     /// Returns a note for each file with placement settings, which the gate ignores.
     pub(crate) fn ignored_placement_notes(&self) -> Vec<String> {
-        let is_placed = |plans: Plans| plans.all.iter().any(|plan| plan.placement != Where::default());
+        let is_placed = |plans: Plans| plans.all.iter().any(|plan| plan.placement != Placement::default());
         let placed = self.scenarios.paths().filter(|path| Plans::read(path).is_ok_and(is_placed));
         placed
             .map(|path| {
@@ -74,7 +74,7 @@ impl Policy {
                         format!("{} has a scenario `{name}` too: rename one of them", other.display());
                     return Err(ScenarioError::Syntax { file: path.display().to_string(), reason });
                 }
-                all.insert(name, (path.clone(), Plan { placement: Where::default(), ..plan }));
+                all.insert(name, (path.clone(), Plan { placement: Placement::default(), ..plan }));
             }
         }
         Ok(all)

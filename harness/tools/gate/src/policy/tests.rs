@@ -51,9 +51,9 @@ fn last_matching_rule_that_sets_a_key_wins() {
     .unwrap();
     let of = |tier, row| policy.ruling(tier, row, "lan_client_latency_ns_p99");
     let both = of(Tier::Exact, "wan/pbft-signed/seed=2");
-    assert_eq!((both.effect, both.tolerance, both.owner.as_deref()), (Effect::Warn, 0.1, Some("net")));
+    assert_eq!((both.effect, both.tolerance, both.owner.as_deref()), (VerdictEffect::Warn, 0.1, Some("net")));
     let first = of(Tier::Exact, "wan/raft-rs");
-    assert_eq!((first.effect, first.tolerance), (Effect::Block, 0.5));
+    assert_eq!((first.effect, first.tolerance), (VerdictEffect::Block, 0.5));
     assert_eq!(of(Tier::Paired, "wan/pbft").tolerance, 0.5);
 }
 
@@ -131,8 +131,8 @@ fn ignored_tier_runs_if_a_rule_enables_a_metric() {
     let some = "[[rule]]\ntier = \"exact\"\nmetric = \"*_messages_per_commit\"\neffect = \"block\"";
     let policy = parse(&format!("{ignored}{some}")).unwrap();
     assert!(policy.runs(Tier::Exact));
-    assert_eq!(policy.ruling(Tier::Exact, "cost/a", "lan_bytes_per_commit").effect, Effect::Ignore);
-    assert_eq!(policy.ruling(Tier::Exact, "cost/a", "lan_messages_per_commit").effect, Effect::Block);
+    assert_eq!(policy.ruling(Tier::Exact, "cost/a", "lan_bytes_per_commit").effect, VerdictEffect::Ignore);
+    assert_eq!(policy.ruling(Tier::Exact, "cost/a", "lan_messages_per_commit").effect, VerdictEffect::Block);
 }
 
 proptest! {
@@ -151,5 +151,5 @@ proptest! {
 #[test]
 fn shipped_policy_tolerates_less_for_cpu_time_than_for_other_timings() {
     let tolerance = |quantity| with_policy_tolerance(quantity, &Policy::shipped().unwrap(), "p").tolerance;
-    assert_eq!(consensus_bench_paired::Quantity::LOAD_QUANTITIES.map(tolerance), [0.03, 0.05, 0.05]);
+    assert_eq!(consensus_bench_paired::BlockQuantity::LOAD_QUANTITIES.map(tolerance), [0.03, 0.05, 0.05]);
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{History, Point, Summary, TrialEntry, timestamp};
+use crate::{History, MetricPoint, Summary, TrialEntry, timestamp};
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::Number;
 use consensus_bench_data::row::Row;
@@ -80,7 +80,7 @@ pub(super) fn trials(trials: &[TrialEntry]) -> String {
 }
 
 /// Formats a metric's values as a table, in the given order.
-pub(super) fn points(history: &History, points: &[Point]) -> String {
+pub(super) fn points(history: &History, points: &[MetricPoint]) -> String {
     let name = points.first().map_or("", |point| point.metric.as_str());
     let key = Key::parse(name);
     let mut table =

@@ -1,8 +1,8 @@
 //! `consensus-bench history trend`: shows lasting changes over many runs.
 
 use crate::{
-    Change, DEFAULT_SIGNIFICANCE, Direction, Drift, History, MOST_OBSERVATIONS, Observation, Series,
-    SeriesOptions, Trend, Trends, drifts,
+    DEFAULT_SIGNIFICANCE, Direction, Drift, History, LevelChange, MOST_OBSERVATIONS, MetricSeries,
+    Observation, SeriesOptions, Trend, Trends, drifts,
 };
 use consensus_bench_compare::same_scenario;
 use consensus_bench_data::output::say;
@@ -108,8 +108,16 @@ fn format_trend(history: &History, trend: &Trend, all: &[Trend], fewest: usize) 
                 let [start, first, last] = [from, from + 1, to].map(|index| &series.observations[index]);
                 let p = trend.changes[drift.changes.clone()].iter().map(|part| part.p).fold(1.0, f64::min);
                 let (first, commit_before) = (first.clone(), start.commit.clone());
-                let whole =
-                    Change { first, index: from + 1, commit_before, direction, before, after, relative, p };
+                let whole = LevelChange {
+                    first,
+                    index: from + 1,
+                    commit_before,
+                    direction,
+                    before,
+                    after,
+                    relative,
+                    p,
+                };
                 table.add_row(change_row(series, &format!("drift over {} runs", to - from), &whole, last));
             }
             Some(_) => {}
@@ -119,7 +127,7 @@ fn format_trend(history: &History, trend: &Trend, all: &[Trend], fewest: usize) 
 }
 
 /// Returns the table row for a step or a drift. `last` is the observation at which the change was complete.
-fn change_row(series: &Series, shape: &str, change: &Change, last: &Observation) -> [String; 9] {
+fn change_row(series: &MetricSeries, shape: &str, change: &LevelChange, last: &Observation) -> [String; 9] {
     let shown = |value| quantity::of_metric(&series.metric, value, &series.unit);
     let direction = match change.direction {
         Direction::Worse => "worse",
@@ -142,8 +150,9 @@ fn change_row(series: &Series, shape: &str, change: &Change, last: &Observation)
 
 /// Describes what distinguishes a series from others of the same name: its settings, and how its work differs from that
 /// of the newest series.
-fn describe_conditions(history: &History, series: &Series, all: &[Trend]) -> Option<String> {
-    let newest = |series: &Series| series.observations.last().map(|last| (last.recorded_unix_ms, last.entry));
+fn describe_conditions(history: &History, series: &MetricSeries, all: &[Trend]) -> Option<String> {
+    let newest =
+        |series: &MetricSeries| series.observations.last().map(|last| (last.recorded_unix_ms, last.entry));
     let reference = all
         .iter()
         .map(|trend| &trend.series)
@@ -151,7 +160,7 @@ fn describe_conditions(history: &History, series: &Series, all: &[Trend]) -> Opt
         .max_by_key(|other| newest(other))?;
     let settings = series.settings.iter().map(|(name, value)| format!("{name} = {value}"));
     let mut reported: Vec<String> = settings.collect();
-    let row_of = |series: &Series| Some(history.get(series.observations.last()?.entry).ok()?.row);
+    let row_of = |series: &MetricSeries| Some(history.get(series.observations.last()?.entry).ok()?.row);
     let (row, newer) = (row_of(series)?, row_of(reference)?);
     if row.has_lost_its_timeline() {
         reported.push("recorded without the events of its timeline".into());

@@ -13,7 +13,7 @@ const MAX_KNOTS: usize = 60;
 
 /// A straight slope between two levels.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Ramp {
+pub(crate) struct Slope {
     /// The indexes of the change points that the ramp explains.
     pub(crate) changes: Range<usize>,
     /// The index of the last observation at the old level. `to` is that of the first at the new level.
@@ -24,7 +24,7 @@ pub(crate) struct Ramp {
 }
 
 /// Returns the ramps in a series with change points at these indexes, oldest first.
-pub(super) fn ramps(values: &[f64], changes: &[usize]) -> Vec<Ramp> {
+pub(super) fn ramps(values: &[f64], changes: &[usize]) -> Vec<Slope> {
     let ends = Vec::from_iter([0].into_iter().chain(changes.iter().copied()).chain([values.len()]));
     let values = without_outliers(values);
     let (mut ramps, mut first) = (Vec::new(), 0);
@@ -50,7 +50,7 @@ fn without_outliers(values: &[f64]) -> Vec<f64> {
     values.iter().enumerate().map(kept).collect()
 }
 
-fn fit_ramp(values: &[f64], ends: &[usize], changes: Range<usize>) -> Option<Ramp> {
+fn fit_ramp(values: &[f64], ends: &[usize], changes: Range<usize>) -> Option<Slope> {
     let ends = &ends[changes.start..changes.end + 2];
     let (start, span) = (ends[0], &values[ends[0]..ends[ends.len() - 1]]);
     let fit = RampFitter::new(span);
@@ -72,7 +72,7 @@ fn fit_ramp(values: &[f64], ends: &[usize], changes: Range<usize>) -> Option<Ram
     let steps = criterion(of_steps, 2.0 * changes.len() as f64 + 1.0).min(criterion(of_step, 3.0));
     let is_drift = to - from >= FEWEST_BETWEEN && ramp + MIN_BIC_MARGIN < steps;
     let (_, before, after) = fit.ramp(from, to);
-    is_drift.then_some(Ramp { changes, from: start + from, to: start + to, before, after })
+    is_drift.then_some(Slope { changes, from: start + from, to: start + to, before, after })
 }
 
 /// Prefix sums from which any ramp is fitted to the values by least squares in constant time.
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     /// Returns the ramps in 60 values with noise of up to 1 %.
-    fn ramps_of(seed: u64, level: impl Fn(f64) -> f64) -> Vec<Ramp> {
+    fn ramps_of(seed: u64, level: impl Fn(f64) -> f64) -> Vec<Slope> {
         let mut state = seed;
         let mut noise = || {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);

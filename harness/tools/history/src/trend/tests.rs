@@ -201,13 +201,13 @@ fn metric_filter_works_and_suggests_similar_names() {
 }
 
 /// Returns a series that steps from one level to another.
-fn step_series(name: &str, better: Better, before: f64, after: f64) -> Series {
+fn step_series(name: &str, better: Better, before: f64, after: f64) -> MetricSeries {
     let mut recorder = Recorder::new();
     recorder.record("m", &result(1.0, 1.0));
     let series = recorder.series(&SeriesOptions::default()).series.remove(1);
     let observation = &series.observations[0];
     let at = |value: f64| Observation { value, ..observation.clone() };
-    Series {
+    MetricSeries {
         metric: name.into(),
         better,
         observations: (0..20).map(|index| at(if index < 10 { before } else { after })).collect(),

@@ -57,10 +57,10 @@ fn a_number_outside_its_tolerance_is_wrong_unless_it_is_marked() {
         }
         .finding()
     };
-    assert_eq!(finding(Some(96.0), NumberKind::Range, &[]), Finding::Holds);
-    assert_eq!(finding(Some(106.0), NumberKind::Range, &[]), Finding::Wrong);
-    assert_eq!(finding(None, NumberKind::Range, &[]), Finding::Wrong);
-    assert_eq!(finding(Some(80.0), NumberKind::Range, &["busy"]), Finding::Marked);
-    assert_eq!(finding(Some(80.0), NumberKind::AtLeast, &[]), Finding::Marked);
-    assert_eq!(finding(Some(120.0), NumberKind::AtLeast, &[]), Finding::Wrong);
+    assert_eq!(finding(Some(96.0), NumberKind::Range, &[]), AccuracyFinding::Holds);
+    assert_eq!(finding(Some(106.0), NumberKind::Range, &[]), AccuracyFinding::Wrong);
+    assert_eq!(finding(None, NumberKind::Range, &[]), AccuracyFinding::Wrong);
+    assert_eq!(finding(Some(80.0), NumberKind::Range, &["busy"]), AccuracyFinding::Marked);
+    assert_eq!(finding(Some(80.0), NumberKind::AtLeast, &[]), AccuracyFinding::Marked);
+    assert_eq!(finding(Some(120.0), NumberKind::AtLeast, &[]), AccuracyFinding::Wrong);
 }

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use consensus_bench_data::machine::{Side, keep_to_cores_of};
+use consensus_bench_data::machine::{ThreadOwner, keep_to_cores_of};
 use consensus_bench_data::scenario::Arrivals;
-use consensus_bench_load::load::{Pacer, Schedule};
+use consensus_bench_load::load::{ArrivalSchedule, Pacer};
 use consensus_bench_load::workload::Workload;
 use consensus_bench_run::run::RunError;
 use consensus_bench_stats::Spread;
@@ -36,8 +36,8 @@ const PAYLOAD_BYTES: usize = 128;
 /// Measures the machine with this many probes of each kind, with temporary logs in `folder`. Takes about four
 /// milliseconds per probe.
 pub fn measure_machine(folder: &Path, probes: usize) -> Result<MachineTimes, RunError> {
-    let (resume, hand_over) = on_pinned_thread(Side::Generator, move || time_hand_overs(probes))?;
-    let link_lateness = on_pinned_thread(Side::Cluster, move || time_links(probes))?;
+    let (resume, hand_over) = on_pinned_thread(ThreadOwner::Generator, move || time_hand_overs(probes))?;
+    let link_lateness = on_pinned_thread(ThreadOwner::Cluster, move || time_links(probes))?;
     let resume = Spread::of(resume);
     let woken_ns = resume.median();
     Ok(MachineTimes {
@@ -64,13 +64,13 @@ pub fn measure_rare_flushes(
 ) -> Result<Spread, RunError> {
     let logs = tempfile::tempdir_in(folder).map_err(io_error("folder for logs in", folder))?;
     let path = logs.path().to_path_buf();
-    let times = on_pinned_thread(Side::Cluster, move || time_flushes(&path, rounds, pause))?;
+    let times = on_pinned_thread(ThreadOwner::Cluster, move || time_flushes(&path, rounds, pause))?;
     Ok(Spread::of(times).less(resume_ns))
 }
 
 /// Runs a measurement on a new thread that is pinned to the cores of `side`.
 fn on_pinned_thread<T: Send>(
-    side: Side,
+    side: ThreadOwner,
     measure: impl FnOnce() -> Result<T, RunError> + Send,
 ) -> Result<T, RunError> {
     std::thread::scope(|scope| {
@@ -90,7 +90,7 @@ fn time_hand_overs(probes: usize) -> Result<(Vec<u64>, Vec<u64>), RunError> {
     let epoch = pacer.epoch();
     std::thread::scope(|scope| {
         let cluster = scope.spawn(move || {
-            keep_to_cores_of(Side::Cluster);
+            keep_to_cores_of(ThreadOwner::Cluster);
             new_runtime()?.block_on(async move {
                 let (mut from_sent, mut from_due) = (Vec::new(), Vec::new());
                 while let Some((due, sent)) = receiver.recv().await {
@@ -102,7 +102,7 @@ fn time_hand_overs(probes: usize) -> Result<(Vec<u64>, Vec<u64>), RunError> {
             })
         });
         let start = pacer.now_ns();
-        let schedule = Schedule::new(Arrivals::Poisson, PROBES_PER_S, f64::MAX, 1);
+        let schedule = ArrivalSchedule::new(Arrivals::Poisson, PROBES_PER_S, f64::MAX, 1);
         for offset in schedule.take(probes) {
             let due = start + offset;
             pacer.sleep_until(due);

@@ -32,7 +32,7 @@ const BATCHES: usize = 7;
 
 /// The closed loops that a calibration measures.
 #[derive(Clone, Debug)]
-pub struct Design {
+pub struct CalibrationDesign {
     /// Sizes of the cluster.
     pub replicas: Vec<usize>,
     /// Numbers of clients, each with one request in flight.
@@ -45,10 +45,10 @@ pub struct Design {
     pub round_s: f64,
 }
 
-impl Default for Design {
+impl Default for CalibrationDesign {
     /// Uses client counts and payload sizes that differ from those of every validation load.
     fn default() -> Self {
-        Design {
+        CalibrationDesign {
             replicas: vec![3, 5],
             clients: vec![2, 8, 32, 128, 512, 2048],
             payloads: vec![16, 1024],
@@ -58,10 +58,10 @@ impl Default for Design {
     }
 }
 
-impl Design {
+impl CalibrationDesign {
     /// Returns a design that takes about a second, as a smoke test.
     pub fn brief() -> Self {
-        Design {
+        CalibrationDesign {
             replicas: vec![3, 5],
             clients: vec![2, 32, 512],
             payloads: vec![16, 1024],
@@ -75,7 +75,7 @@ impl Design {
 /// `now_unix_s` is stored in the result.
 pub fn measure_protocol(
     registration: &Registration,
-    design: &Design,
+    design: &CalibrationDesign,
     folder: &Path,
     now_unix_s: u64,
 ) -> Result<ProtocolCosts, RunError> {
@@ -120,7 +120,11 @@ fn closed_scenario() -> Plan {
     Plan { storage: StorageConfig::Memory, ..Plan::named("calibrate") }
 }
 
-fn measure_cell(closed: &ClosedStage, cell: FittedCell, design: &Design) -> Result<FittedCell, RunError> {
+fn measure_cell(
+    closed: &ClosedStage,
+    cell: FittedCell,
+    design: &CalibrationDesign,
+) -> Result<FittedCell, RunError> {
     let probe = (cell.clients as u64 * PROBE_COMMANDS_PER_CLIENT).max(MIN_PROBE_COMMANDS);
     let length = Duration::from_secs_f64(design.round_s);
     let shape = BlockShape::round(cell.clients, probe).sized_to(closed, length, 2)?;
@@ -147,7 +151,7 @@ pub fn slowness(registration: &Registration, costs: &ProtocolCosts, folder: &Pat
         (cell.replicas, cell.payload_bytes) == (first.replicas, first.payload_bytes)
             && SPEED_CHECK_CLIENTS.contains(&cell.clients)
     };
-    let design = Design { rounds: 3, round_s: 0.03, ..Design::default() };
+    let design = CalibrationDesign { rounds: 3, round_s: 0.03, ..CalibrationDesign::default() };
     let mut ratios = Vec::new();
     for then in costs.cells.iter().filter(cluster) {
         let cell = FittedCell { clients: then.clients, ..FittedCell::default() };

@@ -1,6 +1,6 @@
 //! `consensus-bench calibrate accuracy`: checks the summary's numbers against known answers.
 
-use crate::accuracy::{AccuracyError, Finding, experiments, format_checks};
+use crate::accuracy::{AccuracyError, AccuracyFinding, experiments, format_checks};
 use clap::Args;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_data::machine::file_system::log_folder;
@@ -35,7 +35,7 @@ impl Accuracy {
         }
         line.finish_and_clear();
         say!("{}", format_checks(&checks));
-        Ok(match checks.iter().any(|check| check.finding() == Finding::Wrong) {
+        Ok(match checks.iter().any(|check| check.finding() == AccuracyFinding::Wrong) {
             _ if interrupt::requested() => interrupt::EXIT_INTERRUPTED,
             true => EXIT_REGRESSION,
             false => EXIT_OK,

@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::expectation::{
-    Expected, HostSurvey, OUTAGE_WITHIN, RATE_WITHIN, Survey, expected, keep, longest_flush, outage_of_stall,
+    ExpectedNumbers, HostSurvey, OUTAGE_WITHIN, RATE_WITHIN, Survey, expected, keep, longest_flush,
+    outage_of_stall,
 };
 use clap::Args;
 use clap::builder::StringValueParser;
@@ -69,7 +70,7 @@ impl Check {
         let duration = Duration::from_secs(self.seconds);
         let survey = survey_hosts(suite, place, self.folder.as_deref(), duration)
             .map_err(|error| Failure::tool(format!("the hosts can't be measured: {error}")))?;
-        let expected: BTreeMap<String, Expected> = chosen
+        let expected: BTreeMap<String, ExpectedNumbers> = chosen
             .all()
             .iter()
             .map(|one| (one.name.clone(), expected(&*one.protocol, &survey)))
@@ -93,7 +94,7 @@ impl Check {
         Ok(EXIT_OK)
     }
 
-    fn print_report(&self, survey: &Survey, expected: &BTreeMap<String, Expected>) {
+    fn print_report(&self, survey: &Survey, expected: &BTreeMap<String, ExpectedNumbers>) {
         let time = |ns: u64| quantity::in_unit(ns as f64, "ns");
         let mut hosts = Table::new(&["host", "cores", "fsync", "p99", "longest", "host stall", "CPU steal"]);
         for (name, host) in &survey.hosts {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::model::by_simulation::{self, Simulator, spec_at};
 use crate::model::quorum_latency::{Pattern, Sites};
 use crate::model::{
-    CommitCost, Load, Model, Move, PlaceModel, PredictError, Prediction, Setting, Surroundings, file,
+    CommitCost, Model, ModelledLoad, Move, PlaceModel, PredictError, Prediction, Setting, Surroundings, file,
     predictions, text,
 };
 use clap::Args;
@@ -58,7 +58,7 @@ pub struct ModelCommand {
 /// A parsed `--predict` argument.
 #[derive(Clone, Debug, PartialEq)]
 struct PredictionRequest {
-    load: Load,
+    load: ModelledLoad,
     replicas: Option<usize>,
     place: Option<TargetNetwork>,
 }
@@ -91,8 +91,8 @@ impl FromStr for PredictionRequest {
                 "clients" | "rate" if load.is_some() => {
                     return Err("give either clients or rate, and only once".into());
                 }
-                "clients" => load = Some(Load::Clients(whole()?)),
-                "rate" => load = Some(Load::Rate(number(1e-3)?)),
+                "clients" => load = Some(ModelledLoad::Clients(whole()?)),
+                "rate" => load = Some(ModelledLoad::Rate(number(1e-3)?)),
                 "replicas" => replicas = Some(whole()?),
                 "topology" | "delay_ms" if place.is_some() => {
                     return Err("give either topology or delay_ms, and only once".into());
@@ -298,10 +298,13 @@ mod tests {
         let topology = Some(TargetNetwork::Topology("wan3".into()));
         assert_eq!(
             request,
-            PredictionRequest { load: Load::Clients(128), replicas: Some(5), place: topology }
+            PredictionRequest { load: ModelledLoad::Clients(128), replicas: Some(5), place: topology }
         );
         let request: PredictionRequest = "rate=2.5e3,delay_ms=0".parse().unwrap();
-        assert_eq!((request.load, request.place), (Load::Rate(2_500.0), Some(TargetNetwork::DelayMs(0.0))));
+        assert_eq!(
+            (request.load, request.place),
+            (ModelledLoad::Rate(2_500.0), Some(TargetNetwork::DelayMs(0.0)))
+        );
         for (text, expected) in [
             ("replicas=3", "clients=… or rate=… is missing"),
             ("clients=0", "a number from 1"),

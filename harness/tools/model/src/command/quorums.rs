@@ -3,7 +3,7 @@
 use crate::model::by_simulation::spec_at;
 use crate::model::quorum_latency::Sites;
 use crate::quorum_choice::{
-    Choice, MeasuredLatency, QuorumError, Ranked, Wishes, at_replicas, rank, text, verify,
+    Choice, MeasuredLatency, QuorumError, QuorumRanking, Wishes, at_replicas, rank, text, verify,
 };
 use clap::Args;
 use consensus_bench_data::exit::EXIT_OK;
@@ -61,7 +61,7 @@ struct Verifier<'a> {
 impl Verifier<'_> {
     /// Simulates the best and the default quorums. Pairs each result with the prediction for the replica that was the
     /// leader in that simulation.
-    fn measure(&self, ranked: &Ranked) -> Result<Vec<(Choice, MeasuredLatency)>, QuorumError> {
+    fn measure(&self, ranked: &QuorumRanking) -> Result<Vec<(Choice, MeasuredLatency)>, QuorumError> {
         let protocol = &*self.registration.protocol;
         let best = ranked.choices.first();
         let usual = ranked.default_choice().filter(|usual| Some(*usual) != best);

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use crate::calibration::{self, costs_path, read_for};
-use crate::validate::{Effort, Load, Validation, loads, markdown, text, validate};
+use crate::validate::{Validation, ValidationEffort, ValidationLoad, loads, markdown, text, validate};
 use clap::builder::StringValueParser;
 use clap::{Args, ValueEnum};
 use consensus_bench_data::exit::EXIT_OK;
@@ -21,7 +21,7 @@ use consensus_bench_command::step_line;
 /// The name of the file with a validation's results, in its run's folder.
 const VALIDATION_FILE: &str = "validation.json";
 const VALIDATION_DOCUMENT: Document = Document { what: "validation", version: 1 };
-const BRIEF_EFFORT: Effort = Effort { blocks: 2, block_s: 0.2 };
+const BRIEF_EFFORT: ValidationEffort = ValidationEffort { blocks: 2, block_s: 0.2 };
 
 /// The arguments of `calibrate validate`.
 #[derive(Args)]
@@ -66,7 +66,7 @@ impl Validate {
         let loads = self.chosen_loads()?;
         let effort = match self.brief {
             true => BRIEF_EFFORT,
-            false => Effort { blocks: self.blocks as usize, block_s: self.block_s },
+            false => ValidationEffort { blocks: self.blocks as usize, block_s: self.block_s },
         };
         if !(0.05..=3_600.0).contains(&effort.block_s) {
             return Err(Failure::usage(format!("--block-s = {} is outside 0.05 to 3600", effort.block_s)));
@@ -96,7 +96,7 @@ impl Validate {
         }
     }
 
-    fn chosen_loads(&self) -> Result<Vec<Load>, Failure> {
+    fn chosen_loads(&self) -> Result<Vec<ValidationLoad>, Failure> {
         let all = loads();
         let names = empty_if_all(&self.load, |name| all.iter().any(|load| load.name == name));
         if names.is_empty() {

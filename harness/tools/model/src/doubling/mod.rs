@@ -58,7 +58,7 @@ pub fn mark_knob_dependent_metrics(
     let (mut marks, mut again) = (Vec::new(), None);
     for &knob in knobs.iter().take_while(|_| !interrupt::requested()) {
         let Some(doubled) = knobs::with_knob_doubled(job, knob) else { continue };
-        let mut judge = || -> Result<Vec<Change>, String> {
+        let mut judge = || -> Result<Vec<DoubledNumber>, String> {
             let mut changes = find_changes(row, &run(&doubled, knob)?);
             if changes.iter().any(|change| change.doubled.class != Class::Exact) {
                 let base = match &mut again {
@@ -104,13 +104,13 @@ fn align_cells_with(base: &Row, other: &mut Row) {
 }
 
 /// A number that differs with a knob doubled.
-struct Change {
+struct DoubledNumber {
     doubled: Metric,
     rises: bool,
 }
 
-impl Change {
-    fn agrees_with(&self, other: &Change) -> bool {
+impl DoubledNumber {
+    fn agrees_with(&self, other: &DoubledNumber) -> bool {
         self.doubled.key.shown() == other.doubled.key.shown() && self.rises == other.rises
     }
 }
@@ -130,12 +130,12 @@ fn comparable_numbers(row: &Row) -> Vec<Number> {
     numbers.chain(lost).collect()
 }
 
-fn find_changes(base: &Row, doubled: &Row) -> Vec<Change> {
+fn find_changes(base: &Row, doubled: &Row) -> Vec<DoubledNumber> {
     let others = comparable_numbers(doubled);
     let change = |number: Number| {
         let shown = number.metric.key.shown();
         let other = others.iter().find(|other| other.metric.key.shown() == shown)?;
-        significant_change(&number, other).map(|rises| Change { doubled: other.metric.clone(), rises })
+        significant_change(&number, other).map(|rises| DoubledNumber { doubled: other.metric.clone(), rises })
     };
     comparable_numbers(base).into_iter().filter_map(change).collect()
 }

@@ -15,8 +15,8 @@ use consensus_bench_run::suite::Registration;
 use consensus_bench_stats::{jackknife_plus, median, nearest_rank};
 use protocol_core::{Costs, Observation, Settings, SimulationSpec, Situation, Timing};
 
-use super::cells::{Cell, Load, Surroundings, falls_behind};
-use super::folds::Quantity;
+use super::cells::{MeasuredCell, ModelledLoad, Surroundings, falls_behind};
+use super::folds::PredictedQuantity;
 use super::{CommitCost, Prediction, Setting};
 use crate::calibration::{CostModel, FittedCell, ProtocolCosts, WorkCosts, of_this_machine};
 
@@ -211,7 +211,7 @@ impl<'a> Simulator<'a> {
             return Ok(CommitCost { cpu_ns: Some(Estimate { value, lower: None, upper: None }), note });
         };
         let place = &self.surroundings;
-        let is_as_fitted = matches!(setting.load, Load::Clients(_))
+        let is_as_fitted = matches!(setting.load, ModelledLoad::Clients(_))
             && place.topology.is_none()
             && place.storage == StorageConfig::Memory
             && (place.network.delay_ms, place.network.jitter_ms) == (0.0, 0.0);
@@ -255,24 +255,25 @@ pub fn spec_at(reference: &str, replicas: usize, seed: u64) -> Result<Simulation
 pub fn predict(
     known: &Simulator,
     changed: &Simulator,
-    cells: &[Cell],
+    cells: &[MeasuredCell],
     setting: Setting,
 ) -> Result<Prediction, RunError> {
     let step = cells.len().div_ceil(MAX_CORRECTION_CELLS).max(1);
-    let mut ratios: BTreeMap<Quantity, Vec<f64>> = BTreeMap::new();
+    let mut ratios: BTreeMap<PredictedQuantity, Vec<f64>> = BTreeMap::new();
     for cell in cells.iter().step_by(step) {
         let simulated = known.run(Setting { replicas: cell.replicas, load: cell.load })?;
         let times = simulated.steady_quantiles_ns();
         let throughput = simulated.keeps_up.is_some().then_some(simulated.throughput_per_s);
         let pairs = [
-            (Quantity::Throughput, Some(cell.throughput_per_s), throughput),
-            (Quantity::P50, cell.p50_ns, times.map(|times| times.0)),
-            (Quantity::P99, cell.p99_ns, times.map(|times| times.1)),
+            (PredictedQuantity::Throughput, Some(cell.throughput_per_s), throughput),
+            (PredictedQuantity::P50, cell.p50_ns, times.map(|times| times.0)),
+            (PredictedQuantity::P99, cell.p99_ns, times.map(|times| times.1)),
         ];
         for (quantity, measured, simulated) in pairs {
             // Below saturation an open loop's throughput equals its rate in both real and virtual time.
-            let says_nothing =
-                quantity == Quantity::Throughput && matches!(cell.load, Load::Rate(_)) && !cell.saturated;
+            let says_nothing = quantity == PredictedQuantity::Throughput
+                && matches!(cell.load, ModelledLoad::Rate(_))
+                && !cell.saturated;
             if let (Some(measured), Some(simulated), false) = (measured, simulated, says_nothing) {
                 ratios.entry(quantity).or_default().push((measured / simulated).ln());
             }
@@ -284,16 +285,16 @@ pub fn predict(
     };
     let saturated = !simulated.keeps_up.ok_or_else(|| too_short_error(setting.load))?;
     let times = simulated.steady_quantiles_ns();
-    let is_offered = matches!(setting.load, Load::Rate(_)) && !saturated;
+    let is_offered = matches!(setting.load, ModelledLoad::Rate(_)) && !saturated;
     Ok(Prediction {
         setting,
         by: "the simulator, corrected by measurements".into(),
         throughput_per_s: match is_offered {
             true => Estimate { value: simulated.throughput_per_s, lower: None, upper: None },
-            false => estimate(Quantity::Throughput, simulated.throughput_per_s),
+            false => estimate(PredictedQuantity::Throughput, simulated.throughput_per_s),
         },
-        p50_ns: times.map(|times| estimate(Quantity::P50, times.0)),
-        p99_ns: times.map(|times| estimate(Quantity::P99, times.1)),
+        p50_ns: times.map(|times| estimate(PredictedQuantity::P50, times.0)),
+        p99_ns: times.map(|times| estimate(PredictedQuantity::P99, times.1)),
         saturated,
         beyond: Vec::new(),
         cost: None,
@@ -301,7 +302,7 @@ pub fn predict(
 }
 
 /// Returns the error for an open loop that did not reach a steady state even in the longest run.
-fn too_short_error(load: Load) -> RunError {
+fn too_short_error(load: ModelledLoad) -> RunError {
     RunError::Failed(format!(
         "{} requests/s: {MAX_REQUESTS} requests finish before response times reach a steady state, so it is unclear \
          whether the cluster keeps up; predict a lower rate",

@@ -96,28 +96,28 @@ fn topology_name(topology: &str) -> String {
 /// The way in which requests arrive.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Load {
+pub enum ModelledLoad {
     /// This many clients, each with one request in flight.
     Clients(usize),
     /// This many requests per second, regardless of the responses.
     Rate(f64),
 }
 
-impl From<Load> for LoadKind {
-    fn from(load: Load) -> Self {
+impl From<ModelledLoad> for LoadKind {
+    fn from(load: ModelledLoad) -> Self {
         match load {
-            Load::Clients(clients) => LoadKind::Closed { clients },
-            Load::Rate(rate_per_s) => LoadKind::Open { rate_per_s },
+            ModelledLoad::Clients(clients) => LoadKind::Closed { clients },
+            ModelledLoad::Rate(rate_per_s) => LoadKind::Open { rate_per_s },
         }
     }
 }
 
-impl Load {
+impl ModelledLoad {
     /// Returns the number of clients or of requests per second.
     pub fn size(self) -> f64 {
         match self {
-            Load::Clients(clients) => clients as f64,
-            Load::Rate(rate) => rate,
+            ModelledLoad::Clients(clients) => clients as f64,
+            ModelledLoad::Rate(rate) => rate,
         }
     }
 }
@@ -125,11 +125,11 @@ impl Load {
 /// The measurement of one load on a cluster of one size.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Cell {
+pub struct MeasuredCell {
     /// The number of replicas.
     pub replicas: usize,
     /// The load.
-    pub load: Load,
+    pub load: ModelledLoad,
     /// Commits per second.
     pub throughput_per_s: f64,
     /// The relative half-width of the throughput's 95 % confidence interval, or `None` without an interval.
@@ -144,7 +144,7 @@ pub struct Cell {
     pub scenario: String,
 }
 
-impl Cell {
+impl MeasuredCell {
     fn is_usable(&self) -> bool {
         let positive = |value: f64| value > 0.0 && value.is_finite();
         positive(self.throughput_per_s)
@@ -156,11 +156,11 @@ impl Cell {
 
 /// The cells of one protocol in one environment.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Measured {
+pub struct MeasuredCells {
     /// The environment.
     pub surroundings: Surroundings,
     /// The cells, sorted by size, then closed loops before open loops, then by load. Each size and load occurs once.
-    pub cells: Vec<Cell>,
+    pub cells: Vec<MeasuredCell>,
     /// The disturbances of the runs, which make some cells unreliable.
     pub disturbed: Vec<String>,
 }
@@ -170,8 +170,8 @@ pub struct Measured {
 /// Results that did not complete or that violated a guarantee have no numbers and give no cells. Probes and phases in
 /// which the generator fell behind are skipped, because they do not measure the cluster. Cells with the same size and
 /// load are merged by their geometric mean.
-pub fn cells(protocol: &str, rows: &[Row]) -> Vec<Measured> {
-    let mut places: Vec<Measured> = Vec::new();
+pub fn cells(protocol: &str, rows: &[Row]) -> Vec<MeasuredCells> {
+    let mut places: Vec<MeasuredCells> = Vec::new();
     let of_protocol = rows.iter().filter(|result| {
         result.protocol == protocol && result.outcome == Outcome::Completed && result.safety.checked
     });
@@ -182,7 +182,7 @@ pub fn cells(protocol: &str, rows: &[Row]) -> Vec<Measured> {
             let place = match index {
                 Some(index) => &mut places[index],
                 None => {
-                    places.push(Measured { surroundings, cells: Vec::new(), disturbed: Vec::new() });
+                    places.push(MeasuredCells { surroundings, cells: Vec::new(), disturbed: Vec::new() });
                     let last = places.len() - 1;
                     &mut places[last]
                 }
@@ -200,7 +200,7 @@ pub fn cells(protocol: &str, rows: &[Row]) -> Vec<Measured> {
     places
 }
 
-fn cells_from_result(row: &Row) -> Vec<(Surroundings, Cell)> {
+fn cells_from_result(row: &Row) -> Vec<(Surroundings, MeasuredCell)> {
     let scenario = &row.plan;
     let place = |topology: Option<&String>, costs, cores| Surroundings {
         topology: topology.cloned(),
@@ -225,7 +225,7 @@ fn cells_from_result(row: &Row) -> Vec<(Surroundings, Cell)> {
 
 /// Converts a cell of virtual time. An open loop there sends as many requests as the plan has commits; the result is
 /// `None` if those were too few to reach a steady state.
-fn cell_from_exact(cell: &ExactCell, requests: u64, scenario: &str) -> Option<Cell> {
+fn cell_from_exact(cell: &ExactCell, requests: u64, scenario: &str) -> Option<MeasuredCell> {
     let value = |key: &Key| cell.metric(key).map(|metric| metric.value);
     let throughput_per_s = value(metric::THROUGHPUT_PER_S).unwrap_or(0.0);
     let p50_ns = value(metric::CLIENT_LATENCY_NS_P50);
@@ -233,9 +233,9 @@ fn cell_from_exact(cell: &ExactCell, requests: u64, scenario: &str) -> Option<Ce
         Some(rate) => falls_behind(rate, throughput_per_s, p50_ns?, requests as f64 / rate)?,
         None => false,
     };
-    Some(Cell {
+    Some(MeasuredCell {
         replicas: cell.replicas,
-        load: cell.offered_per_s.map_or(Load::Clients(cell.clients), Load::Rate),
+        load: cell.offered_per_s.map_or(ModelledLoad::Clients(cell.clients), ModelledLoad::Rate),
         throughput_per_s,
         noise: None,
         p50_ns,
@@ -245,10 +245,10 @@ fn cell_from_exact(cell: &ExactCell, requests: u64, scenario: &str) -> Option<Ce
     })
 }
 
-fn cells_from_sweep(row: &Row) -> impl Iterator<Item = Cell> {
-    row.scalability.iter().flat_map(|found| &found.cells).map(|cell| Cell {
+fn cells_from_sweep(row: &Row) -> impl Iterator<Item = MeasuredCell> {
+    row.scalability.iter().flat_map(|found| &found.cells).map(|cell| MeasuredCell {
         replicas: cell.replicas,
-        load: Load::Clients(cell.clients),
+        load: ModelledLoad::Clients(cell.clients),
         throughput_per_s: cell.throughput_per_s,
         noise: cell.lower.zip(cell.upper).map(|(lower, upper)| (upper - lower) / 2.0 / cell.throughput_per_s),
         p50_ns: None,
@@ -259,11 +259,11 @@ fn cells_from_sweep(row: &Row) -> impl Iterator<Item = Cell> {
 }
 
 /// Returns a cell for each probe of a search for the knee.
-fn cells_from_curve(row: &Row) -> impl Iterator<Item = Cell> {
+fn cells_from_curve(row: &Row) -> impl Iterator<Item = MeasuredCell> {
     let points = row.throughput.iter().flat_map(|found| &found.curve).filter(|point| point.generator_kept_up);
-    points.map(|point| Cell {
+    points.map(|point| MeasuredCell {
         replicas: row.plan.replicas,
-        load: Load::Rate(point.offered_per_s),
+        load: ModelledLoad::Rate(point.offered_per_s),
         throughput_per_s: point.achieved_per_s,
         noise: None,
         p50_ns: Some(point.p50_ns as f64),
@@ -274,7 +274,7 @@ fn cells_from_curve(row: &Row) -> impl Iterator<Item = Cell> {
 }
 
 /// Returns a cell for the measured phase, if its rate is constant.
-fn cells_from_phase(row: &Row) -> impl Iterator<Item = Cell> {
+fn cells_from_phase(row: &Row) -> impl Iterator<Item = MeasuredCell> {
     let phase = row.plan.measured_phase().map(|index| &row.plan.phases[index]);
     let constant = phase.filter(|phase| phase.ramp.is_none());
     let value = |key: &Key| row.metric(key).map(|metric| metric.value);
@@ -282,9 +282,9 @@ fn cells_from_phase(row: &Row) -> impl Iterator<Item = Cell> {
         if value(metric::ACHIEVED_OVER_OFFERED).is_some_and(|achieved| achieved < ACHIEVED_AT_LEAST) {
             return None;
         }
-        Some(Cell {
+        Some(MeasuredCell {
             replicas: row.plan.replicas,
-            load: Load::Rate(phase.rate_per_s),
+            load: ModelledLoad::Rate(phase.rate_per_s),
             saturated: value(metric::THROUGHPUT_PER_S)? < MIN_ACHIEVED_SHARE * phase.rate_per_s,
             throughput_per_s: value(metric::THROUGHPUT_PER_S)?,
             noise: None,
@@ -297,10 +297,10 @@ fn cells_from_phase(row: &Row) -> impl Iterator<Item = Cell> {
 }
 
 /// Sorts the cells and merges those with the same size and load.
-fn merge_equal_cells(mut cells: Vec<Cell>) -> Vec<Cell> {
-    let order = |cell: &Cell| (cell.replicas, matches!(cell.load, Load::Rate(_)));
+fn merge_equal_cells(mut cells: Vec<MeasuredCell>) -> Vec<MeasuredCell> {
+    let order = |cell: &MeasuredCell| (cell.replicas, matches!(cell.load, ModelledLoad::Rate(_)));
     cells.sort_by(|a, b| order(a).cmp(&order(b)).then(a.load.size().total_cmp(&b.load.size())));
-    let mut merged: Vec<Vec<Cell>> = Vec::new();
+    let mut merged: Vec<Vec<MeasuredCell>> = Vec::new();
     for cell in cells {
         match merged.last_mut() {
             Some(same) if (same[0].replicas, same[0].load) == (cell.replicas, cell.load) => same.push(cell),
@@ -312,8 +312,8 @@ fn merge_equal_cells(mut cells: Vec<Cell>) -> Vec<Cell> {
 
 /// Returns the geometric mean of equal cells. A saturated cluster's latencies are dropped, because they only reflect
 /// the length of the run.
-fn geometric_mean_cell(same: &[Cell]) -> Option<Cell> {
-    let mean = |of: &dyn Fn(&Cell) -> Option<f64>| {
+fn geometric_mean_cell(same: &[MeasuredCell]) -> Option<MeasuredCell> {
+    let mean = |of: &dyn Fn(&MeasuredCell) -> Option<f64>| {
         let logarithms: Vec<f64> = same.iter().filter_map(|cell| Some(of(cell)?.ln())).collect();
         (!logarithms.is_empty()).then(|| (logarithms.iter().sum::<f64>() / logarithms.len() as f64).exp())
     };
@@ -321,19 +321,20 @@ fn geometric_mean_cell(same: &[Cell]) -> Option<Cell> {
     let (p50_ns, p99_ns) = (mean(&|cell| cell.p50_ns), mean(&|cell| cell.p99_ns));
     // A rate that saturated the cluster even once is not sustainable.
     let saturated = same.iter().any(|cell| cell.saturated);
-    let cell = Cell { throughput_per_s, p50_ns, p99_ns, saturated, ..same.first()?.clone() };
+    let cell = MeasuredCell { throughput_per_s, p50_ns, p99_ns, saturated, ..same.first()?.clone() };
     let latency = |value: Option<f64>| value.filter(|_| !cell.saturated);
-    Some(Cell { p50_ns: latency(cell.p50_ns), p99_ns: latency(cell.p99_ns), ..cell })
+    Some(MeasuredCell { p50_ns: latency(cell.p50_ns), p99_ns: latency(cell.p99_ns), ..cell })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn cell(replicas: usize, load: Load, throughput_per_s: f64, p99_ns: Option<f64>) -> Cell {
-        let saturated = matches!(load, Load::Rate(rate) if throughput_per_s < MIN_ACHIEVED_SHARE * rate);
+    fn cell(replicas: usize, load: ModelledLoad, throughput_per_s: f64, p99_ns: Option<f64>) -> MeasuredCell {
+        let saturated =
+            matches!(load, ModelledLoad::Rate(rate) if throughput_per_s < MIN_ACHIEVED_SHARE * rate);
         let (p50_ns, scenario) = (p99_ns, "s".into());
-        Cell { replicas, load, throughput_per_s, noise: None, p50_ns, p99_ns, saturated, scenario }
+        MeasuredCell { replicas, load, throughput_per_s, noise: None, p50_ns, p99_ns, saturated, scenario }
     }
 
     #[test]
@@ -358,15 +359,19 @@ mod tests {
     #[test]
     fn equal_loads_become_one_cell_in_order() {
         let cells = merge_equal_cells(vec![
-            cell(5, Load::Clients(4), 40.0, None),
-            cell(3, Load::Rate(100.0), 100.0, Some(4e6)),
-            cell(3, Load::Clients(16), 10.0, None),
-            cell(3, Load::Rate(100.0), 100.0, Some(1e6)),
-            cell(3, Load::Clients(4), 10.0, None),
+            cell(5, ModelledLoad::Clients(4), 40.0, None),
+            cell(3, ModelledLoad::Rate(100.0), 100.0, Some(4e6)),
+            cell(3, ModelledLoad::Clients(16), 10.0, None),
+            cell(3, ModelledLoad::Rate(100.0), 100.0, Some(1e6)),
+            cell(3, ModelledLoad::Clients(4), 10.0, None),
         ]);
-        let found: Vec<(usize, Load)> = cells.iter().map(|cell| (cell.replicas, cell.load)).collect();
-        let expected =
-            [(3, Load::Clients(4)), (3, Load::Clients(16)), (3, Load::Rate(100.0)), (5, Load::Clients(4))];
+        let found: Vec<(usize, ModelledLoad)> = cells.iter().map(|cell| (cell.replicas, cell.load)).collect();
+        let expected = [
+            (3, ModelledLoad::Clients(4)),
+            (3, ModelledLoad::Clients(16)),
+            (3, ModelledLoad::Rate(100.0)),
+            (5, ModelledLoad::Clients(4)),
+        ];
         assert_eq!(found, expected);
         assert!((cells[2].p99_ns.unwrap() - 2e6).abs() < 1.0, "the geometric mean");
     }
@@ -374,8 +379,8 @@ mod tests {
     #[test]
     fn the_latency_of_a_saturated_cluster_is_none() {
         let cells = merge_equal_cells(vec![
-            cell(3, Load::Rate(100.0), 96.0, Some(1e6)),
-            cell(3, Load::Rate(90.0), 89.0, Some(1e6)),
+            cell(3, ModelledLoad::Rate(100.0), 96.0, Some(1e6)),
+            cell(3, ModelledLoad::Rate(90.0), 89.0, Some(1e6)),
         ]);
         assert_eq!([&cells[0], &cells[1]].map(|cell| cell.p99_ns.is_some()), [true, false]);
         assert!(cells[1].saturated && !cells[0].saturated);

@@ -4,8 +4,8 @@ use consensus_bench_data::results::Estimate;
 use consensus_bench_stats::{Posynomial, jackknife_interval};
 use serde::{Deserialize, Serialize};
 
-use super::cells::{Cell, Load};
-use super::folds::{Candidate, Chosen, Move, Predicts, Quantity, choose, sizes_of};
+use super::cells::{MeasuredCell, ModelledLoad};
+use super::folds::{Candidate, ChosenLaw, Move, PredictedQuantity, Predicts, choose, sizes_of};
 
 /// Sharpness of the laws that are tried. 1 is the Universal Scalability Law.
 const SHARPNESS: [f64; 3] = [1.0, 2.0, 4.0];
@@ -65,18 +65,19 @@ impl CycleLaw {
         self.terms.iter().map(|term| term.at(replicas, clients)).collect()
     }
 
-    fn fit(cells: &[Cell], terms: &[Term], sharpness: f64) -> Option<CycleLaw> {
+    fn fit(cells: &[MeasuredCell], terms: &[Term], sharpness: f64) -> Option<CycleLaw> {
         if cells.len() < MIN_CELLS - 1 {
             return None;
         }
         let terms = supported_terms(terms, cells);
-        let rows = |cells: &[&Cell]| -> Vec<Vec<f64>> {
-            let row =
-                |cell: &&Cell| terms.iter().map(|term| term.at(cell.replicas, cell.load.size())).collect();
+        let rows = |cells: &[&MeasuredCell]| -> Vec<Vec<f64>> {
+            let row = |cell: &&MeasuredCell| {
+                terms.iter().map(|term| term.at(cell.replicas, cell.load.size())).collect()
+            };
             cells.iter().map(row).collect()
         };
-        let fit = |of: &dyn Fn(&Cell) -> Option<f64>| {
-            let known: Vec<&Cell> = cells.iter().filter(|cell| of(cell).is_some()).collect();
+        let fit = |of: &dyn Fn(&MeasuredCell) -> Option<f64>| {
+            let known: Vec<&MeasuredCell> = cells.iter().filter(|cell| of(cell).is_some()).collect();
             let values: Vec<f64> = known.iter().filter_map(|cell| of(cell)).collect();
             (known.len() + 1 >= MIN_CELLS).then(|| Posynomial::fit(&rows(&known), &values, sharpness))?
         };
@@ -156,7 +157,7 @@ impl CycleLaw {
 
 /// Returns the terms that the cells can determine: c² needs four client counts, and n^j needs more than j cluster
 /// sizes.
-fn supported_terms(terms: &[Term], cells: &[Cell]) -> Vec<Term> {
+fn supported_terms(terms: &[Term], cells: &[MeasuredCell]) -> Vec<Term> {
     let sizes = sizes_of(cells).len();
     let mut loads: Vec<f64> = cells.iter().map(|cell| cell.load.size()).collect();
     loads.sort_by(f64::total_cmp);
@@ -183,19 +184,19 @@ fn candidate_terms(with_batches: bool) -> Vec<Term> {
 }
 
 impl Predicts for CycleLaw {
-    fn measured(cell: &Cell) -> Vec<(Quantity, f64)> {
-        let quantiles = cell.p50_ns.map(|p50| (Quantity::P50, p50)).into_iter();
-        let quantiles = quantiles.chain(cell.p99_ns.map(|p99| (Quantity::P99, p99)));
-        std::iter::once((Quantity::Throughput, cell.throughput_per_s)).chain(quantiles).collect()
+    fn measured(cell: &MeasuredCell) -> Vec<(PredictedQuantity, f64)> {
+        let quantiles = cell.p50_ns.map(|p50| (PredictedQuantity::P50, p50)).into_iter();
+        let quantiles = quantiles.chain(cell.p99_ns.map(|p99| (PredictedQuantity::P99, p99)));
+        std::iter::once((PredictedQuantity::Throughput, cell.throughput_per_s)).chain(quantiles).collect()
     }
 
-    fn predict(&self, replicas: usize, load: Load, quantity: Quantity) -> Option<f64> {
-        let Load::Clients(clients) = load else { return None };
+    fn predict(&self, replicas: usize, load: ModelledLoad, quantity: PredictedQuantity) -> Option<f64> {
+        let ModelledLoad::Clients(clients) = load else { return None };
         let row = self.term_values(replicas, clients as f64);
         let value = match quantity {
-            Quantity::Throughput => self.throughput(replicas, clients as f64),
-            Quantity::P50 => self.quantiles.as_ref()?.0.at(&row),
-            Quantity::P99 => self.quantiles.as_ref()?.1.at(&row),
+            PredictedQuantity::Throughput => self.throughput(replicas, clients as f64),
+            PredictedQuantity::P50 => self.quantiles.as_ref()?.0.at(&row),
+            PredictedQuantity::P99 => self.quantiles.as_ref()?.1.at(&row),
         };
         Some(value).filter(|value| value.is_finite() && *value > 0.0)
     }
@@ -217,7 +218,7 @@ impl Predicts for CycleLaw {
 }
 
 /// Returns the law that predicts closed loops best, or `None` if there are too few cells or no law fits.
-pub fn fit(cells: &[Cell]) -> Option<Chosen<CycleLaw>> {
+pub fn fit(cells: &[MeasuredCell]) -> Option<ChosenLaw<CycleLaw>> {
     if cells.len() < MIN_CELLS {
         return None;
     }
@@ -228,7 +229,9 @@ pub fn fit(cells: &[Cell]) -> Option<Chosen<CycleLaw>> {
             (false, _) => format!("asymptotic bounds with a corner of sharpness {sharpness}"),
             (true, _) => format!("growing batches with a corner of sharpness {sharpness}"),
         },
-        fit: Box::new(move |cells: &[Cell]| CycleLaw::fit(cells, &candidate_terms(with_batches), sharpness)),
+        fit: Box::new(move |cells: &[MeasuredCell]| {
+            CycleLaw::fit(cells, &candidate_terms(with_batches), sharpness)
+        }),
     };
     let shapes =
         [false, true].into_iter().flat_map(|batches| SHARPNESS.map(|sharpness| (batches, sharpness)));
@@ -252,7 +255,7 @@ pub struct SizeParameters {
 }
 
 /// Returns the parameters for each cluster size, with jackknife intervals over the cells.
-pub fn parameters(chosen: &Chosen<CycleLaw>, cells: &[Cell]) -> Vec<SizeParameters> {
+pub fn parameters(chosen: &ChosenLaw<CycleLaw>, cells: &[MeasuredCell]) -> Vec<SizeParameters> {
     let most = cells.iter().map(|cell| cell.load.size()).fold(1.0, f64::max);
     let with_interval = |of: &dyn Fn(&CycleLaw) -> Option<f64>| {
         let value = of(&chosen.law)?;
@@ -285,14 +288,14 @@ pub fn parameters(chosen: &Chosen<CycleLaw>, cells: &[Cell]) -> Vec<SizeParamete
 mod tests {
     use super::*;
 
-    fn cell(replicas: usize, clients: usize, throughput_per_s: f64) -> Cell {
-        let (load, scenario) = (Load::Clients(clients), "s".into());
+    fn cell(replicas: usize, clients: usize, throughput_per_s: f64) -> MeasuredCell {
+        let (load, scenario) = (ModelledLoad::Clients(clients), "s".into());
         let (noise, p50_ns, p99_ns, saturated) = (None, None, None, false);
-        Cell { replicas, load, throughput_per_s, noise, p50_ns, p99_ns, saturated, scenario }
+        MeasuredCell { replicas, load, throughput_per_s, noise, p50_ns, p99_ns, saturated, scenario }
     }
 
     /// Returns cells with σ = 0.05, κ = 0.001 and λ = 3000 ÷ n for each size n.
-    fn scalable() -> Vec<Cell> {
+    fn scalable() -> Vec<MeasuredCell> {
         let law = |n: f64, c: f64| 3_000.0 / n * c / (1.0 + 0.05 * (c - 1.0) + 0.001 * c * (c - 1.0));
         let cells = |n: usize| [1, 2, 4, 8, 16, 32, 64].map(|c| cell(n, c, law(n as f64, c as f64)));
         [3, 5, 7, 9].into_iter().flat_map(cells).collect()
@@ -315,7 +318,9 @@ mod tests {
         // A size and a load that no cell has.
         let c = 24.0;
         let truth = 3_000.0 / 6.0 * c / (1.0 + 0.05 * (c - 1.0) + 0.001 * c * (c - 1.0));
-        let found = chosen.predict((6, Load::Clients(24)), Quantity::Throughput, true, false).unwrap();
+        let found = chosen
+            .predict((6, ModelledLoad::Clients(24)), PredictedQuantity::Throughput, true, false)
+            .unwrap();
         assert!((found.value / truth - 1.0).abs() < 0.01, "{found:?} {truth}");
     }
 
@@ -323,13 +328,13 @@ mod tests {
     fn fit_recognises_a_pipeline() {
         // Links with a round trip of 0.5 ms, and a server that handles 100,000 commands per second.
         let law = |c: f64| (c / 5e-4).min(1e5);
-        let cells: Vec<Cell> =
+        let cells: Vec<MeasuredCell> =
             (0..12).map(|power| 1usize << power).map(|c| cell(3, c, law(c as f64))).collect();
         let chosen = fit(&cells).unwrap();
         assert!(chosen.candidate.starts_with("asymptotic bounds"), "{:?}", chosen.compared);
         assert!((chosen.law.peak_per_s(3, 2_048.0) / 1e5 - 1.0).abs() < 0.1);
         let moved = chosen.law.moved(Move { p50_ns: 4.5e6, p99_ns: 4.5e6 }, 3);
-        let slow = moved.predict(3, Load::Clients(1), Quantity::Throughput).unwrap();
+        let slow = moved.predict(3, ModelledLoad::Clients(1), PredictedQuantity::Throughput).unwrap();
         assert!((slow / 200.0 - 1.0).abs() < 0.05, "5 ms a cycle: {slow}");
         assert!(moved.is_valid() && (moved.peak_per_s(3, 20_480.0) / 1e5 - 1.0).abs() < 0.1);
     }
@@ -345,7 +350,7 @@ mod tests {
 
     #[test]
     fn fit_distinguishes_growing_batches_from_per_client_work() {
-        let cells: Vec<Cell> = [1usize, 4, 16, 64, 256, 1_024]
+        let cells: Vec<MeasuredCell> = [1usize, 4, 16, 64, 256, 1_024]
             .map(|c| cell(3, c, c as f64 / (1e-4 + 2e-4 * (c as f64).sqrt())))
             .into();
         let chosen = fit(&cells).unwrap();

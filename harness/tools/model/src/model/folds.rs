@@ -4,7 +4,7 @@ use consensus_bench_data::results::Estimate;
 use consensus_bench_stats::{jackknife_plus, median};
 use serde::{Deserialize, Serialize};
 
-use super::cells::{Cell, Load};
+use super::cells::{MeasuredCell, ModelledLoad};
 
 /// The resolution at which mean errors are compared. Smaller differences count as ties.
 const ERROR_RESOLUTION: f64 = 1e-3;
@@ -12,7 +12,7 @@ const ERROR_RESOLUTION: f64 = 1e-3;
 /// A quantity that a law predicts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Quantity {
+pub enum PredictedQuantity {
     /// Commits per second.
     Throughput,
     /// Median response time.
@@ -21,13 +21,13 @@ pub enum Quantity {
     P99,
 }
 
-impl Quantity {
+impl PredictedQuantity {
     /// Returns the name used in tables.
     pub fn name(self) -> &'static str {
         match self {
-            Quantity::Throughput => "throughput",
-            Quantity::P50 => "p50",
-            Quantity::P99 => "p99",
+            PredictedQuantity::Throughput => "throughput",
+            PredictedQuantity::P50 => "p50",
+            PredictedQuantity::P99 => "p99",
         }
     }
 }
@@ -74,9 +74,9 @@ pub struct HeldOut {
     /// The number of replicas.
     pub replicas: usize,
     /// The load.
-    pub load: Load,
+    pub load: ModelledLoad,
     /// The quantity.
-    pub quantity: Quantity,
+    pub quantity: PredictedQuantity,
     /// The cell's position relative to the fitted cells.
     pub standing: Standing,
     /// The measured value.
@@ -108,7 +108,7 @@ pub struct Fold<L> {
 }
 
 /// A function that fits a law to cells, or returns `None` if they are too few.
-pub type Fitter<L> = dyn Fn(&[Cell]) -> Option<L>;
+pub type Fitter<L> = dyn Fn(&[MeasuredCell]) -> Option<L>;
 
 /// A family of laws, represented by its fitting function.
 pub struct Candidate<L> {
@@ -121,7 +121,7 @@ pub struct Candidate<L> {
 /// The cross-validation error of a family of laws.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Compared {
+pub struct CrossValidation {
     /// The family's name.
     pub candidate: String,
     /// The mean absolute value of ln(predicted ÷ measured) in leave-one-out validation.
@@ -131,7 +131,7 @@ pub struct Compared {
 /// The law of the family that predicts best, with its cross-validation results.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Chosen<L> {
+pub struct ChosenLaw<L> {
     /// The family's name.
     pub candidate: String,
     /// The law fitted to all cells.
@@ -141,15 +141,15 @@ pub struct Chosen<L> {
     /// The laws fitted with one cluster size held out each. It is empty with fewer than three sizes.
     pub by_size: Vec<Fold<L>>,
     /// All families, the best first.
-    pub compared: Vec<Compared>,
+    pub compared: Vec<CrossValidation>,
 }
 
 /// A law that can be cross-validated: it predicts the same quantities that it takes from a measured cell.
 pub trait Predicts {
     /// Returns the quantities of a cell that this kind of law is judged on.
-    fn measured(cell: &Cell) -> Vec<(Quantity, f64)>;
+    fn measured(cell: &MeasuredCell) -> Vec<(PredictedQuantity, f64)>;
     /// Predicts one quantity under a load, or returns `None` if the law does not cover it.
-    fn predict(&self, replicas: usize, load: Load, quantity: Quantity) -> Option<f64>;
+    fn predict(&self, replicas: usize, load: ModelledLoad, quantity: PredictedQuantity) -> Option<f64>;
     /// Returns the law for a cluster of this size in an environment where commands take longer by `by`.
     fn moved(&self, by: Move, replicas: usize) -> Self;
 }
@@ -166,7 +166,10 @@ pub struct Move {
 }
 
 /// Chooses the family with the lowest leave-one-out error, or returns `None` if no family can be cross-validated.
-pub fn choose<L: Predicts + Clone>(cells: &[Cell], candidates: &[Candidate<L>]) -> Option<Chosen<L>> {
+pub fn choose<L: Predicts + Clone>(
+    cells: &[MeasuredCell],
+    candidates: &[Candidate<L>],
+) -> Option<ChosenLaw<L>> {
     let mut found = Vec::new();
     for candidate in candidates {
         let Some(law) = (candidate.fit)(cells) else { continue };
@@ -181,16 +184,17 @@ pub fn choose<L: Predicts + Clone>(cells: &[Cell], candidates: &[Candidate<L>]) 
     // The sort is stable, so the simpler family, which comes first, wins a tie.
     let coarse = |mean: f64| (mean / ERROR_RESOLUTION).round();
     found.sort_by(|a, b| coarse(a.0).total_cmp(&coarse(b.0)));
-    let compared = found
-        .iter()
-        .map(|(mean, candidate, ..)| Compared { candidate: candidate.name.clone(), mean_log_error: *mean });
+    let compared = found.iter().map(|(mean, candidate, ..)| CrossValidation {
+        candidate: candidate.name.clone(),
+        mean_log_error: *mean,
+    });
     let compared = compared.collect();
     let (_, candidate, law, by_cell) = found.into_iter().next()?;
     let by_size = folds_by_size(cells, candidate);
-    Some(Chosen { candidate: candidate.name.clone(), law, by_cell, by_size, compared })
+    Some(ChosenLaw { candidate: candidate.name.clone(), law, by_cell, by_size, compared })
 }
 
-fn folds_by_size<L: Predicts>(cells: &[Cell], candidate: &Candidate<L>) -> Vec<Fold<L>> {
+fn folds_by_size<L: Predicts>(cells: &[MeasuredCell], candidate: &Candidate<L>) -> Vec<Fold<L>> {
     let sizes = sizes_of(cells);
     if sizes.len() < 3 {
         return Vec::new();
@@ -206,7 +210,7 @@ fn folds_by_size<L: Predicts>(cells: &[Cell], candidate: &Candidate<L>) -> Vec<F
 }
 
 /// Returns the distinct cluster sizes of the cells, in ascending order.
-pub fn sizes_of(cells: &[Cell]) -> Vec<usize> {
+pub fn sizes_of(cells: &[MeasuredCell]) -> Vec<usize> {
     let mut sizes: Vec<usize> = cells.iter().map(|cell| cell.replicas).collect();
     sizes.sort_unstable();
     sizes.dedup();
@@ -214,12 +218,12 @@ pub fn sizes_of(cells: &[Cell]) -> Vec<usize> {
 }
 
 fn fit_folds<L: Predicts, F: Fn(usize) -> bool>(
-    cells: &[Cell],
+    cells: &[MeasuredCell],
     candidate: &Candidate<L>,
     leave_out: impl Iterator<Item = F>,
 ) -> Vec<Fold<L>> {
     let fold = |leaves_out: F| {
-        let known: Vec<Cell> = cells
+        let known: Vec<MeasuredCell> = cells
             .iter()
             .enumerate()
             .filter(|(at, _)| !leaves_out(*at))
@@ -233,7 +237,7 @@ fn fit_folds<L: Predicts, F: Fn(usize) -> bool>(
     leave_out.filter_map(fold).collect()
 }
 
-fn predict_held_out<L: Predicts>(law: &L, cell: &Cell, all: &[Cell]) -> Vec<HeldOut> {
+fn predict_held_out<L: Predicts>(law: &L, cell: &MeasuredCell, all: &[MeasuredCell]) -> Vec<HeldOut> {
     let standing = standing(cell, all);
     let held_out = |(quantity, measured)| {
         let predicted = law.predict(cell.replicas, cell.load, quantity)?;
@@ -242,7 +246,7 @@ fn predict_held_out<L: Predicts>(law: &L, cell: &Cell, all: &[Cell]) -> Vec<Held
     L::measured(cell).into_iter().filter_map(held_out).collect()
 }
 
-fn standing(cell: &Cell, all: &[Cell]) -> Standing {
+fn standing(cell: &MeasuredCell, all: &[MeasuredCell]) -> Standing {
     let of_size =
         || all.iter().filter(|other| other.replicas == cell.replicas).map(|other| other.load.size());
     let load = cell.load.size();
@@ -259,7 +263,7 @@ fn held_out<L>(folds: &[Fold<L>]) -> impl Iterator<Item = &HeldOut> {
 #[serde(deny_unknown_fields)]
 pub struct ErrorSummary {
     /// The quantity.
-    pub quantity: Quantity,
+    pub quantity: PredictedQuantity,
     /// The position of the cells.
     pub standing: Standing,
     /// The number of cells.
@@ -270,16 +274,16 @@ pub struct ErrorSummary {
     pub worst: f64,
 }
 
-impl<L: Predicts> Chosen<L> {
+impl<L: Predicts> ChosenLaw<L> {
     /// Moves all laws to another environment, keeping the errors that were measured in this one.
-    pub fn moved(&self, by: Move, replicas: usize) -> Chosen<L> {
+    pub fn moved(&self, by: Move, replicas: usize) -> ChosenLaw<L> {
         self.map(|law| law.moved(by, replicas))
     }
 
     /// Returns a copy with `change` applied to every law.
-    pub fn map(&self, change: impl Fn(&L) -> L) -> Chosen<L> {
+    pub fn map(&self, change: impl Fn(&L) -> L) -> ChosenLaw<L> {
         let fold = |fold: &Fold<L>| Fold { law: change(&fold.law), held_out: fold.held_out.clone() };
-        Chosen {
+        ChosenLaw {
             candidate: self.candidate.clone(),
             law: change(&self.law),
             by_cell: self.by_cell.iter().map(fold).collect(),
@@ -305,8 +309,8 @@ impl<L: Predicts> Chosen<L> {
     /// called CV+.
     pub fn predict(
         &self,
-        (replicas, load): (usize, Load),
-        quantity: Quantity,
+        (replicas, load): (usize, ModelledLoad),
+        quantity: PredictedQuantity,
         new_size: bool,
         beyond: bool,
     ) -> Option<Estimate> {
@@ -332,7 +336,7 @@ impl<L: Predicts> Chosen<L> {
 /// Summarises the errors for each quantity and position that has any.
 pub fn summaries<'a>(held_out: impl Iterator<Item = &'a HeldOut> + Clone) -> Vec<ErrorSummary> {
     let mut found = Vec::new();
-    for quantity in [Quantity::Throughput, Quantity::P50, Quantity::P99] {
+    for quantity in [PredictedQuantity::Throughput, PredictedQuantity::P50, PredictedQuantity::P99] {
         for standing in Standing::ALL {
             let of = |held: &&HeldOut| (held.quantity, held.standing) == (quantity, standing);
             let mut errors: Vec<f64> = held_out.clone().filter(of).map(|held| held.error().abs()).collect();

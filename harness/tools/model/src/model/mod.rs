@@ -23,8 +23,8 @@ use consensus_bench_data::inner::ToInner;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-pub use cells::{Cell, Load, Measured, Surroundings};
-pub use folds::{Chosen, ErrorSummary, HeldOut, Move, Quantity, Standing};
+pub use cells::{MeasuredCell, MeasuredCells, ModelledLoad, Surroundings};
+pub use folds::{ChosenLaw, ErrorSummary, HeldOut, Move, PredictedQuantity, Standing};
 pub use text::{place_text, predictions, text};
 
 use consensus_bench_data::results::Estimate;
@@ -57,15 +57,15 @@ pub struct PlaceModel {
     /// The environment.
     pub surroundings: Surroundings,
     /// The measurements that the model is fitted to.
-    pub cells: Vec<Cell>,
+    pub cells: Vec<MeasuredCell>,
     /// The disturbances and inconsistencies of the runs. The predictions are no more reliable than those runs.
     pub disturbed: Vec<String>,
     /// The law of closed loops.
-    pub closed: Option<Chosen<CycleLaw>>,
+    pub closed: Option<ChosenLaw<CycleLaw>>,
     /// That law's parameters for each cluster size.
     pub parameters: Vec<SizeParameters>,
     /// The law of open loops.
-    pub open: Option<Chosen<QueueLaw>>,
+    pub open: Option<ChosenLaw<QueueLaw>>,
     /// The capacity as a function of cluster size, before it is corrected with open loops.
     pub capacity: Option<Capacity>,
     /// The parts that lack data, each with a command that produces more.
@@ -79,7 +79,7 @@ pub struct Setting {
     /// The number of replicas.
     pub replicas: usize,
     /// The load.
-    pub load: Load,
+    pub load: ModelledLoad,
 }
 
 /// The prediction for a setting.
@@ -186,10 +186,10 @@ impl Model {
 
 impl PlaceModel {
     /// Fits the laws of one environment.
-    pub fn fit(protocol: &str, measured: Measured) -> PlaceModel {
-        let Measured { surroundings, cells, disturbed } = measured;
-        let (open_cells, closed_cells): (Vec<Cell>, Vec<Cell>) =
-            cells.iter().cloned().partition(|cell| matches!(cell.load, Load::Rate(_)));
+    pub fn fit(protocol: &str, measured: MeasuredCells) -> PlaceModel {
+        let MeasuredCells { surroundings, cells, disturbed } = measured;
+        let (open_cells, closed_cells): (Vec<MeasuredCell>, Vec<MeasuredCell>) =
+            cells.iter().cloned().partition(|cell| matches!(cell.load, ModelledLoad::Rate(_)));
         let closed = closed::fit(&closed_cells);
         let capacity = match open_cells.is_empty() && closed.is_none() {
             true => None,
@@ -237,16 +237,16 @@ impl PlaceModel {
 
     /// Returns the errors on held-out cells, for closed loops and for open loops.
     pub fn errors(&self) -> [Vec<ErrorSummary>; 2] {
-        let closed: Vec<&HeldOut> = self.closed.iter().flat_map(Chosen::held_out).collect();
-        let open: Vec<&HeldOut> = self.open.iter().flat_map(Chosen::held_out).collect();
+        let closed: Vec<&HeldOut> = self.closed.iter().flat_map(ChosenLaw::held_out).collect();
+        let open: Vec<&HeldOut> = self.open.iter().flat_map(ChosenLaw::held_out).collect();
         [folds::summaries(closed.into_iter()), folds::summaries(open.into_iter())]
     }
 
     /// Predicts a setting in this environment, or in one where commands take longer by `by`.
     pub fn predict(&self, setting: Setting, by: Option<Move>) -> Result<Prediction, PredictError> {
         match setting.load {
-            Load::Clients(_) => self.predict_closed(setting, by),
-            Load::Rate(rate) => self.predict_open(setting, rate, by),
+            ModelledLoad::Clients(_) => self.predict_closed(setting, by),
+            ModelledLoad::Rate(rate) => self.predict_open(setting, rate, by),
         }
     }
 
@@ -258,8 +258,9 @@ impl PlaceModel {
         let predict = |quantity| {
             chosen.predict((setting.replicas, setting.load), quantity, new_size, !beyond.is_empty())
         };
-        let throughput_per_s = predict(Quantity::Throughput).ok_or_else(|| self.no_value_error(setting))?;
-        let (p50_ns, p99_ns) = (predict(Quantity::P50), predict(Quantity::P99));
+        let throughput_per_s =
+            predict(PredictedQuantity::Throughput).ok_or_else(|| self.no_value_error(setting))?;
+        let (p50_ns, p99_ns) = (predict(PredictedQuantity::P50), predict(PredictedQuantity::P99));
         let by = chosen.candidate.clone();
         Ok(Prediction { setting, by, throughput_per_s, p50_ns, p99_ns, saturated: false, beyond, cost: None })
     }
@@ -279,12 +280,13 @@ impl PlaceModel {
         let predict = |quantity| {
             chosen.predict((setting.replicas, setting.load), quantity, new_size, !beyond.is_empty())
         };
-        let throughput = predict(Quantity::Throughput).ok_or_else(|| self.no_value_error(setting))?;
+        let throughput =
+            predict(PredictedQuantity::Throughput).ok_or_else(|| self.no_value_error(setting))?;
         let saturated = throughput.value < rate;
         // Below saturation the throughput equals the offered rate, so it has no interval.
         let throughput_per_s =
             if saturated { throughput } else { Estimate { lower: None, upper: None, ..throughput } };
-        let (p50_ns, p99_ns) = (predict(Quantity::P50), predict(Quantity::P99));
+        let (p50_ns, p99_ns) = (predict(PredictedQuantity::P50), predict(PredictedQuantity::P99));
         Ok(Prediction {
             setting,
             by: chosen.candidate.clone(),
@@ -300,9 +302,10 @@ impl PlaceModel {
     /// Returns whether the cluster size was not measured, and the ways in which the setting lies outside the measured
     /// range.
     fn find_extrapolations(&self, setting: Setting) -> (bool, Vec<String>) {
-        let alike =
-            |cell: &&Cell| matches!(cell.load, Load::Rate(_)) == matches!(setting.load, Load::Rate(_));
-        let cells: Vec<Cell> = self.cells.iter().filter(alike).cloned().collect();
+        let alike = |cell: &&MeasuredCell| {
+            matches!(cell.load, ModelledLoad::Rate(_)) == matches!(setting.load, ModelledLoad::Rate(_))
+        };
+        let cells: Vec<MeasuredCell> = self.cells.iter().filter(alike).cloned().collect();
         let sizes = folds::sizes_of(&cells);
         let mut beyond = Vec::new();
         if let (Some(first), Some(last)) = (sizes.first(), sizes.last())
@@ -313,7 +316,7 @@ impl PlaceModel {
         let loads = || cells.iter().filter(|cell| !cell.saturated).map(|cell| cell.load.size());
         let (least, most) = (loads().fold(f64::INFINITY, f64::min), loads().fold(0.0, f64::max));
         let load = setting.load.size();
-        let unit = if matches!(setting.load, Load::Rate(_)) { "requests/s" } else { "clients" };
+        let unit = if matches!(setting.load, ModelledLoad::Rate(_)) { "requests/s" } else { "clients" };
         if load < least || load > most {
             let [load, least, most] = [load, least, most].map(quantity::count);
             beyond.push(format!("{load} {unit}, but only {least} to {most} were measured"));

@@ -3,9 +3,9 @@
 use consensus_bench_stats::Posynomial;
 use serde::{Deserialize, Serialize};
 
-use super::cells::{Cell, Load};
+use super::cells::{MeasuredCell, ModelledLoad};
 use super::closed::CycleLaw;
-use super::folds::{Candidate, Chosen, Fitter, Move, Predicts, Quantity, choose, sizes_of};
+use super::folds::{Candidate, ChosenLaw, Fitter, Move, PredictedQuantity, Predicts, choose, sizes_of};
 use super::shape::{QueueLoad, SHAPES, Shape, queue_load};
 
 /// The minimum number of cells with latencies. With fewer, a queue cannot be fitted when one is held out.
@@ -43,9 +43,9 @@ pub enum Capacity {
 impl Capacity {
     /// Estimates the capacity from the law of closed loops if there is one, and otherwise from the open loops.
     pub fn of(
-        closed: Option<&Chosen<CycleLaw>>,
-        closed_cells: &[Cell],
-        open_cells: &[Cell],
+        closed: Option<&ChosenLaw<CycleLaw>>,
+        closed_cells: &[MeasuredCell],
+        open_cells: &[MeasuredCell],
     ) -> Option<Capacity> {
         if let Some(chosen) = closed {
             let most_clients = closed_cells.iter().map(|cell| cell.load.size()).fold(1.0, f64::max);
@@ -109,25 +109,25 @@ const P99: f64 = 0.99;
 
 impl QueueLaw {
     fn fit(
-        cells: &[Cell],
+        cells: &[MeasuredCell],
         shape: Shape,
         capacity: &[(usize, f64)],
         cycle: Option<&CycleLaw>,
     ) -> Option<QueueLaw> {
         let cycle = cycle.filter(|_| shape.uses_cycle_law());
         let of_size = |size: usize| capacity.iter().find(|known| known.0 == size).map(|known| known.1);
-        let timed: Vec<&Cell> =
+        let timed: Vec<&MeasuredCell> =
             cells.iter().filter(|cell| cell.p50_ns.is_some() && cell.p99_ns.is_some()).collect();
         if timed.len() + 1 < MIN_CELLS {
             return None;
         }
         let (least, most) = capacity_bounds(cells, &of_size)?;
         let fit_at = |correction: f64| {
-            let seen = |cell: &&Cell| {
+            let seen = |cell: &&MeasuredCell| {
                 queue_load(shape, cell.replicas, cell.load.size(), of_size(cell.replicas)?, correction, cycle)
             };
             let seen: Vec<QueueLoad> = timed.iter().map(seen).collect::<Option<_>>()?;
-            let fit = |quantile, of: fn(&Cell) -> Option<f64>| {
+            let fit = |quantile, of: fn(&MeasuredCell) -> Option<f64>| {
                 let rows =
                     seen.iter().map(|load| shape.term_values(load, quantile)).collect::<Option<Vec<_>>>()?;
                 let values: Vec<f64> = timed.iter().filter_map(|cell| of(cell)).collect();
@@ -186,7 +186,7 @@ impl QueueLaw {
 
 /// Returns the bounds of the true capacity, as factors of the estimate: above every rate that was sustained, and below
 /// every rate that saturated the cluster.
-fn capacity_bounds(cells: &[Cell], capacity: &impl Fn(usize) -> Option<f64>) -> Option<(f64, f64)> {
+fn capacity_bounds(cells: &[MeasuredCell], capacity: &impl Fn(usize) -> Option<f64>) -> Option<(f64, f64)> {
     let mut lower: f64 = 0.0;
     let mut upper = f64::INFINITY;
     for cell in cells {
@@ -204,17 +204,17 @@ fn capacity_bounds(cells: &[Cell], capacity: &impl Fn(usize) -> Option<f64>) -> 
 }
 
 impl Predicts for QueueLaw {
-    fn measured(cell: &Cell) -> Vec<(Quantity, f64)> {
+    fn measured(cell: &MeasuredCell) -> Vec<(PredictedQuantity, f64)> {
         if cell.saturated {
-            return vec![(Quantity::Throughput, cell.throughput_per_s)];
+            return vec![(PredictedQuantity::Throughput, cell.throughput_per_s)];
         }
         // Below saturation the throughput equals the rate, so predicting it would not test the law.
-        let quantiles = [(Quantity::P50, cell.p50_ns), (Quantity::P99, cell.p99_ns)];
+        let quantiles = [(PredictedQuantity::P50, cell.p50_ns), (PredictedQuantity::P99, cell.p99_ns)];
         quantiles.into_iter().filter_map(|(quantity, value)| Some((quantity, value?))).collect()
     }
 
-    fn predict(&self, replicas: usize, load: Load, quantity: Quantity) -> Option<f64> {
-        let Load::Rate(rate) = load else { return None };
+    fn predict(&self, replicas: usize, load: ModelledLoad, quantity: PredictedQuantity) -> Option<f64> {
+        let ModelledLoad::Rate(rate) = load else { return None };
         let capacity = self.capacity(replicas)?;
         let row = |quantile| {
             let cycle = self.cycle.as_ref();
@@ -223,10 +223,10 @@ impl Predicts for QueueLaw {
             self.shape.term_values(&load, quantile)
         };
         let value = match quantity {
-            Quantity::Throughput => rate.min(capacity),
+            PredictedQuantity::Throughput => rate.min(capacity),
             _ if rate >= capacity => return None,
-            Quantity::P50 => self.p50.at(&row(P50)?),
-            Quantity::P99 => self.p99.at(&row(P99)?),
+            PredictedQuantity::P50 => self.p50.at(&row(P50)?),
+            PredictedQuantity::P99 => self.p99.at(&row(P99)?),
         };
         Some(value).filter(|value| value.is_finite() && *value > 0.0)
     }
@@ -247,7 +247,7 @@ impl Predicts for QueueLaw {
 }
 
 /// Returns the law that predicts open loops best.
-pub fn fit(cells: &[Cell], capacity: &Capacity) -> Option<Chosen<QueueLaw>> {
+pub fn fit(cells: &[MeasuredCell], capacity: &Capacity) -> Option<ChosenLaw<QueueLaw>> {
     if cells.len() < MIN_CELLS {
         return None;
     }
@@ -259,7 +259,7 @@ pub fn fit(cells: &[Cell], capacity: &Capacity) -> Option<Chosen<QueueLaw>> {
             Capacity::ClosedLoops { law, .. } => Some(law.clone()),
             Capacity::OpenLoops { .. } => None,
         };
-        let fit = move |cells: &[Cell]| QueueLaw::fit(cells, shape, &sizes, cycle.as_ref());
+        let fit = move |cells: &[MeasuredCell]| QueueLaw::fit(cells, shape, &sizes, cycle.as_ref());
         Candidate { name: shape.name(), fit: Box::new(fit) as Box<Fitter<QueueLaw>> }
     };
     choose(cells, &SHAPES.map(candidate))
@@ -271,10 +271,10 @@ mod tests {
 
     use super::*;
 
-    fn cell(rate: f64, throughput_per_s: f64, times: Option<(f64, f64)>) -> Cell {
-        Cell {
+    fn cell(rate: f64, throughput_per_s: f64, times: Option<(f64, f64)>) -> MeasuredCell {
+        MeasuredCell {
             replicas: 3,
-            load: Load::Rate(rate),
+            load: ModelledLoad::Rate(rate),
             throughput_per_s,
             noise: None,
             p50_ns: times.map(|times| times.0),
@@ -290,31 +290,38 @@ mod tests {
     fn fit_recovers_an_mm1_queue_and_its_capacity() {
         // A service time of 100 µs, plus 1 ms for the links.
         let time = |rate: f64, quantile| 1e6 + mm1_response_quantile(1e5, rate / 1e4, quantile);
-        let mut cells: Vec<Cell> =
+        let mut cells: Vec<MeasuredCell> =
             RATES.map(|rate| cell(rate, rate, Some((time(rate, P50), time(rate, P99))))).into();
         cells.push(cell(20_000.0, 10_000.0, None));
         let capacity = Capacity::of(None, &[], &cells).unwrap();
         let chosen = fit(&cells, &capacity).unwrap();
         assert_eq!(chosen.candidate, Shape::Mm1.name(), "{:?}", chosen.compared);
-        let found = chosen.predict((3, Load::Rate(7_000.0)), Quantity::P99, false, false).unwrap();
+        let found =
+            chosen.predict((3, ModelledLoad::Rate(7_000.0)), PredictedQuantity::P99, false, false).unwrap();
         assert!((found.value / time(7_000.0, P99) - 1.0).abs() < 0.05, "{found:?}");
         let capacity = chosen.law.capacity(3).unwrap();
         assert!((capacity / 1e4 - 1.0).abs() < 0.05, "{capacity}");
-        assert_eq!(chosen.law.predict(3, Load::Rate(20_000.0), Quantity::P99), None);
-        assert_eq!(chosen.law.predict(3, Load::Rate(20_000.0), Quantity::Throughput), Some(capacity));
+        assert_eq!(chosen.law.predict(3, ModelledLoad::Rate(20_000.0), PredictedQuantity::P99), None);
+        assert_eq!(
+            chosen.law.predict(3, ModelledLoad::Rate(20_000.0), PredictedQuantity::Throughput),
+            Some(capacity)
+        );
     }
 
     #[test]
     fn fit_recognises_a_batching_queue() {
         let time =
             |rate: f64, by: f64| 4e5 + by * (3e4 * (1.0 - rate / 1e4) + 1e5 * congestion(rate / 1e4, 4.0));
-        let cells: Vec<Cell> =
+        let cells: Vec<MeasuredCell> =
             RATES.map(|rate| cell(rate, rate, Some((time(rate, 1.0), time(rate, 3.0))))).into();
         let chosen = fit(&cells, &Capacity::of(None, &[], &cells).unwrap()).unwrap();
         assert!(chosen.candidate.starts_with("batching"), "{:?}", chosen.compared);
         assert!(chosen.compared.len() > 1 && chosen.law.is_valid());
         let moved = chosen.law.with_size(7, 5_000.0);
-        assert!(moved.capacity(7).is_some() && moved.predict(7, Load::Rate(10.0), Quantity::P50).is_some());
+        assert!(
+            moved.capacity(7).is_some()
+                && moved.predict(7, ModelledLoad::Rate(10.0), PredictedQuantity::P50).is_some()
+        );
     }
 
     #[test]

@@ -48,7 +48,7 @@ pub enum Pattern {
 
 /// The kind of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Access {
+pub enum CommandKind {
     /// The command reads a register.
     Read,
     /// The command writes a register or is appended to a log.
@@ -122,22 +122,28 @@ impl Pattern {
 
     /// Returns equally likely samples of the time from the client's request to its response, in nanoseconds, with
     /// replica `at` as the leader or coordinator. They exclude CPU work, queueing and waiting for a batch.
-    pub fn times_ns(&self, access: Access, sites: &Sites, at: usize, seed: u64) -> Vec<f64> {
+    pub fn times_ns(&self, access: CommandKind, sites: &Sites, at: usize, seed: u64) -> Vec<f64> {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let draws = if sites.has_jitter() { JITTER_SAMPLES } else { 1 };
         (0..draws).map(|_| self.sample_latency_ns(access, sites, at, &mut random)).collect()
     }
 
-    fn sample_latency_ns(&self, access: Access, sites: &Sites, at: usize, random: &mut ChaCha8Rng) -> f64 {
+    fn sample_latency_ns(
+        &self,
+        access: CommandKind,
+        sites: &Sites,
+        at: usize,
+        random: &mut ChaCha8Rng,
+    ) -> f64 {
         let both_ways = 2.0 * sites.client_delay_ns(at);
         match *self {
             Pattern::Leader { commit } => both_ways + sample_round_trip(commit, sites, at, random),
             Pattern::Register { read, write, write_queries, read_stores } => {
                 let phases: &[usize] = match access {
-                    Access::Write if write_queries => &[read, write],
-                    Access::Write => &[write],
-                    Access::Read if read_stores => &[read, write],
-                    Access::Read => &[read],
+                    CommandKind::Write if write_queries => &[read, write],
+                    CommandKind::Write => &[write],
+                    CommandKind::Read if read_stores => &[read, write],
+                    CommandKind::Read => &[read],
                 };
                 both_ways
                     + phases.iter().map(|&quorum| sample_round_trip(quorum, sites, at, random)).sum::<f64>()
@@ -164,7 +170,7 @@ impl Pattern {
             Pattern::Register { .. } => (0..sites.links.len()).collect(),
             Pattern::Leader { .. } | Pattern::Agreement { .. } => nearest.into_iter().collect(),
         };
-        let times = at.iter().flat_map(|&at| self.times_ns(Access::Write, sites, at, seed));
+        let times = at.iter().flat_map(|&at| self.times_ns(CommandKind::Write, sites, at, seed));
         let times: Vec<f64> = times.collect();
         Move { p50_ns: quantile_of(&times, 0.5), p99_ns: quantile_of(&times, 0.99) }
     }
@@ -235,7 +241,7 @@ mod tests {
         vec![vec![link(delay_ms, jitter_ms); replicas]; replicas]
     }
 
-    fn latency_ms(pattern: Pattern, access: Access, links: &[Vec<LinkSpec>], at: usize) -> f64 {
+    fn latency_ms(pattern: Pattern, access: CommandKind, links: &[Vec<LinkSpec>], at: usize) -> f64 {
         let client_delays = vec![Duration::ZERO; links.len()];
         let sites = Sites { links, client_delays: &client_delays };
         let times = pattern.times_ns(access, &sites, at, 1);
@@ -246,7 +252,7 @@ mod tests {
     #[test]
     fn uniform_links_give_each_patterns_minimum_latency() {
         let links = uniform_links(4, 10.0, 0.0);
-        let write = |pattern| latency_ms(pattern, Access::Write, &links, 0);
+        let write = |pattern| latency_ms(pattern, CommandKind::Write, &links, 0);
         assert_eq!(write(Pattern::Leader { commit: 3 }), 20.0);
         assert_eq!(write(Pattern::Leader { commit: 1 }), 0.0, "the leader alone");
         assert_eq!(write(Pattern::Agreement { prepare: 3, commit: 3, reply: 2 }), 30.0);
@@ -254,8 +260,8 @@ mod tests {
             |write_queries, read_stores| Pattern::Register { read: 3, write: 3, write_queries, read_stores };
         assert_eq!(write(register(true, false)), 40.0);
         assert_eq!(write(register(false, false)), 20.0);
-        assert_eq!(latency_ms(register(true, false), Access::Read, &links, 1), 20.0);
-        assert_eq!(latency_ms(register(true, true), Access::Read, &links, 1), 40.0);
+        assert_eq!(latency_ms(register(true, false), CommandKind::Read, &links, 1), 20.0);
+        assert_eq!(latency_ms(register(true, true), CommandKind::Read, &links, 1), 40.0);
     }
 
     #[test]
@@ -265,11 +271,11 @@ mod tests {
         for (to, delay) in [(1, 1.0), (2, 5.0), (3, 50.0)] {
             (links[0][to], links[to][0]) = (link(delay, 0.0), link(2.0 * delay, 0.0));
         }
-        let commit = |commit| latency_ms(Pattern::Leader { commit }, Access::Write, &links, 0);
+        let commit = |commit| latency_ms(Pattern::Leader { commit }, CommandKind::Write, &links, 0);
         assert_eq!([1, 2, 3, 4].map(commit), [0.0, 3.0, 15.0, 150.0]);
         let client_delays = [2.0, 0.0, 0.0, 0.0].map(|ms: f64| Duration::from_secs_f64(ms / 1e3));
         let sites = Sites { links: &links, client_delays: &client_delays };
-        let with_client = Pattern::Leader { commit: 2 }.times_ns(Access::Write, &sites, 0, 1);
+        let with_client = Pattern::Leader { commit: 2 }.times_ns(CommandKind::Write, &sites, 0, 1);
         assert_eq!(with_client, [7e6]);
     }
 
@@ -280,7 +286,7 @@ mod tests {
         let mut links = uniform_links(4, 1.0, 0.0);
         (1..4).for_each(|to| links[0][to] = link(1.0, 10.0));
         let sites = Sites { links: &links, client_delays: &[Duration::ZERO; 4] };
-        let times = Pattern::Leader { commit: 3 }.times_ns(Access::Write, &sites, 0, 7);
+        let times = Pattern::Leader { commit: 3 }.times_ns(CommandKind::Write, &sites, 0, 7);
         let mean = times.iter().sum::<f64>() / times.len() as f64;
         assert!((mean / 7e6 - 1.0).abs() < 0.02, "{mean}");
         // 3t² − 2t³ = 0.99 at t = 0.941.
@@ -304,7 +310,7 @@ mod tests {
         ) {
             let links: Vec<Vec<LinkSpec>> =
                 (0..5).map(|from| (0..5).map(|to| link(delays[5 * from + to], 0.0)).collect()).collect();
-            let take = |pattern| latency_ms(pattern, Access::Write, &links, at);
+            let take = |pattern| latency_ms(pattern, CommandKind::Write, &links, at);
             let leader = |commit| Pattern::Leader { commit };
             prop_assert!(take(leader(k)) <= take(leader(k + 1)));
             let agreement = |prepare, reply| Pattern::Agreement { prepare, commit: 4, reply };

@@ -18,8 +18,8 @@ fn surroundings(topology: Option<&str>) -> Surroundings {
 }
 
 /// Returns cells for links of 1 ms and a server that handles 300,000 ÷ n commits per second, one at a time.
-fn cells() -> Vec<Cell> {
-    let cell = |replicas: usize, load, throughput_per_s, times: Option<(f64, f64)>, saturated| Cell {
+fn cells() -> Vec<MeasuredCell> {
+    let cell = |replicas: usize, load, throughput_per_s, times: Option<(f64, f64)>, saturated| MeasuredCell {
         replicas,
         load,
         throughput_per_s,
@@ -34,23 +34,24 @@ fn cells() -> Vec<Cell> {
         let (n, service) = (replicas as f64, replicas as f64 / 3e5);
         for clients in [1usize, 4, 16, 64, 256, 1_024] {
             let cycle = 1e-3 + service * clients as f64;
-            cells.push(cell(replicas, Load::Clients(clients), clients as f64 / cycle, None, false));
+            cells.push(cell(replicas, ModelledLoad::Clients(clients), clients as f64 / cycle, None, false));
         }
         for share in [0.05, 0.2, 0.4, 0.6, 0.8, 0.9] {
             let rate = share * 3e5 / n;
             let time = |factor: f64| 1e6 + factor * service * 1e9 / (1.0 - share);
             let times = Some((time(2f64.ln()), time(100f64.ln())));
-            cells.push(cell(replicas, Load::Rate(rate), rate, times, false));
+            cells.push(cell(replicas, ModelledLoad::Rate(rate), rate, times, false));
         }
-        cells.push(cell(replicas, Load::Rate(1e6 / n), 3e5 / n, None, true));
+        cells.push(cell(replicas, ModelledLoad::Rate(1e6 / n), 3e5 / n, None, true));
     }
     cells
 }
 
 fn model() -> Model {
-    let place =
-        |surroundings, cells| PlaceModel::fit("toy", Measured { surroundings, cells, disturbed: Vec::new() });
-    let few: Vec<Cell> = cells().into_iter().take(3).collect();
+    let place = |surroundings, cells| {
+        PlaceModel::fit("toy", MeasuredCells { surroundings, cells, disturbed: Vec::new() })
+    };
+    let few: Vec<MeasuredCell> = cells().into_iter().take(3).collect();
     Model {
         schema_version: file::SCHEMA_VERSION,
         protocol: "toy".into(),
@@ -60,7 +61,7 @@ fn model() -> Model {
     }
 }
 
-fn predict(place: &PlaceModel, replicas: usize, load: Load) -> Prediction {
+fn predict(place: &PlaceModel, replicas: usize, load: ModelledLoad) -> Prediction {
     place.predict(Setting { replicas, load }, None).unwrap()
 }
 
@@ -91,11 +92,11 @@ fn unmeasured_settings_are_predicted_accurately() {
     let model = model();
     let place = &model.places[0];
     // 6 replicas were never measured: a cycle of 1 ms and 100 clients of 20 µs each.
-    let closed = predict(place, 6, Load::Clients(100));
+    let closed = predict(place, 6, ModelledLoad::Clients(100));
     assert!((closed.throughput_per_s.value / (100.0 / 3e-3) - 1.0).abs() < 0.02, "{closed:?}");
     assert!(closed.beyond.is_empty() && closed.p99_ns.is_none());
     let rate = 25_000.0;
-    let open = predict(place, 6, Load::Rate(rate));
+    let open = predict(place, 6, ModelledLoad::Rate(rate));
     let p99 = 1e6 + 100f64.ln() * 2e4 / 0.5;
     let found = open.p99_ns.unwrap();
     assert!((found.value / p99 - 1.0).abs() < 0.1, "{open:?} {p99}");
@@ -107,12 +108,12 @@ fn unmeasured_settings_are_predicted_accurately() {
 fn extrapolation_is_reported_and_saturation_has_no_latency() {
     let model = model();
     let place = &model.places[0];
-    let far = predict(place, 9, Load::Clients(5_000));
+    let far = predict(place, 9, ModelledLoad::Clients(5_000));
     assert_eq!(
         far.beyond,
         ["9 replicas, but only 3 to 7 were measured", "5.00k clients, but only 1.00 to 1.02k were measured"]
     );
-    let over = predict(place, 3, Load::Rate(5e5));
+    let over = predict(place, 3, ModelledLoad::Rate(5e5));
     assert!(over.saturated && over.p99_ns.is_none(), "{over:?}");
     assert!((over.throughput_per_s.value / 1e5 - 1.0).abs() < 0.1, "{over:?}");
 }
@@ -122,25 +123,26 @@ fn slower_links_lengthen_predicted_latency() {
     let model = model();
     let by = Move { p50_ns: 9e6, p99_ns: 9e6 };
     let place = &model.places[0];
-    let moved = place.predict(Setting { replicas: 3, load: Load::Clients(1) }, Some(by)).unwrap();
+    let moved = place.predict(Setting { replicas: 3, load: ModelledLoad::Clients(1) }, Some(by)).unwrap();
     assert!((moved.throughput_per_s.value / 99.9 - 1.0).abs() < 0.02, "{moved:?}");
-    let moved = place.predict(Setting { replicas: 3, load: Load::Rate(10_000.0) }, Some(by)).unwrap();
+    let moved = place.predict(Setting { replicas: 3, load: ModelledLoad::Rate(10_000.0) }, Some(by)).unwrap();
     assert!((9.5e6..11.5e6).contains(&moved.p50_ns.unwrap().value), "{moved:?}");
 }
 
 #[test]
 fn a_part_without_data_says_what_to_run() {
     let model = model();
-    let error = model.places[1].predict(Setting { replicas: 3, load: Load::Rate(1.0) }, None).unwrap_err();
+    let error =
+        model.places[1].predict(Setting { replicas: 3, load: ModelledLoad::Rate(1.0) }, None).unwrap_err();
     let error = error.to_string();
     assert!(error.contains("virtual, lan") && error.contains("more `rates_per_s`"), "{error}");
     let real = PlaceModel::fit(
         "toy",
-        Measured { surroundings: surroundings(None), cells: Vec::new(), disturbed: Vec::new() },
+        MeasuredCells { surroundings: surroundings(None), cells: Vec::new(), disturbed: Vec::new() },
     );
     assert!(real.missing[0].ends_with("--protocol toy --scenario scalability"), "{:?}", real.missing);
     assert!(real.missing[1].ends_with("--protocol toy --scenario throughput"), "{:?}", real.missing);
-    assert!(real.predict(Setting { replicas: 3, load: Load::Clients(1) }, None).is_err());
+    assert!(real.predict(Setting { replicas: 3, load: ModelledLoad::Clients(1) }, None).is_err());
 }
 
 #[test]
@@ -167,7 +169,7 @@ fn the_text_says_what_was_fitted_how_wrong_it_is_and_what_is_predicted() {
     let model = model();
     let place = &model.places[0];
     let mut found: Vec<(String, Prediction)> =
-        [(6, Load::Clients(100)), (3, Load::Rate(50_000.0)), (3, Load::Rate(5e5))]
+        [(6, ModelledLoad::Clients(100)), (3, ModelledLoad::Rate(50_000.0)), (3, ModelledLoad::Rate(5e5))]
             .map(|(replicas, load)| (place.surroundings.name(), predict(place, replicas, load)))
             .into();
     found[0].1.cost = Some(CommitCost {

@@ -4,8 +4,8 @@ use consensus_bench_data::results::Estimate;
 use consensus_bench_table::{Table, quantity};
 
 use super::closed::SizeParameters;
-use super::folds::{Chosen, Compared};
-use super::{ErrorSummary, Load, Model, PlaceModel, Prediction};
+use super::folds::{ChosenLaw, CrossValidation};
+use super::{ErrorSummary, Model, ModelledLoad, PlaceModel, Prediction};
 
 const ERROR_HEADS: [&str; 5] = ["loops", "quantity", "held out", "median error", "worst"];
 const PREDICTION_HEADS: [&str; 8] = ["place", "n", "load", "commits/s", "p50", "p99", "CPU/commit", "by"];
@@ -26,7 +26,7 @@ pub fn place_text(protocol: &str, place: &PlaceModel) -> String {
 }
 
 fn place_lines(place: &PlaceModel) -> Vec<String> {
-    let closed = place.cells.iter().filter(|cell| matches!(cell.load, Load::Clients(_))).count();
+    let closed = place.cells.iter().filter(|cell| matches!(cell.load, ModelledLoad::Clients(_))).count();
     let mut lines = vec![format!(
         "{}: {closed} cells of closed loops, {} of open loops",
         place.surroundings.name(),
@@ -56,8 +56,8 @@ fn place_lines(place: &PlaceModel) -> Vec<String> {
 }
 
 /// Formats the chosen family and the other candidates, with their mean errors.
-fn format_family<L>(chosen: &Chosen<L>) -> String {
-    let error = |compared: &Compared| format!("{:.1} %", compared.mean_log_error * 100.0);
+fn format_family<L>(chosen: &ChosenLaw<L>) -> String {
+    let error = |compared: &CrossValidation| format!("{:.1} %", compared.mean_log_error * 100.0);
     let rivals: Vec<String> = chosen
         .compared
         .iter()
@@ -124,8 +124,8 @@ fn prediction_row(place: &str, prediction: &Prediction) -> Vec<String> {
         place.into(),
         prediction.setting.replicas.to_string(),
         match prediction.setting.load {
-            Load::Clients(clients) => format!("{clients} clients"),
-            Load::Rate(rate) => format!("{}/s", quantity::count(rate)),
+            ModelledLoad::Clients(clients) => format!("{clients} clients"),
+            ModelledLoad::Rate(rate) => format!("{}/s", quantity::count(rate)),
         },
         format_estimate(prediction.throughput_per_s, "1"),
         time(&prediction.p50_ns),

@@ -18,7 +18,7 @@ pub use verify::{MeasuredLatency, verify};
 
 use consensus_bench_run::run::RunError;
 
-use crate::model::quorum_latency::{Access, Pattern, Sites, quantile_of};
+use crate::model::quorum_latency::{CommandKind, Pattern, Sites, quantile_of};
 
 /// The user's requirements for the quorums.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -127,7 +127,7 @@ pub struct AtReplica {
 
 /// The pairs of quorums, best first. Pairs that allow stale reads come last.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Ranked {
+pub struct QuorumRanking {
     /// Whether reads and writes are commands of one log.
     pub is_log: bool,
     /// The pairs.
@@ -136,7 +136,7 @@ pub struct Ranked {
     pub too_fragile: usize,
 }
 
-impl Ranked {
+impl QuorumRanking {
     /// Returns the protocol's default pair, if it tolerates enough failures.
     pub fn default_choice(&self) -> Option<&Choice> {
         self.choices.iter().find(|choice| choice.is_default)
@@ -150,7 +150,7 @@ pub fn rank(
     base: &Settings,
     sites: &Sites,
     wishes: &Wishes,
-) -> Result<Ranked, QuorumError> {
+) -> Result<QuorumRanking, QuorumError> {
     let n = wishes.replicas;
     if let Some(leader) = wishes.leader.filter(|&leader| leader >= n) {
         return Err(QuorumError::NoSuchLeader { leader, replicas: n });
@@ -197,7 +197,7 @@ pub fn rank(
             .then(b.is_default.cmp(&a.is_default))
     });
     let too_fragile = all - choices.len();
-    Ok(Ranked { is_log: protocol.order == Order::Total, choices, too_fragile })
+    Ok(QuorumRanking { is_log: protocol.order == Order::Total, choices, too_fragile })
 }
 
 /// Returns the protocol's tunables for the read and the write quorum.
@@ -233,7 +233,7 @@ fn evaluate_quorums(
     let times = |access| -> Vec<f64> {
         at.iter().flat_map(|&at| pattern.times_ns(access, sites, at, wishes.seed)).collect()
     };
-    let (reads, writes) = (Latency::of(&times(Access::Read)), Latency::of(&times(Access::Write)));
+    let (reads, writes) = (Latency::of(&times(CommandKind::Read)), Latency::of(&times(CommandKind::Write)));
     Choice {
         read,
         write,
@@ -275,7 +275,7 @@ pub fn at_replicas(
     let Some(pattern) = Pattern::of(protocol, &settings, replicas)? else { return Ok(Vec::new()) };
     let at = |replica: usize| {
         let p50 = |access| quantile_of(&pattern.times_ns(access, &sites, replica, seed), 0.5);
-        let (read_p50_ns, write_p50_ns) = (p50(Access::Read), p50(Access::Write));
+        let (read_p50_ns, write_p50_ns) = (p50(CommandKind::Read), p50(CommandKind::Write));
         AtReplica { replica, region: region(replica), read_p50_ns, write_p50_ns }
     };
     Ok((0..replicas).map(at).collect())

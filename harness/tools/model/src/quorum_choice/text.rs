@@ -2,13 +2,17 @@
 
 use consensus_bench_table::{Table, quantity};
 
-use super::{AtReplica, Choice, MeasuredLatency, Ranked};
+use super::{AtReplica, Choice, MeasuredLatency, QuorumRanking};
 
 /// The number of choices that are shown.
 const MAX_CHOICES_SHOWN: usize = 8;
 
 /// Formats the ranking, the trade-offs of the best choice, and any simulated latencies.
-pub fn text(ranked: &Ranked, at_replicas: &[AtReplica], measured: &[(Choice, MeasuredLatency)]) -> String {
+pub fn text(
+    ranked: &QuorumRanking,
+    at_replicas: &[AtReplica],
+    measured: &[(Choice, MeasuredLatency)],
+) -> String {
     let mut lines = vec![format_ranking(ranked)];
     lines.extend(describe_best_choice(ranked));
     if !at_replicas.is_empty() {
@@ -22,11 +26,11 @@ pub fn text(ranked: &Ranked, at_replicas: &[AtReplica], measured: &[(Choice, Mea
     lines.join("\n")
 }
 
-fn quorum_names(ranked: &Ranked) -> [&'static str; 2] {
+fn quorum_names(ranked: &QuorumRanking) -> [&'static str; 2] {
     if ranked.is_log { ["election", "commit"] } else { ["read", "write"] }
 }
 
-fn format_ranking(ranked: &Ranked) -> String {
+fn format_ranking(ranked: &QuorumRanking) -> String {
     let [read, write] = quorum_names(ranked);
     let heads = match ranked.is_log {
         true => {
@@ -86,7 +90,7 @@ fn format_ranking(ranked: &Ranked) -> String {
 }
 
 /// Describes the best choice's fault tolerance and its gain over the default.
-fn describe_best_choice(ranked: &Ranked) -> Vec<String> {
+fn describe_best_choice(ranked: &QuorumRanking) -> Vec<String> {
     let [read, write] = quorum_names(ranked);
     let Some(best) = ranked.choices.first() else { return Vec::new() };
     let settings: Vec<String> =
@@ -126,7 +130,7 @@ fn describe_best_choice(ranked: &Ranked) -> Vec<String> {
     lines
 }
 
-fn format_replica_latencies(ranked: &Ranked, at: &[AtReplica]) -> String {
+fn format_replica_latencies(ranked: &QuorumRanking, at: &[AtReplica]) -> String {
     let time = |ns| quantity::in_unit(ns, "ns");
     if ranked.is_log {
         let mut table = Table::new(&["leader at", "region", "command p50, client beside it"]);

@@ -10,7 +10,7 @@ use consensus_bench_load::load_kind::LoadKind as LoopKind;
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::suite::Registration;
 
-use super::Quantity;
+use super::ComparedQuantity;
 
 /// The largest acceptable relative errors of virtual time.
 const MAX_P50_ERROR: f64 = 0.10;
@@ -19,7 +19,7 @@ const MAX_THROUGHPUT_ERROR: f64 = 0.20;
 
 /// The way in which requests arrive.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum LoadKind {
+pub enum ValidationLoadKind {
     /// Poisson arrivals at this rate, in requests per second.
     Open(f64),
     /// This many clients, each with one request in flight.
@@ -30,43 +30,48 @@ pub enum LoadKind {
 
 /// One load on one kind of cluster.
 #[derive(Clone, Debug)]
-pub struct Load {
+pub struct ValidationLoad {
     /// Name, as given to `--load`.
     pub name: &'static str,
     /// A description of the load.
     pub about: &'static str,
     /// The way in which requests arrive.
-    pub kind: LoadKind,
+    pub kind: ValidationLoadKind,
     /// One-way delay of every link, in milliseconds.
     pub delay_ms: f64,
     /// The storage of the logs.
     pub storage: StorageConfig,
 }
 
-impl Load {
+impl ValidationLoad {
     /// Returns the load as an open or a closed loop.
     pub(super) fn loop_kind(&self) -> LoopKind {
         match self.kind {
-            LoadKind::Open(rate_per_s) | LoadKind::LeaderCrash(rate_per_s) => LoopKind::Open { rate_per_s },
-            LoadKind::Closed(clients) => LoopKind::Closed { clients },
+            ValidationLoadKind::Open(rate_per_s) | ValidationLoadKind::LeaderCrash(rate_per_s) => {
+                LoopKind::Open { rate_per_s }
+            }
+            ValidationLoadKind::Closed(clients) => LoopKind::Closed { clients },
         }
     }
 
     /// Returns whether the leader crashes during this load.
     pub(super) fn has_crash(&self) -> bool {
-        matches!(self.kind, LoadKind::LeaderCrash(_))
+        matches!(self.kind, ValidationLoadKind::LeaderCrash(_))
     }
 
     /// Returns the largest acceptable error of a quantity under this load, or `None` if there is no limit. The
     /// throughput of an open loop is not compared, because below saturation it equals the offered rate.
-    pub fn aim(&self, quantity: Quantity) -> Option<f64> {
+    pub fn aim(&self, quantity: ComparedQuantity) -> Option<f64> {
         match (quantity, self.loop_kind()) {
-            (Quantity::Throughput | Quantity::PerCpuSecond, LoopKind::Closed { .. }) => {
+            (ComparedQuantity::Throughput | ComparedQuantity::PerCpuSecond, LoopKind::Closed { .. }) => {
                 Some(MAX_THROUGHPUT_ERROR)
             }
-            (Quantity::P50, _) => Some(MAX_P50_ERROR),
-            (Quantity::P99, _) => Some(MAX_P99_ERROR),
-            (Quantity::Throughput | Quantity::PerCpuSecond | Quantity::Recovery, _) => None,
+            (ComparedQuantity::P50, _) => Some(MAX_P50_ERROR),
+            (ComparedQuantity::P99, _) => Some(MAX_P99_ERROR),
+            (
+                ComparedQuantity::Throughput | ComparedQuantity::PerCpuSecond | ComparedQuantity::Recovery,
+                _,
+            ) => None,
         }
     }
 
@@ -104,11 +109,16 @@ impl Load {
 }
 
 /// Returns all loads.
-pub fn loads() -> Vec<Load> {
-    use LoadKind::{Closed, LeaderCrash, Open};
-    let load =
-        |name, about, kind, delay_ms| Load { name, about, kind, delay_ms, storage: StorageConfig::Memory };
-    let on_disk = |load: Load| Load { storage: StorageConfig::Wal, ..load };
+pub fn loads() -> Vec<ValidationLoad> {
+    use ValidationLoadKind::{Closed, LeaderCrash, Open};
+    let load = |name, about, kind, delay_ms| ValidationLoad {
+        name,
+        about,
+        kind,
+        delay_ms,
+        storage: StorageConfig::Memory,
+    };
+    let on_disk = |load: ValidationLoad| ValidationLoad { storage: StorageConfig::Wal, ..load };
     vec![
         load("open_low", "500 requests/s, perfect links", Open(500.0), 0.0),
         load("open_medium", "10,000 requests/s, perfect links", Open(10_000.0), 0.0),
@@ -134,15 +144,15 @@ pub fn loads() -> Vec<Load> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::calibration::Design;
+    use crate::calibration::CalibrationDesign;
 
     #[test]
     fn no_load_is_one_that_costs_are_fitted_to() {
-        let fitted = Design::default();
+        let fitted = CalibrationDesign::default();
         for load in loads() {
             let scenario = Plan::named(load.name);
             assert!(!fitted.payloads.contains(&scenario.payload_bytes));
-            if let LoadKind::Closed(clients) = load.kind {
+            if let ValidationLoadKind::Closed(clients) = load.kind {
                 assert!(!fitted.clients.contains(&clients), "{}", load.name);
             }
         }

@@ -10,7 +10,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-pub use loads::{Load, LoadKind, loads};
+pub use loads::{ValidationLoad, ValidationLoadKind, loads};
 pub use text::{markdown, text};
 
 use consensus_bench_data::scenario::StorageConfig;
@@ -23,7 +23,7 @@ use crate::calibration::{Calibration, is_not_simulated};
 
 /// The amount of real-time measurement in a validation.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Effort {
+pub struct ValidationEffort {
     /// The number of real runs of each load.
     pub blocks: usize,
     /// The length of each run, in seconds.
@@ -33,7 +33,7 @@ pub struct Effort {
 /// A quantity that is compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Quantity {
+pub enum ComparedQuantity {
     /// Commits per second.
     Throughput,
     /// Commits per second of CPU time. For a cluster that is always busy, this is the throughput that it would have if
@@ -47,37 +47,37 @@ pub enum Quantity {
     Recovery,
 }
 
-impl Quantity {
+impl ComparedQuantity {
     /// Returns the name used in tables.
     pub fn name(self) -> &'static str {
         match self {
-            Quantity::Throughput => "throughput",
-            Quantity::PerCpuSecond => "commits/CPU second",
-            Quantity::P50 => "p50",
-            Quantity::P99 => "p99",
-            Quantity::Recovery => "recovery",
+            ComparedQuantity::Throughput => "throughput",
+            ComparedQuantity::PerCpuSecond => "commits/CPU second",
+            ComparedQuantity::P50 => "p50",
+            ComparedQuantity::P99 => "p99",
+            ComparedQuantity::Recovery => "recovery",
         }
     }
 
     /// Returns the unit of the values.
     pub fn unit(self) -> &'static str {
         match self {
-            Quantity::Throughput | Quantity::PerCpuSecond => "1/s",
-            Quantity::P50 | Quantity::P99 | Quantity::Recovery => "ns",
+            ComparedQuantity::Throughput | ComparedQuantity::PerCpuSecond => "1/s",
+            ComparedQuantity::P50 | ComparedQuantity::P99 | ComparedQuantity::Recovery => "ns",
         }
     }
 }
 
 /// One quantity of one load: its real value, its virtual value, and the error of the virtual value.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Comparison {
+pub struct ValidatedQuantity {
     /// The protocol's name.
     pub protocol: String,
     /// The load's name.
     pub load: String,
     /// The quantity that is compared.
-    pub quantity: Quantity,
-    /// Median of the real blocks, in [`Quantity::unit`].
+    pub quantity: ComparedQuantity,
+    /// Median of the real blocks, in [`ComparedQuantity::unit`].
     pub real: f64,
     /// The lowest and the highest value of the blocks. So few blocks allow no narrower interval.
     pub real_range: (f64, f64),
@@ -93,7 +93,7 @@ pub struct Comparison {
     pub disturbed_blocks: usize,
 }
 
-impl Comparison {
+impl ValidatedQuantity {
     /// Returns whether the error is within the aim, or `None` if there is no aim.
     pub fn is_met(&self) -> Option<bool> {
         self.aim.map(|aim| self.error.abs() <= aim)
@@ -118,11 +118,11 @@ pub struct Validation {
     /// The disturbances of the calibration, which make its costs unreliable.
     pub calibration_disturbed: Vec<String>,
     /// The number and length of the real runs of each load.
-    pub effort: Effort,
+    pub effort: ValidationEffort,
     /// The loads' names and descriptions.
     pub loads: Vec<(String, String)>,
     /// All comparisons, ordered by protocol and then by load.
-    pub comparisons: Vec<Comparison>,
+    pub comparisons: Vec<ValidatedQuantity>,
     /// The protocols and loads that were not compared, with the reasons.
     pub not_compared: Vec<(String, String)>,
 }
@@ -131,10 +131,12 @@ impl Validation {
     /// Returns the number of aims that are met and the total number of aims, first for all comparisons and then only
     /// for those whose real blocks vary by less than the aim.
     pub fn met(&self) -> ((usize, usize), (usize, usize)) {
-        let count =
-            |rows: &[&Comparison]| (rows.iter().filter(|row| row.is_met() == Some(true)).count(), rows.len());
-        let aimed: Vec<&Comparison> = self.comparisons.iter().filter(|row| row.aim.is_some()).collect();
-        let sharp: Vec<&Comparison> = aimed.iter().copied().filter(|row| !row.is_blurred()).collect();
+        let count = |rows: &[&ValidatedQuantity]| {
+            (rows.iter().filter(|row| row.is_met() == Some(true)).count(), rows.len())
+        };
+        let aimed: Vec<&ValidatedQuantity> =
+            self.comparisons.iter().filter(|row| row.aim.is_some()).collect();
+        let sharp: Vec<&ValidatedQuantity> = aimed.iter().copied().filter(|row| !row.is_blurred()).collect();
         (count(&aimed), count(&sharp))
     }
 }
@@ -146,9 +148,9 @@ impl Validation {
 /// each load rather than all blocks of one.
 pub fn validate(
     protocols: &[Registration],
-    loads: &[Load],
+    loads: &[ValidationLoad],
     calibration: &Calibration,
-    effort: Effort,
+    effort: ValidationEffort,
     folder: &Path,
     step: impl Fn(&str),
 ) -> Result<Validation, RunError> {
@@ -163,8 +165,8 @@ pub fn validate(
     for registration in protocols {
         let name = &registration.name;
         let core = stand_in_library(registration, protocols);
-        let suits = |load: &&Load| core.is_none() || load.is_for_servers();
-        let loads: Vec<&Load> = loads.iter().filter(suits).collect();
+        let suits = |load: &&ValidationLoad| core.is_none() || load.is_for_servers();
+        let loads: Vec<&ValidationLoad> = loads.iter().filter(suits).collect();
         if let Err(error) = simulated::check_can_simulate(core.unwrap_or(registration), calibration) {
             if !is_not_simulated(&error) {
                 return Err(error);
@@ -185,7 +187,9 @@ pub fn validate(
         for (load, blocks) in loads.iter().copied().zip(&blocks) {
             step(&format!("{name}, virtual: {}", load.name));
             for (quantity, value) in simulated::run(registration, core, load, calibration, blocks)? {
-                if quantity == Quantity::P99 && load.scenario(registration).storage == StorageConfig::Wal {
+                if quantity == ComparedQuantity::P99
+                    && load.scenario(registration).storage == StorageConfig::Wal
+                {
                     let reason = "virtual time samples only a few dozen measured flushes, too few for a p99";
                     validation.not_compared.push((format!("{name}, {}, p99", load.name), reason.into()));
                     continue;
@@ -195,7 +199,7 @@ pub fn validate(
                         // A server's difference from its library is not an error of virtual time, so there is no aim.
                         Some(core) => {
                             let protocol = format!("{name}, virtual: {}", core.name);
-                            Comparison { protocol, aim: None, ..row }
+                            ValidatedQuantity { protocol, aim: None, ..row }
                         }
                         None => row,
                     }),
@@ -219,11 +223,11 @@ fn stand_in_library<'a>(one: &Registration, protocols: &'a [Registration]) -> Op
 
 fn compare(
     protocol: &str,
-    load: &Load,
-    quantity: Quantity,
+    load: &ValidationLoad,
+    quantity: ComparedQuantity,
     simulated: f64,
     blocks: &[real::Block],
-) -> Option<Comparison> {
+) -> Option<ValidatedQuantity> {
     let of_block = |block: &real::Block| {
         block.values.iter().find(|(known, _)| *known == quantity).map(|&(_, value)| (value, block.disturbed))
     };
@@ -234,7 +238,7 @@ fn compare(
     let middle = values.len() / 2;
     let real =
         if values.len() % 2 == 1 { values[middle] } else { (values[middle - 1] + values[middle]) / 2.0 };
-    Some(Comparison {
+    Some(ValidatedQuantity {
         protocol: protocol.into(),
         load: load.name.into(),
         quantity,
@@ -252,11 +256,11 @@ fn compare(
 mod tests {
     use super::*;
 
-    fn row(real: f64, range: (f64, f64), simulated: f64, aim: Option<f64>) -> Comparison {
-        Comparison {
+    fn row(real: f64, range: (f64, f64), simulated: f64, aim: Option<f64>) -> ValidatedQuantity {
+        ValidatedQuantity {
             protocol: "p".into(),
             load: "l".into(),
-            quantity: Quantity::P50,
+            quantity: ComparedQuantity::P50,
             real,
             real_range: range,
             simulated,
@@ -277,7 +281,7 @@ mod tests {
         let validation = Validation {
             calibrated_unix_s: 0,
             calibration_disturbed: Vec::new(),
-            effort: Effort { blocks: 3, block_s: 1.0 },
+            effort: ValidationEffort { blocks: 3, block_s: 1.0 },
             loads: Vec::new(),
             comparisons: vec![met, missed, row(1.0, (1.0, 1.0), 5.0, None)],
             not_compared: Vec::new(),
@@ -288,19 +292,19 @@ mod tests {
     #[test]
     fn the_real_number_is_the_median_of_the_blocks_that_have_one() {
         let block = |value: Option<f64>, disturbed| real::Block {
-            values: value.map(|value| (Quantity::Throughput, value)).into_iter().collect(),
+            values: value.map(|value| (ComparedQuantity::Throughput, value)).into_iter().collect(),
             disturbed,
             flushes: Vec::new(),
             slowness: 1.0,
         };
         let blocks = [block(Some(90.0), true), block(None, true), block(Some(110.0), false)];
         let load = &loads()[0];
-        let row = compare("p", load, Quantity::Throughput, 120.0, &blocks).unwrap();
+        let row = compare("p", load, ComparedQuantity::Throughput, 120.0, &blocks).unwrap();
         assert_eq!(
             (row.real, row.real_range, row.blocks, row.disturbed_blocks),
             (100.0, (90.0, 110.0), 2, 1)
         );
         assert!((row.error - 0.2).abs() < 1e-12);
-        assert!(compare("p", load, Quantity::Recovery, 1.0, &blocks).is_none());
+        assert!(compare("p", load, ComparedQuantity::Recovery, 1.0, &blocks).is_none());
     }
 }

@@ -16,7 +16,7 @@ use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::Registration;
 use consensus_bench_stats::Spread;
 
-use super::{Effort, Load, Quantity};
+use super::{ComparedQuantity, ValidationEffort, ValidationLoad};
 use crate::calibration::{Calibration, measure_rare_flushes, slowness};
 
 const WARM_UP: Duration = Duration::from_millis(300);
@@ -34,7 +34,7 @@ const SERVER_DOWNTIME_S: f64 = 3.0;
 /// The results of one block.
 #[derive(Clone, Debug)]
 pub(super) struct Block {
-    pub(super) values: Vec<(Quantity, f64)>,
+    pub(super) values: Vec<(ComparedQuantity, f64)>,
     /// Whether the machine disturbed the block.
     pub(super) disturbed: bool,
     /// The flush times just before and after the block. It is empty without logs.
@@ -47,9 +47,9 @@ pub(super) struct Block {
 pub(super) fn run(
     registration: &Registration,
     core: Option<&Registration>,
-    load: &Load,
+    load: &ValidationLoad,
     calibration: &Calibration,
-    (effort, number): (Effort, usize),
+    (effort, number): (ValidationEffort, usize),
     folder: &Path,
 ) -> Result<Block, RunError> {
     // Each block gets its own seed, so that blocks do not repeat the same arrivals.
@@ -72,7 +72,7 @@ pub(super) fn run(
 }
 
 /// A block's values, and whether the machine disturbed it.
-type BlockValues = (Vec<(Quantity, f64)>, bool);
+type BlockValues = (Vec<(ComparedQuantity, f64)>, bool);
 
 fn crash_block(
     registration: &Registration,
@@ -87,7 +87,7 @@ fn crash_block(
     let cycles = result.faults.iter().flat_map(|fault| &fault.cycles);
     let times: Vec<u64> = cycles.filter_map(|cycle| cycle.first_commit_ns).collect();
     let mean = times.iter().sum::<u64>() as f64 / times.len() as f64;
-    let values = if times.is_empty() { Vec::new() } else { vec![(Quantity::Recovery, mean)] };
+    let values = if times.is_empty() { Vec::new() } else { vec![(ComparedQuantity::Recovery, mean)] };
     Ok((values, !result.disturbed.is_empty()))
 }
 
@@ -95,13 +95,14 @@ fn open_block(
     registration: &Registration,
     plan: &Plan,
     rate_per_s: f64,
-    effort: Effort,
+    effort: ValidationEffort,
     folder: &Path,
 ) -> Result<BlockValues, RunError> {
     let job = job_of(registration, &plan, Default::default());
     let result = measure_open(&job, rate_per_s, WARM_UP, Duration::from_secs_f64(effort.block_s), folder)?;
     let value = |key: &Key| result.metric(key).map(|metric| metric.value);
-    let named = [(Quantity::P50, metric::RESPONSE_NS_P50), (Quantity::P99, metric::RESPONSE_NS_P99)];
+    let named =
+        [(ComparedQuantity::P50, metric::RESPONSE_NS_P50), (ComparedQuantity::P99, metric::RESPONSE_NS_P99)];
     let values = named.into_iter().filter_map(|(quantity, name)| Some((quantity, value(name)?)));
     Ok((values.collect(), !result.disturbed.is_empty()))
 }
@@ -110,7 +111,7 @@ fn closed_block(
     registration: &Registration,
     plan: &Plan,
     clients: usize,
-    effort: Effort,
+    effort: ValidationEffort,
     folder: &Path,
 ) -> Result<BlockValues, RunError> {
     let job = job_of(registration, &plan, Default::default());
@@ -120,8 +121,8 @@ fn closed_block(
     let block =
         measure_closed(&closed, probe.sized_to(&closed, Duration::from_secs_f64(effort.block_s), 2)?)?;
     require_safe(&closed.check()?)?;
-    let mut values = vec![(Quantity::Throughput, block.throughput_per_s())];
-    values.extend(block.cpu_ns_per_commit().map(|ns| (Quantity::PerCpuSecond, 1e9 / ns)));
+    let mut values = vec![(ComparedQuantity::Throughput, block.throughput_per_s())];
+    values.extend(block.cpu_ns_per_commit().map(|ns| (ComparedQuantity::PerCpuSecond, 1e9 / ns)));
     Ok((values, block.run_delay.is_some_and(|share| share > RUN_DELAY_AT_MOST)))
 }
 

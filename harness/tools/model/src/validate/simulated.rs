@@ -10,7 +10,7 @@ use consensus_bench_stats::{Spread, median, nearest_rank};
 use protocol_core::{Settings, SharedCores, SimulationSpec};
 
 use super::real::Block;
-use super::{Load, Quantity};
+use super::{ComparedQuantity, ValidationLoad};
 use crate::calibration::{Calibration, CostModel, WorkCosts};
 
 const WARM_UP_COMMITS: u64 = 200;
@@ -43,10 +43,10 @@ pub(super) fn check_can_simulate(
 pub(super) fn run(
     real: &Registration,
     core: Option<&Registration>,
-    load: &Load,
+    load: &ValidationLoad,
     calibration: &Calibration,
     blocks: &[Block],
-) -> Result<Vec<(Quantity, f64)>, RunError> {
+) -> Result<Vec<(ComparedQuantity, f64)>, RunError> {
     let registration = core.unwrap_or(real);
     let mut slowness: Vec<f64> = blocks.iter().map(|block| block.slowness).collect();
     let slowness = median(&mut slowness).unwrap_or(1.0);
@@ -79,17 +79,17 @@ pub(super) fn run(
             let record = cluster.open(&open(rate_per_s, REQUESTS / rate_per_s, 1));
             check_safety(&mut cluster)?;
             let at = |quantile| nearest_rank(&record.response_ns, quantile).unwrap_or(0) as f64;
-            Ok(vec![(Quantity::P50, at(0.5)), (Quantity::P99, at(0.99))])
+            Ok(vec![(ComparedQuantity::P50, at(0.5)), (ComparedQuantity::P99, at(0.99))])
         }
         LoadKind::Closed { clients } => {
             let mut cluster = start(1)?;
             let commits = (clients as u64 * COMMITS_PER_CLIENT).max(MIN_COMMITS);
             let record = cluster.closed(clients, commits)?;
             check_safety(&mut cluster)?;
-            let throughput = (Quantity::Throughput, record.throughput_per_s());
+            let throughput = (ComparedQuantity::Throughput, record.throughput_per_s());
             // In memory and over perfect links some replica is always busy, so elapsed time equals CPU time.
             let busy = load.delay_ms == 0.0 && load.storage == StorageConfig::Memory;
-            let per_cpu_second = busy.then_some((Quantity::PerCpuSecond, record.throughput_per_s()));
+            let per_cpu_second = busy.then_some((ComparedQuantity::PerCpuSecond, record.throughput_per_s()));
             Ok(std::iter::once(throughput).chain(per_cpu_second).collect())
         }
         LoadKind::Open { rate_per_s } => {
@@ -100,7 +100,7 @@ pub(super) fn run(
                 let took = cluster.crash_leader(&load, CRASH_AFTER_S)?;
                 sum += took.ok_or(RunError::NotServed(Duration::from_secs_f64(OBSERVATION_S)))? as f64;
             }
-            Ok(vec![(Quantity::Recovery, sum / CRASHES as f64)])
+            Ok(vec![(ComparedQuantity::Recovery, sum / CRASHES as f64)])
         }
     }
 }
@@ -113,7 +113,7 @@ fn representative_times(spread: &Spread) -> impl Iterator<Item = u64> {
 
 fn simulation_spec(
     registration: &Registration,
-    load: &Load,
+    load: &ValidationLoad,
     calibration: &Calibration,
     (seed, slowness): (u64, f64),
 ) -> Result<SimulationSpec, RunError> {

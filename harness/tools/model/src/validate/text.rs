@@ -2,7 +2,7 @@
 
 use consensus_bench_table::{Table, markdown_text, quantity};
 
-use super::{Comparison, Validation};
+use super::{ValidatedQuantity, Validation};
 
 const HEADS: [&str; 9] =
     ["protocol", "load", "quantity", "real", "range of blocks", "virtual", "error", "aim", ""];
@@ -22,7 +22,7 @@ fn table(validation: &Validation) -> Table {
     Table::new(&HEADS).with_rows(validation.comparisons.iter().map(comparison_row))
 }
 
-fn comparison_row(row: &Comparison) -> Vec<String> {
+fn comparison_row(row: &ValidatedQuantity) -> Vec<String> {
     let value = |value| quantity::in_unit(value, row.quantity.unit());
     let verdict = match row.is_met() {
         None => "",
@@ -72,15 +72,15 @@ fn summary(validation: &Validation) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Effort, Quantity};
+    use super::super::{ComparedQuantity, ValidationEffort};
     use super::*;
 
     #[test]
     fn both_forms_hold_every_number_and_say_what_is_met() {
-        let comparison = Comparison {
+        let comparison = ValidatedQuantity {
             protocol: "raft-rs".into(),
             load: "lan_low".into(),
-            quantity: Quantity::P50,
+            quantity: ComparedQuantity::P50,
             real: 600_000.0,
             real_range: (590_000.0, 700_000.0),
             simulated: 570_000.0,
@@ -92,7 +92,7 @@ mod tests {
         let validation = Validation {
             calibrated_unix_s: 0,
             calibration_disturbed: vec!["threads waited".into()],
-            effort: Effort { blocks: 3, block_s: 1.0 },
+            effort: ValidationEffort { blocks: 3, block_s: 1.0 },
             loads: vec![("lan_low".into(), "500 requests/s".into())],
             comparisons: vec![comparison],
             not_compared: vec![("openraft".into(), "no virtual time".into())],

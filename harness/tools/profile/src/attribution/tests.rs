@@ -30,12 +30,12 @@ fn in_a_replica(inner: &[(&str, String)]) -> Stack {
     stack(&all, 1)
 }
 
-fn owner_of(stack: &Stack) -> (Kind, String, String) {
+fn owner_of(stack: &Stack) -> (WorkCategory, String, String) {
     let StackOwner { kind, krate, function } = attribute_stack(stack);
     (kind, krate, function)
 }
 
-fn expected_owner(kind: Kind, krate: &str, function: &str) -> (Kind, String, String) {
+fn expected_owner(kind: WorkCategory, krate: &str, function: &str) -> (WorkCategory, String, String) {
     (kind, krate.into(), function.into())
 }
 
@@ -46,7 +46,7 @@ fn a_lock_belongs_to_the_function_that_takes_it() {
     let log = ("log", format!("{PROTOCOLS}/protocol-omnipaxos/src/storage.rs"));
     assert_eq!(
         owner_of(&in_a_replica(&[lock, locked, log])),
-        expected_owner(Kind::Storage, "protocol-omnipaxos", "protocol-omnipaxos/src/storage.rs: log")
+        expected_owner(WorkCategory::Storage, "protocol-omnipaxos", "protocol-omnipaxos/src/storage.rs: log")
     );
 }
 
@@ -60,22 +60,25 @@ fn the_innermost_function_that_is_known_decides_the_kind() {
     let vec = ("push", format!("{STD}/alloc/src/vec/mod.rs"));
 
     let logic = in_a_replica(&[raft.clone(), adapter.clone()]);
-    assert_eq!(owner_of(&logic), expected_owner(Kind::ProtocolLogic, "raft", "raft/src/raft.rs: step"));
+    assert_eq!(
+        owner_of(&logic),
+        expected_owner(WorkCategory::ProtocolLogic, "raft", "raft/src/raft.rs: step")
+    );
     let encoding = in_a_replica(&[copied.clone(), encoder.clone(), raft.clone()]);
     assert_eq!(
         owner_of(&encoding),
-        expected_owner(Kind::Encoding, "protobuf", "protobuf/src/stream.rs: write_to")
+        expected_owner(WorkCategory::Encoding, "protobuf", "protobuf/src/stream.rs: write_to")
     );
     // Allocation is its own kind of work, but it is attributed to the caller, which could change it.
     let allocation = in_a_replica(&[copied, grown, vec, encoder, raft]);
     assert_eq!(
         owner_of(&allocation),
-        expected_owner(Kind::Allocation, "protobuf", "protobuf/src/stream.rs: write_to")
+        expected_owner(WorkCategory::Allocation, "protobuf", "protobuf/src/stream.rs: write_to")
     );
     assert_eq!(
         owner_of(&in_a_replica(&[])),
         expected_owner(
-            Kind::Runtime,
+            WorkCategory::Runtime,
             "protocol-core",
             "protocol-core/src/replica_cluster/driver.rs: Driver::run"
         )
@@ -87,7 +90,7 @@ fn crate_from_a_function_name_matches_its_package() {
     let deliver = stack(&[("protocol_core::applied::Applied::deliver", "")], 1);
     assert_eq!(
         owner_of(&deliver),
-        expected_owner(Kind::Harness, "protocol-core", "protocol_core::applied::Applied::deliver")
+        expected_owner(WorkCategory::Harness, "protocol-core", "protocol_core::applied::Applied::deliver")
     );
 }
 
@@ -101,7 +104,7 @@ fn counting_allocator_is_attributed_to_its_caller() {
     ];
     assert_eq!(
         owner_of(&in_a_replica(&counted)),
-        expected_owner(Kind::Allocation, "raft-proto", "raft-proto/src/protos.rs: Entry::clone")
+        expected_owner(WorkCategory::Allocation, "raft-proto", "raft-proto/src/protos.rs: Entry::clone")
     );
 }
 
@@ -114,7 +117,11 @@ fn hashing_inside_of_a_map_counts_as_hashing_of_its_owner() {
     ];
     assert_eq!(
         owner_of(&in_a_replica(&hashed)),
-        expected_owner(Kind::HashingAndCrypto, "protocol-pbft", "protocol-pbft/src/log.rs: Log::entry")
+        expected_owner(
+            WorkCategory::HashingAndCrypto,
+            "protocol-pbft",
+            "protocol-pbft/src/log.rs: Log::entry"
+        )
     );
 }
 
@@ -124,21 +131,21 @@ fn unlisted_library_takes_its_callers_kind_unless_polled_directly() {
     let adapter = ("take", format!("{PROTOCOLS}/protocol-swim/src/updates.rs"));
     let called = in_a_replica(&[bytes.clone(), adapter]);
     let slice = "bytes/src/bytes.rs: slice";
-    assert_eq!(owner_of(&called), expected_owner(Kind::ProtocolLogic, "bytes", slice));
+    assert_eq!(owner_of(&called), expected_owner(WorkCategory::ProtocolLogic, "bytes", slice));
     // The driver calls libraries itself, whereas a runtime only polls the tasks that it is given.
     let driver = in_a_replica(std::slice::from_ref(&bytes));
-    assert_eq!(owner_of(&driver), expected_owner(Kind::Runtime, "bytes", slice));
+    assert_eq!(owner_of(&driver), expected_owner(WorkCategory::Runtime, "bytes", slice));
     let poll = ("poll", format!("{REGISTRY}/tokio-1.54.1/src/runtime/task/core.rs"));
     let polled = in_a_replica(&[bytes, poll]);
-    assert_eq!(owner_of(&polled), expected_owner(Kind::Unknown, "bytes", slice));
+    assert_eq!(owner_of(&polled), expected_owner(WorkCategory::Unknown, "bytes", slice));
 }
 
 #[test]
 fn a_stack_without_names_is_unknown_and_says_so() {
-    assert_eq!(owner_of(&stack(&[], 1)), expected_owner(Kind::Unknown, NO_CRATE, NO_CRATE));
+    assert_eq!(owner_of(&stack(&[], 1)), expected_owner(WorkCategory::Unknown, NO_CRATE, NO_CRATE));
     assert_eq!(
         owner_of(&stack(&[("", ""), ("clone3", "")], 1)),
-        expected_owner(Kind::Unknown, NO_CRATE, "clone3")
+        expected_owner(WorkCategory::Unknown, NO_CRATE, "clone3")
     );
 }
 
@@ -157,20 +164,20 @@ fn samples() -> Samples {
 
 #[test]
 fn shares_add_up_and_scale_to_cpu_per_commit() {
-    let cpu = Bounded { value: 4_000.0, lower: 3_900.0, upper: 4_100.0 };
-    let attribution = attribute(&samples(), Profiled::default(), Some(cpu));
-    assert_eq!(attribution.kinds.len(), Kind::ALL.len());
+    let cpu = ValueWithInterval { value: 4_000.0, lower: 3_900.0, upper: 4_100.0 };
+    let attribution = attribute(&samples(), ProfiledWorkload::default(), Some(cpu));
+    assert_eq!(attribution.kinds.len(), WorkCategory::ALL.len());
     assert_eq!(attribution.kinds.iter().map(|kind| kind.samples).sum::<u64>(), 40);
     assert_eq!(attribution.crates.iter().map(|one| one.share).sum::<f64>(), 1.0);
     let crypto = &attribution.kinds[0];
-    assert_eq!((crypto.of, crypto.samples, crypto.share), (Kind::HashingAndCrypto, 30, 0.75));
+    assert_eq!((crypto.of, crypto.samples, crypto.share), (WorkCategory::HashingAndCrypto, 30, 0.75));
     let (lower, upper) = wilson_interval(30, 40);
     assert_eq!((crypto.lower, crypto.upper), (lower, upper));
     let ns = crypto.ns_per_commit.unwrap();
     assert_eq!(ns.value, 3_000.0);
     // The error is 4 µs times that of the share, plus a small part for the error of the 4 µs.
     assert!((ns.lower - (3_000.0 - (4_000.0 * (0.75 - lower)).hypot(75.0))).abs() < 1e-9);
-    assert!(attribution.kind(Kind::Storage).unwrap().upper < 0.1);
+    assert!(attribution.kind(WorkCategory::Storage).unwrap().upper < 0.1);
     // 40 samples in 0.16 CPU seconds mean a tick of 250 Hz, which is below the requested rate.
     assert_eq!(attribution.sampling.per_cpu_s, Some(250.0));
     assert!(attribution.sampling.capped);
@@ -179,18 +186,23 @@ fn shares_add_up_and_scale_to_cpu_per_commit() {
 
 #[test]
 fn differences_are_as_uncertain_as_both_sides() {
-    let (a, b) =
-        (Bounded { value: 5.0, lower: 2.0, upper: 6.0 }, Bounded { value: 1.0, lower: 0.5, upper: 5.0 });
+    let (a, b) = (
+        ValueWithInterval { value: 5.0, lower: 2.0, upper: 6.0 },
+        ValueWithInterval { value: 1.0, lower: 0.5, upper: 5.0 },
+    );
     let less = a.minus(b);
     assert_eq!((less.value, less.lower, less.upper), (4.0, 4.0 - 5.0, 4.0 + 1.0_f64.hypot(0.5)));
-    assert_eq!(Bounded::exactly(2.0).times(Bounded::exactly(3.0)), Bounded::exactly(6.0));
+    assert_eq!(
+        ValueWithInterval::exactly(2.0).times(ValueWithInterval::exactly(3.0)),
+        ValueWithInterval::exactly(6.0)
+    );
 }
 
 #[test]
 fn profile_round_trips_and_errors_are_one_line() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("profile.json");
-    let attribution = attribute(&samples(), Profiled::default(), None);
+    let attribution = attribute(&samples(), ProfiledWorkload::default(), None);
     let json = serde_json::to_string(&attribution).unwrap();
     std::fs::write(&path, &json).unwrap();
     assert_eq!(Attribution::read(&path).unwrap(), attribution);
@@ -220,9 +232,12 @@ fn third_party_library_is_protocol_logic_despite_inlined_adapter() {
             inner.iter().chain([&outer]).map(|(name, file)| (*name, file.as_str())).collect();
         owner_of(&stack(&all, 1)).0
     };
-    assert_eq!(named(std::slice::from_ref(&library)), Kind::ProtocolLogic);
-    assert_eq!(named(&[copied.clone(), library.clone()]), Kind::ProtocolLogic);
-    assert_eq!(named(&[("blake2::Blake2b::finalize", String::new()), library]), Kind::HashingAndCrypto);
-    assert_eq!(named(&[copied]), Kind::Runtime);
-    assert_eq!(named(&[]), Kind::Runtime);
+    assert_eq!(named(std::slice::from_ref(&library)), WorkCategory::ProtocolLogic);
+    assert_eq!(named(&[copied.clone(), library.clone()]), WorkCategory::ProtocolLogic);
+    assert_eq!(
+        named(&[("blake2::Blake2b::finalize", String::new()), library]),
+        WorkCategory::HashingAndCrypto
+    );
+    assert_eq!(named(&[copied]), WorkCategory::Runtime);
+    assert_eq!(named(&[]), WorkCategory::Runtime);
 }

@@ -21,15 +21,19 @@ fn stack(inner: &[(&str, &str)], samples: u64) -> Stack {
     Stack { thread: "cluster".into(), frames, samples }
 }
 
-fn places(stacks: Vec<Stack>, lines: Vec<Vec<u32>>) -> Places {
+fn places(stacks: Vec<Stack>, lines: Vec<Vec<u32>>) -> FunctionCosts {
     let samples = Samples { stacks, ..Samples::default() };
-    let authors = Authors::of(&samples.stacks);
-    let cpu_ns_per_commit = Some(Bounded::exactly(1_000.0));
+    let authors = EditablePackages::of(&samples.stacks);
+    let cpu_ns_per_commit = Some(ValueWithInterval::exactly(1_000.0));
     let measured = MeasuredLoad { cpu_ns_per_commit, commits_of_halves: None };
-    Places::of(&Sampled { samples, lines: Lines::of(lines), late: Vec::new() }, &authors, measured)
+    FunctionCosts::of(
+        &LocatableSamples { samples, lines: SampledLines::of(lines), late: Vec::new() },
+        &authors,
+        measured,
+    )
 }
 
-fn named<'a>(places: &'a Places, name: &str) -> &'a CodePlace {
+fn named<'a>(places: &'a FunctionCosts, name: &str) -> &'a CodePlace {
     places.functions.iter().find(|place| place.name == name).unwrap_or_else(|| panic!("{name}: {places:?}"))
 }
 
@@ -111,7 +115,7 @@ fn shared_callee_is_reported_at_its_common_caller() {
     assert_eq!((changed.name.as_str(), changed.alone.samples), ("both", 78));
     assert_eq!(
         (changed.passes_on_to.as_deref(), &changed.work),
-        (Some("decode"), &[(Work::Hashing, 1.0)].into())
+        (Some("decode"), &[(FunctionWork::Hashing, 1.0)].into())
     );
     assert_eq!(changed.path, ["step", "tick"]);
     assert_eq!(found(12).to_change()[0].name, "decode", "the one that asks does other things too");
@@ -183,8 +187,8 @@ fn places_file_round_trips() {
     let path = folder.path().join("places.json");
     let found = places(vec![stack(&[], 5)], Vec::new());
     found.write(&path).unwrap();
-    assert_eq!(Places::read(&path).unwrap(), found);
-    assert_eq!(places(Vec::new(), Vec::new()), Places::default());
+    assert_eq!(FunctionCosts::read(&path).unwrap(), found);
+    assert_eq!(places(Vec::new(), Vec::new()), FunctionCosts::default());
 }
 
 #[test]
@@ -194,9 +198,9 @@ fn derived_clone_counts_towards_its_caller() {
     let found =
         places(vec![stack(&[("malloc", ""), derived, ("collect", &votes)], 8), stack(&[], 2)], Vec::new());
     let collect = named(&found, "collect");
-    assert_eq!((collect.alone.samples, &collect.work), (8, &[(Work::Copies, 1.0)].into()));
+    assert_eq!((collect.alone.samples, &collect.work), (8, &[(FunctionWork::Copies, 1.0)].into()));
     assert!(found.functions.iter().all(|place| !place.name.contains("clone")));
-    assert_eq!(named(&found, "step").work, [(Work::Own, 1.0)].into());
+    assert_eq!(named(&found, "step").work, [(FunctionWork::Own, 1.0)].into());
 }
 
 #[test]
@@ -207,7 +211,7 @@ fn encoding_counts_towards_its_caller() {
     let by_runtime = Stack { thread: "own".into(), frames: vec![frame(encode.0, encode.1)], samples: 3 };
     let found = places(vec![stack(&[copy, encode, ("append", &log)], 8), by_runtime], Vec::new());
     let append = named(&found, "append");
-    assert_eq!((append.alone.samples, &append.work), (8, &[(Work::Encoding, 1.0)].into()));
+    assert_eq!((append.alone.samples, &append.work), (8, &[(FunctionWork::Encoding, 1.0)].into()));
     assert_eq!(named(&found, "encode").alone.samples, 3, "nobody else of the author's asked for it");
 }
 
@@ -216,13 +220,13 @@ fn encoding_counts_towards_its_caller() {
 fn higher_cost_in_the_second_half_is_growth() {
     let votes = format!("{LIBRARY}/votes.rs");
     let stacks = vec![stack(&[("scan", &votes)], 200), stack(&[("collect", &votes)], 150), stack(&[], 12)];
-    let sampled = Sampled {
+    let sampled = LocatableSamples {
         samples: Samples { stacks, ..Samples::default() },
-        lines: Lines::default(),
+        lines: SampledLines::default(),
         late: vec![130, 50, 6],
     };
     let measured = MeasuredLoad { cpu_ns_per_commit: None, commits_of_halves: Some([1_000, 500]) };
-    let found = Places::of(&sampled, &Authors::default(), measured);
+    let found = FunctionCosts::of(&sampled, &EditablePackages::default(), measured);
     let scan = named(&found, "scan").growth.unwrap();
     assert!(
         (scan.value - 130.0 / 70.0 * 2.0).abs() < 1e-9 && scan.lower > 2.5 && scan.upper < 5.0,
@@ -237,14 +241,14 @@ fn caused_events_are_counted_even_without_cpu_samples() {
     let votes = format!("{LIBRARY}/votes.rs");
     let found = places(vec![stack(&[("collect", &votes)], 10)], Vec::new());
     let seen = SeenCauses {
-        of: Counted::Messages,
+        of: CountedEvent::Messages,
         all: 4_000,
         stacks: vec![stack(&[("collect", &votes)], 300), stack(&[("announce", &votes)], 100)],
-        lines: Lines::default(),
+        lines: SampledLines::default(),
         looks: 400,
     };
-    let found = found.with_causes(&[seen], &Authors::default(), 1_000);
-    let messages = |name: &str| named(&found, name).causes[&Counted::Messages];
+    let found = found.with_causes(&[seen], &EditablePackages::default(), 1_000);
+    let messages = |name: &str| named(&found, name).causes[&CountedEvent::Messages];
     let (collect, announce) = (messages("collect"), messages("announce"));
     assert!((collect.value - 3.0).abs() < 1e-9 && collect.lower < 2.9 && collect.upper > 3.1, "{collect:?}");
     assert!((announce.value - 1.0).abs() < 1e-9);
@@ -279,8 +283,8 @@ fn cost_spread_over_callees_is_attributed_to_their_caller() {
 
 #[test]
 fn client_code_is_not_attributed_to_the_author() {
-    let book = ("answer", "/w/harness/load/src/load/book.rs");
+    let tracker = ("answer", "/w/harness/load/src/load/tracker.rs");
     let client = ("complete", "/w/protocols/consensus-bench-protocol/src/client/mod.rs");
-    let found = places(vec![stack(&[book], 30), stack(&[client], 20), stack(&[], 50)], Vec::new());
+    let found = places(vec![stack(&[tracker], 30), stack(&[client], 20), stack(&[], 50)], Vec::new());
     assert_eq!((found.all.unwrap().samples, named(&found, "step").alone.samples), (50, 50));
 }

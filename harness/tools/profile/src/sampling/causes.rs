@@ -10,12 +10,12 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::ticks::Tick;
-use super::{Lines, Stack, Symbolizer};
+use super::{SampledLines, Stack, Symbolizer};
 
 /// A kind of event that is counted in addition to CPU time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum Counted {
+pub enum CountedEvent {
     /// Allocations on the heap.
     Allocations,
     /// Allocated bytes.
@@ -28,14 +28,14 @@ pub enum Counted {
     Signatures,
 }
 
-impl Counted {
+impl CountedEvent {
     /// All kinds of counted events.
-    pub const ALL: [Counted; 5] = [
-        Counted::Allocations,
-        Counted::AllocatedBytes,
-        Counted::Messages,
-        Counted::Flushes,
-        Counted::Signatures,
+    pub const ALL: [CountedEvent; 5] = [
+        CountedEvent::Allocations,
+        CountedEvent::AllocatedBytes,
+        CountedEvent::Messages,
+        CountedEvent::Flushes,
+        CountedEvent::Signatures,
     ];
 }
 
@@ -112,13 +112,13 @@ pub struct Causes(());
 #[derive(Clone, Debug)]
 pub struct SeenCauses {
     /// The kind of event.
-    pub of: Counted,
+    pub of: CountedEvent,
     /// The total count, including the events that were not sampled.
     pub all: u64,
     /// The sampled stacks, weighted by the count that they represent.
     pub stacks: Vec<Stack>,
     /// The source lines of the stacks' frames.
-    pub lines: Lines,
+    pub lines: SampledLines,
     /// The number of samples, which determines the error of the shares.
     pub looks: u64,
 }
@@ -147,13 +147,13 @@ impl Causes {
         let totals: Vec<[u64; 2]> =
             COUNTERS.iter().map(|kind| [kind.all.load(Relaxed), kind.bytes.load(Relaxed)]).collect();
         let mut symbolizer = Symbolizer::default();
-        let mut seen = |of: Counted| {
+        let mut seen = |of: CountedEvent| {
             let (kind, is_bytes) = match of {
-                Counted::Allocations => (0, false),
-                Counted::AllocatedBytes => (0, true),
-                Counted::Messages => (1, false),
-                Counted::Flushes => (2, false),
-                Counted::Signatures => (3, false),
+                CountedEvent::Allocations => (0, false),
+                CountedEvent::AllocatedBytes => (0, true),
+                CountedEvent::Messages => (1, false),
+                CountedEvent::Flushes => (2, false),
+                CountedEvent::Signatures => (3, false),
             };
             let ticks: Vec<(Tick, u64)> = samples
                 .iter()
@@ -171,7 +171,7 @@ impl Causes {
             let (stacks, lines) = symbolizer.stacks(ticks);
             SeenCauses { of, all: totals[kind][usize::from(is_bytes)], stacks, lines, looks }
         };
-        Counted::ALL.into_iter().map(&mut seen).filter(|seen| !seen.stacks.is_empty()).collect()
+        CountedEvent::ALL.into_iter().map(&mut seen).filter(|seen| !seen.stacks.is_empty()).collect()
     }
 }
 
@@ -232,7 +232,7 @@ mod tests {
             sends_seldom();
         }
         let seen = causes.stop();
-        let messages = seen.iter().find(|seen| seen.of == Counted::Messages).unwrap();
+        let messages = seen.iter().find(|seen| seen.of == CountedEvent::Messages).unwrap();
         // Other tests of this process may send too.
         assert!(messages.all >= 160_000, "{}", messages.all);
         let by = |name: &str| -> u64 {

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use prost::Message;
 
-use super::super::{Frame, Lines, Stack};
+use super::super::{Frame, SampledLines, Stack};
 use super::messages::{Function, Label, Line, Location, Profile, Sample, ValueType};
 
 /// The string table, as a map from each string to its index. Index 0 is the empty string.
@@ -30,7 +30,7 @@ impl StringTable {
 /// Encodes stacks. Each sample represents an equal part of the measured CPU time.
 pub(super) fn encode_pprof(
     stacks: &[Stack],
-    lines: &Lines,
+    lines: &SampledLines,
     cpu: Option<Duration>,
     (started, length): (SystemTime, Duration),
 ) -> Vec<u8> {
@@ -100,7 +100,7 @@ mod tests {
             samples,
         };
         let stacks = [stack("a", &["raft.rs", "adapter.rs"], 30), stack("b", &["raft.rs"], 10)];
-        let lines = Lines::of(vec![vec![7, 12], vec![9]]);
+        let lines = SampledLines::of(vec![vec![7, 12], vec![9]]);
         let when = (SystemTime::UNIX_EPOCH + Duration::from_nanos(5), Duration::from_secs(1));
         let encoded = encode_pprof(&stacks, &lines, Some(Duration::from_secs(2)), when);
         // The `pprof` crate, whose types are generated from `profile.proto`, reads these bytes as the assertions below say.

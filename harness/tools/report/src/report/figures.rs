@@ -4,11 +4,11 @@ use consensus_bench_data::output::with_own_command;
 use consensus_bench_table::Table;
 use maud::{Markup, html};
 
-use super::charts::chart::{Form, Point, Series, Style};
+use super::charts::chart::{ChartForm, ChartPoint, ChartSeries, Style};
 use super::charts::svg::{look_of, shown};
 use super::charts::{Card, ChartData, View, draw};
 use super::detail::Detail;
-use super::identity::{COLOURS, Looks};
+use super::identity::{Appearances, COLOURS};
 
 /// The maximum number of a chart's values that the page shows as a table. Larger charts refer to the exported files.
 const MAX_TABLE_VALUES: usize = 150;
@@ -20,7 +20,7 @@ fn export_command() -> Markup {
 const MAX_NAMED_VIEWS: usize = 3;
 
 /// Renders the checkboxes that choose the visible protocols. Without JavaScript, all protocols are shown.
-pub(super) fn protocol_filter(looks: &Looks) -> Markup {
+pub(super) fn protocol_filter(looks: &Appearances) -> Markup {
     let protocols = looks.protocols();
     html! {
         form.filter id="filter" hidden aria-label="Protocols that are shown" {
@@ -58,7 +58,7 @@ pub(super) fn hatch_patterns() -> Markup {
 }
 
 /// Renders all cards in sequence.
-pub(super) fn render_cards(cards: &[Card], looks: &Looks, detail: Detail) -> Option<Markup> {
+pub(super) fn render_cards(cards: &[Card], looks: &Appearances, detail: Detail) -> Option<Markup> {
     if detail.views == 0 && !cards.is_empty() {
         return Some(omitted_charts_note());
     }
@@ -73,7 +73,7 @@ fn omitted_charts_note() -> Markup {
 }
 
 /// Renders the cards of the base and the head side by side.
-pub(super) fn side_by_side(a: &[Card], b: &[Card], looks: &Looks, detail: Detail) -> Option<Markup> {
+pub(super) fn side_by_side(a: &[Card], b: &[Card], looks: &Appearances, detail: Detail) -> Option<Markup> {
     let (a, b) = (&with_shared_axes(a, b), &with_shared_axes(b, a));
     let only_b = b.iter().filter(|card| a.iter().all(|one| one.id != card.id));
     let ids: Vec<&str> = a.iter().chain(only_b).map(|card| card.id.as_str()).collect();
@@ -110,7 +110,7 @@ fn with_shared_axes(cards: &[Card], others: &[Card]) -> Vec<Card> {
     cards.iter().map(together).collect()
 }
 
-fn render_side_card(cards: &[Card], side: &str, id: &str, looks: &Looks, detail: Detail) -> Markup {
+fn render_side_card(cards: &[Card], side: &str, id: &str, looks: &Appearances, detail: Detail) -> Markup {
     match cards.iter().find(|card| card.id == id) {
         Some(card) => {
             let title = format!("{side}: {}", card.title);
@@ -121,7 +121,7 @@ fn render_side_card(cards: &[Card], side: &str, id: &str, looks: &Looks, detail:
 }
 
 /// Renders a card. Without JavaScript it shows its first view, and the other views in a collapsed section.
-fn render_card(card: &Card, side: &str, looks: &Looks, detail: Detail) -> Markup {
+fn render_card(card: &Card, side: &str, looks: &Appearances, detail: Detail) -> Markup {
     let id = if side.is_empty() { card.id.clone() } else { format!("{}-{side}", card.id) };
     // A view on another scale adds no information, so only the page's script offers it.
     let later = card.views.iter().take(detail.views).skip(1);
@@ -154,7 +154,7 @@ fn is_second_scale(card: &Card, view: &View) -> bool {
     first.is_some_and(|first| first.scale != view.scale)
 }
 
-fn render_view(view: &View, looks: &Looks, is_first: bool, is_hidden: bool, has_table: bool) -> Markup {
+fn render_view(view: &View, looks: &Appearances, is_first: bool, is_hidden: bool, has_table: bool) -> Markup {
     html! {
         figure.view data-subject=(view.subject) data-metric=(view.metric) data-scale=(view.scale)
             data-first[is_first] hidden[is_hidden] {
@@ -167,18 +167,18 @@ fn render_view(view: &View, looks: &Looks, is_first: bool, is_hidden: bool, has_
     }
 }
 
-fn legend(chart: &ChartData, looks: &Looks) -> Markup {
-    if chart.form == Form::Map {
+fn legend(chart: &ChartData, looks: &Appearances) -> Markup {
+    if chart.form == ChartForm::Map {
         return html! {};
     }
-    let measured = |series: &&Series| series.style != Style::Model || series.protocol.is_none();
+    let measured = |series: &&ChartSeries| series.style != Style::Model || series.protocol.is_none();
     let models =
         chart.series.iter().filter(|one| one.style == Style::Model && one.protocol.is_some()).count();
     html! {
         ul.legend {
             @for (index, series) in chart.series.iter().enumerate().filter(|(_, one)| measured(one)) {
                 li data-protocol=[series.protocol.as_deref()] {
-                    @if chart.form == Form::Stacks { (swatch(look_of(series, index, looks).colour)) }
+                    @if chart.form == ChartForm::Stacks { (swatch(look_of(series, index, looks).colour)) }
                     @else if series.style == Style::Model {
                         svg class="key model" viewBox="0 0 28 12" width="28" height="12" aria-hidden="true" {
                             path class="ln" d="M1 6H27" {}
@@ -200,7 +200,7 @@ fn format_view_names(views: &[&View]) -> String {
     names.collect::<Vec<_>>().join("; ") + more
 }
 
-fn points_of(chart: &ChartData) -> impl Iterator<Item = (&Series, &Point)> {
+fn points_of(chart: &ChartData) -> impl Iterator<Item = (&ChartSeries, &ChartPoint)> {
     chart.series.iter().flat_map(|series| series.points.iter().map(move |point| (series, point)))
 }
 
@@ -219,7 +219,7 @@ fn values_table(chart: &ChartData) -> Markup {
     if count > MAX_TABLE_VALUES {
         return html! { p.note { (count) " values: " (export_command()) " writes them as CSV and JSON." } };
     }
-    let rows = matches!(chart.form, Form::Dots | Form::Stacks);
+    let rows = matches!(chart.form, ChartForm::Dots | ChartForm::Stacks);
     let (at, value) = if rows { (&chart.y, &chart.x) } else { (&chart.x, &chart.y) };
     let mut table = Table::new(&["series", &at.label, &value.label, "interval or range"])
         .scrolling(format!("Values: {}", chart.title));

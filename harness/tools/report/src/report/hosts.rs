@@ -8,7 +8,7 @@ use consensus_bench_data::row::Row;
 use consensus_bench_table::{Cell, Table};
 use maud::{Markup, html};
 
-use super::identity::Looks;
+use super::identity::Appearances;
 use super::material::{Material, Rows};
 
 /// The columns, each with its metric and heading.
@@ -22,7 +22,7 @@ const COLUMNS: [(&Key, &str); 5] = [
 
 /// Renders a table for each scenario that ran on several hosts or with several generators. Returns `None` if there is
 /// no such scenario.
-pub(super) fn section(material: &Material, looks: &Looks) -> Option<Markup> {
+pub(super) fn section(material: &Material, looks: &Appearances) -> Option<Markup> {
     let tables: Vec<Markup> = material.scenarios().iter().filter_map(|rows| table(rows, looks)).collect();
     if tables.is_empty() {
         return None;
@@ -34,7 +34,7 @@ pub(super) fn section(material: &Material, looks: &Looks) -> Option<Markup> {
     })
 }
 
-fn table(rows: &Rows, looks: &Looks) -> Option<Markup> {
+fn table(rows: &Rows, looks: &Appearances) -> Option<Markup> {
     let of_hosts: Vec<(&Row, BTreeMap<String, Vec<&Metric>>)> =
         rows.shown().map(|result| (result, by_host(result))).filter(|(_, hosts)| !hosts.is_empty()).collect();
     if of_hosts.is_empty() {

@@ -15,7 +15,7 @@ pub const DASHES: usize = 5;
 
 /// The appearance of a series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Look {
+pub struct Appearance {
     /// The index of the colour.
     pub colour: usize,
     /// The index of the marks' shape.
@@ -26,14 +26,18 @@ pub struct Look {
 
 /// The looks of all protocols of a report, in the order in which they first appear.
 #[derive(Clone, Debug, Default)]
-pub struct Looks(BTreeMap<String, usize>);
+pub struct Appearances(BTreeMap<String, usize>);
 
-impl Look {
+impl Appearance {
     /// Returns the look with this index. When the colours repeat, they are combined with different shapes and dash
     /// patterns.
-    pub fn number(index: usize) -> Look {
+    pub fn number(index: usize) -> Appearance {
         let round = index / COLOURS;
-        Look { colour: index % COLOURS, shape: (index + 3 * round) % SHAPES, dash: (index + round) % DASHES }
+        Appearance {
+            colour: index % COLOURS,
+            shape: (index + 3 * round) % SHAPES,
+            dash: (index + round) % DASHES,
+        }
     }
 
     /// Returns the CSS classes for a group of marks and lines.
@@ -52,20 +56,20 @@ impl Look {
     }
 }
 
-impl Looks {
+impl Appearances {
     /// Gives each of these protocols a look.
-    pub fn of<'a>(protocols: impl IntoIterator<Item = &'a str>) -> Looks {
+    pub fn of<'a>(protocols: impl IntoIterator<Item = &'a str>) -> Appearances {
         let mut looks = BTreeMap::new();
         for protocol in protocols {
             let next = looks.len();
             looks.entry(protocol.to_string()).or_insert(next);
         }
-        Looks(looks)
+        Appearances(looks)
     }
 
     /// Returns the look of a protocol. An unknown protocol gets the first look.
-    pub fn get(&self, protocol: &str) -> Look {
-        Look::number(self.0.get(protocol).copied().unwrap_or(0))
+    pub fn get(&self, protocol: &str) -> Appearance {
+        Appearance::number(self.0.get(protocol).copied().unwrap_or(0))
     }
 
     /// Returns all protocols, in the order in which they got their looks.
@@ -114,10 +118,10 @@ mod tests {
     #[test]
     fn forty_protocols_look_different_and_keep_their_look() {
         let looks: BTreeSet<_> =
-            (0..40).map(Look::number).map(|look| (look.colour, look.shape, look.dash)).collect();
+            (0..40).map(Appearance::number).map(|look| (look.colour, look.shape, look.dash)).collect();
         assert_eq!(looks.len(), 40);
-        let looks = Looks::of(["b", "a", "b"]);
+        let looks = Appearances::of(["b", "a", "b"]);
         assert_eq!(looks.protocols(), ["b", "a"]);
-        assert_eq!((looks.get("b"), looks.get("a")), (Look::number(0), Look::number(1)));
+        assert_eq!((looks.get("b"), looks.get("a")), (Appearance::number(0), Appearance::number(1)));
     }
 }

@@ -11,7 +11,7 @@ use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::metric;
 use consensus_bench_data::results::{Advice, Ranking};
 use consensus_bench_data::row::{Row, Run};
-use consensus_bench_data::store::{Recorded, Store, StoreError};
+use consensus_bench_data::store::{NamedRuns, Store, StoreError};
 use consensus_bench_history::{
     AllSeries, DEFAULT_SIGNIFICANCE, History, HistoryError, SeriesOptions, Trend, Trends,
 };
@@ -120,7 +120,7 @@ impl Material {
 
     /// Loads the results recorded under a name, with the files beside them. Only the results are required.
     pub fn load(store: &Store, reference: &str) -> Result<Material, StoreError> {
-        let (Recorded { name, runs }, folder) = store.locate(reference)?;
+        let (NamedRuns { name, runs }, folder) = store.locate(reference)?;
         let folders: Vec<Option<PathBuf>> = match &folder {
             Some(folder) => vec![Some(folder.clone())],
             None => runs.iter().map(|one| store.folder_of(one)).collect(),
@@ -172,8 +172,8 @@ impl Material {
     }
 
     /// Returns the runs with their name, in the form that comparisons take.
-    pub fn recorded(&self) -> Recorded {
-        Recorded { name: self.name.clone(), runs: self.runs.clone() }
+    pub fn recorded(&self) -> NamedRuns {
+        NamedRuns { name: self.name.clone(), runs: self.runs.clone() }
     }
 
     /// Returns the material without the rows whose scenario did other work, or had other events, in `other`.

@@ -6,7 +6,7 @@ use std::iter::once;
 
 use consensus_bench_data::plan::TIMELINE;
 use consensus_bench_data::row::{Row, Run};
-use consensus_bench_data::threshold::Kept;
+use consensus_bench_data::threshold::ThresholdOutcome;
 use consensus_bench_history::timestamp;
 use consensus_bench_table::{Cell, Table, quantity};
 use maud::{Markup, html};
@@ -14,9 +14,11 @@ use maud::{Markup, html};
 use super::charts::Card;
 use super::detail::Detail;
 use super::figures;
-use super::identity::Looks;
+use super::identity::Appearances;
 use super::material::Material;
-use super::story::{self, Board, BoardRow, Family, Held, Matrix, ProtocolStory, Story, ordinal};
+use super::story::{
+    self, Board, BoardRow, CheckedTarget, Family, Matrix, ProtocolStory, RunSummary, ordinal,
+};
 
 /// Renders the heading, which states what ran, where and when.
 pub(super) fn heading(material: &Material) -> Markup {
@@ -59,9 +61,9 @@ pub(super) fn format_utc_time(unix_s: u64) -> String {
 /// Renders the warnings about the results, and the first charts side by side.
 pub(super) fn warnings_and_charts(
     material: &Material,
-    story: &Story,
+    story: &RunSummary,
     cards: &[Card],
-    looks: &Looks,
+    looks: &Appearances,
     detail: Detail,
 ) -> Option<Markup> {
     let (warnings, charts) = (warnings(material, story), figures::render_cards(cards, looks, detail));
@@ -102,7 +104,7 @@ pub(super) fn families(material: &Material) -> Option<Markup> {
 }
 
 /// Renders the rankings of protocols by rate, cost and outage.
-pub(super) fn rankings(story: &Story, looks: &Looks) -> Markup {
+pub(super) fn rankings(story: &RunSummary, looks: &Appearances) -> Markup {
     html! {
         div.answers {
             (answer_card("Which protocol sustains the most load?", story.capacity.as_slice(), looks,
@@ -114,7 +116,7 @@ pub(super) fn rankings(story: &Story, looks: &Looks) -> Markup {
     }
 }
 
-fn warnings(material: &Material, story: &Story) -> Vec<String> {
+fn warnings(material: &Material, story: &RunSummary) -> Vec<String> {
     let count = |of: fn(&ProtocolStory) -> usize| story.protocols.iter().map(of).sum::<usize>();
     let (unsafe_rows, disturbed, interrupted, failed) = (
         count(|one| one.unsafe_in.len()),
@@ -157,7 +159,7 @@ fn warnings(material: &Material, story: &Story) -> Vec<String> {
     warnings
 }
 
-fn answer_card(question: &str, boards: &[Board], looks: &Looks, scenario: &str, does: &str) -> Markup {
+fn answer_card(question: &str, boards: &[Board], looks: &Appearances, scenario: &str, does: &str) -> Markup {
     html! {
         article.answer {
             h3 { (question) }
@@ -178,7 +180,7 @@ fn answer_card(question: &str, boards: &[Board], looks: &Looks, scenario: &str, 
 }
 
 /// Returns a cell with a row's name, its protocol's symbol, and marks if it was disturbed or interrupted.
-fn row_name_cell(row: &BoardRow, looks: &Looks) -> Cell {
+fn row_name_cell(row: &BoardRow, looks: &Appearances) -> Cell {
     Cell::from(&row.name).on_page(html! {
         (looks.get(&row.protocol).key()) (row.name)
         @if row.disturbed { span title="disturbed" { " *" } }
@@ -187,7 +189,7 @@ fn row_name_cell(row: &BoardRow, looks: &Looks) -> Cell {
 }
 
 /// Renders rows of a board with a bar each, scaled to the board's largest value.
-fn bars(board: &Board, rows: &[BoardRow], looks: &Looks) -> Markup {
+fn bars(board: &Board, rows: &[BoardRow], looks: &Appearances) -> Markup {
     let longest = board.groups.iter().flat_map(|group| &group.rows).map(|row| row.metric.value);
     let longest = longest.fold(f64::MIN_POSITIVE, f64::max);
     let mut table = Table::new(&[]).of_class("bars");
@@ -205,7 +207,7 @@ fn bars(board: &Board, rows: &[BoardRow], looks: &Looks) -> Markup {
 }
 
 /// Renders a table for each scenario, with a column for each cost.
-fn cost_card(story: &Story, looks: &Looks) -> Markup {
+fn cost_card(story: &RunSummary, looks: &Appearances) -> Markup {
     if story.costs.is_empty() {
         return answer_card("What does a commit cost?", &[], looks, "cost", "counts it");
     }
@@ -217,7 +219,7 @@ fn cost_card(story: &Story, looks: &Looks) -> Markup {
     }
 }
 
-fn cost_table(boards: &[Board], looks: &Looks) -> Markup {
+fn cost_table(boards: &[Board], looks: &Appearances) -> Markup {
     let Some(first) = boards.first() else { return html! {} };
     let row_of = |board: &Board, name: &str| -> Option<BoardRow> {
         board.groups.iter().flat_map(|group| &group.rows).find(|row| row.name == name).cloned()
@@ -242,7 +244,7 @@ fn cost_cell(row: Option<BoardRow>) -> Cell {
 }
 
 /// Renders a line for each protocol, with its targets.
-pub(super) fn protocols(material: &Material, story: &Story, looks: &Looks) -> Markup {
+pub(super) fn protocols(material: &Material, story: &RunSummary, looks: &Appearances) -> Markup {
     let mut table =
         Table::new(&["protocol", "verdict", "targets"]).of_class("protocols").scrolling("Protocols");
     for one in &story.protocols {
@@ -278,11 +280,11 @@ fn caveat_list(what: &str, class: &str, lines: &[String]) -> Markup {
     }
 }
 
-fn target_item(held: &Held) -> Markup {
+fn target_item(held: &CheckedTarget) -> Markup {
     let (mark, word, class) = match held.met {
-        Some(Kept::Yes) => ("✓", "pass", "good"),
-        Some(Kept::No) => ("✗", "fail", "bad"),
-        Some(Kept::Unknown) => ("?", "inconclusive", "warn"),
+        Some(ThresholdOutcome::Yes) => ("✓", "pass", "good"),
+        Some(ThresholdOutcome::No) => ("✗", "fail", "bad"),
+        Some(ThresholdOutcome::Unknown) => ("?", "inconclusive", "warn"),
         None => ("–", "not measured", "muted"),
     };
     html! {
@@ -291,7 +293,7 @@ fn target_item(held: &Held) -> Markup {
 }
 
 /// Renders the table of protocols by scenarios.
-pub(super) fn matrix(story: &Story, looks: &Looks) -> Markup {
+pub(super) fn matrix(story: &RunSummary, looks: &Appearances) -> Markup {
     let Matrix { columns, rows } = &story.matrix;
     let heads = columns.iter().map(|column| {
         Cell::from(&column.scenario).on_page(html! { (column.scenario) br; span.muted { (column.what) } })
@@ -315,7 +317,7 @@ pub(super) fn matrix(story: &Story, looks: &Looks) -> Markup {
     }
 }
 
-fn matrix_cell(cell: &story::Cell) -> Cell {
+fn matrix_cell(cell: &story::MatrixCell) -> Cell {
     let why = cell.failed.clone().or_else(|| (!cell.disturbed.is_empty()).then(|| cell.disturbed.join("; ")));
     Cell::from(&cell.text).titled(why).of_class(cell.is_unsafe.then_some("bad")).on_page(html! {
         @if cell.is_unsafe { "✗ " }

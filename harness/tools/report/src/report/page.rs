@@ -7,10 +7,10 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 use super::charts;
 use super::compared;
 use super::detail::{DETAIL_LEVELS, Detail};
-use super::identity::{Looks, definitions};
+use super::identity::{Appearances, definitions};
 use super::material::Material;
 use super::profiles::PROFILE_TITLE;
-use super::story::Story;
+use super::story::RunSummary;
 use super::{advice, answer, figures, hosts, imports, overview, profiles, sheets};
 
 const STYLE: &str = include_str!("report.css");
@@ -28,11 +28,11 @@ pub const MOST_BYTES: usize = 2_000_000;
 
 /// Renders the page of a run, of several runs combined, or of a baseline.
 pub fn page(material: &Material) -> String {
-    let story = Story::of(material);
+    let story = RunSummary::of(material);
     render_within_size_limit(|detail| {
         let cards = charts::cards(material, detail.points);
         let (leading, others) = cards.split_at(LEADING_CHART_COUNT.min(cards.len()));
-        let looks = Looks::of(material.protocols());
+        let looks = Appearances::of(material.protocols());
         let sections = [
             section(
                 "pictures",
@@ -65,7 +65,7 @@ pub fn compare_page(a: &Material, b: &Material, comparison: &Comparison) -> Stri
     let profiled = profiles::differences(a, b);
     let (drawn_a, drawn_b) = (a.comparable_to(b), b.comparable_to(a));
     render_within_size_limit(|detail| {
-        let looks = Looks::of(a.protocols().into_iter().chain(b.protocols()));
+        let looks = Appearances::of(a.protocols().into_iter().chain(b.protocols()));
         let (cards_a, cards_b) =
             (charts::cards(&drawn_a, detail.points), charts::cards(&drawn_b, detail.points));
         let sections = [
@@ -91,7 +91,7 @@ pub fn compare_page(a: &Material, b: &Material, comparison: &Comparison) -> Stri
 
 /// Renders the page of a comparison whose verdicts come from running both programs.
 pub fn answer_page(found: &Answer) -> String {
-    let looks = Looks::of(found.cells.iter().map(|cell| cell.line.as_str()));
+    let looks = Appearances::of(found.cells.iter().map(|cell| cell.line.as_str()));
     let cards = Vec::from_iter(charts::both::card(&found.curves));
     let sections = [
         section("differences", "What changed", answer::verdicts(found)),
@@ -126,7 +126,7 @@ fn section(id: &'static str, title: &'static str, body: impl Into<Option<Markup>
     Section { id, title, body: body.into() }
 }
 
-fn document(title: &str, heading: Markup, sections: &[Section], looks: &Looks) -> String {
+fn document(title: &str, heading: Markup, sections: &[Section], looks: &Appearances) -> String {
     let shown: Vec<(&Section, &Markup)> =
         sections.iter().filter_map(|section| Some((section, section.body.as_ref()?))).collect();
     let page = html! {

@@ -4,7 +4,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use consensus_bench_data::output::with_own_command;
-use consensus_bench_profile::{Change, Difference, Measured, difference};
+use consensus_bench_profile::{ComparedCost, CostChange, Difference, difference};
 use consensus_bench_table::{Cell, Table};
 use maud::{Markup, html};
 
@@ -98,8 +98,8 @@ fn difference_card(one: &ProfileDifference, embedded: bool) -> Markup {
             h3 { (title) }
             p.about {
                 @match difference.measured {
-                    Measured::NsPerCommit => { "CPU time per commit. " }
-                    Measured::Share => { "Shares of the CPU time, because a profile does not count commits. \
+                    ComparedCost::NsPerCommit => { "CPU time per commit. " }
+                    ComparedCost::Share => { "Shares of the CPU time, because a profile does not count commits. \
                                           " }
                 }
                 "Intervals cover sampling error, not differences between processes; \"?\" marks changes that may be \
@@ -132,11 +132,11 @@ fn change_table(difference: &Difference) -> Table {
 }
 
 /// Returns the largest changes among the items that were sampled at all.
-fn largest_changes(changes: &[Change]) -> impl Iterator<Item = &Change> {
+fn largest_changes(changes: &[CostChange]) -> impl Iterator<Item = &CostChange> {
     changes.iter().filter(|change| change.is_seen()).take(MAX_ROWS)
 }
 
-fn row(name: &str, change: &Change, measured: Measured) -> [Cell; 5] {
+fn row(name: &str, change: &CostChange, measured: ComparedCost) -> [Cell; 5] {
     let (number, signed) = (|value| measured.number(value), |value| measured.signed(value));
     let (word, class) = match change.is_certain() {
         false => ("?", "muted"),

@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 use consensus_bench_data::files::read_results;
 use consensus_bench_data::row::{Row, Run};
 use consensus_bench_data::store::Store;
-use consensus_bench_profile::{FoundProfile, Frame, ProfileFiles, Profiled, Samples, Stack, attribute};
+use consensus_bench_profile::{
+    FoundProfile, Frame, ProfileFiles, ProfiledWorkload, Samples, Stack, attribute,
+};
 
 use super::material::{Material, RunProfile};
 
@@ -37,12 +39,16 @@ pub fn material_from_results(name: &str, run: Run) -> Material {
 
 /// Writes a profile of raft-rs under the scenario `stress`.
 pub fn profile(folder: &Path, hashing: u64) -> RunProfile {
-    let profiled = Profiled { scenario: "stress".into(), protocol: "raft-rs".into(), ..Profiled::default() };
+    let profiled = ProfiledWorkload {
+        scenario: "stress".into(),
+        protocol: "raft-rs".into(),
+        ..ProfiledWorkload::default()
+    };
     profile_of(profiled, folder, hashing)
 }
 
 /// Writes a profile to `folder`, with 400 samples in the protocol and `hashing` samples in a hash function.
-pub fn profile_of(profiled: Profiled, folder: &Path, hashing: u64) -> RunProfile {
+pub fn profile_of(profiled: ProfiledWorkload, folder: &Path, hashing: u64) -> RunProfile {
     let stack = |function: &str, samples| Stack {
         thread: "cluster".into(),
         frames: vec![Frame { function: function.into(), file: String::new() }],

@@ -3,14 +3,14 @@
 use consensus_bench_table::{Cell, Sheet, Table, filled, sheets_for_topic};
 use maud::{Markup, html};
 
-use super::identity::Looks;
+use super::identity::Appearances;
 use super::material::{Material, Rows};
 
 /// The number of rows above which a table is collapsed.
 const MAX_EXPANDED_ROWS: usize = 16;
 
 /// Renders a table for each scenario that runs a series. Returns `None` if there is no such scenario.
-pub(super) fn section(material: &Material, looks: &Looks) -> Option<Markup> {
+pub(super) fn section(material: &Material, looks: &Appearances) -> Option<Markup> {
     let tables: Vec<Markup> = material
         .scenarios()
         .iter()
@@ -21,7 +21,7 @@ pub(super) fn section(material: &Material, looks: &Looks) -> Option<Markup> {
     (!tables.is_empty()).then(|| html! { @for table in tables { (table) } })
 }
 
-fn table(sheet: &Sheet, rows: &Rows, looks: &Looks) -> Option<Markup> {
+fn table(sheet: &Sheet, rows: &Rows, looks: &Appearances) -> Option<Markup> {
     let shown = Vec::from_iter(rows.shown());
     let (heads, lines) = filled(sheet, &shown);
     let length = lines.first().map(|_| lines.len())?;
@@ -56,7 +56,7 @@ mod tests {
         let metrics = vec![Metric::measured(metric::REPLACED_SHARE, 0.0, None, 3)];
         result.faults = vec![FaultResult { metrics, ..FaultResult::empty("disk_stall_leader".into(), true) }];
         let material = samples::material_from_results("disks", run);
-        let shown = section(&material, &Looks::of(material.protocols())).unwrap().into_string();
+        let shown = section(&material, &Appearances::of(material.protocols())).unwrap().into_string();
         for part in ["disk stall leader", "never", "goes on"] {
             assert!(shown.contains(part), "{shown}");
         }

@@ -24,14 +24,14 @@ pub(super) use disagreements::{describe_lowered_rates, disagreements};
 pub use families::{Family, families, family_table};
 #[doc(hidden)]
 pub(super) use families::{describe_conditions, durable_and_long_life_table};
-pub use matrix::{Cell, Column, Matrix};
+pub use matrix::{Matrix, MatrixCell, MatrixColumn};
 #[doc(hidden)]
 pub use steps::{next_steps, step_in_words};
-pub use targets::{Held, Targets};
+pub use targets::{CheckedTarget, Targets};
 
 /// All findings of a run.
 #[derive(Clone, Debug)]
-pub struct Story {
+pub struct RunSummary {
     /// The ranking by highest sustained load.
     pub capacity: Option<Board>,
     /// The rankings by cost per commit: the boards of one scenario, then those of further scenarios for protocols that
@@ -63,12 +63,12 @@ pub struct Board {
     /// An additional note, or an empty string.
     pub note: String,
     /// The groups of comparable protocols, which have the same guarantee and did the same work.
-    pub groups: Vec<Group>,
+    pub groups: Vec<BoardGroup>,
 }
 
 /// Protocols with the same guarantee, from best to worst.
 #[derive(Clone, Debug)]
-pub struct Group {
+pub struct BoardGroup {
     /// The guarantee, with a remark if an earlier group has the same guarantee but did other work. It is empty in old
     /// results.
     pub title: String,
@@ -128,9 +128,9 @@ pub struct ProtocolStory {
     pub not_measured_in: Vec<String>,
 }
 
-impl Story {
+impl RunSummary {
     /// Summarizes the findings of the material.
-    pub fn of(material: &Material) -> Story {
+    pub fn of(material: &Material) -> RunSummary {
         let boards = BoardBuilder::new(material);
         let capacity = boards.capacity();
         let costs = boards.costs();
@@ -140,7 +140,7 @@ impl Story {
             protocol_story(material, protocol, lines.collect())
         });
         let protocols = protocols.collect();
-        Story { protocols, matrix: Matrix::of(material), capacity, costs, leader }
+        RunSummary { protocols, matrix: Matrix::of(material), capacity, costs, leader }
     }
 }
 
@@ -162,13 +162,13 @@ impl Board {
         self.groups.iter().flat_map(|group| &group.rows).map(|row| row.protocol.as_str()).collect()
     }
 
-    fn row_of(&self, protocol: &str) -> Option<(&Group, &BoardRow)> {
+    fn row_of(&self, protocol: &str) -> Option<(&BoardGroup, &BoardRow)> {
         let rows = self.groups.iter().flat_map(|group| group.rows.iter().map(move |row| (group, row)));
         rows.into_iter().find(|(_, row)| row.protocol == protocol)
     }
 }
 
-impl Group {
+impl BoardGroup {
     /// Sorts the rows by rank, and unranked rows by value.
     fn sort(&mut self, better: Better) {
         let key =
@@ -366,7 +366,7 @@ fn short_label(board: &Board) -> String {
 }
 
 /// Formats a row's rank among its peers, such as ` (2nd of 3)`. Returns an empty string if it has no peers.
-fn format_rank(group: &Group, row: &BoardRow) -> String {
+fn format_rank(group: &BoardGroup, row: &BoardRow) -> String {
     match row.place {
         Some(place) if group.rows.len() > 1 => {
             let shared = group.rows.iter().filter(|other| other.place == Some(place)).count() > 1;

@@ -7,14 +7,14 @@ use consensus_bench_data::output::{printable, with_own_command};
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Recommendation, Status};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::threshold::Kept;
+use consensus_bench_data::threshold::ThresholdOutcome;
 use consensus_bench_stats::median;
 use consensus_bench_table::{quantity, wrapped};
 
 use super::material::{Material, Rows};
 use super::story::{
-    Board, Group, ProtocolStory, Story, describe_conditions, describe_lowered_rates, documented_losses,
-    durable_and_long_life_table, families, family_table, step_in_words,
+    Board, BoardGroup, ProtocolStory, RunSummary, describe_conditions, describe_lowered_rates,
+    documented_losses, durable_and_long_life_table, families, family_table, step_in_words,
 };
 
 /// The width of the summary.
@@ -60,7 +60,7 @@ impl Painter {
 
 /// Renders the summary, without the path of the page.
 pub fn summary(material: &Material, colours: bool) -> String {
-    let (story, paint) = (Story::of(material), Painter(colours));
+    let (story, paint) = (RunSummary::of(material), Painter(colours));
     let mut lines = vec![paint.bold("Summary")];
     if is_by_family(material) {
         lines.extend(family_lines(material, &story, &paint));
@@ -88,7 +88,7 @@ pub fn is_by_family(material: &Material) -> bool {
     families.iter().filter(|family| family.is_answered()).count() >= fewest
 }
 
-fn family_lines(material: &Material, story: &Story, paint: &Painter) -> Vec<String> {
+fn family_lines(material: &Material, story: &RunSummary, paint: &Painter) -> Vec<String> {
     let families = families(material);
     let (tables, sources): (Vec<_>, Vec<_>) =
         [family_table(&families)].into_iter().chain(durable_and_long_life_table(&families)).unzip();
@@ -113,7 +113,8 @@ fn family_lines(material: &Material, story: &Story, paint: &Painter) -> Vec<Stri
     let shown = |one: &ProtocolStory| {
         let is_shown = families.iter().any(|family| family.protocol == one.protocol);
         let has_failed = !(one.unsafe_in.is_empty() && one.failed_in.is_empty());
-        let misses = one.targets.0.iter().any(|held| held.met.is_some_and(|met| met != Kept::Yes));
+        let misses =
+            one.targets.0.iter().any(|held| held.met.is_some_and(|met| met != ThresholdOutcome::Yes));
         (is_shown || has_failed || misses).then(|| ProtocolStory { disturbed_in: Vec::new(), ..one.clone() })
     };
     lines.extend(
@@ -170,7 +171,7 @@ fn name_width<'a>(names: impl Iterator<Item = &'a str>, least: usize) -> usize {
     names.map(|name| name.chars().count()).max().unwrap_or(0).clamp(least, MAX_NAME_CHARS)
 }
 
-fn group_lines(group: &Group, longest: f64) -> Vec<String> {
+fn group_lines(group: &BoardGroup, longest: f64) -> Vec<String> {
     let wide = name_width(group.rows.iter().map(|row| row.name.as_str()), 16);
     // Longer names shorten the bars.
     let most = 36 - wide;
@@ -281,7 +282,7 @@ fn problem_lines(material: &Material, protocols: &[ProtocolStory], paint: &Paint
         for line in &one.failed_in {
             say(format!("✗ {} failed: {line}", one.protocol));
         }
-        for held in one.targets.0.iter().filter(|held| held.met == Some(Kept::No)) {
+        for held in one.targets.0.iter().filter(|held| held.met == Some(ThresholdOutcome::No)) {
             say(format!("✗ {} misses {}: {}", one.protocol, held.target, held.evidence));
         }
     }
@@ -301,13 +302,13 @@ fn problem_lines(material: &Material, protocols: &[ProtocolStory], paint: &Paint
     }
     if lines.is_empty() {
         let verdicts = || protocols.iter().flat_map(|one| &one.targets.0).filter_map(|held| held.met);
-        return match (verdicts().count(), verdicts().filter(|met| *met != Kept::Yes).count()) {
+        return match (verdicts().count(), verdicts().filter(|met| *met != ThresholdOutcome::Yes).count()) {
             (0, _) => Vec::new(),
             (_, 0) => vec![String::new(), paint.good("  ✓ all targets that were measured are met")],
             (all, open) => {
                 let of_all =
                     protocols.iter().flat_map(|one| one.targets.0.iter().map(move |held| (one, held)));
-                let mut unsure = of_all.filter(|(_, held)| held.met == Some(Kept::Unknown));
+                let mut unsure = of_all.filter(|(_, held)| held.met == Some(ThresholdOutcome::Unknown));
                 let first =
                     unsure.next().map(|(one, held)| format!(", such as {} of {}", held.target, one.protocol));
                 let text = format!(

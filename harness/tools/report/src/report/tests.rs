@@ -8,7 +8,7 @@ use consensus_bench_data::results::{
     Advice, Analysis, Change, Confidence, Effect, Evidence, Outcome, Recommendation, Severity, Status,
 };
 use consensus_bench_data::row::Run;
-use consensus_bench_data::store::{Recorded, Store};
+use consensus_bench_data::store::{NamedRuns, Store};
 
 use super::identity::COLOURS;
 use super::material::{Material, RunProfile};
@@ -138,7 +138,7 @@ fn run_with_hostile_names() -> Run {
 #[test]
 fn names_are_escaped_in_the_page() {
     let material = samples::material_from_results(HOSTILE, run_with_hostile_names());
-    let recorded = |runs| Recorded { name: HOSTILE.into(), runs };
+    let recorded = |runs| NamedRuns { name: HOSTILE.into(), runs };
     let other = samples::material_from_results("b", samples::run());
     let comparison = compare_rows(&recorded(vec![run_with_hostile_names()]), &recorded(vec![samples::run()]));
     let alone = page(&material);
@@ -218,7 +218,7 @@ fn comparison_page_shows_profile_differences() {
         material.profiles = vec![samples::profile(home, hashing)];
         material
     };
-    let recorded = |name: &str| Recorded { name: name.into(), runs: vec![samples::run()] };
+    let recorded = |name: &str| NamedRuns { name: name.into(), runs: vec![samples::run()] };
     let comparison = compare_rows(&recorded("a"), &recorded("b"));
     let text = |page: &str| -> String {
         let tag = regex::Regex::new("<[^>]*>").unwrap();

@@ -3,7 +3,7 @@
 use consensus_bench_data::plan::Plans;
 use consensus_bench_data::results::KneeLimit;
 use consensus_bench_data::scenario::Arrivals;
-use consensus_bench_load::load::Schedule;
+use consensus_bench_load::load::ArrivalSchedule;
 use consensus_bench_stats::nearest_rank;
 
 use super::*;
@@ -27,7 +27,7 @@ impl Queue {
 
     fn probe(self, step: PlannedProbe, seed: u64) -> Probe {
         let seed = super::super::probes::seed_with_exact_count(Arrivals::Poisson, step, seed << 32);
-        let due = Schedule::new(Arrivals::Poisson, step.rate_per_s, step.duration_s, seed);
+        let due = ArrivalSchedule::new(Arrivals::Poisson, step.rate_per_s, step.duration_s, seed);
         let mut sent_s = 0.0_f64;
         let requests = Vec::from_iter(due.map(|due_ns| {
             sent_s = (sent_s + self.sending_s).max(due_ns as f64 / 1e9);

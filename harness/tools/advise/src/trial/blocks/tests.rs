@@ -47,7 +47,7 @@ pub(in crate::trial) fn with_failing_base(mut blocks: Blocks) -> Blocks {
 fn disturbed_rounds_are_left_out_of_the_effect() {
     let found = judge(&linger_blocks(6, 7));
     let effect = found.effect.unwrap();
-    assert_eq!(found.verdict, Verdict::Better);
+    assert_eq!(found.verdict, TrialVerdict::Better);
     assert!((effect.lower - 0.75).abs() < 1e-9 && (effect.upper - 0.75).abs() < 1e-9, "{effect:?}");
     assert_eq!(effect.basis, "6 pairs of blocks in real time, excluding 7 disturbed");
     assert_eq!(found.disturbed, [("threads waited … %".to_string(), 7)].into());
@@ -56,15 +56,15 @@ fn disturbed_rounds_are_left_out_of_the_effect() {
 #[test]
 fn too_few_undisturbed_rounds_decide_nothing() {
     for blocks in [linger_blocks(0, 10), linger_blocks(5, 5), with_failing_base(linger_blocks(5, 5))] {
-        assert_eq!(judge(&blocks).verdict, Verdict::Undecided);
+        assert_eq!(judge(&blocks).verdict, TrialVerdict::Undecided);
     }
-    assert_eq!(judge(&with_failing_base(linger_blocks(6, 4))).verdict, Verdict::Better);
+    assert_eq!(judge(&with_failing_base(linger_blocks(6, 4))).verdict, TrialVerdict::Better);
     let of_p99 =
         Trial { target: "p99<1ms".parse().ok(), ..trial(Order::Total, open_loop_scenario(), Goal::MinP99) };
-    assert!(matches!(linger_blocks(6, 0).judge(&of_p99, None).verdict, Verdict::Refused { .. }));
-    assert_eq!(linger_blocks(0, 6).judge(&of_p99, None).verdict, Verdict::Undecided);
+    assert!(matches!(linger_blocks(6, 0).judge(&of_p99, None).verdict, TrialVerdict::Refused { .. }));
+    assert_eq!(linger_blocks(0, 6).judge(&of_p99, None).verdict, TrialVerdict::Undecided);
     let violation = linger_blocks(0, 6).judge(&of_p99, Some("unsafe".into()));
-    assert_eq!(violation.verdict, Verdict::Refused { reason: "unsafe".into() });
+    assert_eq!(violation.verdict, TrialVerdict::Refused { reason: "unsafe".into() });
 }
 
 #[test]
@@ -99,6 +99,6 @@ fn change_that_fails_more_often_is_refused() {
         judge(&Blocks { failed, last_failure, ..linger_blocks(10, 0) }).verdict
     };
     let reason = "it does not commit in 3 of 10 rounds, compared with 1 without the change: no leader".into();
-    assert_eq!(verdict([1, 3]), Verdict::Refused { reason });
-    assert_eq!([verdict([3, 3]), verdict([3, 0])], [Verdict::Better, Verdict::Better]);
+    assert_eq!(verdict([1, 3]), TrialVerdict::Refused { reason });
+    assert_eq!([verdict([3, 3]), verdict([3, 0])], [TrialVerdict::Better, TrialVerdict::Better]);
 }

@@ -5,7 +5,7 @@ use consensus_bench_data::results::Better;
 use super::{MISSED_TARGET_PENALTY, Search};
 use crate::trial::SettingValues;
 use crate::tune::space::Point;
-use crate::tune::{Tried, TuneError};
+use crate::tune::{SearchTrial, TuneError};
 
 /// The minimum relative gain that a finalist must show in the search.
 const MIN_FINALIST_GAIN: f64 = 0.01;
@@ -23,7 +23,10 @@ pub struct Proposal {
 
 impl Search<'_> {
     /// Returns the best few points with a worthwhile gain, each without the changes that make no difference.
-    pub(super) fn finalists(&mut self, tried: &mut dyn FnMut(&Tried)) -> Result<Vec<Proposal>, TuneError> {
+    pub(super) fn finalists(
+        &mut self,
+        tried: &mut dyn FnMut(&SearchTrial),
+    ) -> Result<Vec<Proposal>, TuneError> {
         let base = self.losses[&self.space.base()];
         let mut ranked: Vec<(f64, Point)> =
             self.losses.iter().map(|(point, &loss)| (loss, point.clone())).collect();
@@ -60,7 +63,7 @@ impl Search<'_> {
         &mut self,
         mut point: Point,
         mut loss: f64,
-        tried: &mut dyn FnMut(&Tried),
+        tried: &mut dyn FnMut(&SearchTrial),
     ) -> Result<Point, TuneError> {
         let base = self.space.base();
         // Compare with the original loss rather than with the previous step, so that small losses cannot add up.

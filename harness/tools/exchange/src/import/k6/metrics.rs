@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use consensus_bench_table::quantity::{count, share};
 use indexmap::IndexMap;
 
-use super::super::Row;
+use super::super::ImportedRow;
 
 pub(super) const NS_PER_MS: f64 = 1e6;
 /// The suffix of the metrics that time whole requests.
@@ -35,7 +35,7 @@ pub(super) const DETAILS: [&str; 12] = [
 ];
 
 /// The result of one metric.
-pub(super) enum Metric {
+pub(super) enum K6Metric {
     Counter {
         count: f64,
         per_s: Option<f64>,
@@ -76,8 +76,8 @@ fn is_built_in_time(name: &str) -> bool {
 }
 
 /// Returns the rows of a run, beginning with its requests.
-pub(super) fn rows(metrics: &BTreeMap<String, Metric>) -> Vec<Row> {
-    let mut rows: IndexMap<String, Row> = IndexMap::new();
+pub(super) fn rows(metrics: &BTreeMap<String, K6Metric>) -> Vec<ImportedRow> {
+    let mut rows: IndexMap<String, ImportedRow> = IndexMap::new();
     let mut shown = Vec::from_iter(metrics.iter().filter(|(name, _)| !DETAILS.contains(&split_tags(name).0)));
     shown.sort_by_key(|(name, _)| !split_tags(name).0.ends_with(DURATION_SUFFIX));
     for (name, metric) in shown {
@@ -90,20 +90,21 @@ pub(super) fn rows(metrics: &BTreeMap<String, Metric>) -> Vec<Row> {
             ("iteration_duration", tags) => format!("{ITERATIONS}{tags}"),
             _ => name.clone(),
         };
-        let row = rows.entry(shared.clone()).or_insert(Row { requests: shared, ..Row::default() });
+        let row =
+            rows.entry(shared.clone()).or_insert(ImportedRow { requests: shared, ..ImportedRow::default() });
         fill(row, name, metric, metrics);
     }
     rows.into_values().collect()
 }
 
 /// Puts a metric's numbers into a row. A number for which the table has no column becomes a part of the row's name.
-fn fill(row: &mut Row, name: &str, metric: &Metric, metrics: &BTreeMap<String, Metric>) {
+fn fill(row: &mut ImportedRow, name: &str, metric: &K6Metric, metrics: &BTreeMap<String, K6Metric>) {
     let (name, tags) = split_tags(name);
     match *metric {
-        Metric::Counter { count: done, per_s } => {
+        K6Metric::Counter { count: done, per_s } => {
             row.per_s = per_s.or(row.per_s);
             match (name, metrics.get(&format!("{DROPPED}{tags}"))) {
-                (ITERATIONS, Some(&Metric::Counter { count: dropped, .. })) if dropped > 0.0 => {
+                (ITERATIONS, Some(&K6Metric::Counter { count: dropped, .. })) if dropped > 0.0 => {
                     row.success = Some(done / (done + dropped));
                 }
                 (DROPPED, _) if done > 0.0 => row.success = Some(0.0),
@@ -111,13 +112,13 @@ fn fill(row: &mut Row, name: &str, metric: &Metric, metrics: &BTreeMap<String, M
                 _ => {}
             }
         }
-        Metric::Rate(failed) if name == HTTP_FAILED => row.success = failed.map(|failed| 1.0 - failed),
-        Metric::Rate(passed) if CHECKS.contains(&name) => row.success = passed,
+        K6Metric::Rate(failed) if name == HTTP_FAILED => row.success = failed.map(|failed| 1.0 - failed),
+        K6Metric::Rate(passed) if CHECKS.contains(&name) => row.success = passed,
         // A script may count either its successes or its errors this way.
-        Metric::Rate(Some(rate)) => row.requests += &format!(" ({} true)", share(rate)),
-        Metric::Rate(None) => row.requests += " (no samples)",
-        Metric::Gauge(value) => row.requests += &format!(" (last value {value})"),
-        Metric::Trend { ref ns, per_s, is_time } => {
+        K6Metric::Rate(Some(rate)) => row.requests += &format!(" ({} true)", share(rate)),
+        K6Metric::Rate(None) => row.requests += " (no samples)",
+        K6Metric::Gauge(value) => row.requests += &format!(" (last value {value})"),
+        K6Metric::Trend { ref ns, per_s, is_time } => {
             row.per_s = row.per_s.or(per_s);
             match is_time.or(is_built_in_time(name).then_some(true)) {
                 Some(false) => row.requests += " (not a time)",
@@ -128,6 +129,6 @@ fn fill(row: &mut Row, name: &str, metric: &Metric, metrics: &BTreeMap<String, M
                 }
             }
         }
-        Metric::Unknown => row.requests += " (of an unknown type)",
+        K6Metric::Unknown => row.requests += " (of an unknown type)",
     }
 }

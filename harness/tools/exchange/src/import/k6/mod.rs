@@ -5,12 +5,12 @@ mod metrics;
 mod points;
 mod summary;
 
-use super::runs::{Run, concat_runs};
+use super::runs::{ToolRun, concat_runs};
 use super::{Options, ParsedFile, parse_summaries};
 
 pub(super) fn read(text: &str, _: &Options) -> Option<Result<ParsedFile, String>> {
     let runs = points::parse_runs(text).or_else(|| parse_summaries(text, summary::rows))?;
-    Some(runs.map(|runs| concat_runs(runs.into_iter().map(Run::from)).into()))
+    Some(runs.map(|runs| concat_runs(runs.into_iter().map(ToolRun::from)).into()))
 }
 
 pub(super) fn is_result(line: &str) -> bool {

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use hdrhistogram::Histogram;
 use serde::Deserialize;
 
-use super::super::Row;
+use super::super::ImportedRow;
 use super::super::histograms::{empty_histogram, percentiles};
 use super::super::moment::parse_date_ns;
-use super::metrics::{self, DETAILS, DURATION_SUFFIX, Metric, NS_PER_MS, built_in_type};
+use super::metrics::{self, DETAILS, DURATION_SUFFIX, K6Metric, NS_PER_MS, built_in_type};
 
 #[derive(Deserialize)]
 struct Line {
@@ -53,13 +53,13 @@ type Declarations = BTreeMap<String, Data>;
 
 /// Returns the rows of each run, or `None` if the text is in another format. A run declares each metric once, so a
 /// repeated declaration starts a new run.
-pub(super) fn parse_runs(text: &str) -> Option<Result<Vec<Vec<Row>>, String>> {
+pub(super) fn parse_runs(text: &str) -> Option<Result<Vec<Vec<ImportedRow>>, String>> {
     // The first line is a complete JSON document, unlike the first line of a summary.
     serde_json::from_str::<Line>(text.lines().find(|line| !line.trim().is_empty())?).ok()?;
     Some(parse_lines(text))
 }
 
-fn parse_lines(text: &str) -> Result<Vec<Vec<Row>>, String> {
+fn parse_lines(text: &str) -> Result<Vec<Vec<ImportedRow>>, String> {
     let (mut runs, mut declarations) = (Vec::new(), Declarations::new());
     let (mut declared, mut run) = (BTreeSet::new(), BTreeMap::<String, Samples>::new());
     for (index, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
@@ -110,7 +110,7 @@ fn join(spans: impl Iterator<Item = (i64, i64)>) -> Option<(i64, i64)> {
     spans.reduce(|one, other| (one.0.min(other.0), one.1.max(other.1)))
 }
 
-fn rows(run: BTreeMap<String, Samples>, declarations: &Declarations) -> Vec<Row> {
+fn rows(run: BTreeMap<String, Samples>, declarations: &Declarations) -> Vec<ImportedRow> {
     let span_of = |suffix: &str| {
         join(run.iter().filter(|(name, _)| name.ends_with(suffix)).filter_map(|(_, samples)| samples.span))
     };
@@ -120,15 +120,15 @@ fn rows(run: BTreeMap<String, Samples>, declarations: &Declarations) -> Vec<Row>
     let per_s = |count: f64| length_s.map(|length_s| count / length_s);
     let summarise = |(name, samples): (String, Samples)| {
         let metric = match type_of(&name, declarations) {
-            Some("counter") => Metric::Counter { count: samples.sum, per_s: per_s(samples.sum) },
-            Some("rate") => Metric::Rate(Some(samples.sum / samples.count)),
-            Some("gauge") => Metric::Gauge(samples.last),
-            Some("trend") => Metric::Trend {
+            Some("counter") => K6Metric::Counter { count: samples.sum, per_s: per_s(samples.sum) },
+            Some("rate") => K6Metric::Rate(Some(samples.sum / samples.count)),
+            Some("gauge") => K6Metric::Gauge(samples.last),
+            Some("trend") => K6Metric::Trend {
                 ns: samples.histogram.map(|histogram| percentiles(&histogram, 1.0)).unwrap_or_default(),
                 per_s: per_s(samples.count),
                 is_time: declarations.get(&name).and_then(|data| Some(data.contains.as_deref()? == "time")),
             },
-            _ => Metric::Unknown,
+            _ => K6Metric::Unknown,
         };
         (name, metric)
     };

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::super::{PERCENTILES, Row, json_number};
-use super::metrics::{self, DETAILS, ITERATIONS, Metric, NS_PER_MS, built_in_type};
+use super::super::{ImportedRow, PERCENTILES, json_number};
+use super::metrics::{self, DETAILS, ITERATIONS, K6Metric, NS_PER_MS, built_in_type};
 
 /// Returns the rows of a summary, or `None` if it is not one of k6.
-pub(super) fn rows(summary: &Value) -> Option<Vec<Row>> {
+pub(super) fn rows(summary: &Value) -> Option<Vec<ImportedRow>> {
     let listed = list_metrics(summary);
     if !listed.iter().any(|(name, _)| built_in_type(name).is_some() || DETAILS.contains(name)) {
         return None;
@@ -41,7 +41,7 @@ fn value(metric: &Value, name: &str) -> Option<f64> {
     json_number(metric.get("values").unwrap_or(metric).get(name)?)
 }
 
-fn parse_metric(name: &str, metric: &Value, length_s: Option<f64>) -> Metric {
+fn parse_metric(name: &str, metric: &Value, length_s: Option<f64>) -> K6Metric {
     let of = |name: &str| value(metric, name);
     let percentile = |percent: f64| {
         let usual = match percent {
@@ -63,28 +63,30 @@ fn parse_metric(name: &str, metric: &Value, length_s: Option<f64>) -> Metric {
     };
     let per_s = of("count").zip(length_s).map(|(count, length_s)| count / length_s);
     match metric["type"].as_str().or(built_in_type(name)).unwrap_or(by_fields) {
-        "counter" => Metric::Counter { count: of("count").unwrap_or_default(), per_s: of("rate").or(per_s) },
+        "counter" => {
+            K6Metric::Counter { count: of("count").unwrap_or_default(), per_s: of("rate").or(per_s) }
+        }
         "rate" => {
             // A rate without samples is printed as 0.
             let samples = of("total").or_else(|| Some(of("passes")? + of("fails")?));
-            Metric::Rate(of("rate").or(of("value")).filter(|_| samples != Some(0.0)))
+            K6Metric::Rate(of("rate").or(of("value")).filter(|_| samples != Some(0.0)))
         }
-        "gauge" => of("value").map_or(Metric::Unknown, Metric::Gauge),
+        "gauge" => of("value").map_or(K6Metric::Unknown, K6Metric::Gauge),
         "trend" => {
-            Metric::Trend { ns, per_s, is_time: metric["contains"].as_str().map(|what| what == "time") }
+            K6Metric::Trend { ns, per_s, is_time: metric["contains"].as_str().map(|what| what == "time") }
         }
-        _ => Metric::Unknown,
+        _ => K6Metric::Unknown,
     }
 }
 
 /// Returns a row for each threshold that a metric failed. `--summary-export` marks those with `true`.
-fn failed_thresholds(name: &str, metric: &Value) -> Vec<Row> {
+fn failed_thresholds(name: &str, metric: &Value) -> Vec<ImportedRow> {
     let thresholds = metric["thresholds"].as_object().into_iter().flatten();
     let failed = thresholds.filter(|(_, outcome)| **outcome == true || outcome["ok"] == false);
-    let row = |(threshold, _): (&String, &Value)| Row {
+    let row = |(threshold, _): (&String, &Value)| ImportedRow {
         requests: format!("{name} failed its threshold {threshold}"),
         success: Some(0.0),
-        ..Row::default()
+        ..ImportedRow::default()
     };
     failed.map(row).collect()
 }

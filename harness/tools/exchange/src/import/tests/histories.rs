@@ -13,7 +13,7 @@ pub(super) enum Expected {
 use Expected::{Refused, Safe, Unchecked, Unsafe};
 
 pub(super) fn options() -> Options {
-    Known { name: None, ns_per_unit: 1.0, promise: Promise::StrictlySerializable }.into()
+    SuppliedDetails { name: None, ns_per_unit: 1.0, promise: IsolationLevel::StrictlySerializable }.into()
 }
 
 #[track_caller]
@@ -472,8 +472,10 @@ fn logs_of_all_jepsen_versions_are_read() {
 
 #[test]
 fn transactions_show_lost_updates_and_reads_from_the_future() {
-    let snapshots =
-        Options { known: Known { promise: Promise::SnapshotIsolation, ..options().known }, ..options() };
+    let snapshots = Options {
+        known: SuppliedDetails { promise: IsolationLevel::SnapshotIsolation, ..options().known },
+        ..options()
+    };
     let lost = "0 :invoke :txn [[:append b 100]]\n0 :ok :txn [[:append b 100]]\n\
                 1 :invoke :txn [[:r b nil] [:append b 101]]\n2 :invoke :txn [[:r b nil] [:append b 102]]\n\
                 1 :ok :txn [[:r b [100]] [:append b 101]]\n2 :ok :txn [[:r b [100]] [:append b 102]]";

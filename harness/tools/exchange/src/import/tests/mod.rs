@@ -9,15 +9,16 @@ mod violations;
 use super::*;
 
 fn import_text(text: &str) -> Result<Imported, String> {
-    let known = Known { name: None, ns_per_unit: 1e3, promise: Promise::StrictlySerializable };
+    let known =
+        SuppliedDetails { name: None, ns_per_unit: 1e3, promise: IsolationLevel::StrictlySerializable };
     parse(Path::new("some/file.txt"), text, &known).map_err(|error| error.to_string())
 }
 
-fn row<'a>(imported: &'a Imported, requests: &str) -> &'a Row {
+fn row<'a>(imported: &'a Imported, requests: &str) -> &'a ImportedRow {
     imported.rows.iter().find(|row| row.requests == requests).unwrap()
 }
 
-fn ns(row: &Row, percent: f64) -> f64 {
+fn ns(row: &ImportedRow, percent: f64) -> f64 {
     row.ns.iter().find(|(known, _)| *known == percent).unwrap().1
 }
 
@@ -150,7 +151,7 @@ fn history(entries: &[(u32, &str, &str, &str)]) -> [String; 2] {
     ]
 }
 
-fn verdicts(entries: &[(u32, &str, &str, &str)]) -> Vec<Verdict> {
+fn verdicts(entries: &[(u32, &str, &str, &str)]) -> Vec<HistoryVerdict> {
     history(entries).iter().map(|text| import_text(text).unwrap().verdict.unwrap()).collect()
 }
 
@@ -303,10 +304,10 @@ fn transactions_are_checked_against_the_given_isolation_level() {
     let skewed = "0 :invoke :txn [[:r x nil] [:append y 1]]\n1 :invoke :txn [[:r y nil] [:append x 1]]\n\
                   0 :ok :txn [[:r x []] [:append y 1]]\n1 :ok :txn [[:r y []] [:append x 1]]\n";
     let of = |promise| {
-        let known = Known { name: None, ns_per_unit: 1.0, promise };
+        let known = SuppliedDetails { name: None, ns_per_unit: 1.0, promise };
         parse(Path::new("skewed.txt"), skewed, &known).unwrap()
     };
-    let imported = of(Promise::StrictlySerializable);
+    let imported = of(IsolationLevel::StrictlySerializable);
     let shown = imported_table(&imported);
     assert!(
         shown.contains("withheld: not serializable (transactions named by where they start): ")
@@ -314,7 +315,7 @@ fn transactions_are_checked_against_the_given_isolation_level() {
             && shown.contains("line 2 did not see what line 1 appended to y"),
         "{shown}"
     );
-    let shown = imported_table(&of(Promise::SnapshotIsolation));
+    let shown = imported_table(&of(IsolationLevel::SnapshotIsolation));
     assert!(shown.contains("safe (snapshot isolation): the answers to 2 operations on 2 lists"), "{shown}");
     let as_text = "0 :invoke :txn [[:append x 1]]\n0 :ok :txn [[:append x 1]]\n\
                    0 :invoke :txn [[:r x nil]]\n0 :ok :txn [[:r x [\"1\"]]]\n";

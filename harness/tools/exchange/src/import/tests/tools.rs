@@ -119,7 +119,7 @@ fn histogram_logs_allow_trailing_whitespace_and_report_damaged_lines() {
 #[test]
 fn gzip_is_read_and_other_archives_are_refused() {
     let folder = tempfile::tempdir().unwrap();
-    let known = Known { name: None, ns_per_unit: 1.0, promise: Promise::Serializable };
+    let known = SuppliedDetails { name: None, ns_per_unit: 1.0, promise: IsolationLevel::Serializable };
     let path = folder.path().join("ycsb.gz");
     let mut packed = GzEncoder::new(Vec::new(), Compression::default());
     packed.write_all(YCSB.as_bytes()).unwrap();
@@ -147,7 +147,8 @@ fn files_with_equal_names_get_a_folder_prefix() {
 
 /// Returns the name, the rate and the success ratio of each row.
 pub(super) fn outline(text: &str) -> Vec<String> {
-    let row = |row: &Row| format!("{} {:?} {:?}", row.requests, row.per_s, row.success).replace("Some", "");
+    let row =
+        |row: &ImportedRow| format!("{} {:?} {:?}", row.requests, row.per_s, row.success).replace("Some", "");
     import_text(text).unwrap().rows.iter().map(row).collect()
 }
 

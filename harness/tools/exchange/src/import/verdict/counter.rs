@@ -5,7 +5,9 @@
 //! the counter converges only eventually, so the other reads may also miss acknowledged additions, until a final read
 //! has followed these.
 
-use super::{Action, Checker, NIL, Operation, Outcome, Violation, count_additions_after};
+use super::{
+    HistoryChecker, NIL, Operation, OperationKind, OperationOutcome, UnexplainedResult, count_additions_after,
+};
 
 /// The maximum number of additions that a finding shows before its read.
 const MAX_CONTEXT_ADDITIONS: usize = 8;
@@ -63,13 +65,17 @@ fn least_sums(mut changes: Vec<(usize, i128)>, reads: &[Numbered]) -> Vec<i128> 
     reads.iter().map(least).collect()
 }
 
-pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation]) {
+pub(super) fn check(checker: &mut HistoryChecker, name: &str, operations: &[Operation]) {
     let counts = |one: &&Operation| {
-        if one.action == Action::Add { one.outcome != Outcome::Refused } else { one.is_done() }
+        if one.action == OperationKind::Add {
+            one.outcome != OperationOutcome::Refused
+        } else {
+            one.is_done()
+        }
     };
     let whole = |value| if value == NIL { Some(0) } else { checker.values.as_integer(value) };
     let number = |one: &Operation| match one.action {
-        Action::Add => checker.values.as_integer(one.argument?),
+        OperationKind::Add => checker.values.as_integer(one.argument?),
         _ => whole(one.answer()?),
     };
     let numbers = operations
@@ -77,7 +83,7 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
         .filter(counts)
         .map(|one| number(one).map(|number| (one, number)).ok_or(one.location));
     let (adds, mut reads): (Vec<Numbered>, Vec<Numbered>) = match numbers.collect::<Result<Vec<_>, _>>() {
-        Ok(numbers) => numbers.into_iter().partition(|(one, _)| one.action == Action::Add),
+        Ok(numbers) => numbers.into_iter().partition(|(one, _)| one.action == OperationKind::Add),
         Err(location) => {
             return checker.mark_unchecked(format!(
                 "{name}: the operation invoked in {location} has no 64-bit integer value"
@@ -88,7 +94,7 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
         return checker.mark_unchecked(format!("{name}: its initial value is not a whole number"));
     };
     reads.sort_by_key(|(read, _)| read.ended);
-    let converges_later = operations.iter().any(|one| one.action == Action::Read && one.is_final);
+    let converges_later = operations.iter().any(|one| one.action == OperationKind::Read && one.is_final);
     checker.has_compared |= !reads.is_empty();
     let (mut wrong, mut last) = (Vec::new(), None);
     let allowed = bounds(&adds, &reads, Some).into_iter().zip(bounds(&adds, &reads, convergence(&reads)));
@@ -117,5 +123,5 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
     let context =
         adds.iter().rev().filter(|(add, _)| Some(add.began) < read.ended).take(MAX_CONTEXT_ADDITIONS);
     let context = context.map(|(add, _)| add.location).collect();
-    checker.record_violation(Violation { reason, named: vec![read.location], context }, operations);
+    checker.record_violation(UnexplainedResult { reason, named: vec![read.location], context }, operations);
 }

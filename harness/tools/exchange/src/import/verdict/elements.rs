@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Checker, Location, Operation, Outcome, ValueId, Values};
+use super::{HistoryChecker, Location, Operation, OperationOutcome, ValueId, Values};
 
 /// The maximum number of elements that a violation names.
 const MAX_NAMED_ELEMENTS: usize = 5;
@@ -21,14 +21,14 @@ pub(super) struct Additions {
 }
 
 impl Additions {
-    pub(super) fn new<'a>(checker: &Checker, adds: impl Iterator<Item = &'a Operation>) -> Additions {
+    pub(super) fn new<'a>(checker: &HistoryChecker, adds: impl Iterator<Item = &'a Operation>) -> Additions {
         let mut all = Additions { began: BTreeMap::new(), refused: BTreeMap::new() };
         for element in checker.initial_elements() {
             all.began.entry(*element).or_default().push(None);
         }
         for add in adds {
             let Some(element) = add.argument else { continue };
-            if add.outcome == Outcome::Refused {
+            if add.outcome == OperationOutcome::Refused {
                 all.refused.insert(element, add.location);
             } else {
                 all.began.entry(element).or_default().push(Some((add.began, add.location)));
@@ -67,7 +67,7 @@ pub(super) fn is_before(since: Since, moment: usize) -> bool {
     since.is_none_or(|(known, _)| known < moment)
 }
 
-impl Checker {
+impl HistoryChecker {
     /// Returns the initial elements that the user gave.
     pub(super) fn initial_elements(&self) -> &[ValueId] {
         self.initial.and_then(|initial| self.values.as_list(initial)).unwrap_or_default()

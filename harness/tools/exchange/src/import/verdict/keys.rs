@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Action, NIL, Operation, Outcome, ValueId, Values};
+use super::{NIL, Operation, OperationKind, OperationOutcome, ValueId, Values};
 
 /// The operations of each object.
 pub(super) struct Grouped {
@@ -62,13 +62,16 @@ fn strip_versions(operations: &mut [Operation], values: &mut Values) -> bool {
 
 /// Splits an operation into its key, its argument and its outcome, if the key precedes both the argument and the
 /// result.
-fn split_operation(operation: &Operation, values: &mut Values) -> Option<(ValueId, ValueId, Outcome)> {
-    let is_compare = operation.action == Action::Compare;
+fn split_operation(
+    operation: &Operation,
+    values: &mut Values,
+) -> Option<(ValueId, ValueId, OperationOutcome)> {
+    let is_compare = operation.action == OperationKind::Compare;
     let (key, argument) = split_key(operation.argument?, is_compare, values)?;
     let outcome = match operation.outcome {
         // Other operations return only an acknowledgement, which may have any form.
-        Outcome::Done(Some(value)) if operation.action.returns_content() => {
-            Outcome::Done(Some(split_key(value, is_compare, values)?.1))
+        OperationOutcome::Done(Some(value)) if operation.action.returns_content() => {
+            OperationOutcome::Done(Some(split_key(value, is_compare, values)?.1))
         }
         other => other,
     };

@@ -18,14 +18,14 @@ use self::remarks::Remarks;
 use super::Options;
 use super::finding::{OperationView, ViolationReport};
 use super::notation::Entries;
-use super::operation::{Action, Operation, Outcome};
+use super::operation::{Operation, OperationKind, OperationOutcome};
 use super::place::Location;
 use super::text::MAX_LISTED;
 use super::values::{NIL, ValueId, Values};
 
 /// The result of a history's safety check.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Verdict {
+pub struct HistoryVerdict {
     /// The kind of object that each key was checked as, such as `register` or `set`.
     pub checked: String,
     /// The guarantee that was checked, with any assumptions. All responses satisfy it unless there are violations.
@@ -48,17 +48,17 @@ struct ObjectKind {
     /// The limit of that statement, if its name could suggest more.
     limit: Option<&'static str>,
     /// The actions that modify the object.
-    changes: &'static [Action],
+    changes: &'static [OperationKind],
     /// Whether the checker examines reads.
     has_reads: bool,
-    check: fn(&mut Checker, &str, &[Operation]),
+    check: fn(&mut HistoryChecker, &str, &[Operation]),
 }
 
 const REGISTER: ObjectKind = ObjectKind {
     name: "register",
     promise: "linearizable",
     limit: None,
-    changes: &[Action::Write, Action::Compare],
+    changes: &[OperationKind::Write, OperationKind::Compare],
     has_reads: true,
     check: register::check_register,
 };
@@ -66,7 +66,7 @@ const LOCK: ObjectKind = ObjectKind {
     name: "lock",
     promise: "linearizable",
     limit: Some("any process may release it"),
-    changes: &[Action::Acquire, Action::Release],
+    changes: &[OperationKind::Acquire, OperationKind::Release],
     has_reads: false,
     check: register::check_lock,
 };
@@ -74,7 +74,7 @@ const SET: ObjectKind = ObjectKind {
     name: "set",
     promise: "no element was lost, invented or read before its addition",
     limit: Some("this is weaker than linearizability"),
-    changes: &[Action::Add],
+    changes: &[OperationKind::Add],
     has_reads: true,
     check: set::check,
 };
@@ -89,13 +89,13 @@ const QUEUE: ObjectKind = ObjectKind {
     name: "queue",
     promise: "no element was lost, invented or returned before its enqueue",
     limit: Some("any order and any empty answer is accepted"),
-    changes: &[Action::Enqueue, Action::Dequeue, Action::Drain],
+    changes: &[OperationKind::Enqueue, OperationKind::Dequeue, OperationKind::Drain],
     has_reads: false,
     check: queue::check,
 };
 
 /// A result that no order of the operations explains.
-struct Violation {
+struct UnexplainedResult {
     reason: String,
     /// The operations that demonstrate the violation.
     named: Vec<Location>,
@@ -103,14 +103,14 @@ struct Violation {
     context: Vec<Location>,
 }
 
-impl Violation {
-    fn new(reason: String, named: impl IntoIterator<Item = Location>) -> Violation {
-        Violation { reason, named: named.into_iter().collect(), context: Vec::new() }
+impl UnexplainedResult {
+    fn new(reason: String, named: impl IntoIterator<Item = Location>) -> UnexplainedResult {
+        UnexplainedResult { reason, named: named.into_iter().collect(), context: Vec::new() }
     }
 }
 
 /// The state of a safety check in progress.
-struct Checker {
+struct HistoryChecker {
     values: Values,
     /// The initial value of the objects, if the user gave one.
     initial: Option<ValueId>,
@@ -119,7 +119,7 @@ struct Checker {
     /// The name of the operation that returns all content of an object.
     read_name: &'static str,
     remarks: Remarks,
-    verdict: Verdict,
+    verdict: HistoryVerdict,
     findings: Vec<ViolationReport>,
 }
 
@@ -131,14 +131,14 @@ pub(super) fn check_history(
     operations: Vec<Operation>,
     options: &Options,
     mut values: Values,
-) -> (Verdict, Vec<ViolationReport>, Values) {
+) -> (HistoryVerdict, Vec<ViolationReport>, Values) {
     let initial = options.initial.as_deref().map(|text| match Entries::from_edn(text).next_value() {
         Some(Ok(form)) => values.add(&form),
         _ => values.add_text(text),
     });
     let done = operations.iter().filter(|operation| operation.is_done()).count() as u64;
-    let verdict = Verdict { operations: done, ..Verdict::default() };
-    let mut checker = Checker {
+    let verdict = HistoryVerdict { operations: done, ..HistoryVerdict::default() };
+    let mut checker = HistoryChecker {
         values,
         initial,
         has_compared: false,
@@ -149,7 +149,7 @@ pub(super) fn check_history(
     };
     if done == 0 {
         checker.mark_unchecked("the answers: no operation succeeded");
-    } else if operations.iter().all(|operation| operation.action == Action::Transact) {
+    } else if operations.iter().all(|operation| operation.action == OperationKind::Transact) {
         transactions::check(&mut checker, &operations, options.known.promise);
     } else {
         checker.check_objects(operations);
@@ -157,7 +157,7 @@ pub(super) fn check_history(
     (checker.verdict, checker.findings, checker.values)
 }
 
-impl Checker {
+impl HistoryChecker {
     /// Records that something was not checked, and why.
     fn mark_unchecked(&mut self, explanation: impl Into<String>) {
         self.verdict.undecided.push(explanation.into());
@@ -166,7 +166,7 @@ impl Checker {
     /// Records a violation among these operations.
     fn record_violation(
         &mut self,
-        Violation { reason, named, context }: Violation,
+        UnexplainedResult { reason, named, context }: UnexplainedResult,
         operations: &[Operation],
     ) {
         /// The maximum number of operations in a finding. A cycle of transactions may be longer.
@@ -186,8 +186,9 @@ impl Checker {
     fn note_unread(&mut self, name: &str, operations: &[Operation], unread: usize, last: Option<&Operation>) {
         let all = count_additions_after(operations, None);
         let late = unread.min(count_additions_after(operations, last));
-        let is_final =
-            |one: &Operation| one.action == Action::Drain || one.action == Action::Read && one.is_final;
+        let is_final = |one: &Operation| {
+            one.action == OperationKind::Drain || one.action == OperationKind::Read && one.is_final
+        };
         let is_later = |one: &Operation| last.is_none_or(|last| one.began > last.began);
         let failed = operations.iter().find(|one| is_final(one) && !one.is_done() && is_later(one));
         let read = self.read_name;
@@ -203,10 +204,12 @@ impl Checker {
     }
 
     fn check_objects(&mut self, operations: Vec<Operation>) {
-        let actions: BTreeSet<Action> = operations.iter().map(|operation| operation.action).collect();
+        let actions: BTreeSet<OperationKind> = operations.iter().map(|operation| operation.action).collect();
         let fits = |object: &&ObjectKind| {
             actions.iter().any(|action| object.changes.contains(action))
-                && actions.iter().all(|action| *action == Action::Read || object.changes.contains(action))
+                && actions
+                    .iter()
+                    .all(|action| *action == OperationKind::Read || object.changes.contains(action))
         };
         let Some(object) = [&REGISTER, &LOCK, &SET, &QUEUE].into_iter().find(fits) else {
             let names: BTreeSet<String> =
@@ -217,7 +220,7 @@ impl Checker {
             ));
         };
         let reason_to_skip = reason_to_skip(&operations);
-        let first_read = operations.iter().find(|one| one.action == Action::Read && one.is_done());
+        let first_read = operations.iter().find(|one| one.action == OperationKind::Read && one.is_done());
         if let Some(Operation { location, .. }) = first_read.filter(|_| !object.has_reads) {
             let name = object.name;
             self.mark_unchecked(format!(
@@ -228,8 +231,11 @@ impl Checker {
             Ok(grouped) => grouped,
             Err(reason) => return self.mark_unchecked(format!("the {}: {reason}", object.name)),
         };
-        let mut answers =
-            keys.values().flatten().filter(|one| one.action == Action::Read).filter_map(Operation::answer);
+        let mut answers = keys
+            .values()
+            .flatten()
+            .filter(|one| one.action == OperationKind::Read)
+            .filter_map(Operation::answer);
         let counts = object.name == SET.name
             && answers.find(|answer| *answer != NIL).is_some_and(|answer| !self.values.is_collection(answer));
         let object = if counts { &COUNTER } else { object };
@@ -269,7 +275,8 @@ impl Checker {
 
 /// Returns the number of acknowledged additions that began after `read` ended, or of all of them if it is `None`.
 fn count_additions_after(operations: &[Operation], read: Option<&Operation>) -> usize {
-    let added = operations.iter().filter(|one| matches!(one.action, Action::Add | Action::Enqueue));
+    let added =
+        operations.iter().filter(|one| matches!(one.action, OperationKind::Add | OperationKind::Enqueue));
     added.filter(|add| add.is_done() && Some(add.began) > read.and_then(|read| read.ended)).count()
 }
 
@@ -285,14 +292,17 @@ fn reason_to_skip(operations: &[Operation]) -> Option<String> {
     }
     let without = |operation: &&Operation| match operation.action {
         // `nil` can be written to a register, but it is not an element.
-        Action::Add | Action::Enqueue => operation.argument.is_none_or(|argument| argument == NIL),
+        OperationKind::Add | OperationKind::Enqueue => {
+            operation.argument.is_none_or(|argument| argument == NIL)
+        }
         action => action.has_arguments() && operation.argument.is_none(),
     };
     if let Some(Operation { location, .. }) = operations.iter().find(without) {
         return Some(format!("{location} has no `value` to write"));
     }
     let compares = |operation: &Operation| {
-        operation.is_done() && !matches!(operation.action, Action::Write | Action::Add | Action::Enqueue)
+        operation.is_done()
+            && !matches!(operation.action, OperationKind::Write | OperationKind::Add | OperationKind::Enqueue)
     };
     (!operations.iter().any(compares)).then(|| "nothing was read, so nothing could be checked".into())
 }

@@ -8,7 +8,10 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use super::elements::{Additions, Since, is_before};
-use super::{Action, Checker, NIL, NOTATION_MISMATCH, Operation, Outcome, ValueId, Values, Violation};
+use super::{
+    HistoryChecker, NIL, NOTATION_MISMATCH, Operation, OperationKind, OperationOutcome, UnexplainedResult,
+    ValueId, Values,
+};
 
 /// The moment at which an enqueue with an unknown outcome is acknowledged.
 const NEVER: usize = usize::MAX;
@@ -16,14 +19,14 @@ const NEVER: usize = usize::MAX;
 /// An element that came out, with the dequeue or drain that returned it.
 type Delivery<'a> = (ValueId, &'a Operation);
 
-pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation]) {
+pub(super) fn check(checker: &mut HistoryChecker, name: &str, operations: &[Operation]) {
     let mut deliveries: Vec<Delivery> = Vec::new();
     for operation in operations {
         let elements = elements_of(operation, &checker.values).unwrap_or_default();
         deliveries.extend(elements.iter().map(|element| (*element, operation)));
     }
     deliveries.sort_by_key(|(element, by)| (*element, by.ended));
-    let tried = Additions::new(checker, operations.iter().filter(|one| one.action == Action::Enqueue));
+    let tried = Additions::new(checker, operations.iter().filter(|one| one.action == OperationKind::Enqueue));
     if tried.differ_in_notation(deliveries.iter().map(|(element, _)| *element), &checker.values) {
         return checker.mark_unchecked(format!("{name}: {NOTATION_MISMATCH}"));
     }
@@ -36,7 +39,7 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
     remaining.retain(|(_, acknowledged)| is_before(*acknowledged, NEVER));
     let (drains, other_drains): (Vec<_>, Vec<_>) = operations
         .iter()
-        .filter(|one| one.action == Action::Drain && one.outcome != Outcome::Refused)
+        .filter(|one| one.action == OperationKind::Drain && one.outcome != OperationOutcome::Refused)
         .partition(|drain| elements_of(drain, &checker.values).is_some());
     let Some(&last) = drains.iter().max_by_key(|drain| drain.began) else {
         return match other_drains.first() {
@@ -55,8 +58,8 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
     checker.note_unread(name, operations, remaining.len() - due, Some(last));
     checker.has_compared |= due > 0;
     let takers = Vec::from_iter(operations.iter().filter(|one| {
-        matches!(one.action, Action::Dequeue | Action::Drain)
-            && one.outcome != Outcome::Refused
+        matches!(one.action, OperationKind::Dequeue | OperationKind::Drain)
+            && one.outcome != OperationOutcome::Refused
             && elements_of(one, &checker.values).is_none()
     }));
     let judged = least_explained(&drains, &remaining, &takers).unwrap_or(last);
@@ -69,7 +72,7 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
         checker.remarks.taken += missing.len();
         return;
     }
-    let drain = unclear.iter().find(|one| one.action == Action::Drain);
+    let drain = unclear.iter().find(|one| one.action == OperationKind::Drain);
     if let Some(taker) = drain.or(unclear.get(lost - 1)) {
         return mark_unknown_elements(checker, name, taker);
     }
@@ -77,12 +80,14 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
     let at_least = if lost < missing.len() { format!(" at least {lost} of") } else { String::new() };
     let (named, locations) = checker.format_elements(missing.len(), missing);
     let reason = format!("{name} lost{at_least} {named}: acknowledged additions that were never dequeued");
-    checker
-        .record_violation(Violation::new(reason, locations.into_iter().chain([judged.location])), operations);
+    checker.record_violation(
+        UnexplainedResult::new(reason, locations.into_iter().chain([judged.location])),
+        operations,
+    );
 }
 
 fn is_unknown_dequeue(operation: &Operation) -> bool {
-    operation.action == Action::Dequeue && operation.outcome == Outcome::Unknown
+    operation.action == OperationKind::Dequeue && operation.outcome == OperationOutcome::Unknown
 }
 
 /// Returns the moment after which a drain must end for `taker` to explain what it lacks. A taker that succeeded may have
@@ -108,8 +113,8 @@ fn least_explained<'a>(
     };
     let kinds = [
         moments(is_unknown_dequeue),
-        moments(|one| one.action == Action::Dequeue),
-        moments(|one| one.action == Action::Drain),
+        moments(|one| one.action == OperationKind::Dequeue),
+        moments(|one| one.action == OperationKind::Drain),
     ];
     drains.iter().copied().max_by_key(|drain| {
         let missing = acknowledged.partition_point(|since| is_before(*since, drain.began));
@@ -123,21 +128,23 @@ fn least_explained<'a>(
 /// the queue was empty.
 fn elements_of<'a>(operation: &'a Operation, values: &'a Values) -> Option<&'a [ValueId]> {
     match (operation.action, &operation.outcome) {
-        (Action::Dequeue | Action::Drain, Outcome::Done(Some(NIL))) => Some(&[]),
-        (Action::Dequeue, Outcome::Done(Some(element))) => Some(std::slice::from_ref(element)),
-        (Action::Drain, Outcome::Done(Some(elements))) => values.as_list(*elements),
+        (OperationKind::Dequeue | OperationKind::Drain, OperationOutcome::Done(Some(NIL))) => Some(&[]),
+        (OperationKind::Dequeue, OperationOutcome::Done(Some(element))) => {
+            Some(std::slice::from_ref(element))
+        }
+        (OperationKind::Drain, OperationOutcome::Done(Some(elements))) => values.as_list(*elements),
         _ => None,
     }
 }
 
-fn mark_unknown_elements(checker: &mut Checker, name: &str, taker: &Operation) {
+fn mark_unknown_elements(checker: &mut HistoryChecker, name: &str, taker: &Operation) {
     let (what, location) = (checker.values.format(taker.what), taker.location);
     checker.mark_unchecked(format!("{name}: the elements removed by the `{what}` in {location} are unknown"));
 }
 
 /// Records a violation if an element came out before any enqueue of it began.
 fn check_origins(
-    checker: &mut Checker,
+    checker: &mut HistoryChecker,
     name: &str,
     tried: &Additions,
     deliveries: &[Delivery],
@@ -152,7 +159,7 @@ fn check_origins(
         let cited = wrong.iter().map(|(element, by)| (*element, Some(by.location)));
         let (named, locations) = checker.format_elements(wrong.len(), cited);
         let reason = format!("{name} returned elements {what}: {named}");
-        let violation = Violation::new(reason, locations.into_iter().chain(tried.cite(first).1));
+        let violation = UnexplainedResult::new(reason, locations.into_iter().chain(tried.cite(first).1));
         checker.record_violation(violation, operations);
     }
 }
@@ -163,12 +170,13 @@ fn check_origins(
 /// Of the copies whose enqueue began before a delivery ended, it takes the one that was acknowledged first. This leaves
 /// as few as possible for every drain.
 fn undelivered(
-    checker: &Checker,
+    checker: &HistoryChecker,
     operations: &[Operation],
     deliveries: &[Delivery],
 ) -> Vec<(ValueId, Since)> {
-    let enqueues =
-        operations.iter().filter(|one| one.action == Action::Enqueue && one.outcome != Outcome::Refused);
+    let enqueues = operations
+        .iter()
+        .filter(|one| one.action == OperationKind::Enqueue && one.outcome != OperationOutcome::Refused);
     let enqueued = enqueues.filter_map(|one| {
         let acknowledged = one.ended.filter(|_| one.is_done()).unwrap_or(NEVER);
         Some((one.argument?, Some(one.began), Some((acknowledged, one.location))))

@@ -2,15 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use consensus_bench_run::safety::search::Effect;
+use consensus_bench_run::safety::search::OperationEffect;
 
-use super::timeline::{Access, RefusedWrites, SearchOutcome, Timeline};
-use super::{Action, Checker, NIL, NOTATION_MISMATCH, Operation, Outcome, ValueId, Values, Violation};
+use super::timeline::{AccessHistory, RefusedWrites, RegisterAccess, SearchOutcome};
+use super::{
+    HistoryChecker, NIL, NOTATION_MISMATCH, Operation, OperationKind, OperationOutcome, UnexplainedResult,
+    ValueId, Values,
+};
 
 /// The maximum number of initial values that are tried. Each takes a pass over the history.
 const MAX_INITIAL_VALUES: usize = 128;
 
-impl Checker {
+impl HistoryChecker {
     fn record_outcome(&mut self, name: &str, order: SearchOutcome, operations: &[Operation]) {
         self.has_compared = true;
         match order {
@@ -22,15 +25,15 @@ impl Checker {
             }
             SearchOutcome::Violated(violation) => {
                 let reason = format!("{name} is not linearizable: {}", violation.reason);
-                self.record_violation(Violation { reason, ..violation }, operations);
+                self.record_violation(UnexplainedResult { reason, ..violation }, operations);
             }
         }
     }
 }
 
-pub(super) fn check_register(checker: &mut Checker, name: &str, operations: &[Operation]) {
+pub(super) fn check_register(checker: &mut HistoryChecker, name: &str, operations: &[Operation]) {
     let access_of = |operation| access(operation, &checker.values).map(|access| Some((operation, access?)));
-    let accesses: Result<Vec<(&Operation, Access)>, String> =
+    let accesses: Result<Vec<(&Operation, RegisterAccess)>, String> =
         operations.iter().filter_map(|operation| access_of(operation).transpose()).collect();
     let mut accesses = match accesses {
         Ok(accesses) => accesses,
@@ -43,13 +46,16 @@ pub(super) fn check_register(checker: &mut Checker, name: &str, operations: &[Op
     let refused: RefusedWrites = operations
         .iter()
         .rev()
-        .filter(|operation| operation.outcome == Outcome::Refused && operation.action == Action::Write)
+        .filter(|operation| {
+            operation.outcome == OperationOutcome::Refused && operation.action == OperationKind::Write
+        })
         .filter_map(|operation| Some((operation.argument?, operation)))
         .collect();
     let linearize = |accesses| linearize(accesses, checker.initial, &refused, &checker.values);
     let (order, initial) = linearize(accesses.clone());
     // A missing `value` is ambiguous: some programs omit empty fields, and others use another field name.
-    let is_told = |operation: &Operation| operation.action != Action::Read || operation.answer().is_some();
+    let is_told =
+        |operation: &Operation| operation.action != OperationKind::Read || operation.answer().is_some();
     let untold =
         accesses.iter().find(|(operation, _)| !is_told(operation)).map(|(operation, _)| operation.location);
     if let (SearchOutcome::Violated(_), Some(location)) = (&order, untold) {
@@ -68,11 +74,11 @@ pub(super) fn check_register(checker: &mut Checker, name: &str, operations: &[Op
 }
 
 /// Returns whether only lists or maps were read although only scalars were written, or the other way round.
-fn has_notation_mismatch(accesses: &[(&Operation, Access)], values: &Values) -> bool {
+fn has_notation_mismatch(accesses: &[(&Operation, RegisterAccess)], values: &Values) -> bool {
     let has_parts = |value: ValueId| (value != NIL).then(|| values.is_collection(value));
     let written: BTreeSet<bool> =
         accesses.iter().filter_map(|(_, access)| has_parts(access.value_written()?)).collect();
-    let read = accesses.iter().filter(|(operation, _)| operation.action == Action::Read);
+    let read = accesses.iter().filter(|(operation, _)| operation.action == OperationKind::Read);
     let read: BTreeSet<bool> = read.filter_map(|(_, access)| has_parts(access.value_read()?)).collect();
     !written.is_empty() && !read.is_empty() && written.is_disjoint(&read)
 }
@@ -80,7 +86,7 @@ fn has_notation_mismatch(accesses: &[(&Operation, Access)], values: &Values) -> 
 /// Searches for a valid order, and returns the result with the register's initial value. If the user gave no initial
 /// value, each of the `initial_value_candidates` is tried.
 fn linearize(
-    accesses: Vec<(&Operation, Access)>,
+    accesses: Vec<(&Operation, RegisterAccess)>,
     initial: Option<ValueId>,
     refused: &RefusedWrites,
     values: &Values,
@@ -89,7 +95,7 @@ fn linearize(
         Some(known) => (known, Vec::new()),
         None => initial_value_candidates(&accesses, refused),
     };
-    let timeline = Timeline::new(accesses);
+    let timeline = AccessHistory::new(accesses);
     let mut order = timeline.linearize(first, refused, values);
     if matches!(order, SearchOutcome::Linearizable) {
         return (order, first);
@@ -108,11 +114,11 @@ fn linearize(
 }
 
 /// Returns an operation's access to the register, or `None` for a failed operation or a read with an unknown outcome.
-fn access(operation: &Operation, values: &Values) -> Result<Option<Access>, String> {
+fn access(operation: &Operation, values: &Values) -> Result<Option<RegisterAccess>, String> {
     Ok(Some(match (operation.outcome, operation.action) {
-        (Outcome::Refused, _) | (Outcome::Unknown, Action::Read) => return Ok(None),
-        (Outcome::Done(value), Action::Read) => Access::Read(value.unwrap_or(NIL)),
-        (_, Action::Compare) => {
+        (OperationOutcome::Refused, _) | (OperationOutcome::Unknown, OperationKind::Read) => return Ok(None),
+        (OperationOutcome::Done(value), OperationKind::Read) => RegisterAccess::Read(value.unwrap_or(NIL)),
+        (_, OperationKind::Compare) => {
             let argument = operation.argument.unwrap_or(NIL);
             let (old, new) = match values.as_list(argument) {
                 Some(&[old, new]) => (Some(old), Some(new)),
@@ -127,9 +133,9 @@ fn access(operation: &Operation, values: &Values) -> Result<Option<Access>, Stri
                     "the value of a compare-and-set has to be [old, new], and in {location} it is not"
                 ));
             };
-            Access::Compare(old, new)
+            RegisterAccess::Compare(old, new)
         }
-        _ => Access::Write(operation.argument.unwrap_or(NIL)),
+        _ => RegisterAccess::Write(operation.argument.unwrap_or(NIL)),
     }))
 }
 
@@ -139,7 +145,7 @@ fn access(operation: &Operation, values: &Values) -> Result<Option<Access>, Stri
 /// A value is not a candidate if a failed write of it began before it was first seen, because that write is the more
 /// likely source.
 fn initial_value_candidates(
-    accesses: &[(&Operation, Access)],
+    accesses: &[(&Operation, RegisterAccess)],
     refused: &RefusedWrites,
 ) -> (ValueId, Vec<ValueId>) {
     // For each value, the first response that shows it, and the first invocation that may have written it.
@@ -169,20 +175,24 @@ fn initial_value_candidates(
 
 /// Checks a lock as a register with one value for "free" and another for "held". It does not check that the process
 /// that releases the lock is its holder.
-pub(super) fn check_lock(checker: &mut Checker, name: &str, operations: &[Operation]) {
-    let changes = operations.iter().filter(|operation| operation.outcome != Outcome::Refused);
+pub(super) fn check_lock(checker: &mut HistoryChecker, name: &str, operations: &[Operation]) {
+    let changes = operations.iter().filter(|operation| operation.outcome != OperationOutcome::Refused);
     let is_acquire = |operation: &Operation| match operation.action {
-        Action::Acquire => Some(true),
-        Action::Release => Some(false),
+        OperationKind::Acquire => Some(true),
+        OperationKind::Release => Some(false),
         _ => None,
     };
-    let timeline = Timeline::new(changes.filter_map(|one| Some((one, is_acquire(one)?))).collect());
+    let timeline = AccessHistory::new(changes.filter_map(|one| Some((one, is_acquire(one)?))).collect());
     // The search assumes that a register initially holds 0.
     let search = |free: u64, held: u64| {
         let effect = |acquires: bool| {
-            if acquires { Effect::CompareAndSet(free, held) } else { Effect::CompareAndSet(held, free) }
+            if acquires {
+                OperationEffect::CompareAndSet(free, held)
+            } else {
+                OperationEffect::CompareAndSet(held, free)
+            }
         };
-        let effects: Vec<Effect> =
+        let effects: Vec<OperationEffect> =
             timeline.operations.iter().map(|(_, acquires)| effect(*acquires)).collect();
         timeline.search(&effects, &checker.values)
     };

@@ -6,11 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::elements::{Additions, Since, is_before};
-use super::{Action, Checker, Location, NIL, NOTATION_MISMATCH, Operation, ValueId, Violation};
+use super::{
+    HistoryChecker, Location, NIL, NOTATION_MISMATCH, Operation, OperationKind, UnexplainedResult, ValueId,
+};
 
-pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation]) {
+pub(super) fn check(checker: &mut HistoryChecker, name: &str, operations: &[Operation]) {
     let mut reads =
-        Vec::from_iter(operations.iter().filter(|one| one.action == Action::Read && one.is_done()));
+        Vec::from_iter(operations.iter().filter(|one| one.action == OperationKind::Read && one.is_done()));
     reads.sort_by_key(|read| read.began);
     let is_list =
         |read: &&Operation| read.answer().is_some_and(|answer| checker.values.as_list(answer).is_some());
@@ -33,7 +35,7 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
     let has_read = all_read().next().is_some();
     checker.has_compared |= has_read || set.known.count_before(last) > 0;
 
-    let adds = || operations.iter().filter(|one| one.action == Action::Add);
+    let adds = || operations.iter().filter(|one| one.action == OperationKind::Add);
     let at_last = BTreeSet::from_iter(elements_of(checker, last).iter().copied());
     let late = adds().filter(|add| add.is_done() && !add.is_done_before(last.began));
     let unread = late.filter_map(|add| add.argument).filter(|element| !at_last.contains(element)).count();
@@ -42,8 +44,9 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
     let settled = adds().filter_map(|add| add.ended).max().unwrap_or(0);
     let last_of_process = BTreeMap::from_iter(reads.iter().map(|read| (read.process, read.location)));
     let (mut invention, mut losses, mut doubt) = (None, Vec::new(), None);
-    let converged =
-        Known::new(reads.iter().filter(|read| read.is_final).flat_map(|read| shown_by(checker, read)));
+    let converged = PresentElements::new(
+        reads.iter().filter(|read| read.is_final).flat_map(|read| shown_by(checker, read)),
+    );
     for (index, read) in reads.iter().enumerate() {
         invention = invention.or_else(|| set.find_invented_elements(checker, name, read));
         let Some(missing) = set.known.missing_from(checker, read) else { continue };
@@ -54,7 +57,7 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
                 "{name} lost {missing}: known to be there, but missing from the read in {}",
                 read.location
             );
-            losses.push(Violation::new(reason, locations.into_iter().chain([read.location])));
+            losses.push(UnexplainedResult::new(reason, locations.into_iter().chain([read.location])));
         } else if read.began > settled && last_of_process[&read.process] == read.location {
             doubt = doubt.or(Some((missing.0, read.location)));
         } else {
@@ -71,12 +74,15 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
 }
 
 /// Returns the elements that a read returned. `nil` counts as an empty set.
-fn elements_of<'a>(checker: &'a Checker, read: &Operation) -> &'a [ValueId] {
+fn elements_of<'a>(checker: &'a HistoryChecker, read: &Operation) -> &'a [ValueId] {
     read.answer().and_then(|answer| checker.values.as_list(answer)).unwrap_or_default()
 }
 
 /// Returns the elements that a read returned, each with the end of the read.
-fn shown_by<'a>(checker: &'a Checker, read: &Operation) -> impl Iterator<Item = (ValueId, Since)> + use<'a> {
+fn shown_by<'a>(
+    checker: &'a HistoryChecker,
+    read: &Operation,
+) -> impl Iterator<Item = (ValueId, Since)> + use<'a> {
     let since = end_of(read);
     elements_of(checker, read).iter().map(move |element| (*element, since))
 }
@@ -86,22 +92,22 @@ fn end_of(operation: &Operation) -> Since {
 }
 
 /// The elements that are known to be present.
-struct Known {
+struct PresentElements {
     /// The moment from which each element is known, with the addition or read that shows it.
     since: BTreeMap<ValueId, Since>,
     /// The entries of `since`, earliest first.
     by_time: Vec<(Since, ValueId)>,
 }
 
-impl Known {
-    fn new(evidence: impl Iterator<Item = (ValueId, Since)>) -> Known {
+impl PresentElements {
+    fn new(evidence: impl Iterator<Item = (ValueId, Since)>) -> PresentElements {
         let mut known = BTreeMap::new();
         for (element, since) in evidence {
             known.entry(element).and_modify(|known: &mut Since| *known = since.min(*known)).or_insert(since);
         }
         let mut by_time = Vec::from_iter(known.iter().map(|(element, since)| (*since, *element)));
         by_time.sort_unstable();
-        Known { since: known, by_time }
+        PresentElements { since: known, by_time }
     }
 
     fn count_before(&self, read: &Operation) -> usize {
@@ -110,7 +116,7 @@ impl Known {
 
     /// Describes the elements that a read wrongly lacks, and returns the operations that show they were present. The
     /// running time depends only on the size of the read.
-    fn missing_from(&self, checker: &Checker, read: &Operation) -> Option<(String, Vec<Location>)> {
+    fn missing_from(&self, checker: &HistoryChecker, read: &Operation) -> Option<(String, Vec<Location>)> {
         let has = BTreeSet::from_iter(elements_of(checker, read));
         let is_due =
             |element: &&&ValueId| self.since.get(element).is_some_and(|since| is_before(*since, read.began));
@@ -126,24 +132,30 @@ impl Known {
 
 struct SetHistory {
     tried: Additions,
-    known: Known,
+    known: PresentElements,
 }
 
 impl SetHistory {
-    fn new(checker: &Checker, operations: &[Operation], reads: &[&Operation]) -> SetHistory {
-        let adds = || operations.iter().filter(|one| one.action == Action::Add);
+    fn new(checker: &HistoryChecker, operations: &[Operation], reads: &[&Operation]) -> SetHistory {
+        let adds = || operations.iter().filter(|one| one.action == OperationKind::Add);
         let tried = Additions::new(checker, adds());
         let initial = checker.initial_elements().iter().map(|element| (*element, None));
         let added = adds().filter(|add| add.is_done()).filter_map(|add| Some((add.argument?, end_of(add))));
         let read = reads.iter().flat_map(|read| shown_by(checker, read));
-        let known =
-            Known::new(initial.chain(added).chain(read.filter(|(one, _)| tried.began.contains_key(one))));
+        let known = PresentElements::new(
+            initial.chain(added).chain(read.filter(|(one, _)| tried.began.contains_key(one))),
+        );
         SetHistory { tried, known }
     }
 
     /// Returns a violation if a read contains an element before any addition of it began, or more often than it was
     /// added by then.
-    fn find_invented_elements(&self, checker: &Checker, name: &str, read: &Operation) -> Option<Violation> {
+    fn find_invented_elements(
+        &self,
+        checker: &HistoryChecker,
+        name: &str,
+        read: &Operation,
+    ) -> Option<UnexplainedResult> {
         let mut copies: BTreeMap<ValueId, usize> = BTreeMap::new();
         elements_of(checker, read).iter().for_each(|element| *copies.entry(*element).or_default() += 1);
         let (mut unknown, mut early, mut repeated) = (Vec::new(), Vec::new(), Vec::new());
@@ -164,6 +176,6 @@ impl SetHistory {
         let (what, elements) = kinds.into_iter().find(|(_, elements)| !elements.is_empty())?;
         let (named, locations) = checker.format_elements(elements.len(), elements);
         let reason = format!("{name} contains elements {what}, in the read in {}: {named}", read.location);
-        Some(Violation::new(reason, locations.into_iter().chain([read.location])))
+        Some(UnexplainedResult::new(reason, locations.into_iter().chain([read.location])))
     }
 }

@@ -2,42 +2,42 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use consensus_bench_run::safety::linearizable::{Broken, Register};
-use consensus_bench_run::safety::search::{Effect, Found, Moment, search};
+use consensus_bench_run::safety::linearizable::{NotLinearizable, Register};
+use consensus_bench_run::safety::search::{Found, HistoryEvent, OperationEffect, search};
 
-use super::{Action, Location, NIL, Operation, ValueId, Values, Violation};
+use super::{Location, NIL, Operation, OperationKind, UnexplainedResult, ValueId, Values};
 
 /// An access to a register: the value that an operation read or wrote.
 #[derive(Clone, Copy)]
-pub(super) enum Access {
+pub(super) enum RegisterAccess {
     Read(ValueId),
     Write(ValueId),
     /// A compare-and-set that found the first value and wrote the second.
     Compare(ValueId, ValueId),
 }
 
-impl Access {
+impl RegisterAccess {
     pub(super) fn value_read(self) -> Option<ValueId> {
         match self {
-            Access::Read(value) | Access::Compare(value, _) => Some(value),
-            Access::Write(_) => None,
+            RegisterAccess::Read(value) | RegisterAccess::Compare(value, _) => Some(value),
+            RegisterAccess::Write(_) => None,
         }
     }
 
     pub(super) fn value_written(self) -> Option<ValueId> {
         match self {
-            Access::Write(value) | Access::Compare(_, value) => Some(value),
-            Access::Read(_) => None,
+            RegisterAccess::Write(value) | RegisterAccess::Compare(_, value) => Some(value),
+            RegisterAccess::Read(_) => None,
         }
     }
 
     /// Converts the access to an effect on numbered values, where 0 is the register's initial value.
-    fn to_effect(self, initial: ValueId) -> Effect {
+    fn to_effect(self, initial: ValueId) -> OperationEffect {
         let number = |value: ValueId| if value == initial { 0 } else { value.number() + 1 };
         match self {
-            Access::Read(value) => Effect::Read(number(value)),
-            Access::Write(value) => Effect::Write(number(value)),
-            Access::Compare(old, new) => Effect::CompareAndSet(number(old), number(new)),
+            RegisterAccess::Read(value) => OperationEffect::Read(number(value)),
+            RegisterAccess::Write(value) => OperationEffect::Write(number(value)),
+            RegisterAccess::Compare(old, new) => OperationEffect::CompareAndSet(number(old), number(new)),
         }
     }
 }
@@ -46,38 +46,41 @@ impl Access {
 pub(super) type RefusedWrites<'a> = BTreeMap<ValueId, &'a Operation>;
 
 /// The operations that may have accessed the object, with their invocations and completions ordered by time.
-pub(super) struct Timeline<'a, T> {
+pub(super) struct AccessHistory<'a, T> {
     pub(super) operations: Vec<(&'a Operation, T)>,
-    moments: Vec<(usize, Moment)>,
+    moments: Vec<(usize, HistoryEvent)>,
 }
 
-impl<'a, T: Copy> Timeline<'a, T> {
-    pub(super) fn new(operations: Vec<(&'a Operation, T)>) -> Timeline<'a, T> {
+impl<'a, T: Copy> AccessHistory<'a, T> {
+    pub(super) fn new(operations: Vec<(&'a Operation, T)>) -> AccessHistory<'a, T> {
         let mut moments = Vec::with_capacity(2 * operations.len());
         for (index, (operation, _)) in operations.iter().enumerate() {
-            moments.push((operation.began, Moment::Begins(index)));
-            moments.extend(operation.ended.map(|ended| (ended, Moment::Ends(index))));
+            moments.push((operation.began, HistoryEvent::Begins(index)));
+            moments.extend(operation.ended.map(|ended| (ended, HistoryEvent::Ends(index))));
         }
         moments.sort_unstable_by_key(|(at, _)| *at);
-        Timeline { operations, moments }
+        AccessHistory { operations, moments }
     }
 
     /// Searches for a linearization of all operations.
-    pub(super) fn search(&self, effects: &[Effect], values: &Values) -> SearchOutcome {
+    pub(super) fn search(&self, effects: &[OperationEffect], values: &Values) -> SearchOutcome {
         match search(effects, &self.moments.iter().map(|(_, moment)| *moment).collect::<Vec<_>>()) {
             Found::Linearizable => SearchOutcome::Linearizable,
             Found::Undecided => SearchOutcome::Undecided,
             Found::Broken(operation) => {
                 let operation = self.operations[operation].0;
-                let shown =
-                    if operation.action == Action::Read { operation.answer() } else { operation.argument };
-                let shown = shown.filter(|value| *value != NIL || operation.action == Action::Read);
+                let shown = if operation.action == OperationKind::Read {
+                    operation.answer()
+                } else {
+                    operation.argument
+                };
+                let shown = shown.filter(|value| *value != NIL || operation.action == OperationKind::Read);
                 let shown = shown.map(|value| format!(" {}", values.format(value))).unwrap_or_default();
                 let (what, location) = (values.format(operation.what), operation.location);
                 let reason = format!(
                     "no operation order explains the result of `{what}{shown}`, invoked in {location}"
                 );
-                SearchOutcome::Violated(Violation {
+                SearchOutcome::Violated(UnexplainedResult {
                     reason,
                     named: vec![location],
                     context: self.context(operation),
@@ -93,8 +96,10 @@ impl<'a, T: Copy> Timeline<'a, T> {
         const MAX_CONCURRENT: usize = 12;
         let latest_first = || self.operations.iter().rev().map(|(other, _)| *other);
         let is_before = |other: &&Operation| other.ended.is_some_and(|ended| ended < operation.began);
-        let before =
-            latest_first().filter(is_before).filter(|other| other.action != Action::Read).take(MAX_EARLIER);
+        let before = latest_first()
+            .filter(is_before)
+            .filter(|other| other.action != OperationKind::Read)
+            .take(MAX_EARLIER);
         let last = latest_first().filter(is_before).take(1);
         let beside = latest_first().filter(|other| !is_before(other) && Some(other.began) < operation.ended);
         before.chain(last).chain(beside.take(MAX_CONCURRENT)).map(|other| other.location).collect()
@@ -106,27 +111,27 @@ pub(super) enum SearchOutcome {
     Linearizable,
     Undecided,
     /// No order explains the responses, as this violation shows.
-    Violated(Violation),
+    Violated(UnexplainedResult),
 }
 
-impl Timeline<'_, Access> {
+impl AccessHistory<'_, RegisterAccess> {
     pub(super) fn linearize(
         &self,
         initial: ValueId,
         refused: &RefusedWrites,
         values: &Values,
     ) -> SearchOutcome {
-        let effects: Vec<Effect> =
+        let effects: Vec<OperationEffect> =
             self.operations.iter().map(|(_, access)| access.to_effect(initial)).collect();
         if !has_unique_writes(&effects) {
             return self.search(&effects, values);
         }
         match self.check_unique_writes(&effects) {
             None => SearchOutcome::Linearizable,
-            Some(Broken::NoSuchValue { value }) => {
+            Some(NotLinearizable::NoSuchValue { value }) => {
                 SearchOutcome::Violated(self.unwritten_read_violation(&effects, value, refused, values))
             }
-            Some(Broken::BothBeforeEachOther { values: both }) => {
+            Some(NotLinearizable::BothBeforeEachOther { values: both }) => {
                 let name = |one: u64| values.format(self.value_for_number(&effects, one).unwrap_or(initial));
                 let what = match both {
                     [0, other] | [other, 0] => {
@@ -137,7 +142,7 @@ impl Timeline<'_, Access> {
                 let entries: BTreeSet<Location> =
                     both.iter().flat_map(|one| self.first_and_last(&effects, *one)).flatten().collect();
                 let locations = Vec::from_iter(entries.iter().map(Location::to_string)).join(", ");
-                SearchOutcome::Violated(Violation::new(
+                SearchOutcome::Violated(UnexplainedResult::new(
                     format!("{what}, as the operations invoked in {locations} show"),
                     entries,
                 ))
@@ -145,22 +150,22 @@ impl Timeline<'_, Access> {
         }
     }
 
-    fn check_unique_writes(&self, effects: &[Effect]) -> Option<Broken> {
+    fn check_unique_writes(&self, effects: &[OperationEffect]) -> Option<NotLinearizable> {
         let mut register = Register::default();
         let mut began = vec![0; effects.len()];
         for &(at, moment) in &self.moments {
             let at = at as u64;
             match moment {
-                Moment::Begins(one) => {
+                HistoryEvent::Begins(one) => {
                     began[one] = at;
-                    if let Effect::Write(value) = effects[one] {
+                    if let OperationEffect::Write(value) = effects[one] {
                         register.write_invoked(value, at);
                     }
                 }
-                Moment::Ends(one) => match effects[one] {
-                    Effect::Read(value) => register.read_answered(value, began[one], at),
-                    Effect::Write(value) => register.write_answered(value, began[one], at),
-                    Effect::CompareAndSet(..) => {}
+                HistoryEvent::Ends(one) => match effects[one] {
+                    OperationEffect::Read(value) => register.read_answered(value, began[one], at),
+                    OperationEffect::Write(value) => register.write_answered(value, began[one], at),
+                    OperationEffect::CompareAndSet(..) => {}
                 },
             }
         }
@@ -170,24 +175,23 @@ impl Timeline<'_, Access> {
     /// Returns the operations that read or write `value`.
     fn accesses_to<'a>(
         &'a self,
-        effects: &'a [Effect],
+        effects: &'a [OperationEffect],
         value: u64,
-    ) -> impl Iterator<Item = (&'a Operation, Access)> {
-        let is_its =
-            move |effect: &Effect| matches!(effect, Effect::Read(one) | Effect::Write(one) if *one == value);
+    ) -> impl Iterator<Item = (&'a Operation, RegisterAccess)> {
+        let is_its = move |effect: &OperationEffect| matches!(effect, OperationEffect::Read(one) | OperationEffect::Write(one) if *one == value);
         let operations = self.operations.iter().zip(effects);
         operations
             .filter(move |(_, effect)| is_its(effect))
             .map(|((operation, access), _)| (*operation, *access))
     }
 
-    fn value_for_number(&self, effects: &[Effect], number: u64) -> Option<ValueId> {
+    fn value_for_number(&self, effects: &[OperationEffect], number: u64) -> Option<ValueId> {
         self.accesses_to(effects, number)
             .find_map(|(_, access)| access.value_read().or(access.value_written()))
     }
 
     /// Returns the locations of two operations on `value`: the first to complete and the last to begin.
-    fn first_and_last(&self, effects: &[Effect], value: u64) -> [Option<Location>; 2] {
+    fn first_and_last(&self, effects: &[OperationEffect], value: u64) -> [Option<Location>; 2] {
         let ended = self.accesses_to(effects, value).filter(|(operation, _)| operation.ended.is_some());
         let first = ended.min_by_key(|(operation, _)| operation.ended);
         let last = self.accesses_to(effects, value).max_by_key(|(operation, _)| operation.began);
@@ -197,14 +201,14 @@ impl Timeline<'_, Access> {
     /// Describes the violation of a read that returned a value before it was written.
     fn unwritten_read_violation(
         &self,
-        effects: &[Effect],
+        effects: &[OperationEffect],
         value: u64,
         refused: &RefusedWrites,
         values: &Values,
-    ) -> Violation {
+    ) -> UnexplainedResult {
         let reads = self.accesses_to(effects, value).filter(|(_, access)| access.value_read().is_some());
         let Some((read, access)) = reads.min_by_key(|(operation, _)| operation.ended) else {
-            return Violation::new("a read returned a value that was never written".into(), []);
+            return UnexplainedResult::new("a read returned a value that was never written".into(), []);
         };
         let value = access.value_read().unwrap_or(NIL);
         let written = self.operations.iter().find(|(_, access)| access.value_written() == Some(value));
@@ -219,20 +223,20 @@ impl Timeline<'_, Access> {
         };
         let reason =
             format!("the read invoked in {} returned {}, {reason}", read.location, values.format(value));
-        Violation {
+        UnexplainedResult {
             context: self.context(read),
-            ..Violation::new(reason, write.into_iter().chain([read.location]))
+            ..UnexplainedResult::new(reason, write.into_iter().chain([read.location]))
         }
     }
 }
 
 /// Returns whether every write has a unique value and there is no compare-and-set, so that each read identifies its
 /// write.
-fn has_unique_writes(effects: &[Effect]) -> bool {
+fn has_unique_writes(effects: &[OperationEffect]) -> bool {
     let mut written = BTreeSet::from([0]);
     effects.iter().all(|effect| match effect {
-        Effect::Read(_) => true,
-        Effect::Write(value) => written.insert(*value),
-        Effect::CompareAndSet(..) => false,
+        OperationEffect::Read(_) => true,
+        OperationEffect::Write(value) => written.insert(*value),
+        OperationEffect::CompareAndSet(..) => false,
     })
 }

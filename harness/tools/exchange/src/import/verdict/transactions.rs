@@ -3,19 +3,24 @@
 use std::collections::BTreeSet;
 
 use consensus_bench_run::safety::transactions::{
-    Anomaly, AppendedTwice, Fate, Link, Promise, Step, Transaction, Why, check as check_all,
+    Anomaly, AppendedTwice, DependencyKind, IsolationLevel, Link, Transaction, TransactionOutcome,
+    TransactionStep, check as check_all,
 };
 
-use super::{Action, Checker, Location, NIL, Operation, Outcome, ValueId, Values, Violation};
+use super::{
+    HistoryChecker, Location, NIL, Operation, OperationKind, OperationOutcome, UnexplainedResult, ValueId,
+    Values,
+};
 
-pub(super) fn check(checker: &mut Checker, operations: &[Operation], promise: Promise) {
-    let leave =
-        |checker: &mut Checker, why: String| checker.mark_unchecked(format!("the transactions: {why}"));
+pub(super) fn check(checker: &mut HistoryChecker, operations: &[Operation], promise: IsolationLevel) {
+    let leave = |checker: &mut HistoryChecker, why: String| {
+        checker.mark_unchecked(format!("the transactions: {why}"))
+    };
     // Completions without invocations do not show which transactions ended before others began.
     let knows_times = operations.iter().any(|operation| operation.ended.is_some());
     let (promise, because) = match promise {
-        Promise::StrictlySerializable if !knows_times => {
-            (Promise::Serializable, "; the file does not record when transactions began")
+        IsolationLevel::StrictlySerializable if !knows_times => {
+            (IsolationLevel::Serializable, "; the file does not record when transactions began")
         }
         _ => (promise, ""),
     };
@@ -28,9 +33,13 @@ pub(super) fn check(checker: &mut Checker, operations: &[Operation], promise: Pr
         Err(why) => return leave(checker, why),
     };
     let steps = || transactions.iter().flat_map(|transaction| &transaction.steps);
-    checker.verdict.keys = steps().map(Step::key).collect::<BTreeSet<_>>().len() as u64;
-    let committed = transactions.iter().filter(|transaction| transaction.fate == Fate::Committed);
-    if !committed.flat_map(|transaction| &transaction.steps).any(|step| matches!(step, Step::Read(..))) {
+    checker.verdict.keys = steps().map(TransactionStep::key).collect::<BTreeSet<_>>().len() as u64;
+    let committed =
+        transactions.iter().filter(|transaction| transaction.fate == TransactionOutcome::Committed);
+    if !committed
+        .flat_map(|transaction| &transaction.steps)
+        .any(|step| matches!(step, TransactionStep::Read(..)))
+    {
         return leave(checker, "no successful transaction read anything, so nothing could be checked".into());
     }
     match check_all(&transactions) {
@@ -38,7 +47,7 @@ pub(super) fn check(checker: &mut Checker, operations: &[Operation], promise: Pr
             for anomaly in anomalies.iter().filter(|anomaly| anomaly.breaks() <= promise) {
                 let named = involved_transactions(anomaly).into_iter().map(|one| operations[one].location);
                 checker.record_violation(
-                    Violation::new(describe_anomaly(anomaly, operations, &checker.values), named),
+                    UnexplainedResult::new(describe_anomaly(anomaly, operations, &checker.values), named),
                     operations,
                 );
             }
@@ -55,9 +64,9 @@ pub(super) fn check(checker: &mut Checker, operations: &[Operation], promise: Pr
 
 fn parse_transaction(operation: &Operation, values: &Values) -> Result<Transaction, String> {
     let (fate, steps) = match operation.outcome {
-        Outcome::Done(steps) => (Fate::Committed, steps),
-        Outcome::Refused => (Fate::Aborted, operation.argument),
-        Outcome::Unknown => (Fate::Unknown, operation.argument),
+        OperationOutcome::Done(steps) => (TransactionOutcome::Committed, steps),
+        OperationOutcome::Refused => (TransactionOutcome::Aborted, operation.argument),
+        OperationOutcome::Unknown => (TransactionOutcome::Unknown, operation.argument),
     };
     let steps = steps.and_then(|steps| values.as_list(steps));
     let steps = steps.ok_or_else(|| {
@@ -74,28 +83,31 @@ fn parse_transaction(operation: &Operation, values: &Values) -> Result<Transacti
     Ok(Transaction { steps, fate, began: operation.began, ended: operation.ended })
 }
 
-fn parse_step(words: &[ValueId], values: &Values) -> Option<Step> {
+fn parse_step(words: &[ValueId], values: &Values) -> Option<TransactionStep> {
     let [what, key, value @ ..] = words else { return None };
     match (values.as_text(*what)?.to_ascii_lowercase().as_str(), value) {
-        ("append", [element]) => Some(Step::Append(key.number(), element.number())),
-        (what, value) if Action::from_name(what) == Action::Read => {
+        ("append", [element]) => Some(TransactionStep::Append(key.number(), element.number())),
+        (what, value) if OperationKind::from_name(what) == OperationKind::Read => {
             let elements = match value {
                 [] | [NIL] => &[],
                 [value] => values.as_list(*value)?,
                 _ => return None,
             };
-            Some(Step::Read(key.number(), elements.iter().map(|element| element.number()).collect()))
+            Some(TransactionStep::Read(
+                key.number(),
+                elements.iter().map(|element| element.number()).collect(),
+            ))
         }
         _ => None,
     }
 }
 
-fn isolation_level_name(promise: Promise) -> &'static str {
+fn isolation_level_name(promise: IsolationLevel) -> &'static str {
     match promise {
-        Promise::ReadCommitted => "read committed",
-        Promise::SnapshotIsolation => "snapshot isolation",
-        Promise::Serializable => "serializable",
-        Promise::StrictlySerializable => "strictly serializable",
+        IsolationLevel::ReadCommitted => "read committed",
+        IsolationLevel::SnapshotIsolation => "snapshot isolation",
+        IsolationLevel::Serializable => "serializable",
+        IsolationLevel::StrictlySerializable => "strictly serializable",
     }
 }
 
@@ -143,7 +155,7 @@ fn describe_anomaly(anomaly: &Anomaly, operations: &[Operation], values: &Values
             value(key)
         ),
         Anomaly::Cycle { links, breaks } => match &links[..] {
-            [Link { from, to, why: Why::SeenBy(key) }] if from == to => format!(
+            [Link { from, to, why: DependencyKind::SeenBy(key) }] if from == to => format!(
                 "the transaction of {} read an element of {} that it appended only later",
                 entry(from),
                 value(key)
@@ -163,9 +175,9 @@ fn describe_anomaly(anomaly: &Anomaly, operations: &[Operation], values: &Values
 fn describe_link(link: &Link, entry: impl Fn(&usize) -> Location, value: impl Fn(&u64) -> String) -> String {
     let (from, to) = (entry(&link.from), entry(&link.to));
     match &link.why {
-        Why::AppendedBefore(key) => format!("{from} appended to {} before {to}", value(key)),
-        Why::SeenBy(key) => format!("{to} saw what {from} appended to {}", value(key)),
-        Why::Missed(key) => format!("{from} did not see what {to} appended to {}", value(key)),
-        Why::Ended => format!("{from} had ended before {to} began"),
+        DependencyKind::AppendedBefore(key) => format!("{from} appended to {} before {to}", value(key)),
+        DependencyKind::SeenBy(key) => format!("{to} saw what {from} appended to {}", value(key)),
+        DependencyKind::Missed(key) => format!("{from} did not see what {to} appended to {}", value(key)),
+        DependencyKind::Ended => format!("{from} had ended before {to} began"),
     }
 }

@@ -13,7 +13,7 @@ use std::process::Command;
 use std::time::Instant;
 
 pub use program::count_work;
-pub use summary::{Counted, Per};
+pub use summary::{Per, WorkloadCounts};
 
 use consensus_bench_compare::ExactValues;
 use consensus_bench_data::child::{ChildError, QUICK, output_of};
@@ -34,7 +34,7 @@ use super::sides::io_error;
 use super::source::cargo::BUILD_TIMEOUT;
 use super::source::{ALIGN_FUNCTIONS_FLAG, workspace};
 use super::tiers::{Gate, empty_report, not_run as tier_not_run, status_after_skipping, violation_report};
-use super::values::{Known, Reference, judge_values};
+use super::values::{ReferenceSource, UnitAndDirection, judge_values};
 use crate::policy::Policy;
 use crate::report::{Finding, Tier, TierReport, TierStatus};
 
@@ -83,11 +83,11 @@ impl Gate<'_> {
                     let required = self.options.policy.instructions.required;
                     return Ok(tier_not_run(Tier::Instructions, error.to_string(), required));
                 }
-                counted => (counted.map_err(GateError::InstructionsOfBase)?, Reference::Base),
+                counted => (counted.map_err(GateError::InstructionsOfBase)?, ReferenceSource::Base),
             }
         } else {
             match self.store.instructions_baseline()? {
-                Some(committed) => (committed, Reference::Committed(BASELINE_COMMAND)),
+                Some(committed) => (committed, ReferenceSource::Committed(BASELINE_COMMAND)),
                 None => return self.nothing_committed(),
             }
         };
@@ -128,7 +128,7 @@ impl Gate<'_> {
             asked.count(program, |what| progress(&format!("instructions of the {side}: {what}")))
         };
         let (old, reference) = match (committed, &built) {
-            (Some(committed), _) => (committed, Reference::Committed(BASELINE_COMMAND)),
+            (Some(committed), _) => (committed, ReferenceSource::Committed(BASELINE_COMMAND)),
             (None, None) => return self.nothing_committed(),
             (None, Some(built)) => match asked.supported_by(&built.base) {
                 // The base's program may be too old to understand the request.
@@ -140,7 +140,7 @@ impl Gate<'_> {
                 known => {
                     let known = known.map_err(InstructionsError::from_part_error);
                     let counted = known.and_then(|known| count(&known, &built.base, BASE));
-                    (counted.map_err(GateError::InstructionsOfBase)?, Reference::Base)
+                    (counted.map_err(GateError::InstructionsOfBase)?, ReferenceSource::Base)
                 }
             },
         };
@@ -163,7 +163,7 @@ impl Gate<'_> {
         &mut self,
         old: ExactValues,
         new: Result<ExactValues, InstructionsError>,
-        reference: Reference<'_>,
+        reference: ReferenceSource<'_>,
         mut notes: Vec<String>,
     ) -> Result<TierReport, GateError> {
         let policy = &self.options.policy;
@@ -213,12 +213,12 @@ fn countable_protocols(suite: &Suite) -> Vec<String> {
 pub fn judge(
     old: &ExactValues,
     new: &ExactValues,
-    reference: Reference<'_>,
+    reference: ReferenceSource<'_>,
     policy: &Policy,
 ) -> (usize, Vec<Finding>) {
     let known = |_: &str, metric: &str| {
         let unit = Key::parse(metric).quantity().unit;
-        Some(Known { unit: unit.into(), better: Better::Lower })
+        Some(UnitAndDirection { unit: unit.into(), better: Better::Lower })
     };
     judge_values(Tier::Instructions, old, new, reference, known, policy)
 }
@@ -326,7 +326,7 @@ mod tests {
         let count = || measure(&workspace, &workspace.join("target")).unwrap();
         let (base, head) = (count(), count());
         assert!(base.get("instructions/raft-rs", "instructions_per_commit").unwrap() > 1_000.0);
-        let (_, found) = judge(&base, &head, Reference::Base, &Policy::shipped().unwrap());
+        let (_, found) = judge(&base, &head, ReferenceSource::Base, &Policy::shipped().unwrap());
         assert_eq!(found, []);
     }
 

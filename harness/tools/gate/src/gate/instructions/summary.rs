@@ -33,7 +33,7 @@ impl Per {
 
 /// One workload's run without valgrind.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Counted {
+pub struct WorkloadCounts {
     /// The unit of work that the counts are divided by.
     pub per: Per,
     /// The number of units of work in the run.
@@ -79,12 +79,12 @@ impl Summary {
 
 /// Combines the workloads' report with the summaries. Every workload must be in both.
 pub(super) fn values(workloads: &str, summaries: &str) -> Result<ExactValues, InstructionsError> {
-    let workloads: BTreeMap<String, Counted> = serde_json::from_str(workloads)
+    let workloads: BTreeMap<String, WorkloadCounts> = serde_json::from_str(workloads)
         .map_err(|error| not_understood("the workloads' report", error.to_string()))?;
     let mut instructions = parse_instructions(summaries)?;
     let mut values = Vec::new();
     for (name, counted) in workloads {
-        let Counted { per, operations, allocations, allocated_bytes } = counted;
+        let WorkloadCounts { per, operations, allocations, allocated_bytes } = counted;
         let count = instructions.remove(&name).ok_or_else(|| no_summary(&name))?;
         if operations == 0 {
             return Err(not_understood(&format!("the workload {name}"), "it performed no operations".into()));

@@ -137,7 +137,7 @@ mod tests {
     use super::*;
     use crate::gate::output::samples;
     use crate::gate::tiers::empty_report;
-    use crate::report::{Effect, TierReport};
+    use crate::report::{TierReport, VerdictEffect};
 
     fn lines(changes: &[(&str, &str, f64, f64)]) -> Vec<String> {
         let finding = |&(row, metric, base, head): &(&str, &str, f64, f64)| Finding {
@@ -145,7 +145,7 @@ mod tests {
             verdict: FindingVerdict::Regressed,
             base: Some(base),
             head: Some(head),
-            ..Finding::about(row, Effect::Block)
+            ..Finding::about(row, VerdictEffect::Block)
         };
         let tier =
             TierReport { findings: changes.iter().map(finding).collect(), ..empty_report(Tier::Exact) };

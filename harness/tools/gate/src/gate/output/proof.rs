@@ -13,7 +13,7 @@ use super::proof_words::{
 };
 use super::wording::sanitize;
 use crate::gate::prove::{Proof, ProofVerdict};
-use crate::report::{Side, Tier};
+use crate::report::{SideDescription, Tier};
 
 /// The output format of a proof.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -107,8 +107,9 @@ fn table(table: Table) -> String {
 
 /// Describes the method for a reader who does not know this program.
 fn describe_method(proof: &Proof) -> String {
-    let side =
-        |side: &Side| side.commit.as_deref().map_or_else(|| text(&side.name), |commit| format!("`{commit}`"));
+    let side = |side: &SideDescription| {
+        side.commit.as_deref().map_or_else(|| text(&side.name), |commit| format!("`{commit}`"))
+    };
     let libraries: Vec<String> = proof
         .libraries
         .iter()

@@ -14,7 +14,7 @@ fn finding(row: &str, metric: &str, unit: &str, verdict: FindingVerdict) -> Find
         unit: unit.into(),
         better: Better::Lower,
         verdict,
-        ..Finding::about(row, Effect::Block)
+        ..Finding::about(row, VerdictEffect::Block)
     }
 }
 
@@ -48,8 +48,8 @@ fn report(tiers: Vec<TierReport>) -> GateReport {
     GateReport {
         schema_version: GATE_SCHEMA_VERSION,
         verdict: GateVerdict::of(&tiers),
-        base: Some(Side { name: "origin/main".into(), commit: Some("9f8e7d6".into()) }),
-        head: Side { name: "HEAD".into(), commit: Some("1a2b3c4+".into()) },
+        base: Some(SideDescription { name: "origin/main".into(), commit: Some("9f8e7d6".into()) }),
+        head: SideDescription { name: "HEAD".into(), commit: Some("1a2b3c4+".into()) },
         machine: machine(),
         tiers,
         notes: Vec::new(),
@@ -117,7 +117,7 @@ pub(super) fn everything() -> GateReport {
         )
     };
     let missed = Finding {
-        effect: Effect::Warn,
+        effect: VerdictEffect::Warn,
         head: Some(151e6),
         reason: Some("not above 100 ms".into()),
         ..finding("high_load/raft-rs", "response_ns_p99", "ns", Found::Regressed)
@@ -179,7 +179,7 @@ fn any_finding() -> impl Strategy<Value = Finding> {
         Found::Missing,
         Found::New,
     ]);
-    let effect = prop::sample::select(vec![Effect::Block, Effect::Warn]);
+    let effect = prop::sample::select(vec![VerdictEffect::Block, VerdictEffect::Warn]);
     let texts = (name(), name(), name(), option::of(name()), option::of(name()));
     let numbers = (option::of(finite()), option::of(finite()), option::of(any_shift()), finite());
     (texts, numbers, verdict, effect).prop_map(|(texts, numbers, verdict, effect)| {
@@ -214,7 +214,7 @@ fn any_tier() -> impl Strategy<Value = TierReport> {
 pub(super) fn any_report() -> impl Strategy<Value = GateReport> {
     (vec(any_tier(), 0..5), name(), name(), vec(name(), 0..3), name()).prop_map(
         |(tiers, side, commit, notes, reproduce)| GateReport {
-            head: Side { name: side, commit: Some(commit) },
+            head: SideDescription { name: side, commit: Some(commit) },
             notes,
             reproduce,
             ..report(tiers)

@@ -5,8 +5,8 @@ use consensus_bench_explore::Promise;
 use consensus_bench_table::quantity::{self, NOTHING};
 
 use crate::report::{
-    Control, Effect, Finding, FindingVerdict, GateReport, GateVerdict, STORY_MARKER, Shift, Side, Tier,
-    TierReport, TierStatus,
+    Control, Finding, FindingVerdict, GateReport, GateVerdict, STORY_MARKER, Shift, SideDescription, Tier,
+    TierReport, TierStatus, VerdictEffect,
 };
 
 /// The most metrics that are named among those that differ between identical programs.
@@ -85,7 +85,7 @@ pub(super) fn describe_sides(report: &GateReport) -> String {
     sanitize(&format!("{} against {base}, on {place}", describe_side(&report.head)))
 }
 
-fn describe_side(side: &Side) -> String {
+fn describe_side(side: &SideDescription) -> String {
     match &side.commit {
         Some(commit) => format!("{} ({commit})", side.name),
         None => side.name.clone(),
@@ -169,12 +169,12 @@ fn counts_against_change(finding: &Finding) -> bool {
 
 /// Returns whether a finding alone blocks the change.
 pub(super) fn is_blocking(finding: &Finding) -> bool {
-    finding.effect == Effect::Block && counts_against_change(finding)
+    finding.effect == VerdictEffect::Block && counts_against_change(finding)
 }
 
 /// Returns whether a finding counts against the change without being allowed to block it.
 pub(super) fn is_warning(finding: &Finding) -> bool {
-    finding.effect != Effect::Block && counts_against_change(finding)
+    finding.effect != VerdictEffect::Block && counts_against_change(finding)
 }
 
 /// Returns the row and the metric of a finding.

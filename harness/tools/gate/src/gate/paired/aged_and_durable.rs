@@ -12,7 +12,7 @@ use consensus_bench_data::results::Better;
 use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_paired::request::ChildRequest;
 use consensus_bench_paired::{
-    ComparisonError, ComparisonLoad, GOSSIP_TIMING, PairedComparison, PairedResult, Quantity,
+    BlockQuantity, ComparisonError, ComparisonLoad, GOSSIP_TIMING, PairedComparison, PairedResult,
     SATURATING_CLIENTS, SideSetup, run_comparisons, tcp_and_log_variants,
 };
 use consensus_bench_profile::find_causes;
@@ -23,7 +23,7 @@ use protocol_core::Order;
 use super::judging::paired_finding;
 use crate::gate::sides::BuiltPrograms;
 use crate::policy::{Policy, sampling_plan};
-use crate::report::{Effect, Finding, FindingVerdict, Tier};
+use crate::report::{Finding, FindingVerdict, Tier, VerdictEffect};
 
 const OVER_TCP: &str = "over_tcp";
 const WITH_LOG: &str = "with_log";
@@ -37,8 +37,8 @@ const MAX_PROFILED: usize = 4;
 
 /// Returns the rows and metrics of a protocol, as rules of the policy name them.
 pub(in crate::gate) fn metric_names(protocol: &str) -> Vec<(String, &'static str)> {
-    let of_lives = Quantity::LIFE_QUANTITIES.map(|quantity| (LONG_LIFE, quantity));
-    let all = [(OVER_TCP, Quantity::CPU), (WITH_LOG, Quantity::CPU)].into_iter().chain(of_lives);
+    let of_lives = BlockQuantity::LIFE_QUANTITIES.map(|quantity| (LONG_LIFE, quantity));
+    let all = [(OVER_TCP, BlockQuantity::CPU), (WITH_LOG, BlockQuantity::CPU)].into_iter().chain(of_lives);
     all.map(|(scenario, quantity)| (format!("{scenario}/{protocol}"), quantity.metric.name())).collect()
 }
 
@@ -69,7 +69,7 @@ pub(super) fn judge(
                 result.medians.get(quantity.metric).copied(),
             );
             if judged.verdict == FindingVerdict::Inconclusive {
-                finding.effect = Effect::Warn;
+                finding.effect = VerdictEffect::Warn;
             } else if judged.verdict == FindingVerdict::Regressed && profiled < MAX_PROFILED {
                 progress(&format!("paired/{}: profiles", spec.name));
                 finding.reason = Some(find_causes(spec, quantity, &result, &built.head).join("; "))
@@ -91,7 +91,7 @@ pub(in crate::gate) fn judge_flushes(
 ) -> Option<Finding> {
     let row = format!("{WITH_LOG}/{protocol}");
     let effect = Some(policy.ruling(Tier::Paired, &row, metric::FLUSHES_IN_SEQUENCE.name()).effect)
-        .filter(|effect| *effect != Effect::Ignore)?;
+        .filter(|effect| *effect != VerdictEffect::Ignore)?;
     let count = |program| {
         ask::<Option<f64>>(program, &ChildRequest::Flushes { protocol: protocol.into() }, QUICK).ok()?
     };
@@ -124,23 +124,23 @@ fn library_comparisons(one: &Registration, built: &BuiltPrograms, policy: &Polic
     let (saturated, limit_s) =
         (ComparisonLoad::Saturated(SATURATING_CLIENTS), BLOCKS_PER_LIFE * policy.paired.block_ms / 1e3);
     let all = [
-        (OVER_TCP, over_tcp, saturated, &[Quantity::CPU][..]),
-        (WITH_LOG, with_log, saturated, &[Quantity::CPU]),
+        (OVER_TCP, over_tcp, saturated, &[BlockQuantity::CPU][..]),
+        (WITH_LOG, with_log, saturated, &[BlockQuantity::CPU]),
         (
             LONG_LIFE,
             cluster,
             ComparisonLoad::Life(Lifespan { commands: None, limit_s }),
-            &Quantity::LIFE_QUANTITIES,
+            &BlockQuantity::LIFE_QUANTITIES,
         ),
     ];
     let setup = |program| SideSetup { program, protocol: one.name.clone(), settings: one.settings.clone() };
-    let of_row = |(scenario, cluster, load, quantities): (&str, Plan, ComparisonLoad, &[Quantity])| {
+    let of_row = |(scenario, cluster, load, quantities): (&str, Plan, ComparisonLoad, &[BlockQuantity])| {
         let name = format!("{scenario}/{}", one.name);
-        let ruled = |quantity: &Quantity| {
+        let ruled = |quantity: &BlockQuantity| {
             let ruling = policy.ruling(Tier::Paired, &name, quantity.metric.name());
             // The tier's default tolerance is meant for timings, and must not loosen the tolerance for memory.
             let is_usual = ruling.tolerance == policy.paired.tolerance && quantity.tolerance > 0.0;
-            (ruling.effect != Effect::Ignore)
+            (ruling.effect != VerdictEffect::Ignore)
                 .then(|| quantity.with_min_tolerance(if is_usual { 0.0 } else { ruling.tolerance }))
         };
         let quantities = Vec::from_iter(quantities.iter().filter_map(ruled));
@@ -163,7 +163,7 @@ fn unfinished_finding(spec: &PairedComparison, result: &PairedResult, policy: &P
     let (verdict, effect) = match result.exit_code {
         EXIT_UNSAFE => (FindingVerdict::Unsafe, policy.safety.effect),
         EXIT_TOOL => (FindingVerdict::Missing, policy.ruling(Tier::Paired, &spec.name, "").effect),
-        _ => (FindingVerdict::Inconclusive, Effect::Warn),
+        _ => (FindingVerdict::Inconclusive, VerdictEffect::Warn),
     };
     let reason = match result.failure.as_ref()? {
         ComparisonError::Base(reason) => format!("the base can't be run: {reason}"),

@@ -1,15 +1,15 @@
 //! Converts the verdicts of rounds to the gate's findings, applying the control and the rules for blocking. These are
 //! pure functions over blocks.
 
-use consensus_bench_paired::interleave::{Look, Stage};
+use consensus_bench_paired::interleave::{RoundPurpose, ScreeningResult};
 use consensus_bench_paired::{
-    Block, COPY, HEAD, Judged, Quantity, QuantityVerdict, Rounds, SamplingPlan, decide_all,
+    Block, BlockQuantity, COPY, HEAD, Judgement, MeasuredRounds, QuantityVerdict, SamplingPlan, decide_all,
 };
 
-use super::{Outcome, ProgramComparison, row};
+use super::{ComparisonOutcome, ProgramComparison, row};
 use crate::noise::Noise;
 use crate::policy::{Policy, sampling_plan, with_policy_tolerance};
-use crate::report::{Control, Effect, Finding, FindingVerdict, Tier};
+use crate::report::{Control, Finding, FindingVerdict, Tier, VerdictEffect};
 
 /// The protocols of a comparison, with their rounds so far. A round has the blocks of base, head and copy, in this
 /// order.
@@ -17,7 +17,7 @@ pub(super) struct ProtocolRounds<'a> {
     comparison: &'a ProgramComparison<'a>,
     plan: SamplingPlan,
     pub(super) protocols: Vec<&'a str>,
-    rounds: Vec<Rounds>,
+    rounds: Vec<MeasuredRounds>,
 }
 
 impl<'a> ProtocolRounds<'a> {
@@ -27,12 +27,13 @@ impl<'a> ProtocolRounds<'a> {
         let policy = comparison.policy;
         let of_protocol = |protocol: &'a String| {
             let mut judged = Vec::from(
-                Quantity::LOAD_QUANTITIES.map(|quantity| with_policy_tolerance(quantity, policy, protocol)),
+                BlockQuantity::LOAD_QUANTITIES
+                    .map(|quantity| with_policy_tolerance(quantity, policy, protocol)),
             );
             judged.retain(|one| {
-                policy.ruling(Tier::Paired, &row(protocol), one.metric.name()).effect != Effect::Ignore
+                policy.ruling(Tier::Paired, &row(protocol), one.metric.name()).effect != VerdictEffect::Ignore
             });
-            (!judged.is_empty()).then(|| (protocol.as_str(), Rounds::new(judged)))
+            (!judged.is_empty()).then(|| (protocol.as_str(), MeasuredRounds::new(judged)))
         };
         let (protocols, rounds) = comparison.protocols.iter().filter_map(of_protocol).unzip();
         ProtocolRounds {
@@ -44,26 +45,26 @@ impl<'a> ProtocolRounds<'a> {
     }
 
     /// Runs both stages on recorded rounds. `next` returns the next round of a protocol.
-    pub(super) fn replay(mut self, mut next: impl FnMut(&str, Stage) -> Vec<Block>) -> Self {
+    pub(super) fn replay(mut self, mut next: impl FnMut(&str, RoundPurpose) -> Vec<Block>) -> Self {
         for index in 0..self.protocols.len() {
             let mut draw = |this: &mut Self, stage, count| {
                 (0..count).for_each(|_| this.record(index, stage, next(this.protocols[index], stage)));
             };
             let screen_pairs = self.plan.policy.screen_pairs;
-            draw(&mut self, Stage::Screen, screen_pairs);
-            if self.look(index) == Look::Suspect {
+            draw(&mut self, RoundPurpose::Screen, screen_pairs);
+            if self.look(index) == ScreeningResult::Suspect {
                 let fresh_pairs = self.confirm_rounds_needed(index);
-                draw(&mut self, Stage::Confirm, fresh_pairs);
+                draw(&mut self, RoundPurpose::Confirm, fresh_pairs);
             }
         }
         self
     }
 
-    pub(super) fn record(&mut self, index: usize, stage: Stage, blocks: Vec<Block>) {
+    pub(super) fn record(&mut self, index: usize, stage: RoundPurpose, blocks: Vec<Block>) {
         self.rounds[index].record(stage, blocks.into_iter().map(Into::into).collect());
     }
 
-    pub(super) fn look(&self, index: usize) -> Look {
+    pub(super) fn look(&self, index: usize) -> ScreeningResult {
         self.rounds[index].look(&self.plan, false)
     }
 
@@ -73,7 +74,7 @@ impl<'a> ProtocolRounds<'a> {
 
     /// Returns the findings. Suspects are judged only by their fresh rounds, and the other benchmarks by their
     /// screening rounds.
-    pub(super) fn outcome(&self) -> Outcome {
+    pub(super) fn outcome(&self) -> ComparisonOutcome {
         let finding = |decided: &QuantityVerdict<'_>, side| {
             let medians = self.rounds[decided.comparison].medians(decided.quantity, side);
             paired_finding(
@@ -87,7 +88,7 @@ impl<'a> ProtocolRounds<'a> {
         let of_copy =
             Vec::from_iter(decide_all(&self.rounds, &self.plan, COPY).iter().map(|one| finding(one, COPY)));
         let noise_of_cpu_time =
-            largest_shift(of_copy.iter().filter(|one| one.metric == Quantity::CPU.metric.name()));
+            largest_shift(of_copy.iter().filter(|one| one.metric == BlockQuantity::CPU.metric.name()));
         let control = control_summary(of_copy);
         let noise = self.comparison.noise.filter(|noise| noise.is_of(&self.comparison.policy.paired));
         let admitted = |decided: &QuantityVerdict<'_>| {
@@ -102,7 +103,7 @@ impl<'a> ProtocolRounds<'a> {
             finding
         };
         let findings = decide_all(&self.rounds, &self.plan, HEAD).iter().map(admitted).collect();
-        Outcome { findings, control, notes: self.notes(), noise_of_cpu_time, left_out: Vec::new() }
+        ComparisonOutcome { findings, control, notes: self.notes(), noise_of_cpu_time, left_out: Vec::new() }
     }
 
     fn notes(&self) -> Vec<String> {
@@ -132,8 +133,8 @@ impl<'a> ProtocolRounds<'a> {
 pub(in crate::gate) fn paired_finding(
     policy: &Policy,
     row: &str,
-    &Quantity { metric, unit, better, tolerance, .. }: &Quantity,
-    judged: Option<Judged>,
+    &BlockQuantity { metric, unit, better, tolerance, .. }: &BlockQuantity,
+    judged: Option<Judgement>,
     medians: Option<(f64, f64)>,
 ) -> Finding {
     let ruling = policy.ruling(Tier::Paired, row, metric.name());
@@ -171,7 +172,7 @@ fn control_summary(findings: Vec<Finding>) -> Control {
 /// if it exceeds the noise that the rounds themselves show.
 fn downgrade_if_noisy(finding: &mut Finding, noise: Option<&Noise>, is_beyond_noise: impl FnOnce() -> bool) {
     let may_alarm = matches!(finding.verdict, FindingVerdict::Regressed | FindingVerdict::Inconclusive);
-    if finding.effect != Effect::Block || !may_alarm {
+    if finding.effect != VerdictEffect::Block || !may_alarm {
         return;
     }
     let known = noise.and_then(|noise| noise.of(&finding.row, &finding.metric));
@@ -183,7 +184,7 @@ fn downgrade_if_noisy(finding: &mut Finding, noise: Option<&Noise>, is_beyond_no
         _ => "it may be this machine's noise, which `cargo consensus-bench calibrate noise` measures"
             .to_string(),
     };
-    finding.effect = Effect::Warn;
+    finding.effect = VerdictEffect::Warn;
     let why = format!("does not block: {why}");
     finding.reason = Some(finding.reason.take().map_or(why.clone(), |reason| format!("{reason}; {why}")));
 }
@@ -243,12 +244,17 @@ mod tests {
     }
 
     /// Runs both stages under a policy, with `screened` and `confirmed` as their rounds.
-    fn judged(policy: &str, screened: &Blocks, confirmed: &Blocks, known: bool) -> Outcome {
+    fn judged(policy: &str, screened: &Blocks, confirmed: &Blocks, known: bool) -> ComparisonOutcome {
         let noise = known.then(|| noise(&Policy::parse(Path::new("policy.toml"), policy).unwrap()));
         judged_with(policy, screened, confirmed, noise)
     }
 
-    fn judged_with(policy: &str, screened: &Blocks, confirmed: &Blocks, noise: Option<Noise>) -> Outcome {
+    fn judged_with(
+        policy: &str,
+        screened: &Blocks,
+        confirmed: &Blocks,
+        noise: Option<Noise>,
+    ) -> ComparisonOutcome {
         let policy = Policy::parse(Path::new("policy.toml"), policy).unwrap();
         let protocols = PROTOCOLS.map(String::from);
         let comparison = ProgramComparison {
@@ -265,7 +271,7 @@ mod tests {
     ) -> ProtocolRounds<'a> {
         let mut drawn = 0;
         ProtocolRounds::new(comparison).replay(|protocol, stage| {
-            let rounds = &if stage == Stage::Confirm { confirmed } else { screened }[protocol];
+            let rounds = &if stage == RoundPurpose::Confirm { confirmed } else { screened }[protocol];
             drawn += 1;
             [BASE, HEAD, COPY].map(|arm| rounds[drawn % rounds.len()][arm].clone()).into()
         })
@@ -275,7 +281,7 @@ mod tests {
         if protocol == "raft-rs" && arm == HEAD { 1.1 } else { 1.0 }
     }
 
-    fn reported(outcome: &Outcome) -> Vec<String> {
+    fn reported(outcome: &ComparisonOutcome) -> Vec<String> {
         let line = |finding: &Finding| {
             format!("{} {} {} {:?}", finding.row, finding.metric, finding.verdict.name(), finding.effect)
         };
@@ -381,11 +387,11 @@ mod tests {
             let cpu = &outcome.findings[3];
             (cpu.verdict, cpu.effect, cpu.reason.clone().unwrap_or_default())
         };
-        assert_eq!(effects(1.05, 1.0), (FindingVerdict::Regressed, Effect::Block, String::new()));
-        assert_eq!(effects(1.0, 1.0), (FindingVerdict::Passed, Effect::Block, String::new()));
+        assert_eq!(effects(1.05, 1.0), (FindingVerdict::Regressed, VerdictEffect::Block, String::new()));
+        assert_eq!(effects(1.0, 1.0), (FindingVerdict::Passed, VerdictEffect::Block, String::new()));
         // The copy differs by more than half as much, and by too little for an alarm of its own.
         let (verdict, effect, reason) = effects(1.05, 1.029);
-        assert_eq!((verdict, effect), (FindingVerdict::Regressed, Effect::Warn));
+        assert_eq!((verdict, effect), (FindingVerdict::Regressed, VerdictEffect::Warn));
         assert!(reason.contains("does not block: it may be this machine's noise"), "{reason}");
     }
 
@@ -399,7 +405,7 @@ mod tests {
         let (screened, confirmed) = (blocks(10, slow_head, 0.0), blocks(24, slow_head, 0.0));
         let outcome = judged_with("", &screened, &confirmed, Some(noise));
         let cpu = &outcome.findings[3];
-        assert_eq!((cpu.verdict, cpu.effect), (FindingVerdict::Regressed, Effect::Warn));
+        assert_eq!((cpu.verdict, cpu.effect), (FindingVerdict::Regressed, VerdictEffect::Warn));
         assert!(cpu.reason.as_ref().unwrap().contains("1 of 300 A/A comparisons"), "{:?}", cpu.reason);
     }
 }

@@ -8,7 +8,7 @@ use rand_chacha::ChaCha8Rng;
 use super::ProgramComparison;
 use super::judging::ProtocolRounds;
 use crate::policy::Policy;
-use crate::report::{Effect, FindingVerdict};
+use crate::report::{FindingVerdict, VerdictEffect};
 
 /// Returns how many of `gates` simulated gates would have blocked, or `None` if there are too few rounds or a round
 /// lacks an arm. `arms` are the base, its copy and the arm that represents the head.
@@ -36,10 +36,9 @@ pub fn blocked_unmeasured(
         let outcome = ProtocolRounds::new(&comparison)
             .replay(|_, _| rounds[random.random_range(0..rounds.len())].clone())
             .outcome();
-        outcome
-            .findings
-            .iter()
-            .any(|finding| finding.verdict == FindingVerdict::Regressed && finding.effect == Effect::Block)
+        outcome.findings.iter().any(|finding| {
+            finding.verdict == FindingVerdict::Regressed && finding.effect == VerdictEffect::Block
+        })
     };
     Some((0..gates).filter(blocks).count())
 }

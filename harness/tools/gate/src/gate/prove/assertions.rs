@@ -4,15 +4,15 @@
 
 use std::path::PathBuf;
 
-use consensus_bench_explore::{ExploreError, Finding, Violation, are_alike};
+use consensus_bench_explore::{ExploreError, FailingSeed, Violation, are_alike};
 use consensus_bench_run::suite::Registration;
 
 use super::{Proof, ProveError, shorten_build_error};
 use crate::gate::error::GateError;
 use crate::gate::options::{BASE, HEAD};
 use crate::gate::safety::Batch;
-use crate::gate::sides::Sides;
-use crate::report::{Effect, FindingVerdict};
+use crate::gate::sides::Checkouts;
+use crate::report::{FindingVerdict, VerdictEffect};
 
 /// Debug assertions are slow, so they get at most this many schedules of each kind.
 const MAX_SCHEDULES: u64 = 1_000;
@@ -21,7 +21,7 @@ const REPRODUCE_SUFFIX: &str = " with CARGO_PROFILE_RELEASE_DEBUG_ASSERTIONS=tru
 /// Runs up to `count` schedules of each kind, until one has a violation that the base lacks.
 pub(super) fn run(
     proof: &mut Proof,
-    sides: &Sides<'_>,
+    sides: &Checkouts<'_>,
     registration: &Registration,
     count: u64,
     progress: &impl Fn(&str),
@@ -47,7 +47,7 @@ pub(super) fn run(
         let explored =
             batch.run_filtered(&head, name, progress, |found| base.lacks(found, batch, name, progress))?;
         judged += explored.schedules;
-        let mut findings = batch.findings(name, &explored, Effect::Block);
+        let mut findings = batch.findings(name, &explored, VerdictEffect::Block);
         // The run without assertions has already reported the schedules that were cut off.
         findings.retain(|one| one.verdict == FindingVerdict::Unsafe);
         findings.iter_mut().flat_map(|one| &mut one.reason).for_each(|reason| *reason += REPRODUCE_SUFFIX);
@@ -80,7 +80,7 @@ impl LazyBase<'_> {
     /// seed of the batch.
     fn lacks(
         &mut self,
-        found: &Finding,
+        found: &FailingSeed,
         batch: Batch,
         name: &str,
         progress: &dyn Fn(&str),
@@ -93,7 +93,7 @@ impl LazyBase<'_> {
             self.program = (self.build)()?;
         }
         let Some(program) = &self.program else { return Ok(true) };
-        let is_alike = |other: &Finding| {
+        let is_alike = |other: &FailingSeed| {
             Ok::<_, ProveError>(other.violations.iter().any(|one| are_alike(one, violation)))
         };
         for seeds in [Batch { first_seed: found.seed, count: 1, ..batch }, batch] {

@@ -14,7 +14,7 @@ use crate::gate::error::GateError;
 use crate::gate::exact::judge_counts;
 use crate::gate::options::{BASE, HEAD};
 use crate::gate::tiers::{Gate, empty_report};
-use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport};
+use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect};
 
 /// The allowance for rounding errors in a ratio.
 const ROUNDING_TOLERANCE: f64 = 1e-9;
@@ -199,7 +199,7 @@ fn below_floors(row: &str, base: &[Metric], head: &[Metric]) -> Vec<Finding> {
             base: value(base, plain),
             head: Some(now),
             reason: Some(format!("no protocol of this kind can use fewer than {}", now / ratio.value)),
-            ..Finding::about(row, Effect::Block)
+            ..Finding::about(row, VerdictEffect::Block)
         })
     };
     head.iter().filter_map(below).collect()
@@ -213,7 +213,7 @@ mod tests {
     use super::*;
 
     fn finding(metric: &str, (base, head): (f64, f64), verdict: FindingVerdict) -> Finding {
-        let about = Finding::about("cost/a", Effect::Block);
+        let about = Finding::about("cost/a", VerdictEffect::Block);
         Finding { metric: metric.into(), verdict, base: Some(base), head: Some(head), ..about }
     }
 

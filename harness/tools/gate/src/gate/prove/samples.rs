@@ -3,7 +3,9 @@
 use consensus_bench_data::results::{Better, Machine};
 
 use super::{Conformance, FailedTest, PROOF_SCHEMA_VERSION, Proof, ProofVerdict};
-use crate::report::{Control, Effect, Finding, FindingVerdict, Shift, Side, Tier, TierReport, TierStatus};
+use crate::report::{
+    Control, Finding, FindingVerdict, Shift, SideDescription, Tier, TierReport, TierStatus, VerdictEffect,
+};
 
 pub(in crate::gate) fn machine() -> Machine {
     Machine {
@@ -45,7 +47,7 @@ fn measured(metric: &str, unit: &str, (base, relative): (f64, f64), verdict: Fin
             pairs: 34,
             detectable: 0.01,
         }),
-        ..Finding::about("commit/raft-rs", Effect::Block)
+        ..Finding::about("commit/raft-rs", VerdictEffect::Block)
     }
 }
 
@@ -61,7 +63,7 @@ fn speed(verdict: FindingVerdict, relative: f64) -> TierReport {
 
 /// Returns a successful proof. As in all samples, its verdict is not computed yet.
 pub(in crate::gate) fn proven() -> Proof {
-    let side = |name: &str, commit: &str| Side { name: name.into(), commit: Some(commit.into()) };
+    let side = |name: &str, commit: &str| SideDescription { name: name.into(), commit: Some(commit.into()) };
     Proof {
         schema_version: PROOF_SCHEMA_VERSION,
         verdict: ProofVerdict::Undecided,
@@ -102,7 +104,7 @@ pub(in crate::gate) fn with_count(metric: &str, (base, head): (f64, f64), verdic
         verdict,
         base: Some(base),
         head: Some(head),
-        ..Finding::about("cost/raft-rs", Effect::Block)
+        ..Finding::about("cost/raft-rs", VerdictEffect::Block)
     };
     Proof { counts: Some(tier(Tier::Exact, 1173, vec![finding])), ..proven() }
 }

@@ -9,7 +9,7 @@ use crate::gate::error::GateError;
 use crate::gate::safety::Batch;
 use crate::gate::sides::BuiltPrograms;
 use crate::gate::tiers::empty_report;
-use crate::report::{Effect, FindingVerdict, Tier, TierReport};
+use crate::report::{FindingVerdict, Tier, TierReport, VerdictEffect};
 
 /// After a violation, the base runs at least this many schedules of the same kind, because a change of timing can move
 /// a bug of the base to other seeds.
@@ -33,14 +33,14 @@ pub(super) fn run(
     for batch in batches {
         let explored = batch.run_in(&built.head, name, progress)?;
         report.judged += explored.schedules as usize;
-        report.findings.extend(batch.findings(name, &explored, Effect::Block));
+        report.findings.extend(batch.findings(name, &explored, VerdictEffect::Block));
         if explored.findings.is_empty() {
             continue;
         }
         let again = Batch { count: (3 * explored.schedules).max(MIN_BASE_SCHEDULES), ..batch };
         match again.run_in(&built.base, name, |what| progress(&format!("base: {what}"))) {
             Ok(of_base) => {
-                let found = again.findings(name, &of_base, Effect::Block);
+                let found = again.findings(name, &of_base, VerdictEffect::Block);
                 if let Some(first) = found.iter().find(|found| found.verdict == FindingVerdict::Unsafe) {
                     return Err(unsafe_base_error(first.reason.as_deref().unwrap_or_default()));
                 }

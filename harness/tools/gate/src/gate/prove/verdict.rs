@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::conformance::Conformance;
 use super::counts::{ChangedCount, Role, changed_counts, is_worse};
 use super::library::Library;
-use crate::report::{Effect, Finding, FindingVerdict, Shift, Side, TierReport};
+use crate::report::{Finding, FindingVerdict, Shift, SideDescription, TierReport, VerdictEffect};
 
 /// Version of the schema of [`Proof`].
 pub const PROOF_SCHEMA_VERSION: u32 = 1;
@@ -27,9 +27,9 @@ pub struct Proof {
     /// The library behind it, with its version.
     pub implementation: String,
     /// The commit that the change is compared with.
-    pub base: Side,
+    pub base: SideDescription,
     /// The change.
-    pub head: Side,
+    pub head: SideDescription,
     /// The libraries that are patched in the head.
     pub libraries: Vec<Library>,
     /// The machine that ran the measurements.
@@ -126,7 +126,7 @@ impl Proof {
     /// Returns the first measured value that got worse.
     pub(in crate::gate) fn worse_measurement(&self) -> Option<&Finding> {
         let mut measured = self.speed.iter().flat_map(|speed| &speed.findings);
-        measured.find(|finding| finding.effect == Effect::Block && is_worse(finding.verdict))
+        measured.find(|finding| finding.effect == VerdictEffect::Block && is_worse(finding.verdict))
     }
 
     /// Returns the change of CPU time per commit.

@@ -5,12 +5,12 @@ use super::*;
 struct Line(f64);
 
 impl Predicts for Line {
-    fn measured(cell: &Cell) -> Vec<(Quantity, f64)> {
-        vec![(Quantity::Throughput, cell.throughput_per_s)]
+    fn measured(cell: &MeasuredCell) -> Vec<(PredictedQuantity, f64)> {
+        vec![(PredictedQuantity::Throughput, cell.throughput_per_s)]
     }
 
-    fn predict(&self, _: usize, load: Load, quantity: Quantity) -> Option<f64> {
-        (quantity == Quantity::Throughput).then_some(self.0 * load.size())
+    fn predict(&self, _: usize, load: ModelledLoad, quantity: PredictedQuantity) -> Option<f64> {
+        (quantity == PredictedQuantity::Throughput).then_some(self.0 * load.size())
     }
 
     fn moved(&self, _: Move, _: usize) -> Self {
@@ -18,21 +18,21 @@ impl Predicts for Line {
     }
 }
 
-fn line(cells: &[Cell]) -> Option<Line> {
+fn line(cells: &[MeasuredCell]) -> Option<Line> {
     let ratios = cells.iter().map(|cell| cell.throughput_per_s / cell.load.size());
     (!cells.is_empty()).then(|| Line(ratios.sum::<f64>() / cells.len() as f64))
 }
 
 fn candidates() -> Vec<Candidate<Line>> {
-    let wrong = Candidate { name: "wrong".into(), fit: Box::new(|_: &[Cell]| Some(Line(1.0))) };
+    let wrong = Candidate { name: "wrong".into(), fit: Box::new(|_: &[MeasuredCell]| Some(Line(1.0))) };
     vec![wrong, Candidate { name: "line".into(), fit: Box::new(line) }]
 }
 
-fn cells(sizes: &[usize]) -> Vec<Cell> {
+fn cells(sizes: &[usize]) -> Vec<MeasuredCell> {
     let cell = |&replicas: &usize| {
-        [1usize, 2, 4, 8].map(|clients| Cell {
+        [1usize, 2, 4, 8].map(|clients| MeasuredCell {
             replicas,
-            load: Load::Clients(clients),
+            load: ModelledLoad::Clients(clients),
             throughput_per_s: 10.0 * clients as f64 * if clients == 2 { 1.1 } else { 1.0 },
             noise: None,
             p50_ns: None,
@@ -67,16 +67,16 @@ fn whole_sizes_are_held_out_where_there_are_three() {
     assert!(choose(&cells(&[3, 5]), &candidates()).unwrap().by_size.is_empty());
     let found = summaries(chosen.held_out().collect::<Vec<_>>().into_iter());
     let inside = found.iter().find(|summary| summary.standing == Standing::Inside).unwrap();
-    assert_eq!((inside.cells, inside.quantity), (6, Quantity::Throughput));
+    assert_eq!((inside.cells, inside.quantity), (6, PredictedQuantity::Throughput));
     assert!(inside.median < inside.worst && inside.worst < 0.1, "{inside:?}");
 }
 
 #[test]
 fn prediction_interval_covers_the_held_out_errors() {
     let chosen = choose(&cells(&[3]), &candidates()).unwrap();
-    let load = Load::Clients(3);
-    let found = chosen.predict((3, load), Quantity::Throughput, false, false).unwrap();
+    let load = ModelledLoad::Clients(3);
+    let found = chosen.predict((3, load), PredictedQuantity::Throughput, false, false).unwrap();
     let (lower, upper) = (found.lower.unwrap(), found.upper.unwrap());
     assert!(lower < 30.0 && 33.0 <= upper * 1.001 && lower < found.value && found.value < upper, "{found:?}");
-    assert_eq!(chosen.predict((3, load), Quantity::P99, false, false), None);
+    assert_eq!(chosen.predict((3, load), PredictedQuantity::P99, false, false), None);
 }

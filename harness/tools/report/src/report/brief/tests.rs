@@ -1,4 +1,4 @@
-use consensus_bench_data::analysis::{Rounds, scalability};
+use consensus_bench_data::analysis::{CellRounds, scalability};
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{KneeLimit, Metric};
 use consensus_bench_run::measure::fault_metrics_of_scenario;
@@ -56,7 +56,7 @@ fn scalability_shows_measured_throughput_under_its_cluster_size() {
         let mut result = sample_row("scalability");
         // No smooth fit passes through the highest of these rates.
         let rounds = [(1, 100e3), (4, 300e3), (16, 516e3), (64, 300e3), (256, 310e3)]
-            .map(|(clients, rate)| Rounds { replicas, clients, rounds_per_s: vec![rate; 2] });
+            .map(|(clients, rate)| CellRounds { replicas, clients, rounds_per_s: vec![rate; 2] });
         let (found, metrics) = scalability(&rounds, 1);
         (result.protocol, result.scalability, result.metrics) = (protocol.into(), Some(found), metrics);
         result

@@ -1,15 +1,15 @@
 //! Charts that show the curves of the base and the head together.
 
-use consensus_bench_compare::answer::{Curve, CurvePoint};
+use consensus_bench_compare::answer::{PairedCurve, PairedCurvePoint};
 
-use super::chart::{Axis, Card, ChartData, Point, Scale, Series, Style};
+use super::chart::{Axis, Card, ChartData, ChartPoint, ChartSeries, Scale, Style};
 use super::{both_scales, ids};
 
 const ABOUT: &str = "Both programs ran alternately at fractions of the baseline's highest rate. Each mark is the \
                      median of three short blocks, so the curves only illustrate the verdicts.";
 
 /// A function that returns a point's value for the base and the head.
-type PairGetter = fn(&CurvePoint) -> Option<(f64, f64)>;
+type PairGetter = fn(&PairedCurvePoint) -> Option<(f64, f64)>;
 
 const VIEWS: [(&str, &str, PairGetter); 3] = [
     ("p50", "p50 of the response time", |point| point.p50_ns),
@@ -18,16 +18,16 @@ const VIEWS: [(&str, &str, PairGetter); 3] = [
 ];
 
 /// Returns the card, or `None` if there are no curves.
-pub(in super::super) fn card(curves: &[Curve]) -> Option<Card> {
+pub(in super::super) fn card(curves: &[PairedCurve]) -> Option<Card> {
     let views = VIEWS.into_iter().flat_map(|(metric, label, of)| {
-        let series = |curve: &Curve, side: &str, style, of_side: fn((f64, f64)) -> f64| Series {
+        let series = |curve: &PairedCurve, side: &str, style, of_side: fn((f64, f64)) -> f64| ChartSeries {
             name: format!("{}, {side}", curve.protocol),
             protocol: Some(curve.protocol.clone()),
             style,
             points: curve
                 .points
                 .iter()
-                .filter_map(|at| Some(Point::at(at.rate_per_s, of_side(of(at)?))))
+                .filter_map(|at| Some(ChartPoint::at(at.rate_per_s, of_side(of(at)?))))
                 .collect(),
         };
         let both = |curve| {

@@ -34,23 +34,23 @@ pub struct ChartData {
     /// The title, used by screen readers and in exported files.
     pub title: String,
     /// The kind of chart.
-    pub form: Form,
+    pub form: ChartForm,
     /// The horizontal axis.
     pub x: Axis,
     /// The vertical axis. It points upwards, or downwards in a chart of rows.
     pub y: Axis,
     /// The series that are compared.
-    pub series: Vec<Series>,
+    pub series: Vec<ChartSeries>,
     /// The highlighted ranges of x.
     pub bands: Vec<Band>,
     /// The reference lines.
-    pub references: Vec<Reference>,
+    pub references: Vec<ReferenceLine>,
     /// The upper limit of the y axis, or `None` if the axis covers all values. Larger values are drawn at the limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub y_at_most: Option<f64>,
     /// Additional values that the axes must cover, taken from the chart that is shown beside this one.
     #[serde(skip)]
-    pub beside: Held,
+    pub beside: AxisRanges,
     /// The number of points removed by downsampling.
     #[serde(skip)]
     pub thinned_away: usize,
@@ -60,7 +60,7 @@ pub struct ChartData {
 
 /// The values that the axes of a chart must cover.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Held {
+pub struct AxisRanges {
     /// The values on the x axis.
     pub x: Vec<f64>,
     /// The values on the y axis.
@@ -70,7 +70,7 @@ pub struct Held {
 /// The kind of a chart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Form {
+pub enum ChartForm {
     /// A plot of y against x, with the points joined in order.
     Lines,
     /// A row for each category of y, with a mark at x for each series.
@@ -111,7 +111,7 @@ pub enum Scale {
 
 /// A series of points in a chart.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Series {
+pub struct ChartSeries {
     /// The name in the legend.
     pub name: String,
     /// The protocol that the series belongs to, or `None` if it applies to all.
@@ -120,7 +120,7 @@ pub struct Series {
     /// The drawing style.
     pub style: Style,
     /// The points, in the order in which they are joined.
-    pub points: Vec<Point>,
+    pub points: Vec<ChartPoint>,
 }
 
 /// The drawing style of a series.
@@ -137,7 +137,7 @@ pub enum Style {
 
 /// A data point, in the units of its axes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub struct Point {
+pub struct ChartPoint {
     /// The x value.
     pub x: f64,
     /// The y value, or the index of a category.
@@ -172,7 +172,7 @@ pub struct Band {
 
 /// A reference line at a fixed value.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Reference {
+pub struct ReferenceLine {
     /// Whether the value is on the x axis rather than the y axis.
     pub of_x: bool,
     /// The value.
@@ -193,10 +193,10 @@ impl Axis {
     }
 }
 
-impl Point {
+impl ChartPoint {
     /// Creates a point without an interval.
-    pub fn at(x: f64, y: f64) -> Point {
-        Point { x, y, ..Point::default() }
+    pub fn at(x: f64, y: f64) -> ChartPoint {
+        ChartPoint { x, y, ..ChartPoint::default() }
     }
 
     /// Returns whether the point can be drawn on these axes. A logarithmic axis has no zero.
@@ -220,13 +220,13 @@ impl ChartData {
     }
 
     /// Creates a line chart without bands, references or notes.
-    pub fn lines(title: String, x: Axis, y: Axis, series: Vec<Series>) -> ChartData {
-        ChartData::new(title, Form::Lines, x, y, series)
+    pub fn lines(title: String, x: Axis, y: Axis, series: Vec<ChartSeries>) -> ChartData {
+        ChartData::new(title, ChartForm::Lines, x, y, series)
     }
 
     /// Creates a chart without bands or references. Points that can't be drawn on its axes are left out with a note,
     /// and empty series are removed.
-    pub fn new(title: String, form: Form, x: Axis, y: Axis, mut series: Vec<Series>) -> ChartData {
+    pub fn new(title: String, form: ChartForm, x: Axis, y: Axis, mut series: Vec<ChartSeries>) -> ChartData {
         let mut left_out = 0;
         for one in &mut series {
             let before = one.points.len();
@@ -248,28 +248,28 @@ impl ChartData {
             bands: Vec::new(),
             references: Vec::new(),
             y_at_most: None,
-            beside: Held::default(),
+            beside: AxisRanges::default(),
             thinned_away: 0,
             notes,
         }
     }
 
     /// Returns the values that the axes must cover.
-    pub fn held(&self) -> Held {
+    pub fn held(&self) -> AxisRanges {
         let points = || self.series.iter().flat_map(|series| &series.points);
         let of = |of_x: bool| self.references.iter().filter(move |one| one.of_x == of_x).map(|one| one.at);
         let mut held = self.beside.clone();
         held.x.extend(of(true).chain(self.bands.iter().flat_map(|band| [band.from, band.to])));
         held.y.extend(of(false));
         match self.form {
-            Form::Lines => {
+            ChartForm::Lines => {
                 held.x.extend(points().map(|point| point.x));
                 held.y.extend(points().flat_map(|point| [Some(point.y), point.lower, point.upper]).flatten());
             }
-            Form::Dots => {
+            ChartForm::Dots => {
                 held.x.extend(points().flat_map(|point| [Some(point.x), point.lower, point.upper]).flatten());
             }
-            Form::Stacks => {
+            ChartForm::Stacks => {
                 let mut sums = vec![0.0; self.y.categories.len()];
                 for point in points() {
                     if let Some(sum) = sums.get_mut(point.y as usize) {
@@ -278,7 +278,7 @@ impl ChartData {
                 }
                 held.x.extend(sums);
             }
-            Form::Map => {}
+            ChartForm::Map => {}
         }
         let most = self.y_at_most.unwrap_or(f64::INFINITY);
         held.y.iter_mut().for_each(|value| *value = value.min(most));
@@ -333,15 +333,15 @@ impl ChartData {
     }
 }
 
-fn downsample(points: &[Point], most: usize) -> Vec<Point> {
+fn downsample(points: &[ChartPoint], most: usize) -> Vec<ChartPoint> {
     let stretches = (most / 2).max(1);
     let length = points.len().div_ceil(stretches);
     let mut kept = Vec::with_capacity(most);
     for stretch in points.chunks(length) {
-        let by_y = |a: &&(usize, &Point), b: &&(usize, &Point)| a.1.y.total_cmp(&b.1.y);
-        let numbered: Vec<(usize, &Point)> = stretch.iter().enumerate().collect();
+        let by_y = |a: &&(usize, &ChartPoint), b: &&(usize, &ChartPoint)| a.1.y.total_cmp(&b.1.y);
+        let numbered: Vec<(usize, &ChartPoint)> = stretch.iter().enumerate().collect();
         let ends = [numbered.iter().min_by(by_y), numbered.iter().max_by(by_y)];
-        let stays = |(index, point): &&(usize, &Point)| {
+        let stays = |(index, point): &&(usize, &ChartPoint)| {
             point.hollow || ends.iter().flatten().any(|(end, _)| end == index)
         };
         kept.extend(numbered.iter().filter(stays).map(|(_, point)| (*point).clone()));
@@ -353,12 +353,12 @@ fn downsample(points: &[Point], most: usize) -> Vec<Point> {
 mod tests {
     use super::*;
 
-    fn series(values: &[f64]) -> Series {
-        Series {
+    fn series(values: &[f64]) -> ChartSeries {
+        ChartSeries {
             name: "a".into(),
             protocol: None,
             style: Style::Line,
-            points: values.iter().enumerate().map(|(x, &y)| Point::at(x as f64, y)).collect(),
+            points: values.iter().enumerate().map(|(x, &y)| ChartPoint::at(x as f64, y)).collect(),
         }
     }
 

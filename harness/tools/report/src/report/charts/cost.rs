@@ -8,7 +8,7 @@ use consensus_bench_data::results::ExactCell;
 use consensus_bench_data::row::Row;
 use consensus_bench_table::read_notes;
 
-use super::chart::{Axis, Card, ChartData, Point, Scale, Series, Style};
+use super::chart::{Axis, Card, ChartData, ChartPoint, ChartSeries, Scale, Style};
 use super::{card_from_views, ids, view};
 use crate::report::material::{Material, Rows};
 
@@ -73,14 +73,14 @@ fn chart(
     (metric, label, unit): (&Key, &str, &str),
 ) -> ChartData {
     let mut series = Vec::new();
-    let mut floors: Vec<Series> = Vec::new();
+    let mut floors: Vec<ChartSeries> = Vec::new();
     for result in rows.shown() {
         let here: Vec<&ExactCell> = closed_loop_cells(result)
             .filter(|cell| cell.topology == topology && cell.clients == clients)
             .collect();
         let value = |cell: &ExactCell, key: &Key| cell.metric(key).map(|metric| metric.value);
-        let point = |cell: &&ExactCell| Some(Point::at(cell.replicas as f64, value(cell, metric)?));
-        series.push(Series {
+        let point = |cell: &&ExactCell| Some(ChartPoint::at(cell.replicas as f64, value(cell, metric)?));
+        series.push(ChartSeries {
             name: rows.name_of(result),
             protocol: Some(result.protocol.clone()),
             style: Style::Line,
@@ -88,12 +88,12 @@ fn chart(
         });
         let floor = |cell: &&ExactCell| {
             let over = value(cell, &metric.with(Variant::OverFloor)).filter(|&over| over > 0.0)?;
-            Some(Point::at(cell.replicas as f64, value(cell, metric)? / over))
+            Some(ChartPoint::at(cell.replicas as f64, value(cell, metric)? / over))
         };
-        let points: Vec<Point> = here.iter().filter_map(floor).collect();
+        let points: Vec<ChartPoint> = here.iter().filter_map(floor).collect();
         if !points.is_empty() {
             let name = format!("floor of {}", rows.name_of(result));
-            floors.push(Series {
+            floors.push(ChartSeries {
                 name,
                 protocol: Some(result.protocol.clone()),
                 style: Style::Model,

@@ -4,7 +4,7 @@ use consensus_bench_data::metric::{self, Key, Part};
 use consensus_bench_data::results::{FaultCycle, FaultResult};
 use consensus_bench_data::row::Row;
 
-use super::chart::{Axis, Band, Card, ChartData, Form, Point, Scale, Series, Style};
+use super::chart::{Axis, Band, Card, ChartData, ChartForm, ChartPoint, ChartSeries, Scale, Style};
 use super::{View, card_from_views, ids, view};
 use crate::report::material::{Material, Rows};
 
@@ -51,7 +51,7 @@ fn outage_chart(rows: &Rows, name: &str) -> ChartData {
             Some((result, fault.cycles.iter().find(|cycle| cycle.timeline.is_some())?))
         })
         .collect();
-    let series = cycles.iter().map(|(result, cycle)| Series {
+    let series = cycles.iter().map(|(result, cycle)| ChartSeries {
         name: rows.name_of(result),
         protocol: Some(result.protocol.clone()),
         style: Style::Line,
@@ -70,11 +70,16 @@ fn outage_chart(rows: &Rows, name: &str) -> ChartData {
     chart
 }
 
-fn timeline_points(cycle: &FaultCycle) -> Vec<Point> {
+fn timeline_points(cycle: &FaultCycle) -> Vec<ChartPoint> {
     let Some(timeline) = &cycle.timeline else { return Vec::new() };
     let at = |index: usize| timeline.from_s + (index as f64 + 0.5) * timeline.bin_s;
     let rate = |commits: u64| commits as f64 / timeline.bin_s.max(1e-9);
-    timeline.commits.iter().enumerate().map(|(index, &commits)| Point::at(at(index), rate(commits))).collect()
+    timeline
+        .commits
+        .iter()
+        .enumerate()
+        .map(|(index, &commits)| ChartPoint::at(at(index), rate(commits)))
+        .collect()
 }
 
 /// Returns the card of recovery times, with a row for each fault and a mark for each protocol.
@@ -83,7 +88,7 @@ pub(super) fn recovery_card(material: &Material) -> Option<Card> {
     for rows in material.scenarios() {
         let names = fault_names(&rows);
         for (metric, label) in TIME_METRICS {
-            let series = rows.shown().map(|result| Series {
+            let series = rows.shown().map(|result| ChartSeries {
                 name: rows.name_of(result),
                 protocol: Some(result.protocol.clone()),
                 style: Style::Marks,
@@ -95,7 +100,7 @@ pub(super) fn recovery_card(material: &Material) -> Option<Card> {
             });
             let chart = ChartData::new(
                 format!("{}: {label}, by fault", rows.title),
-                Form::Dots,
+                ChartForm::Dots,
                 Axis::of(label, "ns", Scale::Log),
                 Axis::named("fault", names.iter().map(|name| fault_label(name)).collect()),
                 series.collect(),
@@ -122,8 +127,8 @@ fn outage_distribution(rows: &Rows, name: &str) -> ChartData {
         let mut outages: Vec<f64> = cycles.iter().map(|cycle| cycle.unavailability_ns as f64 / 1e9).collect();
         outages.sort_by(f64::total_cmp);
         let all = outages.len() as f64;
-        let point = |(place, outage): (usize, f64)| Point::at(outage, 100.0 * (place + 1) as f64 / all);
-        Series {
+        let point = |(place, outage): (usize, f64)| ChartPoint::at(outage, 100.0 * (place + 1) as f64 / all);
+        ChartSeries {
             name: rows.name_of(result),
             protocol: Some(result.protocol.clone()),
             style: Style::Line,
@@ -138,7 +143,7 @@ fn outage_distribution(rows: &Rows, name: &str) -> ChartData {
     )
 }
 
-fn recovery_point(result: &Row, name: &str, row: usize, key: &Key) -> Option<Point> {
+fn recovery_point(result: &Row, name: &str, row: usize, key: &Key) -> Option<ChartPoint> {
     let fault = measured_fault(result, name)?;
     let number = result.number(&key.at(Part::Episode(name.into()))).or_else(|| fault.number(key))?;
     let found = &number.metric;
@@ -152,12 +157,12 @@ fn recovery_point(result: &Row, name: &str, row: usize, key: &Key) -> Option<Poi
     if !fault.tolerated {
         notes.push("more than is tolerated".into());
     }
-    Some(Point {
+    Some(ChartPoint {
         lower: found.lower,
         upper: found.upper,
         hollow: !complete || !number.kind.is_value(),
         note: notes.join(", "),
-        ..Point::at(found.value, row as f64)
+        ..ChartPoint::at(found.value, row as f64)
     })
 }
 

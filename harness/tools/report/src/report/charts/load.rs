@@ -5,7 +5,7 @@ use consensus_bench_data::row::Row;
 use consensus_bench_data::summary::cpu_at;
 use consensus_bench_stats::median;
 
-use super::chart::{Axis, Card, ChartData, Point, Reference, Scale, Series, Style};
+use super::chart::{Axis, Card, ChartData, ChartPoint, ChartSeries, ReferenceLine, Scale, Style};
 use super::{View, both_scales, ids};
 use crate::report::material::{Material, Rows};
 
@@ -31,7 +31,7 @@ fn views_of(rows: &Rows) -> Vec<View> {
     let target = first.knee.target_p99_ms;
     let mut views = Vec::new();
     for (metric, label, of) in VIEWS {
-        let series = found.iter().map(|(result, summary)| Series {
+        let series = found.iter().map(|(result, summary)| ChartSeries {
             name: rows.name_of(result),
             protocol: Some(result.protocol.clone()),
             style: Style::Line,
@@ -46,7 +46,7 @@ fn views_of(rows: &Rows) -> Vec<View> {
         match metric {
             "p99" => {
                 let label = format!("target: {target} ms");
-                chart.references.push(Reference { of_x: false, at: target * 1e6, label });
+                chart.references.push(ReferenceLine { of_x: false, at: target * 1e6, label });
             }
             "CPU time" => chart.notes.push("At low rates, most CPU time is spent waking threads.".into()),
             _ => {}
@@ -72,7 +72,7 @@ pub(super) fn card(material: &Material) -> Option<Card> {
 
 /// Returns the marks of a curve, up to the knee and then the first rate that is clearly beyond it. Sustained rates that
 /// are close together become one mark, with their median value.
-fn points(summary: &ThroughputSummary, of: impl Fn(&CurvePoint) -> Option<f64>) -> Vec<Point> {
+fn points(summary: &ThroughputSummary, of: impl Fn(&CurvePoint) -> Option<f64>) -> Vec<ChartPoint> {
     let knee = summary.knee.sustainable_per_s.unwrap_or(0.0);
     let mut rates = Vec::from_iter(&summary.curve);
     rates.sort_by(|a, b| a.offered_per_s.total_cmp(&b.offered_per_s));
@@ -85,7 +85,7 @@ fn points(summary: &ThroughputSummary, of: impl Fn(&CurvePoint) -> Option<f64>) 
     while let Some(rate) = held.last().map(|highest| highest.offered_per_s) {
         let alike = held.split_off(held.partition_point(|point| point.offered_per_s * MERGE_FACTOR < rate));
         let note = if points.is_empty() { "the knee" } else { "sustained" }.into();
-        points.extend(value(&alike).map(|value| Point { note, ..Point::at(rate, value) }));
+        points.extend(value(&alike).map(|value| ChartPoint { note, ..ChartPoint::at(rate, value) }));
     }
     points.reverse();
     rates.retain(|point| !holds(point) && point.offered_per_s > knee);
@@ -93,8 +93,11 @@ fn points(summary: &ThroughputSummary, of: impl Fn(&CurvePoint) -> Option<f64>) 
     if let Some(beyond) = clearly_beyond.or(rates.last()) {
         let note =
             if beyond.generator_kept_up { "not sustained" } else { "more than the generator could send" };
-        let point =
-            |value| Point { hollow: true, note: note.into(), ..Point::at(beyond.offered_per_s, value) };
+        let point = |value| ChartPoint {
+            hollow: true,
+            note: note.into(),
+            ..ChartPoint::at(beyond.offered_per_s, value)
+        };
         points.extend(of(beyond).map(point));
     }
     points

@@ -4,8 +4,8 @@ use consensus_bench_table::quantity;
 use maud::{Markup, html};
 
 use super::axes::{percentile, tick_label};
-use super::chart::{Axis, ChartData, Form, Point, Scale, Series};
-use crate::report::identity::{Look, Looks};
+use super::chart::{Axis, ChartData, ChartForm, ChartPoint, ChartSeries, Scale};
+use crate::report::identity::{Appearance, Appearances};
 
 /// Renders the SVG element of a chart, with its size and its label for screen readers.
 pub(super) fn svg_element(chart: &ChartData, width: f64, height: f64, inside: Markup) -> Markup {
@@ -23,8 +23,8 @@ pub(super) fn coord(value: f64) -> String {
 }
 
 /// Returns the look of a series' protocol, or a look chosen by `index` if it has no protocol.
-pub fn look_of(series: &Series, index: usize, looks: &Looks) -> Look {
-    series.protocol.as_deref().map_or_else(|| Look::number(index), |protocol| looks.get(protocol))
+pub fn look_of(series: &ChartSeries, index: usize, looks: &Appearances) -> Appearance {
+    series.protocol.as_deref().map_or_else(|| Appearance::number(index), |protocol| looks.get(protocol))
 }
 
 /// Formats a value of an axis for people to read.
@@ -39,10 +39,10 @@ pub fn shown(value: f64, axis: &Axis) -> String {
 }
 
 /// Returns the tooltip of a mark: its series, value, interval, position and note.
-pub(super) fn tooltip(series: &Series, point: &Point, chart: &ChartData) -> String {
+pub(super) fn tooltip(series: &ChartSeries, point: &ChartPoint, chart: &ChartData) -> String {
     let (measured, at, value) = match chart.form {
-        Form::Lines | Form::Map => (&chart.y, shown(point.x, &chart.x), point.y),
-        Form::Dots | Form::Stacks => (&chart.x, shown(point.y, &chart.y), point.x),
+        ChartForm::Lines | ChartForm::Map => (&chart.y, shown(point.x, &chart.x), point.y),
+        ChartForm::Dots | ChartForm::Stacks => (&chart.x, shown(point.y, &chart.y), point.x),
     };
     let mut title = format!("{}: {}", series.name, shown(value, measured));
     if let (Some(lower), Some(upper)) = (point.lower, point.upper) {
@@ -56,7 +56,7 @@ pub(super) fn tooltip(series: &Series, point: &Point, chart: &ChartData) -> Stri
 }
 
 /// Renders a mark with its tooltip.
-pub(super) fn mark(look: Look, hollow: bool, x: f64, y: f64, title: &str) -> Markup {
+pub(super) fn mark(look: Appearance, hollow: bool, x: f64, y: f64, title: &str) -> Markup {
     html! {
         use class=(if hollow { "m hollow" } else { "m" }) href={ "#m" (look.shape) } x=(coord(x)) y=(coord(y)) {
             title { (title) }

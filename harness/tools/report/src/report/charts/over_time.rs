@@ -7,7 +7,7 @@ use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Interval, ResourceSample};
 use consensus_bench_data::row::Row;
 
-use super::chart::{Axis, Band, Card, ChartData, Point, Scale, Series, Style};
+use super::chart::{Axis, Band, Card, ChartData, ChartPoint, ChartSeries, Scale, Style};
 use super::{card_from_views, ids, view};
 use crate::report::material::{Material, Rows};
 
@@ -65,14 +65,14 @@ pub(super) fn load_card(material: &Material) -> Option<Card> {
 }
 
 fn load_chart(rows: &Rows, what: &str, unit: &str, of: IntervalGetter) -> ChartData {
-    let mut series: Vec<Series> = rows
+    let mut series: Vec<ChartSeries> = rows
         .shown()
-        .map(|result| Series {
+        .map(|result| ChartSeries {
             name: rows.name_of(result),
             protocol: Some(result.protocol.clone()),
             style: Style::Line,
             points: intervals(result)
-                .map(|(at, one)| Point::at(at + one.duration_s / 2.0, of(one)))
+                .map(|(at, one)| ChartPoint::at(at + one.duration_s / 2.0, of(one)))
                 .collect(),
         })
         .collect();
@@ -91,14 +91,14 @@ fn load_chart(rows: &Rows, what: &str, unit: &str, of: IntervalGetter) -> ChartD
 }
 
 /// Returns the offered rate of each row, or a single series if it is the same for all rows.
-fn offered_series(rows: &Rows) -> Vec<Series> {
+fn offered_series(rows: &Rows) -> Vec<ChartSeries> {
     let rates = |row: &Row| -> Vec<f64> { intervals(row).map(|(_, one)| one.offered_per_s).collect() };
-    let of = |row: &Row, name: String, protocol: Option<String>| Series {
+    let of = |row: &Row, name: String, protocol: Option<String>| ChartSeries {
         name,
         protocol,
         style: Style::Model,
         points: intervals(row)
-            .map(|(at, one)| Point::at(at + one.duration_s / 2.0, one.offered_per_s))
+            .map(|(at, one)| ChartPoint::at(at + one.duration_s / 2.0, one.offered_per_s))
             .collect(),
     };
     let loaded: Vec<&Row> = rows.shown().filter(|row| intervals(row).next().is_some()).collect();
@@ -169,13 +169,13 @@ fn has_resource_charts(material: &Material, rows: &Rows) -> bool {
     rows.shown().any(|row| row.resources.is_some() && (!any || is_about(row)))
 }
 
-fn sample_series(rows: &Rows, row: &Row, of: SampleGetter) -> Series {
+fn sample_series(rows: &Rows, row: &Row, of: SampleGetter) -> ChartSeries {
     let samples = row.resources.iter().flat_map(|resources| &resources.samples);
     let start = samples.clone().next().map_or(0.0, |sample| sample.at_s - sample.interval_s);
-    Series {
+    ChartSeries {
         name: rows.name_of(row),
         protocol: Some(row.protocol.clone()),
         style: Style::Line,
-        points: samples.filter_map(|sample| Some(Point::at(sample.at_s - start, of(sample)?))).collect(),
+        points: samples.filter_map(|sample| Some(ChartPoint::at(sample.at_s - start, of(sample)?))).collect(),
     }
 }

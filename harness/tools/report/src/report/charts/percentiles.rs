@@ -1,6 +1,6 @@
 //! Percentile curves of response times, on an axis on which 90 %, 99 % and 99.9 % are equally spaced.
 
-use super::chart::{Axis, Card, ChartData, Point, Scale, Series, Style};
+use super::chart::{Axis, Card, ChartData, ChartPoint, ChartSeries, Scale, Style};
 use super::{View, both_scales, card_from_views, ids};
 use crate::report::material::{MACHINE_ROW, Material, Percentiles, Rows, generator_prefix};
 
@@ -23,12 +23,12 @@ pub(super) fn card(material: &Material) -> Option<Card> {
 fn views_of(material: &Material, rows: &Rows) -> Vec<View> {
     let of =
         |row: &str| material.percentiles.iter().find(|one| one.scenario == rows.scenario && one.row == row);
-    let mut series: Vec<Series> = rows
+    let mut series: Vec<ChartSeries> = rows
         .shown()
         .filter_map(|result| {
             let times = of(&result.row_name())?;
             let (name, protocol) = (rows.name_of(result), Some(result.protocol.clone()));
-            Some(Series { name, protocol, style: Style::Line, points: points(times) })
+            Some(ChartSeries { name, protocol, style: Style::Line, points: points(times) })
         })
         .collect();
     for result in rows.shown() {
@@ -39,11 +39,11 @@ fn views_of(material: &Material, rows: &Rows) -> Vec<View> {
                 format!("{}{generator}", generator_prefix(&rows.name_of(result))),
                 Some(result.protocol.clone()),
             );
-            series.push(Series { name, protocol, style: Style::Model, points: points(one) });
+            series.push(ChartSeries { name, protocol, style: Style::Model, points: points(one) });
         }
     }
     if let Some(times) = of(MACHINE_ROW).filter(|_| !series.is_empty()) {
-        series.push(Series {
+        series.push(ChartSeries {
             name: MACHINE_ROW.into(),
             protocol: None,
             style: Style::Model,
@@ -59,11 +59,11 @@ fn views_of(material: &Material, rows: &Rows) -> Vec<View> {
     both_scales(&rows.title, "response time", chart).into()
 }
 
-fn points(of: &Percentiles) -> Vec<Point> {
+fn points(of: &Percentiles) -> Vec<ChartPoint> {
     let most = (of.times.len() as f64 / MIN_TAIL_REQUESTS).max(1.0);
     let tails = (0..).map(|step| 10f64.powf(f64::from(step) / f64::from(POINTS_PER_NINE)));
     tails
         .take_while(|tail| *tail <= most)
-        .map(|tail| Point::at(tail, of.times.value_at_quantile(1.0 - 1.0 / tail) as f64))
+        .map(|tail| ChartPoint::at(tail, of.times.value_at_quantile(1.0 - 1.0 / tail) as f64))
         .collect()
 }

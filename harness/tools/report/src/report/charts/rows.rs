@@ -3,9 +3,9 @@
 use maud::{Markup, html};
 
 use super::axes::Ruler;
-use super::chart::{ChartData, Form, Point, Series};
+use super::chart::{ChartData, ChartForm, ChartPoint, ChartSeries};
 use super::marks::{coord, look_of, mark, shown, svg_element, tooltip};
-use crate::report::identity::Looks;
+use crate::report::identity::Appearances;
 
 const WIDTH: f64 = 520.0;
 const MARGIN_RIGHT: f64 = 18.0;
@@ -20,8 +20,8 @@ const MARK_SPACING: f64 = 8.0;
 const CHAR_WIDTH: f64 = 6.9;
 
 /// Draws rows of marks or of stacked bars.
-pub(super) fn draw(chart: &ChartData, looks: &Looks) -> Markup {
-    let stacked = chart.form == Form::Stacks;
+pub(super) fn draw(chart: &ChartData, looks: &Appearances) -> Markup {
+    let stacked = chart.form == ChartForm::Stacks;
     let names = &chart.y.categories;
     let within = if stacked {
         BAR_HEIGHT
@@ -95,14 +95,14 @@ fn truncate(name: &str, most: usize) -> String {
 
 fn draw_dots(
     chart: &ChartData,
-    series: &Series,
+    series: &ChartSeries,
     index: usize,
-    looks: &Looks,
+    looks: &Appearances,
     x: &Ruler,
     height_of: &dyn Fn(usize) -> f64,
 ) -> Markup {
     let look = look_of(series, index, looks);
-    let at = |point: &Point| height_of(point.y as usize);
+    let at = |point: &ChartPoint| height_of(point.y as usize);
     html! {
         g class={ "series " (look.classes()) } data-protocol=[series.protocol.as_deref()] {
             @for point in &series.points {
@@ -117,7 +117,7 @@ fn draw_dots(
 }
 
 /// Draws stacked bars, with their segments in the order of the series.
-fn draw_stacks(chart: &ChartData, looks: &Looks, x: &Ruler, top_of: &dyn Fn(usize) -> f64) -> Markup {
+fn draw_stacks(chart: &ChartData, looks: &Appearances, x: &Ruler, top_of: &dyn Fn(usize) -> f64) -> Markup {
     let mut reached = vec![0.0; chart.y.categories.len()];
     let mut bars = Vec::new();
     for (index, series) in chart.series.iter().enumerate() {

@@ -3,7 +3,7 @@
 use consensus_bench_data::results::{Scalability, ScalabilityCell, UslFit};
 use consensus_bench_data::row::Row;
 
-use super::chart::{Axis, Card, ChartData, Point, Scale, Series, Style};
+use super::chart::{Axis, Card, ChartData, ChartPoint, ChartSeries, Scale, Style};
 use super::{card_from_views, ids, view};
 use crate::report::material::{Material, Rows};
 
@@ -40,8 +40,8 @@ fn cluster_sizes(rows: &Rows) -> Vec<usize> {
     sizes
 }
 
-fn measured_point(cell: &ScalabilityCell, x: usize) -> Point {
-    Point { lower: cell.lower, upper: cell.upper, ..Point::at(x as f64, cell.throughput_per_s) }
+fn measured_point(cell: &ScalabilityCell, x: usize) -> ChartPoint {
+    ChartPoint { lower: cell.lower, upper: cell.upper, ..ChartPoint::at(x as f64, cell.throughput_per_s) }
 }
 
 fn chart_by_clients(rows: &Rows, replicas: usize) -> ChartData {
@@ -54,10 +54,10 @@ fn chart_by_clients(rows: &Rows, replicas: usize) -> ChartData {
         let most = cells.iter().map(|cell| cell.clients).max().unwrap_or(1) as f64;
         if let Some(fit) = found.fits.iter().find(|fit| fit.replicas == replicas) {
             let (name, protocol) = (format!("fit of {name}, R² {:.3}", fit.r_squared), protocol.clone());
-            fits.push(Series { name, protocol, style: Style::Model, points: fit_points(fit, most) });
+            fits.push(ChartSeries { name, protocol, style: Style::Model, points: fit_points(fit, most) });
         }
         let points = cells.iter().map(|cell| measured_point(cell, cell.clients)).collect();
-        series.push(Series { name, protocol, style: Style::Marks, points });
+        series.push(ChartSeries { name, protocol, style: Style::Marks, points });
     }
     series.append(&mut fits);
     ChartData::lines(
@@ -69,19 +69,19 @@ fn chart_by_clients(rows: &Rows, replicas: usize) -> ChartData {
 }
 
 /// Returns the points of the fitted law, from one client to `most`.
-fn fit_points(fit: &UslFit, most: f64) -> Vec<Point> {
+fn fit_points(fit: &UslFit, most: f64) -> Vec<ChartPoint> {
     let (lambda, sigma, kappa) = (fit.lambda_per_s.value, fit.sigma.value, fit.kappa.value);
     let at =
         |clients: f64| lambda * clients / (1.0 + sigma * (clients - 1.0) + kappa * clients * (clients - 1.0));
     (0..=FIT_POINTS)
         .map(|step| most.powf(step as f64 / FIT_POINTS as f64))
-        .map(|clients| Point::at(clients, at(clients)))
+        .map(|clients| ChartPoint::at(clients, at(clients)))
         .collect()
 }
 
 /// Returns the chart of the highest throughput over all client counts, for each cluster size.
 fn chart_by_replicas(rows: &Rows) -> ChartData {
-    let series = scalability_results(rows).into_iter().map(|(result, found)| Series {
+    let series = scalability_results(rows).into_iter().map(|(result, found)| ChartSeries {
         name: rows.name_of(result),
         protocol: Some(result.protocol.clone()),
         style: Style::Line,
@@ -90,7 +90,10 @@ fn chart_by_replicas(rows: &Rows) -> ChartData {
             .filter_map(|size| {
                 let here = found.cells.iter().filter(|cell| cell.replicas == size);
                 let best = here.max_by(|a, b| a.throughput_per_s.total_cmp(&b.throughput_per_s))?;
-                Some(Point { note: format!("with {} clients", best.clients), ..measured_point(best, size) })
+                Some(ChartPoint {
+                    note: format!("with {} clients", best.clients),
+                    ..measured_point(best, size)
+                })
             })
             .collect(),
     });

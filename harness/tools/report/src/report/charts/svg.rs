@@ -4,11 +4,11 @@
 use maud::{Markup, html};
 
 use super::axes::{Ruler, Tick};
-use super::chart::{Band, ChartData, Form, Point, Reference, Series, Style};
+use super::chart::{Band, ChartData, ChartForm, ChartPoint, ChartSeries, ReferenceLine, Style};
 use super::marks::{coord, mark, svg_element, tooltip};
 pub use super::marks::{look_of, shown};
 use super::{map, rows};
-use crate::report::identity::{Look, Looks};
+use crate::report::identity::{Appearance, Appearances};
 
 /// The size of a line chart. The page scales it.
 const WIDTH: f64 = 520.0;
@@ -22,15 +22,15 @@ const BOTTOM: f64 = 46.0;
 const TARGET_MARK_COUNT: usize = 240;
 
 /// Draws a chart.
-pub fn draw(chart: &ChartData, looks: &Looks) -> Markup {
+pub fn draw(chart: &ChartData, looks: &Appearances) -> Markup {
     match chart.form {
-        Form::Lines => draw_line_chart(chart, looks),
-        Form::Dots | Form::Stacks => rows::draw(chart, looks),
-        Form::Map => map::draw(chart),
+        ChartForm::Lines => draw_line_chart(chart, looks),
+        ChartForm::Dots | ChartForm::Stacks => rows::draw(chart, looks),
+        ChartForm::Map => map::draw(chart),
     }
 }
 
-fn draw_line_chart(chart: &ChartData, looks: &Looks) -> Markup {
+fn draw_line_chart(chart: &ChartData, looks: &Appearances) -> Markup {
     let (right, bottom) = (WIDTH - RIGHT, HEIGHT - BOTTOM);
     let held = chart.held();
     let (x, y) = (Ruler::lay(&chart.x, held.x, LEFT, right), Ruler::lay(&chart.y, held.y, bottom, TOP));
@@ -104,7 +104,7 @@ fn draw_grid(x: &[Tick], y: &[Tick], chart: &ChartData) -> Markup {
     }
 }
 
-fn draw_reference(reference: &Reference, x: &Ruler, y: &Ruler) -> Markup {
+fn draw_reference(reference: &ReferenceLine, x: &Ruler, y: &Ruler) -> Markup {
     let (right, bottom) = (WIDTH - RIGHT, HEIGHT - BOTTOM);
     html! {
         @if reference.of_x {
@@ -128,20 +128,20 @@ fn draw_reference(reference: &Reference, x: &Ruler, y: &Ruler) -> Markup {
 
 fn draw_series(
     chart: &ChartData,
-    series: &Series,
-    look: Look,
+    series: &ChartSeries,
+    look: Appearance,
     [x, y]: [&Ruler; 2],
     most_marks: usize,
 ) -> Markup {
     let joined = series.style != Style::Marks;
     let model = if series.style == Style::Model { " model" } else { "" };
-    let marked: Vec<&Point> = match series.style {
+    let marked: Vec<&ChartPoint> = match series.style {
         Style::Model => Vec::new(),
         _ => {
             let step = series.points.len().div_ceil(most_marks).max(1);
             let last = series.points.len() - 1;
             let chosen =
-                |(index, point): &(usize, &Point)| index % step == 0 || *index == last || point.hollow;
+                |(index, point): &(usize, &ChartPoint)| index % step == 0 || *index == last || point.hollow;
             series.points.iter().enumerate().filter(chosen).map(|(_, point)| point).collect()
         }
     };
@@ -165,7 +165,7 @@ fn draw_series(
     }
 }
 
-fn path_data(points: &[Point], x: &Ruler, y: &Ruler) -> String {
+fn path_data(points: &[ChartPoint], x: &Ruler, y: &Ruler) -> String {
     let places: Vec<String> =
         points.iter().map(|point| format!("{} {}", coord(x.at(point.x)), coord(y.at(point.y)))).collect();
     format!("M{}", places.join("L"))

@@ -7,20 +7,20 @@ use consensus_bench_history::{History, Retention};
 use maud::Render;
 use proptest::prelude::*;
 
-use super::chart::{Axis, Band, Form, Point, Reference, Scale, Series, Style};
+use super::chart::{Axis, Band, ChartForm, ChartPoint, ChartSeries, ReferenceLine, Scale, Style};
 use super::*;
-use crate::report::identity::Looks;
+use crate::report::identity::Appearances;
 use crate::report::samples;
 
 /// Renders a chart with one element per line, so that diffs are readable.
-fn pretty(chart: &ChartData, looks: &Looks) -> String {
+fn pretty(chart: &ChartData, looks: &Appearances) -> String {
     draw(chart, looks).render().into_string().replace("><", ">\n<")
 }
 
 #[test]
 fn every_card_of_the_stored_run_is_drawn_as_before() {
     let material = samples::material();
-    let looks = Looks::of(material.protocols());
+    let looks = Appearances::of(material.protocols());
     let cards = cards(&material, 24);
     let names: Vec<&str> = cards.iter().map(|card| card.id.as_str()).collect();
     let expected = [
@@ -121,11 +121,11 @@ fn coordinates(svg: &str) -> Vec<(f64, f64)> {
     marks.chain(points).collect()
 }
 
-fn any_series() -> impl Strategy<Value = Series> {
+fn any_series() -> impl Strategy<Value = ChartSeries> {
     let value = prop_oneof![any::<f64>(), -1e6..1e6, Just(0.0)];
     let point = (value.clone(), value.clone(), proptest::option::of((value.clone(), value)), any::<bool>());
     let points = proptest::collection::vec(point, 0..60);
-    (any::<String>(), any::<bool>(), points).prop_map(|(name, has_protocol, points)| Series {
+    (any::<String>(), any::<bool>(), points).prop_map(|(name, has_protocol, points)| ChartSeries {
         protocol: has_protocol.then(|| name.clone()),
         name,
         style: Style::Line,
@@ -133,7 +133,7 @@ fn any_series() -> impl Strategy<Value = Series> {
             .into_iter()
             .map(|(x, y, interval, hollow)| {
                 let (lower, upper) = interval.unzip();
-                Point { lower, upper, hollow, ..Point::at(x, y) }
+                ChartPoint { lower, upper, hollow, ..ChartPoint::at(x, y) }
             })
             .collect(),
     })
@@ -145,18 +145,18 @@ proptest! {
         series in proptest::collection::vec(any_series(), 0..5),
         label in any::<String>(),
         scale in prop::sample::select(vec![Scale::Linear, Scale::Log, Scale::Tail]),
-        form in prop::sample::select(vec![Form::Lines, Form::Dots]),
+        form in prop::sample::select(vec![ChartForm::Lines, ChartForm::Dots]),
         at in any::<f64>(),
     ) {
         let y = match form {
-            Form::Dots => Axis::named("row", vec![label.clone(), "b".into()]),
+            ChartForm::Dots => Axis::named("row", vec![label.clone(), "b".into()]),
             _ => Axis::of(&label, "ns", scale),
         };
         let mut chart = ChartData::new(label.clone(), form, Axis::of(&label, "1/s", scale), y, series);
         chart.bands.push(Band { from: 0.0, to: at, label: label.clone(), is_fault: true });
-        chart.references.push(Reference { of_x: at > 0.0, at, label: label.clone() });
-        let svg = draw(&chart, &Looks::of([label.as_str()])).render().into_string();
-        if form == Form::Lines {
+        chart.references.push(ReferenceLine { of_x: at > 0.0, at, label: label.clone() });
+        let svg = draw(&chart, &Appearances::of([label.as_str()])).render().into_string();
+        if form == ChartForm::Lines {
             for (x, y) in coordinates(&svg) {
                 prop_assert!((66.0..=506.0).contains(&x) && (22.0..=274.0).contains(&y), "{x} {y}");
             }
@@ -171,20 +171,21 @@ proptest! {
 
 #[test]
 fn charts_that_stand_beside_each_other_have_the_same_axes() {
-    let point = |x: f64, y: f64| Point { lower: Some(y / 2.0), upper: Some(y * 2.0), ..Point::at(x, y) };
-    let chart = |form: Form, most: f64| {
+    let point =
+        |x: f64, y: f64| ChartPoint { lower: Some(y / 2.0), upper: Some(y * 2.0), ..ChartPoint::at(x, y) };
+    let chart = |form: ChartForm, most: f64| {
         let axis = |label: &str| Axis::of(label, "ns", Scale::Log);
-        let y = if form == Form::Lines { axis("y") } else { Axis::named("y", vec!["one".into()]) };
+        let y = if form == ChartForm::Lines { axis("y") } else { Axis::named("y", vec!["one".into()]) };
         let points = match form {
-            Form::Lines => vec![point(1.0, 10.0), point(most, most)],
-            _ => vec![Point::at(most, 0.0)],
+            ChartForm::Lines => vec![point(1.0, 10.0), point(most, most)],
+            _ => vec![ChartPoint::at(most, 0.0)],
         };
-        let series = Series { name: "a".into(), protocol: None, style: Style::Marks, points };
+        let series = ChartSeries { name: "a".into(), protocol: None, style: Style::Marks, points };
         ChartData::new("t".into(), form, axis("x"), y, vec![series])
     };
-    let looks = Looks::of(["a"]);
+    let looks = Appearances::of(["a"]);
     let tick = regex::Regex::new("<text class=\"tick\"[^>]*>[^<]*").unwrap();
-    for form in [Form::Lines, Form::Dots, Form::Stacks] {
+    for form in [ChartForm::Lines, ChartForm::Dots, ChartForm::Stacks] {
         let (small, large) = (chart(form, 100.0), chart(form, 9e6));
         let ticks = |chart: &ChartData| -> Vec<String> {
             let picture = draw(chart, &looks).into_string();

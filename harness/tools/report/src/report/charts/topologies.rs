@@ -3,7 +3,7 @@
 use consensus_bench_data::row::Run;
 use consensus_bench_data::topology::{self, Topology};
 
-use super::chart::{Axis, Card, ChartData, Form, Point, Scale, Series, Style};
+use super::chart::{Axis, Card, ChartData, ChartForm, ChartPoint, ChartSeries, Scale, Style};
 use super::{card_from_views, ids, view};
 use crate::report::material::Material;
 
@@ -29,15 +29,15 @@ pub(super) fn card(material: &Material) -> Option<Card> {
 }
 
 fn chart(topology: &Topology) -> ChartData {
-    let series = topology.regions.iter().zip(&topology.one_way_ms).map(|(from, delays)| Series {
+    let series = topology.regions.iter().zip(&topology.one_way_ms).map(|(from, delays)| ChartSeries {
         name: from.clone(),
         protocol: None,
         style: Style::Marks,
-        points: delays.iter().enumerate().map(|(to, ms)| Point::at(to as f64, ms * 1e6)).collect(),
+        points: delays.iter().enumerate().map(|(to, ms)| ChartPoint::at(to as f64, ms * 1e6)).collect(),
     });
     let mut chart = ChartData::new(
         format!("{}: one-way delays between {} regions", topology.name, topology.regions.len()),
-        Form::Map,
+        ChartForm::Map,
         Axis::named("to", topology.regions.clone()),
         Axis::of("one-way delay", "ns", Scale::Linear),
         series.collect(),

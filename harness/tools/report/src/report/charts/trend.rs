@@ -3,7 +3,7 @@
 use consensus_bench_history::{Direction, Trend, drifts, timestamp};
 use consensus_bench_table::quantity;
 
-use super::chart::{Axis, Card, ChartData, Point, Scale, Series, Style};
+use super::chart::{Axis, Card, ChartData, ChartPoint, ChartSeries, Scale, Style};
 use super::{card_from_views, ids, view};
 use crate::report::material::{Material, TRENDS_OF};
 
@@ -32,7 +32,7 @@ pub(super) fn card(material: &Material) -> Option<Card> {
     card_from_views(ids::TREND, "Has it become better or worse?", ABOUT, views)
 }
 
-fn series(trend: &Trend) -> Series {
+fn series(trend: &Trend) -> ChartSeries {
     let protocol = trend.series.key.split('/').nth(1).unwrap_or(&trend.series.key).to_string();
     let drifts = drifts(trend);
     let points = trend.series.observations.iter().enumerate().map(|(index, one)| {
@@ -64,7 +64,12 @@ fn series(trend: &Trend) -> Series {
             let by = relative.map(|by| format!(" by {}", quantity::change(by))).unwrap_or_default();
             note += &format!(": {what}{by} {how}");
         }
-        Point { note, hollow: change.is_some(), ..Point::at(index as f64 + 1.0, one.value) }
+        ChartPoint { note, hollow: change.is_some(), ..ChartPoint::at(index as f64 + 1.0, one.value) }
     });
-    Series { name: protocol.clone(), protocol: Some(protocol), style: Style::Line, points: points.collect() }
+    ChartSeries {
+        name: protocol.clone(),
+        protocol: Some(protocol),
+        style: Style::Line,
+        points: points.collect(),
+    }
 }

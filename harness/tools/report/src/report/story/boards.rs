@@ -12,7 +12,7 @@ use consensus_bench_data::summary::{AVAILABILITY, OUTAGE};
 use consensus_bench_table::quantity::counted;
 use consensus_bench_table::{is_rising, read_notes};
 
-use super::{Board, Group, board_row, matrix};
+use super::{Board, BoardGroup, board_row, matrix};
 use crate::report::charts::ids;
 use crate::report::material::{Material, Rows};
 
@@ -189,7 +189,7 @@ impl<'a> BoardBuilder<'a> {
 
     /// Returns the board of all rows that have the metric.
     fn board(&self, rows: &Rows, metric: &Key, label: &str, card: &'static str) -> Option<Board> {
-        let mut groups: Vec<(&Row, Group)> = Vec::new();
+        let mut groups: Vec<(&Row, BoardGroup)> = Vec::new();
         let mut first: Option<Metric> = None;
         for result in rows.shown() {
             let Some((found, size)) = matrix::metric_or_smallest(result, metric) else { continue };
@@ -202,7 +202,7 @@ impl<'a> BoardBuilder<'a> {
                     let again = groups.iter().any(|(other, _)| other.promise == result.promise);
                     let plan = if again { ", with a different workload" } else { "" };
                     let title = format!("{}{plan}", guarantee_in_words(&result.promise));
-                    groups.push((result, Group { title, verdict: String::new(), rows: vec![row] }));
+                    groups.push((result, BoardGroup { title, verdict: String::new(), rows: vec![row] }));
                 }
             }
         }
@@ -232,7 +232,7 @@ fn describe_availability(rows: &Rows) -> String {
     }
 }
 
-fn sorted_with_verdict(mut group: Group, better: Better) -> Group {
+fn sorted_with_verdict(mut group: BoardGroup, better: Better) -> BoardGroup {
     group.sort(better);
     group.verdict = group.verdict(better);
     group

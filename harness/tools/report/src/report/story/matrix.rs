@@ -13,14 +13,14 @@ use crate::report::material::{Material, Rows};
 #[derive(Clone, Debug)]
 pub struct Matrix {
     /// The columns, one for each scenario.
-    pub columns: Vec<Column>,
+    pub columns: Vec<MatrixColumn>,
     /// The protocols, each with a cell for each column.
-    pub rows: Vec<(String, Vec<Cell>)>,
+    pub rows: Vec<(String, Vec<MatrixCell>)>,
 }
 
 /// The column of one scenario.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Column {
+pub struct MatrixColumn {
     /// The scenario's name.
     pub scenario: String,
     /// The heading of its metric, such as `p99`.
@@ -29,7 +29,7 @@ pub struct Column {
 
 /// The result of one protocol in one scenario.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Cell {
+pub struct MatrixCell {
     /// The number with its confidence interval, or the reason why there is none.
     pub text: String,
     /// The rank among protocols with the same guarantee.
@@ -55,10 +55,10 @@ impl Matrix {
         let mut metrics = Vec::new();
         for rows in &scenarios {
             let Headline { metric, head: what } = Layout::of(&rows.all).headline;
-            columns.push(Column { scenario: rows.title.clone(), what });
+            columns.push(MatrixColumn { scenario: rows.title.clone(), what });
             metrics.push(metric);
         }
-        let row = |protocol: &str| -> Vec<Cell> {
+        let row = |protocol: &str| -> Vec<MatrixCell> {
             let cells = scenarios.iter().zip(&metrics);
             cells.map(|(rows, metric)| cell(material, rows, protocol, metric)).collect()
         };
@@ -67,23 +67,23 @@ impl Matrix {
     }
 }
 
-fn cell(material: &Material, rows: &Rows, protocol: &str, key: &Key) -> Cell {
+fn cell(material: &Material, rows: &Rows, protocol: &str, key: &Key) -> MatrixCell {
     // If a protocol has several rows, only the first is shown here. The charts show all of them.
     let Some(result) = rows.all.iter().find(|result| result.protocol == protocol) else {
-        return Cell { text: "–".into(), ..Cell::default() };
+        return MatrixCell { text: "–".into(), ..MatrixCell::default() };
     };
     let disturbed = result.disturbed.clone();
     let verdict = verdict_of(result);
     let is_unsafe = verdict.broke_promise();
     if is_unsafe || verdict.is_documented_loss() {
-        return Cell { text: verdict.label().into(), is_unsafe, disturbed, ..Cell::default() };
+        return MatrixCell { text: verdict.label().into(), is_unsafe, disturbed, ..MatrixCell::default() };
     }
     if let Some(NoNumbersReason { reason, failed }) = no_numbers_reason(result) {
         let text = if failed { "✗ failed" } else { "not measured" };
-        return Cell { text: text.into(), failed: Some(reason), disturbed, ..Cell::default() };
+        return MatrixCell { text: text.into(), failed: Some(reason), disturbed, ..MatrixCell::default() };
     }
     let Some((found, size)) = metric_or_smallest(result, key) else {
-        return Cell { text: "–".into(), disturbed, ..Cell::default() };
+        return MatrixCell { text: "–".into(), disturbed, ..MatrixCell::default() };
     };
     let ranking = find_ranking(material, result, key, found.value);
     let row_name = result.row_name();
@@ -91,14 +91,14 @@ fn cell(material: &Material, rows: &Rows, protocol: &str, key: &Key) -> Cell {
     let shares = |number: usize| {
         ranking.is_some_and(|ranking| ranking.places.iter().filter(|one| one.place == number).count() > 1)
     };
-    Cell {
+    MatrixCell {
         text: with_cluster_size(shown(&found, result), size)
             + &context_suffix(result, key).unwrap_or_default(),
         interrupted: result.outcome == Outcome::Interrupted,
         place: place.map(|place| place.place),
         tie: place.is_some_and(|place| place.tied_with_previous || shares(place.place)),
         disturbed,
-        ..Cell::default()
+        ..MatrixCell::default()
     }
 }
 

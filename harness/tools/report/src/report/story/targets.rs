@@ -6,7 +6,7 @@ use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Better, Metric, NumberKind, Resource};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::Target;
-use consensus_bench_data::threshold::{Kept, kept};
+use consensus_bench_data::threshold::{ThresholdOutcome, kept};
 use consensus_bench_table::{quantity, shows_numbers};
 
 /// The maximum share of the machine's CPU that the replicas may use.
@@ -17,22 +17,22 @@ const COMMANDS_UNTIL_COMPACTED: u64 = 300_000;
 
 /// One target with its verdict.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Held {
+pub struct CheckedTarget {
     /// The target's description, such as `p99 ≤ 100 ms`.
     pub target: String,
     /// Whether the target was met, or `None` if it was not measured.
-    pub met: Option<Kept>,
+    pub met: Option<ThresholdOutcome>,
     /// The measured value and its scenario.
     pub evidence: String,
 }
 
 /// The verdicts on latency, CPU and memory.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Targets(pub [Held; 3]);
+pub struct Targets(pub [CheckedTarget; 3]);
 
 /// One result's verdict on a target.
 struct TargetVerdict<'a> {
-    met: Kept,
+    met: ThresholdOutcome,
     /// The limit in the metric's unit, or infinity if there is none.
     limit: f64,
     value: f64,
@@ -67,7 +67,7 @@ impl Targets {
 fn worst_verdict<'a>(
     steady: &[&'a Row],
     key: &Key,
-    judge: impl Fn(&'a Row, &Metric) -> (Kept, f64),
+    judge: impl Fn(&'a Row, &Metric) -> (ThresholdOutcome, f64),
 ) -> Option<TargetVerdict<'a>> {
     let judged = steady.iter().filter_map(|result| {
         let found = result.headline(key).filter(|metric| metric.value.is_finite())?;
@@ -93,17 +93,17 @@ fn to_held(
     target: String,
     judged: Option<&TargetVerdict>,
     evidence: impl Fn(&TargetVerdict, &str) -> String,
-) -> Held {
+) -> CheckedTarget {
     let Some(judged) = judged else {
-        return Held { target, met: None, evidence: "not measured in this run".into() };
+        return CheckedTarget { target, met: None, evidence: "not measured in this run".into() };
     };
     let why = match judged.met {
-        Kept::Unknown if !judged.result.disturbed.is_empty() => ", but the run was disturbed",
-        Kept::Unknown if judged.limit.is_infinite() => {
+        ThresholdOutcome::Unknown if !judged.result.disturbed.is_empty() => ", but the run was disturbed",
+        ThresholdOutcome::Unknown if judged.limit.is_infinite() => {
             ", which is too short to distinguish a leak from an uncompacted log"
         }
-        Kept::Unknown => ", and the limit is within its interval",
-        Kept::Yes | Kept::No => "",
+        ThresholdOutcome::Unknown => ", and the limit is within its interval",
+        ThresholdOutcome::Yes | ThresholdOutcome::No => "",
     };
     let kind = match judged.kind {
         NumberKind::AtLeast => ", where requests timed out",
@@ -111,12 +111,12 @@ fn to_held(
         _ => "",
     };
     let evidence = evidence(judged, &judged.result.plan.name) + kind + why;
-    Held { target, met: Some(judged.met), evidence }
+    CheckedTarget { target, met: Some(judged.met), evidence }
 }
 
 /// Checks the latency target. The p99 and the success ratio are judged together, because lost requests make the other
 /// requests' times look better.
-fn check_latency(steady: &[&Row]) -> Held {
+fn check_latency(steady: &[&Row]) -> CheckedTarget {
     let p99 = worst_verdict(steady, metric::RESPONSE_NS_P99, |result, metric| {
         let limit = result.plan.target.response_p99_ms * 1e6;
         (kept(result, metric, f64::NEG_INFINITY, limit), limit)
@@ -127,7 +127,7 @@ fn check_latency(steady: &[&Row]) -> Held {
     });
     // If both verdicts are equal, report the p99, unless failed requests explain it.
     let by_success = success.as_ref().is_some_and(|success| {
-        p99.as_ref().is_none_or(|p99| success.met > p99.met || success.met == Kept::No)
+        p99.as_ref().is_none_or(|p99| success.met > p99.met || success.met == ThresholdOutcome::No)
     });
     let judged = if by_success { success } else { p99 };
     let Target { response_p99_ms, success } =
@@ -139,7 +139,7 @@ fn check_latency(steady: &[&Row]) -> Held {
     })
 }
 
-fn check_cpu(steady: &[&Row]) -> Held {
+fn check_cpu(steady: &[&Row]) -> CheckedTarget {
     let judged = worst_verdict(steady, metric::CPU_CLUSTER_SHARE, |result, metric| {
         (kept(result, metric, f64::NEG_INFINITY, MAX_CPU_SHARE), MAX_CPU_SHARE)
     });
@@ -149,19 +149,19 @@ fn check_cpu(steady: &[&Row]) -> Held {
 }
 
 /// Judges memory by a long life, which has been through its compactions unless its time limit ended it.
-fn check_settled_memory(rows: &[&Row]) -> Option<Held> {
+fn check_settled_memory(rows: &[&Row]) -> Option<CheckedTarget> {
     let mut lives = rows.iter().filter(|row| shows_numbers(row));
     let (row, level) = lives.find_map(|row| Some((row, row.number(metric::SETTLED_HEAP_BYTES)?)))?;
     let (met, seen) = match row.metric(metric::UNSETTLED_BYTES_PER_COMMIT) {
-        None => (Kept::Yes, format!("it settles at {}", level.value_text())),
+        None => (ThresholdOutcome::Yes, format!("it settles at {}", level.value_text())),
         Some(growth) => {
             let is_whole =
                 row.record.life_planned.is_none() && row.safety.acknowledged >= COMMANDS_UNTIL_COMPACTED;
-            let met = if is_whole { Kept::No } else { Kept::Unknown };
+            let met = if is_whole { ThresholdOutcome::No } else { ThresholdOutcome::Unknown };
             (met, format!("it still grows by {} per command", quantity::in_unit(growth.value, "bytes")))
         }
     };
-    Some(Held {
+    Some(CheckedTarget {
         target: "memory stable".into(),
         met: Some(met),
         evidence: format!("{seen} in {}", row.plan.name),
@@ -170,17 +170,17 @@ fn check_settled_memory(rows: &[&Row]) -> Option<Held> {
 
 /// Judges memory by its growth under a steady load. The search for bottlenecks has already distinguished growth from
 /// noise.
-fn check_memory_growth(steady: &[&Row]) -> Held {
+fn check_memory_growth(steady: &[&Row]) -> CheckedTarget {
     let grows = |row: &Row| {
         let found = row.resources.iter().flat_map(|resources| &resources.bottlenecks);
         found.into_iter().any(|found| found.resource == Resource::Memory && found.unit == "bytes/s")
     };
     let judged = worst_verdict(steady, metric::MEMORY_GROWTH_BYTES_PER_S, |row, _| {
         let met = match (row.disturbed.is_empty(), grows(row)) {
-            (false, _) => Kept::Unknown,
-            (true, true) if row.safety.acknowledged < COMMANDS_UNTIL_COMPACTED => Kept::Unknown,
-            (true, true) => Kept::No,
-            (true, false) => Kept::Yes,
+            (false, _) => ThresholdOutcome::Unknown,
+            (true, true) if row.safety.acknowledged < COMMANDS_UNTIL_COMPACTED => ThresholdOutcome::Unknown,
+            (true, true) => ThresholdOutcome::No,
+            (true, false) => ThresholdOutcome::Yes,
         };
         (met, f64::INFINITY)
     });

@@ -3,7 +3,7 @@
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{Bottleneck, Resource, Severity};
 use consensus_bench_data::row::{Row, Run};
-use consensus_bench_data::threshold::Kept;
+use consensus_bench_data::threshold::ThresholdOutcome;
 
 use super::*;
 use crate::report::samples;
@@ -34,7 +34,7 @@ fn row(protocol: &str, value: f64, place: Option<usize>, ratio: Option<(f64, f64
 }
 
 fn verdict(rows: Vec<BoardRow>, better: Better) -> String {
-    Group { title: String::new(), verdict: String::new(), rows }.verdict(better)
+    BoardGroup { title: String::new(), verdict: String::new(), rows }.verdict(better)
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn verdict_states_winner_margin_and_uncertainty() {
 
 #[test]
 fn only_protocols_with_the_same_guarantee_are_compared() {
-    let story = Story::of(&samples::material());
+    let story = RunSummary::of(&samples::material());
     let leader = &story.leader[0];
     let promises: Vec<&str> = leader.groups.iter().map(|group| group.title.as_str()).collect();
     assert_eq!(promises.len(), 2, "{promises:?}");
@@ -76,7 +76,7 @@ fn unsafe_rows_are_withheld_and_disturbed_rows_marked() {
     run.rows[0].withhold();
     run.rows[1].disturbed = vec!["a noisy neighbour".into()];
     let (first, second) = (run.rows[0].protocol.clone(), run.rows[1].protocol.clone());
-    let story = Story::of(&material);
+    let story = RunSummary::of(&material);
     let cell = |protocol: &str| {
         let row = story.matrix.rows.iter().find(|(name, _)| name == protocol).unwrap();
         row.1[0].clone()
@@ -99,7 +99,7 @@ fn a_documented_loss_of_an_older_result_is_not_called_unsafe() {
     row.safety.violations = (0..row.safety.replicas).map(lacks).collect();
     row.withhold();
     let material = material_with(results);
-    let story = Story::of(&material);
+    let story = RunSummary::of(&material);
     assert_eq!(story.protocols[0].unsafe_in, [""; 0]);
     assert_eq!(story.matrix.rows[0].1[0].text, "lost, as documented");
     assert!(documented_losses(&material, "redis")[0].contains("as documented: https://redis.io/"));
@@ -120,11 +120,11 @@ fn memory_that_grows_is_a_miss_only_once_logs_were_compacted() {
         rule: "resource-constraint".into(),
         impact: None,
     }];
-    for (commands, met) in [(70_000, Kept::Unknown), (1_200_000, Kept::No)] {
+    for (commands, met) in [(70_000, ThresholdOutcome::Unknown), (1_200_000, ThresholdOutcome::No)] {
         row.safety.acknowledged = commands;
         let Targets([.., memory]) = Targets::of(&[&row]);
         assert_eq!(memory.met, Some(met), "{memory:?}");
-        assert_eq!(memory.evidence.contains("too short"), met == Kept::Unknown, "{memory:?}");
+        assert_eq!(memory.evidence.contains("too short"), met == ThresholdOutcome::Unknown, "{memory:?}");
     }
 }
 
@@ -142,8 +142,8 @@ fn target_is_judged_by_the_worst_measurement() {
             .extend(shares.map(|(name, share)| Metric::measured(&Key::parse(name), share, None, 1)));
     }
     let Targets([latency, cpu, _]) = of(&run.rows);
-    assert_eq!(latency.met, Some(Kept::Yes), "{latency:?}");
-    assert_eq!(cpu.met, Some(Kept::Yes), "other programs do not count: {cpu:?}");
+    assert_eq!(latency.met, Some(ThresholdOutcome::Yes), "{latency:?}");
+    assert_eq!(cpu.met, Some(ThresholdOutcome::Yes), "other programs do not count: {cpu:?}");
     let p99 = |rows: &mut Vec<Row>, scenario: &str, [lower, value, upper]: [f64; 3]| {
         let result = rows.iter_mut().find(|result| result.plan.name == scenario).unwrap();
         let found = result.metrics.iter_mut().find(|one| one.key.name() == "response_ns_p99").unwrap();
@@ -152,14 +152,14 @@ fn target_is_judged_by_the_worst_measurement() {
     let mut slow = run.rows.clone();
     p99(&mut slow, "resources", [0.9e8, 0.95e8, 1.2e8]);
     let Targets([latency, ..]) = of(&slow);
-    assert_eq!(latency.met, Some(Kept::Unknown), "{latency:?}");
+    assert_eq!(latency.met, Some(ThresholdOutcome::Unknown), "{latency:?}");
     assert!(latency.evidence.ends_with("the limit is within its interval"), "{latency:?}");
     // A certain miss counts as worse than a larger value that is inconclusive.
     p99(&mut slow, "latency", [1.9e8, 2e8, 2.1e8]);
     p99(&mut slow, "resources", [0.9e8, 9e8, 12e8]);
     let Targets([latency, ..]) = of(&slow);
     assert!(
-        latency.met == Some(Kept::No) && latency.evidence.starts_with("200 ms in latency"),
+        latency.met == Some(ThresholdOutcome::No) && latency.evidence.starts_with("200 ms in latency"),
         "{latency:?}"
     );
     // Each scenario is judged by its own latency target.
@@ -169,11 +169,11 @@ fn target_is_judged_by_the_worst_measurement() {
     let Targets([latency, ..]) = of(&slow);
     assert_eq!(
         (latency.met, latency.target.as_str()),
-        (Some(Kept::Unknown), "p99 ≤ 100 ms with 95 % success")
+        (Some(ThresholdOutcome::Unknown), "p99 ≤ 100 ms with 95 % success")
     );
     slow.iter_mut().for_each(|result| result.disturbed = vec!["noise".into()]);
     let Targets(disturbed) = of(&slow);
-    assert!(disturbed.iter().all(|held| held.met == Some(Kept::Unknown)), "{disturbed:?}");
+    assert!(disturbed.iter().all(|held| held.met == Some(ThresholdOutcome::Unknown)), "{disturbed:?}");
     assert!(of(&[]).0.iter().all(|held| held.met.is_none()));
 }
 
@@ -191,11 +191,14 @@ fn low_success_ratio_alone_misses_the_latency_target() {
         latency
     };
     let missed = judged(0.67, [0.6, 0.73]);
-    assert_eq!((missed.met, missed.evidence.as_str()), (Some(Kept::No), "67 % success in latency"));
+    assert_eq!(
+        (missed.met, missed.evidence.as_str()),
+        (Some(ThresholdOutcome::No), "67 % success in latency")
+    );
     assert_eq!(missed.target, "p99 ≤ 100 ms with 99 % success");
-    assert_eq!(judged(0.985, [0.97, 0.995]).met, Some(Kept::Unknown));
-    assert_eq!(judged(1.0, [1.0, 1.0]).met, Some(Kept::Yes));
-    assert_eq!(judged(0.0, [0.0, 0.0]).met, Some(Kept::No));
+    assert_eq!(judged(0.985, [0.97, 0.995]).met, Some(ThresholdOutcome::Unknown));
+    assert_eq!(judged(1.0, [1.0, 1.0]).met, Some(ThresholdOutcome::Yes));
+    assert_eq!(judged(0.0, [0.0, 0.0]).met, Some(ThresholdOutcome::No));
 }
 
 fn sample_results(scenario: &str) -> Vec<Row> {
@@ -215,7 +218,7 @@ fn ranking_is_computed_over_all_runs() {
     let cpu = second[0].metrics.iter_mut().find(|one| one.key.name() == "cpu_ns_per_commit").unwrap();
     (cpu.lower, cpu.value, cpu.upper) = (Some(0.9), 1.0, Some(1.1));
     second[0].phases.iter_mut().for_each(|phase| phase.intervals.clear());
-    let story = Story::of(&Material::together(vec![material_with(first), material_with(second)]));
+    let story = RunSummary::of(&Material::together(vec![material_with(first), material_with(second)]));
     let group = &story.costs[0][0].groups[0];
     let rows: Vec<_> = group.rows.iter().map(|row| (row.protocol.as_str(), row.place)).collect();
     assert_eq!(rows, [("openraft", Some(1)), ("raft-rs", Some(2))]);
@@ -230,7 +233,7 @@ fn remeasured_row_replaces_the_earlier_one_in_ranking() {
     let cpu = again[0].metrics.iter_mut().find(|one| one.key.name() == "cpu_ns_per_commit").unwrap();
     (cpu.lower, cpu.value, cpu.upper) = (Some(0.9), 1.0, Some(1.1));
     again[0].phases.iter_mut().for_each(|phase| phase.intervals.clear());
-    let story = Story::of(&Material::together(vec![first, material_with(again)]));
+    let story = RunSummary::of(&Material::together(vec![first, material_with(again)]));
     let rows: Vec<_> =
         story.costs[0][0].groups[0].rows.iter().map(|row| (row.protocol.as_str(), row.place)).collect();
     assert_eq!(rows, [("openraft", Some(1)), ("raft-rs", Some(2))]);
@@ -249,7 +252,7 @@ fn same_guarantee_under_two_plans_gives_two_groups() {
     }
     results.retain(|result| result.plan.replicas == 3);
     others.retain(|result| result.plan.replicas == 5);
-    let story = Story::of(&material_with([results, others].concat()));
+    let story = RunSummary::of(&material_with([results, others].concat()));
     let groups: Vec<_> = story.leader[0]
         .groups
         .iter()

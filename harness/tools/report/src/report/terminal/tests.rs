@@ -1,6 +1,6 @@
 //! Tests of the terminal summary.
 
-use consensus_bench_advise::measured::{CPU_SHARE, Shift, enter_trial};
+use consensus_bench_advise::measured::{CPU_SHARE, MedianShift, enter_trial};
 use consensus_bench_data::metric;
 use consensus_bench_data::results::{Advice, Change, Confidence, Effect, Evidence, Outcome, Severity};
 use consensus_bench_data::scenario::StorageConfig;
@@ -171,7 +171,7 @@ fn hotspot() -> Recommendation {
 fn linger(status: Status) -> Recommendation {
     let mut one = recommendation_for(Change::Setting { name: "linger_us".into(), from: 0.0, to: 1_000.0 });
     let shifts = [("cpu_ns_per_commit", 12e3, 9e3), ("response_ns_p50", 20e3, 550e3)]
-        .map(|(metric, before, after)| Shift { metric: metric.into(), before, after });
+        .map(|(metric, before, after)| MedianShift { metric: metric.into(), before, after });
     enter_trial(&mut one, status, &shifts, 0);
     one
 }

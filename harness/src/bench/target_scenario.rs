@@ -1,4 +1,4 @@
-//! The pieces of a bench target. A piece is a scenario with its protocols.
+//! The scenarios of a bench target. A scenario is a scenario with its protocols.
 
 use consensus_bench_data::plan::{Plan, Plans, Work};
 use consensus_bench_data::scenario::ScenarioError;
@@ -13,7 +13,7 @@ use super::closed::clients_parameter;
 /// The client counts of the `commit` target.
 const COMMIT_CLIENTS: [usize; 3] = [1, 64, 256];
 
-/// The reason why a target has no pieces.
+/// The reason why a target has no scenarios.
 #[derive(Debug, Error)]
 pub(super) enum SetupError {
     #[error(transparent)]
@@ -34,27 +34,31 @@ pub(super) enum ClosedLoopMode {
 }
 
 /// A scenario of a target, with its protocols.
-pub(super) struct Piece {
+pub(super) struct TargetScenario {
     pub(super) plan: Plan,
     pub(super) suite: Suite,
     pub(super) closed: ClosedLoopMode,
 }
 
-impl Piece {
-    pub(super) fn new(plan: Plan, suite: &Suite, closed: ClosedLoopMode) -> Result<Piece, SetupError> {
-        Ok(Piece { suite: suite_for(suite, &plan)?, plan, closed })
+impl TargetScenario {
+    pub(super) fn new(
+        plan: Plan,
+        suite: &Suite,
+        closed: ClosedLoopMode,
+    ) -> Result<TargetScenario, SetupError> {
+        Ok(TargetScenario { suite: suite_for(suite, &plan)?, plan, closed })
     }
 
     pub(super) fn from_plans(
         plans: Vec<Plan>,
         suite: &Suite,
         closed: ClosedLoopMode,
-    ) -> Result<Vec<Piece>, SetupError> {
-        plans.into_iter().map(|plan| Piece::new(plan, suite, closed)).collect()
+    ) -> Result<Vec<TargetScenario>, SetupError> {
+        plans.into_iter().map(|plan| TargetScenario::new(plan, suite, closed)).collect()
     }
 
-    pub(super) fn commit(suite: &Suite) -> Result<Piece, SetupError> {
-        Piece::new(commit_scenario()?, suite, ClosedLoopMode::CommitOnly)
+    pub(super) fn commit(suite: &Suite) -> Result<TargetScenario, SetupError> {
+        TargetScenario::new(commit_scenario()?, suite, ClosedLoopMode::CommitOnly)
     }
 
     /// Returns the client count of each closed loop.
@@ -66,12 +70,12 @@ impl Piece {
         }
     }
 
-    /// Returns whether the harness measures rows for this piece.
+    /// Returns whether the harness measures rows for this scenario.
     pub(super) fn has_rows(&self) -> bool {
         self.closed != ClosedLoopMode::CommitOnly
     }
 
-    /// Returns the ids of this piece's benchmarks for one protocol.
+    /// Returns the ids of this scenario's benchmarks for one protocol.
     pub(super) fn benchmark_ids(&self, protocol: &Registration, args: &BenchArgs) -> Vec<String> {
         let has_loops = protocol.protocol.descriptor().order != Order::Set;
         let loops = self.clients().into_iter().filter(|_| has_loops).map(clients_parameter);
@@ -79,7 +83,7 @@ impl Piece {
         loops.chain(row).map(|last| format!("{}/{}/{last}", self.plan.name, protocol.name)).collect()
     }
 
-    /// Returns the ids of this piece's benchmarks that match the filter.
+    /// Returns the ids of this scenario's benchmarks that match the filter.
     pub(super) fn matching_ids(&self, args: &BenchArgs) -> Vec<String> {
         let ids = self.suite.all().iter().flat_map(|protocol| self.benchmark_ids(protocol, args));
         ids.filter(|id| args.wants(id)).collect()

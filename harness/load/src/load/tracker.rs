@@ -9,8 +9,8 @@ use hdrhistogram::Histogram;
 use protocol_core::{Answers, CommandId, Committed, IdSet, ReplicaId, SubmitError, locked};
 
 use super::outside_stalls::{OutsideStalls, Response, StallWindows};
-use super::share::Share;
-use super::trace::{Ended, SentRequest, Trace};
+use super::share::GeneratorShare;
+use super::trace::{RequestEnd, SentRequest, Trace};
 use crate::machine::CpuTimes;
 use crate::machine::stalls::{Stalls, stalled_ns};
 use crate::recorder::{Recorder, new_histogram};
@@ -91,7 +91,7 @@ impl BookState {
 
     /// Records the end of a request whose response time is already in the recorder. A request that was never sent has
     /// no id and counts as a write.
-    fn record_end(&mut self, id: Option<CommandId>, end: Ended, response_ns: u64) {
+    fn record_end(&mut self, id: Option<CommandId>, end: RequestEnd, response_ns: u64) {
         let tracks_reads = self.trace.is_some() || self.reads.current.is_some();
         let is_read = tracks_reads && id.is_some_and(|id| self.is_read(id));
         if let Some(reads) = self.reads.current.as_mut().filter(|_| is_read) {
@@ -100,7 +100,7 @@ impl BookState {
         if let Some(trace) = &mut self.trace {
             trace.record(end, is_read);
         }
-        let Ended { intended_ns, ended_ns, acknowledged } = end;
+        let RequestEnd { intended_ns, ended_ns, acknowledged } = end;
         if let Some(windows) = &mut self.outside_stalls {
             windows.record(Response { intended_ns, ended_ns, response_ns, acknowledged });
         }
@@ -109,12 +109,12 @@ impl BookState {
     /// Records the response time and the end of a failed request.
     fn record_failure(&mut self, id: Option<CommandId>, intended_ns: u64, ended_ns: u64, response_ns: u64) {
         self.recorder.response.saturating_record(response_ns);
-        self.record_end(id, Ended { intended_ns, ended_ns, acknowledged: false }, response_ns);
+        self.record_end(id, RequestEnd { intended_ns, ended_ns, acknowledged: false }, response_ns);
     }
 }
 
 /// The request tracker of one run. The sending thread shares it with the threads that answer.
-pub struct Book {
+pub struct RequestTracker {
     epoch: Instant,
     timeout: Duration,
     max_in_flight: usize,
@@ -122,14 +122,14 @@ pub struct Book {
     submitted: AtomicU64,
     stalls: Option<Arc<Stalls>>,
     /// This generator's share of the load, or `None` if it sends all requests.
-    share: Option<Share>,
+    share: Option<GeneratorShare>,
     spin: Mutex<Option<Arc<Spin>>>,
     records_parts: bool,
     sizes: PayloadSizes,
 }
 
-impl Book {
-    /// Creates an empty book whose times count from `epoch`.
+impl RequestTracker {
+    /// Creates an empty tracker whose times count from `epoch`.
     pub fn new(epoch: Instant, timeout: Duration, max_in_flight: usize) -> Self {
         let state = BookState {
             window: Window::default(),
@@ -142,7 +142,7 @@ impl Book {
             outside_stalls: None,
             reads: ReadTimes::default(),
         };
-        Book {
+        RequestTracker {
             epoch,
             timeout,
             max_in_flight,
@@ -156,10 +156,10 @@ impl Book {
         }
     }
 
-    /// Configures the book with the payload sizes of `workload`, and with the registers that check its reads.
+    /// Configures the tracker with the payload sizes of `workload`, and with the registers that check its reads.
     #[doc(hidden)]
     pub fn of_workload(self, workload: &Workload) -> Self {
-        Book { sizes: workload.sizes(), ..self }.watched(workload.registers())
+        RequestTracker { sizes: workload.sizes(), ..self }.watched(workload.registers())
     }
 
     /// Returns the payload of command `id`, as a part of the largest payload.
@@ -168,8 +168,8 @@ impl Book {
         self.sizes.payload_of(id, largest)
     }
 
-    /// Configures the book for one of several generators, which sends only its share of the requests.
-    pub fn of_share(mut self, share: Share) -> Self {
+    /// Configures the tracker for one of several generators, which sends only its share of the requests.
+    pub fn of_share(mut self, share: GeneratorShare) -> Self {
         self.share = Some(share);
         self
     }
@@ -178,7 +178,7 @@ impl Book {
     /// thread time for every request.
     #[doc(hidden)]
     pub fn recording_parts(self, records_parts: bool) -> Self {
-        Book { records_parts, ..self }
+        RequestTracker { records_parts, ..self }
     }
 
     /// Sets whether the following phases spin before each request.
@@ -213,13 +213,13 @@ impl Book {
         self.share.map_or(id, |share| CommandId(share.sequence_of(id)))
     }
 
-    /// Makes the book keep the end of every request, for [`take_trace`](Book::take_trace).
+    /// Makes the tracker keep the end of every request, for [`take_trace`](RequestTracker::take_trace).
     pub fn traced(self) -> Self {
         self.state().trace = Some(Trace::default());
         self
     }
 
-    /// Makes the book report every operation to `registers`, for [`take_registers`](Book::take_registers).
+    /// Makes the tracker report every operation to `registers`, for [`take_registers`](RequestTracker::take_registers).
     pub fn watched(self, registers: Option<Registers>) -> Self {
         let reads = registers.is_some().then(|| new_histogram(self.timeout));
         {
@@ -229,8 +229,8 @@ impl Book {
         self
     }
 
-    /// Makes the book also record response times without the requests that a machine stall affected, for
-    /// [`take_outside_stalls`](Book::take_outside_stalls).
+    /// Makes the tracker also record response times without the requests that a machine stall affected, for
+    /// [`take_outside_stalls`](RequestTracker::take_outside_stalls).
     pub fn beside(mut self, stalls: Option<Arc<Stalls>>) -> Self {
         self.state().outside_stalls = stalls.clone().map(|stalls| StallWindows::new(stalls, self.timeout));
         self.stalls = stalls;
@@ -273,7 +273,7 @@ impl Book {
     }
 
     /// Takes the ends of requests so far, in chronological order. The list is empty unless tracing is on.
-    pub fn take_trace(&self) -> Vec<Ended> {
+    pub fn take_trace(&self) -> Vec<RequestEnd> {
         self.take_trace_apart().together()
     }
 
@@ -432,7 +432,7 @@ impl Book {
                     true => state.recorder.succeed(intended, sent, now, &committed.phases),
                     false => state.recorder.succeed_without_parts(intended, sent, now),
                 }
-                let end = Ended { intended_ns: intended, ended_ns: now, acknowledged: true };
+                let end = RequestEnd { intended_ns: intended, ended_ns: now, acknowledged: true };
                 state.record_end(Some(id), end, response);
             }
             Ok(_) => {
@@ -454,7 +454,7 @@ impl Book {
     }
 }
 
-impl Answers for Book {
+impl Answers for RequestTracker {
     fn answer(&self, id: CommandId, outcome: Result<Committed, SubmitError>) {
         self.record_answer(id, None, outcome);
     }
@@ -489,68 +489,73 @@ mod tests {
 
     #[test]
     fn latency_counts_from_the_intended_time_and_failures_count_too() {
-        let book = Book::new(Instant::now() - Duration::from_secs(1), Duration::from_secs(10), 2);
-        let now = book.now_ns();
-        let (first, second) = (book.send(now - 5_000_000, now), book.send(now, now));
-        assert_eq!(book.send(now, now), None, "only two may be in flight");
-        book.answer(first.unwrap(), COMMITTED);
-        book.answer(second.unwrap(), Err(SubmitError::Unavailable));
-        book.answer(second.unwrap(), COMMITTED);
-        let recorder = book.turn(Recorder::new(Duration::from_secs(10)));
+        let tracker =
+            RequestTracker::new(Instant::now() - Duration::from_secs(1), Duration::from_secs(10), 2);
+        let now = tracker.now_ns();
+        let (first, second) = (tracker.send(now - 5_000_000, now), tracker.send(now, now));
+        assert_eq!(tracker.send(now, now), None, "only two may be in flight");
+        tracker.answer(first.unwrap(), COMMITTED);
+        tracker.answer(second.unwrap(), Err(SubmitError::Unavailable));
+        tracker.answer(second.unwrap(), COMMITTED);
+        let recorder = tracker.turn(Recorder::new(Duration::from_secs(10)));
         assert!(recorder.response.min() < recorder.response.max());
         assert!(recorder.service.max() < recorder.response.max());
         assert_eq!((recorder.sent, recorder.succeeded, recorder.refused, recorder.shed), (2, 1, 1, 1));
         assert_eq!((recorder.response.len(), recorder.late), (3, 1));
-        assert_eq!(book.acknowledged().len(), 2, "an answer that comes late is still a promise");
-        assert_eq!((book.open(), book.submitted()), (0, 2));
+        assert_eq!(tracker.acknowledged().len(), 2, "an answer that comes late is still a promise");
+        assert_eq!((tracker.open(), tracker.submitted()), (0, 2));
     }
 
     #[test]
     fn requests_without_an_answer_time_out_once() {
-        let book = Book::new(Instant::now() - Duration::from_secs(5), Duration::from_secs(1), 10);
-        let now = book.now_ns();
-        let old = book.send(now - 4_000_000_000, now - 4_000_000_000).unwrap();
-        book.send(now, now);
-        book.give_up_overdue();
-        book.give_up_overdue();
-        book.answer(old, COMMITTED);
-        let recorder = book.turn(Recorder::new(Duration::from_secs(1)));
-        assert_eq!((recorder.timed_out, recorder.late, book.open()), (1, 1, 1));
+        let tracker =
+            RequestTracker::new(Instant::now() - Duration::from_secs(5), Duration::from_secs(1), 10);
+        let now = tracker.now_ns();
+        let old = tracker.send(now - 4_000_000_000, now - 4_000_000_000).unwrap();
+        tracker.send(now, now);
+        tracker.give_up_overdue();
+        tracker.give_up_overdue();
+        tracker.answer(old, COMMITTED);
+        let recorder = tracker.turn(Recorder::new(Duration::from_secs(1)));
+        assert_eq!((recorder.timed_out, recorder.late, tracker.open()), (1, 1, 1));
     }
 
     #[test]
-    fn traced_book_keeps_the_route_of_a_late_acknowledgement() {
-        let book = Book::new(Instant::now() - Duration::from_secs(5), Duration::from_secs(1), 10).traced();
-        let [late, refused] = [7, 8].map(|sent| book.send(0, sent).unwrap());
-        book.give_up_overdue();
-        book.note_resubmission(late);
-        book.acknowledge(late, ReplicaId(2), COMMITTED.unwrap());
-        book.answer(refused, Err(SubmitError::Unavailable));
-        let [late, refused] = book.take_sent()[..] else { panic!() };
+    fn traced_tracker_keeps_the_route_of_a_late_acknowledgement() {
+        let tracker =
+            RequestTracker::new(Instant::now() - Duration::from_secs(5), Duration::from_secs(1), 10).traced();
+        let [late, refused] = [7, 8].map(|sent| tracker.send(0, sent).unwrap());
+        tracker.give_up_overdue();
+        tracker.note_resubmission(late);
+        tracker.acknowledge(late, ReplicaId(2), COMMITTED.unwrap());
+        tracker.answer(refused, Err(SubmitError::Unavailable));
+        let [late, refused] = tracker.take_sent()[..] else { panic!() };
         assert!(late.sent_ns == 7 && late.acknowledged_ns.is_some() && late.route.was_resubmitted);
         assert_eq!((late.route.acknowledged_by, refused), (Some(ReplicaId(2)), SentRequest::new(8, false)));
     }
 
     #[test]
     fn unsupported_requests_do_not_count_as_fast_responses() {
-        let book = Book::new(Instant::now() - Duration::from_secs(5), Duration::from_secs(1), 10);
-        let now = book.now_ns();
+        let tracker =
+            RequestTracker::new(Instant::now() - Duration::from_secs(5), Duration::from_secs(1), 10);
+        let now = tracker.now_ns();
         for (error, is_slow) in [(SubmitError::Unavailable, false), (SubmitError::Unsupported("limit"), true)]
         {
-            book.answer(book.send(now, now).unwrap(), Err(error));
-            let recorder = book.turn(Recorder::new(Duration::from_secs(1)));
+            tracker.answer(tracker.send(now, now).unwrap(), Err(error));
+            let recorder = tracker.turn(Recorder::new(Duration::from_secs(1)));
             assert_eq!((recorder.refused, recorder.response.max() >= 990_000_000), (1, is_slow), "{error}");
         }
     }
 
     #[test]
     fn answer_after_an_unnoticed_timeout_counts_as_timed_out() {
-        let book = Book::new(Instant::now() - Duration::from_secs(5), Duration::from_millis(90), 10);
-        let now = book.now_ns();
-        let late = book.send(now - 100_000_000, now - 100_000_000).unwrap();
-        book.answer(late, COMMITTED);
-        let recorder = book.turn(Recorder::new(Duration::from_millis(90)));
+        let tracker =
+            RequestTracker::new(Instant::now() - Duration::from_secs(5), Duration::from_millis(90), 10);
+        let now = tracker.now_ns();
+        let late = tracker.send(now - 100_000_000, now - 100_000_000).unwrap();
+        tracker.answer(late, COMMITTED);
+        let recorder = tracker.turn(Recorder::new(Duration::from_millis(90)));
         assert_eq!((recorder.succeeded, recorder.timed_out, recorder.late), (0, 1, 1));
-        assert!(recorder.response.max() >= 100_000_000 && book.acknowledged().len() == 1);
+        assert!(recorder.response.max() >= 100_000_000 && tracker.acknowledged().len() == 1);
     }
 }
