@@ -186,8 +186,8 @@ impl MeasuredRounds {
         fresh.len() >= MIN_PAIRS_TO_CLEAR && self.judgeable_quantities(plan).all(is_cleared)
     }
 
-    /// Returns whether a quantity needs fresh rounds. CPU time that stays beyond its tolerance after a second screening
-    /// always does, however much it varies.
+    /// Returns whether a quantity must be measured again. That is always true for CPU time that still exceeds its
+    /// tolerance after the second screening, however noisy it is.
     fn is_suspect(&self, plan: &SamplingPlan, quantity: &BlockQuantity, shift: &Shift) -> bool {
         let rules = plan.rules(quantity);
         let stays_beyond =

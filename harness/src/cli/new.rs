@@ -153,7 +153,7 @@ fn make_package(asked: &Path, source: Option<&str>, template: Template) -> Resul
         say!("  cd {}", shell_quote(asked));
     }
     say!("  cargo bench                                # the overview; the first build takes minutes");
-    say!("  cargo consensus-bench baseline exact       # counts to commit");
+    say!("  cargo consensus-bench baseline exact       # writes baselines/exact.json; commit it");
     say!("  cargo test --release                       # conformance, without a second build");
     say!("  cargo consensus-bench gate --tier safety,exact");
     Ok(())

@@ -70,7 +70,8 @@ type Indices = [usize; 9];
 type ValuePair = ((usize, usize), (usize, usize));
 
 impl Dimensions {
-    /// Creates the dimensions with one protocol of each family, openraft for its own runtime, and every kind of event.
+    /// Creates the dimensions with every kind of event and one protocol of each family. It also includes openraft,
+    /// because that library has its own runtime.
     pub fn new() -> Self {
         let mut protocols: Vec<Abilities> = Vec::new();
         for one in consensus_bench_suite::suite().all() {

@@ -33,7 +33,7 @@ pub(super) fn first_difference(recorded: &[Situation], met: &[Situation]) -> Opt
     let place = (0..recorded.len()).find(|&place| met.get(place) != Some(&recorded[place]))?;
     let now = met
         .get(place)
-        .map_or("the run now has fewer moments with faults".into(), |now| format!("it is now `{now}`"));
+        .map_or("the run now injects faults fewer times".into(), |now| format!("it is now `{now}`"));
     Some(format!("situation {} of {} was `{}`, but {now}", place + 1, recorded.len(), recorded[place]))
 }
 

@@ -38,7 +38,7 @@ pub(super) struct Watch {
     pub(super) blame: Blame,
     /// The history up to the first violation, if it was requested.
     pub(super) history: Option<Vec<HistoryEntry>>,
-    /// The situation at each moment with faults, up to the first violation.
+    /// The state of the cluster each time that faults were injected, up to the first violation.
     pub(super) situations: Vec<(Time, Situation)>,
     /// The schedule's registration with the watchdog, while replicas run.
     pub(super) running: Option<Arc<RunningSchedule>>,

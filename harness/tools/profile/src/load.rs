@@ -332,7 +332,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cpu_time_per_commit_is_a_ratio_of_sums_with_the_interval_of_its_blocks() {
+    fn cpu_per_commit_divides_totals_and_has_a_confidence_interval() {
         let blocks = [(Some(1_000), 10), (Some(3_000), 10), (Some(2_000), 20)];
         let bounded = cpu_per_commit(&blocks, 1).unwrap();
         assert_eq!(bounded.value, 150.0);

@@ -7,7 +7,8 @@ use consensus_bench_stats::median;
 const MIN_PACE_SHARE: f64 = 0.98;
 /// An overtime of this share of the planned length is too long to be caused by one slow flush.
 const CLEAR_OVERTIME_SHARE: f64 = 0.1;
-/// If this share of a probe's requests succeeds, its commit count covers all of the cluster's work.
+/// The minimum success ratio for estimating the capacity from a probe. Below it, too much of the cluster's work is
+/// missing from the count of commits.
 pub(super) const MIN_SUCCESS_FOR_CAPACITY: f64 = 0.99;
 /// Replicas that use this much of a core are saturated, even if the generator's limit ended the ladder.
 pub(super) const BUSY_CORES: f64 = 0.9;

@@ -17,7 +17,7 @@ use crate::run::block::require_safe;
 /// The two flush times to compare. Both exceed a round trip on a local network, so that no message hides a flush.
 const FLUSH_MS: [u64; 2] = [2, 3];
 const COMMANDS: usize = 40;
-/// The time between two writes, in which the first write's remaining flushes end.
+/// The time between two writes. It is long enough for all flushes of the first write to finish.
 const WRITE_INTERVAL: Duration = Duration::from_millis(37);
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -107,7 +107,7 @@ pub struct Fold<L> {
     pub held_out: Vec<HeldOut>,
 }
 
-/// A function that fits a law to cells, or returns `None` if they are too few.
+/// A function that fits a performance law to measurements, or returns `None` if there are too few.
 pub type Fitter<L> = dyn Fn(&[MeasuredCell]) -> Option<L>;
 
 /// A family of laws, represented by its fitting function.

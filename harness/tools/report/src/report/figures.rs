@@ -143,7 +143,7 @@ fn render_card(card: &Card, side: &str, looks: &Appearances, detail: Detail) -> 
             }
             @for view in other_scales { (render_view(view, looks, false, true, false)) }
             @if left_out > 0 {
-                p.note { (left_out) " more would make this page too large: " (export_command()) " writes their values." }
+                p.note { (left_out) " more views are left out to keep this page small: " (export_command()) " writes their values." }
             }
         }
     }

@@ -207,7 +207,7 @@ fn a_whole_bench_fits_and_its_charts_keep_their_points() {
     let drawn: Vec<usize> = points.captures_iter(&page).map(|found| found[1].parse().unwrap()).collect();
     assert!(drawn.iter().all(|&points| points == super::charts::MOST_POINTS), "{drawn:?}");
     assert!(page.contains("<summary>Values</summary>"), "the first chart of a card has its values");
-    assert!(page.contains("more would make this page too large"), "what is not there is told");
+    assert!(page.contains("more views are left out to keep this page small"), "what is not there is told");
 }
 
 #[test]
