@@ -3,6 +3,7 @@
 
 use consensus_bench_data::caller::calling_cargo;
 use consensus_bench_data::files::{Document, FileError};
+use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::store::{RESULTS_FILE, Store};
 use serde::{Deserialize, Serialize};
 
@@ -75,7 +76,8 @@ impl Call {
     }
 
     /// Adds a run to this invocation and returns all its runs. The record of any other invocation is overwritten.
-    pub fn add(self, store: &Store, run: &str) -> Result<Vec<String>, FileError> {
+    pub fn add(self, store: &impl ToInner<Store>, run: &str) -> Result<Vec<String>, FileError> {
+        let store = &*store.to_inner();
         let mut record = self.read_record(store);
         record.runs.push(run.into());
         RECORD_FORMAT.write(&store.home.join(RECORD_FILE), &record)?;

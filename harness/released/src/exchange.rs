@@ -5,13 +5,14 @@ use std::path::Path;
 
 use consensus_bench_data::files::FileError;
 use consensus_bench_data::results::{Manifest, Outcome, Qualified, Safety};
-use consensus_bench_data::row::{Row, Run};
+use consensus_bench_data::row::Run;
 use consensus_bench_data::stored::StoredWork;
 use consensus_bench_exchange::export::{self, Export, ExportError, ToolFormat};
 use consensus_bench_exchange::receipt::{self, CheckedNumber, ReceiptComparison, Tally, ValueWithInterval};
 use serde::{Deserialize, Serialize};
 
 use crate::convert;
+use crate::planned::PlannedResult;
 use crate::results::RunResults;
 use crate::scenario::Scenario;
 use crate::store::Recorded;
@@ -168,8 +169,8 @@ impl Receipt {
 
     /// Builds a receipt from a run's results and rows, so that it also holds the rows' events and sizes.
     #[doc(hidden)]
-    pub fn of_rows(run: &RunResults, rows: &[Row]) -> Receipt {
-        receipt::Receipt::of(&Run { rows: rows.into(), ..run.into() }).into()
+    pub fn of_rows(run: &RunResults, rows: &[PlannedResult]) -> Receipt {
+        receipt::Receipt::of(&Run { rows: convert(rows), ..run.into() }).into()
     }
 
     /// Reads a receipt and verifies its digest.

@@ -5,7 +5,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use consensus_bench_data::results::{Better, Class, Goal, Sample, SettingValues};
-use consensus_bench_data::row::Row;
 use consensus_bench_history::{
     self as history, EntryId, ExportFormat, Filter, HistoryError, LevelChange, MetricPoint, Observation,
     PlannedEntry, Prune, Pruned, Retention, SeriesOptions, Summary, TrialConditions, TrialEntry,
@@ -14,6 +13,7 @@ use serde::Serialize;
 
 use crate::convert;
 use crate::metrics::Metric;
+use crate::planned::PlannedResult;
 use crate::results::{RunResults, ScenarioResult};
 use crate::scenario::Scenario;
 use crate::table::shows_numbers;
@@ -63,10 +63,10 @@ impl History {
     pub fn record_row(
         &mut self,
         run: &RunResults,
-        row: &Row,
+        row: &PlannedResult,
         retention: &Retention,
     ) -> Result<EntryId, HistoryError> {
-        self.0.record(&run.into(), row, retention)
+        self.0.record(&run.into(), &row.into(), retention)
     }
 
     /// Keeps an entry until it is unpinned.
@@ -139,8 +139,8 @@ impl History {
 
     /// Returns the row of an entry.
     #[doc(hidden)]
-    pub fn row(&self, id: EntryId) -> Result<Row, HistoryError> {
-        Ok(self.0.get(id)?.row)
+    pub fn row(&self, id: EntryId) -> Result<PlannedResult, HistoryError> {
+        Ok(self.0.get(id)?.row.into())
     }
 
     /// Returns an entry with its plan.
@@ -160,11 +160,11 @@ impl History {
     #[doc(hidden)]
     pub fn series_like(
         &self,
-        like: &Row,
+        like: &PlannedResult,
         limit: Option<u32>,
         options: &SeriesOptions,
     ) -> Result<Vec<Series>, HistoryError> {
-        self.0.series_like(like, limit, options).map(convert)
+        self.0.series_like(&like.into(), limit, options).map(convert)
     }
 
     /// Returns the series with at most the `most` newest observations each, and each series' number of older

@@ -15,6 +15,7 @@ pub mod metrics;
 pub mod model;
 pub mod pair;
 pub mod parts;
+pub mod planned;
 pub mod profile;
 pub mod report;
 pub mod results;

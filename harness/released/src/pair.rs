@@ -207,3 +207,14 @@ pub fn derived_metrics(
     measure::derived_metrics(&scenario.into(), knee, &mut row);
     *result = ScenarioResult { scenario: result.scenario.clone(), ..row.into() };
 }
+
+/// Returns the specification of the pair's cluster on a topology. The failure-detection timing follows the slowest
+/// link, unless the scenario sets its own.
+pub fn simulation_spec(
+    pair: &Pair,
+    topology: &str,
+    replicas: usize,
+    seed: u64,
+) -> Result<SimulationSpec, RunError> {
+    run::simulation_spec(&pair.into(), topology, replicas, seed)
+}

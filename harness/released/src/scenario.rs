@@ -9,7 +9,7 @@ use consensus_bench_data::output::{note, read_printable};
 use consensus_bench_data::plan::{Placement, Plan, Plans, Work};
 use consensus_bench_data::scenario::{
     Arrivals, ExactPlan, FaultPlan, Hooks, KneeSearch, NetworkConfig, Phase, ScenarioError, Series,
-    StorageConfig, Sweep, Target, TimingConfig, VirtualFaultPlan, no_more_keys,
+    StorageConfig, Sweep, Target, TimingConfig, VirtualFaultPlan, no_more_keys, unknown_scenario,
 };
 use consensus_bench_run::settle::{resize, shorten};
 use protocol_core::{NetworkSpec, Timing};
@@ -255,6 +255,12 @@ impl From<Plan> for Scenario {
     }
 }
 
+impl From<Scenario> for Plan {
+    fn from(scenario: Scenario) -> Self {
+        Self::from(&scenario)
+    }
+}
+
 impl ToInner<Plan> for Scenario {
     fn to_inner(&self) -> Cow<'_, Plan> {
         Cow::Owned(self.into())
@@ -404,7 +410,7 @@ pub fn find<'a>(scenarios: &'a [Scenario], name: &str) -> Result<&'a Scenario, S
     scenarios
         .iter()
         .find(|scenario| scenario.name == name)
-        .ok_or_else(|| ScenarioError::unknown(name, scenarios.iter().map(|scenario| scenario.name.as_str())))
+        .ok_or_else(|| unknown_scenario(name, scenarios.iter().map(|scenario| scenario.name.as_str())))
 }
 
 /// Converts plans to scenarios, and fails if a scenario cannot represent a plan. Plans that were added to the presets

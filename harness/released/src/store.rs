@@ -12,6 +12,7 @@ use consensus_bench_data::stored::RunPlans;
 use consensus_bench_run::costs;
 
 use crate::convert;
+use crate::planned::RecordedRows;
 use crate::results::{RunResults, ScenarioResult};
 
 /// The folders that hold runs and baselines.
@@ -155,7 +156,7 @@ impl Store {
     /// Loads results like [`Store::load`], and also returns the run's folder. The folder is `None` for a baseline, and
     /// for a file that is not named `results.json`.
     pub fn locate(&self, reference: &str) -> Result<(Recorded, Option<PathBuf>), StoreError> {
-        self.rows(reference).map(|(recorded, folder)| (recorded.into(), folder))
+        self.inner().locate(reference).map(|(recorded, folder)| (recorded.into(), folder))
     }
 
     /// Saves the completed results of a run as a local baseline, one file per result.
@@ -222,26 +223,26 @@ impl Store {
 
     /// Loads results like [`Store::locate`], but as rows.
     #[doc(hidden)]
-    pub fn rows(&self, reference: &str) -> Result<(store::NamedRuns, Option<PathBuf>), StoreError> {
-        self.inner().locate(reference)
+    pub fn rows(&self, reference: &str) -> Result<(RecordedRows, Option<PathBuf>), StoreError> {
+        self.inner().locate(reference).map(|(recorded, folder)| (recorded.into(), folder))
     }
 
     /// Loads a baseline like [`Store::load_baseline`], but as rows.
     #[doc(hidden)]
-    pub fn baseline_rows(&self, name: &str) -> Result<store::NamedRuns, StoreError> {
-        self.inner().load_baseline(name)
+    pub fn baseline_rows(&self, name: &str) -> Result<RecordedRows, StoreError> {
+        self.inner().load_baseline(name).map(Into::into)
     }
 
     /// Returns the plans of the results that [`Store::load`] finds under `reference`.
     #[doc(hidden)]
     pub fn plans(&self, reference: &str) -> Result<RunPlans, StoreError> {
-        Ok(RunPlans::of_runs(&self.rows(reference)?.0.runs))
+        Ok(RunPlans::of_runs(&self.inner().load(reference)?.runs))
     }
 
     /// Loads the plans of a baseline's rows.
     #[doc(hidden)]
     pub fn plans_of_baseline(&self, name: &str) -> Result<RunPlans, StoreError> {
-        Ok(RunPlans::of_runs(&self.baseline_rows(name)?.runs))
+        Ok(RunPlans::of_runs(&self.inner().load_baseline(name)?.runs))
     }
 
     /// Saves a run as a local baseline, together with the plan of each row.

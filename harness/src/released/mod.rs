@@ -56,6 +56,6 @@ pub mod scenario {
 
 /// The registry: protocols by name, each with its configuration.
 pub mod suite {
-    pub use consensus_bench_run::settle::job_of;
+    pub use consensus_bench_released::planned::job_of;
     pub use consensus_bench_run::suite::{Microbenchmark, Primitive, Registration, Suite, SuiteError};
 }

@@ -87,7 +87,7 @@ impl Plans {
     pub fn take(&self, name: &str) -> Result<Plan, ScenarioError> {
         let plan = self.all.iter().find(|plan| plan.name == name);
         let plan =
-            plan.ok_or_else(|| ScenarioError::unknown(name, self.all.iter().map(|plan| plan.name.as_str())))?;
+            plan.ok_or_else(|| unknown_scenario(name, self.all.iter().map(|plan| plan.name.as_str())))?;
         self.hints.iter().filter(|(known, _)| known == name).for_each(|hint| self.print_hint(hint));
         Ok(plan.clone())
     }
@@ -107,16 +107,14 @@ pub(super) fn known_profiles() -> String {
     BUILT_IN.map(|(name, _)| name).join(", ")
 }
 
-impl ScenarioError {
-    /// Returns the error for a name that is not among the `known` scenarios.
-    pub fn unknown<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> ScenarioError {
-        let mut known = Vec::from_iter(known).join(", ");
-        // Users easily pass a file name in place of a scenario's name.
-        if name.ends_with(".toml") {
-            known += &format!("; for the scenarios of a file: --file {name}");
-        }
-        ScenarioError::UnknownScenario { name: name.into(), known }
+/// Returns the error for a name that is not among the `known` scenarios.
+pub fn unknown_scenario<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> ScenarioError {
+    let mut known = Vec::from_iter(known).join(", ");
+    // Users easily pass a file name in place of a scenario's name.
+    if name.ends_with(".toml") {
+        known += &format!("; for the scenarios of a file: --file {name}");
     }
+    ScenarioError::UnknownScenario { name: name.into(), known }
 }
 
 fn parse_in(folder: Option<&Path>, file: &str, text: &str) -> Result<Plans, ScenarioError> {

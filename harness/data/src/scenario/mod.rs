@@ -24,7 +24,7 @@ use thiserror::Error;
 pub use consensus_bench_load::phase::{Arrivals, Phase, PhaseKind, Ramp};
 pub use costs::{CostsConfig, NamedCosts, WorkCosts};
 pub use disk_trouble::DiskTrouble;
-pub use file::{MOST_GENERATORS, use_profile, usual_profile};
+pub use file::{MOST_GENERATORS, unknown_scenario, use_profile, usual_profile};
 pub use measure::{
     ExactPlan, FaultConfig, FaultKind, FaultPlan, FaultTarget, Hooks, KneeSearch, Sweep, Target,
     VirtualFaultPlan, no_more_keys,

@@ -23,7 +23,6 @@ use crate::run::estimate_capacity;
 use crate::suite::{Registration, SuiteError};
 
 /// Creates the job of a protocol under a plan, rounding cluster sizes up to sizes that the protocol supports.
-#[doc(hidden)]
 pub fn job_of(one: &Registration, plan: &Plan, limits: Limits) -> Job {
     settled_job(one, fit::fitted(plan, one), limits)
 }

@@ -137,7 +137,7 @@ fn waiting_is_queueing_only_behind_other_requests() {
             ("submission_ns_p50", submission),
         ];
         let metrics = values.map(|(name, value)| Metric::measured(&Key::parse(name), value, None, 1)).into();
-        Row { metrics, ..row() }.queueing()
+        Row { metrics, ..row() }.with_inferred_fields().queueing()
     };
     assert_eq!(share(1_000.0, 8e6, 6e6).unwrap(), "75 % waiting");
     assert_eq!(share(1_000.0, 8e6, 2e6), None);
@@ -154,7 +154,7 @@ fn a_busy_thread_queues_requests_inside_the_protocol() {
             (counted, 9.0),
         ];
         let metrics = values.map(|(name, value)| Metric::measured(&Key::parse(name), value, None, 1)).into();
-        Row { protocol: protocol.into(), metrics, ..row() }.queueing()
+        Row { protocol: protocol.into(), metrics, ..row() }.with_inferred_fields().queueing()
     };
     assert_eq!(queueing("pbft", 870e3, "messages_per_commit").unwrap(), "87 % busy");
     assert_eq!(queueing("pbft", 500e3, "messages_per_commit"), None);

@@ -31,8 +31,13 @@ fn metric(name: &str, value: f64) -> Metric {
     }
 }
 
+/// Returns the advice on results whose kind of failure is known only from its message, as in older files.
 fn advice_on(run: &Run) -> Advice {
-    advise(&run.rows, |_| None, &Background::default())
+    advise(
+        &Vec::from_iter(run.rows.iter().cloned().map(Row::with_inferred_fields)),
+        |_| None,
+        &Background::default(),
+    )
 }
 
 fn with_metric(name: &str, value: f64) -> Run {
