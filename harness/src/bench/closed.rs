@@ -97,7 +97,7 @@ impl ClosedLoops<'_> {
                 }
                 continue;
             }
-            let job = job_of(protocol, &plan, Limits::default());
+            let job = job_of(protocol, plan, Limits::default());
             let mut waited = Vec::new();
             for &clients in clients {
                 let parameter = clients_parameter(clients);

@@ -125,7 +125,7 @@ impl OverheadBench<'_> {
         samples: &SampleStore,
         shows_output: bool,
     ) -> Result<OverheadRow, String> {
-        let job = job_of(self.protocol, &self.scenario, Limits::default());
+        let job = job_of(self.protocol, self.scenario, Limits::default());
         let names = [format!("bare-{}", job.name), job.name.clone()];
         let parameter = clients_parameter(self.clients);
         let ids = names.each_ref().map(|name| [self.scenario.name.as_str(), name, &parameter]);

@@ -140,8 +140,7 @@ impl Facts {
         descriptor: Option<&Descriptor>,
         background: &Background,
     ) -> Vec<Facts> {
-        let row = &*row.to_inner();
-        Facts::from_row(&row.clone().into(), descriptor, background)
+        Facts::from_row(&row.to_inner(), descriptor, background)
     }
 
     pub(super) fn from_row(

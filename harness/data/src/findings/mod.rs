@@ -32,10 +32,8 @@ use crate::row::Row;
 
 /// Returns the bottlenecks of a result, the most severe first. If the generator fell behind, only that is reported.
 pub fn bottlenecks(row: &Row, descriptor: Option<&Descriptor>) -> Vec<Bottleneck> {
-    let mut found: Vec<Bottleneck> = findings(&row.clone().into(), descriptor, &Background::default())
-        .iter()
-        .map(Finding::bottleneck)
-        .collect();
+    let mut found: Vec<Bottleneck> =
+        findings(row, descriptor, &Background::default()).iter().map(Finding::bottleneck).collect();
     // The sort is stable, so findings of equal severity stay in the order of the rules.
     found.sort_by_key(|found| Reverse(found.severity));
     found

@@ -64,7 +64,7 @@ impl Job {
         let scenario = &self.plan;
         let parts: Vec<Needs> = match &self.plan.work {
             Work::Groups { counts } => {
-                let memory_bytes = groups::estimate_memory(&self, counts.first().copied().unwrap_or(1))?;
+                let memory_bytes = groups::estimate_memory(self, counts.first().copied().unwrap_or(1))?;
                 vec![Needs::new(groups::IDLE_DURATION.as_secs_f64() * counts.len() as f64, memory_bytes)]
             }
             Work::Events { .. } => {

@@ -58,7 +58,7 @@ pub(super) fn layout(load: &EventLoad, rows: &[&Row], shown: &[&Row]) -> Layout 
         false => "outage by fault, and acknowledged commands that were lost".into(),
     };
     let others = [
-        Column::text("election time-out", |row| election_time_out(row)),
+        Column::text("election time-out", election_time_out),
         Column::text("lost", |row| Some(row.commands_lost()?.to_string())),
     ];
     let short = episodes.iter().flat_map(|name| outage_columns(name)).chain(others).collect();

@@ -72,7 +72,7 @@ pub(super) fn resources(first: &Row, shown: &[&Row]) -> Layout {
     let memory = [
         Column::metric(metric::OWN_HEAP_BYTES)
             .with_heading(format!("heap at {} commands", quantity::count(MEMORY_COMMANDS as f64))),
-        Column::number(resident, |row| resident_memory(row)),
+        Column::number(resident, resident_memory),
     ];
     let memory = memory.into_iter().filter(|column| shown.iter().any(|row| column.of(row).is_some()));
     Layout {

@@ -450,8 +450,8 @@ proptest! {
             prop_assert_eq!(&entry.summary.commit, &run.manifest.commit);
             prop_assert_eq!(&history.get(id).unwrap(), entry);
             for metric in metrics_of(result) {
-                let first = result.metric(&Key::parse(&metric.key.name())).unwrap();
-                let points = history.query(&metric.key.name(), &Filter::default()).unwrap();
+                let first = result.metric(&Key::parse(metric.key.name())).unwrap();
+                let points = history.query(metric.key.name(), &Filter::default()).unwrap();
                 let point = points.iter().find(|point| point.summary.id == id).unwrap();
                 prop_assert_eq!(
                     (point.value, point.lower, point.upper, &point.unit),

@@ -187,7 +187,7 @@ impl MakeProfile {
                 check_size(&one.protocol.descriptor(), replicas).map_err(SuiteError::from)?;
             }
         }
-        Ok(single_job(&suite, with_sweep_size(plan))?)
+        single_job(&suite, with_sweep_size(plan))
     }
 
     /// Returns the load to profile: by default a closed loop with the scenario's clients, or an open loop with

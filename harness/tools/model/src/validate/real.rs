@@ -98,7 +98,7 @@ fn open_block(
     effort: ValidationEffort,
     folder: &Path,
 ) -> Result<BlockValues, RunError> {
-    let job = job_of(registration, &plan, Default::default());
+    let job = job_of(registration, plan, Default::default());
     let result = measure_open(&job, rate_per_s, WARM_UP, Duration::from_secs_f64(effort.block_s), folder)?;
     let value = |key: &Key| result.metric(key).map(|metric| metric.value);
     let named =
@@ -114,7 +114,7 @@ fn closed_block(
     effort: ValidationEffort,
     folder: &Path,
 ) -> Result<BlockValues, RunError> {
-    let job = job_of(registration, &plan, Default::default());
+    let job = job_of(registration, plan, Default::default());
     let closed = launch_serving(&job, plan, folder)?;
     let probe =
         BlockShape::round(clients, (clients as u64 * PROBE_COMMANDS_PER_CLIENT).max(MIN_PROBE_COMMANDS));

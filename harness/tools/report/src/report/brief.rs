@@ -164,7 +164,7 @@ fn notes<'a>(rows: &Rows<'a>) -> Vec<String> {
     notes.extend(rows.shown().filter_map(at_least));
     notes.extend(read_notes(&Vec::from_iter(rows.shown())));
     notes.extend(rows.shown().next().and_then(machines_note));
-    notes.extend(rows.shown().flat_map(|row| faults_not_measured(row)));
+    notes.extend(rows.shown().flat_map(faults_not_measured));
     notes.extend(rows.all.iter().flat_map(|row| timeline_departures(row)));
     let held_back = |one: &'a Row| Some((one.protocol.as_str(), held_back(one.throttled_share()?)));
     let missing = |one: &&'a Row| Some((one.protocol.as_str(), missing_numbers(one)?));

@@ -129,3 +129,12 @@ fn no_read_lags_behind_an_earlier_final_read() {
     assert_verdict(&set("0 read []"), Unsafe("lost 1 (line 3)"));
     assert_verdict(&set("0 read [1]"), Safe("the read invoked in line 7 was stale"));
 }
+
+#[test]
+fn a_lagging_last_read_is_undecided_if_the_final_read_failed() {
+    let failed = "{:process 1 :type :invoke :f :read :final? true}";
+    let undecided = "the final read in line 7 did not succeed, so what the read in line 5 lacks may be lost";
+    assert_verdict(&(sequence(&["0 add 5", "1 read 5", "1 read 0"]) + failed), Unchecked(undecided));
+    assert_verdict(&(sequence(&["0 add 1", "0 add 2", "1 read [1]"]) + failed), Unchecked(undecided));
+    assert_verdict(&(sequence(&["0 add 5", "1 read 0", "1 read 5"]) + failed), Safe("was stale"));
+}

@@ -6,7 +6,8 @@
 //! has followed these.
 
 use super::{
-    HistoryChecker, NIL, Operation, OperationKind, OperationOutcome, UnexplainedResult, count_additions_after,
+    HistoryChecker, NIL, Operation, OperationKind, OperationOutcome, UnexplainedResult,
+    count_additions_after, failed_final_read,
 };
 
 /// The maximum number of additions that a finding shows before its read.
@@ -96,20 +97,24 @@ pub(super) fn check(checker: &mut HistoryChecker, name: &str, operations: &[Oper
     reads.sort_by_key(|(read, _)| read.ended);
     let converges_later = operations.iter().any(|one| one.action == OperationKind::Read && one.is_final);
     checker.has_compared |= !reads.is_empty();
-    let (mut wrong, mut last) = (Vec::new(), None);
+    let (mut wrong, mut last, mut lagging) = (Vec::new(), None, None);
     let allowed = bounds(&adds, &reads, Some).into_iter().zip(bounds(&adds, &reads, convergence(&reads)));
     for (&(read, value), ((least, most), (may_fall, may_rise))) in reads.iter().zip(allowed) {
         let sum = i128::from(value) - initial;
         if !(least..=most).contains(&sum) {
             if converges_later && !read.is_final && (may_fall..=may_rise).contains(&sum) {
                 checker.remarks.stale.push(read.location);
+                lagging = Some(read);
                 continue;
             }
             wrong.push((read, value, initial + least, initial + most));
         }
-        last = Some(read);
+        (last, lagging) = (Some(read), None);
     }
     checker.note_unread(name, operations, count_additions_after(operations, last), last);
+    if let (Some(read), Some(failed)) = (lagging, failed_final_read(operations, last)) {
+        checker.note_unconfirmed_lag(name, read, failed);
+    }
     let Some(&(read, value, least, most)) = wrong.first() else { return };
     let allowed = if least == most { format!("only {least}") } else { format!("only {least} to {most}") };
     let others = match wrong.len() {

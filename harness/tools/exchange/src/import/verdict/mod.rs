@@ -186,13 +186,8 @@ impl HistoryChecker {
     fn note_unread(&mut self, name: &str, operations: &[Operation], unread: usize, last: Option<&Operation>) {
         let all = count_additions_after(operations, None);
         let late = unread.min(count_additions_after(operations, last));
-        let is_final = |one: &Operation| {
-            one.action == OperationKind::Drain || one.action == OperationKind::Read && one.is_final
-        };
-        let is_later = |one: &Operation| last.is_none_or(|last| one.began > last.began);
-        let failed = operations.iter().find(|one| is_final(one) && !one.is_done() && is_later(one));
         let read = self.read_name;
-        match failed.filter(|_| unread > 0) {
+        match failed_final_read(operations, last).filter(|_| unread > 0) {
             Some(Operation { location, .. }) => self.mark_unchecked(format!(
                 "{name}: the final {read} in {location} did not succeed, so {unread} of {all} acknowledged additions were never read"
             )),
@@ -201,6 +196,14 @@ impl HistoryChecker {
             )),
             None => self.remarks.unread += unread,
         }
+    }
+
+    /// Marks an object as unchecked, because only the `failed` final read could have told whether `read` merely lagged.
+    fn note_unconfirmed_lag(&mut self, name: &str, read: &Operation, failed: &Operation) {
+        self.mark_unchecked(format!(
+            "{name}: the final read in {} did not succeed, so what the read in {} lacks may be lost",
+            failed.location, read.location
+        ));
     }
 
     fn check_objects(&mut self, operations: Vec<Operation>) {
@@ -271,6 +274,15 @@ impl HistoryChecker {
             self.verdict.promise += &format!("; {limit}");
         }
     }
+}
+
+/// Returns the first final read or drain that began after `last` and did not succeed.
+fn failed_final_read<'a>(operations: &'a [Operation], last: Option<&Operation>) -> Option<&'a Operation> {
+    let is_final = |one: &Operation| {
+        one.action == OperationKind::Drain || one.action == OperationKind::Read && one.is_final
+    };
+    let is_later = |one: &Operation| last.is_none_or(|last| one.began > last.began);
+    operations.iter().find(|one| is_final(one) && !one.is_done() && is_later(one))
 }
 
 /// Returns the number of acknowledged additions that began after `read` ended, or of all of them if it is `None`.

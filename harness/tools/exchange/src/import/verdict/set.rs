@@ -1,13 +1,14 @@
 //! Checks that the reads of a set contain only added elements, and that no element known to be present is lost.
 //!
 //! Many sets converge only eventually. A read that misses an element therefore counts as stale, and as a loss only if
-//! it is the last read or is marked as final, or if an earlier final read had the element.
+//! it is marked as final, if an earlier final read had the element, or if it is the last read and no final one follows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::elements::{Additions, Since, is_before};
 use super::{
     HistoryChecker, Location, NIL, NOTATION_MISMATCH, Operation, OperationKind, UnexplainedResult, ValueId,
+    failed_final_read,
 };
 
 pub(super) fn check(checker: &mut HistoryChecker, name: &str, operations: &[Operation]) {
@@ -47,10 +48,12 @@ pub(super) fn check(checker: &mut HistoryChecker, name: &str, operations: &[Oper
     let converged = PresentElements::new(
         reads.iter().filter(|read| read.is_final).flat_map(|read| shown_by(checker, read)),
     );
+    let failed = failed_final_read(operations, Some(last));
     for (index, read) in reads.iter().enumerate() {
         invention = invention.or_else(|| set.find_invented_elements(checker, name, read));
         let Some(missing) = set.known.missing_from(checker, read) else { continue };
-        let is_final = read.is_final || index + 1 == reads.len();
+        let is_last = index + 1 == reads.len();
+        let is_final = read.is_final || is_last && failed.is_none();
         let lost = if is_final { Some(missing.clone()) } else { converged.missing_from(checker, read) };
         if let Some((missing, locations)) = lost {
             let reason = format!(
@@ -58,6 +61,8 @@ pub(super) fn check(checker: &mut HistoryChecker, name: &str, operations: &[Oper
                 read.location
             );
             losses.push(UnexplainedResult::new(reason, locations.into_iter().chain([read.location])));
+        } else if let Some(failed) = failed.filter(|_| is_last) {
+            checker.note_unconfirmed_lag(name, read, failed);
         } else if read.began > settled && last_of_process[&read.process] == read.location {
             doubt = doubt.or(Some((missing.0, read.location)));
         } else {

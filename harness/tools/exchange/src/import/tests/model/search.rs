@@ -135,9 +135,11 @@ impl Object<'_> {
     }
 
     /// Each element of a set has an order in which no read has more copies of it than were added, and in which the last
-    /// read and the final ones have it if it was added. Every read after a final one that had it has it too.
+    /// read and the final ones have it if it was added. Every read after a final one that had it has it too. The last
+    /// read may lag if a final one began after it.
     fn judge_set(&self) -> Judgement {
         let last = self.successful(Call::Read).map(|read| read.began).max();
+        let last = last.filter(|&last| !self.operations.iter().any(|one| one.is_final && one.began > last));
         let explains = |may_lag: bool| {
             (1..=MAX_VALUE + 1).all(|element| {
                 let copies = |elements: &[i64]| elements.iter().filter(|one| **one == element).count();
