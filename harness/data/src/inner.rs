@@ -7,10 +7,6 @@
 use std::borrow::Cow;
 use std::ops::Deref;
 
-use crate::plan::Plan;
-use crate::results::{ExactCell, FaultResult};
-use crate::row::{Row, Run};
-
 /// A value that can be viewed as the harness's own type `T`.
 pub trait ToInner<T: Clone> {
     /// Returns the value as a `T`, which is borrowed if no conversion is needed.
@@ -21,35 +17,5 @@ pub trait ToInner<T: Clone> {
 impl<T: Clone, P: Deref<Target: ToInner<T>>> ToInner<T> for P {
     fn to_inner(&self) -> Cow<'_, T> {
         (**self).to_inner()
-    }
-}
-
-impl ToInner<Plan> for Plan {
-    fn to_inner(&self) -> Cow<'_, Plan> {
-        Cow::Borrowed(self)
-    }
-}
-
-impl ToInner<Row> for Row {
-    fn to_inner(&self) -> Cow<'_, Row> {
-        Cow::Borrowed(self)
-    }
-}
-
-impl ToInner<Run> for Run {
-    fn to_inner(&self) -> Cow<'_, Run> {
-        Cow::Borrowed(self)
-    }
-}
-
-impl ToInner<ExactCell> for ExactCell {
-    fn to_inner(&self) -> Cow<'_, ExactCell> {
-        Cow::Borrowed(self)
-    }
-}
-
-impl ToInner<FaultResult> for FaultResult {
-    fn to_inner(&self) -> Cow<'_, FaultResult> {
-        Cow::Borrowed(self)
     }
 }

@@ -4,6 +4,7 @@
 
 pub mod analysis;
 pub mod behaviour;
+mod borrowed;
 pub mod caller;
 pub mod child;
 pub mod codes;

@@ -228,7 +228,7 @@ pub fn tune(
     tune::tune(&trial.into(), options, calibration, known, tried)
 }
 
-/// Runs only the search stage of [`tune`], so the results are unconfirmed. The returned settings are changes to the
+/// Runs only the search stage of [`tune()`], so the results are unconfirmed. The returned settings are changes to the
 /// current ones.
 pub fn search(
     trial: &Trial,

@@ -1,7 +1,6 @@
 //! The store on disk: runs and local baselines are in the target folder, and committed baselines are in the workspace.
 //! This module also resolves names on the command line to results.
 
-use std::borrow::Cow;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
@@ -9,7 +8,6 @@ use thiserror::Error;
 
 use crate::caller::folder_of_caller;
 use crate::files::{self, FileError, hold_until_the_end};
-use crate::inner::ToInner;
 use crate::row::{RowOfRun, Run};
 
 mod baselines;
@@ -133,12 +131,6 @@ pub enum StoreError {
     /// Only local baselines are removed.
     #[error("baseline `{name}` is committed: remove it with `git rm -r {}`", path.display())]
     Committed { name: String, path: PathBuf },
-}
-
-impl ToInner<Store> for Store {
-    fn to_inner(&self) -> Cow<'_, Store> {
-        Cow::Borrowed(self)
-    }
 }
 
 impl Store {
