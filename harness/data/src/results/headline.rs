@@ -60,7 +60,7 @@ impl Row {
         headline(&self.metrics, key)
     }
 
-    /// Returns the share of requests that [`headline`](ScenarioResult::headline) excludes from response times, or
+    /// Returns the share of requests that [`headline`](Row::headline) excludes from response times, or
     /// `None` if it excludes none.
     pub fn left_out_share(&self) -> Option<f64> {
         left_out(&self.metrics).filter(|share| may_leave_out(*share))

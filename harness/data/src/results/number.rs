@@ -234,7 +234,7 @@ impl Row {
         self.classify(metric, &|key| self.metric(key).is_some())
     }
 
-    /// Returns a function that works like [`number_of`](ScenarioResult::number_of), but does not search the row's
+    /// Returns a function that works like [`number_of`](Row::number_of), but does not search the row's
     /// metrics at each call. Use it to classify all of them.
     #[doc(hidden)]
     pub fn classifier(&self) -> impl Fn(&Metric) -> Number {
