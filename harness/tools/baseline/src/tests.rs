@@ -20,7 +20,7 @@ const COMPARISONS: usize = 300;
 /// Simulates whole comparisons of a program with itself, from the rounds that `calibrate noise --blocks` wrote to
 /// the file `BLOCKS`. Each comparison uses consecutive rounds, to keep noise that lasts longer than a round.
 #[test]
-#[ignore = "a study: ci/study alnames"]
+#[ignore = "a study: ci/study alarms"]
 fn at_most_one_whole_comparison_in_a_hundred_raises_a_false_alarm() {
     let file = std::fs::read(std::env::var("BLOCKS").unwrap()).unwrap();
     let recorded: BTreeMap<String, Vec<NamedBlocks>> = serde_json::from_slice(&file).unwrap();
@@ -50,7 +50,7 @@ fn at_most_one_whole_comparison_in_a_hundred_raises_a_false_alarm() {
         let mut verdicts = results.iter().flat_map(|one| one.metrics.values());
         verdicts.any(|judged| judged.verdict == FindingVerdict::Regressed)
     };
-    let alnames = (0..COMPARISONS).filter(raises_alarm).count();
-    println!("{alnames} of {COMPARISONS} whole comparisons raised a false alarm");
-    assert!(100 * alnames <= COMPARISONS);
+    let alarms = (0..COMPARISONS).filter(raises_alarm).count();
+    println!("{alarms} of {COMPARISONS} whole comparisons raised a false alarm");
+    assert!(100 * alarms <= COMPARISONS);
 }
