@@ -1,4 +1,4 @@
-//! Tests the manual: the tutorial's commands work, and its links are valid.
+//! Tests the manual: the tutorial's commands work, its examples have their outputs, and its links are valid.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -22,20 +22,43 @@ fn lines(page: &str, of_shell: bool) -> impl Iterator<Item = &str> {
     })
 }
 
+/// The tutorial's `cargo bench` takes minutes, so only `scripts/renew-docs` runs it.
 #[test]
-fn the_commands_of_the_tutorial_work() {
+fn the_patches_of_the_tutorial_apply_and_its_gate_passes_without_them() {
     let page = std::fs::read_to_string(root().join("docs/start/tutorial.md")).unwrap();
-    let (place, mut ran) = (Place::new(), 0);
+    let (place, mut gates, mut patches) = (Place::new(), 0, 0);
+    std::fs::create_dir(place.path().join("target")).unwrap();
     for line in lines(&page, true) {
-        if let Some(arguments) = line.strip_prefix("cargo consensus-bench ") {
-            place.says(arguments);
-            ran += 1;
+        if let Some(arguments) = line.strip_prefix("cargo consensus-bench gate ") {
+            place.says(&format!("gate {arguments} --shard 1/50"));
+            gates += 1;
         } else if let Some(patch) = line.strip_prefix("git apply ").filter(|rest| !rest.starts_with('-')) {
             let applies = Command::new("git").current_dir(root()).args(["apply", "--check", patch]).status();
             assert!(applies.unwrap().success(), "{line}");
+            patches += 1;
         }
     }
-    assert!(ran >= 6, "{ran}");
+    assert_eq!((gates, patches), (1, 2));
+    assert!(place.path().join("target/comment.md").exists());
+}
+
+#[test]
+fn every_guide_begins_with_an_example_and_its_output() {
+    let guides = texts(&root().join("docs/guides"));
+    assert!(guides.len() >= 10, "{}", guides.len());
+    for (path, page) in guides {
+        let opening = page.split_once("<!--output:").map(|(opening, _)| opening);
+        assert_eq!(opening.map(|opening| opening.matches("```sh").count()), Some(1), "{}", path.display());
+    }
+}
+
+#[test]
+fn no_marked_output_is_empty() {
+    let mut pages = texts(&root().join("docs"));
+    pages.push(("README.md".into(), std::fs::read_to_string(root().join("README.md")).unwrap()));
+    for (path, page) in pages {
+        assert!(!page.contains("-->\n<!--/output-->"), "{}: run scripts/renew-docs", path.display());
+    }
 }
 
 /// Returns the text files in and below a folder, except for those in folders that tools generate.
