@@ -279,9 +279,11 @@ impl Client for Connection {
 /// An Erlang expression for the number of messages in a node's own copy, which is 0 before the queue exists.
 const LOCAL_COUNT_QUERY: &str = "case catch ra:local_query({Q, node()}, fun rabbit_fifo:query_messages_total/1) of \
                         {ok, {_, M}, _} -> M; _ -> 0 end";
-/// An Erlang expression for the number of messages that a majority agrees on.
+/// An Erlang expression for the number of messages that a majority agrees on. From version 4.3 on, the query must name
+/// its function instead of passing it.
 const CONSISTENT_COUNT_QUERY: &str = "begin {ok, M, _} = \
-                           ra:consistent_query({Q, node()}, fun rabbit_fifo:query_messages_total/1), M end";
+    try ra:consistent_query({Q, node()}, fun rabbit_fifo:query_messages_total/1) catch error:function_clause -> \
+    ra:consistent_query({Q, node()}, {rabbit_fifo, query_messages_total, []}) end, M end";
 
 impl Connection {
     async fn query_status(&self, count: &'static str) -> Result<Status, Failure> {

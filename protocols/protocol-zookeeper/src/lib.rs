@@ -62,6 +62,8 @@ fn java_command(program: &Path, settings: &Path) -> Command {
     let classes = [
         settings.to_string(),
         format!("{own}/slf4j-simple.jar"),
+        // Debian's jar names the installed version of this library, even if the jar was unpacked elsewhere.
+        format!("{own}/zookeeper-jute.jar"),
         program.display().to_string(),
         format!("{own}/*"),
         format!("{DEBIAN_JAR_FOLDER}/slf4j-simple.jar"),
@@ -359,6 +361,7 @@ mod tests {
         assert!(
             place("/data") < place("/opt/zk/lib/*") && place("/opt/zk/lib/*") < place("/usr/share/java/*")
         );
+        assert!(place("/opt/zk/lib/zookeeper-jute.jar") < place("/opt/zk/lib/zookeeper-3.9.jar"));
         let command = java_command(Path::new("/usr/share/java/zookeeper.jar"), Path::new("/data"));
         let classes = command.get_args().nth(1).unwrap().to_string_lossy().into_owned();
         assert!(
