@@ -1,4 +1,4 @@
-//! The scenarios of the curves, with the calibrated costs of one protocol.
+//! The scenarios of the simulated machines, with the calibrated costs of one protocol.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -8,13 +8,13 @@ use serde_json::Value;
 
 use crate::cargo::cargo;
 
-const SCENARIOS: &str = include_str!("../curves.toml");
+const SCENARIOS: &str = include_str!("../simulated.toml");
 /// The text that precedes the error of the costs in a scenario's description.
 pub const FIT: &str = "median error of the costs: ";
 
 /// Calibrates a protocol on this machine, and writes the scenarios with its costs. Returns their file.
 pub fn scenarios_for(protocol: &str, data: &Path) -> Result<PathBuf, String> {
-    let (costs, file) = (data.join("costs.json"), data.join(format!("curves-{protocol}.toml")));
+    let (costs, file) = (data.join("costs.json"), data.join(format!("simulated-{protocol}.toml")));
     let mut calibrate = cargo();
     calibrate.args(["consensus-bench", "calibrate", "--protocol", protocol, "--output"]).arg(&costs);
     if !calibrate.stdout(Stdio::null()).status().is_ok_and(|status| status.success()) {

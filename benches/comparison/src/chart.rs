@@ -14,6 +14,8 @@ pub struct Line {
     pub name: String,
     /// Points from left to right, all above zero.
     pub points: Vec<(f64, f64)>,
+    /// Whether the line is dashed, which sets a second kind of system apart.
+    pub is_dashed: bool,
 }
 
 /// A row of a chart of times.
@@ -161,7 +163,10 @@ pub fn lines(
             text x=(x.positions.0 - 8.0) y=(y.position(mark) + 4.0) text-anchor="end" { (y_mark(mark)) }
         }
         @for (at, line, colour) in names {
-            polyline points=(path(line)) style={ "stroke:" (colour) } {}
+            polyline points=(path(line)) style={ "stroke:" (colour) } stroke-dasharray=[line.is_dashed.then_some("6 4")] {}
+            @for &(along, value) in &line.points {
+                circle cx=(x.position(along)) cy=(y.position(value)) r="2.5" style={ "fill:" (colour) } {}
+            }
             text x=(x.positions.1 + 16.0) y=(at + 4.0) style={ "fill:" (colour) } { (line.name) }
         }
     };

@@ -1,16 +1,15 @@
-//! The content of the comparison, section by section. A section begins with its chart, and its caption states its
-//! limits.
+//! The content of the comparison, section by section. Measured results come first, and simulated ones say so in their
+//! heading.
 
 use consensus_bench::receipt::Receipt;
 use consensus_bench::table::Table;
 
 use crate::chart::{self, Line};
-use crate::curves;
-use crate::document::Block::{self, Findings, Folded, Heading, List, Picture, Sources, Text};
+use crate::document::Block::{self, Findings, Folded, Heading, List, Method, Picture, Sources, Text};
 use crate::document::Finding;
 use crate::measured::Measured;
 use crate::parts::{PARTS, Part};
-use crate::tables::{self, FAULTS_OF_LIBRARIES, FAULTS_OF_SERVERS};
+use crate::{conclusions, on_disk, simulated, tables};
 
 /// The protocols in the chart of messages. One per family is enough, because a family sends the same messages.
 const CHARTED_PROTOCOLS: [&str; 4] = ["raft-rs", "pbft", "dynamo", "plumtree"];
@@ -28,12 +27,12 @@ pub struct Section {
 
 /// All sections, in the order of the page.
 pub static SECTIONS: &[Section] = &[
-    Section { heading: "Throughput and tail latency", parts: &["curves"], body: throughput_and_latency },
-    Section { heading: "Response time", parts: &["latency"], body: response_time },
-    Section { heading: "Outages of libraries", parts: &["outages"], body: outages_of_libraries },
-    Section { heading: "Outages of servers", parts: &["servers"], body: outages_of_servers },
-    Section { heading: "Messages", parts: &["growth", "cost"], body: messages },
-    Section { heading: "Changes of members", parts: &["members"], body: members },
+    Section { heading: "Writes on disk", parts: &["disk"], body: writes_on_disk },
+    Section { heading: "Response time of libraries at a low rate", parts: &["latency"], body: response_time },
+    Section { heading: "Simulated: a machine for each replica", parts: &["simulated"], body: machines },
+    Section { heading: "Simulated: outages of libraries", parts: &["outages"], body: outages_of_libraries },
+    Section { heading: "Simulated: messages", parts: &["growth", "cost"], body: messages },
+    Section { heading: "Simulated: changes of members", parts: &["members"], body: members },
     Section { heading: "Many groups", parts: &["groups"], body: groups },
     Section { heading: "Findings that you can reproduce", parts: &[], body: findings },
 ];
@@ -56,29 +55,35 @@ fn text(text: &str) -> Block {
     Text(text.into())
 }
 
+fn method(paragraphs: &[&str]) -> Block {
+    Method(paragraphs.iter().map(|text| text.to_string()).collect())
+}
+
 /// Returns the end of the page: the legend, and the dates, commits and machines from the receipts.
 pub fn about(receipts: &[(&str, Receipt)]) -> Vec<Block> {
     let terms = [
-        ("451 ms [356, 546]", "measured, with its 95 % interval"),
-        ("451 ms (356 to 546, n=3)", "the median and the range of three repetitions or seeds"),
+        ("451 ms [356, 546]", "a value with its 95 % interval"),
+        ("451 ms (356 to 546, n=7)", "the median and the range of seven repetitions or seeds"),
         ("≥ 4.00 s", "the cluster did not recover before the benchmark ended the fault"),
         ("< 50.0 ms", "no outage that can be distinguished from the gaps between requests"),
         (
             "‡",
-            "not published. Every row ran again with the fault's length, the rate, the client's time-out, the duration and the \
-             compaction interval doubled in turn, and this number changed by a factor of 1.4 or more. An availability is \
-             published if it changed only with the first two",
+            "not published. Every simulated row ran again with the fault's length, the rate, the client's time-out, the \
+             duration and the compaction interval doubled in turn, and this number changed by a factor of 1.4 or more. \
+             Measured rows did not have this check",
         ),
         (
             "old",
-            "a newer series of releases exists and may behave differently; the year is when this series began. To measure \
-             another program, add --program NAME=FILE to a command",
+            "a newer series of releases exists and may behave differently; the year is when this series began",
         ),
     ];
     vec![
         Heading("How to read the numbers"),
         List(terms.map(|(term, text)| (term.into(), text.into())).into()),
-        text("The subcommand reproduce runs a receipt again, and says which of its numbers hold."),
+        text(
+            "The subcommand reproduce runs a receipt again, and says which of its numbers hold. The script ci/install with \
+             the argument newest fetches the servers of this page; for another version, name its file in --program.",
+        ),
         Folded("Dates, commits and machines", provenance_table(receipts)),
     ]
 }
@@ -100,51 +105,50 @@ fn provenance_table(receipts: &[(&str, Receipt)]) -> Table {
     Table::new(&["receipts", "measured on", "commit", "machine"]).with_rows(rows)
 }
 
-fn throughput_and_latency(measured: &Measured) -> Option<Vec<Block>> {
-    let of = |scenario| {
-        Vec::from_iter(measured.rows("curves").into_iter().filter(|row| row.scenario.name == scenario))
-    };
-    let (rates, sizes) = (of(curves::RATES), of(curves::SIZES));
-    rates.first().and(sizes.first())?;
-    let tails = Vec::from_iter(rates.iter().map(|row| curves::tail_by_rate(row)));
-    let growth = Vec::from_iter(sizes.iter().map(|row| curves::rate_by_size(row)));
-    let titles = [
-        "The 99th percentile of response times, by the offered rate",
-        "Commits per second, by the number of replicas",
-    ];
-    let rate_axis = ("offered requests per second", &[1e3, 3e3, 1e4, 3e4, 1e5, 3e5][..]);
-    let size_axis = ("replicas", &[4.0, 7.0, 13.0, 31.0, 61.0, 101.0][..]);
+/// The method and the limits of the first table.
+const METHOD_ON_DISK: [&str; 5] = [
+    "Clusters have three replicas, or four if they are Byzantine. The replicas of a library share one thread, and their \
+     client is next to the leader. Servers are processes, reached by their usual clients and connected through a proxy. \
+     pbft authenticates with MACs, and tendermint with signatures.",
+    "The highest rate keeps p99 below 100 ms without a growing queue, also on an aged cluster; its range is that of the \
+     probes. CPU time is that of all replicas at saturation. p99 is that of 10,000 writes, without those that met a stall of \
+     the machine. The curves are those of young clusters, and include such stalls.",
+    "The longest pause is that of one saturated cluster in 400,000 writes or 120 s. It is a single observation that includes \
+     the pauses of the machine and its disk, so only a difference of several times says something about the systems.",
+    "An outage is the longest time without a commit under 50 writes/s, in seven faults of each kind. A killed process closes \
+     its connections, on which zookeeper and rabbitmq elect before their time-out. A silent one is paused, like a host that \
+     lost power. Fourteen faults can show that a system loses writes, but not that it never does, and the number of lost \
+     writes follows the rate and the fault's length.",
+    "Libraries have the settings of their documentation or their main user, which each adapter's README lists, and our \
+     time-outs. Servers have their makers' defaults, except for zookeeper's tick of 500 ms, and the 1 s after which the \
+     sentinels of redis give up a master, with a failover time-out of 5 s. After a kill, our Redis client tries every node, \
+     and so finds the new master before the sentinels name it. The time-out of rabbitmq is our estimate.",
+];
+
+fn writes_on_disk(measured: &Measured) -> Option<Vec<Block>> {
+    let systems = measured.systems("disk");
+    let groups = on_disk::by_promise(&systems);
+    let curves = Vec::from_iter(groups.first()?.iter().filter_map(|system| on_disk::curve(system)));
+    let title = "p99 by the rate of writes, for the libraries (solid) and the servers (dashed) of the first guarantee";
+    let rate_axis = ("writes per second", &[100.0, 300.0, 1e3, 3e3, 1e4, 3e4, 1e5, 3e5, 1e6][..]);
+    let y_name = "p99 of libraries (solid) and servers (dashed) that flush on a majority";
+    let set_up = format!(
+        "Measured with TCP and a log on disk, with writes of {} bytes. All replicas and the load run on one shared machine.",
+        systems[0].rows[0].scenario.payload_bytes
+    );
+    let paragraphs = METHOD_ON_DISK.map(String::from).into_iter().chain(on_disk::disturbances(&systems));
+    let of_faults = Vec::from_iter(systems.iter().filter_map(|system| system.row(on_disk::OUTAGES)));
     Some(vec![
+        Text(set_up),
+        Block::Table(on_disk::table(&groups)),
         Picture(
             "tail-by-rate",
-            titles[0],
-            chart::lines(titles[0], rate_axis, ("p99", chart::power_as_time), &tails),
+            title,
+            chart::lines(title, rate_axis, (y_name, chart::power_as_time), &curves),
         ),
-        text(
-            "In virtual time, each replica has one core and a network card of 1 Gbit/s, with a round trip of 0.5 ms to its \
-             peers and clients. Commands have 128 bytes, and logs are in memory. The CPU costs of each protocol were \
-             calibrated on the machine named below, without sockets and encoding, so real rates are lower. Their error is the \
-             median difference from the CPU time that was measured; it is doubtful if it is above 20 % or the machine was \
-             disturbed. A line ends at the last rate that was sustained. Rates were tried in steps of 50k/s up to 500k/s, so a \
-             limit may be almost a step higher. Both axes are logarithmic. Settings are the defaults of our adapters. Only \
-             raft-rs, openraft and omnipaxos give the same guarantee; pbft tolerates Byzantine replicas, and half of abd's \
-             requests are reads. Libraries in other languages are missing, because their measured CPU time includes a pipe.",
-        ),
-        Block::Table(curves::ends(&rates)),
-        Picture(
-            "rate-by-size",
-            titles[1],
-            chart::lines(titles[1], size_axis, ("commits per second", chart::as_count), &growth),
-        ),
-        text(
-            "The same machines and settings, but election time-outs begin at about 650 ms, so that heartbeats can wait for a \
-             full card. 512 clients each wait for their answer, and the rates are counted to within 5 %. Below each rate is the \
-             share of the busiest card's bandwidth that it takes. Where that is low, the CPU or the number of clients is the \
-             limit: with abd's round trips, 512 clients can't exceed about 410k/s, which flattens its line. The costs were \
-             fitted to small clusters, so such cells of large ones are uncertain. Clients of pbft send each command to every \
-             replica, which spares its leader the copies; the clients' own cards have no limit.",
-        ),
-        Block::Table(curves::by_size(&sizes, 125e6)),
+        List(conclusions::from_groups(&groups)),
+        Method(paragraphs.collect()),
+        Folded("Acknowledged writes after the faults", tables::verdicts(&of_faults)),
     ])
 }
 
@@ -155,21 +159,38 @@ fn response_time(measured: &Measured) -> Option<Vec<Block>> {
     Some(vec![
         Picture("response-time", title, chart::times(title, &tables::medians(&rows))),
         text(
-            "The median of 4,000 requests at 200/s, or of 12,000 for servers. Byzantine protocols get 1,500 requests at 50/s, \
-             because those that sign would queue at the higher rate, and gossip gets 400 updates at 20/s. Requests that met a \
-             stall of the machine are left out. Servers first warm up with another 12,000 requests; even then, compiling takes a \
-             notable part of the CPU time of zookeeper, in bursts. Three replicas (four for Byzantine protocols) are connected by \
-             TCP on one machine. Those that keep a log flush it before they answer, except nats and redis. Compare only systems \
-             under one heading, and use the times to compare, not to plan. \
-             Replicas of a library share one thread and have their client next to the leader; servers are processes, and their \
-             times include a client's round trip through a proxy. The replicas of pbft-signed and tendermint check all their \
-             signatures on their one thread, so their times include waiting for each other. Settings are the defaults of our \
-             adapters. All threads sleep between requests. no-op does only one round trip and one fsync per command, so it shows \
-             what the benchmark, its sockets and its log take. At these rates most CPU time goes into waking up, so it is not the \
-             cost of a commit. Half of the requests of abd and dynamo are reads, which usually need no fsync, so their medians \
-             can be below that of no-op.",
+            "Measured medians without queueing, over TCP and with a flushed log. Compare only systems under one heading.",
         ),
+        method(&[
+            "Each median is of 4,000 requests at 200/s. Byzantine protocols get 1,500 requests at 50/s, because those that \
+             sign would queue at the higher rate, and gossip gets 400 updates at 20/s and keeps no log. Requests that met a \
+             stall of the machine are left out. The replicas of pbft-signed and tendermint check all signatures on their one \
+             thread, so their times include waiting for each other.",
+            "no-op does one round trip and one fsync per command, so it shows what the benchmark, its sockets and its log \
+             take. Half of the requests of abd and dynamo are reads, which usually need no fsync, so their medians can be \
+             below that of no-op. Threads sleep between requests, so most CPU time goes into waking up.",
+        ]),
         Folded("Medians and CPU time", tables::latency(&rows)),
+    ])
+}
+
+fn machines(measured: &Measured) -> Option<Vec<Block>> {
+    let systems = measured.systems("simulated");
+    systems.first()?;
+    Some(vec![
+        text(
+            "Commits per second if each replica has a core and a network card of its own, and logs are in memory. Behind a \
+             full card, a rate shows only how many bytes the leader sends for a command.",
+        ),
+        Block::Table(simulated::rates(&systems)),
+        method(&[
+            "4,096 clients each wait for their answer, commands have 128 bytes, and a round trip takes 0.5 ms. CPU costs were \
+             calibrated on the machine named below. They include encoding but not sockets, so real rates are lower. Their \
+             error is the median difference from the CPU time that was measured; it is doubtful if it is above 20 % or the \
+             machine was disturbed. Costs were fitted to small clusters, so those of large ones are uncertain.",
+            "pbft is missing because its clients copy each command to every replica, for which the simulation charges nothing. \
+             Libraries in other languages are missing because their CPU time includes a pipe.",
+        ]),
     ])
 }
 
@@ -178,54 +199,25 @@ fn outages_of_libraries(measured: &Measured) -> Option<Vec<Block>> {
     rows.first()?;
     Some(vec![
         text(
-            "The longest time without a commit during a fault of 4 s under 200 requests/s, in virtual time, so the numbers \
-             are equal on every machine. Three replicas (four for Byzantine protocols) flush their logs and have round trips \
-             of 0.5 ms; where only one follower reaches a quorum, there are five (seven for pbft). Most outages are an \
-             election time-out. The benchmark asks every row for 300 to 600 ms, and the column shows what each library can make of \
-             that; other settings are the defaults of our adapters. A row with + differs from the row above in one choice of \
-             our adapter; the adapters' READMEs list these choices.",
+            "The longest time without a commit during a fault of 4 s. Most outages are limited by the election time-out, so \
+             rows with different time-outs can't be ranked. A row with + differs from the row above in the setting that it \
+             names. Tendermint's outage recurs whenever the faulty replica's turn comes, and the waiting requests commit in \
+             between.",
         ),
-        text(
-            "Below each outage is the share of the fault's time in which no commit was overdue. It holds only for faults of \
-             4 s, and is an upper bound (\"at most\") where it fell when the rate was doubled. It is low where outages recur: \
-             Tendermint waits for a time-out whenever the faulty replica's turn comes, and commits the waiting requests in \
-             between, so its requests are late but do not fail.",
-        ),
-        Block::Table(tables::outages(&rows, &FAULTS_OF_LIBRARIES)),
-        Folded("Safety", tables::verdicts(&rows)),
-    ])
-}
-
-fn outages_of_servers(measured: &Measured) -> Option<Vec<Block>> {
-    let rows = measured.rows("servers");
-    rows.first()?;
-    let title = "Time without a commit after the leader is killed or paused";
-    Some(vec![
-        Picture("outages", title, chart::times(title, &tables::outage_times(&rows, &FAULTS_OF_SERVERS))),
-        text(
-            "Two kills and two pauses of each leader, under 50 requests/s on a shared machine. A killed process closes its \
-             connections, on which ZooKeeper and RabbitMQ elect before their time-out; a paused one is silent, like a host that \
-             lost power. The availability below an outage holds only for these faults: a killed leader restarts after 9 s, and a \
-             pause lasts 12 s. Four faults can show that a server loses writes, but not that it never does. With so few, a random \
-             wait can also make a number seem to follow a doubled setting (‡); after a kill, RabbitMQ's followers wait 100 to \
-             600 ms.",
-        ),
-        text(
-            "These numbers compare settings and are not ranked. etcd and RabbitMQ have their makers' defaults. RabbitMQ's \
-             time-out is our estimate, because its source gives a wait of 5 to 11 s. ZooKeeper's tick of 500 ms is ours, and so \
-             are the 1 s after which Redis's sentinels give up a master and their failover time-out of 5 s. After a kill, our \
-             Redis client tries every node, and so finds the new master before the sentinels name it. To run redis-valkey, add \
-             --program redis-valkey=FILE with the path of valkey-server.",
-        ),
-        Block::Table(tables::outages(&rows, &FAULTS_OF_SERVERS)),
-        Block::Table(tables::verdicts(&rows)),
+        Block::Table(tables::outages(&rows)),
+        method(&[
+            "Three replicas (four for Byzantine protocols) flush their logs, have round trips of 0.5 ms, and get 200 \
+             requests/s. Where only one follower reaches a quorum, there are five (seven for pbft). The benchmark asks every \
+             row for a time-out of 300 to 600 ms, and the column shows what each library can make of that. Every row passed \
+             its safety check, or it would show no numbers.",
+        ]),
     ])
 }
 
 fn messages(measured: &Measured) -> Option<Vec<Block>> {
     let line = |name: &&str| {
         let points = tables::by_size(measured.row("growth", name)?, "messages_per_commit");
-        (!points.is_empty()).then(|| Line { name: name.to_string(), points })
+        (!points.is_empty()).then(|| Line { name: name.to_string(), points, is_dashed: false })
     };
     let lines: Vec<Line> = CHARTED_PROTOCOLS.iter().filter_map(line).collect();
     lines.first()?;
@@ -244,8 +236,8 @@ fn messages(measured: &Measured) -> Option<Vec<Block>> {
         text(
             "Messages between replicas for a single command, counted in virtual time. Batches share their messages, so a \
              loaded cluster needs far fewer for each command. Half of the commands of abd and dynamo are reads, so their \
-             figure for a commit is the mean of a read and a write. Settings are the defaults of our adapters; with them, \
-             raft-rs and openraft announce each commit to their followers in a second round.",
+             figure for a commit is the mean of a read and a write. A protocol above the minimum announces each commit \
+             to its followers separately, or writes a read's value back.",
         ),
         Folded("Commits and reads in the smallest cluster", tables::messages(&measured.rows("cost"))),
     ])

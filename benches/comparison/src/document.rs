@@ -6,6 +6,7 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 use crate::parts::Part;
 
 const TITLE: &str = "Consensus protocols and servers compared";
+const METHOD: &str = "Method and limits";
 const STYLE: &str = include_str!("page.css");
 
 /// A piece of the comparison.
@@ -17,6 +18,8 @@ pub enum Block {
     Table(Table),
     /// A long table, collapsed under its title.
     Folded(&'static str, Table),
+    /// Paragraphs on the method and its limits, collapsed.
+    Method(Vec<String>),
     /// A chart: its file name, its title and its SVG.
     Picture(&'static str, &'static str, Markup),
     Findings(&'static [Finding]),
@@ -98,6 +101,9 @@ impl Block {
             }
             Block::Table(table) => scrollable_table(table),
             Block::Folded(name, table) => html! { details { summary { (name) } (scrollable_table(table)) } },
+            Block::Method(paragraphs) => {
+                html! { details { summary { (METHOD) } @for text in paragraphs { p { (text) } } } }
+            }
             Block::Picture(name, title, _) => html! { img src={ (name) ".svg" } alt=(title); },
             Block::Findings(findings) => html! {
                 ul {
@@ -111,7 +117,7 @@ impl Block {
                     summary { "Receipts and commands" }
                     @for part in parts {
                         a href=(part.receipt()) { (part.receipt()) }
-                        pre { (part.commands()) }
+                        pre { (part.command()) }
                     }
                 }
             },
@@ -131,6 +137,10 @@ impl Block {
             Block::Table(table) => table.markdown(),
             Block::Folded(name, table) => {
                 format!("<details><summary>{name}</summary>\n\n{}\n\n</details>", table.markdown())
+            }
+            Block::Method(paragraphs) => {
+                let text = Vec::from_iter(paragraphs.iter().map(|text| markdown_text(text))).join("\n\n");
+                format!("<details><summary>{METHOD}</summary>\n\n{text}\n\n</details>")
             }
             Block::Picture(name, title, _) => format!("![{title}]({name}.svg)"),
             Block::Findings(findings) => {

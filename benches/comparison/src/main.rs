@@ -5,12 +5,14 @@
 mod calibrated;
 mod cargo;
 mod chart;
+mod conclusions;
 mod content;
-mod curves;
 mod document;
 mod measured;
+mod on_disk;
 mod parts;
 mod publish;
+mod simulated;
 mod tables;
 mod versions;
 
@@ -28,14 +30,14 @@ const DATA: &str = "target/comparison";
 /// Measures all protocols and servers under the same loads, and writes the page that compares them.
 #[derive(Parser)]
 struct Arguments {
-    /// What to measure again; by default everything, which takes hours.
+    /// What to measure again; by default everything, which takes about an hour.
     /// A section of the page is updated only if all its parts have been measured
     #[arg(value_parser = PossibleValuesParser::new(PARTS.iter().map(|part| part.name)))]
     parts: Vec<String>,
     /// Only writes the page, from what was measured before
     #[arg(long, conflicts_with_all = ["parts", "program"])]
     page: bool,
-    /// A server's executable, to use instead of the installed one
+    /// A server's executable; by default the one from `ci/install newest`, or else the installed one
     #[arg(long, value_name = "NAME=FILE")]
     program: Vec<String>,
     /// The HTML page to write; its Markdown version and the receipts are written beside it

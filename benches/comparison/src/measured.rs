@@ -16,7 +16,7 @@ pub struct Measured {
 }
 
 impl Measured {
-    /// Reads a folder. Rows that did not run with all their knobs doubled are left out.
+    /// Reads a folder. A row whose part doubles the knobs is left out unless it ran with all of them doubled.
     pub fn read(data: &Path) -> Result<Measured, String> {
         let mut measured = Measured::default();
         for part in PARTS {
@@ -25,7 +25,8 @@ impl Measured {
             let rows = read_results(&path).map_err(|error| error.to_string())?.results;
             let file: Value = serde_json::from_slice(&text).unwrap_or_default();
             let was_doubled = |row: &ScenarioResult| {
-                file["doubled"][format!("{} {}", row.scenario.name, row.row_name())].is_array()
+                !part.is_doubled()
+                    || file["doubled"][format!("{} {}", row.scenario.name, row.row_name())].is_array()
             };
             let (rows, unchecked): (Vec<_>, Vec<_>) = rows.into_iter().partition(was_doubled);
             for row in unchecked {
@@ -59,9 +60,40 @@ impl Measured {
         self.parts.iter().filter(|(known, _)| known.is_of(part)).flat_map(|(_, rows)| rows).collect()
     }
 
+    /// Returns the systems of the part with this name, and of all parts named `<part>-*`.
+    pub fn systems(&self, part: &str) -> Vec<System<'_>> {
+        let mut systems: Vec<System> = Vec::new();
+        for (known, rows) in self.parts.iter().filter(|(known, _)| known.is_of(part)) {
+            for row in rows {
+                match systems.iter_mut().find(|system| system.name() == row.protocol) {
+                    Some(system) => system.rows.push(row),
+                    None => systems.push(System { is_server: known.has_servers(), rows: vec![row] }),
+                }
+            }
+        }
+        systems
+    }
+
     /// Returns the row of one protocol in a part.
     pub fn row(&self, part: &str, protocol: &str) -> Option<&ScenarioResult> {
         self.rows(part).into_iter().find(|row| row.protocol == protocol)
+    }
+}
+
+/// A library or a server, with its row of each scenario. It has at least one row.
+pub struct System<'a> {
+    pub is_server: bool,
+    pub rows: Vec<&'a ScenarioResult>,
+}
+
+impl System<'_> {
+    pub fn name(&self) -> &str {
+        &self.rows[0].protocol
+    }
+
+    /// Returns the guarantee of an acknowledgement.
+    pub fn promise(&self) -> &str {
+        &self.rows[0].promise
     }
 }
 

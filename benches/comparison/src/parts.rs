@@ -6,7 +6,9 @@ use std::process::Stdio;
 use consensus_bench::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
 use consensus_bench::files::write_atomically;
 
+use crate::calibrated::scenarios_for;
 use crate::cargo::cargo;
+use Scenarios::{Calibrated, LowRate, OnDisk, Preset, Virtual};
 
 /// One run of a program, whose results are one file in the data folder.
 pub struct Part {
@@ -14,10 +16,24 @@ pub struct Part {
     pub name: &'static str,
     /// The cargo alias that runs the program.
     program: &'static str,
-    /// The arguments of the subcommand `run`, except for the protocols and the output.
-    arguments: &'static str,
+    scenarios: Scenarios,
     /// The protocols, separated by commas.
     protocols: &'static str,
+}
+
+/// The scenarios of a part, with their names separated by commas.
+#[derive(Clone, Copy)]
+enum Scenarios {
+    /// Scenarios of `on-disk.toml`.
+    OnDisk(&'static str),
+    /// Scenarios of `scenarios.toml` that run in real time.
+    LowRate(&'static str),
+    /// Scenarios of `scenarios.toml` that run in virtual time.
+    Virtual(&'static str),
+    /// Scenarios of the default preset.
+    Preset(&'static str),
+    /// All scenarios of `simulated.toml`, with the calibrated costs of the part's only protocol.
+    Calibrated,
 }
 
 /// The folder of receipts.
@@ -27,57 +43,60 @@ const SPIN_VARIABLE: &str = "CONSENSUS_BENCH_SPIN";
 const LIBRARIES: &str = "consensus-bench";
 const EXTRA: &str = "consensus-bench-extra";
 const SERVERS: &str = "consensus-bench-servers";
-const WITH_LEADER: &str =
-    "raft-rs,raft-rs+messages_wait,openraft,omnipaxos,omnipaxos+messages_wait,pbft,tendermint-mac";
-const RAFT: &str = "raft-rs,openraft";
+const WITH_LOG: &str = "raft-rs,openraft,omnipaxos,pbft,tendermint";
+const WITH_LEADER: &str = "raft-rs,raft-rs+messages_wait,openraft,openraft+check_quorum,omnipaxos,\
+                           omnipaxos+no_messages_wait,pbft,tendermint-mac";
+/// Replica programs in Go and C. In virtual time they do the same work as libraries; their CPU time includes a pipe.
+const PROGRAMS: &str = "benches/manifests/etcd-raft/protocol.toml,benches/manifests/libraft/protocol.toml";
 /// A protocol that is measured only if `--program` gives its path.
 const VALKEY: &str = "redis-valkey";
 
-const LATENCY: &str = "--file benches/comparison/scenarios.toml --scenario latency";
-const LATENCY_OF_BYZANTINE: &str = "--file benches/comparison/scenarios.toml --scenario latency_of_byzantine";
-const LATENCY_OF_SERVERS: &str = "--file benches/comparison/scenarios.toml --scenario latency_of_servers";
-const GOSSIP: &str = "--file benches/comparison/scenarios.toml --scenario gossip";
-const OUTAGES: &str = "--file benches/comparison/scenarios.toml --scenario outages";
-const OUTAGES_OF_SERVERS: &str = "--file benches/comparison/scenarios.toml --scenario outages_of_servers";
-
-/// Replica programs in Go and C. In virtual time they do the same work as libraries; their CPU time includes a pipe.
-const PROGRAMS: &str = "benches/manifests/etcd-raft/protocol.toml,benches/manifests/libraft/protocol.toml";
-/// A placeholder for the scenarios of `curves.toml`, with the calibrated costs of the part's only protocol.
-const CURVES: &str = "";
+/// The servers' executables from `ci/install newest`.
+const NEWEST_SERVERS: [(&str, &str); 5] = [
+    ("etcd", "target/servers/usr/bin/etcd"),
+    ("zookeeper", "target/servers/usr/share/java/zookeeper.jar"),
+    ("rabbitmq", "target/servers/usr/lib/rabbitmq/bin/rabbitmq-server"),
+    ("nats", "target/servers/usr/sbin/nats-server"),
+    ("redis", "target/servers/bin/redis-server"),
+];
 
 const fn part(
     name: &'static str,
     program: &'static str,
-    arguments: &'static str,
+    scenarios: Scenarios,
     protocols: &'static str,
 ) -> Part {
-    Part { name, program, arguments, protocols }
+    Part { name, program, scenarios, protocols }
 }
 
 /// All parts, in the order of measurement. No system is in two parts that share a table.
 pub static PARTS: &[Part] = &[
-    part("curves-raft-rs", LIBRARIES, CURVES, "raft-rs"),
-    part("curves-openraft", LIBRARIES, CURVES, "openraft"),
-    part("curves-omnipaxos", LIBRARIES, CURVES, "omnipaxos"),
-    part("curves-pbft", LIBRARIES, CURVES, "pbft"),
-    part("curves-abd", LIBRARIES, CURVES, "abd"),
-    part("latency", LIBRARIES, LATENCY, "raft-rs,openraft,omnipaxos,abd,dynamo,no-op"),
-    part("latency-byzantine", LIBRARIES, LATENCY_OF_BYZANTINE, "pbft,pbft-signed,tendermint-mac,tendermint"),
-    part("latency-extra", EXTRA, LATENCY_OF_BYZANTINE, "simplex,hotstuff"),
-    part("latency-servers", SERVERS, LATENCY_OF_SERVERS, "etcd,zookeeper,rabbitmq,nats,redis,redis-valkey"),
-    part("latency-gossip", LIBRARIES, GOSSIP, "plumtree,swim"),
-    part("latency-gossipsub", EXTRA, GOSSIP, "gossipsub"),
-    part("latency-serf", SERVERS, GOSSIP, "serf"),
-    part("outages", LIBRARIES, OUTAGES, WITH_LEADER),
-    part("outages-programs", LIBRARIES, OUTAGES, PROGRAMS),
-    part("servers-etcd", SERVERS, OUTAGES_OF_SERVERS, "etcd"),
-    part("servers-zookeeper", SERVERS, OUTAGES_OF_SERVERS, "zookeeper"),
-    part("servers-rabbitmq", SERVERS, OUTAGES_OF_SERVERS, "rabbitmq"),
-    part("servers-redis", SERVERS, OUTAGES_OF_SERVERS, "redis,redis-valkey"),
-    part("growth", LIBRARIES, "--scenario virtual_scalability", "raft-rs,pbft,dynamo,plumtree"),
-    part("cost", LIBRARIES, "--scenario cost", "all"),
-    part("members", LIBRARIES, "--scenario virtual_members", "raft-rs,openraft,openraft+prompt_step_down"),
-    part("groups", LIBRARIES, "--scenario groups", RAFT),
+    part("disk-libraries", LIBRARIES, OnDisk("rates_of_libraries,life,outages_of_2_s"), WITH_LOG),
+    part("disk-etcd", SERVERS, OnDisk("rates_of_servers,life,outages_of_6_s"), "etcd"),
+    part("disk-zookeeper", SERVERS, OnDisk("rates_of_java,life,outages_of_6_s"), "zookeeper"),
+    part("disk-rabbitmq", SERVERS, OnDisk("rates_of_servers,life,outages_of_12_s"), "rabbitmq"),
+    part("disk-nats", SERVERS, OnDisk("rates_of_servers,life,outages_of_12_s"), "nats"),
+    part("disk-redis", SERVERS, OnDisk("rates_of_servers,life,outages_of_6_s"), "redis,redis-valkey"),
+    part("latency", LIBRARIES, LowRate("latency"), "raft-rs,openraft,omnipaxos,abd,dynamo,no-op"),
+    part(
+        "latency-byzantine",
+        LIBRARIES,
+        LowRate("latency_of_byzantine"),
+        "pbft,pbft-signed,tendermint-mac,tendermint",
+    ),
+    part("latency-extra", EXTRA, LowRate("latency_of_byzantine"), "simplex,hotstuff"),
+    part("latency-gossip", LIBRARIES, LowRate("gossip"), "plumtree,swim"),
+    part("latency-gossipsub", EXTRA, LowRate("gossip"), "gossipsub"),
+    part("latency-serf", SERVERS, LowRate("gossip"), "serf"),
+    part("simulated-raft-rs", LIBRARIES, Calibrated, "raft-rs"),
+    part("simulated-openraft", LIBRARIES, Calibrated, "openraft"),
+    part("simulated-omnipaxos", LIBRARIES, Calibrated, "omnipaxos"),
+    part("outages", LIBRARIES, Virtual("outages"), WITH_LEADER),
+    part("outages-programs", LIBRARIES, Virtual("outages"), PROGRAMS),
+    part("growth", LIBRARIES, Preset("virtual_scalability"), "raft-rs,pbft,dynamo,plumtree"),
+    part("cost", LIBRARIES, Preset("cost"), "all"),
+    part("members", LIBRARIES, Preset("virtual_members"), "raft-rs,openraft,openraft+prompt_step_down"),
+    part("groups", LIBRARIES, Preset("groups"), "raft-rs,openraft"),
 ];
 
 impl Part {
@@ -86,47 +105,69 @@ impl Part {
         self.name.split('-').next() == Some(name)
     }
 
+    /// Returns whether the part measures servers instead of libraries.
+    pub fn has_servers(&self) -> bool {
+        self.program == SERVERS
+    }
+
+    /// Returns whether the rows run again with their knobs doubled. In real time that would take five times as long, and
+    /// noise would withhold numbers that depend on no knob.
+    pub fn is_doubled(&self) -> bool {
+        !matches!(self.scenarios, OnDisk(_) | LowRate(_))
+    }
+
     /// Returns the path of the part's receipt, relative to the page's folder.
     pub fn receipt(&self) -> String {
         format!("{RECEIPTS}/{}.json", self.name)
     }
 
-    /// Returns the commands that repeat the part or one of its rows.
-    pub fn commands(&self) -> String {
-        let reproduce =
-            format!("cargo {} reproduce docs/evidence/comparison/{}", self.program, self.receipt());
-        let run = |protocols| {
-            format!(
-                "{SPIN_VARIABLE}=0 cargo {} run {} --protocol {protocols} --double",
-                self.program, self.arguments
-            )
-        };
-        match (self.arguments, self.protocols) {
-            (CURVES, _) => reproduce,
+    /// Returns the command that runs the part's receipt again.
+    pub fn command(&self) -> String {
+        let flags = match self.newest_server() {
+            Some((name, file)) => format!(" --program {name}={file}"),
             // A receipt starts no program unless its manifest is named.
-            (_, PROGRAMS) => format!("{reproduce} --protocol {PROGRAMS}\n{}", run(PROGRAMS)),
-            _ => run("ROW"),
-        }
+            None if self.protocols == PROGRAMS => format!(" --protocol {PROGRAMS}"),
+            None => String::new(),
+        };
+        let (program, receipt) = (self.program, self.receipt());
+        let variable = if self.is_doubled() { String::new() } else { format!("{SPIN_VARIABLE}=0 ") };
+        format!("{variable}cargo {program} reproduce docs/evidence/comparison/{receipt}{flags}")
+    }
+
+    fn newest_server(&self) -> Option<(&'static str, &'static str)> {
+        NEWEST_SERVERS.into_iter().find(|(name, _)| self.protocols.split(',').any(|own| own == *name))
+    }
+
+    /// Returns the flags that select the scenarios. For calibrated scenarios it calibrates the protocol first.
+    fn scenario_flags(&self, data: &Path) -> Result<String, String> {
+        Ok(match self.scenarios {
+            OnDisk(names) => format!("--file benches/comparison/on-disk.toml --scenario {names}"),
+            LowRate(names) | Virtual(names) => {
+                format!("--file benches/comparison/scenarios.toml --scenario {names}")
+            }
+            Preset(names) => format!("--scenario {names}"),
+            Calibrated => format!("--file {}", scenarios_for(self.protocols, data)?.display()),
+        })
     }
 
     /// Runs the part, and saves its results and its receipt. `programs` gives the servers' executables as `NAME=FILE`.
     pub fn measure(&self, data: &Path, programs: &[String]) -> Result<(), String> {
-        let is_there =
-            |name: &&str| *name != VALKEY || programs.iter().any(|program| program.starts_with(VALKEY));
-        let protocols = Vec::from_iter(self.protocols.split(',').filter(is_there)).join(",");
-        let scenarios = match self.arguments {
-            CURVES => format!("--file {}", crate::calibrated::scenarios_for(self.protocols, data)?.display()),
-            given => given.into(),
-        };
-        let arguments = format!("{} run {scenarios} --protocol {protocols} --double", self.program);
+        let is_given = |name: &str| programs.iter().any(|program| program.split('=').next() == Some(name));
+        let protocols = self.protocols.split(',').filter(|name| *name != VALKEY || is_given(VALKEY));
+        let (protocols, scenarios) = (Vec::from_iter(protocols).join(","), self.scenario_flags(data)?);
+        let double = if self.is_doubled() { " --double" } else { "" };
+        let arguments = format!("{} run {scenarios} --protocol {protocols}{double}", self.program);
         eprintln!("{}: cargo {arguments}", self.name);
         let (results, receipt) = (data.join(format!("{}.json", self.name)), data.join(self.receipt()));
         let mut command = cargo();
         command.args(arguments.split(' ')).args(["--format", "json", "--no-history", "--quiet"]);
         // The threads of servers sleep between requests, so those of libraries must not spin either.
         command.env(SPIN_VARIABLE, "0");
-        if self.program == SERVERS {
-            command.args(programs.iter().flat_map(|program| ["--program", program]));
+        if self.has_servers() {
+            let newest =
+                self.newest_server().filter(|(name, file)| !is_given(name) && Path::new(file).exists());
+            let newest = newest.map(|(name, file)| format!("{name}={file}"));
+            command.args(programs.iter().chain(&newest).flat_map(|program| ["--program", program]));
         }
         let output = command.stderr(Stdio::inherit()).output().map_err(|error| format!("cargo: {error}"))?;
         // A violated guarantee is a result too, and a failed row does not invalidate the others.

@@ -61,7 +61,8 @@ fn write(path: &Path, text: &str) -> Result<(), String> {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench::files::{SAMPLE, read_results};
+    use consensus_bench::files::{SAMPLE, read_results, write_results};
+    use consensus_bench::results::Metric;
 
     use super::*;
 
@@ -96,18 +97,51 @@ mod tests {
     fn a_page_has_every_row_that_was_checked_and_nothing_else() {
         let folder = tempfile::tempdir().unwrap();
         assert!(Measured::read(folder.path()).err().unwrap().contains("nothing was measured yet"));
-        let [page, markdown, picture] = published(folder.path(), &["latency"], "<i>raft|");
+        let [page, markdown, picture] = published(folder.path(), &["latency", "outages"], "<i>raft|");
         assert!(
             markdown.contains(r"| \<i\>raft&#124;<br>") && markdown.contains("receipts/latency.json"),
             "{markdown}"
         );
         for text in [&page, &picture] {
-            assert!(
-                text.contains("&lt;i&gt;raft") && !text.contains("<i>") && !text.contains("openraft"),
-                "{text}"
-            );
+            assert!(text.contains("&lt;i&gt;raft") && !text.contains("<i>"), "{text}");
         }
-        assert!(!page.contains("Outages of servers"));
+        // Only simulated rows must have run with doubled knobs.
+        let (measured, simulated) = page.split_once("Simulated: outages").unwrap();
+        assert!(measured.contains("openraft") && !simulated.contains("openraft"), "{page}");
+        assert!(!page.contains("Writes on disk"));
+    }
+
+    #[test]
+    fn the_page_opens_with_the_measured_table_and_its_conclusions() {
+        let (data, folder) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        measure(data.path(), "outages", "raft-rs");
+        for (part, protocol, per_s) in
+            [("libraries", "raft-rs", 9e4), ("etcd", "etcd", 3e3), ("rabbitmq", "rabbitmq", 9e3)]
+        {
+            let part = format!("disk-{part}");
+            measure(data.path(), &part, protocol);
+            let path = data.path().join(format!("{part}.json"));
+            let mut run = read_results(&path).unwrap();
+            run.results.truncate(1);
+            run.results[0].scenario.name = "rates_of_test".into();
+            run.results[0].metrics = vec![Metric::measured("sustainable_per_s", per_s, None, 1)];
+            write_results(&path, &run).unwrap();
+        }
+        publish(data.path(), &folder.path().join("index.html")).unwrap();
+        let page = read_to_string(folder.path().join("index.md")).unwrap();
+        let in_order = [
+            "## Writes on disk",
+            "**Libraries: ",
+            "90.0k/s",
+            "**Servers: ",
+            "3.00k/s",
+            "tail-by-rate.svg",
+            "rabbitmq (9.00k/s) sustains more writes than etcd (3.00k/s).",
+            "## Simulated",
+        ];
+        let places =
+            in_order.map(|text| page.find(text).unwrap_or_else(|| panic!("{text} is not in {page}")));
+        assert!(places.is_sorted(), "{page}");
     }
 
     #[test]
@@ -125,7 +159,7 @@ mod tests {
         assert_eq!(published(folder.path(), &["latency"], "latter"), first);
         assert!(read_to_string(folder.path().join("receipts/latency.json")).unwrap().contains("former"));
         for text in &published(folder.path(), &["outages", "outages-programs"], "latter")[..2] {
-            let (latency, outages) = text.split_once("Outages of libraries").unwrap();
+            let (latency, outages) = text.split_once("Simulated: outages of libraries").unwrap();
             assert!(
                 latency.contains("former") && outages.contains("latter") && !outages.contains("former"),
                 "{text}"

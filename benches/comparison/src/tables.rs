@@ -1,9 +1,8 @@
-//! Tables, and the rows of charts. They omit numbers that depend on one of the benchmark's knobs, except for an
-//! [`availability`].
+//! Tables, and the rows of charts. They omit numbers that depend on one of the benchmark's knobs.
 
-use consensus_bench::quantity::{self, count};
+use consensus_bench::quantity::count;
 use consensus_bench::results::{
-    ExactCell, FOLLOWS_MARK, Knob, Metric, NO_OP, Number, ScenarioResult, guarantee_in_words, verdict_of,
+    ExactCell, FOLLOWS_MARK, Metric, NO_OP, Number, ScenarioResult, guarantee_in_words, verdict_of,
 };
 use consensus_bench::table::{Table, election_time_out, sheet_of_rows};
 
@@ -13,18 +12,14 @@ use crate::versions::with_version;
 
 pub const NOTHING: &str = "–";
 
-/// A fault's name in metrics, and its heading.
-type Fault = (&'static str, &'static str);
-
-pub const FAULTS_OF_LIBRARIES: [Fault; 5] = [
+/// The simulated faults, each with its name in metrics and its heading.
+const FAULTS: [(&str, &str); 5] = [
     ("crash_leader", "leader killed"),
     ("cut_incoming_leader", "leader receives nothing"),
     ("partial_connectivity_leader", "only one follower reaches a quorum"),
     ("disk_stall_leader", "leader's disk stalls"),
     ("crash_follower", "follower killed"),
 ];
-pub const FAULTS_OF_SERVERS: [Fault; 2] =
-    [("crash_leader", "leader killed"), ("pause_leader", "leader paused")];
 
 /// Groups rows by the guarantee of an acknowledgement, with the instrument's floor first.
 pub fn by_promise(mut rows: Vec<&ScenarioResult>) -> Vec<Vec<&ScenarioResult>> {
@@ -33,7 +28,8 @@ pub fn by_promise(mut rows: Vec<&ScenarioResult>) -> Vec<Vec<&ScenarioResult>> {
     rows.chunk_by(|a, b| a.promise == b.promise).map(<[_]>::to_vec).collect()
 }
 
-fn format_number(row: &ScenarioResult, name: &str) -> String {
+/// Formats a number with its bounds on a second line, or returns the reason why the row does not show it.
+pub fn format_number(row: &ScenarioResult, name: &str) -> String {
     let published = |number: Number| match number.doubt().filter(|_| !number.follows.is_empty()) {
         Some(doubt) => format!("{FOLLOWS_MARK}\n{doubt}"),
         None => number.text_with("\n"),
@@ -68,40 +64,19 @@ pub fn latency(groups: &[Vec<&ScenarioResult>]) -> Table {
     table
 }
 
-fn outage_metric_name(fault: &str) -> String {
+/// Returns the name of the metric that holds a fault's outage.
+pub fn outage_metric_name(fault: &str) -> String {
     format!("{fault}_unavailability_ns")
 }
 
-/// Returns the chart rows of the outages, grouped by fault.
-pub fn outage_times(rows: &[&ScenarioResult], faults: &[Fault]) -> Vec<Row> {
-    let of_fault = |(fault, head): &Fault| {
-        let name = outage_metric_name(fault);
-        let times = rows.iter().filter_map(move |row| time_row(row, &name));
-        [Row::Heading(head.to_string())].into_iter().chain(times)
-    };
-    faults.iter().flat_map(of_fault).collect()
-}
-
-/// Returns the availability to show below an outage. It may depend on the fault's length, which the caption gives. If
-/// it depends on the rate it is an upper bound, because each outage is underestimated by up to the time between two
-/// requests.
-fn availability(row: &ScenarioResult, fault: &str) -> Option<String> {
-    let share = row.number(&format!("{fault}_availability_ratio"))?;
-    let is_explained = share.follows.iter().all(|knob| matches!(knob, Knob::FaultLength | Knob::Rate));
-    let bound = if share.follows.contains(&Knob::Rate) { "at most " } else { "" };
-    is_explained.then(|| format!("\n{bound}{} available", quantity::share(share.metric.value)))
-}
-
 /// Returns the table of outages: a column for each fault, beside the election timeout that determines most of them.
-pub fn outages(rows: &[&ScenarioResult], faults: &[Fault]) -> Table {
+pub fn outages(rows: &[&ScenarioResult]) -> Table {
     let line = |row: &&ScenarioResult| {
         let name = with_version(&row.protocol, &row.implementation);
-        let cells = faults.iter().map(|(fault, _)| {
-            format_number(row, &outage_metric_name(fault)) + &availability(row, fault).unwrap_or_default()
-        });
+        let cells = FAULTS.iter().map(|(fault, _)| format_number(row, &outage_metric_name(fault)));
         Vec::from_iter([name, election_time_out(row).unwrap_or(NOTHING.into())].into_iter().chain(cells))
     };
-    let heads = ["system", "election time-out"].into_iter().chain(faults.iter().map(|(_, head)| *head));
+    let heads = ["system", "election time-out"].into_iter().chain(FAULTS.iter().map(|(_, head)| *head));
     Table::new(&Vec::from_iter(heads)).with_rows(rows.iter().map(line))
 }
 
@@ -110,15 +85,15 @@ pub fn verdicts(rows: &[&ScenarioResult]) -> Table {
     let line = |row: &&ScenarioResult| {
         let verdict = verdict_of(row);
         let source = verdict.source().map_or(String::new(), |source| format!("\n{source}"));
-        let lost = match row.commands_lost() {
-            Some(_) if row.follows_a_knob("commands_lost") => FOLLOWS_MARK.into(),
-            lost => lost.map_or(NOTHING.into(), |lost| lost.to_string()),
-        };
-        let (submitted, acknowledged) =
-            (row.safety.submitted.to_string(), row.safety.acknowledged.to_string());
-        vec![row.protocol.clone(), submitted, acknowledged, lost, format!("{}{source}", verdict.label())]
+        let lost = row.commands_lost().map_or(NOTHING.into(), |lost| lost.to_string());
+        vec![
+            row.protocol.clone(),
+            row.safety.acknowledged.to_string(),
+            lost,
+            format!("{}{source}", verdict.label()),
+        ]
     };
-    Table::new(&["system", "submitted", "acknowledged", "lost", "verdict"]).with_rows(rows.iter().map(line))
+    Table::new(&["system", "acknowledged", "lost", "verdict"]).with_rows(rows.iter().map(line))
 }
 
 /// Returns the table and the legend of a part with a built-in series, as reports show them.
@@ -175,7 +150,7 @@ pub fn by_size(row: &ScenarioResult, name: &str) -> Vec<(f64, f64)> {
 #[cfg(test)]
 mod tests {
     use consensus_bench::files::SAMPLE;
-    use consensus_bench::results::RunResults;
+    use consensus_bench::results::{Knob, RunResults};
 
     use super::*;
 

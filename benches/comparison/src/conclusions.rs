@@ -1,0 +1,139 @@
+//! The sentences that follow from the first table. They are derived from its numbers, so that a new measurement can't
+//! contradict them.
+
+use consensus_bench::results::{Number, guarantee_in_words};
+
+use crate::measured::System;
+use crate::on_disk::{CPU_TIME, Column, HIGHEST_RATE, OUTAGES, P99, SILENT};
+
+/// The factor by which a library's rate must exceed another's to count as higher. Their probes are interleaved.
+const LIBRARY_MARGIN: f64 = 1.25;
+/// The same factor for servers. They are measured minutes apart, and a shared machine's speed changes by up to this much.
+const SERVER_MARGIN: f64 = 2.0;
+
+/// Returns the conclusions, each with its reader or its topic. The first group has the guarantee that most users need.
+pub fn from_groups(groups: &[Vec<&System>]) -> Vec<(String, String)> {
+    let Some((first, others)) = groups.split_first() else { return Vec::new() };
+    let (servers, libraries): (Vec<&System>, Vec<&System>) =
+        first.iter().partition(|system| system.is_server);
+    let conclusions = [
+        ("If you embed a library", of_peers(&libraries, LIBRARY_MARGIN, LIBRARY_REMARK)),
+        ("If you run a server", of_peers(&servers, SERVER_MARGIN, SERVER_REMARK)),
+        ("If you need another guarantee", of_other_guarantees(others)),
+        ("What does not follow", Some(LIMITS.into())),
+    ];
+    conclusions.into_iter().filter_map(|(topic, text)| Some((topic.into(), text?))).collect()
+}
+
+const LIBRARY_REMARK: &str = "raft-rs and openraft implement Raft, and omnipaxos a Multi-Paxos. You write the storage, the \
+                              network and the state machine yourself.";
+const SERVER_REMARK: &str = "etcd is a key-value store on Raft, rabbitmq a queue on Raft, and zookeeper a tree of keys on Zab, \
+                             so choose by purpose first.";
+const LIMITS: &str = "A service that you build on a library will be slower than its row, because these libraries store no keys \
+                      and have no clients on a network. No rate is a capacity plan, because all replicas and the load share \
+                      one machine and one disk. Outages mostly follow the time-outs, which differ and can be set, so they are \
+                      not ranked.";
+
+/// Describes systems of one kind and one guarantee: the order of their rates, and what a write costs.
+fn of_peers(systems: &[&System], margin: f64, remark: &str) -> Option<String> {
+    let rates = systems.iter().filter_map(|system| Some((system.name(), system.value(HIGHEST_RATE)?)));
+    let sentences = [
+        order_of_rates(rates.collect(), margin),
+        span(systems, CPU_TIME).map(|span| format!("A write costs {span} of CPU time.")),
+        span(systems, P99).map(|span| format!("At 1,000 writes/s, p99 is {span}.")),
+        span(systems, SILENT).map(|span| format!("A silent leader stops writes for {span}.")),
+    ];
+    let sentences = Vec::from_iter(sentences.into_iter().flatten());
+    (!sentences.is_empty()).then(|| format!("{} {remark}", sentences.join(" ")))
+}
+
+/// Names the system with the highest rate, together with all whose rate can't be told from it, and then the others.
+fn order_of_rates(mut rates: Vec<(&str, Number)>, margin: f64) -> Option<String> {
+    rates.sort_by(|one, other| other.1.metric.value.total_cmp(&one.1.metric.value));
+    let best = rates.first()?.1.clone();
+    let is_lower =
+        |rate: &Number| rate.ends().1 < best.ends().0 && margin * rate.metric.value <= best.metric.value;
+    let (lower, highest): (Vec<_>, Vec<_>) = rates.iter().partition(|(_, rate)| is_lower(rate));
+    let named = |rates: &[&(&str, Number)]| {
+        list(&Vec::from_iter(rates.iter().map(|(name, rate)| format!("{name} ({})", rate.value_text()))))
+    };
+    Some(match (highest.len(), lower.len()) {
+        (1, 0) => format!("Only the rate of {} is known.", named(&highest)),
+        (1, _) => format!("{} sustains more writes than {}.", named(&highest), named(&lower)),
+        (_, 0) => format!("The rates of {} are too close to rank.", named(&highest)),
+        _ => format!(
+            "The rates of {} are too close to rank, and {} sustained less.",
+            named(&highest),
+            named(&lower)
+        ),
+    })
+}
+
+/// Formats the lowest and the highest value of a column, each with its system.
+fn span(systems: &[&System], column: Column) -> Option<String> {
+    let mut values =
+        Vec::from_iter(systems.iter().filter_map(|system| Some((system.value(column)?, system.name()))));
+    values.sort_by(|one, other| one.0.metric.value.total_cmp(&other.0.metric.value));
+    let named = |(value, name): &(Number, &str)| format!("{} ({name})", value.value_text());
+    match &values[..] {
+        [] => None,
+        [only] => Some(named(only)),
+        [lowest, .., highest] => Some(format!("between {} and {}", named(lowest), named(highest))),
+    }
+}
+
+fn of_other_guarantees(groups: &[Vec<&System>]) -> Option<String> {
+    let has_lost = |system: &&&System| system.row(OUTAGES).is_some_and(|row| row.commands_lost() > Some(0));
+    let losses = groups.iter().flatten().filter(has_lost).map(|system| {
+        let promise = guarantee_in_words(system.promise());
+        format!(
+            " {} lost acknowledged writes when its leader failed; it promises only that {promise}.",
+            system.name()
+        )
+    });
+    let caution = "Compare rows only under one heading, because a server that waits for no disk can lose writes in a power \
+                   failure, and Byzantine protocols need a fourth replica and authenticate every message.";
+    (!groups.is_empty()).then(|| caution.to_string() + &String::from_iter(losses))
+}
+
+/// Joins items as in `a, b and c`.
+fn list(items: &[String]) -> String {
+    match items {
+        [most @ .., last] if !most.is_empty() => format!("{} and {last}", most.join(", ")),
+        _ => items.concat(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench::results::Metric;
+
+    use super::*;
+
+    /// Returns the sentence for rates that are each given with a name and the share by which they are uncertain.
+    fn order(rates: &[(&str, f64, f64)], margin: f64) -> String {
+        let rate = |per_s: f64, share: f64| {
+            let bounds = Some((per_s * (1.0 - share), per_s * (1.0 + share)));
+            Number::of(&Metric::measured("sustainable_per_s", per_s, bounds, 3))
+        };
+        order_of_rates(rates.iter().map(|&(name, per_s, share)| (name, rate(per_s, share))).collect(), margin)
+            .unwrap()
+    }
+
+    #[test]
+    fn a_rate_leads_only_beyond_the_margin_and_the_ranges() {
+        let precise = [("slow", 100.0, 0.01), ("fast", 150.0, 0.01)];
+        assert_eq!(order(&precise, LIBRARY_MARGIN), "fast (150/s) sustains more writes than slow (100/s).");
+        let tie = "The rates of fast (150/s) and slow (100/s) are too close to rank.";
+        assert_eq!(order(&precise, SERVER_MARGIN), tie);
+        assert_eq!(order(&[("slow", 100.0, 0.3), ("fast", 150.0, 0.3)], LIBRARY_MARGIN), tie);
+    }
+
+    #[test]
+    fn a_tie_at_the_top_names_the_slower_systems_too() {
+        assert_eq!(
+            order(&[("a", 300.0, 0.01), ("b", 100.0, 0.01), ("c", 290.0, 0.01)], LIBRARY_MARGIN),
+            "The rates of a (300/s) and c (290/s) are too close to rank, and b (100/s) sustained less."
+        );
+    }
+}

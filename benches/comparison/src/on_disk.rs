@@ -1,0 +1,96 @@
+//! The comparison's first table and its curves: libraries and servers with sockets and a log on disk.
+
+use consensus_bench::results::{Number, ScenarioResult, guarantee_in_words};
+use consensus_bench::table::{Table, election_time_out};
+
+use crate::chart::Line;
+use crate::measured::System;
+use crate::tables::{NOTHING, format_number};
+use crate::versions::with_version;
+
+/// The kinds of scenarios in `on-disk.toml`. A scenario's name begins with its kind.
+const RATES: &str = "rates";
+const LIFE: &str = "life";
+pub const OUTAGES: &str = "outages";
+
+/// A column of the table.
+#[derive(Clone, Copy)]
+pub struct Column {
+    heading: &'static str,
+    /// The kind of scenario that measures the metric.
+    scenario: &'static str,
+    metric: &'static str,
+}
+
+const fn column(heading: &'static str, scenario: &'static str, metric: &'static str) -> Column {
+    Column { heading, scenario, metric }
+}
+
+pub const HIGHEST_RATE: Column = column("highest rate", RATES, "sustainable_per_s");
+pub const CPU_TIME: Column = column("CPU time per write", RATES, "saturated_cpu_ns_per_commit");
+pub const P99: Column = column("p99 at 1,000/s", RATES, "response_ns_p99");
+const LONGEST_PAUSE: Column = column("longest pause", LIFE, "longest_pause_ns");
+const KILLED: Column = column("outage, leader killed", OUTAGES, "crash_leader_unavailability_ns");
+pub const SILENT: Column = column("outage, leader silent", OUTAGES, "pause_leader_unavailability_ns");
+const COLUMNS: [Column; 6] = [HIGHEST_RATE, CPU_TIME, P99, LONGEST_PAUSE, KILLED, SILENT];
+
+impl System<'_> {
+    /// Returns the row of a kind of scenario.
+    pub fn row(&self, scenario: &str) -> Option<&ScenarioResult> {
+        self.rows.iter().copied().find(|row| row.scenario.name.starts_with(scenario))
+    }
+
+    /// Returns the number in a column, or `None` if it is missing or only a bound.
+    pub fn value(&self, column: Column) -> Option<Number> {
+        self.row(column.scenario)?.number(column.metric).filter(|number| number.kind.is_value())
+    }
+}
+
+/// Groups systems by the guarantee of an acknowledgement, in the order in which the guarantees first appear.
+pub fn by_promise<'a, 'b>(systems: &'a [System<'b>]) -> Vec<Vec<&'a System<'b>>> {
+    let mut sorted = Vec::from_iter(systems);
+    sorted.sort_by_key(|system| systems.iter().position(|first| first.promise() == system.promise()));
+    sorted.chunk_by(|one, other| one.promise() == other.promise()).map(<[_]>::to_vec).collect()
+}
+
+/// Returns the table, with a heading for the libraries and one for the servers of each guarantee.
+pub fn table(groups: &[Vec<&System>]) -> Table {
+    let heads =
+        ["system"].into_iter().chain(COLUMNS.map(|column| column.heading)).chain(["election time-out"]);
+    let mut table = Table::new(&Vec::from_iter(heads));
+    for alike in groups.iter().flat_map(|group| group.chunk_by(|one, other| one.is_server == other.is_server))
+    {
+        let kind = if alike[0].is_server { "Servers" } else { "Libraries" };
+        table.add_heading(format!("{kind}: {}", guarantee_in_words(alike[0].promise())));
+        table.add_rows(alike.iter().map(|system| {
+            let name = with_version(system.name(), &system.rows[0].implementation);
+            let cells = COLUMNS.map(|column| {
+                system.row(column.scenario).map_or(NOTHING.into(), |row| format_number(row, column.metric))
+            });
+            let time_out = system.row(OUTAGES).and_then(election_time_out).unwrap_or(NOTHING.into());
+            Vec::from_iter([name].into_iter().chain(cells).chain([time_out]))
+        }));
+    }
+    table
+}
+
+/// Returns a system's p99 at each rate that it sustained, or `None` if it sustained none.
+pub fn curve(system: &System) -> Option<Line> {
+    let summary = system.row(RATES)?.throughput.as_ref()?;
+    let sustained = summary.curve.iter().filter(|point| point.held && point.generator_kept_up);
+    let points = Vec::from_iter(sustained.map(|point| (point.offered_per_s, point.p99_ns as f64)));
+    (!points.is_empty()).then(|| Line { name: system.name().into(), points, is_dashed: system.is_server })
+}
+
+/// Returns a sentence that names the systems with a disturbed row, or `None` if there are none.
+pub fn disturbances(systems: &[System]) -> Option<String> {
+    let of_kind = |(scenario, numbers): (&str, &str)| {
+        let is_disturbed =
+            |system: &&System| system.row(scenario).is_some_and(|row| !row.disturbed.is_empty());
+        let names = Vec::from_iter(systems.iter().filter(is_disturbed).map(System::name));
+        (!names.is_empty()).then(|| format!("the {numbers} of {}", names.join(", ")))
+    };
+    let kinds = [(RATES, "rates and response times"), (LIFE, "pauses"), (OUTAGES, "outages")];
+    let parts = Vec::from_iter(kinds.into_iter().filter_map(of_kind));
+    (!parts.is_empty()).then(|| format!("Waits for the shared cores may have worsened {}.", parts.join("; ")))
+}
