@@ -6,6 +6,7 @@ mod compare;
 mod completions;
 mod conformance;
 mod exit_code;
+mod former;
 mod help;
 mod list;
 mod live;
@@ -17,7 +18,10 @@ mod record;
 mod report;
 mod reproduce;
 mod run;
+mod suite_flags;
 
+#[cfg(test)]
+mod flag_tests;
 #[cfg(test)]
 mod tests;
 
@@ -31,7 +35,7 @@ use baseline::BaselineCommand;
 use calibrate::CalibrateCommand;
 use consensus_bench_advise::command::{explain, tune};
 use consensus_bench_command::{
-    Format, Source, admit, age, budget, failure, lists, overrides, settings, step_line, store,
+    Format, Source, admit, age, failure, lists, overrides, settings, step_line, store, values,
 };
 use consensus_bench_data::exit::{EXIT_OK, EXIT_USAGE, final_code, with_final_code};
 use consensus_bench_data::output::{check_stdout, note, printable, with_own_command};
@@ -93,7 +97,7 @@ enum Subcommands {
     Check(check::Check),
     /// Records the client traffic of a server as a scenario
     #[command(
-        after_help = "Example: cargo consensus-bench-servers record etcd --server db1:2379 --for 10m --output load.toml"
+        after_help = "Example: cargo consensus-bench-servers record etcd --server db1:2379 --duration 10m --output load.toml"
     )]
     Record(record::RecordCommand),
     /// Compares two runs, baselines, programs or protocols
@@ -166,7 +170,7 @@ enum Subcommands {
     /// Searches for better settings and verifies them
     #[command(
         after_help = "Examples: cargo consensus-bench tune raft-rs --scenario high_load --goal max-throughput, \
-                            cargo consensus-bench tune pbft --scenario low_load --goal min-p99 --delay-ms 20 \
+                            cargo consensus-bench tune pbft --scenario low_load --goal min-p99 --delay 20ms \
                             --output tuned.toml"
     )]
     Tune(Box<tune::Tune>),
@@ -176,9 +180,7 @@ enum Subcommands {
     )]
     Model(model::ModelCommand),
     /// Ranks read and write quorums for a topology and read ratio
-    #[command(
-        after_help = "Example: cargo consensus-bench quorums abd --topology wan5 --read-share 0.9 --verify"
-    )]
+    #[command(after_help = "Example: cargo consensus-bench quorums abd --topology wan5 --reads 90 --verify")]
     Quorums(quorums::QuorumsCommand),
     /// Creates a package for benchmarking your own protocols
     New(new::New),
@@ -229,8 +231,9 @@ pub fn main(suite: &Suite) -> ExitCode {
     }
     let definition =
         definition(has_server_preset() || suite.all().iter().any(|one| is_server(&*one.protocol)));
-    let matches = definition.clone().try_get_matches().unwrap_or_else(exit_with_message);
+    let (matches, notes) = match_arguments(&definition);
     with_final_code(|| {
+        notes.iter().for_each(|line| note!("{line}"));
         parse(matches)
             .and_then(|command| run_command(suite, command, definition))
             .unwrap_or_else(report_failure)
@@ -238,7 +241,7 @@ pub fn main(suite: &Suite) -> ExitCode {
 }
 
 /// Runs the command line of a suite that has its own flags. These flags are accepted before and after every subcommand,
-/// and are listed in its help.
+/// and are listed in its help unless it uses no protocols.
 ///
 /// `suite` receives the flags of the program and of each subcommand in the order in which they were typed. In a child
 /// process of a run it receives no flags. An error from `suite` is reported as a usage error.
@@ -249,20 +252,36 @@ pub fn main_with_flags<Flags: clap::Args>(
         return suite(Vec::new())
             .map_or_else(|error| report_failure(Failure::usage(error)).into(), |suite| main(&suite));
     }
-    let definition = with_flags::<Flags>(definition(has_server_preset()));
-    let matches = definition.clone().try_get_matches().unwrap_or_else(exit_with_message);
+    let definition = suite_flags::add::<Flags>(definition(has_server_preset()));
+    let (matches, mut notes) = match_arguments(&definition);
+    notes.extend(suite_flags::ineffective::<Flags>(&matches));
     let levels = std::iter::successors(Some(&matches), |level| Some(level.subcommand()?.1));
     let flags =
         levels.map(|level| Flags::from_arg_matches(level).unwrap_or_else(exit_with_message)).collect();
     let run = || {
         let command = parse(matches)?;
-        run_command(&suite(flags).map_err(|error| Failure::usage(printable(&error)))?, command, definition)
+        let suite = suite(flags).map_err(|error| Failure::usage(printable(&error)))?;
+        // `suite` may start the program again, which would repeat notes that were printed before.
+        notes.iter().for_each(|line| note!("{line}"));
+        run_command(&suite, command, definition)
     };
     with_final_code(|| run().unwrap_or_else(report_failure))
 }
 
+/// Parses this process's arguments, or exits. Also returns a note for each former flag that has no effect.
+fn match_arguments(definition: &clap::Command) -> (clap::ArgMatches, Vec<String>) {
+    let line = former::respell(definition, std::env::args_os())
+        .unwrap_or_else(|failure| std::process::exit(report_failure(failure).into()));
+    (definition.clone().try_get_matches_from(line.words).unwrap_or_else(exit_with_message), line.notes)
+}
+
 /// Prints the help, the version or a usage error, and exits. Clap's own `exit` ignores a failed write.
 fn exit_with_message<T>(message: clap::Error) -> T {
+    if message.kind() == clap::error::ErrorKind::ValueValidation {
+        // The first line says what is valid, so the pointer to the help is left out.
+        note!("{}", printable(message.to_string().split("\n\n").next().unwrap_or_default().trim_end()));
+        std::process::exit(EXIT_USAGE.into());
+    }
     let written = message.print();
     if message.use_stderr() {
         std::process::exit(EXIT_USAGE.into());
@@ -280,13 +299,6 @@ fn definition(has_servers: bool) -> clap::Command {
 /// chosen a suite, and also where no server is installed.
 fn has_server_preset() -> bool {
     scenario::usual_profile() == "servers"
-}
-
-/// Adds `Flags` to the command and to every subcommand. Global arguments would not work, because clap keeps their
-/// values from only one subcommand.
-fn with_flags<Flags: clap::Args>(command: clap::Command) -> clap::Command {
-    let own = Flags::augment_args(clap::Command::new("flags"));
-    command.args(own.get_arguments().cloned()).mut_subcommands(with_flags::<Flags>)
 }
 
 /// Parses the subcommand, and replaces paths of manifests with the names of their protocols.

@@ -175,7 +175,7 @@ fn corrupt_newer_or_foreign_cost_files_are_refused() {
     for (arguments, expected) in [
         ("calibrate --protocol zab", "no protocol `zab`"),
         ("validate --load storm", "no load `storm`; available: open_low"),
-        ("validate --block-s 0", "--block-s = 0 is outside 0.05 to 3600"),
+        ("validate --block-s 0", "expected 50ms to 1h"),
     ] {
         let (code, error) = refusal(&place.run(arguments));
         assert_eq!(code, Some(2), "{arguments}: {error}");

@@ -90,7 +90,7 @@ fn scenario_with_several_clusters_requires_choosing_one() {
     let text = place.says(&format!("{tune} --topology wan3 --replicas 5"));
     assert!(text.starts_with("wide/raft-rs: max-throughput, 64 clients; wan3, 5 replicas\n"), "{text}");
     let error = place.refuses("tune raft-rs --scenario low_load --goal min-p99 --topology wan3", 2);
-    assert!(error.contains("`--delay-ms` sets the link delay for other loads"), "{error}");
+    assert!(error.contains("`--delay` sets the link delay for other loads"), "{error}");
 }
 
 #[test]
@@ -98,11 +98,22 @@ fn adapt_prints_a_table_over_time() {
     let place = place();
     let text = place.says(
         "tune raft-rs --file s.toml --scenario narrow --adapt --target p99<400ms --tunable linger_us \
-         --rate-per-s 500 --intervals 12 --interval-ms 200",
+         --rate 500 --intervals 12 --interval-duration 200ms",
     );
     assert!(text.starts_with("narrow/raft-rs: linger_us is adapted to meet p99<400ms"), "{text}");
     assert_eq!(text.lines().count(), 15, "{text}");
     assert!(text.contains("(last third of the intervals)"), "{text}");
+}
+
+#[test]
+fn flags_without_an_effect_are_accepted_with_a_note() {
+    let flags = "--no-history --cycles 2 --size 3 --block-ms 50 --clients 8 --rate 9";
+    let output = place().run(&format!("{TUNE} {flags}"));
+    let notes = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{notes}");
+    for flag in ["cycles", "size", "block-duration", "rate"] {
+        assert!(notes.contains(&format!("`--{flag}` has no effect, because ")), "{notes}");
+    }
 }
 
 #[test]
@@ -114,7 +125,7 @@ fn invalid_tuning_arguments_are_refused_in_one_line() {
             "raft-rs has no tunable `window`; it has: max_size_per_msg_bytes",
         ),
         ("--goal min-p99 --target p99=4", "`p99=4` is not a valid target: write p99<TIME"),
-        ("--goal min-p99 --budget soon", "`--budget soon` is not a valid duration"),
+        ("--goal min-p99 --budget soon", "write a time with its unit"),
         ("--goal min-p99 --set heartbeat_ms=5000", "election_min_ms = 2239.05"),
         (
             "--live --target p99<1s --rate-per-s 9 --tunable batch_append_flag",

@@ -9,6 +9,7 @@ pub mod help;
 pub mod lists;
 pub mod overrides;
 pub mod settings;
+pub mod values;
 
 use std::io::IsTerminal;
 use std::path::PathBuf;
@@ -40,7 +41,7 @@ pub enum Format {
 pub struct Source {
     /// Built-in set of scenarios: quick (seconds), full (minutes), calibrated (virtual time with this machine's
     /// costs), or servers
-    #[arg(long, alias = "profile", default_value = scenario::usual_profile(), help_heading = help::SELECTION)]
+    #[arg(long, default_value = scenario::usual_profile(), help_heading = help::SELECTION)]
     pub preset: String,
     /// A file with your own scenarios, instead of a preset
     #[arg(long, value_name = "TOML", conflicts_with = "preset", help_heading = help::SELECTION)]
@@ -88,16 +89,6 @@ pub fn logged_step_line() -> ProgressBar {
         });
     }
     line
-}
-
-/// Parses the value of `--budget`, which must not be shorter than `least`.
-pub fn budget(text: &str, least: Duration) -> Result<Duration, Failure> {
-    let budget = humantime::parse_duration(text).ok().filter(|budget| *budget >= least);
-    budget.ok_or_else(|| {
-        Failure::usage(format!(
-            "`--budget {text}` is not a valid duration: write a number with its unit, as in 90s or 5m"
-        ))
-    })
 }
 
 /// Returns the store that holds this machine's runs and baselines.

@@ -1,6 +1,8 @@
 //! Command-line flags that override the values of a scenario.
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
+use std::time::Duration;
 
 use clap::Args;
 use consensus_bench_data::output::note;
@@ -10,18 +12,18 @@ use consensus_bench_run::job::Job;
 use consensus_bench_run::settle::resize::{resized, set_cycles, set_rate, set_replicas, speed_up};
 
 use super::failure::Failure;
-use super::help;
+use super::{help, values};
 use consensus_bench_run::place::is_server;
 
-/// The flags that replace values of a scenario.
-#[derive(Args, Default)]
-pub struct Overrides {
+/// The flags that replace values of a scenario's cluster.
+#[derive(Args, Clone, Copy, Default)]
+pub struct ClusterOverrides {
     /// Transport between replicas
     #[arg(long, value_enum, help_heading = help::OVERRIDES)]
     pub network: Option<TransportKind>,
-    /// One-way delay of every link in milliseconds
-    #[arg(long, allow_negative_numbers = true, help_heading = help::OVERRIDES)]
-    pub delay_ms: Option<f64>,
+    /// One-way delay of every link, as in 20ms
+    #[arg(long, value_name = "TIME", value_parser = values::time_within("0s", "1m"), allow_hyphen_values = true, help_heading = help::OVERRIDES)]
+    pub delay: Option<Duration>,
     /// First TCP port: replica i listens on this port plus i
     #[arg(long, help_heading = help::OVERRIDES)]
     pub base_port: Option<u16>,
@@ -34,6 +36,14 @@ pub struct Overrides {
     /// Random seed
     #[arg(long, help_heading = help::OVERRIDES)]
     pub seed: Option<u64>,
+}
+
+/// The flags that replace values of a scenario.
+#[derive(Args, Default)]
+pub struct Overrides {
+    /// The flags that change the cluster.
+    #[command(flatten)]
+    pub cluster: ClusterOverrides,
     /// Speeds up the load phases by this factor, from 0.01 to 100
     #[arg(long, value_name = "TIMES", value_parser = parse_speed, help_heading = help::OVERRIDES)]
     pub speed: Option<f64>,
@@ -48,13 +58,14 @@ pub struct Overrides {
     pub size: Option<u64>,
 }
 
-fn parse_speed(text: &str) -> Result<f64, String> {
+/// Parses the value of `--speed`.
+pub fn parse_speed(text: &str) -> Result<f64, String> {
     let speed = text.trim().parse().ok().filter(|speed| (0.01..=100.0).contains(speed));
     speed.ok_or_else(|| "not a number from 0.01 to 100".into())
 }
 
 fn parse_rate(text: &str) -> Result<f64, String> {
-    let rate = text.trim().trim_end_matches("/s").parse().ok().filter(|rate| (0.1..=1e7).contains(rate));
+    let rate = values::rate(text).ok().filter(|rate| (0.1..=1e7).contains(rate));
     rate.ok_or_else(|| "not a number of requests per second from 0.1 to 10000000".into())
 }
 
@@ -71,21 +82,37 @@ impl Overrides {
             }
             None => {}
         }
-        if let Some(replicas) = self.replicas {
-            set_replicas(plan, replicas);
-        }
-        let network = &mut plan.network;
-        network.kind = self.network.unwrap_or(network.kind);
-        network.delay_ms = self.delay_ms.unwrap_or(network.delay_ms);
-        network.base_port = self.base_port.or(network.base_port);
-        plan.storage = self.storage.unwrap_or(plan.storage);
-        plan.seed = self.seed.unwrap_or(plan.seed);
+        self.cluster.apply(plan);
         if let Some(speed) = self.speed {
             speed_up(plan, speed);
         }
         if let Some(rate) = self.rate {
             set_rate(plan, rate);
         }
+    }
+
+    /// Formats these flags for use in another command line.
+    pub fn flags(&self) -> String {
+        self.cluster.flags()
+            + &flag("speed", self.speed)
+            + &flag("rate", self.rate)
+            + &flag("cycles", self.cycles)
+            + &flag("size", self.size)
+    }
+}
+
+impl ClusterOverrides {
+    /// Applies the overrides to a plan.
+    pub fn apply(&self, plan: &mut Plan) {
+        if let Some(replicas) = self.replicas {
+            set_replicas(plan, replicas);
+        }
+        let network = &mut plan.network;
+        network.kind = self.network.unwrap_or(network.kind);
+        network.delay_ms = self.delay.map_or(network.delay_ms, values::milliseconds);
+        network.base_port = self.base_port.or(network.base_port);
+        plan.storage = self.storage.unwrap_or(plan.storage);
+        plan.seed = self.seed.unwrap_or(plan.seed);
     }
 
     /// Fails if a flag has no effect for every job. Otherwise prints a warning for each job on which a flag has no
@@ -120,24 +147,18 @@ impl Overrides {
 
     /// Formats these flags for use in another command line.
     pub fn flags(&self) -> String {
-        let mut flags = String::new();
-        let mut flag = |name: &str, value: Option<String>| {
-            if let Some(value) = value {
-                flags += &format!(" --{name} {value}");
-            }
-        };
-        flag("network", self.network.map(|kind| kind.name().into()));
-        flag("delay-ms", self.delay_ms.map(|ms| ms.to_string()));
-        flag("base-port", self.base_port.map(|port| port.to_string()));
-        flag("storage", self.storage.map(|storage| storage.name().into()));
-        flag("replicas", self.replicas.map(|replicas| replicas.to_string()));
-        flag("seed", self.seed.map(|seed| seed.to_string()));
-        flag("speed", self.speed.map(|speed| speed.to_string()));
-        flag("rate", self.rate.map(|rate| rate.to_string()));
-        flag("cycles", self.cycles.map(|cycles| cycles.to_string()));
-        flag("size", self.size.map(|size| size.to_string()));
-        flags
+        flag("network", self.network.map(|kind| kind.name()))
+            + &flag("delay", self.delay.map(values::typed_time))
+            + &flag("base-port", self.base_port)
+            + &flag("storage", self.storage.map(|storage| storage.name()))
+            + &flag("replicas", self.replicas)
+            + &flag("seed", self.seed)
     }
+}
+
+/// Formats a flag with a leading space, or returns an empty string if it has no value.
+fn flag(name: &str, value: Option<impl Display>) -> String {
+    value.map(|value| format!(" --{name} {value}")).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::results::SettingValues;
 use consensus_bench_data::text;
 use consensus_bench_run::suite::Suite;
+use protocol_core::Operation;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -30,6 +31,17 @@ pub fn parse(settings: &[String]) -> Result<SettingValues, Failure> {
     let refused =
         |setting| Failure::usage(format!("`--set {setting}` is not NAME=VALUE with a number as the value"));
     settings.iter().map(|setting| parse(setting).ok_or_else(|| refused(setting))).collect()
+}
+
+/// Returns the values of `--set`, followed by the setting that `--reads` stands for. Fails if both give that setting.
+pub fn with_reads(set: &[String], reads: Option<f64>) -> Result<Vec<String>, Failure> {
+    let name = Operation::READ_PERCENT.name;
+    if reads.is_some() && parse(set)?.contains_key(name) {
+        return Err(Failure::usage(format!(
+            "`--set {name}` and `--reads` are the same setting: give only `--reads`"
+        )));
+    }
+    Ok(set.iter().cloned().chain(reads.map(|percent| format!("{name}={percent}"))).collect())
 }
 
 /// Reads a settings file. Fails if the file does not exist.
@@ -87,6 +99,15 @@ fn file_error(path: &Path, reason: impl Display) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn reads_become_a_setting_unless_it_is_given_too() {
+        let set = ["keys=8".to_string()];
+        assert_eq!(with_reads(&set, Some(2.5)).unwrap(), ["keys=8", "read_percent=2.5"]);
+        let set = ["read_percent=10".to_string()];
+        assert_eq!(with_reads(&set, None).unwrap(), set);
+        assert!(with_reads(&set, Some(10.0)).unwrap_err().message.ends_with("give only `--reads`"));
+    }
 
     #[test]
     fn writing_one_protocols_settings_keeps_those_of_others() {

@@ -58,6 +58,10 @@ const fn required(name: &'static str, kind: ArgumentKind, about: &'static str) -
 const PROTOCOLS_HELP: &str = "Names of protocols, as shown by `list`; by default all";
 const RUN_HELP: &str = "A run's id, `latest`, or the name of a baseline";
 
+/// Former names of arguments, which are accepted but not listed: the tool, the former name and the current name.
+const FORMER_NAMES: [(&str, &str, &str); 3] =
+    [("run", "save", "save_baseline"), ("compare", "a", "base"), ("compare", "b", "head")];
+
 pub(crate) const COMMANDS: [Command; 9] = [
     Command {
         name: "list",
@@ -80,7 +84,11 @@ pub(crate) const COMMANDS: [Command; 9] = [
                 "Names of scenarios, as shown by `list`",
             ),
             optional("protocols", ArgumentKind::ListFlag("--protocol"), PROTOCOLS_HELP),
-            optional("save", ArgumentKind::Flag("--save"), "Keeps the results as a baseline with this name"),
+            optional(
+                "save_baseline",
+                ArgumentKind::Flag("--save-baseline"),
+                "Keeps the results as a baseline with this name",
+            ),
             optional("settings", ArgumentKind::Settings, "Values for tunables, by name"),
         ],
         measures: true,
@@ -94,8 +102,8 @@ pub(crate) const COMMANDS: [Command; 9] = [
         // never executed as a program.
         leading_arguments: &["compare", "--budget", "2m"],
         arguments: &[
-            required("a", ArgumentKind::Positional, RUN_HELP),
-            required("b", ArgumentKind::Positional, "The run or baseline to compare it with"),
+            required("base", ArgumentKind::Positional, RUN_HELP),
+            required("head", ArgumentKind::Positional, "The run or baseline to compare it with"),
         ],
         measures: true,
         effect: DataEffect::ReadOnly,
@@ -228,6 +236,7 @@ impl Command {
 
     /// Builds the command line, or returns an error that describes the invalid argument.
     pub(crate) fn command_line(&self, given: &JsonObject) -> Result<Vec<String>, String> {
+        let given = self.with_current_names(given)?;
         if let Some(unknown) = given.keys().find(|name| self.arguments.iter().all(|one| one.name != **name)) {
             let known: Vec<&str> = self.arguments.iter().map(|one| one.name).collect();
             return Err(format!("`{}` takes no `{unknown}`; it takes: {}", self.name, known.join(", ")));
@@ -243,6 +252,21 @@ impl Command {
             }
         }
         Ok(line)
+    }
+
+    /// Returns the arguments under their current names. Fails if one is given under two names.
+    fn with_current_names(&self, given: &JsonObject) -> Result<JsonObject, String> {
+        let mut given = given.clone();
+        for (_, former, current) in FORMER_NAMES.into_iter().filter(|(tool, ..)| *tool == self.name) {
+            if let Some(value) = given.remove(former).filter(|value| !value.is_null())
+                && given.insert(current.into(), value).is_some_and(|other| !other.is_null())
+            {
+                return Err(format!(
+                    "`{former}` and `{current}` are the same argument: give only `{current}`"
+                ));
+            }
+        }
+        Ok(given)
     }
 }
 
@@ -311,12 +335,24 @@ mod tests {
             "run --quiet --scenario low_load"
         );
         assert_eq!(
-            line("compare", json!({ "a": "main", "b": "latest" })).unwrap(),
+            line("compare", json!({ "base": "main", "head": "latest" })).unwrap(),
             "compare --budget 2m main latest"
         );
         let given = json!({ "protocol": "raft-rs", "patch": "raft=../raft-rs" });
         let expected = "prove --format markdown --protocol raft-rs --patch raft=../raft-rs";
         assert_eq!(line("prove", given).unwrap(), expected);
+    }
+
+    #[test]
+    fn former_names_mean_the_same_as_current_ones() {
+        let compared = line("compare", json!({ "a": "main", "b": "latest" }));
+        assert_eq!(compared.unwrap(), "compare --budget 2m main latest");
+        for name in ["save", "save_baseline"] {
+            let saved = line("run", json!({ "scenarios": "s", name: "x" }));
+            assert_eq!(saved.unwrap(), "run --quiet --scenario s --save-baseline x");
+        }
+        let both = line("compare", json!({ "a": "x", "base": "y", "head": "z" }));
+        assert_eq!(both.unwrap_err(), "`a` and `base` are the same argument: give only `base`");
     }
 
     #[test]

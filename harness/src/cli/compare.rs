@@ -24,7 +24,7 @@ use protocol_core::Operation;
 
 use super::failure::Failure;
 use super::gate::{ChosenCluster, Judging};
-use super::{Format, budget, step_line, store};
+use super::{Format, step_line, store, values};
 
 const RUNS_HEADING: &str = "For runs and baselines";
 const OTHERS_HEADING: &str = "For programs and protocols";
@@ -39,16 +39,13 @@ pub(super) struct Compare {
     /// The side to compare with the base, of the same kind
     #[arg(value_name = "HEAD")]
     pub(super) b: String,
-    /// Also shows all stored numbers, with or without a verdict
-    #[arg(long, help_heading = RUNS_HEADING)]
-    all: bool,
     /// Exits with 3 if anything is worse, and otherwise with 5 if a row of the head could not be compared
     #[arg(long, help_heading = RUNS_HEADING)]
     fail_on_regression: bool,
     /// Time for the first interleaved comparison of all rows, as in 30s or 5m; by default 2 minutes. Blocks are
     /// shortened to fit, down to a minimum. With 0s, nothing is rerun
-    #[arg(long, value_name = "TIME", help_heading = RUNS_HEADING)]
-    budget: Option<String>,
+    #[arg(long, value_name = "TIME", value_parser = values::time, help_heading = RUNS_HEADING)]
+    budget: Option<Duration>,
     /// Slows down commits of the second side by this share, for studies
     #[arg(long, hide = true, value_name = "SHARE", help_heading = RUNS_HEADING)]
     plant: Option<f64>,
@@ -62,6 +59,8 @@ pub(super) struct Compare {
 fn assign_heading(flag: Arg) -> Arg {
     if flag.get_id() == "format" {
         flag.help("Output format; markdown and junit are only for programs and protocols")
+    } else if flag.get_id() == "verbose" {
+        flag.help("Also shows all stored numbers of runs and baselines, or every changed value of programs and protocols")
     } else if flag.is_positional() || flag.get_help_heading() == Some(RUNS_HEADING) {
         flag
     } else {
@@ -173,7 +172,6 @@ impl Compare {
             flags.push(("format junit", format == OutputFormat::Junit));
         } else {
             flags.extend([
-                ("all", self.all),
                 ("fail-on-regression", self.fail_on_regression),
                 ("budget", self.budget.is_some()),
                 ("plant", self.plant.is_some()),
@@ -201,21 +199,26 @@ impl Compare {
         }
         let line = step_line();
         let known = |name: &str| Some(suite.get(name).ok()?.protocol.descriptor());
-        let how = RerunOptions { store: &store, known: &known, budget: self.budget()?, planted: self.plant };
+        let how = RerunOptions {
+            store: &store,
+            known: &known,
+            budget: self.budget.unwrap_or(USUAL_BUDGET),
+            planted: self.plant,
+        };
         let sides = [(&a, &self.a), (&b, &self.b)]
             .map(|(recorded, name)| RecordedSide { recorded, reference: Some(name) });
         let mut answer =
             answer(sides, &[], &how, |text| note!("{text}"), |step| line.set_message(step.to_string()))?;
         line.finish_and_clear();
         match self.format() {
-            Format::Text => {
-                answer.notes.extend((!self.all).then(|| "`--all` adds the stored numbers.".into()))
-            }
+            Format::Text => answer
+                .notes
+                .extend((!self.judging.verbose).then(|| "`--verbose` adds the stored numbers.".into())),
             Format::Json => answer.notes.iter().for_each(|note| note!("{note}")),
         }
         let judged = &answer.judged;
         match self.format() {
-            Format::Text => say!("{}", answer.shown(self.all)),
+            Format::Text => say!("{}", answer.shown(self.judging.verbose)),
             Format::Json => say!("{}", serde_json::to_string_pretty(judged)?),
         }
         if let Some(line) =
@@ -224,10 +227,6 @@ impl Compare {
             note!("{line}");
         }
         Ok(unless_interrupted(answer.exit_code(self.fail_on_regression)))
-    }
-
-    fn budget(&self) -> Result<Duration, Failure> {
-        self.budget.as_ref().map_or(Ok(USUAL_BUDGET), |text| budget(text, Duration::ZERO))
     }
 
     fn compare_with_exact(&self, suite: &Suite, store: &Store) -> Result<u8, Failure> {

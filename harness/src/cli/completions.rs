@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Command};
+use clap::builder::Resettable;
+use clap::{Arg, Args, Command};
 use clap_complete::Shell;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::output::say;
@@ -27,8 +28,22 @@ impl Completions {
 }
 
 /// Returns the completion script. It is generated in memory, because the generators panic if standard output is closed.
-pub(super) fn script(shell: Shell, mut definition: Command, program: &str) -> String {
+pub(super) fn script(shell: Shell, definition: Command, program: &str) -> String {
+    let mut definition = without_hidden(&definition).version(env!("CARGO_PKG_VERSION"));
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut definition, program, &mut script);
     String::from_utf8_lossy(&script).into_owned()
+}
+
+/// Returns a copy of a command without its hidden flags and subcommands, which the generators would offer too.
+fn without_hidden(command: &Command) -> Command {
+    let copy = |flag: &Arg| {
+        let conflicts = command.get_arg_conflicts_with(flag).into_iter().filter(|other| !other.is_hide_set());
+        flag.clone().conflicts_with(Resettable::Reset).conflicts_with_all(conflicts.map(Arg::get_id))
+    };
+    // Clap takes only static names. The program ends after it has printed the script.
+    Command::new(&*command.get_name().to_owned().leak())
+        .about(command.get_about().cloned().unwrap_or_default())
+        .args(command.get_arguments().filter(|flag| !flag.is_hide_set()).map(copy))
+        .subcommands(command.get_subcommands().filter(|below| !below.is_hide_set()).map(without_hidden))
 }

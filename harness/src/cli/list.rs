@@ -6,7 +6,7 @@ use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::{ClusterQuorums, guarantee_in_words, quorums_in_words};
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_table::labelled;
-use protocol_core::{Order, Settings};
+use protocol_core::{Operation, Order, Settings};
 
 use super::failure::Failure;
 use super::lists::empty_if_all;
@@ -77,9 +77,12 @@ fn print_protocol(registration: &Registration) {
     for tunable in protocol.settings() {
         let (low, high) = tunable.range;
         let live = if tunable.live { "; changes live" } else { "" };
-        let setting =
-            format!("{}={} ({low} to {high}{live}): {}", tunable.name, tunable.default, tunable.about);
-        say!("{}", labelled("  --set ", &setting));
+        let value = format!("{} ({low} to {high}{live}): {}", tunable.default, tunable.about);
+        if tunable.name == Operation::READ_PERCENT.name {
+            say!("{}", labelled("  --reads ", &value));
+        } else {
+            say!("{}", labelled("  --set ", &format!("{}={value}", tunable.name)));
+        }
     }
     for constraint in protocol.constraints {
         say!("{}", labelled("  condition: ", constraint.says));

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use clap::Args;
 use consensus_bench_data::exit::EXIT_OK;
@@ -14,8 +14,8 @@ use consensus_bench_run::suite::Suite;
 use consensus_bench_stats::zipf_exponent;
 use protocol_core::Operation;
 
-use super::age;
 use super::failure::Failure;
+use super::values;
 
 /// The maximum number of phases, which keeps the scenario readable.
 const MAX_PHASES: usize = 60;
@@ -33,8 +33,8 @@ pub(super) struct RecordCommand {
     #[arg(long, default_value_t = 0)]
     port: u16,
     /// Recording time, as in 10m; by default until Ctrl-C
-    #[arg(long = "for", value_name = "AGE")]
-    lasts: Option<String>,
+    #[arg(long, value_name = "TIME", value_parser = values::time)]
+    duration: Option<Duration>,
     /// Output file for the scenario
     #[arg(long, value_name = "TOML")]
     output: PathBuf,
@@ -44,7 +44,6 @@ impl RecordCommand {
     pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let registration = suite.get(&self.protocol)?;
         let refused = |reason: String| Failure::tool(format!("{}: {reason}", self.protocol));
-        let lasts = self.lasts.as_ref().map(|text| age("--for", text)).transpose()?;
         // Check before recording that the output can be written.
         consensus_bench_model::calibration::make_room(&self.output)?;
         if let Err(error) = interrupt::listen() {
@@ -52,10 +51,11 @@ impl RecordCommand {
         }
         let started = Instant::now();
         let ready = |address| {
-            let until = if lasts.is_some() { "" } else { "; press Ctrl-C to stop" };
+            let until = if self.duration.is_some() { "" } else { "; press Ctrl-C to stop" };
             note!("listening: point clients of {} to {address}{until}", self.server);
         };
-        let is_over = || interrupt::requested() || lasts.is_some_and(|lasts| started.elapsed() >= lasts);
+        let is_over =
+            || interrupt::requested() || self.duration.is_some_and(|duration| started.elapsed() >= duration);
         let (all, unknown) = overhear_all(&*registration.protocol, (self.port, &self.server), ready, is_over)
             .ok_or_else(|| refused("this protocol is not a server whose clients can be recorded".into()))?
             .map_err(|error| refused(format!("{}: {error}", self.server)))?;
@@ -79,12 +79,9 @@ impl RecordCommand {
         let mut command =
             format!("cargo consensus-bench run --file {} --protocol {protocol}", self.output.display());
         if all.reads > 0 {
-            let (percent, skew) = (read_percent(all), skew(all));
-            let keys = all.keys.len() as f64;
-            command += "-registers";
-            for (tunable, value) in
-                [(Operation::READ_PERCENT, percent), (Operation::KEYS, keys), (Operation::SKEW, skew)]
-            {
+            let percent = read_percent(all).min(Operation::READ_PERCENT.range.1);
+            write!(command, "-registers --reads {percent}").ok();
+            for (tunable, value) in [(Operation::KEYS, all.keys.len() as f64), (Operation::SKEW, skew(all))] {
                 write!(command, " --set {}={}", tunable.name, value.clamp(tunable.range.0, tunable.range.1))
                     .ok();
             }
@@ -160,8 +157,6 @@ fn format_scenario(all: &Overheard, summary: &str, again: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use consensus_bench_data::plan::Plans;
 
     use super::*;
@@ -186,12 +181,14 @@ mod tests {
             protocol: "etcd".into(),
             server: "db:2379".into(),
             port: 0,
-            lasts: None,
+            duration: None,
             output: "load.toml".into(),
         };
         let again = record.replay_command(&all);
         assert!(
-            again.ends_with("--file load.toml --protocol etcd-registers --set read_percent=75 --set keys=8 --set keys_skew=0"),
+            again.ends_with(
+                "--file load.toml --protocol etcd-registers --reads 75 --set keys=8 --set keys_skew=0"
+            ),
             "{again}"
         );
         let scenarios = Plans::parse(

@@ -21,9 +21,9 @@ use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
 
 use super::admit::{admit, estimate, time_of};
-use super::budget;
 use super::failure::Failure;
 use super::lists::Trimmed;
+use super::values;
 use crate::session::{Session, SessionOptions};
 
 /// The only programs that an error message may recommend for a receipt. The command in a receipt is untrusted text, so
@@ -38,8 +38,8 @@ pub(super) struct Reproduce {
     #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()))]
     pub(super) protocol: Vec<String>,
     /// Refuses a receipt that takes longer than this, as in 30m or 3d
-    #[arg(long, value_name = "TIME", default_value = "2h")]
-    budget: String,
+    #[arg(long, value_name = "TIME", default_value = "2h", value_parser = values::time)]
+    budget: Duration,
     /// Prints every number, not only ratios, verdicts and mismatches
     #[arg(long, short)]
     verbose: bool,
@@ -82,12 +82,12 @@ impl Reproduce {
 
     /// Refuses a receipt that does not fit this machine or the budget.
     fn admit(&self, jobs: Vec<Job>) -> Result<Admission, Failure> {
-        let (admission, budget) = (admit(jobs)?, budget(&self.budget, Duration::ZERO)?);
+        let admission = admit(jobs)?;
         if admission.exceeds_machine {
             return Err(self.refusal(&admission.refusals().join("; ")));
         }
-        if time_of(&admission) > budget {
-            let (needs, budget) = (estimate(&admission), &self.budget);
+        if time_of(&admission) > self.budget {
+            let (needs, budget) = (estimate(&admission), values::typed_time(self.budget));
             return Err(self.refusal(&format!(
                 "{needs}, and `--budget` is {budget}: raise the budget, or select rows with --protocol"
             )));

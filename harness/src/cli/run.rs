@@ -17,13 +17,13 @@ use consensus_bench_run::place::Place;
 use consensus_bench_run::run::{Limits, MOST_GENERATORS};
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::{Suite, SuiteError};
-use protocol_core::check_size;
+use protocol_core::{Operation, check_size};
 
 use super::admit::{admit, estimate};
 use super::failure::Failure;
 use super::lists::{Trimmed, empty_if_all};
 use super::overrides::Overrides;
-use super::{Format, Source, age, help, live, settings};
+use super::{Format, Source, age, help, live, settings, values};
 use crate::session::{Baselines, Report, Session, SessionOptions};
 
 #[derive(Args)]
@@ -45,14 +45,14 @@ pub(super) struct Run {
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..=MOST_GENERATORS), help_heading = help::PLACEMENT)]
     generators: Option<u64>,
     #[command(flatten)]
-    pub(super) source: Source,
+    source: Source,
     #[command(flatten)]
     overrides: Overrides,
     /// Sets a tunable of the protocols, as NAME=VALUE; may be repeated
     #[arg(long = "set", value_name = "NAME=VALUE", help_heading = help::SETTINGS)]
     settings: Vec<String>,
     /// Percentage of requests that are reads; each protocol runs once for each of its read modes
-    #[arg(long, value_name = "PERCENT", help_heading = help::OVERRIDES)]
+    #[arg(long, value_name = "PERCENT", value_parser = values::percent_up_to(100.0), help_heading = help::OVERRIDES)]
     reads: Option<f64>,
     /// Reads tunables from a file that `tune --output` wrote; `--set` overrides them
     #[arg(long = "settings", value_name = "TOML", help_heading = help::SETTINGS)]
@@ -62,8 +62,8 @@ pub(super) struct Run {
     #[arg(long, value_enum, value_name = "KNOBS", value_delimiter = ',', num_args = 0.., help_heading = help::SELECTION)]
     double: Option<Vec<Knob>>,
     /// Saves the results as a baseline with this name
-    #[arg(long, alias = "save", value_name = "NAME", help_heading = help::BASELINES)]
-    pub(super) save_baseline: Option<String>,
+    #[arg(long, value_name = "NAME", help_heading = help::BASELINES)]
+    save_baseline: Option<String>,
     /// Compares the results with this baseline
     #[arg(long, value_name = "NAME", help_heading = help::BASELINES)]
     baseline: Option<String>,
@@ -99,10 +99,14 @@ pub(super) struct Run {
 impl Run {
     pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let suite = settings::applied(suite, &self.protocol, self.settings_file.as_deref(), &self.settings)?;
+        let read_percent = Operation::READ_PERCENT.name;
+        if self.reads.is_some() && settings::parse(&self.settings)?.contains_key(read_percent) {
+            note!("`--set {read_percent}` has no effect, because `--reads` sets the share of reads");
+        }
         let plans = self.plans()?;
         let admission = admit(self.jobs(&suite, &plans)?)?;
         let jobs: Vec<Job> = admission.admitted.iter().map(|(_, job)| job.clone()).collect();
-        self.overrides.check(&jobs)?;
+        self.overrides.cluster.check(&jobs)?;
         check_costs(&jobs)?;
         let options = self.session_options()?;
         if let Err(error) = interrupt::listen() {
@@ -139,7 +143,7 @@ impl Run {
         // A scenario's cluster grows to a size that the protocol supports, but a size given with `--replicas` does not.
         for plan in plans {
             let suite = suite_for(suite, plan)?;
-            for replicas in self.overrides.replicas.iter().filter(|&&replicas| replicas > 0) {
+            for replicas in self.overrides.cluster.replicas.iter().filter(|&&replicas| replicas > 0) {
                 let sizes = suite.all().iter().map(|one| check_size(&one.protocol.descriptor(), *replicas));
                 sizes.collect::<Result<(), _>>().map_err(SuiteError::from)?;
             }

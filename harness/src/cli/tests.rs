@@ -1,4 +1,4 @@
-//! Tests of the command line's definition: its help, and its current and former spellings.
+//! Tests of the command line's definition: its help, its commands and their operands.
 
 use clap::{Command, ValueEnum};
 use clap_complete::Shell;
@@ -8,7 +8,7 @@ use super::compare::OperandKind;
 use super::*;
 
 /// Returns the command's definition, independent of the terminal and of how the test was started.
-fn program(has_servers: bool) -> Command {
+pub(super) fn program(has_servers: bool) -> Command {
     help::with_groups(Arguments::command(), has_servers).term_width(100)
 }
 
@@ -19,7 +19,7 @@ fn parsed(words: &str) -> Subcommands {
     command
 }
 
-fn visible(command: &Command) -> impl Iterator<Item = &Command> {
+pub(super) fn visible(command: &Command) -> impl Iterator<Item = &Command> {
     command.get_subcommands().filter(|one| !one.is_hide_set() && one.get_name() != "help")
 }
 
@@ -51,7 +51,7 @@ fn the_help_lists_the_flags_of_a_program() {
         #[arg(long, help_heading = "Of the suite")]
         _own_flag: bool,
     }
-    let help = with_flags::<Own>(program(false)).render_help().to_string();
+    let help = suite_flags::add::<Own>(program(false)).render_help().to_string();
     assert!(help.contains("own-flag") && help.contains("Measure:"), "{help}");
 }
 
@@ -62,23 +62,6 @@ fn long_lists_of_flags_have_headings() {
         for flag in program.find_subcommand(name).unwrap().get_arguments() {
             assert!(flag.is_positional() || flag.get_help_heading().is_some(), "{name}: {}", flag.get_id());
         }
-    }
-}
-
-#[test]
-fn former_flags_mean_the_same_as_current_ones() {
-    for words in ["run --preset full --save-baseline x", "run --profile full --save x"] {
-        let Subcommands::Run(run) = parsed(words) else { panic!("{words}") };
-        assert_eq!(run.source.flags(), " --preset full");
-        assert_eq!(run.save_baseline.as_deref(), Some("x"));
-    }
-    for flag in ["--output", "--apply"] {
-        let command = parsed(&format!("tune p --scenario s --goal min-p99 {flag} x"));
-        assert!(matches!(command, Subcommands::Tune(tune) if tune.output == Some("x".into())), "{flag}");
-    }
-    for flag in ["--adapt", "--live"] {
-        let command = parsed(&format!("tune p --scenario s --target p99<1s --intervals 9 {flag}"));
-        assert!(matches!(command, Subcommands::Tune(tune) if tune.adapt), "{flag}");
     }
 }
 
@@ -114,11 +97,11 @@ fn compared(words: &str) -> Result<OperandKind, Failure> {
 #[test]
 fn compare_tells_the_kind_of_its_operands() {
     for (words, kind) in [
-        ("old new --all --budget 0s --format json", OperandKind::Run),
+        ("old new --verbose --budget 0s --format json", OperandKind::Run),
         ("exact latest --fail-on-regression", OperandKind::Run),
         ("latest latest", OperandKind::Run),
         ("PROGRAM PROGRAM --protocol raft --strict --format junit", OperandKind::Program),
-        ("raft pbft --details --write markdown=x.md", OperandKind::Protocol),
+        ("raft pbft --verbose --write markdown=x.md", OperandKind::Protocol),
     ] {
         assert_eq!(compared(words).unwrap(), kind, "{words}");
     }

@@ -23,7 +23,7 @@ fn run_program(arguments: &str) -> (Option<i32>, String) {
 
 #[test]
 fn help_lists_server_flags_and_typos_get_a_suggestion() {
-    for arguments in ["--help", "run --help", "history list -h"] {
+    for arguments in ["--help", "run --help", "baseline exact -h"] {
         let (code, help) = run_program(arguments);
         let flags = ["--program <NAME=FILE>", "--endpoints <", "--yes-load-this-cluster"];
         assert!(code == Some(0) && flags.iter().all(|flag| help.contains(flag)), "{help}");
@@ -36,6 +36,13 @@ fn help_lists_server_flags_and_typos_get_a_suggestion() {
         let (code, error) = run_program(arguments);
         assert!(code == Some(2) && error.contains(expected), "{arguments}: {error}");
     }
+}
+
+#[test]
+fn a_command_without_protocols_accepts_server_flags_with_one_note() {
+    assert!(!run_program("history list -h").1.contains("--program"));
+    let (code, said) = run_program("explain --program etcd-one=./etcd");
+    assert_eq!((code, said.matches("`--program` has no effect").count()), (Some(0), 1), "{said}");
 }
 
 #[test]

@@ -17,7 +17,7 @@ use rand_chacha::ChaCha8Rng;
 const CLOSED_LOOPS: usize = 12;
 const COMPARISONS: usize = 300;
 
-/// Simulates whole comparisons of a program with itself, from the rounds that `calibrate noise --blocks` wrote to
+/// Simulates whole comparisons of a program with itself, from the rounds that `calibrate noise --data` wrote to
 /// the file `BLOCKS`. Each comparison uses consecutive rounds, to keep noise that lasts longer than a round.
 #[test]
 #[ignore = "a study: ci/study alarms"]

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::io::IsTerminal;
 use std::path::PathBuf;
 use std::sync::Mutex;
+use std::time::Duration;
 
 use crate::memory::MEMORY_GROWTH_PREFIX;
 use crate::repeat::REPEATED_SCHEDULES;
@@ -29,7 +30,7 @@ use serde::Serialize;
 
 use consensus_bench_command::failure::{Failure, NOT_SIMULATED};
 use consensus_bench_command::lists::Trimmed;
-use consensus_bench_command::{Format, exit_codes, help, settings};
+use consensus_bench_command::{Format, exit_codes, help, settings, values};
 
 use self::findings::FindingFiles;
 
@@ -53,29 +54,32 @@ pub struct Explore {
     #[arg(long, default_value_t = 0, help_heading = help::SCHEDULES)]
     first_seed: u64,
     /// Also randomises cluster size, settings and load, and times faults to hit elections, fsyncs and commits
-    #[arg(long, conflicts_with_all = ["byzantine", "commands", "horizon_ms"], help_heading = help::SCHEDULES)]
+    #[arg(long, conflicts_with_all = ["byzantine", "commands", "horizon"], help_heading = help::SCHEDULES)]
     varied: bool,
     /// Like --varied, but also uses rare settings such as joint consensus and learners, requires a bare majority to progress, and checks memory in a long run
-    #[arg(long, conflicts_with_all = ["varied", "byzantine", "commands", "horizon_ms"], help_heading = help::SCHEDULES)]
+    #[arg(long, conflicts_with_all = ["varied", "byzantine", "commands", "horizon"], help_heading = help::SCHEDULES)]
     wide: bool,
     /// Size of the cluster; by default 3, or the smallest that the protocol supports
     #[arg(long, help_heading = help::SELECTION)]
     replicas: Option<usize>,
     /// Number of Byzantine replicas, for protocols that tolerate some
-    #[arg(long = "byzantine", alias = "liars", default_value_t = 0, help_heading = help::SCHEDULES)]
+    #[arg(long, default_value_t = 0, help_heading = help::SCHEDULES)]
     byzantine: usize,
     /// Commands that clients send per schedule
     #[arg(long, default_value_t = ScheduleParameters::default().commands, help_heading = help::SCHEDULES)]
     commands: usize,
-    /// Length of the period with faults, in milliseconds of virtual time
-    #[arg(long, default_value_t = ScheduleParameters::default().horizon_ms, value_parser = clap::value_parser!(u64).range(1..=86_400_000), help_heading = help::SCHEDULES)]
-    horizon_ms: u64,
+    /// Percentage of requests that are reads
+    #[arg(long, value_name = "PERCENT", value_parser = values::percent_up_to(100.0), help_heading = help::SCHEDULES)]
+    reads: Option<f64>,
+    /// Length of the period with faults, in virtual time
+    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = parse_horizon, help_heading = help::SCHEDULES)]
+    horizon: Duration,
     /// Makes links deliver messages in order, as TCP does
     #[arg(long, help_heading = help::SCHEDULES)]
     fifo: bool,
     /// Runs the schedule in this file once, instead of seeds; each finding is written to such a file
     #[arg(long, value_name = "FILE", help_heading = help::SCHEDULES,
-          conflicts_with_all = ["seeds", "first_seed", "varied", "wide", "replicas", "byzantine", "commands", "horizon_ms", "fifo"])]
+          conflicts_with_all = ["seeds", "first_seed", "varied", "wide", "replicas", "byzantine", "commands", "horizon", "fifo"])]
     replay: Option<PathBuf>,
     /// Sets a protocol's tunable; `list` shows them
     #[arg(long = "set", value_name = "NAME=VALUE", help_heading = help::SETTINGS)]
@@ -83,6 +87,16 @@ pub struct Explore {
     /// Output format
     #[arg(long, value_enum, default_value_t = Format::Text, help_heading = help::OUTPUT)]
     format: Format,
+}
+
+/// Parses the value of `--horizon`. Schedules count in whole milliseconds.
+fn parse_horizon(text: &str) -> Result<Duration, String> {
+    let horizon = values::time_within("1ms", "1day")(text)?;
+    if values::milliseconds(horizon).fract() == 0.0 {
+        Ok(horizon)
+    } else {
+        Err("expected whole milliseconds".into())
+    }
 }
 
 /// One protocol's part of the report.
@@ -136,7 +150,7 @@ impl Explore {
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will lose the findings: {error}");
         }
-        let settings = settings::parse(&self.settings)?;
+        let settings = settings::parse(&settings::with_reads(&self.settings, self.reads)?)?;
         if let Some(path) = &self.replay {
             return findings::replay(suite, path, &self.protocol, &settings, self.format);
         }
@@ -280,7 +294,7 @@ impl Explore {
             seed: self.first_seed,
             replicas,
             commands: self.commands,
-            horizon_ms: self.horizon_ms,
+            horizon_ms: self.horizon.as_millis() as u64,
             fifo: self.fifo,
             liars: self.byzantine,
             behaviours: protocol.particulars.behaviours,
@@ -292,6 +306,7 @@ impl Explore {
         let fifo = if self.fifo { " --fifo" } else { "" };
         let byzantine =
             if self.byzantine > 0 { format!(" --byzantine {}", self.byzantine) } else { String::new() };
+        let reads = self.reads.map(|percent| format!(" --reads {percent}")).unwrap_or_default();
         let set: String = self.settings.iter().map(|setting| format!(" --set {setting}")).collect();
         let series = if self.wide { "--wide" } else { "--varied" };
         let schedule = match (self.varied || self.wide, self.replicas) {
@@ -299,13 +314,15 @@ impl Explore {
             (true, Some(replicas)) => format!("{series} --replicas {replicas}"),
             (false, _) => {
                 format!(
-                    "--replicas {} --commands {} --horizon-ms {}",
-                    plan.replicas, self.commands, self.horizon_ms
+                    "--replicas {} --commands {} --horizon {}",
+                    plan.replicas,
+                    self.commands,
+                    values::typed_time(self.horizon)
                 )
             }
         };
         with_own_command(format!(
-            "cargo consensus-bench explore --protocol {name} --first-seed {seed} --seeds 1 {schedule}{byzantine}{fifo}{set}"
+            "cargo consensus-bench explore --protocol {name} --first-seed {seed} --seeds 1 {schedule}{byzantine}{fifo}{reads}{set}"
         ))
     }
 

@@ -24,7 +24,7 @@ use super::strike::{Strike, StrikeFault, Trigger};
 const LATEST_FORMAT: u64 = 2;
 const VARIED_SENTENCE: &str = "clients are beside the replicas";
 const MAX_REPLICAS: f64 = 1_000.0;
-/// A day, as for `--horizon-ms`.
+/// A day, as for `--horizon`.
 const MAX_TIME_MS: f64 = 86_400_000.0;
 /// The shortest link delay. A schedule with strikes inspects the cluster once per link delay.
 const MIN_DELAY_MS: f64 = 0.1;

@@ -110,7 +110,7 @@ pub enum HistoryCommand {
     #[command(after_help = "Example: cargo consensus-bench history export --format csv --output history.csv")]
     Export {
         /// File format
-        #[arg(long, visible_alias = "to", value_enum, default_value_t = ExportFormat::Json)]
+        #[arg(long, value_enum, default_value_t = ExportFormat::Json)]
         format: ExportFormat,
         /// Output file; by default standard output, as with `-`
         #[arg(long, value_name = "FILE")]

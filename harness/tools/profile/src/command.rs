@@ -26,16 +26,14 @@ use serde::Serialize;
 
 use consensus_bench_command::admit::single_job;
 use consensus_bench_command::failure::Failure;
-use consensus_bench_command::overrides::Overrides;
-use consensus_bench_command::{Format, Source, help, settings, step_line, store};
+use consensus_bench_command::overrides::ClusterOverrides;
+use consensus_bench_command::{Format, Source, help, settings, step_line, store, values};
 
 /// The duration of the run that counts each function's allocations, messages, flushes and signatures.
 const CAUSES_DURATION: Duration = Duration::from_millis(300);
 /// The larger clusters of `--growth`: the factor on the clients, and the maximum number of extra replicas.
 const GROWTH_CLIENT_FACTOR: usize = 4;
 const MAX_EXTRA_REPLICAS: usize = 4;
-/// The minimum and maximum duration of a profile.
-const DURATION_LIMITS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(600));
 const MISSING_ARGUMENTS: &str = "name a scenario and a protocol: `cargo consensus-bench profile SCENARIO PROTOCOL`, or `profile diff BASE HEAD`";
 /// The file name of the differential flame graph, in the folder of the second profile.
 const DIFFERENCE_GRAPH_FILE: &str = "flamegraph-diff.svg";
@@ -69,8 +67,8 @@ pub struct MakeProfile {
     #[command(flatten)]
     source: Source,
     /// Length of the profile: 500ms, 3s, 1m; extended up to five times while there are too few samples, and more on a busy machine
-    #[arg(long, default_value = "3s", value_name = "TIME", help_heading = help::MEASUREMENT)]
-    time: String,
+    #[arg(long, default_value = "3s", value_name = "TIME", value_parser = values::time_within("100ms", "10m"), help_heading = help::MEASUREMENT)]
+    duration: Duration,
     /// Number of replicas
     #[arg(long, help_heading = help::OVERRIDES)]
     replicas: Option<usize>,
@@ -78,8 +76,11 @@ pub struct MakeProfile {
     #[arg(long, help_heading = help::OVERRIDES)]
     clients: Option<usize>,
     /// Uses an open loop at this rate instead of a closed loop
-    #[arg(long, value_name = "PER_SECOND", conflicts_with = "clients", allow_negative_numbers = true, help_heading = help::OVERRIDES)]
+    #[arg(long, value_name = "PER_S", value_parser = values::rate, conflicts_with = "clients", allow_negative_numbers = true, help_heading = help::OVERRIDES)]
     rate: Option<f64>,
+    /// Percentage of requests that are reads
+    #[arg(long, value_name = "PERCENT", value_parser = values::percent_up_to(100.0), help_heading = help::OVERRIDES)]
+    reads: Option<f64>,
     /// Sets a tunable of the protocol, as NAME=VALUE; may be repeated
     #[arg(long = "set", value_name = "NAME=VALUE", help_heading = help::SETTINGS)]
     settings: Vec<String>,
@@ -125,7 +126,7 @@ impl Profile {
 
 impl MakeProfile {
     fn run(&self, suite: &Suite) -> Result<u8, Failure> {
-        let time = self.time()?;
+        let time = self.duration;
         let job = self.job(suite)?;
         let load = self.load(&job)?;
         if self.allocations && !HeapProfile::IS_BUILT {
@@ -149,19 +150,13 @@ impl MakeProfile {
         Ok(if interrupt::requested() { interrupt::EXIT_INTERRUPTED } else { EXIT_OK })
     }
 
-    fn time(&self) -> Result<Duration, Failure> {
-        let time = humantime::parse_duration(&self.time).ok();
-        time.filter(|time| (DURATION_LIMITS.0..=DURATION_LIMITS.1).contains(time)).ok_or_else(|| {
-            Failure::usage(format!("`--time {}` is not a duration from 100ms to 10m", self.time))
-        })
-    }
-
     fn job(&self, suite: &Suite) -> Result<Job, Failure> {
         let (Some(scenario), Some(protocol)) = (&self.scenario, &self.protocol) else {
             return Err(Failure::usage(MISSING_ARGUMENTS));
         };
         let mut plan = self.source.plans()?.take(scenario)?;
-        Overrides { replicas: self.replicas, ..Overrides::default() }.apply(&mut plan);
+        ClusterOverrides { replicas: self.replicas, ..ClusterOverrides::default() }.apply(&mut plan);
+        plan.read_percent = plan.read_percent.map(|own| self.reads.unwrap_or(own));
         let scenario = &plan;
         if plan.work.is_virtual() {
             return Err(Failure::usage(format!(
@@ -176,7 +171,7 @@ impl MakeProfile {
             suite,
             std::slice::from_ref(protocol),
             self.settings_file.as_deref(),
-            &self.settings,
+            &settings::with_reads(&self.settings, self.reads)?,
         )?;
         for one in suite.all() {
             if let Some(remedy) = advice_if_out_of_process(one, plan.placement.place) {

@@ -15,12 +15,13 @@ use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_history::{History, HistoryError};
 use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
 use consensus_bench_model::calibration::{self, CalibrationError, check_costs};
+use consensus_bench_run::settle::resize::speed_up;
 use consensus_bench_run::suite::Suite;
 
 use consensus_bench_command::admit::single_job;
 use consensus_bench_command::failure::Failure;
-use consensus_bench_command::overrides::Overrides;
-use consensus_bench_command::{Format, Source, budget, help, settings, step_line, store};
+use consensus_bench_command::overrides::{ClusterOverrides, Overrides, parse_speed};
+use consensus_bench_command::{Format, Source, help, settings, step_line, store, values};
 
 /// The arguments of `tune`.
 #[derive(Args)]
@@ -33,7 +34,7 @@ pub struct Tune {
     #[command(flatten)]
     source: Source,
     #[command(flatten)]
-    overrides: Overrides,
+    cluster: ClusterOverrides,
     /// Metric to optimise
     #[arg(long, value_enum, required_unless_present = "adapt", help_heading = help::SEARCH)]
     goal: Option<Goal>,
@@ -41,20 +42,26 @@ pub struct Tune {
     #[arg(long, value_name = "p99<TIME", help_heading = help::SEARCH)]
     target: Option<String>,
     /// Approximate total time, as in 90s or 5m
-    #[arg(long, default_value = "5m", help_heading = help::SEARCH)]
-    budget: String,
+    #[arg(long, value_name = "TIME", default_value = "5m", value_parser = values::positive_time, help_heading = help::SEARCH)]
+    budget: Duration,
     /// Maximum number of measurement blocks in the search
     #[arg(long, default_value_t = 80, value_parser = clap::value_parser!(u32).range(4..=10_000), help_heading = help::SEARCH)]
-    trials: u32,
+    blocks: u32,
     /// Topology to use, if a virtual-time scenario lists several; `--replicas` chooses the size
     #[arg(long, value_name = "NAME", help_heading = help::OVERRIDES)]
     topology: Option<String>,
     /// Uses a closed loop with this many clients, instead of the load that scenario and goal imply
-    #[arg(long, conflicts_with = "rate_per_s", help_heading = help::OVERRIDES)]
+    #[arg(long, help_heading = help::OVERRIDES)]
     clients: Option<usize>,
     /// Uses an open loop at this rate, instead of the load that scenario and goal imply
-    #[arg(long, help_heading = help::OVERRIDES)]
-    rate_per_s: Option<f64>,
+    #[arg(long, value_name = "PER_S", value_parser = values::rate, help_heading = help::OVERRIDES)]
+    rate: Option<f64>,
+    /// Multiplies the scenario's rate by this factor; a former way to set `--rate`
+    #[arg(long, hide = true, value_name = "TIMES", value_parser = parse_speed, help_heading = help::OVERRIDES)]
+    speed: Option<f64>,
+    /// Percentage of requests that are reads
+    #[arg(long, value_name = "PERCENT", value_parser = values::percent_up_to(100.0), help_heading = help::OVERRIDES)]
+    reads: Option<f64>,
     /// Tunable to search; by default all that have no hidden trade-off. May be repeated, except with --adapt
     #[arg(long, value_name = "NAME", help_heading = help::SEARCH)]
     tunable: Vec<String>,
@@ -67,21 +74,21 @@ pub struct Tune {
     /// Clock of the search: virtual time first, or the scenario's own clock
     #[arg(long, value_enum, default_value_t = SearchClock::Simulated, help_heading = help::SEARCH)]
     search: SearchClock,
-    /// Length of a block in real time, in milliseconds
-    #[arg(long, default_value_t = 600, value_parser = clap::value_parser!(u64).range(20..=600_000), help_heading = help::SEARCH)]
-    block_ms: u64,
+    /// Length of a block in real time; by default 600ms
+    #[arg(long, value_name = "TIME", value_parser = values::time_within("20ms", "10m"), help_heading = help::SEARCH)]
+    block_duration: Option<Duration>,
     /// Writes the best settings to a file for `run --settings`; other protocols' settings in it are kept
-    #[arg(long, alias = "apply", value_name = "TOML", help_heading = help::OUTPUT)]
-    pub output: Option<PathBuf>,
+    #[arg(long, value_name = "TOML", help_heading = help::OUTPUT)]
+    output: Option<PathBuf>,
     /// Adapts one tunable to `--target` while the cluster runs (additive increase, multiplicative decrease)
-    #[arg(long, alias = "live", requires = "target", conflicts_with_all = ["goal", "budget", "trials", "search", "output"], help_heading = help::ADAPTATION)]
-    pub adapt: bool,
+    #[arg(long, requires = "target", conflicts_with_all = ["goal", "budget", "blocks", "search", "output"], help_heading = help::ADAPTATION)]
+    adapt: bool,
     /// With --adapt: number of intervals; the value may change after each
     #[arg(long, default_value_t = 60, requires = "adapt", value_parser = clap::value_parser!(u32).range(6..=10_000), help_heading = help::ADAPTATION)]
     intervals: u32,
-    /// With --adapt: length of an interval in milliseconds
-    #[arg(long, default_value_t = 250, requires = "adapt", value_parser = clap::value_parser!(u64).range(10..=600_000), help_heading = help::ADAPTATION)]
-    interval_ms: u64,
+    /// With --adapt: length of an interval
+    #[arg(long, value_name = "TIME", default_value = "250ms", requires = "adapt", value_parser = values::time_within("10ms", "10m"), help_heading = help::ADAPTATION)]
+    interval_duration: Duration,
     /// Does not reuse earlier trials or store new ones
     #[arg(long, help_heading = help::SEARCH)]
     no_history: bool,
@@ -95,10 +102,13 @@ impl Tune {
     pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let mut trial = self.build_trial(suite)?;
         trial.target = self.target.as_deref().map(str::parse).transpose()?;
+        for (flag, reason) in self.ineffective_flags(&trial) {
+            note!("`--{flag}` has no effect, because {reason}");
+        }
         if self.adapt {
             return self.run_adaptive(&trial);
         }
-        let options = self.options()?;
+        let options = self.options();
         // Report an unusable output file before the search rather than after it.
         self.output.as_deref().map(settings::kept).transpose()?;
         let calibration = load_calibration()?;
@@ -129,7 +139,7 @@ impl Tune {
         if let Some(error) = unwritten {
             report_error(format_args!("these trials were not saved for later tunings: {error}"));
         }
-        self.print_and_save(&tuning)?;
+        self.print_and_save(&tuning, &trial)?;
         Ok(EXIT_OK)
     }
 
@@ -139,22 +149,52 @@ impl Tune {
 
     fn build_trial(&self, suite: &Suite) -> Result<Trial, Failure> {
         let name = std::slice::from_ref(&self.protocol);
-        let suite = settings::applied(suite, name, self.settings_file.as_deref(), &self.settings)?;
+        let set = settings::with_reads(&self.settings, self.reads)?;
+        let suite = settings::applied(suite, name, self.settings_file.as_deref(), &set)?;
         let mut plan = self.source.plans()?.take(&self.scenario)?;
-        self.overrides.apply(&mut plan);
+        self.cluster.apply(&mut plan);
+        if let Some(speed) = self.speed {
+            speed_up(&mut plan, speed);
+        }
+        plan.read_percent = plan.read_percent.map(|own| self.reads.unwrap_or(own));
         self.choose_topology(&mut plan)?;
         let job = single_job(&suite, plan)?;
-        self.overrides.check([&job])?;
+        self.cluster.check([&job])?;
         check_costs(std::slice::from_ref(&job))?;
         // `--adapt` has no goal. It tracks the response time under an offered rate, as `MinP99` does.
         let mut trial = Trial::of(job, self.goal.unwrap_or(Goal::MinP99));
-        match (self.clients, self.rate_per_s) {
+        match (self.clients, self.rate) {
             (Some(clients), _) => trial.load = LoadKind::Closed { clients },
             (None, Some(rate_per_s)) => trial.load = LoadKind::Open { rate_per_s },
             (None, None) => {}
         }
         trial.check()?;
         Ok(trial)
+    }
+
+    /// Returns the given flags that have no effect on this trial, each with the reason.
+    fn ineffective_flags(&self, trial: &Trial) -> impl Iterator<Item = (&'static str, &'static str)> {
+        let has_block = self.block_duration.is_some();
+        let has_own_rate = matches!(trial.load, LoadKind::Open { .. }) && self.rate.is_none();
+        let flags = [
+            ("rate", self.rate.is_some() && self.clients.is_some(), "`--clients` chooses a closed loop"),
+            // `speed_up` reports a scenario without phases.
+            (
+                "speed",
+                self.speed.is_some() && !has_own_rate && !trial.job.plan.phases.is_empty(),
+                "the load is not the scenario's rate",
+            ),
+            ("block-duration", has_block && self.adapt, "`--adapt` measures intervals instead of blocks"),
+            (
+                "block-duration",
+                has_block && !self.adapt && trial.is_virtual(),
+                "a block in virtual time runs the scenario's number of commands",
+            ),
+            ("no-history", self.no_history && self.adapt, "`--adapt` stores no trials"),
+        ];
+        flags
+            .into_iter()
+            .filter_map(|(flag, is_ineffective, reason)| is_ineffective.then_some((flag, reason)))
     }
 
     fn choose_topology(&self, chosen: &mut Plan) -> Result<(), Failure> {
@@ -167,7 +207,7 @@ impl Tune {
             }
             _ => {
                 return Err(Failure::usage(format!(
-                    "{name}: `--topology` is for loads in virtual time; `--delay-ms` sets the link delay for other loads"
+                    "{name}: `--topology` is for loads in virtual time; `--delay` sets the link delay for other loads"
                 )));
             }
         }
@@ -185,7 +225,7 @@ impl Tune {
             tunable: self.tunable.first().cloned(),
             target,
             intervals: self.intervals as usize,
-            interval_s: self.interval_ms as f64 / 1e3,
+            interval_s: self.interval_duration.as_secs_f64(),
         };
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will lose the run: {error}");
@@ -198,24 +238,32 @@ impl Tune {
         Ok(if interrupt::requested() { EXIT_INTERRUPTED } else { EXIT_OK })
     }
 
-    fn options(&self) -> Result<TuneOptions, Failure> {
-        Ok(TuneOptions {
-            budget: budget(&self.budget, Duration::from_nanos(1))?,
-            most_blocks: self.trials as usize,
+    fn options(&self) -> TuneOptions {
+        let usual = TuneOptions::default();
+        TuneOptions {
+            budget: self.budget,
+            most_blocks: self.blocks as usize,
             tunables: self.tunable.clone(),
             clock: self.search,
-            seed: self.overrides.seed.unwrap_or(1),
-            block: Duration::from_millis(self.block_ms),
-        })
+            seed: self.cluster.seed.unwrap_or(usual.seed),
+            block: self.block_duration.unwrap_or(usual.block),
+        }
     }
 
-    fn print_and_save(&self, tuning: &Tuning) -> Result<(), Failure> {
+    /// Formats the flags with which `run` measures the tuned scenario. It can change only the rate of phases.
+    fn run_flags(&self, trial: &Trial) -> String {
+        let rate = self.rate.filter(|_| !trial.job.plan.phases.is_empty());
+        let overrides = Overrides { cluster: self.cluster, speed: self.speed, rate, ..Overrides::default() };
+        self.source.flags() + &overrides.flags()
+    }
+
+    fn print_and_save(&self, tuning: &Tuning, trial: &Trial) -> Result<(), Failure> {
         match self.format {
             Format::Json => say!("{}", serde_json::to_string_pretty(tuning)?),
             Format::Text => {
                 say!("{}", tuning.to_string().trim_end());
                 if let Some(best) = &tuning.best {
-                    say!("  {}{}{}", tuning.command(best), self.source.flags(), self.overrides.flags());
+                    say!("  {}{}", tuning.command(best), self.run_flags(trial));
                 }
             }
         }

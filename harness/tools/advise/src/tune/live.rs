@@ -56,7 +56,7 @@ pub struct LiveRun {
 /// met, and downwards when it is missed.
 pub fn live(trial: &Trial, options: &LiveOptions) -> Result<LiveRun, TuneError> {
     let LoadKind::Open { rate_per_s } = trial.load else {
-        let reason = "`--adapt` needs an offered rate: name one with `--rate-per-s`".to_string();
+        let reason = "`--adapt` needs an offered rate: name one with `--rate`".to_string();
         return Err(TrialError::Unsuitable(reason).into());
     };
     trial.check()?;

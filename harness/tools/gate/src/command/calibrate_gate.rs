@@ -31,7 +31,7 @@ use consensus_bench_table::{Table, quantity};
 use crate::policy::workspace_policy;
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
-use consensus_bench_command::{Format, step_line};
+use consensus_bench_command::{Format, step_line, values};
 use consensus_bench_run::place::{is_program, is_server};
 use protocol_core::Order;
 
@@ -47,23 +47,25 @@ pub struct CalibrateGate {
     /// Number of comparisons to resample from these rounds
     #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     windows: u64,
-    /// Slowdowns to inject, as fractions of the CPU time per commit; 0 is an unchanged copy
-    #[arg(long, value_delimiter = ',', value_parser = |text: &str| text.trim().parse::<f64>(), default_values_t = [0.0, 0.02, 0.05, 0.1])]
+    /// Slowdowns to inject, in percent of the CPU time per commit; 0 is an unchanged copy
+    #[arg(long = "slowdown", value_name = "PERCENT", value_delimiter = ',', value_parser = parse_slowdown, default_value = "0,2,5,10")]
     effects: Vec<f64>,
-    /// Writes every measured block to this file, as JSON
+    /// Also writes every measured block to this file, as JSON
     #[arg(long, value_name = "FILE")]
-    blocks: Option<PathBuf>,
+    data: Option<PathBuf>,
     /// Output format
     #[arg(long, value_enum, default_value_t = Format::Text)]
     format: Format,
 }
 
+/// Parses a slowdown in percent, and returns it as a fraction.
+fn parse_slowdown(text: &str) -> Result<f64, String> {
+    values::percent_up_to(1_000.0)(text).map(|percent| percent / 100.0)
+}
+
 impl CalibrateGate {
     /// Runs the command and returns its exit code.
     pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
-        if let Some(&effect) = self.effects.iter().find(|effect| !(0.0..=10.0).contains(*effect)) {
-            return Err(Failure::usage(format!("--effects: {effect} is outside 0 to 10")));
-        }
         let machine = machine::describe();
         let store = Store::from_environment(&machine.fingerprint);
         // Use the same policy as this workspace's gate.
@@ -95,7 +97,7 @@ impl CalibrateGate {
             benches: known.map(|noise| noise.benches).unwrap_or_default(),
         };
         // Check the output paths before minutes of measuring.
-        [Some(&path), self.blocks.as_ref()].into_iter().flatten().try_for_each(|path| make_room(path))?;
+        [Some(&path), self.data.as_ref()].into_iter().flatten().try_for_each(|path| make_room(path))?;
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will not work between blocks: {error}");
         }
@@ -110,7 +112,7 @@ impl CalibrateGate {
             recorded.insert(row(protocol), rounds);
         }
         line.finish_and_clear();
-        if let Some(path) = &self.blocks {
+        if let Some(path) = &self.data {
             write_atomically(path, serde_json::to_string(&recorded)?.as_bytes())?;
         }
         match self.format {

@@ -38,11 +38,11 @@ pub struct Gate {
     /// Tiers to run; by default the policy's tiers, stopping at the first that blocks the change
     #[arg(long, value_delimiter = ',', value_parser = Trimmed(EnumValueParser::<Tier>::new()), help_heading = help::SELECTION)]
     pub tier: Vec<Tier>,
-    /// Git revision to compare with; by default the committed baselines. With `--head`, a protocol
+    /// Git revision to compare with; by default the committed baselines
     #[arg(long, value_name = "COMMIT", help_heading = help::BASE)]
     pub base: Option<String>,
-    /// Judges this protocol against the one named by `--base`, like `compare BASE HEAD`
-    #[arg(long, value_name = "PROTOCOL", requires = "base", conflicts_with_all = ["tier", "counts_of_base", "protocol"], help_heading = help::BASE)]
+    /// Judges this protocol against the one named by `--base`; the former spelling of `compare BASE HEAD`
+    #[arg(long, hide = true, value_name = "PROTOCOL", requires = "base", conflicts_with_all = ["tier", "counts_of_base", "protocol"], help_heading = help::BASE)]
     pub head: Option<String>,
     /// Recomputes the exact counts on the base commit instead of using the committed counts
     #[arg(long, requires = "base", help_heading = help::BASE)]
@@ -90,8 +90,8 @@ pub struct Judging {
     #[arg(long, help_heading = help::VERDICT)]
     strict: bool,
     /// Prints every value that changed, instead of one line for each cause
-    #[arg(long, help_heading = help::OUTPUT)]
-    details: bool,
+    #[arg(long, short, help_heading = help::OUTPUT)]
+    pub verbose: bool,
     /// Output format
     #[arg(long, value_enum, default_value_t = OutputFormat::Text, help_heading = help::OUTPUT)]
     pub format: OutputFormat,
@@ -225,13 +225,12 @@ impl Judging {
         })
     }
 
-    /// Returns each flag except `--format`, with whether it was given.
-    pub fn given(&self) -> [(&'static str, bool); 5] {
+    /// Returns each flag except `--format` and `--verbose`, with whether it was given.
+    pub fn given(&self) -> [(&'static str, bool); 4] {
         [
             ("protocol", !self.protocol.is_empty()),
             ("policy", self.policy.is_some()),
             ("strict", self.strict),
-            ("details", self.details),
             ("write", !self.write.is_empty()),
         ]
     }
@@ -293,7 +292,7 @@ impl Judging {
             write(report, output.format, &output.path).unwrap_or_else(report_error);
         }
         // A report of the paired tier alone always shows its values.
-        let is_whole = self.details || matches!(&report.tiers[..], [only] if only.tier == Tier::Paired);
+        let is_whole = self.verbose || matches!(&report.tiers[..], [only] if only.tier == Tier::Paired);
         let is_detailed = is_whole && self.format == OutputFormat::Text;
         match if is_detailed { Ok(render_details(report)) } else { render(report, self.format) } {
             Ok(text) => say!("{}", text.trim_end()),

@@ -32,7 +32,7 @@ pub struct Prove {
     patch: Vec<Patch>,
     /// Number of fault schedules of each kind: plain, varied, wide, and Byzantine if the protocol tolerates that
     #[arg(long, default_value_t = SCHEDULES, value_parser = clap::value_parser!(u64).range(1..))]
-    schedules: u64,
+    seeds: u64,
     /// Policy file that defines what is built and counted; by default `ci/policy.toml` of the workspace
     #[arg(long, value_name = "TOML")]
     policy: Option<PathBuf>,
@@ -59,7 +59,7 @@ impl Prove {
             protocol: self.protocol.clone(),
             base: self.base.clone(),
             patches: self.patch.clone(),
-            schedules: self.schedules,
+            schedules: self.seeds,
             policy,
             policy_path,
         };

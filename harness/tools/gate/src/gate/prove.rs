@@ -280,7 +280,7 @@ fn reproduce_commands(options: &ProveOptions, base: &SideDescription, head: &Sid
         words.extend(["--patch".to_string(), as_typed(&format!("{package}={}", path.display()))]);
     }
     if options.schedules != SCHEDULES {
-        words.extend(["--schedules".to_string(), options.schedules.to_string()]);
+        words.extend(["--seeds".to_string(), options.schedules.to_string()]);
     }
     let prove = with_own_command(format!("cargo consensus-bench prove {}", words.join(" ")));
     vec![format!("git checkout {}", short(head)), prove]

@@ -18,9 +18,9 @@ use consensus_bench_run::suite::Suite;
 use consensus_bench_table::{Table, quantity};
 use serde_json::json;
 
-use consensus_bench_command::Format;
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
+use consensus_bench_command::{Format, values};
 use consensus_bench_run::place::{Place, use_hosts};
 use consensus_bench_run::serve::survey_hosts;
 
@@ -48,9 +48,9 @@ pub struct Check {
     /// Data folder on every host; by default the temporary folder
     #[arg(long, value_name = "FOLDER")]
     folder: Option<PathBuf>,
-    /// Measurement time
-    #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=3600))]
-    seconds: u64,
+    /// Length of the measurement, as in 30s or 5m
+    #[arg(long, value_name = "TIME", default_value = "1m", value_parser = values::time_within("1s", "1h"))]
+    duration: Duration,
     /// Output format
     #[arg(long, value_enum, default_value_t = Format::Text)]
     format: Format,
@@ -65,10 +65,9 @@ impl Check {
         let chosen = suite.select(&self.protocol)?;
         let place = self.place.unwrap_or(Place::Processes);
         if self.format == Format::Text {
-            note!("measuring for {} s …", self.seconds);
+            note!("measuring for {} s …", self.duration.as_secs_f64());
         }
-        let duration = Duration::from_secs(self.seconds);
-        let survey = survey_hosts(suite, place, self.folder.as_deref(), duration)
+        let survey = survey_hosts(suite, place, self.folder.as_deref(), self.duration)
             .map_err(|error| Failure::tool(format!("the hosts can't be measured: {error}")))?;
         let expected: BTreeMap<String, ExpectedNumbers> = chosen
             .all()

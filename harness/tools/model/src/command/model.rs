@@ -23,7 +23,7 @@ use protocol_core::{Settings, SimulationSpec, check_size};
 use serde_json::json;
 
 use consensus_bench_command::failure::Failure;
-use consensus_bench_command::{Format, step_line, store};
+use consensus_bench_command::{Format, step_line, store, values};
 
 /// The folder of models within the store's home.
 const MODELS_FOLDER: &str = "models";
@@ -37,7 +37,7 @@ pub struct ModelCommand {
     /// Runs to fit the model to: ids, `latest`, baselines or paths
     #[arg(default_value = "latest")]
     runs: Vec<String>,
-    /// Load to predict: clients=C or rate=R, with replicas=N and topology=T or delay_ms=D if they differ from the runs.
+    /// Load to predict: clients=C or rate=R, with replicas=N and topology=T or delay=TIME if they differ from the runs.
     /// CPU time per commit comes from the simulator with the costs of `consensus-bench calibrate`
     #[arg(long, value_name = "KEY=VALUE,…")]
     predict: Vec<PredictionRequest>,
@@ -94,14 +94,20 @@ impl FromStr for PredictionRequest {
                 "clients" => load = Some(ModelledLoad::Clients(whole()?)),
                 "rate" => load = Some(ModelledLoad::Rate(number(1e-3)?)),
                 "replicas" => replicas = Some(whole()?),
-                "topology" | "delay_ms" if place.is_some() => {
-                    return Err("give either topology or delay_ms, and only once".into());
+                "topology" | "delay" | "delay_ms" if place.is_some() => {
+                    return Err("give either topology or delay, and only once".into());
                 }
                 "topology" => place = Some(TargetNetwork::Topology(value.into())),
+                "delay" => {
+                    let delay = values::time_within("0s", "1day")(value)
+                        .map_err(|reason| format!("`{part}`: {reason}"))?;
+                    place = Some(TargetNetwork::DelayMs(values::milliseconds(delay)));
+                }
+                // The former spelling of `delay`.
                 "delay_ms" => place = Some(TargetNetwork::DelayMs(number(0.0)?)),
                 _ => {
                     return Err(format!(
-                        "no key `{key}`; available: clients, rate, replicas, topology, delay_ms"
+                        "no key `{key}`; available: clients, rate, replicas, topology, delay"
                     ));
                 }
             }
@@ -305,12 +311,14 @@ mod tests {
             (request.load, request.place),
             (ModelledLoad::Rate(2_500.0), Some(TargetNetwork::DelayMs(0.0)))
         );
+        assert_eq!("rate=9,delay=1500us".parse::<PredictionRequest>(), "rate=9,delay_ms=1.5".parse());
         for (text, expected) in [
+            ("rate=9,delay=20", "with its unit"),
             ("replicas=3", "clients=… or rate=… is missing"),
             ("clients=0", "a number from 1"),
             ("clients=1.5", "a whole number"),
             ("clients=2,rate=3", "give either clients or rate, and only once"),
-            ("clients=2,topology=lan,delay_ms=3", "give either topology or delay_ms, and only once"),
+            ("clients=2,topology=lan,delay_ms=3", "give either topology or delay, and only once"),
             ("clients", "`clients` is not KEY=VALUE"),
             ("speed=3", "no key `speed`; available: clients"),
             ("rate=inf", "a number from"),

@@ -13,8 +13,8 @@ use consensus_bench_run::suite::{Registration, Suite};
 use protocol_core::{Settings, SimulationSpec, check_size};
 use serde_json::json;
 
-use consensus_bench_command::Format;
 use consensus_bench_command::failure::Failure;
+use consensus_bench_command::{Format, values};
 
 /// The default cluster size for a topology with one region.
 const DEFAULT_REPLICAS: usize = 3;
@@ -27,9 +27,9 @@ pub struct QuorumsCommand {
     /// Built-in topology, or a topology file
     #[arg(long)]
     topology: String,
-    /// Fraction of requests that are reads, from 0 to 1
-    #[arg(long, default_value_t = 0.5)]
-    read_share: f64,
+    /// Percentage of requests that are reads
+    #[arg(long, value_name = "PERCENT", default_value_t = 50.0, value_parser = values::percent_up_to(100.0))]
+    reads: f64,
     /// Size of the cluster; by default a replica per region
     #[arg(long)]
     replicas: Option<usize>,
@@ -82,9 +82,7 @@ impl QuorumsCommand {
     pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let registration = suite.get(&self.protocol)?;
         let descriptor = registration.protocol.descriptor();
-        if !(0.0..=1.0).contains(&self.read_share) {
-            return Err(Failure::usage(format!("--read-share {} is outside 0 to 1", self.read_share)));
-        }
+        let read_share = self.reads / 100.0;
         let topology = topology::resolve(&self.topology)?;
         let regions = topology.placement.as_ref().map_or(topology.regions.len(), Vec::len);
         let usual = if regions > 1 { regions } else { DEFAULT_REPLICAS };
@@ -92,13 +90,8 @@ impl QuorumsCommand {
         check_size(&descriptor, replicas)?;
         let base = Settings::checked(registration.settings.clone(), &descriptor)?;
         let spec = spec_at(&self.topology, replicas, self.seed)?;
-        let wishes = Wishes {
-            replicas,
-            read_share: self.read_share,
-            tolerate: self.tolerate,
-            leader: self.leader,
-            seed: self.seed,
-        };
+        let wishes =
+            Wishes { replicas, read_share, tolerate: self.tolerate, leader: self.leader, seed: self.seed };
         let sites = Sites::of(&spec);
         let ranked = rank(&descriptor, &base, &sites, &wishes)?;
         let Some(best) = ranked.choices.first() else { return Ok(EXIT_OK) };
@@ -112,7 +105,7 @@ impl QuorumsCommand {
                     "{} on {replicas} replicas of {}, {:.0} % reads, from link delays alone",
                     self.protocol,
                     topology.name,
-                    self.read_share * 100.0
+                    self.reads
                 );
                 say!("{}", text(&ranked, &at, &measured));
             }
@@ -123,7 +116,7 @@ impl QuorumsCommand {
                     .collect();
                 let all = json!({
                     "protocol": self.protocol, "topology": topology.name, "replicas": replicas,
-                    "read_share": self.read_share, "ranked": ranked, "best_at_each_replica": at,
+                    "read_share": read_share, "ranked": ranked, "best_at_each_replica": at,
                     "verified": verified,
                 });
                 say!("{}", serde_json::to_string_pretty(&all)?);

@@ -1,6 +1,7 @@
 //! `consensus-bench calibrate validate`: compares virtual time with real time.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use crate::calibration::{self, costs_path, read_for};
 use crate::validate::{Validation, ValidationEffort, ValidationLoad, loads, markdown, text, validate};
@@ -16,7 +17,7 @@ use consensus_bench_run::suite::Suite;
 
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::{Trimmed, empty_if_all};
-use consensus_bench_command::step_line;
+use consensus_bench_command::{step_line, values};
 
 /// The name of the file with a validation's results, in its run's folder.
 const VALIDATION_FILE: &str = "validation.json";
@@ -35,11 +36,11 @@ pub struct Validate {
     /// Number of real runs per load
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=1_000))]
     blocks: u64,
-    /// Length of each real run in seconds
-    #[arg(long, default_value_t = 1.0)]
-    block_s: f64,
+    /// Length of each real run, as in 500ms
+    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = values::time_within("50ms", "1h"))]
+    block_duration: Duration,
     /// Runs a short smoke test: two real runs of 0.2 s each
-    #[arg(long, conflicts_with_all = ["blocks", "block_s"])]
+    #[arg(long, conflicts_with_all = ["blocks", "block_duration"])]
     brief: bool,
     /// Costs to simulate with, instead of `baselines/<machine>/costs.json`
     #[arg(long, value_name = "FILE")]
@@ -66,11 +67,10 @@ impl Validate {
         let loads = self.chosen_loads()?;
         let effort = match self.brief {
             true => BRIEF_EFFORT,
-            false => ValidationEffort { blocks: self.blocks as usize, block_s: self.block_s },
+            false => {
+                ValidationEffort { blocks: self.blocks as usize, block_s: self.block_duration.as_secs_f64() }
+            }
         };
-        if !(0.05..=3_600.0).contains(&effort.block_s) {
-            return Err(Failure::usage(format!("--block-s = {} is outside 0.05 to 3600", effort.block_s)));
-        }
         let fingerprint = machine::describe().fingerprint;
         let store = Store::from_environment(&fingerprint);
         let path = self.costs.clone().unwrap_or_else(|| costs_path(&store));

@@ -32,7 +32,7 @@ pub(super) fn summary(report: &GateReport) -> String {
             .map(|note| paragraph(&note, "")),
     );
     let has_values = report.tiers.iter().any(|tier| !tier.findings.is_empty());
-    let details = if has_values { " (`--details` shows every value)" } else { "" };
+    let details = if has_values { " (`--verbose` shows every value)" } else { "" };
     parts.push(format!("To reproduce{details}:\n  {}", wording::reproduce_command(report)));
     parts.join("\n\n")
 }
