@@ -101,7 +101,7 @@ fn two_runs_are_compared_and_several_can_be_one() {
     let page = page_of(&place.says(&format!("report {a} {b}")));
     assert!(page.ends_with("compare.html"));
     let text = std::fs::read_to_string(page).unwrap();
-    assert!(text.contains("Base against head") && text.contains("No count changed."));
+    assert!(text.contains("<title>No change was found in ") && text.contains("No count changed."));
     let together = place.says(&format!("report {a} {b} {a} --together --output one.html"));
     assert_eq!(page_of(&together), Path::new("one.html"));
 }

@@ -130,7 +130,7 @@ impl Session {
         }
         if self.is_overview() {
             let path = self.store.home.join(COMPARISON_PAGE);
-            match write_atomically(&path, answer_page(answer).as_bytes()) {
+            match write_atomically(&path, answer_page(answer, self.exit_code).as_bytes()) {
                 Ok(()) => say!("report: {}", path.display()),
                 Err(error) => self.failed("report", &error.to_string()),
             }

@@ -5,9 +5,8 @@ use std::fmt::Write;
 
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_data::output::printable;
-use consensus_bench_table::Table;
-use consensus_bench_table::distinct;
 use consensus_bench_table::quantity::{self, NOTHING};
+use consensus_bench_table::{Cell, Table, distinct};
 
 use super::{JudgedComparison, RelativeChange, Verdict};
 
@@ -104,7 +103,8 @@ impl AnswerCell {
         }
     }
 
-    fn text(&self) -> String {
+    /// Returns the text in the grid, such as `+10 % worse`.
+    pub fn text(&self) -> String {
         match (&self.basis, self.verdict) {
             (VerdictBasis::Busy | VerdictBasis::LeftOut, _) => NOTHING.into(),
             (VerdictBasis::Blocks { .. }, Verdict::Same) => self.verdict_label().into(),
@@ -123,7 +123,7 @@ impl AnswerCell {
     }
 
     /// Describes the change, with the values before and after.
-    fn describe_change(&self) -> String {
+    pub fn describe_change(&self) -> String {
         let values = |before, after, unit| {
             let [before, after] = [before, after].map(|value| quantity::in_unit(value, unit));
             format!("{}: {} {} {before} → {after}", self.verdict_label(), self.line, self.column)
@@ -163,11 +163,11 @@ impl Answer {
         let comparison = &self.judged.comparison;
         let mut text =
             format!("base = {}, head = {}; changes are from base to head", comparison.a, comparison.b);
-        let grid = self.grid();
+        let grid = self.grid("", |cell| cell.text().into());
         if !grid.is_empty() {
             write!(text, "\n{}", grid.compact().terminal()).ok();
         }
-        let lines = [self.legend(), vec![String::new()], self.changes(true), self.left_out()].concat();
+        let lines = [self.legend(), vec![String::new()], self.changes(), self.left_out()].concat();
         lines.iter().try_for_each(|line| write!(text, "\n{}", printable(line))).ok();
         if all {
             write!(text, "\n\n{}", self.judged.shown(true)).ok();
@@ -175,21 +175,19 @@ impl Answer {
         text
     }
 
-    /// Returns the grid, with a line for each protocol or row and a column for each quantity.
-    pub fn grid(&self) -> Table {
-        let lines = distinct(self.cells.iter().map(|cell| cell.line.as_str()));
+    /// Returns the grid, with a line for each protocol or row and a column for each quantity. `corner` is the heading
+    /// of the lines' names.
+    pub fn grid(&self, corner: &str, render: impl Fn(&AnswerCell) -> Cell) -> Table {
         let columns = distinct(self.cells.iter().map(|cell| cell.column.as_str()));
-        let text = |line: &str, column: &str| {
-            let cell = self.cells.iter().find(|cell| cell.line == line && cell.column == column);
-            cell.map_or(String::new(), AnswerCell::text)
-        };
-        let row = |line: &&str| {
-            Vec::from_iter(
-                [line.to_string()].into_iter().chain(columns.iter().map(|column| text(line, column))),
-            )
-        };
-        let table = Table::new(&[&[""], &columns[..]].concat()).with_rows(lines.iter().map(row));
-        table.right_aligned(&Vec::from_iter(1..=columns.len()))
+        let mut table = Table::new(&[&[corner], &columns[..]].concat());
+        for line in distinct(self.cells.iter().map(|cell| cell.line.as_str())) {
+            let cells = columns.iter().map(|&column| {
+                let cell = self.cells.iter().find(|cell| cell.line == line && cell.column == column);
+                cell.map(&render).unwrap_or_default()
+            });
+            table.add_row_of(Some(line), [Cell::from(line)].into_iter().chain(cells));
+        }
+        table
     }
 
     /// Returns the lines that explain the words in the grid.
@@ -227,13 +225,18 @@ impl Answer {
         lines
     }
 
-    /// Returns the lines that describe the changes, regressions first. With `with_functions`, each change is followed
-    /// by the functions that caused it.
-    pub fn changes(&self, with_functions: bool) -> Vec<String> {
+    /// Returns the cells that changed, regressions first.
+    pub fn changed_cells(&self) -> Vec<&AnswerCell> {
         let mut changed = Vec::from_iter(self.cells.iter().filter(|cell| cell.has_changed()));
         changed.sort_by_key(|cell| cell.verdict != Verdict::Worse);
+        changed
+    }
+
+    /// Returns the lines that describe the changes. Each change is followed by the functions that caused it.
+    fn changes(&self) -> Vec<String> {
+        let changed = self.changed_cells();
         let lines = changed.iter().flat_map(|cell| {
-            let causes = cell.causes.iter().filter(move |_| with_functions).map(|cause| format!("  {cause}"));
+            let causes = cell.causes.iter().map(|cause| format!("  {cause}"));
             [cell.describe_change()].into_iter().chain(causes)
         });
         match (changed.is_empty(), self.cells.iter().any(|cell| cell.verdict == Verdict::Same)) {

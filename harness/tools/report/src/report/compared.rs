@@ -3,25 +3,53 @@
 
 use std::collections::BTreeSet;
 
-use consensus_bench_compare::{ComparedMetric, ComparedRow, Comparison, Verdict};
+use consensus_bench_compare::{ComparedMetric, ComparedRow, Comparison, JudgedComparison, Verdict};
+use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
 use consensus_bench_data::results::{Class, Manifest};
 use consensus_bench_table::{Cell, Table, quantity};
 use maud::{Markup, html};
 
 use super::material::Material;
 use super::overview::format_utc_time;
+use super::story::RunSummary;
+use super::verdict::{Conclusion, Judgement, VERDICTS, marked_cell};
 
 const CAVEAT: &str = "Runs made at different times also differ in background load, which the intervals within one run \
                       do not cover. Changes in measured metrics are therefore only indicative; changes in exact \
                       metrics are certain.";
 
-/// Renders the heading, which names the base and the head.
-pub(super) fn heading(a: &Material, b: &Material) -> Markup {
+/// Returns the verdict on the stored numbers of both sides.
+pub(super) fn conclusion(head: &Material, comparison: &Comparison) -> Conclusion {
+    let metrics = Vec::from_iter(comparison.rows.iter().flat_map(|row| {
+        row.metrics.iter().map(|metric| Judgement {
+            subject: &row.name,
+            quantity: &metric.name,
+            verdict: metric.verdict,
+        })
+    }));
+    let protocols = RunSummary::of(head).protocols;
+    let is_cut_short = head.stored().iter().any(|run| !run.complete);
+    let lacks_rows = !(comparison.refused.is_empty() && comparison.only_in_b.is_empty());
+    let exit_code = if protocols.iter().any(|one| !one.unsafe_in.is_empty()) {
+        EXIT_UNSAFE
+    } else if protocols.iter().any(|one| !one.failed_in.is_empty()) {
+        EXIT_TOOL
+    } else if is_cut_short || lacks_rows {
+        EXIT_BASELINE
+    } else if metrics.iter().any(|one| one.verdict == Verdict::Unknown) {
+        // Stored timings never have a verdict, and the title counts them.
+        EXIT_OK
+    } else {
+        JudgedComparison { comparison: comparison.clone(), side_by_side: Vec::new() }.exit_code(true)
+    };
+    Conclusion::new(&metrics, "metric", exit_code)
+}
+
+/// Renders the names and the times of the base and the head.
+pub(super) fn sides(a: &Material, b: &Material) -> Markup {
     let started =
         |side: &Material| side.stored().into_iter().map(|run| run.started_unix_s).max().unwrap_or(0);
     html! {
-        p.brand { "consensus-bench" }
-        h1 { "Base against head" }
         p.facts {
             @for (name, side) in [("base", a), ("head", b)] {
                 span { strong { (name) } " = " code { (side.name) } ", " (format_utc_time(started(side))) }
@@ -36,14 +64,17 @@ pub(super) fn summary(comparison: &Comparison) -> Markup {
     let count = |verdict: Verdict, exact: bool| {
         metrics().filter(|one| one.verdict == verdict && (one.class == Class::Exact) == exact).count()
     };
-    let verdicts = [Verdict::Better, Verdict::Worse, Verdict::Differs, Verdict::Same];
     let counts = |(name, exact): (&str, bool)| {
-        std::iter::once(name.to_string()).chain(verdicts.map(|verdict| count(verdict, exact).to_string()))
+        let cells = VERDICTS.map(|(verdict, _)| match count(verdict, exact) {
+            0 => Cell::from("0"),
+            count => marked_cell(verdict, &count.to_string()),
+        });
+        std::iter::once(Cell::from(name)).chain(cells)
     };
-    let table = Table::new(&["metrics", "better", "worse", "otherwise different", "no difference"])
+    let table = Table::new(&[&["metrics"], &VERDICTS.map(|(_, word)| word)[..]].concat())
         .with_rows([("exact", true), ("measured", false)].map(counts));
     html! {
-        (table.of_class("facts-table").scrolling("Metrics by verdict").html())
+        (table.of_class("numbers verdicts").scrolling("Metrics by verdict").html())
         p.about { (CAVEAT) }
         @if comparison.rows.is_empty() { p.warning { "Nothing could be compared." } }
         @for refused in &comparison.refused {
@@ -73,7 +104,7 @@ pub(super) fn measured_changes(comparison: &Comparison) -> Option<Markup> {
 }
 
 fn change_tables(comparison: &Comparison, chosen: &dyn Fn(&&ComparedMetric) -> bool, none: &str) -> Markup {
-    let with: Vec<(&ComparedRow, Vec<&ComparedMetric>)> = comparison
+    let mut with: Vec<(&ComparedRow, Vec<&ComparedMetric>)> = comparison
         .rows
         .iter()
         .map(|row| {
@@ -84,6 +115,7 @@ fn change_tables(comparison: &Comparison, chosen: &dyn Fn(&&ComparedMetric) -> b
         })
         .filter(|(_, metrics)| !metrics.is_empty())
         .collect();
+    with.sort_by_key(|(_, metrics)| metrics[0].verdict != Verdict::Worse);
     html! {
         @if with.is_empty() && !none.is_empty() { p { (none) } }
         @for (row, metrics) in with {
@@ -120,13 +152,13 @@ fn metric_cells(metric: &ComparedMetric) -> [Cell; 5] {
         Class::Exact => value.to_string(),
         _ => quantity::of_metric(&metric.name, value, &metric.unit),
     };
-    let (mark, word, class) = match (metric.verdict, metric.class) {
-        (Verdict::Better, _) => ("▲", "better", "good"),
-        (Verdict::Worse, _) => ("▼", "worse", "bad"),
-        (Verdict::Differs, _) => ("≠", "differs", "warn"),
-        (Verdict::Same, Class::Exact) => ("=", "equal", "muted"),
-        (Verdict::Same, _) => ("=", "no difference seen", "muted"),
-        (Verdict::Unknown, _) => ("?", "not judged", "muted"),
+    let word = match (metric.verdict, metric.class) {
+        (Verdict::Better, _) => "better",
+        (Verdict::Worse, _) => "worse",
+        (Verdict::Differs, _) => "differs",
+        (Verdict::Same, Class::Exact) => "equal",
+        (Verdict::Same, _) => "no difference seen",
+        (Verdict::Unknown, _) => "not judged",
     };
     let change = metric.ratio.map_or(quantity::NOTHING.into(), |ratio| quantity::change(ratio - 1.0));
     let interval = metric
@@ -137,7 +169,7 @@ fn metric_cells(metric: &ComparedMetric) -> [Cell; 5] {
         number(metric.a.value).into(),
         number(metric.b.value).into(),
         (change + &interval.unwrap_or_default()).into(),
-        Cell::from(word).on_page(html! { span class=(class) { (mark) " " (word) } }),
+        marked_cell(metric.verdict, word),
     ]
 }
 

@@ -130,7 +130,6 @@ fn render_card(card: &Card, side: &str, looks: &Appearances, detail: Detail) -> 
     html! {
         article.card id=(id) aria-labelledby={ (id) "-name" } {
             h3 id={ (id) "-name" } { a.anchor href={ "#" (id) } { (card.title) } }
-            p.about { (card.about) }
             div.choice {}
             @if let Some(first) = card.views.first() { (render_view(first, looks, true, false, detail.tables > 0)) }
             @if !rest.is_empty() {
@@ -142,8 +141,12 @@ fn render_card(card: &Card, side: &str, looks: &Appearances, detail: Detail) -> 
                 }
             }
             @for view in other_scales { (render_view(view, looks, false, true, false)) }
-            @if left_out > 0 {
-                p.note { (left_out) " more views are left out to keep this page small: " (export_command()) " writes their values." }
+            details.notes {
+                summary { "How to read this chart" }
+                p.about { (card.about) }
+                @if left_out > 0 {
+                    p.note { (left_out) " more views are left out to keep this page small: " (export_command()) " writes their values." }
+                }
             }
         }
     }
@@ -161,8 +164,24 @@ fn render_view(view: &View, looks: &Appearances, is_first: bool, is_hidden: bool
             figcaption { (view.chart.title) @if !view.scale.is_empty() { span.muted { ", " (view.scale) } } }
             div.picture { (draw(&view.chart, looks)) }
             (legend(&view.chart, looks))
-            @for note in &view.chart.notes { p.note { (note) } }
-            @if has_table { (values_table(&view.chart)) }
+            (notes_and_values(&view.chart, has_table))
+        }
+    }
+}
+
+/// Renders a chart's notes and its values in a collapsed section, so that they take no room from the picture.
+fn notes_and_values(chart: &ChartData, has_table: bool) -> Markup {
+    let name = match (chart.notes.is_empty(), has_table) {
+        (true, false) => return html! {},
+        (true, true) => "Values",
+        (false, false) => "Notes",
+        (false, true) => "Notes and values",
+    };
+    html! {
+        details.notes.values {
+            summary { (name) }
+            @for note in &chart.notes { p.note { (note) } }
+            @if has_table { (values_table(chart)) }
         }
     }
 }
@@ -238,5 +257,5 @@ fn values_table(chart: &ChartData) -> Markup {
         ];
         table.add_row_of(series.protocol.as_deref(), cells);
     }
-    html! { details.values { summary { "Values" } (table.html()) } }
+    table.html()
 }

@@ -20,7 +20,9 @@ mod overview;
 pub mod page;
 mod profiles;
 mod reasons;
+mod summary;
 pub mod terminal;
+mod verdict;
 
 /// The file name of the page in a run's folder.
 pub const DEFAULT_FILE: &str = "report.html";

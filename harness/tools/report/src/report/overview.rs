@@ -11,14 +11,9 @@ use consensus_bench_history::timestamp;
 use consensus_bench_table::{Cell, Table, quantity};
 use maud::{Markup, html};
 
-use super::charts::Card;
-use super::detail::Detail;
-use super::figures;
 use super::identity::Appearances;
 use super::material::Material;
-use super::story::{
-    self, Board, BoardRow, CheckedTarget, Family, Matrix, ProtocolStory, RunSummary, ordinal,
-};
+use super::story::{self, Board, BoardRow, CheckedTarget, Matrix, RunSummary, ordinal};
 
 /// Renders the heading, which states what ran, where and when.
 pub(super) fn heading(material: &Material) -> Markup {
@@ -58,123 +53,48 @@ pub(super) fn format_utc_time(unix_s: u64) -> String {
     format!("{} UTC", text.chars().take(16).collect::<String>().replace('T', " "))
 }
 
-/// Renders the warnings about the results, and the first charts side by side.
-pub(super) fn warnings_and_charts(
-    material: &Material,
-    story: &RunSummary,
-    cards: &[Card],
-    looks: &Appearances,
-    detail: Detail,
-) -> Option<Markup> {
-    let (warnings, charts) = (warnings(material, story), figures::render_cards(cards, looks, detail));
-    (!warnings.is_empty() || charts.is_some()).then(|| {
-        html! {
-            @for warning in warnings { p.warning { (warning) } }
-            @if let Some(charts) = charts { div.leading { (charts) } }
-        }
-    })
-}
-
-/// Renders the main numbers and the best next steps of each family. Returns `None` if most of the numbers were not
-/// measured.
-pub(super) fn families(material: &Material) -> Option<Markup> {
-    let families = story::families(material);
-    let (table, sources) = story::family_table(&families);
-    families.iter().any(Family::is_answered).then(|| {
-        html! {
-            (table.scrolling("Families").html())
-            p.note { "Measured: " (sources) "." }
-            @if let Some((table, sources)) = story::durable_and_long_life_table(&families) {
-                (table.scrolling("Durable clusters and long lives").html())
-                p.note { "Measured: " (sources) "." }
-            }
-            @if let Some(line) = story::describe_conditions(&families) { p.note { (line) } }
-            @for line in story::disagreements(material, &families) { p.note { (line.replace('`', "")) } }
-            ul.brief {
-                @for step in families.iter().flat_map(|family| &family.steps) {
-                    @let (change, command) = story::step_in_words(material, step);
-                    li data-protocol=(step.protocol) {
-                        strong { (step.protocol) } ": " (change) "."
-                        @if let Some(command) = command { " Verify a change with " code { (command) } "." }
-                    }
-                }
-            }
-        }
-    })
-}
-
-/// Renders the rankings of protocols by rate, cost and outage.
+/// Renders the rankings of protocols by rate, cost and outage, and then names the scenarios of the missing ones.
 pub(super) fn rankings(story: &RunSummary, looks: &Appearances) -> Markup {
+    let boards = |boards: &[Board]| (!boards.is_empty()).then(|| board_tables(boards, looks));
+    let costs = (!story.costs.is_empty())
+        .then(|| html! { @for boards in &story.costs { (cost_table(boards, looks)) } });
+    let questions = [
+        (
+            "Which protocol sustains the most load?",
+            boards(story.capacity.as_slice()),
+            "throughput",
+            "searches for the highest rate that meets the target",
+        ),
+        ("What does a commit cost in each protocol?", costs, "cost", "counts it"),
+        (
+            "What happened when the leader crashed?",
+            boards(&story.leader),
+            "fault_tolerance",
+            "crashes leaders under load",
+        ),
+    ];
     html! {
         div.answers {
-            (answer_card("Which protocol sustains the most load?", story.capacity.as_slice(), looks,
-                "throughput", "searches for the highest rate that meets the target"))
-            (cost_card(story, looks))
-            (answer_card("What happened when the leader crashed?", &story.leader, looks,
-                "fault_tolerance", "crashes leaders under load"))
+            @for (question, answer, ..) in &questions {
+                @if let Some(answer) = answer { article.answer { h3 { (question) } (answer) } }
+            }
+        }
+        @for (question, _, scenario, does) in questions.iter().filter(|(_, answer, ..)| answer.is_none()) {
+            p.about { (question) " Not measured in this run. The scenario " code { (scenario) } " " (does) "." }
         }
     }
 }
 
-fn warnings(material: &Material, story: &RunSummary) -> Vec<String> {
-    let count = |of: fn(&ProtocolStory) -> usize| story.protocols.iter().map(of).sum::<usize>();
-    let (unsafe_rows, disturbed, interrupted, failed) = (
-        count(|one| one.unsafe_in.len()),
-        count(|one| one.disturbed_in.len()),
-        count(|one| one.interrupted_in.len()),
-        count(|one| one.failed_in.len()),
-    );
-    let mut warnings = Vec::new();
-    if unsafe_rows > 0 {
-        warnings.push(format!(
-            "✗ {} violated safety; their numbers are withheld.",
-            quantity::counted(unsafe_rows, "result")
-        ));
-    }
-    if disturbed > 0 {
-        warnings.push(format!(
-            "* {} disturbed: the table of protocols lists the causes, which may explain differences.",
-            if disturbed == 1 { "1 result was".into() } else { format!("{disturbed} results were") }
-        ));
-    }
-    let held_back = material.results().filter(|result| result.throttled_share().is_some()).count();
-    if held_back > 0 {
-        warnings.push(format!(
-            "The CPU quota was used up in {}: response times include throttling and machine stalls.",
-            quantity::counted(held_back, "result")
-        ));
-    }
-    if interrupted > 0 {
-        warnings.push(format!(
-            "† {} interrupted: the numbers cover what ran until then.",
-            if interrupted == 1 { "1 result was".into() } else { format!("{interrupted} results were") }
-        ));
-    }
-    if failed > 0 {
-        warnings.push(format!(
-            "✗ {} failed: the table of protocols gives the reason.",
-            quantity::counted(failed, "result")
-        ));
-    }
-    warnings
-}
-
-fn answer_card(question: &str, boards: &[Board], looks: &Appearances, scenario: &str, does: &str) -> Markup {
+fn board_tables(boards: &[Board], looks: &Appearances) -> Markup {
     html! {
-        article.answer {
-            h3 { (question) }
-            @if boards.is_empty() {
-                p.muted { "Not measured in this run. The scenario " code { (scenario) } " " (does) "." }
+        @for board in boards {
+            p.what { (board.label) ", in " a href={ "#" (board.card) } { (board.scenario) } }
+            @for group in &board.groups {
+                @if !group.title.is_empty() && board.groups.len() > 1 { p.promise { (group.title) } }
+                @if group.rows.len() > 1 { p.verdict { (group.verdict) } }
+                (bars(board, &group.rows, looks))
             }
-            @for board in boards {
-                p.what { (board.label) ", in " a href={ "#" (board.card) } { (board.scenario) } }
-                @for group in &board.groups {
-                    @if !group.title.is_empty() && board.groups.len() > 1 { p.promise { (group.title) } }
-                    @if group.rows.len() > 1 { p.verdict { (group.verdict) } }
-                    (bars(board, &group.rows, looks))
-                }
-                @if !board.note.is_empty() { p.note { (board.note) } }
-            }
+            @if !board.note.is_empty() { p.note { (board.note) } }
         }
     }
 }
@@ -195,7 +115,7 @@ fn bars(board: &Board, rows: &[BoardRow], looks: &Appearances) -> Markup {
     let mut table = Table::new(&[]).of_class("bars");
     for row in rows {
         let width = (row.metric.value / longest * 100.0).clamp(0.5, 100.0);
-        let bar = Cell::default().of_class(Some("bar-cell")).on_page(html! {
+        let bar = Cell::default().on_page(html! {
             svg class={ "bar-line s" (looks.get(&row.protocol).colour) } viewBox="0 0 100 8"
                 preserveAspectRatio="none" aria-hidden="true" {
                 rect class="paint" width=(format!("{width:.1}")) height="8" {}
@@ -206,19 +126,7 @@ fn bars(board: &Board, rows: &[BoardRow], looks: &Appearances) -> Markup {
     table.html()
 }
 
-/// Renders a table for each scenario, with a column for each cost.
-fn cost_card(story: &RunSummary, looks: &Appearances) -> Markup {
-    if story.costs.is_empty() {
-        return answer_card("What does a commit cost?", &[], looks, "cost", "counts it");
-    }
-    html! {
-        article.answer {
-            h3 { "What does a commit cost in each protocol?" }
-            @for boards in &story.costs { (cost_table(boards, looks)) }
-        }
-    }
-}
-
+/// Renders the table of one scenario, with a column for each cost.
 fn cost_table(boards: &[Board], looks: &Appearances) -> Markup {
     let Some(first) = boards.first() else { return html! {} };
     let row_of = |board: &Board, name: &str| -> Option<BoardRow> {
@@ -307,13 +215,13 @@ pub(super) fn matrix(story: &RunSummary, looks: &Appearances) -> Markup {
         );
     }
     html! {
+        (table.html())
         p.about {
             "One number per cell: [a, b] is its 95 % interval, (a to b) the range of its repetitions, and ≥ or < \
              marks a limit of the benchmark. Ranks are among protocols with the same guarantee. "
             "= no significant difference from the one before or beside it; * was disturbed; † was interrupted; \
              ✗ violated safety, or failed."
         }
-        (table.html())
     }
 }
 

@@ -11,7 +11,9 @@ use super::identity::{Appearances, definitions};
 use super::material::Material;
 use super::profiles::PROFILE_TITLE;
 use super::story::RunSummary;
-use super::{advice, answer, figures, hosts, imports, overview, profiles, sheets};
+use super::summary::Lead;
+use super::verdict::Conclusion;
+use super::{advice, answer, figures, hosts, imports, overview, profiles, sheets, summary};
 
 const STYLE: &str = include_str!("report.css");
 const SCRIPT: &str = include_str!("report.js");
@@ -20,8 +22,8 @@ const SCRIPT: &str = include_str!("report.js");
 const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:; \
                       frame-src data:";
 
-/// The number of charts at the top of the page.
-const LEADING_CHART_COUNT: usize = 3;
+/// The number of charts directly below the summary.
+const LEADING_CHART_COUNT: usize = 4;
 
 /// The size above which a page is rendered again with less detail.
 pub const MOST_BYTES: usize = 2_000_000;
@@ -29,22 +31,31 @@ pub const MOST_BYTES: usize = 2_000_000;
 /// Renders the page of a run, of several runs combined, or of a baseline.
 pub fn page(material: &Material) -> String {
     let story = RunSummary::of(material);
+    let lead = Lead::choose(material, &story);
     render_within_size_limit(|detail| {
         let cards = charts::cards(material, detail.points);
         let (leading, others) = cards.split_at(LEADING_CHART_COUNT.min(cards.len()));
         let looks = Appearances::of(material.protocols());
+        let render = |part| match part {
+            Lead::Families => summary::families(material),
+            Lead::Rankings => Some(overview::rankings(&story, &looks)),
+            Lead::Matrix => Some(overview::matrix(&story, &looks)),
+        };
+        let unless_leading = |part| if part == lead { None } else { render(part) };
+        let pictures = figures::render_cards(leading, &looks, detail);
+        let advice = html! {
+            @if let Some(steps) = summary::next_steps(material) { (steps) h3 { "All advice, with its evidence" } }
+            (advice::section(material, &cards))
+        };
         let sections = [
-            section(
-                "pictures",
-                "Load, phases and a crash",
-                overview::warnings_and_charts(material, &story, leading, &looks, detail),
-            ),
-            section("families", "Family by family", overview::families(material)),
-            section("advice", "What to change", advice::section(material, &cards)),
-            section("overview", "Rankings", overview::rankings(&story, &looks)),
+            section("summary", "Summary", summary::section(material, &story, render(lead))),
+            section("pictures", "Charts", pictures.map(|cards| html! { div.leading { (cards) } })),
+            section("families", "Family by family", unless_leading(Lead::Families)),
+            section("advice", "What to change", advice),
+            section("overview", "Rankings", unless_leading(Lead::Rankings)),
             section("charts", "More charts", figures::render_cards(others, &looks, detail)),
             section("protocols", "Protocol by protocol", overview::protocols(material, &story, &looks)),
-            section("results", "Every protocol under every scenario", overview::matrix(&story, &looks)),
+            section("results", "All results", unless_leading(Lead::Matrix)),
             section("series", "Disks, members and groups", sheets::section(material, &looks)),
             section("hosts", "Host by host", hosts::section(material, &looks)),
             section(charts::ids::PROFILE, PROFILE_TITLE, profiles::section(material, detail.profiles)),
@@ -62,7 +73,7 @@ pub fn page(material: &Material) -> String {
 
 /// Renders the page that compares the base `a` with the head `b`.
 pub fn compare_page(a: &Material, b: &Material, comparison: &Comparison) -> String {
-    let profiled = profiles::differences(a, b);
+    let (conclusion, profiled) = (compared::conclusion(b, comparison), profiles::differences(a, b));
     let (drawn_a, drawn_b) = (a.comparable_to(b), b.comparable_to(a));
     render_within_size_limit(|detail| {
         let looks = Appearances::of(a.protocols().into_iter().chain(b.protocols()));
@@ -84,22 +95,30 @@ pub fn compare_page(a: &Material, b: &Material, comparison: &Comparison) -> Stri
                 profiles::comparison_section(a, b, &profiled, detail.profiles),
             ),
         ];
-        let title = format!("consensus-bench: {} against {}", comparison.a, comparison.b);
-        document(&title, compared::heading(a, b), &sections, &looks)
+        verdict_document(&conclusion, compared::sides(a, b), &sections, &looks)
     })
 }
 
-/// Renders the page of a comparison whose verdicts come from running both programs.
-pub fn answer_page(found: &Answer) -> String {
+/// Renders the page of a comparison whose verdicts come from running both programs. `run_exit_code` is the code
+/// with which the run ends.
+pub fn answer_page(found: &Answer, run_exit_code: u8) -> String {
     let looks = Appearances::of(found.cells.iter().map(|cell| cell.line.as_str()));
     let cards = Vec::from_iter(charts::both::card(&found.curves));
     let sections = [
         section("differences", "What changed", answer::verdicts(found)),
-        section("functions", "Functions that grew or paused", answer::grown_functions(found)),
         section("charts", "Both curves", figures::render_cards(&cards, &looks, DETAIL_LEVELS[0])),
     ];
-    let Comparison { a, b, .. } = &found.judged.comparison;
-    document(&format!("consensus-bench: {a} against {b}"), answer::heading(found), &sections, &looks)
+    verdict_document(&answer::conclusion(found, run_exit_code), answer::sides(found), &sections, &looks)
+}
+
+/// Renders a page whose title and heading are a verdict.
+fn verdict_document(
+    conclusion: &Conclusion,
+    sides: Markup,
+    sections: &[Section],
+    looks: &Appearances,
+) -> String {
+    document(&conclusion.title, html! { (conclusion.heading()) (sides) }, sections, looks)
 }
 
 /// Renders the page with decreasing detail until it is small enough.
@@ -148,9 +167,11 @@ fn document(title: &str, heading: Markup, sections: &[Section], looks: &Appearan
                 (definitions())
                 (figures::hatch_patterns())
                 header { (heading) }
-                nav aria-label="Sections" {
-                    ul {
-                        @for (section, _) in &shown { li { a href={ "#" (section.id) } { (section.title) } } }
+                @if shown.len() > 2 {
+                    nav aria-label="Sections" {
+                        ul {
+                            @for (section, _) in &shown { li { a href={ "#" (section.id) } { (section.title) } } }
+                        }
                     }
                 }
                 (figures::protocol_filter(looks))

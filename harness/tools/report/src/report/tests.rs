@@ -206,7 +206,7 @@ fn a_whole_bench_fits_and_its_charts_keep_their_points() {
     let points = regex::Regex::new(r"maximum of each interval: ([0-9]+) of").unwrap();
     let drawn: Vec<usize> = points.captures_iter(&page).map(|found| found[1].parse().unwrap()).collect();
     assert!(drawn.iter().all(|&points| points == super::charts::MOST_POINTS), "{drawn:?}");
-    assert!(page.contains("<summary>Values</summary>"), "the first chart of a card has its values");
+    assert!(page.contains("aria-label=\"Values: "), "the first chart of a card has its values");
     assert!(page.contains("more views are left out to keep this page small"), "what is not there is told");
 }
 
@@ -240,6 +240,53 @@ fn comparison_page_shows_profile_differences() {
     // The same profile on both sides shows no difference.
     let alone = compare_page(&a, &a, &comparison);
     assert!(text(&alone).contains("so there is no difference to show"));
+}
+
+/// Returns the text between the first `start` and the next `end`.
+fn between<'a>(page: &'a str, start: &str, end: &str) -> &'a str {
+    page.split_once(start).unwrap().1.split_once(end).unwrap().0
+}
+
+#[test]
+fn page_begins_with_the_table_that_says_most() {
+    for (scenarios, part) in [
+        (
+            &["throughput", "latency", "resources", "fault_tolerance"][..],
+            "<table class=\"numbers families\">",
+        ),
+        (&["fault_tolerance"], "What happened when the leader crashed?"),
+        (&["latency"], "<table class=\"matrix\">"),
+    ] {
+        let mut run = samples::run();
+        run.rows.retain(|row| scenarios.contains(&row.plan.name.as_str()));
+        run.rows.iter_mut().for_each(|row| row.family = row.protocol.clone());
+        run.analysis = None;
+        let page = page(&samples::material_from_results("some", run));
+        let start = between(&page, "<main", "<tbody>");
+        assert!(start.contains(part) && !start.contains("Not measured"), "{start}");
+        assert_eq!(page.matches(part).count(), 1, "{part} is repeated");
+    }
+}
+
+#[test]
+fn comparison_of_stored_runs_passes_only_if_everything_was_judged() {
+    let title = |only_counts: bool, edit: fn(&mut Run)| {
+        let mut base = samples::run();
+        base.rows.retain(|row| !only_counts || row.plan.work.is_virtual());
+        let mut head = base.clone();
+        edit(&mut head);
+        let [a, b] = [base, head].map(|run| samples::material_from_results("side", run));
+        let page = compare_page(&a, &b, &compare_rows(&a.recorded(), &b.recorded()));
+        between(&page, "<title>", "</title>").split(':').next().unwrap().to_string()
+    };
+    assert_eq!(title(false, |_| {}), "Undecided");
+    assert!(title(true, |_| {}).starts_with("No change was found in "));
+    assert_eq!(title(true, |run| run.complete = false), "Incomplete");
+    assert_eq!(title(true, |run| run.rows[0].protocol = "new".into()), "Incomplete");
+    assert_eq!(title(true, |run| drop(run.rows[0].metrics.remove(0))), "Incomplete");
+    assert_eq!(title(true, |run| run.rows[0].metrics.iter_mut().for_each(|one| one.value *= 2.0)), "Worse");
+    assert_eq!(title(true, |run| run.rows[0].outcome = Outcome::Failed { reason: "died".into() }), "Failed");
+    assert_eq!(title(true, |run| run.rows[0].safety.violations.push("diverged".into())), "Unsafe");
 }
 
 #[test]

@@ -62,12 +62,7 @@ fn views_of(rows: &Rows) -> Vec<View> {
 /// Returns the card for all scenarios that search for the knee.
 pub(super) fn card(material: &Material) -> Option<Card> {
     let views = material.scenarios().iter().flat_map(views_of).collect();
-    super::card_from_views(
-        ids::LOAD,
-        "How much load does it sustain, and what is its latency up to that load?",
-        ABOUT,
-        views,
-    )
+    super::card_from_views(ids::LOAD, "How much load does it sustain, and at what latency?", ABOUT, views)
 }
 
 /// Returns the marks of a curve, up to the knee and then the first rate that is clearly beyond it. Sustained rates that

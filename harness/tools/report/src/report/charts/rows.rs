@@ -11,9 +11,11 @@ const WIDTH: f64 = 520.0;
 const MARGIN_RIGHT: f64 = 18.0;
 const MARGIN_TOP: f64 = 10.0;
 const MARGIN_BOTTOM: f64 = 44.0;
-/// The height of a bar, and the gap to the next row.
+/// The height of a bar, and the smallest gap to the next row.
 const BAR_HEIGHT: f64 = 20.0;
 const ROW_GAP: f64 = 8.0;
+/// The height that few rows are spread over, so that their chart is still larger than its caption.
+const MIN_ROWS_HEIGHT: f64 = 140.0;
 /// The vertical distance between two marks of one row.
 const MARK_SPACING: f64 = 8.0;
 /// The approximate width of a character in a name.
@@ -28,17 +30,18 @@ pub(super) fn draw(chart: &ChartData, looks: &Appearances) -> Markup {
     } else {
         (chart.series.len() as f64 * MARK_SPACING).max(BAR_HEIGHT - ROW_GAP)
     };
-    let height = MARGIN_TOP + names.len() as f64 * (within + ROW_GAP) + MARGIN_BOTTOM;
+    let gap = ROW_GAP.max(MIN_ROWS_HEIGHT / names.len().max(1) as f64 - within);
+    let height = MARGIN_TOP + names.len() as f64 * (within + gap) + MARGIN_BOTTOM;
     let longest = names.iter().map(|name| name.chars().count()).max().unwrap_or(0) as f64;
     let left = (longest * CHAR_WIDTH + 14.0).clamp(60.0, 210.0);
     let x = Ruler::lay(&chart.x, chart.held().x, left, WIDTH - MARGIN_RIGHT);
-    let top_of = |row: usize| MARGIN_TOP + row as f64 * (within + ROW_GAP) + ROW_GAP / 2.0;
+    let top_of = |row: usize| MARGIN_TOP + row as f64 * (within + gap) + gap / 2.0;
     svg_element(
         chart,
         WIDTH,
         height,
         html! {
-            (draw_frame(chart, &x, [left, height], within, &top_of))
+            (draw_frame(chart, &x, [left, height], [within, gap], &top_of))
             @for reference in chart.references.iter().filter(|one| one.of_x) {
                 path.rule d={ "M" (coord(x.at(reference.at))) " " (coord(MARGIN_TOP)) "V" (coord(height - MARGIN_BOTTOM)) } {
                     title { (reference.label) }
@@ -59,7 +62,7 @@ fn draw_frame(
     chart: &ChartData,
     x: &Ruler,
     [left, height]: [f64; 2],
-    within: f64,
+    [within, gap]: [f64; 2],
     top_of: &dyn Fn(usize) -> f64,
 ) -> Markup {
     let (right, bottom) = (WIDTH - MARGIN_RIGHT, height - MARGIN_BOTTOM);
@@ -71,8 +74,8 @@ fn draw_frame(
         }
         @for (row, name) in chart.y.categories.iter().enumerate() {
             @if row % 2 == 1 {
-                rect class="phase" x="0" y=(coord(top_of(row) - ROW_GAP / 2.0)) width=(coord(right))
-                    height=(coord(within + ROW_GAP)) {}
+                rect class="phase" x="0" y=(coord(top_of(row) - gap / 2.0)) width=(coord(right))
+                    height=(coord(within + gap)) {}
             }
             text.tick x=(coord(left - 8.0)) y=(coord(top_of(row) + within / 2.0 + 4.0)) text-anchor="end" {
                 (truncate(name, longest_name))

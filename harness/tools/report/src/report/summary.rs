@@ -1,0 +1,131 @@
+//! The first section of a run's page: the table that the terminal's summary also begins with, and the warnings.
+
+use consensus_bench_data::plan::Work;
+use consensus_bench_table::quantity;
+use maud::{Markup, html};
+
+use super::material::Material;
+use super::story::{self, Family, ProtocolStory, RunSummary};
+use super::terminal::is_by_family;
+
+/// The part of the page that serves as its summary.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Lead {
+    /// The tables of families.
+    Families,
+    /// The rankings by rate, cost and outage.
+    Rankings,
+    /// The table of every protocol under every scenario, for a run that asks other questions.
+    Matrix,
+}
+
+impl Lead {
+    /// Chooses the part that says most about the material.
+    pub(super) fn choose(material: &Material, story: &RunSummary) -> Lead {
+        // Most runs have costs, but only some are made to measure them.
+        let is_about_costs = !story.costs.is_empty()
+            && material.results().all(|row| matches!(row.plan.work, Work::Exact(_) | Work::Resources));
+        if is_by_family(material) {
+            Lead::Families
+        } else if story.capacity.is_some() || is_about_costs || !story.leader.is_empty() {
+            Lead::Rankings
+        } else {
+            Lead::Matrix
+        }
+    }
+}
+
+/// Renders the leading part with the warnings. Only violations and failures come before it.
+pub(super) fn section(material: &Material, story: &RunSummary, lead: Option<Markup>) -> Markup {
+    let (failures, caveats): (Vec<_>, Vec<_>) =
+        warnings(material, story).into_iter().partition(|line| line.starts_with('✗'));
+    html! {
+        @for line in failures { p.warning.failure { (line) } }
+        @if let Some(lead) = lead { (lead) }
+        @for line in caveats { p.warning { (line) } }
+    }
+}
+
+/// Renders the main numbers of each family, with their conditions in a collapsed section. Returns `None` if most of
+/// the numbers were not measured.
+pub(super) fn families(material: &Material) -> Option<Markup> {
+    let families = story::families(material);
+    let (table, sources) = story::family_table(&families);
+    let (durable, durable_sources) = story::durable_and_long_life_table(&families).unzip();
+    families.iter().any(Family::is_answered).then(|| {
+        html! {
+            (table.of_class("numbers families").scrolling("Families").html())
+            @if let Some(table) = durable {
+                (table.of_class("numbers families").scrolling("Durable clusters and long lives").html())
+            }
+            details.notes {
+                summary { "How each column was measured" }
+                @for line in [sources].into_iter().chain(durable_sources) { p.about { "Measured: " (line) "." } }
+                @if let Some(line) = story::describe_conditions(&families) { p.about { (line) } }
+                @for line in story::disagreements(material, &families) { p.about { (line.replace('`', "")) } }
+            }
+        }
+    })
+}
+
+/// Renders the best next steps of each family, or returns `None` if there are none or the families have no table.
+pub(super) fn next_steps(material: &Material) -> Option<Markup> {
+    let families = story::families(material);
+    let steps = Vec::from_iter(families.iter().flat_map(|family| &family.steps));
+    (families.iter().any(Family::is_answered) && !steps.is_empty()).then(|| {
+        html! {
+            ul.brief {
+                @for step in steps {
+                    @let (change, command) = story::step_in_words(material, step);
+                    li data-protocol=(step.protocol) {
+                        strong { (step.protocol) } ": " (change) "."
+                        @if let Some(command) = command { " Verify a change with " code { (command) } "." }
+                    }
+                }
+            }
+        }
+    })
+}
+
+fn warnings(material: &Material, story: &RunSummary) -> Vec<String> {
+    let count = |of: fn(&ProtocolStory) -> usize| story.protocols.iter().map(of).sum::<usize>();
+    let (unsafe_rows, disturbed, interrupted, failed) = (
+        count(|one| one.unsafe_in.len()),
+        count(|one| one.disturbed_in.len()),
+        count(|one| one.interrupted_in.len()),
+        count(|one| one.failed_in.len()),
+    );
+    let mut warnings = Vec::new();
+    if unsafe_rows > 0 {
+        warnings.push(format!(
+            "✗ {} violated safety; their numbers are withheld.",
+            quantity::counted(unsafe_rows, "result")
+        ));
+    }
+    if disturbed > 0 {
+        warnings.push(format!(
+            "* {} disturbed: the table of protocols lists the causes, which may explain differences.",
+            if disturbed == 1 { "1 result was".into() } else { format!("{disturbed} results were") }
+        ));
+    }
+    let held_back = material.results().filter(|result| result.throttled_share().is_some()).count();
+    if held_back > 0 {
+        warnings.push(format!(
+            "The CPU quota was used up in {}: response times include throttling and machine stalls.",
+            quantity::counted(held_back, "result")
+        ));
+    }
+    if interrupted > 0 {
+        warnings.push(format!(
+            "† {} interrupted: the numbers cover what ran until then.",
+            if interrupted == 1 { "1 result was".into() } else { format!("{interrupted} results were") }
+        ));
+    }
+    if failed > 0 {
+        warnings.push(format!(
+            "✗ {} failed: the table of protocols gives the reason.",
+            quantity::counted(failed, "result")
+        ));
+    }
+    warnings
+}
