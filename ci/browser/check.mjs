@@ -44,6 +44,59 @@ const outside = () => {
   return beyond;
 };
 
+// The answer is the first table, and the first screen shows it down to its fourth row.
+const lateAnswer = () => {
+  const table = document.querySelector("table");
+  if (!document.querySelector("main > section")) return [];
+  if (!table?.closest("main > :is(#summary, #differences):first-child")) return ["the first table is not the summary"];
+  const { bottom } = [...table.tBodies[0].rows].slice(0, 4).at(-1).getBoundingClientRect();
+  return table.checkVisibility() && bottom <= innerHeight ? [] : ["the summary is not on the first screen"];
+};
+
+// A chart covers more of the screen than all the visible text of its card.
+const smallCharts = () => [...document.querySelectorAll(".card svg.chart")].filter((chart) => chart.checkVisibility()).flatMap((chart) => {
+  const area = ({ width, height }) => width * height;
+  const texts = document.createTreeWalker(chart.closest(".card"), NodeFilter.SHOW_TEXT);
+  let caption = 0;
+  while (texts.nextNode()) {
+    const parent = texts.currentNode.parentElement;
+    if (parent.closest("svg") || !parent.checkVisibility()) continue;
+    const range = document.createRange();
+    range.selectNodeContents(texts.currentNode);
+    for (const line of range.getClientRects()) caption += area(line);
+  }
+  const picture = area(chart.getBoundingClientRect());
+  return picture > caption ? [] : [`${chart.getAttribute("aria-label")}: smaller than its caption, ${Math.round(picture)} against ${Math.round(caption)} square pixels`];
+});
+
+// A page that compares has its verdict as title and heading, and its kinds of cells differ in more than colour.
+const unclearVerdicts = () => {
+  if (!document.querySelector("#differences")) return [];
+  const found = [];
+  const kinds = { worse: /worse$/, better: /better$/, undecided: /(\?|^-|^not judged)$/, ok: /^(ok|equal)$/ };
+  const cells = [...document.querySelectorAll("#differences td, #exact td:last-child, #measured td:last-child")];
+  const looks = Object.entries(kinds).flatMap(([kind, words]) => {
+    const cell = cells.find((one) => words.test(one.textContent));
+    if (!cell) return [];
+    const mark = cell.firstElementChild ?? cell;
+    const style = getComputedStyle(mark);
+    const shape = [style.fontWeight, style.outlineStyle, getComputedStyle(mark, "::before").content].join();
+    return [{ kind, shape, colour: [style.color, style.backgroundColor].join() }];
+  });
+  looks.forEach((one, index) => looks.slice(index + 1).forEach((other) => {
+    for (const aspect of ["shape", "colour"]) {
+      if (one[aspect] === other[aspect]) found.push(`${one.kind} and ${other.kind} have the same ${aspect}`);
+    }
+  }));
+  const has = (kind) => looks.some((one) => one.kind === kind);
+  const expected = has("worse") ? /^(Unsafe|Failed|Worse):/
+    : has("undecided") ? /^(Unsafe|Failed|Incomplete|Undecided|No verdict):/
+      : /^(Unsafe|Failed|Incomplete|Better|Different):|^No change/;
+  if (!expected.test(document.title)) found.push(`the title is not the verdict: ${document.title}`);
+  if (document.querySelector("h1").textContent !== document.title) found.push("the heading is not the title");
+  return found;
+};
+
 const seen = (page, selector) => page.$$eval(selector, (all) => all.filter((one) => one.getClientRects().length).length);
 
 async function open(browser, path, { theme = "light", width = 1280, scripts = true, fragment = "" } = {}) {
@@ -77,11 +130,11 @@ async function inEveryLook(browser, path) {
   const looks = [["light", 1280, true], ["dark", 1280, false], ["light", 390, false], ["dark", 390, true]];
   for (const [theme, width, ruled] of looks) {
     const page = await open(browser, path, { theme, width });
-    for (const line of await page.evaluate(outside)) fault(`${path}, ${theme}, ${width}: ${line}`);
+    for (const check of [outside, lateAnswer, smallCharts, unclearVerdicts]) {
+      for (const line of await page.evaluate(check)) fault(`${path}, ${theme}, ${width}: ${line}`);
+    }
     const wider = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth);
     if (wider > 1) fault(`${path}, ${width}: ${wider} pixels wider than the window`);
-    const top = await page.evaluate(() => document.querySelector("#pictures svg.chart")?.getBoundingClientRect().top ?? 0);
-    if (top > 900) fault(`${path}, ${width}: the first chart begins ${Math.round(top)} pixels down, below the first screen`);
     if (ruled) await accessible(page, `${path}, ${theme}, ${width}`);
     await page.close();
   }
@@ -163,10 +216,12 @@ const browser = await puppeteer.launch({ executablePath: chromium, args: ["--no-
 try {
   for (const path of paths) {
     await inEveryLook(browser, path);
-    if (readFileSync(path, "utf8").includes('<pre class="story"')) {
+    const text = readFileSync(path, "utf8");
+    if (text.includes('<pre class="story"')) {
       await followed(browser, path);
     } else {
-      await used(browser, path);
+      // A baseline's page has no charts if nothing was timed.
+      if (text.includes('<svg class="chart"') || !text.includes('id="differences"')) await used(browser, path);
       await withoutScripts(browser, path);
     }
     await printed(browser, path);

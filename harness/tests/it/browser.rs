@@ -1,5 +1,5 @@
-//! Tests the HTML report in a real browser: it opens from disk without errors, its marks are in the right places, its
-//! filter and links work, and it passes axe-core's accessibility rules.
+//! Tests the HTML report in a real browser: it opens from disk without errors, it begins with its answer, its marks are
+//! in the right places, its filter and links work, and it passes axe-core's accessibility rules.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -11,6 +11,10 @@ use consensus_bench::profile::{Frame, PROFILE_FOLDER, ProfileFiles, Profiled, Sa
 use consensus_bench::report::material::Material;
 use consensus_bench::report::page::{compare_page, page};
 use consensus_bench::store::{Recorded, Store};
+use consensus_bench_compare::answer::{Answer, AnswerCell, PairedCurve, PairedCurvePoint, VerdictBasis};
+use consensus_bench_compare::{Comparison, JudgedComparison, RanMetric, RanRow, RelativeChange, Verdict};
+use consensus_bench_data::exit::{EXIT_OK, EXIT_REGRESSION, EXIT_UNSAFE};
+use consensus_bench_report::report::page::answer_page;
 
 /// The names of Chromium's executable on different systems.
 const CHROMIUM: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
@@ -93,8 +97,91 @@ fn page_passes_browser_check_and_broken_page_fails() {
     let muted = good.replace("--muted: #565d66", "--muted: #cccccc");
     let beyond = muted.replacen("class=\"m\" href=\"#m0\" x=\"", "class=\"m\" href=\"#m0\" x=\"9", 40);
     let spoiled = beyond.replacen("\"use strict\";", "\"use strict\"; console.error(\"planted\");", 1);
-    let reported = String::from_utf8_lossy(&check(&spoiled).stdout).into_owned();
-    for fault in ["color-contrast", "beyond the axes", "planted"] {
+    let styles = "<style>#summary { margin-top: 900px } svg.chart { width: 100px }</style></head>";
+    let reported =
+        String::from_utf8_lossy(&check(&spoiled.replacen("</head>", styles, 1)).stdout).into_owned();
+    for fault in [
+        "color-contrast",
+        "beyond the axes",
+        "planted",
+        "not on the first screen",
+        "smaller than its caption",
+    ] {
+        assert!(reported.contains(fault), "{fault} was not found: {reported}");
+    }
+}
+
+/// Returns an answer with a cell of each kind, in which raft-rs takes 10 % more CPU time.
+fn answer_with_regression() -> Answer {
+    let cells = [
+        ("raft-rs", "CPU/commit", Verdict::Worse, 0.1),
+        ("raft-rs", "over TCP", Verdict::Same, 0.0),
+        ("pbft", "CPU/commit", Verdict::Unknown, 0.02),
+        ("pbft", "over TCP", Verdict::Better, -0.2),
+    ];
+    let interval = |change: f64| RelativeChange { lower: change - 0.02, upper: change + 0.02 };
+    let side_by_side = cells.map(|(line, column, verdict, change)| RanRow {
+        name: format!("{column} {line}"),
+        metrics: vec![RanMetric {
+            name: column.into(),
+            ratio: 1.0 + change,
+            change: interval(change),
+            pairs: 10,
+            verdict,
+        }],
+        why_not: None,
+        lost_program: false,
+    });
+    let mut cells = cells.map(|(line, column, verdict, change)| {
+        let basis = VerdictBasis::Blocks {
+            unit: "ns",
+            before: 2_600.0,
+            change,
+            interval: interval(change),
+            tolerance: 0.03,
+        };
+        AnswerCell::new(line, column, verdict, basis)
+    });
+    cells[0].causes.push("+262 ns per commit in checksum".into());
+    let point = |rate_per_s: f64| {
+        let times = Some((rate_per_s * 10.0, rate_per_s * 11.0));
+        PairedCurvePoint { rate_per_s, p50_ns: times, p99_ns: times, cpu_ns: times }
+    };
+    let comparison = Comparison {
+        a: "before".into(),
+        b: "this run".into(),
+        rows: Vec::new(),
+        refused: Vec::new(),
+        only_in_a: Vec::new(),
+        only_in_b: Vec::new(),
+    };
+    Answer {
+        judged: JudgedComparison { comparison, side_by_side: side_by_side.into() },
+        cells: cells.into(),
+        curves: vec![PairedCurve { protocol: "raft-rs".into(), points: [1e4, 1e5].map(point).into() }],
+        notes: Vec::new(),
+        min_exit_code: EXIT_OK,
+    }
+}
+
+#[test]
+fn baseline_page_is_titled_with_its_verdict_and_marks_what_is_worse() {
+    let (answer, title) = (answer_with_regression(), "<title>Worse: raft-rs in CPU/commit</title>");
+    assert_eq!(answer.exit_code(true), EXIT_REGRESSION);
+    let good = answer_page(&answer, EXIT_OK);
+    assert!(good.contains(title) && good.contains("+262 ns per commit in checksum"), "{good}");
+    assert!(answer_page(&answer, EXIT_UNSAFE).contains("<title>Unsafe: "));
+
+    let Some((chromium, folder)) = found_or_told() else { return };
+    assert_eq!(faults_of(&good), "");
+    let spoiled = good.replace("mark worse", "mark same").replace(title, "<title>Base against head</title>");
+    let reported = String::from_utf8_lossy(&check(&spoiled, [&chromium, &folder]).stdout).into_owned();
+    for fault in [
+        "worse and ok have the same shape",
+        "worse and ok have the same colour",
+        "is not the verdict",
+        "is not the title",
+    ] {
         assert!(reported.contains(fault), "{fault} was not found: {reported}");
     }
 }
