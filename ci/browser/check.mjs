@@ -47,7 +47,8 @@ const outside = () => {
 // The answer is the first table, and the first screen shows it down to its fourth row.
 const lateAnswer = () => {
   const table = document.querySelector("table");
-  if (!document.querySelector("main > section")) return [];
+  // The page of a finding begins with its story instead.
+  if (document.querySelector("pre.story")) return [];
   if (!table?.closest("main > :is(#summary, #differences):first-child")) return ["the first table is not the summary"];
   const { bottom } = [...table.tBodies[0].rows].slice(0, 4).at(-1).getBoundingClientRect();
   return table.checkVisibility() && bottom <= innerHeight ? [] : ["the summary is not on the first screen"];
