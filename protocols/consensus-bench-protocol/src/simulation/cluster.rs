@@ -13,6 +13,7 @@ use super::disk::{Disk, Flushes};
 use super::events::Events;
 use super::links::Links;
 use super::node::{InboxItem, SimNode};
+use super::stopwatch::{Stopwatch, TimedStep};
 use super::{
     Answered, CardBytes, CardEvent, Cards, Costs, Machines, Packet, Sent, Simulation, SimulationSpec, Step,
     Witness,
@@ -124,6 +125,8 @@ pub struct SimulatedCluster<R: Replica> {
     /// The events of the replicas' start, for a trace that is attached after the launch.
     pub(super) starts: Trace,
     pub(super) witness: Option<Witness>,
+    /// The real times of the replicas' steps, or `None` unless costs are calibrated.
+    pub(super) stopwatch: Option<Box<Stopwatch>>,
 }
 
 impl<R: Replica> SimulatedCluster<R> {
@@ -184,6 +187,7 @@ impl<R: Replica> SimulatedCluster<R> {
             trace: None,
             starts: Trace::default(),
             witness: Witness::present(),
+            stopwatch: None,
         };
         cluster.trace = Some(cluster.starts.clone());
         for id in ReplicaId::all(spec.replicas) {
@@ -351,6 +355,23 @@ impl<R: Replica> Simulation for SimulatedCluster<R> {
 
     fn card_bytes(&self) -> Vec<CardBytes> {
         self.cards.as_ref().map(|cards| cards.carried(self.now)).unwrap_or_default()
+    }
+
+    fn core_busy_ns(&self) -> Vec<u64> {
+        self.nodes.iter().map(|node| node.core_time.by(self.now)).collect()
+    }
+
+    fn disk_busy_ns(&self) -> Vec<u64> {
+        self.nodes.iter().map(|node| node.disk_time.by(self.now)).collect()
+    }
+
+    fn time_steps(&mut self, clock: fn() -> u64) -> bool {
+        self.stopwatch = Some(Box::new(Stopwatch::new(clock)));
+        true
+    }
+
+    fn take_timed_steps(&mut self) -> Vec<TimedStep> {
+        self.stopwatch.as_mut().map(|stopwatch| std::mem::take(&mut stopwatch.steps)).unwrap_or_default()
     }
 
     fn inject(&mut self, fault: Fault) -> Result<(), FaultError> {

@@ -1,6 +1,6 @@
 //! Faults of replicas: crashes and restarts, pauses, and Byzantine behaviours.
 
-use super::cluster::{SimEvent, SimulatedCluster};
+use super::cluster::SimulatedCluster;
 use super::node::InboxItem;
 use crate::behaviour::Behaviour;
 use crate::client_rule::ClientRule;
@@ -43,7 +43,7 @@ impl<R: Replica> SimulatedCluster<R> {
             return self.crash(Fault::Crash(id), id).map_err(|error| refused(error.to_string()));
         }
         if disk.give(fault) {
-            self.events.push(self.now + self.flushes.next_ns(), SimEvent::Flushed(id, node.incarnation));
+            self.schedule_flush(id, self.now);
         }
         Ok(())
     }

@@ -25,6 +25,7 @@ mod machines;
 mod node;
 mod round;
 mod sent;
+mod stopwatch;
 mod witness;
 
 use std::time::Duration;
@@ -40,6 +41,7 @@ pub use links::Links;
 pub use machines::{Card, CardBytes, CardEvent, Cards, Machines, Packet};
 pub use node::skewed;
 pub use sent::Sent;
+pub use stopwatch::TimedStep;
 pub use witness::{Passed, Seen, Step, Witness};
 
 use crate::action::{Action, ActionError};
@@ -202,6 +204,33 @@ pub trait Simulation: Send {
     /// Returns the bytes that each replica's network card has carried so far. The result is empty unless the replicas
     /// are [deployed](Simulation::deploy).
     fn card_bytes(&self) -> Vec<CardBytes> {
+        Vec::new()
+    }
+
+    /// Returns the virtual nanoseconds for which each replica's core has been busy so far. The result is empty if the
+    /// simulation does not count them.
+    #[doc(hidden)]
+    fn core_busy_ns(&self) -> Vec<u64> {
+        Vec::new()
+    }
+
+    /// Returns the virtual nanoseconds for which each replica's disk has been flushing so far. The result is empty if
+    /// the simulation does not count them.
+    #[doc(hidden)]
+    fn disk_busy_ns(&self) -> Vec<u64> {
+        Vec::new()
+    }
+
+    /// Starts timing the replicas' steps on `clock`, which returns real nanoseconds. From then on, every message is
+    /// also encoded and decoded. Returns `false` if the simulation cannot do this.
+    #[doc(hidden)]
+    fn time_steps(&mut self, _clock: fn() -> u64) -> bool {
+        false
+    }
+
+    /// Returns the steps that were timed since the last call, in order.
+    #[doc(hidden)]
+    fn take_timed_steps(&mut self) -> Vec<TimedStep> {
         Vec::new()
     }
 

@@ -66,6 +66,27 @@ pub(super) struct ActiveTimer {
     pub(super) due: u64,
 }
 
+/// The time for which a core or a disk has been busy, in nanoseconds.
+#[derive(Default)]
+pub(super) struct BusyTime {
+    total: u64,
+    /// The start and the end of the latest period, which may lie in the future.
+    latest: (u64, u64),
+}
+
+impl BusyTime {
+    pub(super) fn add(&mut self, from: u64, until: u64) {
+        self.total = self.total.saturating_add(until - from);
+        self.latest = (from, until);
+    }
+
+    /// Returns the busy time up to `now`.
+    pub(super) fn by(&self, now: u64) -> u64 {
+        let (from, until) = self.latest;
+        self.total - until.saturating_sub(now.max(from))
+    }
+}
+
 /// One replica.
 pub(super) struct SimNode<R: Replica> {
     /// The state machine, or `None` while the replica is down.
@@ -86,6 +107,8 @@ pub(super) struct SimNode<R: Replica> {
     /// Whether the replica has a shared core, or is about to get one.
     pub(super) has_core: bool,
     pub(super) busy_until: u64,
+    pub(super) core_time: BusyTime,
+    pub(super) disk_time: BusyTime,
     pub(super) paused: bool,
     /// Whether the replica is Byzantine. If so, the commands that it has applied are ignored.
     pub(super) corrupted: bool,
@@ -123,6 +146,8 @@ impl<R: Replica> SimNode<R> {
             has_failed_flushes: false,
             has_core: false,
             busy_until: 0,
+            core_time: BusyTime::default(),
+            disk_time: BusyTime::default(),
             paused: false,
             corrupted: false,
             timers: Vec::new(),

@@ -17,7 +17,7 @@ use crate::replica::{
 use crate::wire::{Message, Wire};
 
 /// The maximum number of items handled per wake-up.
-const MAX_ITEMS_PER_WAKE_UP: usize = 1024;
+pub(super) const MAX_ITEMS_PER_WAKE_UP: usize = 1024;
 
 impl<R: Replica> SimulatedCluster<R> {
     /// Runs one round: the inbox, then the client commands, then the effects. Returns `false` if the replica is paused
@@ -33,6 +33,9 @@ impl<R: Replica> SimulatedCluster<R> {
             self.stop_replica(id);
             self.nodes[id.index()].failure = Some("a flush of its log failed".into());
             return false;
+        }
+        if self.stopwatch.is_some() {
+            self.start_stopwatch(id);
         }
         let SimNode { replica: Some(replica), inbox, effects, held, counters, application, .. } =
             &mut self.nodes[id.index()]
@@ -86,6 +89,9 @@ impl<R: Replica> SimulatedCluster<R> {
         let at = self.now + work as u64;
         self.propose(id, at);
         self.finish_round(id, at);
+        if self.stopwatch.is_some() {
+            self.stop_stopwatch();
+        }
         true
     }
 
@@ -186,7 +192,9 @@ impl<R: Replica> SimulatedCluster<R> {
         if let Some(witness) = &self.witness {
             witness_state(witness, &self.nodes[id.index()]);
         }
-        self.nodes[id.index()].busy_until = at;
+        let node = &mut self.nodes[id.index()];
+        node.busy_until = at;
+        node.core_time.add(self.now, at);
         self.schedule_wake_up(id);
     }
 
@@ -231,9 +239,16 @@ impl<R: Replica> SimulatedCluster<R> {
         node.counters.syncs += 1;
         let Some(disk) = &mut node.disk else { return (at, Some(token)) };
         if disk.sync(token) {
-            self.events.push(at + self.flushes.next_ns(), SimEvent::Flushed(id, node.incarnation));
+            self.schedule_flush(id, at);
         }
         (at, None)
+    }
+
+    /// Schedules the end of a flush that begins at `at`.
+    pub(super) fn schedule_flush(&mut self, id: ReplicaId, at: u64) {
+        let (node, ends) = (&mut self.nodes[id.index()], at + self.flushes.next_ns());
+        node.disk_time.add(at, ends);
+        self.events.push(ends, SimEvent::Flushed(id, node.incarnation));
     }
 
     pub(super) fn charge_cryptography(&mut self, id: ReplicaId) -> u64 {
@@ -248,6 +263,9 @@ impl<R: Replica> SimulatedCluster<R> {
 
     /// Sends the queued messages in sequence, and returns the time at which the last one left.
     pub(super) fn send_messages(&mut self, from: ReplicaId, start: u64) -> u64 {
+        if self.stopwatch.is_some() {
+            self.pass_through_codec(from);
+        }
         let mut sends = std::mem::take(&mut self.nodes[from.index()].effects.sends);
         let (mut work, mut at) = (0.0, start);
         for (to, message) in sends.drain(..) {
@@ -389,11 +407,10 @@ impl<R: Replica> SimulatedCluster<R> {
         let Some(disk) = &mut node.disk else { return };
         match disk.end_flush() {
             Flushed::Ended { token, failed, another } => {
-                if another {
-                    self.events
-                        .push(self.now + self.flushes.next_ns(), SimEvent::Flushed(id, node.incarnation));
-                }
                 node.has_failed_flushes |= failed;
+                if another {
+                    self.schedule_flush(id, self.now);
+                }
                 self.post(id, if failed { InboxItem::FlushFailed(token) } else { InboxItem::Synced(token) });
             }
             Flushed::Later(ns) => {

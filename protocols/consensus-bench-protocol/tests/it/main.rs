@@ -6,6 +6,7 @@ mod failed_flushes;
 mod held_messages;
 mod links;
 mod start;
+mod timed_steps;
 
 use bytes::Bytes;
 use protocol_core::{Message, Wire, WireError};

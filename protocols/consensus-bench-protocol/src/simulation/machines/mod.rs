@@ -6,6 +6,9 @@
 
 mod uplink;
 
+use std::fmt;
+use std::panic::RefUnwindSafe;
+use std::sync::Arc;
 use std::time::Duration;
 
 use self::uplink::Uplink;
@@ -15,8 +18,8 @@ use crate::network::FRAME_HEADER_BYTES;
 use crate::replica::{ReplicaId, Time};
 use crate::wire::Wire;
 
-/// The size of a replica's answer to a client: the command's id, its slot and its output. A rejection has the same
-/// size.
+/// The size of a replica's answer to a client without a value: the command's id, its slot and its output. A rejection
+/// has the same size.
 const ANSWER_BYTES: usize = FRAME_HEADER_BYTES + 3 * size_of::<u64>();
 
 /// The rates of a network card, in bytes per second.
@@ -43,6 +46,17 @@ pub struct Machines {
     card: Card,
     /// One-way delays in nanoseconds, by the clients' region and by replica.
     client_delays: Vec<Vec<u64>>,
+    values: ValueSizes,
+}
+
+/// A function that returns the bytes of the value in the answer to a command.
+#[derive(Clone)]
+struct ValueSizes(Arc<dyn Fn(CommandId) -> usize + Send + Sync + RefUnwindSafe>);
+
+impl fmt::Debug for ValueSizes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ValueSizes")
+    }
 }
 
 impl Machines {
@@ -53,7 +67,17 @@ impl Machines {
         Machines {
             card: card.unwrap_or(Card { incoming: f64::INFINITY, outgoing: f64::INFINITY }),
             client_delays: client_delays.iter().map(|row| row.iter().map(nanos).collect()).collect(),
+            values: ValueSizes(Arc::new(|_| 0)),
         }
+    }
+
+    /// Makes each successful answer carry a value of `value_bytes(id)` bytes, as the answer to a read does.
+    #[doc(hidden)]
+    pub fn with_values(
+        self,
+        value_bytes: impl Fn(CommandId) -> usize + Send + Sync + RefUnwindSafe + 'static,
+    ) -> Machines {
+        Machines { values: ValueSizes(Arc::new(value_bytes)), ..self }
     }
 
     fn replicas(&self) -> usize {
@@ -156,6 +180,9 @@ impl<M: Clone> Cards<M> {
             Stage::Given(id, packet) => {
                 let (connection, bytes) = match packet {
                     Packet::Message { to, bytes, .. } => (to.index(), bytes as usize),
+                    Packet::Answered(_, Answered { id, outcome: Ok(_), .. }) => {
+                        (self.cards.len(), ANSWER_BYTES + (self.machines.values.0)(id))
+                    }
                     _ => (self.cards.len(), ANSWER_BYTES),
                 };
                 self.cards[id.index()].uplink.enqueue(now, connection, bytes, packet);

@@ -1,0 +1,115 @@
+//! Measures the real time of simulated replicas' steps, from which the costs of their work are calibrated.
+
+use bytes::Bytes;
+
+use super::cluster::SimulatedCluster;
+use super::node::InboxItem;
+use super::round::MAX_ITEMS_PER_WAKE_UP;
+use crate::replica::{Replica, ReplicaId};
+use crate::wire::Wire;
+
+/// The number of empty steps from which the time of reading the clock is taken.
+const CLOCK_PROBES: usize = 100;
+
+/// An uninterrupted piece of one replica's work: a part of a round, or the decoding of a message.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TimedStep {
+    /// The index of the replica.
+    pub replica: usize,
+    /// The real time that the step took, in nanoseconds.
+    pub ns: u64,
+    /// The number of client commands that the replica took from its inbox.
+    pub requests: u64,
+    /// The bytes of the messages that the replica took from its inbox.
+    pub received_bytes: u64,
+}
+
+/// The recorded steps, and the one that is running.
+pub(super) struct Stopwatch {
+    clock: fn() -> u64,
+    /// The time of reading the clock, which is subtracted from each step.
+    reading_ns: u64,
+    running: Option<(TimedStep, u64)>,
+    pub(super) steps: Vec<TimedStep>,
+    /// The buffer for encoding, which is reused like that of a connection.
+    buffer: Vec<u8>,
+}
+
+impl Stopwatch {
+    pub(super) fn new(clock: fn() -> u64) -> Self {
+        let empty_step = |_| {
+            let started = clock();
+            clock().saturating_sub(started)
+        };
+        let reading_ns = (0..CLOCK_PROBES).map(empty_step).min().unwrap_or(0);
+        Stopwatch { clock, reading_ns, running: None, steps: Vec::new(), buffer: Vec::new() }
+    }
+
+    /// Ends the running step, and starts the given one.
+    fn start(&mut self, step: TimedStep) {
+        self.stop();
+        self.running = Some((step, (self.clock)()));
+    }
+
+    /// Ends the running step, and continues with a step of this replica.
+    fn switch_to(&mut self, id: ReplicaId) {
+        self.start(TimedStep { replica: id.index(), ..TimedStep::default() });
+    }
+
+    fn stop(&mut self) {
+        if let Some((step, started)) = self.running.take() {
+            let ns = (self.clock)().saturating_sub(started + self.reading_ns);
+            self.steps.push(TimedStep { ns, ..step });
+        }
+    }
+}
+
+// These functions are not inlined, so that they do not enlarge the event loop.
+impl<R: Replica> SimulatedCluster<R> {
+    /// Starts timing a replica's round.
+    #[cold]
+    #[inline(never)]
+    pub(super) fn start_stopwatch(&mut self, id: ReplicaId) {
+        let Some(stopwatch) = &mut self.stopwatch else { return };
+        let mut step = TimedStep { replica: id.index(), ..TimedStep::default() };
+        for item in self.nodes[id.index()].inbox.iter().take(MAX_ITEMS_PER_WAKE_UP) {
+            match item {
+                InboxItem::Request(_) => step.requests += 1,
+                InboxItem::Message(_, _, bytes) => step.received_bytes += u64::from(*bytes),
+                _ => {}
+            }
+        }
+        stopwatch.start(step);
+    }
+
+    /// Ends the timing of a round.
+    #[cold]
+    #[inline(never)]
+    pub(super) fn stop_stopwatch(&mut self) {
+        self.stopwatch.iter_mut().for_each(|stopwatch| stopwatch.stop());
+    }
+
+    /// Replaces each queued message with the result of encoding and decoding it. The sender is charged for the
+    /// encoding, and the receiver for copying the bytes and decoding them.
+    #[cold]
+    #[inline(never)]
+    pub(super) fn pass_through_codec(&mut self, from: ReplicaId) {
+        let Some(stopwatch) = self.stopwatch.as_mut().filter(|watch| watch.running.is_some()) else { return };
+        let node = &mut self.nodes[from.index()];
+        for (to, message) in &mut node.effects.sends {
+            stopwatch.buffer.clear();
+            message.encode(&mut stopwatch.buffer);
+            stopwatch.switch_to(*to);
+            let decoded = R::Message::decode(Bytes::copy_from_slice(&stopwatch.buffer));
+            stopwatch.switch_to(from);
+            match decoded {
+                Ok(decoded) => *message = decoded,
+                Err(error) => {
+                    node.failure = Some(format!("it sent a message that can't be decoded: {error}"))
+                }
+            }
+        }
+    }
+}
