@@ -10,9 +10,13 @@ const ON_CARDS: &str =
     "name = 's'\nstorage = 'wal'\npayload_bytes = 4096\ndeployment = { card_bytes_per_s = 12.5e6 }";
 
 fn exact(deployment: &str, measure: &str) -> Place {
+    exact_with("", deployment, measure)
+}
+
+fn exact_with(keys: &str, deployment: &str, measure: &str) -> Place {
     let measure = format!("kind = 'exact', recovery = false, {measure}");
     let scenario = format!(
-        "name = 's'\npayload_bytes = 4096\ndeployment = {{ {deployment} }}\nmeasure = {{ {measure} }}"
+        "name = 's'\npayload_bytes = 4096\n{keys}\ndeployment = {{ {deployment} }}\nmeasure = {{ {measure} }}"
     );
     Place::with("s.toml", format!("[[scenario]]\n{scenario}\n"))
 }
@@ -183,4 +187,92 @@ fn per_link_bandwidth_gets_a_warning_about_large_clusters() {
     let measure = "{ kind = 'exact', topologies = ['far_follower'], replicas = [3], clients = [1], commits = 8, warm_up_commits = 1 }";
     let place = Place::with("s.toml", format!("[[scenario]]\nname = 's'\nmeasure = {measure}"));
     assert!(place.says("run --file s.toml --protocol raft-rs").contains("This favours large clusters"));
+}
+
+#[test]
+fn the_value_of_a_read_travels_with_its_answer() {
+    let measure = "replicas = [3], clients = [32], warm_up_commits = 64, commits = 1280";
+    let rates = |card: &str| {
+        let place = exact_with("read_percent = 99", &format!("card_bytes_per_s = {{ {card} }}"), measure);
+        // Reads that go through the log carry no value there either.
+        let found = cells(&place, "raft-rs:quorum,raft-rs:log,omnipaxos,pbft").into_iter();
+        found.map(|(protocol, cell)| (protocol, value(&cell, "throughput_per_s") * 4096.0 / CARD))
+    };
+    for (protocol, share) in rates("in = 1.25e9, out = 12.5e6") {
+        assert!((0.85..=1.0).contains(&share), "{protocol} fills {share} of the card with values");
+    }
+    for (protocol, share) in rates("in = 12.5e6, out = 1.25e9") {
+        assert!(share > 4.0, "{protocol} is limited by values that nobody sends: {share}");
+    }
+}
+
+#[test]
+fn each_rate_names_the_resource_that_limits_it() {
+    let (closed, open) = ("clients = [64]", "clients = [1], rates_per_s = [3000]");
+    for (keys, card, load, costs, limit, full) in [
+        ("", "12.5e6", closed, "", "card, out", "busiest_card_out_share"),
+        ("", "{ in = 1e6, out = 1e9 }", closed, "", "card, in", "busiest_card_in_share"),
+        ("", "12.5e6", open, "", "card, out", "busiest_card_out_share"),
+        ("", "1e10", closed, "request_ns = 1e6", "CPU", "busiest_core_share"),
+        ("", "1e10", open, "request_ns = 1e6", "CPU", "busiest_core_share"),
+        ("storage = 'wal'", "1e10", closed, "fsync_ns = 5e7", "disk", "busiest_disk_share"),
+        ("", "1e10", closed, "request_ns = 1e3", "clients", ""),
+        ("", "1e10", open, "request_ns = 1e3", "offered rate", ""),
+    ] {
+        let measure =
+            format!("replicas = [3], {load}, warm_up_commits = 128, commits = 640, costs = {{ {costs} }}");
+        let place = exact_with(keys, &format!("card_bytes_per_s = {card}"), &measure);
+        let cell = cells(&place, "raft-rs").pop().unwrap().1;
+        let shares = cell.metrics.iter().filter(|one| one.name.starts_with("busiest_") && one.unit == "1");
+        let found = Vec::from_iter(shares.filter(|one| one.value >= 0.9).map(|one| one.name.as_str()));
+        assert_eq!(found.concat(), full, "{measure}");
+        let said = place.says("run --file s.toml --protocol raft-rs --verbose");
+        assert!(said.lines().any(|line| line.trim_end().ends_with(limit)), "{limit}: {said}");
+        assert_eq!(said.contains("Not modelled: the bandwidth of disks"), !keys.is_empty(), "{said}");
+    }
+}
+
+#[test]
+fn the_model_predicts_each_deployment_on_its_own_machines() {
+    let measure = "replicas = [3, 5], clients = [1, 4, 16], warm_up_commits = 32, commits = 320";
+    let file = |card: &str| {
+        let place = exact(&format!("card_bytes_per_s = {card}"), measure);
+        std::fs::read_to_string(place.path().join("s.toml")).unwrap()
+    };
+    let place = Place::with("s.toml", file("12.5e6") + &file("25e6").replace("name = 's'", "name = 'fast'"));
+    place.says("run --file s.toml --protocol raft-rs");
+    let found = place.json("model raft-rs --simulate --predict clients=64,replicas=9 --format json");
+    for (index, card) in [CARD, 2.0 * CARD].into_iter().enumerate() {
+        let predicted = &found["predictions"][index];
+        let per_s = predicted["prediction"]["throughput_per_s"]["value"].as_f64().unwrap();
+        assert!((per_s * 4096.0 * 8.0 / card - 1.0).abs() < 0.05, "{predicted}");
+        assert!(predicted["place"].as_str().unwrap().contains("a network card of"), "{predicted}");
+        assert_eq!(found["model"]["deployments"][index]["card_bytes_per_s"], card);
+    }
+    let stored = consensus_bench::model::file::read(&place.home().join("models/raft-rs.json")).unwrap();
+    assert_eq!(stored.places.len(), 2);
+}
+
+#[test]
+fn advice_names_the_full_resource_and_its_gain_is_reached() {
+    let run = |card: f64, request_ns: f64| {
+        let measure = format!(
+            "replicas = [5], clients = [64], warm_up_commits = 128, commits = 1280, costs = {{ request_ns = {request_ns} }}"
+        );
+        let place = exact(&format!("card_bytes_per_s = {card}"), &measure);
+        let per_s = value(&cells(&place, "raft-rs")[0].1, "throughput_per_s");
+        (per_s, place.json("recommend latest --format json")["recommendations"][0].clone())
+    };
+    for (rule, full, relieved, unrelated) in [
+        ("card-bound", (CARD, 1e3), (2.0 * CARD, 1e3), (CARD, 5e2)),
+        ("core-bound", (1e10, 1e6), (1e10, 5e5), (2e10, 1e6)),
+    ] {
+        let [(before, advice), (after, _), (same, _)] =
+            [full, relieved, unrelated].map(|(card, request_ns)| run(card, request_ns));
+        assert_eq!(advice["rule"], rule, "{advice}");
+        let expected = advice["expected"]["ratio"].as_f64().unwrap();
+        assert!((after / before / expected - 1.0).abs() < 0.05, "{rule}: {before} to {after}, {advice}");
+        assert!((same / before - 1.0).abs() < 0.05, "{rule}: {before} to {same}");
+    }
+    assert!(run(1e10, 1e3).1.is_null(), "nothing is full");
 }

@@ -10,6 +10,7 @@ mod faults;
 mod headline;
 pub(crate) mod key;
 mod knob;
+pub(crate) mod limit;
 pub(crate) mod metrics;
 mod number;
 mod quorums;
@@ -42,6 +43,7 @@ pub use exact::{ExactCell, ExactResult, GrowthFit};
 pub use faults::{FaultCycle, FaultResult, FaultTimeline};
 pub use headline::{OUTSIDE_STALLS, guarantee_in_words, left_out, may_leave_out, outside_or_all};
 pub use knob::Knob;
+pub use limit::RateLimit;
 pub use number::{FEWEST_BEYOND, FOLLOWS_MARK, Number, NumberKind, Qualified};
 pub use quorums::{ClusterQuorums, quorums_in_words};
 pub use ranking::{

@@ -22,6 +22,8 @@ pub struct Workload {
     /// Whether clients may append a proof to their commands.
     may_be_sealed: bool,
     registers: Option<Registers>,
+    /// Whether reads have no payload, because their value travels with their answer.
+    has_empty_reads: bool,
 }
 
 /// The rule for payload sizes: every command has the largest payload, or a part of it that depends on its id.
@@ -64,12 +66,34 @@ impl Workload {
             applied_sizes: PayloadSizes::Equal,
             may_be_sealed: false,
             registers: None,
+            has_empty_reads: false,
         }
     }
 
     /// Replaces the payload.
     pub fn with_payload(self, payload: &[u8]) -> Workload {
         Workload { payload: payload.into(), ..self }
+    }
+
+    /// Removes the payload of reads, for a cluster that sends [their values](Self::value_bytes) with its answers.
+    pub fn with_empty_reads(self) -> Workload {
+        Workload { has_empty_reads: true, ..self }
+    }
+
+    /// Returns the size of the value in the answer to a command, which is 0 unless it is a read. Every key counts as
+    /// written, as if the registers had been loaded before the run.
+    pub fn value_bytes(&self, id: CommandId) -> usize {
+        if self.is_read(id) { self.applied_sizes.payload_of(id, &self.payload).len() } else { 0 }
+    }
+
+    fn is_read(&self, id: CommandId) -> bool {
+        self.registers.as_ref().is_some_and(|registers| registers.is_read(id))
+    }
+
+    /// Returns a command's payload under a rule for sizes.
+    #[inline]
+    fn payload_of(&self, sizes: PayloadSizes, id: CommandId) -> &[u8] {
+        if self.has_empty_reads && self.is_read(id) { &[] } else { sizes.payload_of(id, &self.payload) }
     }
 
     pub(crate) fn with_registers(self, registers: Option<Registers>) -> Workload {
@@ -92,14 +116,14 @@ impl Workload {
 
     /// Returns the command with this id, in its own buffer.
     pub fn command(&self, id: CommandId) -> Command {
-        Command::new(id, self.sizes.payload_of(id, &self.payload))
+        Command::new(id, self.payload_of(self.sizes, id))
     }
 
     /// Describes the violation if the [sample](AppliedLog::sample) of a replica's log differs from the payload that the
     /// client sent.
     pub fn other_payload(&self, log: &AppliedLog) -> Option<String> {
         let (id, bytes, digest) = log.sample()?;
-        let sent = self.applied_sizes.payload_of(id, &self.payload);
+        let sent = self.payload_of(self.applied_sizes, id);
         let is_sealed = self.may_be_sealed && bytes > sent.len();
         (!is_sealed && Command::new(id, sent).digest() != digest)
             .then(|| describe_payload_mismatch(id, bytes, sent.len()))
@@ -107,7 +131,7 @@ impl Workload {
 
     /// Describes the violation if the payload of `applied` differs from the payload that the client sent.
     pub fn payload_mismatch(&self, applied: &Command) -> Option<String> {
-        let (payload, sent) = (applied.payload(), self.applied_sizes.payload_of(applied.id(), &self.payload));
+        let (payload, sent) = (applied.payload(), self.payload_of(self.applied_sizes, applied.id()));
         let is_sent = payload == sent || self.may_be_sealed && payload.starts_with(sent);
         (!is_sent).then(|| describe_payload_mismatch(applied.id(), payload.len(), sent.len()))
     }
@@ -115,7 +139,7 @@ impl Workload {
     /// Returns the command with this id in a shared buffer, for loads that send many commands.
     #[inline]
     pub fn command_from(&self, source: &mut CommandSource, id: CommandId) -> Command {
-        source.command(id, self.sizes.payload_of(id, &self.payload))
+        source.command(id, self.payload_of(self.sizes, id))
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use consensus_bench_data::plan::{Deployment, Plan};
 use consensus_bench_data::topology::{self, Topology};
+use consensus_bench_load::workload::Workload;
 use protocol_core::simulation::Machines;
 use protocol_core::{
     Change, Costs, Descriptor, LaunchError, Protocol, Settings, Simulation, SimulationSpec, Timing,
@@ -16,7 +17,7 @@ use protocol_core::{
 pub(crate) fn deployed(protocol: Arc<dyn Protocol>, plan: &Plan) -> Arc<dyn Protocol> {
     let Some(deployment) = plan.deployment.clone() else { return protocol };
     let topology = plan.work.topologies().first().and_then(|name| topology::resolve(name).ok());
-    Arc::new(DeployedProtocol { protocol, deployment, topology })
+    Arc::new(DeployedProtocol { protocol, deployment, topology, payload_bytes: plan.payload_bytes })
 }
 
 /// Returns a hint to append to the reason for a failure. Timeouts are not lengthened for faults or for a topology's
@@ -39,6 +40,8 @@ struct DeployedProtocol {
     deployment: Deployment,
     /// The first topology. A scenario that names client regions has only one.
     topology: Option<Topology>,
+    /// The size of a value that is written or read.
+    payload_bytes: usize,
 }
 
 impl DeployedProtocol {
@@ -67,7 +70,9 @@ fn scale_to_cores(costs: Costs, cores: usize) -> Costs {
 
 impl Protocol for DeployedProtocol {
     fn simulate(&self, spec: &SimulationSpec) -> Result<Box<dyn Simulation>, LaunchError> {
-        let machines = Machines::new(self.deployment.card(), &self.client_delays(spec)?);
+        let workload = Workload::of(&self.descriptor(), &spec.settings, self.payload_bytes);
+        let machines = Machines::new(self.deployment.card(), &self.client_delays(spec)?)
+            .with_values(move |id| workload.value_bytes(id));
         let costs = scale_to_cores(spec.costs, self.deployment.cores);
         let mut simulation = self.protocol.simulate(&SimulationSpec { costs, ..spec.clone() })?;
         if !simulation.deploy(machines) {

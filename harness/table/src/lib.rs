@@ -37,6 +37,7 @@ mod width;
 
 pub use disks::DiskSights;
 pub use faults::faults_not_measured;
+pub use machines::describe_machine;
 pub use model::{Cell, Table, empty_table, lines_of, markdown_text};
 pub use numbers::{QUEUEING_MARK, legend, response_notes};
 pub use ranking::ranking_table;
@@ -53,7 +54,7 @@ pub use resources::resources_table;
 #[doc(hidden)]
 pub use {
     column::{Column, Shown},
-    faults::fault_lengths,
+    faults::{availability_legend, fault_lengths},
     full::full_tables,
     grouping::{NAME_CLASH_WARNING, by_table, distinct, share_a_table},
     layout::{Headline, Layout, is_rising},

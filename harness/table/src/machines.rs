@@ -2,6 +2,7 @@
 
 use consensus_bench_data::plan::{Deployment, Work};
 use consensus_bench_data::row::Row;
+use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_data::topology;
 
 use crate::{election_time_out, quantity};
@@ -25,11 +26,23 @@ pub fn machines_note(row: &Row) -> Option<String> {
     row.plan
         .deployment
         .iter()
-        .map(describe_deployment)
+        .map(|deployment| format!("Each replica has {}", describe_machine(deployment)))
         .chain(time_outs)
+        .chain(not_modelled_note(row))
         .chain(few_commits_warning(row))
         .chain(warning)
         .reduce(|one, other| format!("{one}. {other}"))
+}
+
+/// Names the parts of a real deployment that would change this row's rates, but are not simulated.
+fn not_modelled_note(row: &Row) -> Option<String> {
+    row.plan.deployment.as_ref()?;
+    let disk = (row.plan.storage == StorageConfig::Wal).then_some("the bandwidth of disks");
+    let has_reads = row.settings.get("read_percent").is_some_and(|&percent| percent > 0.0);
+    let reads =
+        has_reads.then_some("reads that a follower answers alone, so more replicas serve no more reads");
+    let missing = Vec::from_iter(disk.into_iter().chain(reads));
+    (!missing.is_empty()).then(|| format!("Not modelled: {}", missing.join("; ")))
 }
 
 /// Returns a warning if too few commits were counted. When counting begins and ends, each client has a command in
@@ -43,7 +56,8 @@ fn few_commits_warning(row: &Row) -> Option<String> {
     })
 }
 
-fn describe_deployment(deployment: &Deployment) -> String {
+/// Describes the cores and the network card of a deployment's machines, and the regions of its clients.
+pub fn describe_machine(deployment: &Deployment) -> String {
     let rate = |bytes_per_s: f64| quantity::in_unit(bytes_per_s, "bytes") + "/s";
     let card = match deployment.card() {
         None => "an unlimited network card".into(),
@@ -56,5 +70,5 @@ fn describe_deployment(deployment: &Deployment) -> String {
         [] => String::new(),
         regions => format!("; clients are in {}", regions.join(", ")),
     };
-    format!("Each replica has {} and {card}{clients}", quantity::counted(deployment.cores, "core"))
+    format!("{} and {card}{clients}", quantity::counted(deployment.cores, "core"))
 }

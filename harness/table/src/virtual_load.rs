@@ -2,13 +2,13 @@
 //! and load.
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::results::ExactCell;
+use consensus_bench_data::results::{ExactCell, RateLimit};
 use consensus_bench_data::row::Row;
 
 use super::Table;
 use super::quantity::{self, NOTHING};
 
-const HEADS: [&str; 10] = [
+const HEADS: [&str; 11] = [
     "protocol",
     "topology",
     "n",
@@ -19,7 +19,10 @@ const HEADS: [&str; 10] = [
     "commands/\nproposal",
     "messages/\ncommit",
     "busiest card,\nbytes/commit",
+    "limited by",
 ];
+/// The number of final columns that only deployments have.
+const DEPLOYMENT_COLUMNS: usize = 2;
 
 /// Renders the loads of all rows. Returns an empty string if there are none.
 pub fn virtual_load_table(rows: &[&Row]) -> String {
@@ -30,8 +33,8 @@ pub fn virtual_load_table(rows: &[&Row]) -> String {
     if cells.is_empty() {
         return String::new();
     }
-    // Only deployments have network cards.
-    let columns = HEADS.len() - usize::from(rows.iter().all(|row| row.plan.deployment.is_none()));
+    let is_deployed = rows.iter().any(|row| row.plan.deployment.is_some());
+    let columns = HEADS.len() - if is_deployed { 0 } else { DEPLOYMENT_COLUMNS };
     let mut table = Table::new(&HEADS[..columns]);
     table.add_rows(cells.into_iter().map(|row| row[..columns].to_vec()));
     let legend = "Virtual time, with the scenario's costs of work. Times are measured at clients. In an open \
@@ -65,5 +68,6 @@ fn row(protocol: &str, cell: &ExactCell) -> Vec<String> {
         ]
         .map(|(key, way)| format!("{} {way}", shown(key, "bytes")))
         .join(", "),
+        RateLimit::of_cell(cell).map_or(NOTHING, RateLimit::name).into(),
     ]
 }

@@ -18,13 +18,14 @@ pub use crate::stored::failure::NOT_SERVED;
 pub use facts::{Background, Facts, TopFunctions};
 pub use finding::{Finding, by_arithmetic};
 pub use rules::{
-    CODE_RULES, CONNECTIONS, DISK_RULES, GENERATOR_LIMITED, LONG_LIFE, PROXY, RULES, Rule, UNBATCHED,
-    explains_disturbance, find,
+    CARD_BOUND, CODE_RULES, CONNECTIONS, CORE_BOUND, DISK_RULES, GENERATOR_LIMITED, LONG_LIFE, PROXY, RULES,
+    Rule, UNBATCHED, explains_disturbance, find,
 };
 pub use tunables::TunableValue;
 
 use rules::{
-    idle_after_failure, is_affordable_linger, long_life, quota_exhausted, stalled_leader, unbatched,
+    full_machine, idle_after_failure, is_affordable_linger, long_life, quota_exhausted, stalled_leader,
+    unbatched,
 };
 
 use crate::results::{Bottleneck, Change, Confidence};
@@ -45,8 +46,8 @@ pub fn findings(row: &Row, descriptor: Option<&Descriptor>, background: &Backgro
     let mut kept: Vec<Finding> = Vec::new();
     let facts = Facts::from_row(row, descriptor, background);
     let of_row = [quota_exhausted(row), stalled_leader(row), idle_after_failure(row)].into_iter().flatten();
-    let of_cost = facts.iter().filter_map(|facts| unbatched(facts, row));
-    let all = facts.iter().flat_map(find).chain(of_row).chain(of_cost).chain(long_life(row));
+    let of_cells = facts.iter().flat_map(|facts| [unbatched(facts, row), full_machine(facts, row)]).flatten();
+    let all = facts.iter().flat_map(find).chain(of_row).chain(of_cells).chain(long_life(row));
     for found in all.filter(|found| !is_affordable_linger(found, row)) {
         match kept.iter_mut().find(|other| is_duplicate(other, &found)) {
             Some(other) if other.impact < found.impact => *other = found,

@@ -159,6 +159,7 @@ declare! {
     UNAVAILABILITY_NS = lower("unavailability_ns", "ns").kind(Outage).ranked_in_parts();
     UNAVAILABILITY_NS_P90 = lower("unavailability_ns_p90", "ns").kind(Outage).form(Percentile(9_000));
     AVAILABILITY_RATIO = higher("availability_ratio", "1").form(Share).head("available");
+    ON_TIME_RATIO = higher("on_time_ratio", "1").form(Share).head("on time");
     GAP_BEFORE_NS = descriptive("gap_before_ns", "ns");
     UNRECOVERED_NS = descriptive("unrecovered_ns", "ns");
     FIRST_COMMIT_NS = lower("first_commit_ns", "ns").kind(Recovery);
@@ -238,6 +239,10 @@ declare! {
     MESSAGES_PER_CHANGE_FLOOR = descriptive("messages_per_change_floor", "1").form(Floor);
     BUSIEST_CARD_IN_BYTES_PER_COMMIT = lower("busiest_card_in_bytes_per_commit", "bytes");
     BUSIEST_CARD_OUT_BYTES_PER_COMMIT = lower("busiest_card_out_bytes_per_commit", "bytes");
+    BUSIEST_CARD_IN_SHARE = descriptive("busiest_card_in_share", "1").form(Share);
+    BUSIEST_CARD_OUT_SHARE = descriptive("busiest_card_out_share", "1").form(Share);
+    BUSIEST_CORE_SHARE = descriptive("busiest_core_share", "1").form(Share);
+    BUSIEST_DISK_SHARE = descriptive("busiest_disk_share", "1").form(Share);
     LEADER_BYTES_SHARE = descriptive("leader_bytes_share", "1").form(Share);
     GROWTH_EXPONENT = lower("growth_exponent", "1").split();
     // Faults.

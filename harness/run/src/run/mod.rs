@@ -32,7 +32,7 @@ pub use virtual_time::{
     COUNTED_FUNCTION, CountedCommits, CountedHeap, StopReason, VirtualCluster, VirtualOpenLoop,
     VirtualRecord, count_commits, isolated, simulate, simulation_spec, stoppable, time_limit, uninterrupted,
 };
-pub(crate) use virtual_time::{flushes, try_launch};
+pub(crate) use virtual_time::{flushes, timed, try_launch};
 
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::{ClusterQuorums, Metric, Outcome, Safety, TimingUsed};

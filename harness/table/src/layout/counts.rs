@@ -67,6 +67,7 @@ pub(super) fn layout(first: &Row, plan: &ExactPlan, shown: &[&Row]) -> Layout {
     let reading = Vec::from_iter(reading.map(|row| row.protocol.as_str())).join(", ");
     let note = match has_places {
         true => "these times cover only writes",
+        false if is_deployed => "keys that were not written yet have no value in messages between replicas",
         false => "reads of keys that were not written yet carry no value, so longer runs send more bytes",
     };
     let notes =

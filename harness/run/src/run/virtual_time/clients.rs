@@ -54,7 +54,11 @@ impl VirtualClients {
         payload_bytes: usize,
     ) -> Self {
         let descriptor = protocol.descriptor();
-        let workload = Workload::of(&descriptor, &spec.settings, payload_bytes);
+        let mut workload = Workload::of(&descriptor, &spec.settings, payload_bytes);
+        // Only a deployment carries the values of reads back to their clients.
+        if !simulation.card_bytes().is_empty() {
+            workload = workload.with_empty_reads();
+        }
         VirtualClients {
             simulation,
             commands: CommandSource::default(),

@@ -8,7 +8,7 @@ use consensus_bench_data::scenario::Arrivals;
 use consensus_bench_load::load::ArrivalSchedule;
 use consensus_bench_stats::Spread;
 use protocol_core::simulation::waking_ns;
-use protocol_core::{Fault, Observation, Protocol, SimulationSpec, Time};
+use protocol_core::{Fault, Observation, Protocol, Simulation, SimulationSpec, Time};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -82,6 +82,10 @@ impl VirtualCluster {
     /// Changes a tunable now.
     pub fn set_live(&mut self, tunable: &str, value: f64) -> Result<(), RunError> {
         Ok(self.clients.simulation.set_live(tunable, value)?)
+    }
+
+    pub(super) fn simulation(&mut self) -> &mut dyn Simulation {
+        &mut *self.clients.simulation
     }
 
     /// Returns the cluster's current state.

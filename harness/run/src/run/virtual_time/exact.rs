@@ -10,7 +10,6 @@ use consensus_bench_data::scenario::ExactPlan;
 use consensus_bench_data::topology;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
-use protocol_core::simulation::CardBytes;
 use protocol_core::{ClientRule, CommandId, Fault, Observation, Order, SimulationSpec, Time};
 
 use super::super::RunError;
@@ -19,6 +18,7 @@ use super::exact_open;
 use super::flushes::flushes_in_sequence;
 use super::reads::measure_read_costs;
 use super::simulated::{NEVER, spec, uniform_delay};
+use super::usage::MachineUsage;
 use crate::costs::CostModel;
 use crate::job::Job;
 use crate::measure::{
@@ -91,20 +91,6 @@ fn idle_messages(job: &Job, spec: &SimulationSpec) -> Result<Metric, RunError> {
     Ok(Metric::exact(metric::IDLE_MESSAGES_PER_S, (after - before) as f64 / SECONDS as f64))
 }
 
-/// Returns the busiest network card's bytes per commit in each direction, or nothing without a deployment.
-fn busiest_cards(before: &[CardBytes], after: &[CardBytes], commits: u64) -> Vec<Metric> {
-    let metric = |key, of: fn(&CardBytes) -> u64| {
-        let most =
-            after.iter().zip(before).map(|(after, before)| of(after).saturating_sub(of(before))).max()?;
-        (commits > 0).then(|| Metric::exact(key, most as f64 / commits as f64))
-    };
-    let incoming = metric(metric::BUSIEST_CARD_IN_BYTES_PER_COMMIT, |card| card.incoming);
-    incoming
-        .into_iter()
-        .chain(metric(metric::BUSIEST_CARD_OUT_BYTES_PER_COMMIT, |card| card.outgoing))
-        .collect()
-}
-
 struct Combination<'a> {
     job: &'a Job,
     plan: &'a ExactPlan,
@@ -136,14 +122,14 @@ impl Combination<'_> {
         };
         run.commit(self.clients, self.plan.warm_up_commits.max(1))?;
         let (before, started, heap_before) = run.snapshot();
-        let (sent_before, cards_before) =
-            (run.clients.simulation.sent(), run.clients.simulation.card_bytes());
+        let sent_before = run.clients.simulation.sent();
+        let usage_before = MachineUsage::read(&*run.clients.simulation);
         run.spreading = Dissemination::default();
         run.looks = Some(LagSums::default());
         let latencies = run.commit(self.clients, self.plan.commits)?;
         let (after, ended, heap_after) = run.snapshot();
         let variants = run.clients.simulation.sent().since(&sent_before);
-        let of_cards = busiest_cards(&cards_before, &run.clients.simulation.card_bytes(), latencies.count());
+        let usage = MachineUsage::read(&*run.clients.simulation);
         let looks = run.looks.take().unwrap_or_default();
         run.clients.drain()?;
         let spreading = std::mem::take(&mut run.spreading);
@@ -176,7 +162,7 @@ impl Combination<'_> {
             }
             false => closed_loop_metrics(&record),
         };
-        metrics.extend(of_cards);
+        metrics.extend(usage.metrics_since(&usage_before, &self.job.plan, latencies.count()));
         metrics.extend(caught_up_ns.map(|ns| Metric::exact(metric::CAUGHT_UP_NS, ns as f64)));
         let mut safety = run.clients.check()?;
         let is_smallest = self.plan.replicas.iter().all(|&size| size >= self.replicas);

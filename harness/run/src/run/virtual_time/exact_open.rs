@@ -11,6 +11,7 @@ use protocol_core::{Order, SimulationSpec};
 
 use super::super::RunError;
 use super::cluster::{VirtualCluster, VirtualOpenLoop};
+use super::usage::MachineUsage;
 use crate::job::Job;
 use crate::measure::{ExactRecord, LinkTimes, conduct, exact_metrics, remove_floor_ratios};
 use crate::reading::reads_bypass_log;
@@ -40,6 +41,7 @@ pub(crate) fn run(
                     cluster.closed(1, plan.warm_up_commits.max(1))?;
                 }
                 let before = cluster.observe();
+                let usage_before = MachineUsage::read(cluster.simulation());
                 let record = cluster.open(&VirtualOpenLoop {
                     arrivals: job.plan.arrivals,
                     rate_per_s,
@@ -68,6 +70,8 @@ pub(crate) fn run(
                 if let Some(rate) = metrics.iter_mut().find(|metric| metric.key == metric::THROUGHPUT_PER_S) {
                     rate.value = record.throughput_per_s();
                 }
+                let usage = MachineUsage::read(cluster.simulation());
+                metrics.extend(usage.metrics_since(&usage_before, &job.plan, record.latencies.count()));
                 found.events += cluster.events();
                 found.cells.push(ExactCell {
                     topology: topology.clone(),

@@ -10,6 +10,8 @@ pub(crate) mod flushes;
 mod reads;
 pub(crate) mod simulated;
 mod stoppable;
+pub(crate) mod timed;
+mod usage;
 
 pub(crate) use clients::VirtualClients;
 pub use cluster::{VirtualCluster, VirtualOpenLoop, VirtualRecord};

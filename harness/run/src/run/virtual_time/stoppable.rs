@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use consensus_bench_load::interrupt;
 use consensus_bench_load::resources::release_lane;
-use protocol_core::simulation::{CardBytes, Machines, Sent, Trace, on_fresh_thread};
+use protocol_core::simulation::{CardBytes, Machines, Sent, TimedStep, Trace, on_fresh_thread};
 use protocol_core::{
     Action, ActionError, Answered, AppliedLog, Change, ChangeError, Command, DiskFault, DiskFaultError,
     DiskSeen, Fault, FaultError, LaunchError, LiveError, Observation, Protocol, ReplicaId, Simulation,
@@ -243,6 +243,22 @@ impl Simulation for StoppableSimulation {
 
     fn card_bytes(&self) -> Vec<CardBytes> {
         self.simulation.card_bytes()
+    }
+
+    fn core_busy_ns(&self) -> Vec<u64> {
+        self.simulation.core_busy_ns()
+    }
+
+    fn disk_busy_ns(&self) -> Vec<u64> {
+        self.simulation.disk_busy_ns()
+    }
+
+    fn time_steps(&mut self, clock: fn() -> u64) -> bool {
+        self.simulation.time_steps(clock)
+    }
+
+    fn take_timed_steps(&mut self) -> Vec<TimedStep> {
+        self.simulation.take_timed_steps()
     }
 
     fn sent(&self) -> Sent {

@@ -214,6 +214,7 @@ fn is_absent_from_old_receipts(name: &str) -> bool {
     let key = metric::Key::parse(name);
     let newer = [
         metric::AVAILABILITY_RATIO,
+        metric::ON_TIME_RATIO,
         metric::BEST_PER_S,
         metric::CPU_CLUSTER_SHARE,
         metric::WRITE_LATENCY_NS_P50,
@@ -221,6 +222,13 @@ fn is_absent_from_old_receipts(name: &str) -> bool {
         metric::SATURATED_CPU_NS_PER_COMMIT,
         metric::ELECTION_WINDOW_NS_MIN,
         metric::ELECTION_WINDOW_NS_MAX,
+        // Only closed loops had these two.
+        metric::BUSIEST_CARD_IN_BYTES_PER_COMMIT,
+        metric::BUSIEST_CARD_OUT_BYTES_PER_COMMIT,
+        metric::BUSIEST_CARD_IN_SHARE,
+        metric::BUSIEST_CARD_OUT_SHARE,
+        metric::BUSIEST_CORE_SHARE,
+        metric::BUSIEST_DISK_SHARE,
     ];
     newer.iter().any(|known| key.has_quantity_of(known))
 }
