@@ -152,14 +152,14 @@ fn corrupt_newer_or_foreign_cost_files_are_refused() {
     place.calibrate("raft-rs");
     let path = place.costs();
     let good = std::fs::read_to_string(&path).unwrap();
-    let later = good.replacen("\"schema_version\": 3", "\"schema_version\": 7", 1);
+    let later = good.replacen("\"schema_version\": 4", "\"schema_version\": 7", 1);
     let elsewhere = {
         let mut file: Value = serde_json::from_str(&good).unwrap();
         file["machine"]["fingerprint"] = "000000000000".into();
         file.to_string()
     };
     for (content, expected) in [
-        (later, "written by a later version (schema 7, this one reads up to 3)"),
+        (later, "written by a later version (schema 7, this one reads up to 4)"),
         (good[..good.len() / 2].to_string(), "costs.json: truncated ("),
         (elsewhere, "measured on another machine (000000000000"),
     ] {
@@ -213,7 +213,7 @@ fn calibrate_replaces_truncated_files_but_not_foreign_ones() {
     for (text, words) in [
         (good.replace(&here, "000000000000"), "measured on another machine (000000000000)"),
         ("a letter".into(), "it is not JSON"),
-        (good.replacen("\"schema_version\": 3", "\"schema_version\": 7", 1), "update consensus-bench"),
+        (good.replacen("\"schema_version\": 4", "\"schema_version\": 7", 1), "update consensus-bench"),
     ] {
         std::fs::write(&elsewhere, &text).unwrap();
         let (code, error) = refusal(&calibrate(&elsewhere));

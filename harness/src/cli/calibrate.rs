@@ -151,7 +151,7 @@ impl Calibrate {
                         run_delay_ns().zip(waited).map(|(after, before)| after.saturating_sub(before));
                     let waited_ns = waited.unwrap_or(0) as f64;
                     let share = waited_ns / started.elapsed().as_nanos() as f64;
-                    costs.disturbed = self.warnings(costs.fit_error_median, share);
+                    costs.disturbed.splice(0..0, self.warnings(costs.fit_error_median, share));
                     calibration.protocols.retain(|known| known.protocol != costs.protocol);
                     calibration.protocols.push(costs);
                 }

@@ -272,6 +272,12 @@ mod tests {
     }
 
     #[test]
+    fn version_3_costs_are_kept_as_they_are() {
+        let text = serde_json::to_string(&Calibration { schema_version: 3, ..sample() }).unwrap();
+        assert_eq!(parse(Path::new("costs.json"), &text).unwrap(), sample());
+    }
+
+    #[test]
     fn intact_costs_are_recovered_from_a_corrupt_file() {
         let mut whole = sample();
         whole.protocols.push(ProtocolCosts { protocol: "abd".into(), ..whole.protocols[0].clone() });
@@ -287,7 +293,7 @@ mod tests {
         assert!(names(&text[..text.len() / 4], here).is_empty());
         assert!(names(&text, "another").is_empty());
         let of_version =
-            |version: u32| text.replace("\"schema_version\": 3", &format!("\"schema_version\": {version}"));
+            |version: u32| text.replace("\"schema_version\": 4", &format!("\"schema_version\": {version}"));
         assert_eq!(names(&of_version(2), here), ["raft-rs", "abd"]);
         assert!(names(&of_version(1), here).is_empty());
     }
@@ -295,13 +301,13 @@ mod tests {
     #[test]
     fn invalid_calibration_is_refused_in_one_line() {
         let good = serde_json::to_string(&sample()).unwrap();
-        let later = good.replace("\"schema_version\":3", "\"schema_version\":9");
+        let later = good.replace("\"schema_version\":4", "\"schema_version\":9");
         let negative = good.replace("812.25", "-3.0");
         let odd = good.replacen("[0.05,10.0]", "[0.05,99.0]", 1);
         for (text, expected) in [
             (good[..good.len() / 2].to_string(), "costs.json: truncated (EOF"),
             ("[]".into(), "costs.json: invalid costs: "),
-            (later, "written by a later version (schema 9, this one reads up to 3)"),
+            (later, "written by a later version (schema 9, this one reads up to 4)"),
             (negative, "raft-rs: wake_up_ns = -3 is below 0"),
             (odd, "resume: quantiles do not ascend"),
             (good.replacen("\"disturbed\"", "\"disturbing\"", 1), "unknown field `disturbing`"),

@@ -75,6 +75,23 @@ pub fn fit(cells: &mut [FittedCell], known: &WorkCosts) -> Option<WorkCosts> {
 }
 
 impl ProtocolCosts {
+    /// Returns the costs of replicas that share one thread with their clients and encode no messages, as the real
+    /// clusters of the cells did. Their sum is accurate, but its division among the replicas is arbitrary. If there are
+    /// too few cells for a fit, the costs of a replica's own steps are returned.
+    pub(super) fn on_one_thread(&self) -> WorkCosts {
+        let fitted = self.has_enough_cells().then(|| fit(&mut self.cells.clone(), &self.cryptography()));
+        fitted.flatten().unwrap_or(self.costs)
+    }
+
+    fn has_enough_cells(&self) -> bool {
+        self.cells.first().is_some_and(|cell| self.cells.len() > cell.work_amounts().len())
+    }
+
+    fn cryptography(&self) -> WorkCosts {
+        let WorkCosts { sign_ns, verify_ns, mac_ns, .. } = self.costs;
+        WorkCosts { sign_ns, verify_ns, mac_ns, ..WorkCosts::default() }
+    }
+
     /// Returns the median share of a commit's CPU time that signatures and authentication codes take across the loops,
     /// or `None` if the protocol uses neither.
     pub fn cryptography_share(&self) -> Option<f64> {
@@ -84,11 +101,10 @@ impl ProtocolCosts {
         shares.get(shares.len() / 2).copied().filter(|&share| share > 0.0)
     }
 
-    /// Estimates the CPU time of a commit with this much work, in nanoseconds. The interval is a jackknife+ interval
-    /// that leaves each cell out of the fit in turn. It is absent if too few cells would remain for a fit.
+    /// Estimates the CPU time of a commit with this much work on one thread, in nanoseconds. The interval is a
+    /// jackknife+ interval that leaves each cell out of the fit in turn. It is absent if too few cells would remain.
     pub fn of_commit(&self, work: &FittedCell) -> Estimate {
-        let WorkCosts { sign_ns, verify_ns, mac_ns, .. } = self.costs;
-        let known = WorkCosts { sign_ns, verify_ns, mac_ns, ..WorkCosts::default() };
+        let known = self.cryptography();
         let without = |left_out: usize| {
             let mut others = self.cells.clone();
             let cell = others.remove(left_out);
@@ -96,12 +112,11 @@ impl ProtocolCosts {
             let logarithms = (work.cost_ns(&costs).ln(), (cell.measured_ns / cell.cost_ns(&costs)).ln());
             (logarithms.0.is_finite() && logarithms.1.is_finite()).then_some(logarithms)
         };
-        let enough = self.cells.len() > work.work_amounts().len();
         let pairs: Option<Vec<(f64, f64)>> =
-            if enough { (0..self.cells.len()).map(without).collect() } else { None };
+            if self.has_enough_cells() { (0..self.cells.len()).map(without).collect() } else { None };
         let interval = pairs.and_then(|pairs| jackknife_plus(&pairs));
         Estimate {
-            value: work.cost_ns(&self.costs),
+            value: work.cost_ns(&self.on_one_thread()),
             lower: interval.map(|(lower, _)| lower.exp()),
             upper: interval.map(|(_, upper)| upper.exp()),
         }
@@ -175,9 +190,8 @@ mod tests {
         assert!(cells.iter().all(|cell| cell.cryptography_ns(&found) < 0.91 * cell.measured_ns));
     }
 
-    #[test]
-    fn commit_cost_interval_widens_with_the_fit_error() {
-        let costs = |cells: Vec<FittedCell>| ProtocolCosts {
+    fn costs(cells: Vec<FittedCell>) -> ProtocolCosts {
+        ProtocolCosts {
             protocol: "toy".into(),
             implementation: "toy".into(),
             calibrated_unix_s: 0,
@@ -187,7 +201,19 @@ mod tests {
             cells,
             fit_error_median: 0.0,
             fit_error_max: 0.0,
-        };
+        }
+    }
+
+    #[test]
+    fn costs_on_one_thread_come_from_the_real_loops() {
+        let own = WorkCosts { request_ns: 5.0, mac_ns: TRUTH.mac_ns, ..WorkCosts::default() };
+        let shared = ProtocolCosts { costs: own, ..costs(cells()) }.on_one_thread();
+        assert!((shared.request_ns / TRUTH.request_ns - 1.0).abs() < 1e-6, "{shared:?}");
+        assert_eq!(ProtocolCosts { costs: own, ..costs(Vec::new()) }.on_one_thread(), own);
+    }
+
+    #[test]
+    fn commit_cost_interval_widens_with_the_fit_error() {
         let mut off = cells();
         let work = off[3].clone();
         let truth = work.measured_ns;

@@ -28,7 +28,7 @@ use crate::job::Job;
 
 /// The schema version of [`Calibration`]. Files of a later version are refused, and files of an earlier version are
 /// upgraded when they are read.
-pub const SCHEMA_VERSION: u32 = 3;
+pub const SCHEMA_VERSION: u32 = 4;
 
 /// The measured costs of a machine and its protocols.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -63,20 +63,22 @@ pub struct ProtocolCosts {
     /// The reasons why the costs are unreliable; empty if the measurement was undisturbed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disturbed: Vec<String>,
-    /// The costs.
+    /// The costs of a replica with its own core, fitted to the times of each replica's steps with the encoding and
+    /// decoding of its messages. Up to version 3 they were fitted to `cells`.
     pub costs: WorkCosts,
     /// The time in nanoseconds from handing a request to the cluster's sleeping thread until that thread runs with warm
     /// caches.
     pub resume_ns: f64,
-    /// The closed loops that the costs were fitted to.
+    /// The closed loops of real clusters, from which the costs of replicas that share one thread are fitted.
     pub cells: Vec<FittedCell>,
-    /// The median absolute relative error of the fit (fitted ÷ measured − 1) over the cells.
+    /// The median absolute relative error of `costs` (fitted ÷ measured − 1) over the times they were fitted to.
     pub fit_error_median: f64,
-    /// The largest absolute relative error of the fit over the cells.
+    /// The largest absolute relative error of `costs` over those times.
     pub fit_error_max: f64,
 }
 
-/// The CPU time and the amount of each kind of work per commit in one closed loop, summed over all replicas.
+/// The CPU time and the amount of each kind of work per commit in one closed loop. Stored cells are sums over
+/// all replicas.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FittedCell {
@@ -121,13 +123,27 @@ impl Calibration {
         self.disturbed.iter().map(|reason| format!("this machine: {reason}")).chain(of_protocols).collect()
     }
 
-    /// Returns the cost model with which virtual time simulates this protocol on this machine.
+    /// Returns the cost model with which virtual time simulates this protocol on this machine, where all
+    /// replicas and their clients share one thread and messages are not encoded.
     pub fn model(&self, protocol: &str) -> Result<CostModel, CalibrationError> {
         let measured = self.of(protocol)?;
-        let work = WorkCosts { fsync_ns: self.machine_times.flush.median(), ..measured.costs };
         // One core, because a host's runtime has one thread.
         let cores = SharedCores { count: 1, resume_ns: measured.resume_ns as u64 };
-        Ok(CostModel { costs: work.into(), cores: Some(cores) })
+        Ok(CostModel { costs: self.with_flush(measured.on_one_thread()), cores: Some(cores) })
+    }
+
+    /// Returns the cost model for replicas that share `cores` cores, or that have one each if `cores` is 0.
+    fn model_on(&self, protocol: &str, cores: usize) -> Result<CostModel, CalibrationError> {
+        if cores == 1 {
+            return self.model(protocol);
+        }
+        let measured = self.of(protocol)?;
+        let shared = SharedCores { count: cores, resume_ns: measured.resume_ns as u64 };
+        Ok(CostModel { costs: self.with_flush(measured.costs), cores: (cores > 0).then_some(shared) })
+    }
+
+    fn with_flush(&self, work: WorkCosts) -> Costs {
+        WorkCosts { fsync_ns: self.machine_times.flush.median(), ..work }.into()
     }
 }
 
@@ -163,16 +179,11 @@ impl CostModel {
 
     /// Returns the model that `plan` requests for the named protocol.
     pub fn of(plan: &ExactPlan, protocol: &str) -> Result<CostModel, CalibrationError> {
-        let shared = |resume_ns| (plan.cores > 0).then_some(SharedCores { count: plan.cores, resume_ns });
+        let cores = (plan.cores > 0).then_some(SharedCores { count: plan.cores, resume_ns: 0 });
         match plan.costs {
-            CostsConfig::Named(NamedCosts::None) => {
-                Ok(CostModel { costs: Costs::default(), cores: shared(0) })
-            }
-            CostsConfig::Table(work) => Ok(CostModel { costs: work.into(), cores: shared(0) }),
-            CostsConfig::Named(NamedCosts::Calibrated) => {
-                let CostModel { costs, cores } = of_this_machine()?.model(protocol)?;
-                Ok(CostModel { costs, cores: cores.and_then(|cores| shared(cores.resume_ns)) })
-            }
+            CostsConfig::Named(NamedCosts::None) => Ok(CostModel { costs: Costs::default(), cores }),
+            CostsConfig::Table(work) => Ok(CostModel { costs: work.into(), cores }),
+            CostsConfig::Named(NamedCosts::Calibrated) => of_this_machine()?.model_on(protocol, plan.cores),
         }
     }
 }

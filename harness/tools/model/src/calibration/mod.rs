@@ -2,6 +2,7 @@
 //! threads, links and disk. Virtual time reads the model from `baselines/<machine>/costs.json`.
 
 mod machine_times;
+mod own_steps;
 mod protocol_costs;
 
 pub use consensus_bench_data::scenario::WorkCosts;

@@ -1,4 +1,5 @@
-//! Measures the costs of a protocol's work, by running closed loops on its real cluster and attributing the CPU time.
+//! Measures the costs of a protocol's work, by running closed loops on its real cluster and then timing the same loops
+//! step by step.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -14,6 +15,7 @@ use consensus_bench_run::suite::{Microbenchmark, Primitive, Registration};
 use consensus_bench_stats::median;
 use protocol_core::{LaunchError, Observation, Settings, SharedCores, SimulationSpec};
 
+use super::own_steps::fit_own_steps;
 use super::{FittedCell, ProtocolCosts, WorkCosts, fit, within};
 
 /// The size of the probe round that estimates a cell's speed: commands per client, and a minimum in total.
@@ -29,6 +31,11 @@ const AWAKE_COMMITS: u64 = 200;
 /// The minimum duration of a batch when a primitive is timed, and the number of batches. The fastest batch is used.
 const MIN_BATCH_DURATION: Duration = Duration::from_millis(10);
 const BATCHES: usize = 7;
+/// The repetitions of the timed steps for each round of the design, and the longest timed loop in rounds.
+const REPETITIONS_PER_ROUND: usize = 2;
+const LONGEST_TIMED_ROUNDS: f64 = 3.0;
+/// The warning for costs that could only be fitted to the real clusters.
+const SUM_ONLY_WARNING: &str = "its steps could not be timed, so the costs fit only the sum over all replicas, and the leader's share is uncertain";
 
 /// The closed loops that a calibration measures.
 #[derive(Clone, Debug)]
@@ -96,17 +103,23 @@ pub fn measure_protocol(
         }
     }
     let known = within(&cells, known);
-    let costs = fit(&mut cells, &known).ok_or(RunError::NotFitted)?;
-    let resume_ns = measure_resume(registration, &costs, design.rounds, folder)?;
+    let effort = (REPETITIONS_PER_ROUND * design.rounds, LONGEST_TIMED_ROUNDS * design.round_s);
+    let own = fit_own_steps(registration, &cells, &known, effort)?;
+    // The timed steps may have lowered the cost of an authentication code.
+    let known = own.as_ref().map_or(known, |(costs, _)| *costs);
+    let on_one_thread = fit(&mut cells, &known).ok_or(RunError::NotFitted)?;
+    let resume_ns = measure_resume(registration, &on_one_thread, design.rounds, folder)?;
+    let disturbed = Vec::from_iter(own.is_none().then(|| SUM_ONLY_WARNING.to_string()));
+    let (costs, fitted) = own.unwrap_or_else(|| (on_one_thread, cells.clone()));
     let mut errors: Vec<f64> =
-        cells.iter().map(|cell| (cell.fitted_ns / cell.measured_ns - 1.0).abs()).collect();
+        fitted.iter().map(|cell| (cell.fitted_ns / cell.measured_ns - 1.0).abs()).collect();
     errors.sort_by(f64::total_cmp);
     let descriptor = registration.protocol.descriptor();
     Ok(ProtocolCosts {
         protocol: registration.name.clone(),
         implementation: descriptor.implementation.into(),
         calibrated_unix_s: now_unix_s,
-        disturbed: Vec::new(),
+        disturbed,
         costs,
         resume_ns,
         fit_error_median: errors.get(errors.len() / 2).copied().unwrap_or(0.0),
