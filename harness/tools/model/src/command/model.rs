@@ -8,14 +8,15 @@ use std::time::Duration;
 use crate::model::by_simulation::{self, Simulator, spec_at};
 use crate::model::quorum_latency::{Pattern, Sites};
 use crate::model::{
-    CommitCost, Model, ModelledLoad, Move, PlaceModel, PredictError, Prediction, Setting, Surroundings, file,
-    predictions, text,
+    CommitCost, DeployedModel, ModelledLoad, Move, PlaceModel, PredictError, Prediction, Setting,
+    Surroundings, deployed_text, file, predictions,
 };
 use clap::Args;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::{FileError, file_name};
 use consensus_bench_data::machine;
 use consensus_bench_data::output::say;
+use consensus_bench_data::plan::Deployment;
 use consensus_bench_data::row::Run;
 use consensus_bench_run::run::RunError;
 use consensus_bench_run::suite::{Registration, Suite};
@@ -28,6 +29,9 @@ use consensus_bench_command::{Format, step_line, store};
 /// The folder of models within the store's home.
 const MODELS_FOLDER: &str = "models";
 const SEED: u64 = 1;
+
+/// The model of one environment, with its deployment if it has one.
+type Place<'a> = (&'a PlaceModel, Option<&'a Deployment>);
 
 /// The arguments of `model`.
 #[derive(Args)]
@@ -128,8 +132,8 @@ impl ModelCommand {
         for reference in &self.runs {
             runs.extend(store.load(reference)?.runs);
         }
-        let model = Model::fit(&self.protocol, &runs)?;
-        if model.places.is_empty() {
+        let fitted = DeployedModel::fit(&self.protocol, &runs)?;
+        if fitted.model.places.is_empty() {
             let (protocol, runs) = (&self.protocol, self.runs.join(", "));
             return Err(Failure::baseline(format!(
                 "{runs}: no results of {protocol} to fit a model to: `cargo consensus-bench run --preset full \
@@ -144,27 +148,27 @@ impl ModelCommand {
             std::fs::create_dir_all(folder)
                 .map_err(|source| FileError::Unwritable { path: folder.into(), source })?;
         }
-        file::write(&path, &model)?;
-        let found = self.predictions(registration, &model)?;
+        file::write_deployed(&path, &fitted)?;
+        let found = self.predictions(registration, &fitted)?;
         match self.format {
             Format::Text => {
-                say!("{}", text(&model));
+                say!("{}", deployed_text(&fitted));
                 if !found.is_empty() {
                     say!("\n{}", predictions(&found));
                 }
                 say!("\nkept in {}", path.display());
             }
             Format::Json => {
-                let of_place = |place: &PlaceModel| {
+                let of_place = |(place, deployment): Place| {
                     let [closed, open] = place.errors();
-                    json!({ "place": place.surroundings.name(), "closed_loops": closed, "open_loops": open })
+                    json!({ "place": place.surroundings.name_on(deployment), "closed_loops": closed, "open_loops": open })
                 };
-                let errors: Vec<_> = model.places.iter().map(of_place).collect();
+                let errors: Vec<_> = fitted.places().map(of_place).collect();
                 let predicted = found
                     .iter()
                     .map(|(place, prediction)| json!({ "place": place, "prediction": prediction }));
                 let predicted: Vec<_> = predicted.collect();
-                let all = json!({ "model": model, "held_out_errors": errors, "predictions": predicted });
+                let all = json!({ "model": fitted, "held_out_errors": errors, "predictions": predicted });
                 say!("{}", serde_json::to_string_pretty(&all)?);
             }
         }
@@ -176,18 +180,18 @@ impl ModelCommand {
     fn predictions(
         &self,
         registration: &Registration,
-        model: &Model,
+        fitted: &DeployedModel,
     ) -> Result<Vec<(String, Prediction)>, Failure> {
         let line = step_line();
         let here = machine::describe().fingerprint;
-        let other_machine = Some(model.machine.as_str()).filter(|machine| *machine != here);
+        let other_machine = Some(fitted.model.machine.as_str()).filter(|machine| *machine != here);
         let mut found = Vec::new();
         for request in &self.predict {
             let before = found.len();
             let mut first_error = None;
-            for place in &model.places {
-                line.set_message(place.surroundings.name());
-                match self.predict_in(registration, place, request, other_machine)? {
+            for (place, deployment) in fitted.places() {
+                line.set_message(place.surroundings.name_on(deployment));
+                match self.predict_in(registration, (place, deployment), request, other_machine)? {
                     Ok(prediction) => found.push(prediction),
                     Err(error) => {
                         first_error.get_or_insert(error);
@@ -206,23 +210,24 @@ impl ModelCommand {
     fn predict_in(
         &self,
         registration: &Registration,
-        place: &PlaceModel,
+        (place, deployment): Place,
         request: &PredictionRequest,
         other_machine: Option<&str>,
     ) -> Result<Result<(String, Prediction), PredictError>, Failure> {
         let first = place.cells.first().map_or(1, |cell| cell.replicas);
         let setting = Setting { replicas: request.replicas.unwrap_or(first), load: request.load };
         check_size(&registration.protocol.descriptor(), setting.replicas)?;
-        let mut name = place.surroundings.name();
+        let mut name = place.surroundings.name_on(deployment);
         match &request.place {
             Some(TargetNetwork::Topology(topology)) => name += &format!(" → {topology}"),
             Some(TargetNetwork::DelayMs(delay)) => name += &format!(" → links of {delay} ms"),
             None => {}
         }
         name.extend(self.set.iter().map(|(set, value)| format!(", {set}={value}")));
-        let simulator = || self.simulator(registration, place, request);
+        let simulator = || self.simulator(registration, (place, deployment), request);
         let mut prediction = if self.simulate || !self.set.is_empty() {
-            let known = Simulator::new(registration, &place.surroundings, None, &BTreeMap::new())?;
+            let known =
+                Simulator::new(registration, &place.surroundings, None, &BTreeMap::new())?.on(deployment);
             by_simulation::predict(&known, &simulator()?, &place.cells, setting)?
         } else {
             let by = request.place.as_ref();
@@ -248,7 +253,7 @@ impl ModelCommand {
     fn simulator<'a>(
         &self,
         registration: &'a Registration,
-        place: &PlaceModel,
+        (place, deployment): Place,
         request: &PredictionRequest,
     ) -> Result<Simulator<'a>, RunError> {
         let set: BTreeMap<String, f64> = self.set.iter().cloned().collect();
@@ -256,7 +261,7 @@ impl ModelCommand {
             Some(TargetNetwork::Topology(reference)) => Some(reference.as_str()),
             Some(TargetNetwork::DelayMs(_)) | None => None,
         };
-        let changed = Simulator::new(registration, &place.surroundings, topology, &set)?;
+        let changed = Simulator::new(registration, &place.surroundings, topology, &set)?.on(deployment);
         Ok(match request.place {
             Some(TargetNetwork::DelayMs(delay)) => changed.over_links_of(delay),
             _ => changed,

@@ -6,11 +6,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use consensus_bench_data::plan::{Deployment, Plan, Work};
 use consensus_bench_data::results::Estimate;
 use consensus_bench_data::scenario::{Arrivals, ExactPlan, StorageConfig};
 use consensus_bench_data::topology;
 use consensus_bench_load::load_kind::LoadKind;
+use consensus_bench_run::job::Job;
 use consensus_bench_run::run::{RunError, VirtualCluster, VirtualOpenLoop};
+use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::Registration;
 use consensus_bench_stats::{jackknife_plus, median, nearest_rank};
 use protocol_core::{Costs, Observation, Settings, SimulationSpec, Situation, Timing};
@@ -42,6 +45,7 @@ const MAX_CORRECTION_CELLS: usize = 10;
 pub struct Simulator<'a> {
     registration: &'a Registration,
     surroundings: Surroundings,
+    deployment: Option<Deployment>,
     costs: CostModel,
     /// This machine's calibration of the costs, or `None` if the scenario defines its own costs.
     calibrated: Option<ProtocolCosts>,
@@ -96,7 +100,31 @@ impl<'a> Simulator<'a> {
         };
         surroundings.settings.extend(settings.clone());
         surroundings.topology = topology.map(String::from).or(surroundings.topology);
-        Ok(Simulator { registration, surroundings, costs, calibrated })
+        Ok(Simulator { registration, surroundings, deployment: None, costs, calibrated })
+    }
+
+    /// Places the replicas on the machines of a deployment, if there is one.
+    pub(crate) fn on(self, deployment: Option<&Deployment>) -> Self {
+        Simulator { deployment: deployment.cloned(), ..self }
+    }
+
+    /// Returns the job of a scenario with this deployment, cluster size and number of open requests. Its protocol runs
+    /// on the deployment's machines, and its plan has timeouts only if the backlog of a card needs longer ones.
+    fn job(&self, replicas: usize, clients: usize) -> Job {
+        let topologies = Vec::from_iter(self.surroundings.topology.clone());
+        let exact = ExactPlan {
+            topologies,
+            replicas: vec![replicas],
+            clients: vec![clients],
+            ..ExactPlan::default()
+        };
+        let plan = Plan {
+            work: Work::Exact(exact),
+            deployment: self.deployment.clone(),
+            payload_bytes: self.surroundings.payload_bytes,
+            ..Plan::named("model")
+        };
+        job_of(self.registration, &plan, Default::default())
     }
 
     /// Replaces the topology with links of this one-way delay between all replicas, with the clients next to the
@@ -107,7 +135,7 @@ impl<'a> Simulator<'a> {
         self
     }
 
-    fn spec(&self, replicas: usize) -> Result<SimulationSpec, RunError> {
+    fn spec(&self, replicas: usize, plan: &Plan) -> Result<SimulationSpec, RunError> {
         let protocol = self.registration.protocol.descriptor();
         let settings = Settings::checked(self.surroundings.settings.clone(), &protocol)?;
         let mut spec = match &self.surroundings.topology {
@@ -120,6 +148,9 @@ impl<'a> Simulator<'a> {
                 spec
             }
         };
+        if plan.timing.is_some() && plan.timing().election_min > spec.timing.election_min {
+            spec.timing = plan.timing();
+        }
         spec.timing = spec.timing.set_by(&settings);
         Situation { replicas, timing: spec.timing, settings: &settings }.check(&protocol)?;
         spec.settings = settings;
@@ -151,9 +182,13 @@ impl<'a> Simulator<'a> {
 
     /// Runs one load on a fresh cluster. An open loop lasts `duration_s`.
     fn run_load(&self, setting: Setting, duration_s: f64) -> Result<SimulationResult, RunError> {
-        let spec = self.spec(setting.replicas)?;
-        let payload = self.surroundings.payload_bytes;
-        let mut cluster = VirtualCluster::start(&*self.registration.protocol, &spec, payload)?;
+        let most_open = match setting.load {
+            ModelledLoad::Clients(clients) => clients,
+            ModelledLoad::Rate(rate_per_s) => (rate_per_s * duration_s) as usize,
+        };
+        let job = self.job(setting.replicas, most_open);
+        let spec = self.spec(setting.replicas, &job.plan)?;
+        let mut cluster = VirtualCluster::start(&*job.protocol, &spec, job.plan.payload_bytes)?;
         cluster.closed(1, WARM_UP_COMMITS)?;
         let (before, sent) = (cluster.observe(), cluster.sent());
         let simulated = match setting.load.into() {
@@ -205,8 +240,8 @@ impl<'a> Simulator<'a> {
             return Ok(CommitCost::unknown("computation takes no time in this set-up"));
         }
         let work = self.run(setting)?.work;
+        let value = work.cost_ns(&WorkCosts::from(self.costs.costs));
         let Some(calibrated) = &self.calibrated else {
-            let value = work.cost_ns(&WorkCosts::from(self.costs.costs));
             let note = Some("based on the scenario's own costs, which have no interval".into());
             return Ok(CommitCost { cpu_ns: Some(Estimate { value, lower: None, upper: None }), note });
         };
@@ -218,7 +253,7 @@ impl<'a> Simulator<'a> {
         let mut notes: Vec<String> = Vec::new();
         let mut cpu_ns = calibrated.of_commit(&work);
         if !is_as_fitted {
-            cpu_ns = Estimate { lower: None, upper: None, ..cpu_ns };
+            cpu_ns = Estimate { value, lower: None, upper: None };
             notes.push(
                 "no interval: costs were fitted only to real-time, in-memory closed loops on perfect links"
                     .into(),

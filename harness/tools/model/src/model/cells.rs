@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::plan::Work;
+use consensus_bench_data::plan::{Deployment, Work};
 use consensus_bench_data::results::{ExactCell, Outcome};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{CostsConfig, NetworkConfig, StorageConfig};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::measure::ACHIEVED_AT_LEAST;
+use consensus_bench_table::describe_machine;
 use serde::{Deserialize, Serialize};
 
 /// An open loop is saturated if the cluster acknowledged less than this share of the requests that it could have. Its
@@ -60,6 +61,11 @@ impl Surroundings {
 
     /// Returns the name for display, such as `real, channel, memory, 128 bytes`.
     pub fn name(&self) -> String {
+        self.name_on(None)
+    }
+
+    /// Returns the name for display, with the machines of a deployment if there is one.
+    pub(crate) fn name_on(&self, deployment: Option<&Deployment>) -> String {
         let mut words = match &self.topology {
             Some(topology) => vec!["virtual".into(), topology_name(topology)],
             None => vec!["real".into(), self.network.kind.name().into()],
@@ -76,10 +82,10 @@ impl Surroundings {
                 _ => "the scenario's costs",
             };
             words.push(costs.into());
-            words.push(if self.cores == 0 {
-                "a core each".into()
-            } else {
-                format!("cores shared: {}", self.cores)
+            words.push(match deployment {
+                Some(deployment) => format!("each with {}", describe_machine(deployment)),
+                None if self.cores == 0 => "a core each".into(),
+                None => format!("cores shared: {}", self.cores),
             });
         }
         words.extend(self.settings.iter().map(|(name, value)| format!("{name}={value}")));
@@ -171,22 +177,30 @@ pub struct MeasuredCells {
 /// which the generator fell behind are skipped, because they do not measure the cluster. Cells with the same size and
 /// load are merged by their geometric mean.
 pub fn cells(protocol: &str, rows: &[Row]) -> Vec<MeasuredCells> {
-    let mut places: Vec<MeasuredCells> = Vec::new();
+    cells_with_deployments(protocol, rows).into_iter().map(|(place, _)| place).collect()
+}
+
+/// Returns the [`cells`] of each environment with its deployment. Different deployments are different environments.
+pub(super) fn cells_with_deployments(
+    protocol: &str,
+    rows: &[Row],
+) -> Vec<(MeasuredCells, Option<Deployment>)> {
+    let mut places: Vec<(MeasuredCells, Option<Deployment>)> = Vec::new();
     let of_protocol = rows.iter().filter(|result| {
         result.protocol == protocol && result.outcome == Outcome::Completed && result.safety.checked
     });
     for result in of_protocol {
         for (surroundings, cell) in cells_from_result(result).into_iter().filter(|(_, cell)| cell.is_usable())
         {
-            let index = places.iter().position(|place| place.surroundings == surroundings);
-            let place = match index {
-                Some(index) => &mut places[index],
-                None => {
-                    places.push(MeasuredCells { surroundings, cells: Vec::new(), disturbed: Vec::new() });
-                    let last = places.len() - 1;
-                    &mut places[last]
-                }
-            };
+            let deployment = &result.plan.deployment;
+            let known =
+                places.iter().position(|(place, on)| place.surroundings == surroundings && on == deployment);
+            let index = known.unwrap_or_else(|| {
+                let place = MeasuredCells { surroundings, cells: Vec::new(), disturbed: Vec::new() };
+                places.push((place, deployment.clone()));
+                places.len() - 1
+            });
+            let (place, _) = &mut places[index];
             place.cells.push(cell);
             for reason in &result.disturbed {
                 let named = format!("{}: {reason}", result.plan.name);
@@ -196,7 +210,9 @@ pub fn cells(protocol: &str, rows: &[Row]) -> Vec<MeasuredCells> {
             }
         }
     }
-    places.iter_mut().for_each(|place| place.cells = merge_equal_cells(std::mem::take(&mut place.cells)));
+    places
+        .iter_mut()
+        .for_each(|(place, _)| place.cells = merge_equal_cells(std::mem::take(&mut place.cells)));
     places
 }
 

@@ -153,8 +153,10 @@ fn a_model_reads_back_as_it_was_written() {
     file::write(&path, &model).unwrap();
     assert_eq!(file::read(&path).unwrap(), model);
     let good = serde_json::to_string(&model).unwrap();
+    let first = Model { schema_version: 1, ..model };
+    assert_eq!(file::parse(&path, &serde_json::to_vec(&first).unwrap()).unwrap(), first);
     for (text, expected) in [
-        (good.replacen("\"schema_version\":1", "\"schema_version\":9", 1), "written by a later version"),
+        (good.replacen("\"schema_version\":2", "\"schema_version\":9", 1), "written by a later version"),
         (good.replacen("\"weights\":[", "\"weights\":[-1.0,", 1), "the model has invalid weights"),
         (good.replacen("\"protocol\"", "\"protocoll\"", 1), "invalid performance model"),
         (good[..good.len() / 2].to_string(), "truncated"),
