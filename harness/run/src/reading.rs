@@ -171,6 +171,18 @@ mod tests {
     }
 
     #[test]
+    fn default_flag_can_be_turned_off_and_on_by_name() {
+        const WITH_FLAG: &[Tunable] = &[Tunable::flag("wait_flag", true)];
+        let mut suite = Suite::of([Arc::new(Toy(WITH_FLAG)) as Arc<dyn Protocol>]).unwrap();
+        let on = BTreeMap::from([("wait_flag".to_string(), 1.0)]);
+        suite.set("toy", &on).unwrap();
+        let value = |name| suite.get(name).unwrap().settings["wait_flag"];
+        assert_eq!(["toy+wait", "toy+no_wait", "toy+no_wait@processes"].map(value), [1.0, 0.0, 0.0]);
+        let refused = suite.set("toy+no_wait", &on).err().unwrap().to_string();
+        assert!(refused.contains("toy+no_wait already turns this flag off"), "{refused}");
+    }
+
+    #[test]
     fn read_modes_follow_from_the_tunables() {
         let names = |order, tunables| {
             let protocol = Descriptor { order, tunables, ..Descriptor::new("toy", Family::Raft) };

@@ -94,7 +94,20 @@ impl Default for Suite {
     }
 }
 
-/// A protocol with one flag turned on, in one read mode, at one place, or any combination of these.
+/// The value that a variant's name gives to a flag.
+#[derive(Clone, Copy, PartialEq)]
+struct FixedFlag {
+    name: &'static str,
+    is_on: bool,
+}
+
+impl FixedFlag {
+    fn setting(self) -> (String, f64) {
+        (self.name.into(), self.is_on.into())
+    }
+}
+
+/// A protocol with one flag turned on or off, in one read mode, at one place, or any combination of these.
 #[derive(Clone)]
 struct ProtocolVariant {
     registration: Registration,
@@ -102,7 +115,7 @@ struct ProtocolVariant {
     base: String,
     /// The protocol as it runs in this process.
     here: Arc<dyn Protocol>,
-    flag: Option<&'static str>,
+    flag: Option<FixedFlag>,
     way: Option<ReadMode>,
     place: Option<Place>,
 }
@@ -110,7 +123,7 @@ struct ProtocolVariant {
 impl ProtocolVariant {
     fn new(
         base: &Registration,
-        flag: Option<&'static str>,
+        flag: Option<FixedFlag>,
         way: Option<&ReadMode>,
         place: Option<Place>,
     ) -> ProtocolVariant {
@@ -125,13 +138,15 @@ impl ProtocolVariant {
         let name = variant.name_without_place();
         variant.registration.name = place.map_or(name.clone(), |place| place.name_of(&name));
         variant.registration.settings.extend(way.iter().flat_map(|way| way.with_reads(DEFAULT_READ_PERCENT)));
-        variant.registration.settings.extend(flag.map(|flag| (flag.to_string(), 1.0)));
+        variant.registration.settings.extend(flag.map(FixedFlag::setting));
         variant.place_on_hosts(None);
         variant
     }
 
     fn name_without_place(&self) -> String {
-        let with_flag = |flag: &str| format!("{}+{}", self.base, flag.trim_end_matches("_flag"));
+        let with_flag = |FixedFlag { name, is_on }| {
+            format!("{}+{}{}", self.base, if is_on { "" } else { "no_" }, name.trim_end_matches("_flag"))
+        };
         let name = self.flag.map_or(self.base.clone(), with_flag);
         self.way.as_ref().map_or(name.clone(), |way| way.name_of(&name))
     }
@@ -183,11 +198,12 @@ impl Suite {
         let descriptor = registration.protocol.descriptor();
         let ways = read_modes(&descriptor);
         let is_of_way = |name: &str| ways.iter().any(|way| way.settings.contains_key(name));
-        let flags = descriptor
-            .tunables
-            .iter()
-            .filter(|one| one.is_flag() && one.default == 0.0 && !is_of_way(one.name));
-        for flag in [None].into_iter().chain(flags.map(|flag| Some(flag.name))) {
+        let flags = || descriptor.tunables.iter().filter(|one| one.is_flag() && !is_of_way(one.name));
+        // Every flag can be turned on by name, so that the name stays valid if the flag becomes the default.
+        let on = flags().map(|one| FixedFlag { name: one.name, is_on: true });
+        let off =
+            flags().filter(|one| one.default != 0.0).map(|one| FixedFlag { name: one.name, is_on: false });
+        for flag in [None].into_iter().chain(on.chain(off).map(Some)) {
             for way in [None].into_iter().chain(ways.iter().map(Some)) {
                 let places = [None].into_iter().chain(Place::ALL.map(Some));
                 self.variants
@@ -234,7 +250,8 @@ impl Suite {
     }
 
     /// Returns the protocol with this name, which may include a place or a read mode: `raft-rs`, `raft-rs@processes` or
-    /// `raft-rs:lease`. A name can also turn on a flag that is off by default: `raft-rs+messages_wait`.
+    /// `raft-rs:lease`. A name can also turn a flag on, or turn off one that is on by default: `raft-rs+messages_wait`,
+    /// `raft-rs+no_pre_vote`.
     pub fn get(&self, name: &str) -> Result<&Registration, SuiteError> {
         let mut all = self.registered.iter().chain(self.variants.iter().map(|variant| &variant.registration));
         all.find(|known| known.name == name).ok_or_else(|| self.unknown_protocol_error(name))
@@ -328,9 +345,12 @@ impl Suite {
             );
             return Err(LaunchError::Settings(why).into());
         }
-        if let Some(flag) = asked.flag.filter(|flag| settings.get(*flag) == Some(&0.0)) {
+        let is_contradicted =
+            |flag: &FixedFlag| settings.get(flag.name).is_some_and(|&set| (set != 0.0) != flag.is_on);
+        if let Some(FixedFlag { name: flag, is_on }) = asked.flag.filter(is_contradicted) {
+            let state = if is_on { "on" } else { "off" };
             let why = format!(
-                "{flag}: {name} already turns this flag on: leave the setting out, or name `{}`",
+                "{flag}: {name} already turns this flag {state}: leave the setting out, or name `{}`",
                 asked.base
             );
             return Err(LaunchError::Settings(why).into());
@@ -342,7 +362,7 @@ impl Suite {
             for one in self.registered.iter_mut().filter(|one| one.name == name).chain([registration]) {
                 one.settings.extend(settings.clone());
                 one.settings.extend(way.iter().flat_map(|way| way.settings.clone()));
-                one.settings.extend(flag.map(|flag| (flag.to_string(), 1.0)));
+                one.settings.extend(flag.map(FixedFlag::setting));
             }
         }
         Ok(self)
