@@ -107,6 +107,7 @@ impl Node {
             max_size_per_msg: 1 << 20,
             pre_vote: true,
             check_quorum: true,
+            skip_bcast_commit: true,
             ..Config::default()
         };
         let logger = slog::Logger::root(slog::Discard, slog::o!());

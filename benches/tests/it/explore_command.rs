@@ -25,23 +25,30 @@ fn a_byzantine_replica_that_meets_its_own_forgotten_vote_violates_nothing() {
     assert!(said.contains("no violations"), "{said}");
 }
 
+/// Runs one wide schedule with the settings under which it reaches its situation.
+fn explore_openraft(seed: u64) -> String {
+    let settings = "--set pre_vote_flag=1 --set check_quorum_flag=1";
+    Place::new().says(&format!("explore --protocol openraft --wide --first-seed {seed} --seeds 1 {settings}"))
+}
+
 #[test]
 fn a_tick_that_is_due_within_a_microsecond_does_not_hang_openraft() {
-    let said = Place::new().says("explore --protocol openraft --wide --first-seed 2190 --seeds 1");
+    let said = explore_openraft(2190);
     assert!(said.contains("no violations"), "{said}");
 }
 
 #[test]
 fn a_bare_majority_keeps_the_only_replica_that_knows_the_members() {
-    let said = Place::new().says("explore --protocol openraft --wide --first-seed 320 --seeds 1");
+    let said = explore_openraft(320);
     assert!(said.contains("no violations"), "{said}");
 }
 
 #[test]
 fn finding_replays_from_its_file_and_passes_without_its_setting() {
     let place = Place::new();
-    let found = place
-        .run("explore --protocol raft-rs --varied --first-seed 1875 --seeds 5 --set batch_append_flag=1");
+    let settings = "--set batch_append_flag=1 --set skip_bcast_commit_flag=0";
+    let found =
+        place.run(&format!("explore --protocol raft-rs --varied --first-seed 1875 --seeds 5 {settings}"));
     let said = text(&found.stdout);
     assert_eq!(found.status.code(), Some(6), "{said}");
     assert!(said.contains("which never had it") && said.contains("panicked at raft-0.7.0/"), "{said}");
@@ -106,7 +113,7 @@ fn a_log_that_is_never_shortened_leaks() {
 fn an_interrupt_keeps_what_was_found() {
     // The first seed produces a stale read.
     let arguments = "explore --protocol raft-rs --set lease_reads_flag=1 --set election_max_ms=450 --commands 1500 \
-                     --first-seed 251 --seeds 100000000";
+                     --set skip_bcast_commit_flag=0 --first-seed 251 --seeds 100000000";
     // Two seconds of CPU time cover many schedules, however busy the machine is.
     let ended = Place::new().interrupted(arguments, 200);
     let said = text(&ended.stdout);
@@ -117,7 +124,7 @@ fn an_interrupt_keeps_what_was_found() {
 
 #[test]
 fn a_burst_of_events_in_one_instant_is_no_hang() {
-    let said = Place::new().says("explore --protocol openraft --wide --first-seed 4957 --seeds 1");
+    let said = explore_openraft(4957);
     assert!(said.contains("no violations"), "{said}");
 }
 

@@ -107,13 +107,13 @@ fn gate_passes_only_if_counts_match_the_committed_ones() {
 
     // The committed count is one message lower than the actual one.
     let committed = repository.read("baselines/exact.json");
-    let metric = "\"lan_replicas_3_clients_1_messages_per_commit\": 8";
+    let metric = "\"lan_replicas_3_clients_1_messages_per_commit\": 4";
     assert!(committed.contains(metric));
-    repository.write("baselines/exact.json", &committed.replace(metric, &metric.replace('8', "7")));
+    repository.write("baselines/exact.json", &committed.replace(metric, &metric.replace('4', "3")));
     let (code, reported) =
         repository.gate("--tier exact --write junit=target/gate.xml --write markdown=target/gate.md");
     assert_eq!(code, Some(3), "{reported}");
-    assert!(reported.contains("messages: 7.08 → 8.08 per commit"), "{reported}");
+    assert!(reported.contains("messages: 3.08 → 4.08 per commit"), "{reported}");
     assert!(
         repository.gate("--tier exact --details").1.contains("lan_replicas_3_clients_1_messages_per_commit")
     );
@@ -121,7 +121,7 @@ fn gate_passes_only_if_counts_match_the_committed_ones() {
     assert!(repository.read("target/gate.md").starts_with("<!-- consensus-bench gate -->"));
 
     // The committed count is one higher. That is an improvement, but the stale count would hide the next regression.
-    repository.write("baselines/exact.json", &committed.replace(metric, &metric.replace('8', "9")));
+    repository.write("baselines/exact.json", &committed.replace(metric, &metric.replace('4', "5")));
     assert_eq!(repository.gate("--tier exact").0, Some(5));
     let output = repository.run("baseline exact --protocol raft-rs");
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
@@ -133,8 +133,8 @@ fn gate_passes_only_if_counts_match_the_committed_ones() {
 fn declared_count_change_is_reported_and_passes() {
     let repository = Repository::new();
     let now = repository.read("baselines/exact.json");
-    let metric = "\"lan_replicas_3_clients_1_messages_per_commit\": 8";
-    repository.write("baselines/exact.json", &now.replace(metric, &metric.replace('8', "7")));
+    let metric = "\"lan_replicas_3_clients_1_messages_per_commit\": 4";
+    repository.write("baselines/exact.json", &now.replace(metric, &metric.replace('4', "3")));
     repository.commit();
     repository.write("baselines/exact.json", &now);
     repository.commit();
@@ -147,9 +147,9 @@ fn declared_count_change_is_reported_and_passes() {
 fn later_commits_on_the_base_branch_are_ignored() {
     let repository = Repository::new();
     let now = repository.read("baselines/exact.json");
-    let metric = "\"lan_replicas_3_clients_1_messages_per_commit\": 8";
+    let metric = "\"lan_replicas_3_clients_1_messages_per_commit\": 4";
     repository.git(&["branch", "change"]);
-    repository.write("baselines/exact.json", &now.replace(metric, &metric.replace('8', "7")));
+    repository.write("baselines/exact.json", &now.replace(metric, &metric.replace('4', "3")));
     repository.commit();
     repository.git(&["checkout", "--quiet", "change"]);
     repository.write("README.md", "a change");
@@ -167,8 +167,8 @@ fn later_commits_on_the_base_branch_are_ignored() {
 fn failing_tier_keeps_the_findings_of_other_tiers() {
     let repository = Repository::new();
     let committed = repository.read("baselines/exact.json");
-    let metric = "\"lan_replicas_3_clients_1_messages_per_commit\": 8";
-    repository.write("baselines/exact.json", &committed.replace(metric, &metric.replace('8', "7")));
+    let metric = "\"lan_replicas_3_clients_1_messages_per_commit\": 4";
+    repository.write("baselines/exact.json", &committed.replace(metric, &metric.replace('4', "3")));
     repository.commit();
     // The test repository does not build, so the tier `paired` fails.
     let (code, reported) = repository.gate(
@@ -176,7 +176,7 @@ fn failing_tier_keeps_the_findings_of_other_tiers() {
     );
     assert_eq!(code, Some(3), "{reported}");
     assert!(
-        reported.contains("messages: 7.08 → 8.08 per commit")
+        reported.contains("messages: 3.08 → 4.08 per commit")
             && reported.contains("base HEAD does not build"),
         "{reported}"
     );
@@ -197,8 +197,8 @@ fn nothing_is_built_for_a_comment_or_once_the_change_is_blocked() {
     }
     let (code, reported) = repository.gate("--base HEAD^");
     assert!(code == Some(0) && reported.contains("only comments and documents have changed"), "{reported}");
-    let metric = "\"lan_replicas_3_clients_1_messages_per_commit\": 8";
-    let fewer = repository.read("baselines/exact.json").replace(metric, &metric.replace('8', "7"));
+    let metric = "\"lan_replicas_3_clients_1_messages_per_commit\": 4";
+    let fewer = repository.read("baselines/exact.json").replace(metric, &metric.replace('4', "3"));
     repository.write("baselines/exact.json", &fewer);
     repository.commit();
     let (code, reported) = repository.gate("--base HEAD^");

@@ -459,7 +459,7 @@ fn the_raft_of_etcd_conforms_survives_schedules_and_counts_the_same_again() {
     assert_eq!(
         metric(&first, "lan_replicas_3_clients_1_messages_per_commit"),
         Some(8.08),
-        "as raft-rs, its port"
+        "as its port with the same settings, raft-rs+no_skip_bcast_commit"
     );
 }
 

@@ -194,8 +194,8 @@ fn reads_share_the_costs_of_a_closed_loop() {
         ),
     );
     let rows = rows(&place, "--protocol raft-rs");
-    // A write takes 8 messages, a quorum read 4, and a lease read none.
-    for (row, expected) in rows.iter().zip([4.4, 0.8, 8.1]) {
+    // A write and a quorum read take 4 messages each, and a lease read none.
+    for (row, expected) in rows.iter().zip([4.0, 0.4, 4.1]) {
         let messages = value(row, "_messages_per_commit");
         assert!((messages / expected - 1.0).abs() < 0.2, "{}: {messages}", row.protocol);
     }

@@ -21,7 +21,7 @@ fn only_omni_paxos_survives_all_three_cases_of_partial_connectivity() {
         Vec::from_iter(rows(&place, arguments).iter().map(outcome))
     };
     assert_eq!(outcomes("--protocol omnipaxos"), ["recovers", "recovers", "goes on"]);
-    for raft in ["--protocol raft-rs", "--protocol openraft"] {
+    for raft in ["--protocol raft-rs", "--protocol openraft+pre_vote --set check_quorum_flag=1"] {
         assert_eq!(outcomes(raft), ["recovers", "stands still", "goes on"], "{raft}");
     }
     assert_eq!(outcomes(&format!("--protocol raft-rs {PLAIN}")), ["recovers", "stands still", "recovers"]);

@@ -33,7 +33,7 @@ fn a_true_receipt_is_reproduced_and_a_false_one_is_not() {
     let (there, here) = (Place::with("s.toml", SCENARIOS), Place::new());
     std::fs::write(there.path().join("map.toml"), "name = 'ours'\nregions = ['a']\none_way_ms = [[2]]")
         .unwrap();
-    there.says("run --file s.toml --protocol raft-rs --set skip_bcast_commit_flag=1");
+    there.says("run --file s.toml --protocol raft-rs --set skip_bcast_commit_flag=0");
     there.says("receipt --output r.json");
     let receipt = Receipt::read(&there.path().join("r.json")).unwrap();
     assert!(receipt.program.is_some() && receipt.rows[1].histogram.as_ref().unwrap().starts_with("HIST"));

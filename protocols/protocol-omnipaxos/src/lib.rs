@@ -44,6 +44,8 @@ const RESEND: Tunable = Tunable::logarithmic("resend_heartbeats", (1.0, 1_000.0)
 const FORWARD_WRITES: Tunable = Tunable::flag("forward_writes_flag", false)
     .about("1: a follower forwards commands to the leader; 0: it redirects the client")
     .trades("the latency of clients that ask a follower");
+/// This is on, because the library's storage is synchronous, so a replica that waits for its disk sends nothing.
+const MESSAGES_WAIT: Tunable = Tunable { default: 1.0, ..StorageSpec::MESSAGES_WAIT };
 
 /// Requires intersecting quorums, because a new leader must see every commit of earlier leaders.
 const INTERSECTING_QUORUMS: Constraint = Constraint {
@@ -84,7 +86,7 @@ impl Protocol for Omnipaxos {
                 DriverOptions::LINGER,
                 StorageSpec::GROUP_COMMIT,
                 StorageSpec::COMPACTION,
-                StorageSpec::MESSAGES_WAIT,
+                MESSAGES_WAIT,
                 Operation::READ_PERCENT_OF_LOG,
                 Operation::KEYS,
                 // Randomised schedules draw values in this order, so new tunables must come last.

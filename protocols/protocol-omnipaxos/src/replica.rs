@@ -20,7 +20,7 @@ use protocol_core::{
 use crate::election::{Promises, Stranded, Verdict};
 use crate::messages::{Change, OmniMessage, Proposal, Record, State};
 use crate::storage::LogStore;
-use crate::{BATCH, ELECTION_ROUNDS, FLUSH_BATCH, FORWARD_WRITES, RESEND};
+use crate::{BATCH, ELECTION_ROUNDS, FLUSH_BATCH, FORWARD_WRITES, MESSAGES_WAIT, RESEND};
 
 const TICK: TimerId = TimerId(0);
 /// The number of library ticks per heartbeat interval.
@@ -137,7 +137,7 @@ impl OmniReplica {
             applied: 0,
             bytes_since_checkpoint: 0,
             compaction_bytes: StorageSpec::compaction_bytes(settings),
-            heartbeats_wait: settings.get(&StorageSpec::MESSAGES_WAIT) != 0.0,
+            heartbeats_wait: settings.get(&MESSAGES_WAIT) != 0.0,
             forward_timeout: (settings.get(&FORWARD_WRITES) != 0.0).then_some(timing.election_max),
             forwarded: VecDeque::new(),
             application: boot.application,

@@ -22,7 +22,7 @@ use protocol_core::ReplicaId;
 use tokio::sync::mpsc;
 
 use crate::network::{CallError, Endpoint, timed_out};
-use crate::types::{Raft, Rpc, TypeConfig};
+use crate::types::{Raft, Rpc, TypeConfig, entries_len};
 
 type Request = AppendEntriesRequest<TypeConfig>;
 type AppendResult = StreamAppendResult<TypeConfig>;
@@ -31,6 +31,9 @@ type Sleep = SleepOf<TypeConfig>;
 
 /// The number of later requests that may overtake a missing one before it counts as lost.
 const MAX_OUT_OF_ORDER: usize = 16;
+/// The rate of a slow link. A request gets the time that it takes at this rate, in addition to the response timeout.
+/// Otherwise a request that takes longer to transmit than the timeout would be sent again forever.
+const SLOW_LINK_BYTES_PER_S: f64 = 1e6;
 
 /// A reply to the sender of a stream.
 pub(crate) enum Reply {
@@ -53,6 +56,8 @@ pub(crate) struct Outgoing<S> {
     answered: u64,
     /// The time when the oldest unanswered request was sent, or when the latest response arrived.
     progress: Moment,
+    /// The size of the entries in the largest request since the stream last had no unanswered requests.
+    largest_bytes: usize,
     alarm: Pin<Box<Sleep>>,
 }
 
@@ -77,6 +82,7 @@ where
             sent: 0,
             answered: 0,
             progress: <TypeConfig>::now(),
+            largest_bytes: 0,
             alarm: Box::pin(<TypeConfig>::sleep(Duration::ZERO)),
         };
         Box::pin(stream::unfold(Some(outgoing), async |outgoing| {
@@ -117,7 +123,7 @@ where
                     }
                 }
                 () = &mut self.alarm, if waiting > 0 => {
-                    let response_timeout = self.endpoint.transport.response_timeout;
+                    let response_timeout = self.response_timeout();
                     if self.progress.elapsed() >= response_timeout {
                         let timeout = timed_out(self.endpoint.id, self.to, RPCTypes::AppendEntries, response_timeout);
                         return Some(Err(timeout.into()));
@@ -131,10 +137,19 @@ where
         }
     }
 
+    /// Returns the time to wait for the next response, in whole milliseconds like tokio's timers.
+    fn response_timeout(&self) -> Duration {
+        let transport = &self.endpoint.transport;
+        // Allow twice the transfer time on a known link, as for snapshots.
+        let rate = transport.bandwidth.map_or(f64::MAX, |rate| rate / 2.0).min(SLOW_LINK_BYTES_PER_S);
+        transport.response_timeout + Duration::from_millis((1e3 * self.largest_bytes as f64 / rate) as u64)
+    }
+
     fn send(&mut self, request: Request) {
         if self.sent == self.answered {
-            self.progress = <TypeConfig>::now();
+            (self.progress, self.largest_bytes) = (<TypeConfig>::now(), 0);
         }
+        self.largest_bytes = self.largest_bytes.max(entries_len(request.entries.len(), &request.entries));
         let sequence = self.sent;
         self.sent += 1;
         self.endpoint.note_sent(&request);

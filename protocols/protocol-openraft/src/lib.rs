@@ -48,7 +48,7 @@ pub use types::{
     AppliedAt, Entry, LogId, Proposal, Raft, Snapshot, SnapshotMeta, StoredMembership, TypeConfig, Vote,
 };
 
-const MAX_PAYLOAD_ENTRIES: Tunable = Tunable::logarithmic("max_payload_entries", (1.0, 65536.0), 1024.0)
+const MAX_PAYLOAD_ENTRIES: Tunable = Tunable::logarithmic("max_payload_entries", (1.0, 65536.0), 300.0)
     .about("log entries in one message to a follower, at most")
     .role(Role::BatchSize);
 const MAX_APPEND_ENTRIES: Tunable = Tunable::logarithmic("max_append_entries", (1.0, 65536.0), 4096.0)
@@ -61,7 +61,7 @@ const WINDOW_REQUESTS: Tunable = Tunable::logarithmic("window_requests", (1.0, 4
     .about("maximum unacknowledged messages in flight to one follower")
     .role(Role::Window);
 const SNAPSHOT_INTERVAL_ENTRIES: Tunable =
-    Tunable::logarithmic("snapshot_interval_entries", (10.0, 1e9), 100_000.0)
+    Tunable::logarithmic("snapshot_interval_entries", (10.0, 1e9), 5_000.0)
         .about("log entries after which a replica takes a snapshot and shortens its log")
         .role(Role::SnapshotInterval)
         .trades("memory, disk, and how soon a restarted replica catches up");
@@ -71,7 +71,8 @@ const KEPT_ENTRIES: Tunable = Tunable::linear("kept_entries", (0.0, 1e9), 1000.0
 const PROMPT_STEP_DOWN: Tunable = Tunable::flag("prompt_step_down_flag", false)
     .about("1: a leader that was removed hands over at once; 0: after the library's 150 ms")
     .trades("whether followers hear from the old leader that its removal is committed");
-const CHECK_QUORUM: Tunable = Tunable::flag("check_quorum_flag", true)
+const PRE_VOTE: Tunable = Tunable { default: 0.0, ..Timing::PRE_VOTE };
+const CHECK_QUORUM: Tunable = Tunable::flag("check_quorum_flag", false)
     .about("1: a leader cut off from a majority stops its heartbeats, so that the others can elect a new one")
     .trades("whether a leader that has lost its quorum is replaced");
 
@@ -123,7 +124,7 @@ impl Protocol for Openraft {
                 Operation::LEASE_READS,
                 Operation::KEYS,
                 // Randomised schedules draw values in this order, so new tunables must come last.
-                Timing::PRE_VOTE,
+                PRE_VOTE,
                 Change::LASTING_LEARNERS,
                 Application::DELAY,
                 CHECK_QUORUM,
@@ -141,7 +142,7 @@ impl Protocol for Openraft {
 
     fn rare_settings(&self) -> &'static [(Tunable, &'static [f64])] {
         &[
-            (Timing::PRE_VOTE, &[0.0, 1.0]),
+            (PRE_VOTE, &[0.0, 1.0]),
             (Change::LASTING_LEARNERS, &[1.0]),
             (Application::DELAY, &[2.0, 20.0, 200.0]),
             (KEPT_ENTRIES, &[0.0, 3.0]),
@@ -247,7 +248,7 @@ fn configure(timing: Timing, settings: &Settings, one_way: Duration) -> Result<C
         // Otherwise a restarted leader would resume without an election and with a stale application, because this log
         // does not store the commit index.
         enable_leader_restore: Some(false),
-        enable_pre_vote: Some(settings.get(&Timing::PRE_VOTE) != 0.0),
+        enable_pre_vote: Some(settings.get(&PRE_VOTE) != 0.0),
         // The library's leader does not step down. It stops sending for this long, which is the shortest time that the
         // library allows, and then tries again.
         quorum_loss_probe_interval: (settings.get(&CHECK_QUORUM) != 0.0).then_some(2 * longest),
@@ -265,5 +266,28 @@ fn millis(what: &str, time: Duration) -> Result<u64, LaunchError> {
         _ => Err(LaunchError::Settings(format!(
             "{what} = {time:?}: openraft uses whole milliseconds and needs at least 1"
         ))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn defaults_are_those_of_the_library() {
+        let (ours, theirs) = (config(&LaunchSpec::in_memory(3)).unwrap(), Config::default());
+        let expected = Config {
+            cluster_name: ours.cluster_name.clone(),
+            // The scenario sets the time-outs.
+            heartbeat_interval: ours.heartbeat_interval,
+            election_timeout_min: ours.election_timeout_min,
+            election_timeout_max: ours.election_timeout_max,
+            install_snapshot_timeout: ours.install_snapshot_timeout,
+            // The library's documentation advises this for a log that does not store the commit index.
+            enable_leader_restore: Some(false),
+            enable_pre_vote: Some(theirs.enable_pre_vote.unwrap_or(false)),
+            ..theirs
+        };
+        assert_eq!(format!("{ours:#?}"), format!("{expected:#?}"));
     }
 }

@@ -1,19 +1,54 @@
 //! Runs the conformance tests on the adapter.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use protocol_conformance::conformance::{bench::Bench, spec, virtual_time::settings};
+use async_trait::async_trait;
+use protocol_conformance::conformance::{bench::Bench, partitions, spec, virtual_time::settings};
 use protocol_core::{
-    Fault, LaunchError, LaunchSpec, MessageKind, NetworkSpec, Protocol, ReplicaId, Settings, StorageSpec,
-    Timing,
+    Cluster, Descriptor, Fault, LaunchError, LaunchSpec, MessageKind, NetworkSpec, Protocol, ReplicaId,
+    Settings, StorageSpec, Timing,
 };
 use protocol_openraft::Openraft;
 
-// The leader keeps resending entries that wait for a quorum, so the followers start no election until the fault ends.
 // Virtual time is slow for this library, and the ends of the tunables' ranges suffice to show their effects.
-protocol_conformance::crash_tolerant_log!(
-    Openraft, quiet_settings: ["max_append_entries"], values_tried: [], busy_leader_gives_way: false
-);
+protocol_conformance::crash_tolerant_log!(Openraft, quiet_settings: ["max_append_entries"], values_tried: []);
+
+/// The library with pre-votes, and with a leader that stops its heartbeats once it has lost its quorum.
+struct WithQuorumChecks;
+
+#[async_trait]
+impl Protocol for WithQuorumChecks {
+    fn descriptor(&self) -> Descriptor {
+        Openraft.descriptor()
+    }
+
+    async fn launch(&self, spec: LaunchSpec) -> Result<Arc<dyn Cluster>, LaunchError> {
+        let settings = settings(&Openraft, &[("pre_vote_flag", 1.0), ("check_quorum_flag", 1.0)]);
+        Openraft.launch(LaunchSpec { settings, ..spec }).await
+    }
+}
+
+#[tokio::test]
+async fn a_leader_that_is_cut_off_gives_commands_back() {
+    partitions::a_leader_that_is_cut_off_gives_commands_back(&Openraft).await;
+}
+
+#[tokio::test]
+async fn with_quorum_checks_an_idle_leader_that_hears_no_one_gives_way() {
+    partitions::an_idle_leader_that_hears_no_one_gives_way(&WithQuorumChecks).await;
+}
+
+#[tokio::test]
+async fn with_quorum_checks_only_the_hub_can_lead() {
+    partitions::only_the_hub_can_lead(&WithQuorumChecks).await;
+}
+
+/// The leader keeps resending entries that wait for a quorum, so the followers start no election until the fault ends.
+#[tokio::test]
+async fn with_quorum_checks_a_busy_leader_that_hears_no_one_refuses_commands() {
+    partitions::a_busy_leader_that_hears_no_one(&WithQuorumChecks, false).await;
+}
 
 /// A timing that allows no election after the first, however busy the machine is.
 const NO_ELECTIONS: Timing = Timing {

@@ -31,8 +31,9 @@ const MAX_INFLIGHT: Tunable = Tunable::logarithmic("max_inflight_messages", (1.0
     .about("unacknowledged append messages in flight to one follower")
     .role(Role::Window)
     .live();
-const SKIP_BCAST_COMMIT: Tunable = Tunable::flag("skip_bcast_commit_flag", false)
-    .about("1: followers learn of a commit with the next append, not by a separate message");
+/// This is on as in TiKV. The library's own default is off.
+const SKIP_BCAST_COMMIT: Tunable = Tunable::flag("skip_bcast_commit_flag", true)
+    .about("1: followers learn of a commit with the next append or heartbeat, not by a separate message");
 const BATCH_APPEND: Tunable = Tunable::flag("batch_append_flag", false)
     .about("1: append messages to a follower that wait to be sent are merged")
     .trades("safety: the library may merge entries that do not belong together, and panic");

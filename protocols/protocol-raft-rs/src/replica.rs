@@ -42,6 +42,8 @@ pub struct RaftReplica {
     /// The committed entries that wait for a slow state machine, each batch with its due time.
     unapplied: VecDeque<(Time, Vec<Entry>)>,
     requests_snapshots: bool,
+    /// Whether followers learn of a commit only with the next append or heartbeat.
+    skips_commit_messages: bool,
     /// Whether reads are entries of the log.
     reads_in_log: bool,
     tick: Duration,
@@ -98,6 +100,7 @@ impl RaftReplica {
             apply_delay: Duration::from_secs_f64(settings.get(&Application::DELAY) / 1e3),
             unapplied: VecDeque::new(),
             requests_snapshots: setup.is_on(&REQUEST_SNAPSHOTS),
+            skips_commit_messages: config.skip_bcast_commit,
             reads_in_log: settings.get(&Operation::LOG_READS) != 0.0,
             tick: tick.length,
             timeouts: config.min_election_tick()..config.max_election_tick(),
@@ -315,6 +318,14 @@ impl RaftReplica {
         }
     }
 
+    /// Makes a new leader announce its first commit at once, as TiKV does, because reads may be waiting for it.
+    fn announce_only_first_commit(&mut self) {
+        if self.skips_commit_messages && self.node.raft.state == StateRole::Leader {
+            let has_committed = self.node.raft.commit_to_current_term();
+            self.node.skip_bcast_commit(has_committed);
+        }
+    }
+
     fn report_view(&mut self, effects: &mut Effects<Self>) {
         let view = (self.node.raft.term, self.node.raft.leader_id);
         if view != self.known_view {
@@ -447,6 +458,7 @@ impl Replica for RaftReplica {
         self.reads.ready(self.applied).for_each(|read| effects.answer_read(read));
         self.report_view(effects);
         self.compact(effects);
+        self.announce_only_first_commit();
     }
 
     fn show_state(&self, state: &mut InnerState) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use protocol_conformance::conformance::reads;
 use protocol_conformance::conformance::virtual_time::{
-    NEVER, all_answered, assert_agree, closed_loop, crash, restart, run_for, settle, submit,
+    NEVER, all_answered, assert_agree, closed_loop, crash, restart, run_for, settings, settle, submit,
 };
 use protocol_core::simulation::waking_ns;
 use protocol_core::{
@@ -14,21 +14,45 @@ use protocol_core::{
 };
 use protocol_raft_rs::RaftRs;
 
-#[test]
-fn a_commit_costs_one_round_trip_and_two_messages_per_follower_and_round() {
+/// Returns five replicas without heartbeats, because a heartbeat response makes the leader resend the entries in flight.
+fn quiet_cluster(values: &[(&str, f64)]) -> Box<dyn Simulation> {
     let mut spec = SimulationSpec::uniform(5, Duration::from_millis(10), 1);
-    // Avoid heartbeats, because a heartbeat response makes the leader resend the entries in flight.
+    spec.settings = settings(&RaftRs, values);
     spec.timing.heartbeat = Duration::from_secs(100);
     spec.timing.election_min = Duration::from_secs(1_000);
     spec.timing.election_max = Duration::from_secs(2_000);
-    let mut simulation = RaftRs.simulate(&spec).unwrap();
-    closed_loop(&mut *simulation, 0..10);
-    let before = simulation.observe().total();
-    let latencies = closed_loop(&mut *simulation, 10..110);
-    assert!(latencies.iter().all(|&latency| latency == 20_000_000), "{latencies:?}");
-    // Each follower exchanges four messages: the append, the commit index, and a response to each.
-    let sent = (simulation.observe().total() - before).of(MessageKind::Protocol).messages;
-    assert_eq!(sent, 100 * 4 * 4);
+    RaftRs.simulate(&spec).unwrap()
+}
+
+#[test]
+fn a_commit_costs_one_round_trip_and_two_messages_per_follower() {
+    // Without the flag, each follower also gets the commit index in a message of its own, and responds to it.
+    for (values, per_follower) in [(&[][..], 2), (&[("skip_bcast_commit_flag", 0.0)], 4)] {
+        let mut simulation = quiet_cluster(values);
+        closed_loop(&mut *simulation, 0..10);
+        let before = simulation.observe().total();
+        let latencies = closed_loop(&mut *simulation, 10..110);
+        assert!(latencies.iter().all(|&latency| latency == 20_000_000), "{latencies:?}");
+        let sent = (simulation.observe().total() - before).of(MessageKind::Protocol).messages;
+        assert_eq!(sent, 100 * 4 * per_follower);
+    }
+}
+
+#[test]
+fn followers_learn_of_a_leaders_first_commit_at_once_and_of_later_ones_with_a_heartbeat() {
+    let [mut simulation, mut eager] =
+        [1.0, 0.0].map(|flag| quiet_cluster(&[("skip_bcast_commit_flag", flag)]));
+    let sent_at_start = |simulation: &mut dyn Simulation| {
+        run_for(simulation, Duration::from_secs(1));
+        simulation.observe().total().of(MessageKind::Protocol).messages
+    };
+    assert_eq!(sent_at_start(&mut *simulation), sent_at_start(&mut *eager));
+    closed_loop(&mut *simulation, 0..1);
+    run_for(&mut *simulation, Duration::from_secs(1));
+    let logs = simulation.audit();
+    assert!(logs[1..].iter().all(|(_, log)| log.digest() != logs[0].1.digest()));
+    run_for(&mut *simulation, Duration::from_secs(100));
+    assert_agree(&*simulation, 5, 1);
 }
 
 /// Returns the nanoseconds of virtual time per commit, for this many clients with one command in flight each.
@@ -59,6 +83,8 @@ fn per_commit(spec: &SimulationSpec, clients: u64, commits: u64) -> f64 {
 fn replicas_that_share_a_core_work_one_after_the_other() {
     let mut spec = SimulationSpec::uniform(3, Duration::ZERO, 1);
     spec.costs.delivery_ns = 10_000.0;
+    // Followers would otherwise apply a batch only when the next arrives, after the leader has applied it.
+    spec.settings = settings(&RaftRs, &[("skip_bcast_commit_flag", 0.0)]);
     // Each of three replicas applies every command: in parallel, two on a core, or all on one.
     let near =
         |found: f64, expected: f64| assert!((found / expected - 1.0).abs() < 0.02, "{found} {expected}");

@@ -33,6 +33,9 @@ const PACKET: Tunable = Tunable::logarithmic("max_packet_bytes", (1_400.0, 65_50
 const SUSPICION: Tunable = Tunable::linear("suspicion_periods", (1.0, 20.0), 4.0)
     .about("periods until a suspect is declared failed, times log10 of the cluster's size")
     .trades("time to detect a failed member, and rate of false suspicions");
+const FREQUENT_ANNOUNCEMENTS: Tunable = Tunable::flag("frequent_announcements_flag", false)
+    .about("1: members announce themselves every 10 probe periods; 0: every 30, and every 65 to members that are down")
+    .trades("how soon the sides of a healed partition find each other");
 
 /// A member that is probed more often than it gossips would be considered failed before its news could spread.
 const PROBES_AFTER_GOSSIP: Constraint = Constraint {
@@ -63,7 +66,15 @@ impl Protocol for Swim {
                            no order",
             // Updates of all clients share packets, so there is no minimum number of messages per update.
             floors: |replicas| Floors::without_cryptography(0.0, if replicas > 1 { 1.0 } else { 0.0 }),
-            tunables: &[FANOUT, PUSH, PACKET, SUSPICION, Timing::HEARTBEAT, Timing::ELECTION_MAX],
+            tunables: &[
+                FANOUT,
+                PUSH,
+                PACKET,
+                SUSPICION,
+                Timing::HEARTBEAT,
+                Timing::ELECTION_MAX,
+                FREQUENT_ANNOUNCEMENTS,
+            ],
             constraints: &[Timing::WHOLE_HEARTBEAT, PROBES_AFTER_GOSSIP],
             particulars: Particulars {
                 largest_payload_bytes: Some(MAX_PAYLOAD_BYTES),

@@ -14,7 +14,7 @@ use rand_gossip::{RngExt, SeedableRng};
 use crate::identity::Member;
 use crate::packet::Packet;
 use crate::updates::{Received, Updates};
-use crate::{FANOUT, PACKET, PUSH, SUSPICION};
+use crate::{FANOUT, FREQUENT_ANNOUNCEMENTS, PACKET, PUSH, SUSPICION};
 
 const CLOCK: TimerId = TimerId(0);
 /// The time from which a starting replica is treated as restarted, and takes a new identity.
@@ -42,14 +42,17 @@ impl SwimSetup {
             Some(PeriodicParams { frequency, num_members })
         };
         let packet = NonZeroUsize::new(self.settings.get(&PACKET) as usize);
+        // The library's defaults are multiples of its probe period, which is 1 s.
+        let (to_live, to_down) =
+            if self.settings.get(&FREQUENT_ANNOUNCEMENTS) == 0.0 { (30, 65) } else { (10, 10) };
         Config {
             probe_period: period,
-            probe_rtt: period / 3,
+            probe_rtt: period / 2,
             suspect_to_down_after: period.mul_f64(periods),
             max_packet_size: packet.unwrap_or(NonZeroUsize::MIN),
             notify_down_members: true,
-            periodic_announce: every(period * 10, 1),
-            periodic_announce_to_down_members: every(period * 10, 2),
+            periodic_announce: every(period * to_live, 1),
+            periodic_announce_to_down_members: every(period * to_down, 2),
             periodic_gossip: every(self.timing.heartbeat, self.settings.get(&FANOUT) as usize),
             ..Config::new_lan(size)
         }

@@ -49,11 +49,12 @@ pub(super) fn too_small(facts: &Facts) -> Option<Finding> {
     let &tightest = small.first()?;
     let limit = room(tightest);
     // Proposals are no larger than the limit, or are cut into messages that are.
-    let in_a_message =
-        facts.messages_over_floor.map_or(batch, |over| batch * (MAX_UNSPLIT_RATIO / over).min(1.0));
-    if in_a_message > LIMIT_SLACK * limit {
-        return None;
-    }
+    let estimates = match facts.messages_over_floor.filter(|&over| over > MAX_UNSPLIT_RATIO) {
+        // Commits may or may not be announced in separate messages.
+        Some(over) => [batch * (MAX_UNSPLIT_RATIO / over), batch / over],
+        None => [batch; 2],
+    };
+    let in_a_message = estimates.into_iter().find(|&commands| commands <= LIMIT_SLACK * limit)?;
     let carried = in_a_message.min(limit);
     let reason = format!(
         "{} limits a batch to {limit:.0} {} while {in_flight:.0} requests are in flight",
