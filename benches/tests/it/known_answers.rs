@@ -79,12 +79,14 @@ fn planted_delays_are_the_percentiles_in_virtual_time() {
 }
 
 #[test]
-fn planted_silences_are_the_outage_and_the_availability_in_virtual_time() {
-    for (period_ms, available) in [(0, 0.8), (250, 0.2)] {
+fn planted_silences_are_the_outage_and_the_late_requests_in_virtual_time() {
+    // The requests of the first 100 ms of each silence are late.
+    for (period_ms, on_time) in [(0, 0.9), (250, 0.6)] {
         let planted = format!("--set silence_ms=200 --set silence_period_ms={period_ms}");
         let result = run(&format!("--scenario silence --protocol reference {planted}"));
         assert_near(value(&result, "crash_leader_unavailability_ns"), 200e6, 0.05);
-        assert_near(value(&result, "crash_leader_availability_ratio"), available, 0.1);
+        assert_eq!(value(&result, "crash_leader_availability_ratio"), 1.0);
+        assert_near(value(&result, "crash_leader_on_time_ratio"), on_time, 0.03);
     }
 }
 

@@ -10,6 +10,9 @@ use consensus_bench::scenario;
 use consensus_bench::table::election_time_out;
 use protocol_core::{ClusterSpec, Descriptor, LaunchError, Protocol, Replicas};
 
+use crate::place::Place;
+use crate::plans::rows;
+
 fn pair(protocol: &str, measure: &str) -> Pair {
     let text =
         format!("[[scenario]]\nname = 'a'\nstorage = 'wal'\ntimeout_ms = 8000\nmeasure = {{ {measure} }}");
@@ -59,16 +62,79 @@ fn after_a_crash_of_the_leader(protocol: &str) -> ScenarioResult {
 }
 
 #[test]
-fn availability_tells_one_outage_from_outages_that_recur() {
-    // The availability, and what it would be if the longest outage were the only one.
+fn late_answers_are_available_and_tell_one_outage_from_outages_that_recur() {
+    // The share on time, and what it would be if the longest outage were the only one.
     let [once, recurring, never] = ["pbft", "tendermint-mac", "abd"].map(|protocol| {
         let result = after_a_crash_of_the_leader(protocol);
         let value = |name: &str| result.metric(&format!("crash_leader_{name}")).unwrap().value;
-        (value("availability_ratio"), 1.0 - value("unavailability_ns") / 2e9)
+        assert_eq!((value("failed_requests"), value("availability_ratio")), (0.0, 1.0), "{protocol}");
+        (value("on_time_ratio"), 1.0 - (value("unavailability_ns") - 100e6) / 2e9)
     });
-    assert!(once.0 < 0.9 && (once.0 - once.1).abs() < 0.01, "{once:?}");
-    assert!(recurring.0 < 0.15 && recurring.1 > 0.75, "{recurring:?}");
+    assert!(once.0 < 0.95 && (once.0 - once.1).abs() < 0.01, "{once:?}");
+    assert!(recurring.0 < 0.4 && recurring.1 > 0.8, "{recurring:?}");
     assert_eq!(never.0, 1.0);
+}
+
+fn run_from_file(protocol: &str, measure: &str) -> ScenarioResult {
+    let text =
+        format!("[[scenario]]\nname = 'a'\nstorage = 'wal'\ntimeout_ms = 8000\nmeasure = {{ {measure} }}");
+    rows(&Place::with("s.toml", text), &format!("--protocol {protocol}")).remove(0)
+}
+
+#[test]
+fn slow_disks_fail_no_request_and_make_none_late() {
+    let measure = "kind = 'virtual_fault_tolerance', rate_per_s = 500, seeds = 1, \
+                   event = [{ kind = 'disk_slow', target = 'majority', extra_delay_ms = 40, for_s = 2 }]";
+    let result = run_from_file("raft-rs", measure);
+    let value = |name: &str| result.metric(&format!("timeline_{name}")).unwrap().value;
+    assert!(value("unavailability_ns") >= 40e6);
+    assert_eq!([value("availability_ratio"), value("on_time_ratio")], [1.0; 2]);
+}
+
+#[test]
+fn requests_that_time_out_lower_the_availability() {
+    let measure = "kind = 'virtual_fault_tolerance', rate_per_s = 100, for_s = 10, seeds = 1, \
+                   fault = [{ kind = 'disk_stall', target = 'leader' }]";
+    let available = |protocol| {
+        run_from_file(protocol, measure).metric("disk_stall_leader_availability_ratio").unwrap().value
+    };
+    // A leader that sends heartbeats stays for all 10 s, and its clients wait for 8 s.
+    assert!((available("omnipaxos+no_messages_wait") - 0.8).abs() < 0.01);
+    assert_eq!(available("omnipaxos"), 1.0);
+}
+
+#[test]
+fn outages_with_unequal_time_outs_are_not_ranked() {
+    let scenario = "[[scenario]]\nname = 'a'\nstorage = 'wal'\nmeasure = { kind = 'virtual_fault_tolerance', \
+                    rate_per_s = 200, for_s = 1.5, seeds = 5, fault = [{ kind = 'crash', target = 'leader' }] }";
+    let place = Place::with("s.toml", scenario);
+    let said = |protocols: &str| {
+        let said = place.says(&format!("run --file s.toml --protocol {protocols}"));
+        Vec::from_iter(said.split_whitespace()).join(" ")
+    };
+    let none = said("raft-rs,omnipaxos");
+    let expected =
+        "not ranked, because election time-outs differ: raft-rs 300 to 600 ms, omnipaxos 300 to 450 ms";
+    assert!(none.contains(expected) && !none.contains("1 omnipaxos"), "{none}");
+    let some = said("omnipaxos,raft-rs,raft-rs+messages_wait");
+    assert!(some.contains("; not ranked, because election time-outs differ: omnipaxos 300"), "{some}");
+    assert!(some.contains("1 raft-rs"), "{some}");
+}
+
+#[test]
+fn a_follower_of_openraft_catches_up_through_a_slow_card() {
+    // In the last two cases, one append takes longer to transmit than a response to a small one may take.
+    for (payload_bytes, rate_per_s, entries) in [(4_096, 500, 300), (4_096, 500, 1_024), (8_192, 250, 300)] {
+        let scenario = format!(
+            "[[scenario]]\nname = 'a'\nstorage = 'wal'\npayload_bytes = {payload_bytes}\n\
+             deployment = {{ card_bytes_per_s = 12.5e6 }}\nmeasure = {{ kind = 'virtual_fault_tolerance', \
+             rate_per_s = {rate_per_s}, for_s = 5, after_s = 3, seeds = 1, \
+             fault = [{{ kind = 'crash', target = 'follower' }}] }}"
+        );
+        let arguments = format!("--protocol openraft --set max_payload_entries={entries}");
+        let row = rows(&Place::with("s.toml", scenario), &arguments).remove(0);
+        assert_eq!(row.outcome, Outcome::Completed, "{entries} entries of {payload_bytes} bytes");
+    }
 }
 
 #[test]

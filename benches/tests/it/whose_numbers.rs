@@ -34,7 +34,7 @@ fn the_length_of_a_fault_and_the_gap_between_requests_are_no_outages() {
     {
         assert!(said.contains(expected), "{expected}: {said}");
     }
-    let run = place.json("run --file s.toml --protocol openraft,raft-rs -q --format json");
+    let run = place.json("run --file s.toml --protocol openraft,openraft+pre_vote -q --format json");
     let numbers = &run["numbers"]["faults openraft [virtual, wal]"];
     let kinds = ["cut_incoming_leader", "crash_follower", "crash_leader"]
         .map(|fault| numbers[format!("{fault}_unavailability_ns")]["kind"].clone());

@@ -10,8 +10,12 @@ use crate::scenario::{StorageConfig, TransportKind};
 
 /// The longest gap between commits after the leader's crash.
 pub static OUTAGE: LazyLock<Key> = LazyLock::new(|| after_leader_crash(metric::UNAVAILABILITY_NS));
-/// The share of that fault's time with commits.
+/// The share of the requests during that fault that succeeded.
 pub static AVAILABILITY: LazyLock<Key> = LazyLock::new(|| after_leader_crash(metric::AVAILABILITY_RATIO));
+/// The share of the requests during that fault that were answered on time.
+pub static ON_TIME: LazyLock<Key> = LazyLock::new(|| after_leader_crash(metric::ON_TIME_RATIO));
+/// The longest delay with which an answer is on time. It counts from the median response time before the fault.
+pub const ON_TIME_DELAY_MS: u64 = 100;
 
 /// The number of commands after which memory is measured. It is fixed, because most protocols retain data for every
 /// command for a while.

@@ -28,7 +28,7 @@ const LEGEND: &str = "Medians over the cycles, timed from the start of the fault
                       ignores errors: it keeps writing while every fsync fails; runs on after error: it neither stops nor needs a\n\
                       restart, although an fsync error may have dropped data; commands missing: acknowledged commands did not reach\n\
                       every replica. Control: the same run without a fault. Outage: the longest time without a commit, during or after\n\
-                      the fault. Available: the share of the fault's time with commits.";
+                      the fault. Available: requests during the fault that succeeded within the clients' time-out.";
 
 pub(super) const DISKS: Sheet = Sheet {
     title: "When a disk fails",

@@ -4,16 +4,18 @@ use consensus_bench_data::metric::{self, Key, Variant};
 use consensus_bench_data::plan::TIMELINE;
 use consensus_bench_data::results::FaultResult;
 use consensus_bench_data::row::Row;
+use consensus_bench_data::summary::ON_TIME_DELAY_MS;
 
 use super::Table;
 use super::numbers::{fault_number, format_value, format_with_bounds, with_cycle_count};
 use super::quantity::{self, NOTHING};
 
-const HEADS: [&str; 11] = [
+const HEADS: [&str; 12] = [
     "fault",
     "protocol",
     "outage",
     "avail-\nable",
+    "on\ntime",
     "new\nleader",
     "first\ncommit",
     "95 % of\nthe rate",
@@ -46,15 +48,30 @@ pub fn faults_table(rows: &[&Row]) -> String {
     let lost: Vec<String> = rows.iter().filter(measured).map(|row| safety_summary(row)).collect();
     let legend = format!(
         "Medians of up to {cycles} cycles, timed from the start of the fault (from its end if a majority fails).\n\
-         Outage: the longest time without a commit, during or after the fault. Available: the share of the fault's time with\n\
-         commits. (1/3): reached in 1 of 3 cycles. New leader: time until another leader was elected. In a leaderless\n\
-         protocol, replica 0 counts as the leader."
+         Outage: the longest time without a commit, during or after the fault. (1/3): reached in 1 of 3 cycles.\n\
+         New leader: time until another leader was elected. In a leaderless protocol, replica 0 counts as the leader."
     );
     let mut parts = vec![table.terminal(), legend];
+    parts.extend(availability_legend(rows));
     parts.extend(fault_lengths(rows, &fault_names(rows)));
     parts.extend(notes);
     parts.extend(lost);
     parts.join("\n")
+}
+
+/// Defines the availability and the share on time. Returns `None` if no row has an availability.
+pub fn availability_legend(rows: &[&Row]) -> Option<String> {
+    let has = |row: &Row, key| row.faults.iter().any(|fault| fault.metric(key).is_some());
+    let row = rows.iter().find(|row| has(row, metric::AVAILABILITY_RATIO))?;
+    // Results without a share on time were stored by a version that defined the availability by time.
+    if !has(row, metric::ON_TIME_RATIO) {
+        return Some("Available: the share of the fault's time with commits.".into());
+    }
+    Some(format!(
+        "Available: requests during the fault that succeeded within {} s. On time: at most {ON_TIME_DELAY_MS} ms later \
+         than usual.",
+        row.plan.timeout_ms / 1e3
+    ))
 }
 
 /// Describes the durations of these faults, to which their availability refers. Returns `None` if no row has an
@@ -108,6 +125,7 @@ fn cells(row: &Row, fault: &FaultResult) -> Vec<String> {
         row.protocol.clone(),
         format_with_bounds(number(metric::UNAVAILABILITY_NS)),
         format_value(number(metric::AVAILABILITY_RATIO)),
+        format_value(number(metric::ON_TIME_RATIO)),
         time(metric::NEW_LEADER_NS),
         time(metric::FIRST_COMMIT_NS),
         time(metric::RECOVERED_NS),
@@ -235,8 +253,10 @@ mod tests {
         not_measured: Option<&str>,
     ) -> FaultResult {
         let share = cycles.get(cycles.len() / 2).map(|cycle| 1.0 - cycle.unavailability_ns as f64 / 1e9);
+        let shares = share.map(|share| [(metric::AVAILABILITY_RATIO, 1.0), (metric::ON_TIME_RATIO, share)]);
+        let n = cycles.len() as u64;
         let available =
-            share.map(|share| Metric::measured(metric::AVAILABILITY_RATIO, share, None, cycles.len() as u64));
+            shares.into_iter().flatten().map(|(key, share)| Metric::measured(key, share, None, n));
         FaultResult {
             fault: name.into(),
             tolerated,

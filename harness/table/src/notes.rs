@@ -114,9 +114,7 @@ pub(super) fn guarantee_notes(rows: &[&Row]) -> Vec<String> {
 
 /// Formats a row's election timeout, which determines most outages. Returns `None` for protocols without elections.
 pub fn election_time_out(row: &Row) -> Option<String> {
-    let [own_min, own_max] = [metric::ELECTION_WINDOW_NS_MIN, metric::ELECTION_WINDOW_NS_MAX]
-        .map(|key| row.metric(key).map(|metric| metric.value / 1e6));
-    let ends = [own_min.unwrap_or(row.timing.election_min_ms), own_max.unwrap_or(row.timing.election_max_ms)];
+    let ends = row.election_window_ms();
     let elects = row.quorums.iter().all(|quorums| !quorums.steps.contains_key("write"));
     (ends[1] > 0.0 && elects && row.family != "gossip").then(|| format_range_ms(ends))
 }

@@ -58,8 +58,9 @@ fn render_scenario(analysis: &Analysis, key: TableKey) -> String {
         String::new()
     };
     let mut lines = vec![format!("{scenario}{suffix}: ranking of protocols{among}")];
-    if !rankings.is_empty() {
-        lines.push(render_table(&rankings, short));
+    let with_places = Vec::from_iter(rankings.iter().copied().filter(|ranking| !ranking.places.is_empty()));
+    if !with_places.is_empty() {
+        lines.push(render_table(&with_places, short));
     }
     lines.extend(notes(&rankings, short));
     let curves = analysis.crossings.iter().filter(|curves| key_of_curves(curves) == key);

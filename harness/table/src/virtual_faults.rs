@@ -5,17 +5,20 @@ use consensus_bench_data::results::FaultResult;
 use consensus_bench_data::row::Row;
 
 use super::Table;
-use super::faults::{fault_lengths, fault_names, faults_not_measured, safety_summary, tolerance_note};
+use super::faults::{
+    availability_legend, fault_lengths, fault_names, faults_not_measured, safety_summary, tolerance_note,
+};
 use super::numbers::{fault_number, with_cycle_count};
 use super::quantity::NOTHING;
 
-const HEADS: [&str; 10] = [
+const HEADS: [&str; 11] = [
     "fault",
     "protocol",
     "outage\nlowest",
     "\nmedian",
     "\nhighest",
     "avail-\nable",
+    "on\ntime",
     "first\ncommit",
     "caught\nup",
     "p99\nduring",
@@ -42,6 +45,7 @@ pub fn virtual_faults_table(rows: &[&Row]) -> String {
     let measured = |row: &&&Row| row.faults.iter().any(|fault| fault.not_measured.is_none());
     let verdicts = rows.iter().filter(measured).map(|row| safety_summary(row));
     let mut parts = vec![table.terminal(), legend(seeds, first.plan.timeout_ms)];
+    parts.extend(availability_legend(rows));
     parts.extend(fault_lengths(rows, &fault_names(rows)));
     parts.extend(cluster_size_note(first));
     parts.extend(notes);
@@ -53,10 +57,9 @@ fn legend(seeds: usize, timeout_ms: f64) -> String {
     format!(
         "Virtual time, all costs zero: the same numbers on every machine. Each fault is injected once under each of\n\
          {seeds} seeds. Times are medians over the seeds, from the start of the fault (!: first commit from its end).\n\
-         Outage: the longest time without a commit, during or after the fault. Available: the share of the fault's time with\n\
-         commits, over all outages. First commit: the first answer to a request due after the fault began. Caught up: time\n\
-         from the end of the fault until every replica had applied all commands applied by then, to 0.1 ms. Failed: requests\n\
-         not answered within {timeout_ms} ms, summed over all seeds."
+         Outage: the longest time without a commit, during or after the fault. First commit: the first answer to a request\n\
+         due after the fault began. Caught up: time from the end of the fault until every replica had applied all commands\n\
+         applied by then, to 0.1 ms. Failed: requests not answered within {timeout_ms} ms, summed over all seeds."
     )
 }
 
@@ -84,6 +87,7 @@ fn cells(row: &Row, fault: &FaultResult) -> Vec<String> {
         time(metric::UNAVAILABILITY_NS),
         time(&metric::UNAVAILABILITY_NS.with(Variant::Highest)),
         time(metric::AVAILABILITY_RATIO),
+        time(metric::ON_TIME_RATIO),
         time(metric::FIRST_COMMIT_NS),
         time(metric::CAUGHT_UP_NS),
         time(metric::RESPONSE_NS_P99_DURING),
@@ -121,8 +125,9 @@ mod tests {
         };
         let cycles: Vec<FaultCycle> = outages_ms.iter().enumerate().map(cycle).collect();
         let share = outages_ms.get(1).map(|&outage| 1.0 - outage.min(900) as f64 / 900.0);
+        let shares = share.map(|share| [(metric::AVAILABILITY_RATIO, 1.0), (metric::ON_TIME_RATIO, share)]);
         let available =
-            share.map(|share| Metric { n: 3, ..Metric::exact(metric::AVAILABILITY_RATIO, share) });
+            shares.into_iter().flatten().map(|(key, share)| Metric { n: 3, ..Metric::exact(key, share) });
         FaultResult {
             fault: name.into(),
             tolerated,

@@ -23,6 +23,9 @@ const RANKED_METRICS: [&Key; 10] = [
     metric::ALLOCATIONS_PER_COMMIT,
 ];
 
+/// The reason why a row's outage is not ranked with those of the other rows.
+pub const UNEQUAL_TIMEOUTS: &str = "its election time-outs differ from the other rows";
+
 const RESAMPLES: usize = 1_000;
 
 /// Ranges of fewer observations are widened, because two ranges of three observations from the same distribution are
@@ -98,13 +101,14 @@ fn entry<'a>(row: &'a Row, key: &Key) -> Result<Entry<'a>, String> {
 }
 
 /// Excludes the outages of rows whose election timeouts differ from those of most rows, because the timeout determines
-/// the outage.
+/// the outage. If no two of several rows have the same timeouts, it excludes them all.
 fn exclude_differing_timeouts(entries: &mut Vec<Entry>, not_ranked: &mut Vec<NotRanked>) {
-    let timings = Vec::from_iter(entries.iter().map(|entry| entry.row.timing));
-    let usual = timings.iter().rev().max_by_key(|one| timings.iter().filter(|other| other == one).count());
-    for other in entries.extract_if(.., |entry| Some(&entry.row.timing) != usual) {
-        let reason = "its election time-outs differ from the other rows".into();
-        not_ranked.push(NotRanked { protocol: other.row.row_name(), reason });
+    let in_force = |entry: &Entry| (entry.row.timing.heartbeat_ms, entry.row.election_window_ms());
+    let timings = Vec::from_iter(entries.iter().map(in_force));
+    let count = |one: &&_| timings.iter().filter(|other| other == one).count();
+    let usual = timings.iter().rev().max_by_key(count).filter(|one| count(one) > 1 || timings.len() == 1);
+    for other in entries.extract_if(.., |entry| Some(&in_force(entry)) != usual) {
+        not_ranked.push(NotRanked { protocol: other.row.row_name(), reason: UNEQUAL_TIMEOUTS.into() });
     }
 }
 
@@ -122,14 +126,14 @@ fn ranking(group: &Group, key: &Key) -> Option<Ranking> {
             Err(reason) => not_ranked.push(NotRanked { protocol: row.row_name(), reason }),
         }
     }
-    if key.quantity().kind == Kind::Outage {
-        exclude_differing_timeouts(&mut entries, &mut not_ranked);
-    }
-    not_ranked.extend(group.not_ranked.iter().cloned());
     let (better, unit) = entries.first().map(|first| (first.metric.better, first.metric.unit.clone()))?;
     if better == Better::Neither || entries.iter().all(|entry| entry.metric.value == 0.0) {
         return None;
     }
+    if key.quantity().kind == Kind::Outage {
+        exclude_differing_timeouts(&mut entries, &mut not_ranked);
+    }
+    not_ranked.extend(group.not_ranked.iter().cloned());
     entries.sort_by(|a, b| match better {
         Better::Higher => b.metric.value.total_cmp(&a.metric.value),
         _ => a.metric.value.total_cmp(&b.metric.value),

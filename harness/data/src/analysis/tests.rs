@@ -280,6 +280,20 @@ fn disturbed_rows_are_noted_and_other_timeouts_excluded() {
 }
 
 #[test]
+fn outages_are_ranked_only_among_rows_with_the_same_election_window() {
+    let of = |name: &str, outage, longest_ns| {
+        let row = with_metric(row(name), "crash_leader_unavailability_ns", outage, None);
+        with_metric(row, "election_window_ns_max", longest_ns, None)
+    };
+    let (a, b) = (of("a", 10.0, 450e6), of("b", 20.0, 600e6));
+    let none = ranking(&[a.clone(), b.clone()]);
+    assert_eq!((none.places.len(), none.not_ranked.len()), (0, 2));
+    let some = ranking(&[a, b, of("c", 30.0, 600e6)]);
+    assert_eq!(order(&some), [("b", 1, false), ("c", 2, false)]);
+    assert_eq!(some.not_ranked[0].reason, UNEQUAL_TIMEOUTS);
+}
+
+#[test]
 fn rows_with_different_guarantees_are_ranked_separately() {
     let of = |name: &str, promise: &str| {
         let row = with_metric(row(name), "crash_leader_unavailability_ns", 10.0, None);

@@ -131,13 +131,14 @@ fn episodes_with_columns(mut measured: Vec<&FaultResult>) -> Vec<String> {
         .collect()
 }
 
-/// Returns an episode's columns for the outage (the longest time without a commit) and the availability (the share of
-/// its time with commits).
-fn outage_columns(name: &str) -> [Column; 2] {
+/// Returns an episode's columns for the outage (the longest time without a commit), and for the shares of its
+/// requests that succeeded and that were on time.
+fn outage_columns(name: &str) -> [Column; 3] {
     let episode = Part::Episode(name.into());
     [
         Column::metric(&metric::UNAVAILABILITY_NS.at(episode.clone())).with_heading(episode.in_words()),
-        Column::metric(&metric::AVAILABILITY_RATIO.at(episode)),
+        Column::metric(&metric::AVAILABILITY_RATIO.at(episode.clone())),
+        Column::metric(&metric::ON_TIME_RATIO.at(episode)),
     ]
 }
 

@@ -9,7 +9,7 @@ use consensus_bench_data::plan::{Plan, Plans, Work};
 use consensus_bench_data::results::{NO_OP, Number};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{Arrivals, ScenarioError, StorageConfig, TransportKind};
-use consensus_bench_data::summary::{AVAILABILITY, MEMORY_COMMANDS, OUTAGE};
+use consensus_bench_data::summary::{AVAILABILITY, MEMORY_COMMANDS, ON_TIME, ON_TIME_DELAY_MS, OUTAGE};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_load::reference::{
@@ -188,9 +188,10 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
     let (silence_s, period_s) = (value(SILENCE) / 1e3, value(SILENCE_PERIOD) / 1e3);
     let fault_s = MIN_FAULT_S.max(2.0 * silence_s);
     let outage = known("outage", &*OUTAGE, silence_s * 1e9, LOOSE_TOLERANCE);
-    let available =
-        known("availability", &*AVAILABILITY, availability(silence_s, period_s, fault_s), LOOSE_TOLERANCE);
-    let mut crash = experiment("fault_tolerance", &[SILENCE, SILENCE_PERIOD], &[outage, available])?;
+    // Every silence is shorter than the clients' timeout.
+    let available = known("availability", &*AVAILABILITY, 1.0, TIGHT_TOLERANCE);
+    let on_time = known("on time", &*ON_TIME, on_time_share(silence_s, period_s, fault_s), LOOSE_TOLERANCE);
+    let mut crash = experiment("fault_tolerance", &[SILENCE, SILENCE_PERIOD], &[outage, available, on_time])?;
     if let Work::Events { faults, .. } = &mut crash.plan.work {
         faults.truncate(1);
         faults.iter_mut().for_each(|first| first.for_s = Some(fault_s));
@@ -248,12 +249,12 @@ fn planted_values(set: &BTreeMap<String, f64>) -> Result<BTreeMap<&'static str, 
     Ok(values)
 }
 
-/// Returns the share of a fault's duration that is outside silences. A silence begins with the fault and repeats every
-/// period.
-fn availability(silence_s: f64, period_s: f64, fault_s: f64) -> f64 {
+/// Returns the share of the requests during a fault that are answered on time. A silence begins with the fault and
+/// repeats every period, and its requests are answered at its end.
+fn on_time_share(silence_s: f64, period_s: f64, fault_s: f64) -> f64 {
     let period_s = if period_s > 0.0 { period_s } else { fault_s };
-    let silent_s = (fault_s / period_s).floor() * silence_s + (fault_s % period_s).min(silence_s);
-    1.0 - silent_s / fault_s
+    let late_s = (silence_s - ON_TIME_DELAY_MS as f64 / 1e3).max(0.0);
+    1.0 - ((fault_s / period_s).floor() * late_s + (fault_s % period_s).min(late_s)) / fault_s
 }
 
 impl Experiment {

@@ -79,7 +79,8 @@ impl FaultResult {
             end.map(|end| end.value)
         };
         let is_time = metric.unit == "ns" && key.quantity().form != Form::Floor;
-        let is_median = metric.lower.is_some() || is_time || metric.key == metric::AVAILABILITY_RATIO;
+        let is_share = key == metric::AVAILABILITY_RATIO || key == metric::ON_TIME_RATIO;
+        let is_median = metric.lower.is_some() || is_time || is_share;
         if let (Class::Exact, Some(lowest), Some(highest)) =
             (metric.class, end(Variant::Lowest), end(Variant::Highest))
         {

@@ -89,6 +89,15 @@ pub struct Row {
 }
 
 impl Row {
+    /// Returns the shortest and the longest election timeout in force. A library may derive its own from the scenario's.
+    pub fn election_window_ms(&self) -> [f64; 2] {
+        let own = |key| self.metric(key).map(|metric| metric.value / 1e6);
+        [
+            own(crate::metric::ELECTION_WINDOW_NS_MIN).unwrap_or(self.timing.election_min_ms),
+            own(crate::metric::ELECTION_WINDOW_NS_MAX).unwrap_or(self.timing.election_max_ms),
+        ]
+    }
+
     /// Returns the row's name in tables, which includes the network and the storage.
     pub fn row_name(&self) -> String {
         format!("{} [{}, {}]", self.protocol, self.network_name(), self.plan.storage.name())

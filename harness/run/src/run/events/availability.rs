@@ -1,209 +1,154 @@
-//! Availability: the share of a fault's duration in which the cluster commits. The longest gap alone cannot distinguish
-//! a single outage from a recurring outage. A period in which a commit is overdue is called a silence.
+//! Computes how a cluster served the requests that were due during a fault.
+//!
+//! The availability is the share of them that succeeded, however late. The share that was on time distinguishes a
+//! single outage from a recurring one, which the longest gap between commits cannot.
 
 use std::ops::Range;
 
-use consensus_bench_data::metric::{self, Variant};
+use consensus_bench_data::metric::{self, Key, Variant};
 use consensus_bench_data::results::Metric;
+use consensus_bench_data::summary::ON_TIME_DELAY_MS;
 use consensus_bench_load::load::RequestEnd;
 use consensus_bench_stats::{median, median_interval, nearest_rank};
 
 use crate::measure::FaultMarks;
 
-/// The shortest silence. A shorter delay is jitter of the scheduler or the disk.
-const MIN_SILENCE_NS: u64 = 10_000_000;
-/// A delay counts as a silence above this multiple of the longest gap between commits before the fault, as for outages.
-const CALM_GAP_FACTOR: u64 = 3;
-/// The cap on that threshold, so that sparse requests or a single stall cannot hide longer silences.
-const MAX_JITTER_NS: u64 = 50_000_000;
-/// The cap is raised to this multiple of the spread of the response times, if that is larger.
-const SPREAD_FACTOR: u64 = 2;
+/// The shares of the requests that were due during the faults of one cycle.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Served {
+    /// The share that was acknowledged within the clients' timeout.
+    available: f64,
+    /// The share that was acknowledged at most [`ON_TIME_DELAY_MS`] later than the median before the fault.
+    on_time: f64,
+}
 
-/// Returns the availability in the periods of one cycle `during` which an event was in force, or `None` if they are
-/// empty.
-///
-/// After a commit, the next commit is expected after the same gap as that between their requests. A silence lasts from
-/// that time until the commit arrives. Thus neither the gaps of a sparse load nor a long but steady response time
-/// reduce availability.
-pub(super) fn availability(trace: &[RequestEnd], marks: &FaultMarks, during: &[Range<u64>]) -> Option<f64> {
-    let FaultMarks { calm_ns, fault_ns, watched_ns, .. } = *marks;
-    let length_ns =
-        Some(during.iter().map(|time| time.end - time.start).sum::<u64>()).filter(|&ns| ns > 0)?;
-    let requests = || trace.iter().filter(|one| one.ended_ns >= calm_ns && one.intended_ns < watched_ns);
-    let mut due = Vec::from_iter(requests().map(|one| one.intended_ns));
-    due.sort_unstable();
-    let mut commits = Vec::from_iter(requests().filter(|one| one.acknowledged).copied());
-    commits.sort_unstable_by_key(|one| (one.ended_ns, one.intended_ns));
-    let tolerated_ns =
-        silence_threshold_ns(&commits[..commits.partition_point(|one| one.ended_ns < fault_ns)]);
-    let silence_ns = |expected_ns: Option<u64>, came_ns: u64| match expected_ns {
-        Some(from_ns) if came_ns > from_ns + tolerated_ns => {
-            during.iter().map(|time| came_ns.min(time.end).saturating_sub(from_ns.max(time.start))).sum()
-        }
-        _ => 0,
+/// Returns the shares for the periods `during` which an event was in force, or `None` if no request was due in them.
+pub(super) fn served(trace: &[RequestEnd], marks: &FaultMarks, during: &[Range<u64>]) -> Option<Served> {
+    let response_ns = |one: &RequestEnd| one.ended_ns.saturating_sub(one.intended_ns);
+    let is_calm =
+        |one: &&RequestEnd| one.acknowledged && (marks.calm_ns..marks.fault_ns).contains(&one.ended_ns);
+    let mut calm_ns = Vec::from_iter(trace.iter().filter(is_calm).map(response_ns));
+    calm_ns.sort_unstable();
+    let limit_ns = nearest_rank(&calm_ns, 0.5).unwrap_or(0) + ON_TIME_DELAY_MS * 1_000_000;
+    let due = || trace.iter().filter(|one| during.iter().any(|time| time.contains(&one.intended_ns)));
+    let requests = Some(due().count()).filter(|&count| count > 0)? as f64;
+    let acknowledged = || due().filter(|one| one.acknowledged);
+    Some(Served {
+        available: acknowledged().count() as f64 / requests,
+        on_time: acknowledged().filter(|one| response_ns(one) <= limit_ns).count() as f64 / requests,
+    })
+}
+
+/// Returns the medians over real-time cycles, each with its 95 % interval or its range.
+pub(super) fn availability_metrics(cycles: &[Served]) -> Vec<Metric> {
+    let metric = |(key, mut shares): (&Key, Vec<f64>)| {
+        let (middle, range) = median_and_range(&mut shares)?;
+        let bounds = median_interval(&mut shares).or((cycles.len() > 1).then_some(range));
+        Some(Metric::measured(key, middle, bounds, cycles.len() as u64))
     };
-    let (mut silent_ns, mut newest_ns, mut expected_ns) = (0, 0, due.first().copied());
-    for commit in &commits {
-        silent_ns += silence_ns(expected_ns, commit.ended_ns);
-        newest_ns = commit.intended_ns.max(newest_ns);
-        let next_ns = due.get(due.partition_point(|&at| at <= newest_ns));
-        expected_ns = next_ns.map(|next_ns| commit.ended_ns + (next_ns - newest_ns));
-    }
-    silent_ns += silence_ns(expected_ns, watched_ns);
-    Some((length_ns - silent_ns) as f64 / length_ns as f64)
+    shares_by_key(cycles).into_iter().filter_map(metric).collect()
 }
 
-/// Returns how long a commit may be overdue before that counts as a silence, based on the commits before the fault.
-/// Protocols that commit in rounds are always up to a round late.
-fn silence_threshold_ns(calm: &[RequestEnd]) -> u64 {
-    let mut times = Vec::from_iter(calm.iter().map(|one| one.ended_ns.saturating_sub(one.intended_ns)));
-    times.sort_unstable();
-    let [fast, slow] = [0.1, 0.9].map(|share| nearest_rank(&times, share).unwrap_or(0));
-    let gap = calm.windows(2).map(|pair| pair[1].ended_ns - pair[0].ended_ns).max().unwrap_or(0);
-    (CALM_GAP_FACTOR * gap).clamp(MIN_SILENCE_NS, MAX_JITTER_NS.max(SPREAD_FACTOR * (slow - fast)))
-}
-
-/// Returns the median over real-time cycles, with its 95 % interval or its range.
-pub(super) fn availability_metric(cycles: &[f64]) -> Option<Metric> {
-    let (middle, range) = median_and_range(cycles)?;
-    let bounds = median_interval(&mut cycles.to_vec()).or((cycles.len() > 1).then_some(range));
-    Some(Metric::measured(metric::AVAILABILITY_RATIO, middle, bounds, cycles.len() as u64))
-}
-
-/// Returns the median, minimum and maximum over seeds.
-pub(super) fn virtual_availability_metrics(seeds: &[f64]) -> Vec<Metric> {
-    let Some((middle, (lowest, highest))) = median_and_range(seeds) else { return Vec::new() };
-    let metric = |(variant, value)| Metric {
-        n: seeds.len() as u64,
-        ..Metric::exact(&metric::AVAILABILITY_RATIO.with(variant), value)
+/// Returns the medians, minima and maxima over seeds.
+pub(super) fn virtual_availability_metrics(seeds: &[Served]) -> Vec<Metric> {
+    let metrics = |(key, mut shares): (&Key, Vec<f64>)| {
+        let (middle, (lowest, highest)) = median_and_range(&mut shares)?;
+        let metric =
+            |(variant, value)| Metric { n: seeds.len() as u64, ..Metric::exact(&key.with(variant), value) };
+        Some([(Variant::Plain, middle), (Variant::Lowest, lowest), (Variant::Highest, highest)].map(metric))
     };
-    [(Variant::Plain, middle), (Variant::Lowest, lowest), (Variant::Highest, highest)].map(metric).into()
+    shares_by_key(seeds).into_iter().filter_map(metrics).flatten().collect()
 }
 
-fn median_and_range(values: &[f64]) -> Option<(f64, (f64, f64))> {
-    let mut values = values.to_vec();
+fn shares_by_key(cycles: &[Served]) -> [(&'static Key, Vec<f64>); 2] {
+    [
+        (metric::AVAILABILITY_RATIO, cycles.iter().map(|cycle| cycle.available).collect()),
+        (metric::ON_TIME_RATIO, cycles.iter().map(|cycle| cycle.on_time).collect()),
+    ]
+}
+
+fn median_and_range(values: &mut [f64]) -> Option<(f64, (f64, f64))> {
     values.sort_by(f64::total_cmp);
     let range = (*values.first()?, *values.last()?);
-    Some((median(&mut values)?, range))
+    Some((median(values)?, range))
 }
 
 #[cfg(test)]
 mod tests {
-    use rand::{Rng, SeedableRng};
-    use rand_chacha::ChaCha8Rng;
-
     use super::*;
 
     const MS: u64 = 1_000_000;
+    const FAULT: Range<u64> = 2_000 * MS..4_000 * MS;
 
-    /// Returns the marks of a fault from 2 s to 4 s.
     fn marks() -> FaultMarks {
         FaultMarks {
             replicas: vec![0],
             calm_ns: 1_000 * MS,
-            fault_ns: 2_000 * MS,
-            held_ns: 2_000 * MS,
-            end_ns: 4_000 * MS,
-            ended_ns: 4_000 * MS,
+            fault_ns: FAULT.start,
+            held_ns: FAULT.start,
+            end_ns: FAULT.end,
+            ended_ns: FAULT.end,
             watched_ns: 5_000 * MS,
             tolerated: true,
             views: 0,
         }
     }
 
-    fn evenly(every_ms: u64) -> Vec<u64> {
-        (0..6_000 * MS).step_by((every_ms * MS) as usize).collect()
-    }
-
-    fn at_random(mean_ms: u64) -> Vec<u64> {
-        let mut random = ChaCha8Rng::seed_from_u64(1);
-        let next =
-            |at: &u64| Some(at + (-(1.0 - random.random::<f64>()).ln() * (mean_ms * MS) as f64) as u64);
-        std::iter::successors(Some(0), next).take_while(|&at| at < 6_000 * MS).collect()
-    }
-
-    fn of(due: &[u64], answer: impl Fn(u64) -> Option<u64>) -> f64 {
-        during(std::slice::from_ref(&(2_000 * MS..4_000 * MS)), due, answer)
-    }
-
-    fn during(times: &[Range<u64>], due: &[u64], answer: impl Fn(u64) -> Option<u64>) -> f64 {
-        let ended = |&intended_ns: &u64| {
-            let answered = answer(intended_ns);
-            RequestEnd {
-                intended_ns,
-                ended_ns: answered.unwrap_or(9_000 * MS),
-                acknowledged: answered.is_some(),
-            }
+    /// Returns both shares for a request in every millisecond. `answer` maps its due time to that of its answer.
+    fn shares_during(times: &[Range<u64>], answer: impl Fn(u64) -> Option<u64>) -> Option<(f64, f64)> {
+        let end = |due_ms| RequestEnd {
+            intended_ns: due_ms * MS,
+            ended_ns: answer(due_ms).unwrap_or(due_ms + 1) * MS,
+            acknowledged: answer(due_ms).is_some(),
         };
-        availability(&Vec::from_iter(due.iter().map(ended)), &marks(), times).unwrap()
+        let found = served(&Vec::from_iter((0..6_000).map(end)), &marks(), times)?;
+        Some((found.available, found.on_time))
     }
 
-    /// Returns a cluster model that answers after `response_ms`, and delays answers in a silence until its end.
-    fn silent(response_ms: u64, silences_ms: &[Range<u64>]) -> impl Fn(u64) -> Option<u64> {
-        move |due| {
-            let at = due + response_ms * MS;
-            Some(silences_ms.iter().find(|one| one.contains(&(at / MS))).map_or(at, |one| one.end * MS))
-        }
+    fn shares(answer: impl Fn(u64) -> Option<u64>) -> (f64, f64) {
+        shares_during(&[FAULT], answer).unwrap()
     }
 
     #[test]
-    fn availability_is_independent_of_load_and_response_time() {
-        let recurring = Vec::from_iter((2_000..4_000).step_by(100).map(|from| from..from + 90));
-        let planted = [
-            (vec![2_000..2_500, 9_000..9_001], 0.75),
-            (vec![2_100..2_300, 3_000..3_600], 0.6),
-            (recurring, 0.1),
-        ];
-        for (silences, truth) in planted {
-            for due in [evenly(1), at_random(1), evenly(2)] {
-                for response_ms in [1, 140] {
-                    let found = of(&due, silent(response_ms, &silences));
-                    assert!((found - truth).abs() < 0.02, "{found} for {truth} at {response_ms} ms");
-                }
-            }
-        }
+    fn late_answers_are_available_but_not_on_time() {
+        let once = |due| Some(if (2_000..2_500).contains(&due) { 2_500 } else { due });
+        assert_eq!(shares(once), (1.0, 0.8));
+        let recurring = |due: u64| Some(if due < 2_000 { due } else { (due + 1).next_multiple_of(500) });
+        assert_eq!(shares(recurring), (1.0, 0.2));
+        let after_the_fault = |due: u64| Some(if due < 2_000 { due } else { due.max(4_500) });
+        assert_eq!(shares(after_the_fault), (1.0, 0.0));
     }
 
     #[test]
-    fn a_healthy_cluster_is_always_available() {
-        for due in [evenly(1), evenly(300), at_random(5), at_random(100)] {
-            for response_ms in [1, 140] {
-                assert_eq!(of(&due, silent(response_ms, &[])), 1.0);
-            }
-        }
-        let in_rounds = |due: u64| Some((due + 1).next_multiple_of(50 * MS));
-        assert_eq!([of(&evenly(1), in_rounds), of(&at_random(20), in_rounds)], [1.0; 2]);
+    fn short_delays_and_long_but_usual_response_times_are_on_time() {
+        let in_bursts = |due: u64| Some(if due < 2_000 { due } else { (due + 1).next_multiple_of(60) });
+        assert_eq!(shares(in_bursts), (1.0, 1.0));
+        let slower_by = |extra| move |due| Some(due + 140 + if due < 2_000 { 0 } else { extra });
+        assert_eq!([0, 100, 101].map(|extra| shares(slower_by(extra)).1), [1.0, 1.0, 0.0]);
     }
 
     #[test]
-    fn usual_stalls_are_ignored_without_hiding_long_silences() {
-        assert_eq!(of(&evenly(1), silent(1, &[1_500..1_512, 2_500..2_530])), 1.0);
-        assert_eq!(of(&evenly(1), silent(1, &[2_500..2_530, 3_000..3_030])), 0.97);
-        assert_eq!(of(&evenly(1), silent(1, &[1_500..1_590, 2_500..2_700])), 0.9);
+    fn failed_requests_are_unavailable_even_if_others_commit() {
+        assert_eq!(shares(|due| (due % 4 != 0).then_some(due)), (0.75, 0.75));
+        assert_eq!(shares(|due| (due < 2_000).then_some(due)), (0.0, 0.0));
     }
 
     #[test]
-    fn only_the_time_of_the_fault_counts() {
-        assert_eq!(of(&evenly(1), silent(1, &[1_200..1_240, 4_100..4_900])), 1.0);
-        assert_eq!(of(&evenly(1), silent(1, &[1_990..4_500, 4_600..4_700])), 0.0);
-        assert_eq!(availability(&[], &marks(), &[]), None);
+    fn only_requests_that_were_due_during_a_fault_count() {
+        assert_eq!(shares(|due| (2_000..4_000).contains(&due).then_some(due)), (1.0, 1.0));
         let two_faults = [2_000 * MS..2_400 * MS, 3_900 * MS..4_000 * MS];
-        assert_eq!(during(&two_faults, &evenly(1), silent(1, &[2_000..2_800, 9_000..9_001])), 0.2);
-    }
-
-    #[test]
-    fn unanswered_requests_count_only_until_the_next_commit() {
-        let until = |end_ms: u64| move |due: u64| (!(2_000 * MS..end_ms * MS).contains(&due)).then_some(due);
-        assert_eq!([of(&evenly(1), until(2_500)), of(&evenly(1), until(9_000))], [0.75, 0.0]);
-        assert_eq!(of(&evenly(100), until(2_001)), 0.95);
+        assert_eq!(shares_during(&two_faults, |due| (due >= 2_800).then_some(due)), Some((0.2, 0.2)));
+        assert_eq!(shares_during(&[], Some), None);
     }
 
     #[test]
     fn cycles_give_their_median_and_their_range() {
-        let real = availability_metric(&[0.5, 0.1, 0.6]).unwrap();
-        assert_eq!((real.value, real.lower, real.upper, real.n), (0.5, Some(0.1), Some(0.6), 3));
-        let seeds = virtual_availability_metrics(&[0.5, 0.1, 0.6]);
-        assert_eq!(Vec::from_iter(seeds.iter().map(|one| one.value)), [0.5, 0.1, 0.6]);
-        assert_eq!((availability_metric(&[]), virtual_availability_metrics(&[])), (None, Vec::new()));
+        let cycles = [0.5, 0.1, 0.6].map(|on_time| Served { available: 1.0, on_time });
+        let real = availability_metrics(&cycles);
+        let real = Vec::from_iter(real.iter().map(|one| (one.value, one.lower, one.upper, one.n)));
+        assert_eq!(real, [(1.0, Some(1.0), Some(1.0), 3), (0.5, Some(0.1), Some(0.6), 3)]);
+        let seeds = virtual_availability_metrics(&cycles);
+        assert_eq!(Vec::from_iter(seeds.iter().map(|one| one.value)), [1.0, 1.0, 1.0, 0.5, 0.1, 0.6]);
+        assert_eq!((availability_metrics(&[]), virtual_availability_metrics(&[])), (Vec::new(), Vec::new()));
     }
 }

@@ -7,7 +7,7 @@ use consensus_bench_data::scenario::FaultKind;
 use consensus_bench_load::load::{RequestEnd, Trace};
 use protocol_core::{Counters, Traffic};
 
-use super::availability::{availability, availability_metric, virtual_availability_metrics};
+use super::availability::{Served, availability_metrics, served, virtual_availability_metrics};
 use super::cause::unrecovered_ns;
 use super::cycle::ObservedCycle;
 use super::tolerance::Tolerance;
@@ -27,8 +27,8 @@ pub(super) struct EvaluatedCycles {
     of_reads: Vec<FaultCycle>,
     /// The longest time without a commit before each cycle's events.
     gaps_before_ns: Vec<f64>,
-    /// The share of each cycle's fault time in which the cluster committed. It is empty without faults.
-    availability: Vec<f64>,
+    /// The outcome of the requests during each cycle's faults. It is empty without faults.
+    availability: Vec<Served>,
     /// The 99th percentile of the requests that were due after each cycle's events.
     p99_after_ns: Vec<u64>,
     /// The length of each timeline outage when its fault was lifted, for outages that only this lifting ended.
@@ -71,7 +71,7 @@ impl EvaluatedCycles {
         let p99_after_ns = seen.iter().filter_map(|one| p99_after(&evaluated, &one.marks)).collect();
         let with_faults = seen.iter().filter(|_| tolerance.episode.faults().next().is_some());
         let availability =
-            with_faults.filter_map(|one| availability(&evaluated, &one.marks, &one.periods.during)).collect();
+            with_faults.filter_map(|one| served(&evaluated, &one.marks, &one.periods.during)).collect();
         let unrecovered = |one: &ObservedCycle| {
             unrecovered_ns(&evaluated, longest_outage(&evaluated, &one.marks), &one.record, one.zero_ns)
         };
@@ -139,7 +139,7 @@ impl EvaluatedCycles {
         }
         if episode.load.clock == Clock::Real {
             let mut metrics = fault_metrics(&self.cycles, self.is_tolerated(), seed);
-            metrics.extend(availability_metric(&self.availability));
+            metrics.extend(availability_metrics(&self.availability));
             metrics.extend(others);
             let gap = consensus_bench_stats::median(&mut self.gaps_before_ns.clone());
             metrics

@@ -17,11 +17,11 @@ fn true_answers_follow_from_the_planted_values() {
     assert_eq!(truth_of(&[("work_us", 50.0)], "highest rate"), 20_000.0);
     assert_eq!(truth_of(&[("kept_bytes", 64.0)], "memory, less the floor"), 640_000.0);
     assert_eq!(truth_of(&[("delay_us", 8_000.0)], "p99"), 16e6);
-    let available =
-        |period_ms| truth_of(&[("silence_ms", 300.0), ("silence_period_ms", period_ms)], "availability");
-    // The fault of 900 ms contains one silence in the first case, and two and a third in the second.
-    assert!((available(0.0) - 6.0 / 9.0).abs() < 1e-9);
-    assert!((available(400.0) - 2.0 / 9.0).abs() < 1e-9);
+    let on_time = |period_ms| truth_of(&[("silence_ms", 300.0), ("silence_period_ms", period_ms)], "on time");
+    // The fault of 900 ms contains one silence in the first case, and two and a third in the second. The
+    // requests of the first 200 ms of each are late.
+    assert!((on_time(0.0) - 7.0 / 9.0).abs() < 1e-9);
+    assert!((on_time(400.0) - 4.0 / 9.0).abs() < 1e-9);
 }
 
 #[test]

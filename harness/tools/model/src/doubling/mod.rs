@@ -148,8 +148,9 @@ fn significant_change(number: &Number, other: &Number) -> Option<bool> {
     }
     let ((lower, upper), (others_lower, others_upper)) = (number.ends(), other.ends());
     let (value, others) = (number.metric.value, other.metric.value);
-    // An availability can't double when it is above a half, but the share of the time without commits can halve.
-    let is_availability = number.metric.key.is(metric::AVAILABILITY_RATIO);
+    // An availability can't double when it is above a half, but the share of failed or late requests can halve.
+    let is_availability =
+        [metric::AVAILABILITY_RATIO, metric::ON_TIME_RATIO].iter().any(|key| number.metric.key.is(key));
     let exceeds = |high: f64, low: f64| {
         high >= MIN_CHANGE_FACTOR * low || (is_availability && 1.0 - low >= MIN_CHANGE_FACTOR * (1.0 - high))
     };
@@ -174,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn an_availability_follows_a_knob_that_halves_the_time_without_commits() {
+    fn an_availability_follows_a_knob_that_halves_the_failed_requests() {
         let share = |value| Number::of(&Metric::measured(metric::AVAILABILITY_RATIO, value, None, 3));
         assert_eq!(significant_change(&share(0.6), &share(0.8)), Some(true));
         assert_eq!(significant_change(&share(0.6), &share(0.65)), None);

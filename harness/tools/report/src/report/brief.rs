@@ -9,9 +9,9 @@ use consensus_bench_data::results::{FaultResult, OF_PROGRAMS, Outcome};
 use consensus_bench_data::row::Row;
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{
-    Layout, NAME_CLASH_WARNING, QUEUEING_MARK, Table, fault_lengths, faults_not_measured, held_back,
-    is_rising, legend, limit_of_search, machines_note, missing_numbers, read_notes, render_sheet,
-    response_notes, timeline_departures,
+    Layout, NAME_CLASH_WARNING, QUEUEING_MARK, Table, availability_legend, fault_lengths,
+    faults_not_measured, held_back, is_rising, legend, limit_of_search, machines_note, missing_numbers,
+    read_notes, render_sheet, response_notes, timeline_departures,
 };
 
 use super::material::{Rows, by_scenario};
@@ -85,11 +85,12 @@ fn scenario_table(rows: &Rows) -> (Vec<String>, Vec<String>, Vec<String>) {
     if let Some(lengths) =
         fault_lengths(&Vec::from_iter(rows.shown()), &Vec::from_iter(episodes.iter().map(String::as_str)))
     {
-        parts.push(format!("Available: the share of the fault's time with commits. {lengths}"));
+        let legend = availability_legend(&Vec::from_iter(rows.shown())).unwrap_or_default();
+        parts.push(format!("{legend} {lengths}"));
         let mut faults = rows.shown().flat_map(|row| &row.faults);
         if faults.any(|fault| episodes.contains(&fault.fault) && has_uncounted_outage(fault)) {
             parts.push(
-                "With 100 % availability, any outage came after its fault or was too short to count.".into(),
+                "With 100 % on time, any outage came after its fault or was too short to count.".into(),
             );
         }
     }
@@ -101,20 +102,23 @@ fn scenario_table(rows: &Rows) -> (Vec<String>, Vec<String>, Vec<String>) {
     (table, legend(&numbers), parts)
 }
 
-/// Returns whether a fault has an outage that does not lower its availability.
+/// Returns whether a fault has an outage that made none of its requests late.
 fn has_uncounted_outage(fault: &FaultResult) -> bool {
-    fault.number(metric::AVAILABILITY_RATIO).is_some_and(|share| share.metric.value >= 1.0)
+    fault.number(metric::ON_TIME_RATIO).is_some_and(|share| share.metric.value >= 1.0)
         && fault.number(metric::UNAVAILABILITY_NS).is_some_and(|outage| outage.kind.is_value())
 }
 
-/// Renders one table, or two if it is too wide, both starting with the names. Columns stay in pairs, such as an outage
-/// and its availability.
+/// Renders one table, or two if it is too wide, both starting with the names. An outage stays with the shares that
+/// follow it.
 fn render_split_if_wide(heads: &[&str], lines: &[Vec<String>]) -> String {
     let part = |columns: Range<usize>| {
         let lines = lines.iter().map(|line| [&line[..1], &line[columns.clone()]].concat());
         Table::new(&[&heads[..1], &heads[columns.clone()]].concat()).with_rows(lines).compact().terminal()
     };
-    let (whole, second) = (part(1..heads.len()), 1 + (heads.len() / 2).next_multiple_of(2));
+    let shares = [metric::AVAILABILITY_RATIO, metric::ON_TIME_RATIO].map(|key| key.quantity().head);
+    let middle = 1 + (heads.len() / 2).next_multiple_of(2);
+    let second = (middle..heads.len()).find(|&at| !shares.contains(&heads[at])).unwrap_or(heads.len());
+    let whole = part(1..heads.len());
     match second >= heads.len() || whole.lines().all(|line| line.chars().count() <= MAX_TABLE_WIDTH) {
         true => whole,
         false => format!("{}\n{}", part(1..second), part(second..heads.len())),

@@ -83,23 +83,29 @@ fn constant_load_shows_rate_cpu_use_and_overload() {
 fn each_outage_has_its_availability_and_wide_tables_split() {
     let mut result = sample_row("fault_tolerance");
     let mut fault = result.faults[0].clone();
-    fault.metrics.push(Metric::measured(metric::AVAILABILITY_RATIO, 0.09, None, 2));
+    fault.metrics.push(Metric::measured(metric::AVAILABILITY_RATIO, 1.0, None, 2));
+    fault.metrics.push(Metric::measured(metric::ON_TIME_RATIO, 0.09, None, 2));
     let named = |name: &str, tolerated| FaultResult { fault: name.into(), tolerated, ..fault.clone() };
     result.faults = vec![named("cut_majority", false), named("a", true), named("b", true), named("c", true)];
     result.metrics = fault_metrics_of_scenario(&result.faults);
     let shown = brief_tables([&result]);
-    assert_eq!(cells_of(&shown, "protocol"), ["a", "available", "b", "available"], "{shown}");
+    assert_eq!(
+        cells_of(&shown, "protocol"),
+        ["a", "available", "on time", "b", "available", "on time"],
+        "{shown}"
+    );
     assert_eq!(shown.matches(" 9 %").count(), 3, "{shown}");
     assert!(shown.contains("Faults last ") && !shown.contains("majority"), "{shown}");
 }
 
 #[test]
-fn an_outage_beside_full_availability_is_explained() {
-    let is_explained = |availability, outage_ns| {
+fn an_outage_that_made_no_request_late_is_explained() {
+    let is_explained = |on_time, outage_ns| {
         let mut result = sample_row("fault_tolerance");
         result.faults.truncate(1);
         result.faults[0].metrics = vec![
-            Metric::measured(metric::AVAILABILITY_RATIO, availability, None, 2),
+            Metric::measured(metric::AVAILABILITY_RATIO, 1.0, None, 2),
+            Metric::measured(metric::ON_TIME_RATIO, on_time, None, 2),
             Metric::measured(metric::UNAVAILABILITY_NS, outage_ns, None, 2),
         ];
         result.metrics = fault_metrics_of_scenario(&result.faults);

@@ -152,8 +152,10 @@ fn recovery_point(result: &Row, name: &str, row: usize, key: &Key) -> Option<Cha
     if !complete {
         notes.push(format!("reached in {} of {} cycles", found.n, fault.cycles.len()));
     }
-    let available = fault.number(metric::AVAILABILITY_RATIO);
-    notes.extend(available.map(|share| format!("commits in {} of the fault's time", share.value_text())));
+    for key in [metric::AVAILABILITY_RATIO, metric::ON_TIME_RATIO] {
+        notes
+            .extend(fault.number(key).map(|share| format!("{} {}", share.value_text(), key.quantity().head)));
+    }
     if !fault.tolerated {
         notes.push("more than is tolerated".into());
     }

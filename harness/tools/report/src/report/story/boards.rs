@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use consensus_bench_data::analysis::are_peer_rows;
+use consensus_bench_data::analysis::{UNEQUAL_TIMEOUTS, are_peer_rows};
 use consensus_bench_data::metric::{self, Key, part_of};
 use consensus_bench_data::output::printable;
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Better, ExactCell, Metric, guarantee_in_words, verdict_of};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::summary::{AVAILABILITY, OUTAGE};
+use consensus_bench_data::summary::{AVAILABILITY, ON_TIME, OUTAGE};
 use consensus_bench_table::quantity::counted;
-use consensus_bench_table::{is_rising, read_notes};
+use consensus_bench_table::{election_time_out, is_rising, read_notes};
 
 use super::{Board, BoardGroup, board_row, matrix};
 use crate::report::charts::ids;
@@ -155,13 +155,36 @@ impl<'a> BoardBuilder<'a> {
     pub(super) fn leader_outages(&self) -> Vec<Board> {
         let boards = self.cover_all_protocols(&CRASH_SOURCES, |rows| {
             let label = "outage after a leader crash";
-            let board = self.board(rows, &OUTAGE, label, ids::OUTAGE);
+            let mut board = self.board(rows, &OUTAGE, label, ids::OUTAGE);
+            for group in board.iter_mut().flat_map(|board| &mut board.groups) {
+                self.name_unequal_timeouts(rows, group);
+            }
             board
                 .map(|board| Board { note: describe_availability(rows) + &describe_losses(rows), ..board })
                 .into_iter()
                 .collect()
         });
         boards.into_iter().flatten().collect()
+    }
+
+    /// Adds the rows that are not ranked because of their election timeouts to the group's verdict.
+    fn name_unequal_timeouts(&self, rows: &Rows, group: &mut BoardGroup) {
+        let rankings = self.material.rankings.iter();
+        let rankings = rankings.filter(|one| one.scenario == rows.scenario && one.metric == OUTAGE.name());
+        let left_out = rankings.flat_map(|one| &one.not_ranked).filter(|one| one.reason == UNEQUAL_TIMEOUTS);
+        let left_out = BTreeSet::from_iter(left_out.map(|one| &one.protocol));
+        let describe = |row: &Row| {
+            let name = rows.name_of(row);
+            let is_named =
+                left_out.contains(&row.row_name()) && group.rows.iter().any(|one| one.name == name);
+            is_named.then(|| election_time_out(row).map_or(name.to_string(), |span| format!("{name} {span}")))
+        };
+        let named = Vec::from_iter(rows.shown().filter_map(describe)).join(", ");
+        if !named.is_empty() {
+            let has_places = group.rows.iter().any(|row| row.place.is_some());
+            let ranked = if has_places { format!("{}; ", group.verdict) } else { String::new() };
+            group.verdict = format!("{ranked}not ranked, because election time-outs differ: {named}");
+        }
     }
 
     /// Returns the boards of successive scenarios until every protocol is on one. A further scenario adds only the
@@ -222,13 +245,15 @@ fn format_offered_rates(rows: &Rows) -> Option<String> {
     (!rates.is_empty()).then(|| rates.join(" or "))
 }
 
-/// Returns a sentence on the availability during the leader's crash, or an empty string if no row measured it.
+/// Returns a sentence on the requests during the leader's crash, or an empty string if no row measured them.
 fn describe_availability(rows: &Rows) -> String {
-    let of_row =
-        |row: &Row| Some(format!("{} {}", rows.name_of(row), row.number(&AVAILABILITY)?.value_text()));
+    let of_row = |row: &Row| {
+        let [available, on_time] = [&AVAILABILITY, &ON_TIME].map(|key| Some(row.number(key)?.value_text()));
+        Some(format!("{} {} ({})", rows.name_of(row), available?, on_time?))
+    };
     match Vec::from_iter(rows.shown().filter_map(of_row)).join(", ") {
         shares if shares.is_empty() => shares,
-        shares => format!("Share of the fault's time with commits: {shares}. "),
+        shares => format!("Requests during the fault that succeeded (on time): {shares}. "),
     }
 }
 

@@ -8,7 +8,9 @@ use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{NO_OP, Number, NumberKind, Recommendation};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::StorageConfig;
-use consensus_bench_data::summary::{AVAILABILITY, MEMORY_COMMANDS, OUTAGE, is_durable};
+use consensus_bench_data::summary::{
+    AVAILABILITY, MEMORY_COMMANDS, ON_TIME, ON_TIME_DELAY_MS, OUTAGE, is_durable,
+};
 use consensus_bench_stats::median;
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{Table, read_notes, shows_numbers};
@@ -31,6 +33,7 @@ static COLUMNS: LazyLock<[ColumnSpec; COLUMN_COUNT]> = LazyLock::new(|| {
         }),
         ("outage", &OUTAGE, |_, work| Some(work.is_virtual().into())),
         ("available", &AVAILABILITY, |_, work| Some(work.is_virtual().into())),
+        ("on time", &ON_TIME, |_, work| Some(work.is_virtual().into())),
         ("durable rate", metric::SUSTAINABLE_PER_S, |result, _| is_durable(result).then_some(0)),
         ("durable p50", metric::RESPONSE_NS_P50, durable_load_priority),
         ("durable p99", metric::RESPONSE_NS_P99, durable_load_priority),
@@ -40,9 +43,9 @@ static COLUMNS: LazyLock<[ColumnSpec; COLUMN_COUNT]> = LazyLock::new(|| {
     ]
 });
 /// The number of columns in the first table. The other columns are for a durable cluster and for a long life.
-const MAIN_COLUMN_COUNT: usize = 7;
+const MAIN_COLUMN_COUNT: usize = 8;
 /// The number of all columns.
-const COLUMN_COUNT: usize = 13;
+const COLUMN_COUNT: usize = 14;
 /// The minimum number of values for a family to count as answered.
 const MIN_ANSWERED_COLUMNS: usize = 4;
 
@@ -237,9 +240,10 @@ fn describe_sources(families: &[Family]) -> String {
         describe(5, "longest gap between commits after", |_| {
             Some("a crash of the leader (of any replica where there is no leader)".into())
         }),
-        describe(6, "share of the time with commits while it is down for", |result| {
+        describe(7, "requests that succeeded while it was down for", |result| {
             let fault = result.faults.iter().find(|fault| fault.fault == "crash_leader")?;
-            Some(format!("{:.1} s", fault.cycles.first()?.fault_ns as f64 / 1e9))
+            let length_s = fault.cycles.first()?.fault_ns as f64 / 1e9;
+            Some(format!("{length_s:.1} s, and those at most {ON_TIME_DELAY_MS} ms later than usual"))
         }),
     ];
     let has_mark = families.iter().flat_map(|family| family.numbers.iter().flatten());
