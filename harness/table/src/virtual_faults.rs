@@ -22,7 +22,7 @@ const HEADS: [&str; 11] = [
     "first\ncommit",
     "caught\nup",
     "p99\nduring",
-    "failed",
+    "fail-\ned",
 ];
 
 /// Renders the faults of all rows. Returns an empty string if there are none.
