@@ -110,9 +110,11 @@ fn a_follower_that_catches_up_does_not_stop_the_others() {
 
 #[test]
 fn a_failure_behind_a_full_card_names_the_remedy() {
-    let measure = "{ kind = 'virtual_fault_tolerance', rate_per_s = 1000, for_s = 2, after_s = 3, seeds = 1, fault = [{ kind = 'crash', target = 'follower' }] }";
+    let measure = "{ kind = 'virtual_fault_tolerance', rate_per_s = 10, for_s = 5, after_s = 3, seeds = 1, fault = [{ kind = 'crash', target = 'follower' }] }";
+    // This card is slower than the adapter's time-out for large appends assumes.
+    let on_cards = ON_CARDS.replace("12.5e6", "2.5e5");
     let run = |timing: &str| {
-        Place::with("s.toml", format!("[[scenario]]\n{ON_CARDS}\nmeasure = {measure}\n{timing}"))
+        Place::with("s.toml", format!("[[scenario]]\n{on_cards}\nmeasure = {measure}\n{timing}"))
             .run("run --file s.toml --protocol openraft")
     };
     let said = crate::place::text(&run("").stderr);
