@@ -274,7 +274,7 @@ fn findings(_: &Measured) -> Option<Vec<Block>> {
                    off by default.",
             source: ("ReadOnlyOption", "https://docs.rs/raft/0.7.0/raft/enum.ReadOnlyOption.html"),
             command: "cargo consensus-bench explore --protocol raft-rs --first-seed 251 --seeds 1 --commands 1500 \
-                      --set election_max_ms=450 --set lease_reads_flag=1",
+                      --set election_max_ms=450 --set skip_bcast_commit_flag=0 --set lease_reads_flag=1",
             control: "Without the last setting, the same schedule has no violation.",
         },
     ])])
