@@ -142,11 +142,12 @@ impl Protocol for Openraft {
 
     fn rare_settings(&self) -> &'static [(Tunable, &'static [f64])] {
         &[
-            (PRE_VOTE, &[0.0, 1.0]),
+            (PRE_VOTE, &[1.0]),
             (Change::LASTING_LEARNERS, &[1.0]),
             (Application::DELAY, &[2.0, 20.0, 200.0]),
             (KEPT_ENTRIES, &[0.0, 3.0]),
             (PROMPT_STEP_DOWN, &[1.0]),
+            (CHECK_QUORUM, &[1.0]),
         ]
     }
 
