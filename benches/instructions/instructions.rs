@@ -1,5 +1,5 @@
 //! Counts the instructions of every workload with callgrind: `cargo bench -p consensus-bench-instructions`.
-//! docs/guides/gate.md describes the counts, and `consensus-bench gate` compares them.
+//! docs/reference/tiers.md describes the counts, and `consensus-bench gate` compares them.
 
 #![expect(
     missing_docs,

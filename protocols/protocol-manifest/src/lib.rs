@@ -1,4 +1,4 @@
-//! Protocols that a TOML file describes: a replica program, or a server. `docs/guides/other-languages.md` explains the keys.
+//! Protocols that a TOML file describes: a replica program, or a server. `docs/reference/manifests.md` explains the keys.
 
 mod format;
 mod located;
