@@ -36,7 +36,13 @@ impl Measured {
                 );
             }
             let table = part.name.split('-').next().unwrap_or_default();
-            if let Some(twice) = rows.iter().find(|row| measured.row(table, &row.protocol).is_some()) {
+            let is_known = |row: &&ScenarioResult| {
+                measured.rows(table).iter().any(|known| {
+                    known.protocol == row.protocol
+                        && (!part.has_columns() || known.scenario.name == row.scenario.name)
+                })
+            };
+            if let Some(twice) = rows.iter().find(is_known) {
                 return Err(format!(
                     "{}: {} is also in another part of this table; keep it in one",
                     part.name, twice.protocol

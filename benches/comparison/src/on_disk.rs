@@ -10,6 +10,7 @@ use crate::versions::with_version;
 
 /// The kinds of scenarios in `on-disk.toml`. A scenario's name begins with its kind.
 const RATES: &str = "rates";
+const TAIL: &str = "tail";
 const LIFE: &str = "life";
 pub const OUTAGES: &str = "outages";
 
@@ -28,15 +29,16 @@ const fn column(heading: &'static str, scenario: &'static str, metric: &'static 
 
 pub const HIGHEST_RATE: Column = column("highest rate", RATES, "sustainable_per_s");
 pub const CPU_TIME: Column = column("CPU time per write", RATES, "saturated_cpu_ns_per_commit");
-pub const P99: Column = column("p99 at 1,000/s", RATES, "response_ns_p99");
+pub const P99: Column = column("p99 at 1,000/s", TAIL, "response_ns_p99");
 const LONGEST_PAUSE: Column = column("longest pause", LIFE, "longest_pause_ns");
 const KILLED: Column = column("outage, leader killed", OUTAGES, "crash_leader_unavailability_ns");
 pub const SILENT: Column = column("outage, leader silent", OUTAGES, "pause_leader_unavailability_ns");
 const COLUMNS: [Column; 6] = [HIGHEST_RATE, CPU_TIME, P99, LONGEST_PAUSE, KILLED, SILENT];
 
 impl System<'_> {
-    /// Returns the row of a kind of scenario.
+    /// Returns the row of a kind of scenario. The response times of a server are in the row of its rates.
     pub fn row(&self, scenario: &str) -> Option<&ScenarioResult> {
+        let scenario = if self.is_server && scenario == TAIL { RATES } else { scenario };
         self.rows.iter().copied().find(|row| row.scenario.name.starts_with(scenario))
     }
 
@@ -90,7 +92,7 @@ pub fn disturbances(systems: &[System]) -> Option<String> {
         let names = Vec::from_iter(systems.iter().filter(is_disturbed).map(System::name));
         (!names.is_empty()).then(|| format!("the {numbers} of {}", names.join(", ")))
     };
-    let kinds = [(RATES, "rates and response times"), (LIFE, "pauses"), (OUTAGES, "outages")];
+    let kinds = [(RATES, "rates"), (TAIL, "response times"), (LIFE, "pauses"), (OUTAGES, "outages")];
     let parts = Vec::from_iter(kinds.into_iter().filter_map(of_kind));
     (!parts.is_empty()).then(|| format!("Waits for the shared cores may have worsened {}.", parts.join("; ")))
 }

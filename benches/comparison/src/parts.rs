@@ -69,9 +69,10 @@ const fn part(
     Part { name, program, scenarios, protocols }
 }
 
-/// All parts, in the order of measurement. No system is in two parts that share a table.
+/// All parts, in the order of measurement. No cell of a table is measured by two parts.
 pub static PARTS: &[Part] = &[
     part("disk-libraries", LIBRARIES, OnDisk("rates_of_libraries,life,outages_of_2_s"), WITH_LOG),
+    part("disk-tails", LIBRARIES, OnDisk("tail"), WITH_LOG),
     part("disk-etcd", SERVERS, OnDisk("rates_of_servers,life,outages_of_6_s"), "etcd"),
     part("disk-zookeeper", SERVERS, OnDisk("rates_of_java,life,outages_of_6_s"), "zookeeper"),
     part("disk-rabbitmq", SERVERS, OnDisk("rates_of_servers,life,outages_of_12_s"), "rabbitmq"),
@@ -108,6 +109,11 @@ impl Part {
     /// Returns whether the part measures servers instead of libraries.
     pub fn has_servers(&self) -> bool {
         self.program == SERVERS
+    }
+
+    /// Returns whether each of the part's scenarios fills other columns, so that a system may have several rows.
+    pub fn has_columns(&self) -> bool {
+        matches!(self.scenarios, OnDisk(_))
     }
 
     /// Returns whether the rows run again with their knobs doubled. In real time that would take five times as long, and
