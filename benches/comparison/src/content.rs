@@ -136,7 +136,8 @@ fn writes_on_disk(measured: &Measured) -> Option<Vec<Block>> {
         "Measured with TCP and a log on disk, with writes of {} bytes. All replicas and the load run on one shared machine.",
         systems[0].rows[0].scenario.payload_bytes
     );
-    let paragraphs = METHOD_ON_DISK.map(String::from).into_iter().chain(on_disk::disturbances(&systems));
+    let remarks = on_disk::disturbances(&systems).into_iter().chain(on_disk::failures(&systems));
+    let paragraphs = METHOD_ON_DISK.map(String::from).into_iter().chain(remarks);
     let of_faults = Vec::from_iter(systems.iter().filter_map(|system| system.row(on_disk::OUTAGES)));
     Some(vec![
         Text(set_up),

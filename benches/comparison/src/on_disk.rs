@@ -1,7 +1,7 @@
 //! The comparison's first table and its curves: libraries and servers with sockets and a log on disk.
 
 use consensus_bench::results::{Number, ScenarioResult, guarantee_in_words};
-use consensus_bench::table::{Table, election_time_out};
+use consensus_bench::table::{Table, election_time_out, missing_numbers};
 
 use crate::chart::Line;
 use crate::measured::System;
@@ -95,4 +95,13 @@ pub fn disturbances(systems: &[System]) -> Option<String> {
     let kinds = [(RATES, "rates"), (TAIL, "response times"), (LIFE, "pauses"), (OUTAGES, "outages")];
     let parts = Vec::from_iter(kinds.into_iter().filter_map(of_kind));
     (!parts.is_empty()).then(|| format!("Waits for the shared cores may have worsened {}.", parts.join("; ")))
+}
+
+/// Returns a sentence for each row that has no numbers, with the first part of its reason.
+pub fn failures<'a>(systems: &'a [System]) -> impl Iterator<Item = String> + 'a {
+    systems.iter().flat_map(|system| &system.rows).filter_map(|row| {
+        let reason = missing_numbers(row)?;
+        let (scenario, cause) = (&row.scenario.name, reason.split(';').next()?);
+        Some(format!("The scenario {scenario} of {} has no numbers ({cause}).", row.protocol))
+    })
 }
