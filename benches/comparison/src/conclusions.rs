@@ -27,8 +27,8 @@ pub fn from_groups(groups: &[Vec<&System>]) -> Vec<(String, String)> {
 
 const LIBRARY_REMARK: &str = "raft-rs and openraft implement Raft, and omnipaxos a Multi-Paxos. You write the storage, the \
                               network and the state machine yourself.";
-const SERVER_REMARK: &str = "etcd is a key-value store on Raft, rabbitmq a queue on Raft, and zookeeper a tree of keys on Zab, \
-                             so choose by purpose first.";
+const SERVER_REMARK: &str = "Choose by purpose first: etcd is a key-value store on Raft, rabbitmq a queue on Raft, and \
+                             zookeeper a tree of keys on Zab.";
 const LIMITS: &str = "A service that you build on a library will be slower than its row, because these libraries store no keys \
                       and have no clients on a network. No rate is a capacity plan, because all replicas and the load share \
                       one machine and one disk. Outages mostly follow the time-outs, which differ and can be set, so they are \

@@ -132,10 +132,15 @@ fn writes_on_disk(measured: &Measured) -> Option<Vec<Block>> {
     let title = "p99 by the rate of writes, for the libraries (solid) and the servers (dashed) of the first guarantee";
     let rate_axis = ("writes per second", &[100.0, 300.0, 1e3, 3e3, 1e4, 3e4, 1e5, 3e5, 1e6][..]);
     let y_name = "p99 of libraries (solid) and servers (dashed) that flush on a majority";
-    let set_up = format!(
+    let mut set_up = format!(
         "Measured with TCP and a log on disk, with writes of {} bytes. All replicas and the load run on one shared machine.",
         systems[0].rows[0].scenario.payload_bytes
     );
+    let missing = PARTS.iter().filter(|part| part.has_servers() && !measured.has(part));
+    let missing = Vec::from_iter(missing.filter_map(|part| part.name.strip_prefix("disk-")));
+    if !missing.is_empty() {
+        set_up += &format!(" These servers have not been measured yet: {}.", missing.join(", "));
+    }
     let remarks = on_disk::disturbances(&systems).into_iter().chain(on_disk::failures(&systems));
     let paragraphs = METHOD_ON_DISK.map(String::from).into_iter().chain(remarks);
     let of_faults = Vec::from_iter(systems.iter().filter_map(|system| system.row(on_disk::OUTAGES)));
