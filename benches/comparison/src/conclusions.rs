@@ -39,7 +39,7 @@ fn of_peers(systems: &[&System], margin: f64, remark: &str) -> Option<String> {
     let rates = systems.iter().filter_map(|system| Some((system.name(), system.value(HIGHEST_RATE)?)));
     let sentences = [
         order_of_rates(rates.collect(), margin),
-        span(systems, CPU_TIME).map(|span| format!("A write costs {span} of CPU time.")),
+        span(systems, CPU_TIME).map(|span| format!("At saturation, a write's CPU time is {span}.")),
         span(systems, P99).map(|span| format!("At 1,000 writes/s, p99 is {span}.")),
         span(systems, SILENT).map(|span| format!("A silent leader stops writes for {span}.")),
     ];
@@ -51,15 +51,20 @@ fn of_peers(systems: &[&System], margin: f64, remark: &str) -> Option<String> {
 fn order_of_rates(mut rates: Vec<(&str, Number)>, margin: f64) -> Option<String> {
     rates.sort_by(|one, other| other.1.metric.value.total_cmp(&one.1.metric.value));
     let best = rates.first()?.1.clone();
-    let is_lower =
-        |rate: &Number| rate.ends().1 < best.ends().0 && margin * rate.metric.value <= best.metric.value;
-    let (lower, highest): (Vec<_>, Vec<_>) = rates.iter().partition(|(_, rate)| is_lower(rate));
+    let is_below = |rate: &Number, other: &Number| {
+        rate.ends().1 < other.ends().0 && margin * rate.metric.value <= other.metric.value
+    };
+    let (lower, highest): (Vec<_>, Vec<_>) = rates.iter().partition(|(_, rate)| is_below(rate, &best));
+    let tie = match &lower[..] {
+        [(_, first), .., (_, last)] if !is_below(last, first) => ", which are too close to rank",
+        _ => "",
+    };
     let named = |rates: &[&(&str, Number)]| {
         list(&Vec::from_iter(rates.iter().map(|(name, rate)| format!("{name} ({})", rate.value_text()))))
     };
     Some(match (highest.len(), lower.len()) {
         (1, 0) => format!("Only the rate of {} is known.", named(&highest)),
-        (1, _) => format!("{} sustains more writes than {}.", named(&highest), named(&lower)),
+        (1, _) => format!("{} sustains more writes than {}{tie}.", named(&highest), named(&lower)),
         (_, 0) => format!("The rates of {} are too close to rank.", named(&highest)),
         _ => format!(
             "The rates of {} are too close to rank, and {} sustained less.",
@@ -78,6 +83,9 @@ fn span(systems: &[&System], column: Column) -> Option<String> {
     match &values[..] {
         [] => None,
         [only] => Some(named(only)),
+        [(lowest, _), .., (highest, _)] if lowest.ends().1 >= highest.ends().0 => {
+            Some(format!("{} to {}, too close to rank", lowest.value_text(), highest.value_text()))
+        }
         [lowest, .., highest] => Some(format!("between {} and {}", named(lowest), named(highest))),
     }
 }
@@ -127,6 +135,14 @@ mod tests {
         let tie = "The rates of fast (150/s) and slow (100/s) are too close to rank.";
         assert_eq!(order(&precise, SERVER_MARGIN), tie);
         assert_eq!(order(&[("slow", 100.0, 0.3), ("fast", 150.0, 0.3)], LIBRARY_MARGIN), tie);
+    }
+
+    #[test]
+    fn a_tie_below_the_leader_is_named() {
+        assert_eq!(
+            order(&[("a", 300.0, 0.01), ("b", 100.0, 0.01), ("c", 110.0, 0.01)], LIBRARY_MARGIN),
+            "a (300/s) sustains more writes than c (110/s) and b (100/s), which are too close to rank."
+        );
     }
 
     #[test]

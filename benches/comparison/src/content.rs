@@ -111,18 +111,20 @@ const METHOD_ON_DISK: [&str; 5] = [
      client is next to the leader. Servers are processes, reached by their usual clients and connected through a proxy. \
      pbft authenticates with MACs, and tendermint with signatures.",
     "The highest rate keeps p99 below 100 ms without a growing queue, also on an aged cluster; its range is that of the \
-     probes. CPU time is that of all replicas at saturation. p99 is that of 10,000 writes, without those that met a stall of \
-     the machine. The curves are those of young clusters, and include such stalls.",
-    "The longest pause is that of one saturated cluster in 400,000 writes or 120 s. It is a single observation that includes \
-     the pauses of the machine and its disk, so only a difference of several times says something about the systems.",
+     probes. CPU time is that of all replicas at saturation. p99 is that of 10,000 writes, without the up to 11 % that \
+     met a stall of the cores. Intervals cover one run: another gave half the p99, and over 100 ms while the disk stalled. \
+     The curves are those of young clusters, with all stalls. Near 100 ms, as for tendermint, a small change of p99 halves \
+     the highest rate.",
+    "The longest pause is that of one saturated cluster in 400,000 writes or 120 s. It is a single observation, and the \
+     shared disk alone can pause for 300 ms, so shorter pauses rank nothing.",
     "An outage is the longest time without a commit under 50 writes/s, in seven faults of each kind. A killed process closes \
      its connections, on which zookeeper and rabbitmq elect before their time-out. A silent one is paused, like a host that \
-     lost power. Fourteen faults can show that a system loses writes, but not that it never does, and the number of lost \
+     hangs. Fourteen faults can show that a system loses writes, but not that it never does, and the number of lost \
      writes follows the rate and the fault's length.",
     "Libraries have the settings of their documentation or their main user, which each adapter's README lists, and our \
-     time-outs. Servers have their makers' defaults, except for zookeeper's tick of 500 ms, and the 1 s after which the \
+     time-outs. Servers have their makers' defaults, except for etcd's larger quota, zookeeper's tick of 500 ms, and the 1 s after which the \
      sentinels of redis give up a master, with a failover time-out of 5 s. After a kill, our Redis client tries every node, \
-     and so finds the new master before the sentinels name it. The time-out of rabbitmq is our estimate.",
+     and so finds the new master before the sentinels name it. The time-out of rabbitmq is our rough estimate.",
 ];
 
 fn writes_on_disk(measured: &Measured) -> Option<Vec<Block>> {
@@ -133,7 +135,8 @@ fn writes_on_disk(measured: &Measured) -> Option<Vec<Block>> {
     let rate_axis = ("writes per second", &[100.0, 300.0, 1e3, 3e3, 1e4, 3e4, 1e5, 3e5, 1e6][..]);
     let y_name = "p99 of libraries (solid) and servers (dashed) that flush on a majority";
     let mut set_up = format!(
-        "Measured with TCP and a log on disk, with writes of {} bytes. All replicas and the load run on one shared machine.",
+        "Measured with TCP and a log on disk, with writes of {} bytes. All replicas and the load run on one shared machine, \
+         whose disk also causes pauses.",
         systems[0].rows[0].scenario.payload_bytes
     );
     let missing = PARTS.iter().filter(|part| part.has_servers() && !measured.has(part));
@@ -165,11 +168,12 @@ fn response_time(measured: &Measured) -> Option<Vec<Block>> {
     Some(vec![
         Picture("response-time", title, chart::times(title, &tables::medians(&rows))),
         text(
-            "Measured medians without queueing, over TCP and with a flushed log. Compare only systems under one heading.",
+            "Measured medians without queueing, over TCP and with a flushed log. Gossip keeps no log, and swim waits for our \
+             gossip interval of 50 ms. Compare only systems under one heading.",
         ),
         method(&[
             "Each median is of 4,000 requests at 200/s. Byzantine protocols get 1,500 requests at 50/s, because those that \
-             sign would queue at the higher rate, and gossip gets 400 updates at 20/s and keeps no log. Requests that met a \
+             sign would queue at the higher rate, and gossip gets 400 updates at 20/s. Requests that met a \
              stall of the machine are left out. The replicas of pbft-signed and tendermint check all signatures on their one \
              thread, so their times include waiting for each other.",
             "no-op does one round trip and one fsync per command, so it shows what the benchmark, its sockets and its log \
@@ -208,7 +212,7 @@ fn outages_of_libraries(measured: &Measured) -> Option<Vec<Block>> {
             "The longest time without a commit during a fault of 4 s. Most outages are limited by the election time-out, so \
              rows with different time-outs can't be ranked. A row with + differs from the row above in the setting that it \
              names. Tendermint's outage recurs whenever the faulty replica's turn comes, and the waiting requests commit in \
-             between.",
+             between. omnipaxos's outage depends on where in its heartbeat round a fault begins, and is longer in the first table.",
         ),
         Block::Table(tables::outages(&rows)),
         method(&[

@@ -106,5 +106,6 @@ impl System<'_> {
 /// Returns a short reason why a row shows no numbers, or `None` if it shows them.
 pub fn withheld(row: &ScenarioResult) -> Option<String> {
     let why = missing_numbers(row)?;
-    Some(why.split(':').next().unwrap_or_default().into())
+    // The cause of a failure may be the benchmark, so the cell must not blame the system.
+    Some(why.split(':').next().unwrap_or_default().replace("failed", "no result"))
 }

@@ -28,7 +28,7 @@ const fn column(heading: &'static str, scenario: &'static str, metric: &'static 
 }
 
 pub const HIGHEST_RATE: Column = column("highest rate", RATES, "sustainable_per_s");
-pub const CPU_TIME: Column = column("CPU time per write", RATES, "saturated_cpu_ns_per_commit");
+pub const CPU_TIME: Column = column("CPU time per write, saturated", RATES, "saturated_cpu_ns_per_commit");
 pub const P99: Column = column("p99 at 1,000/s", TAIL, "response_ns_p99");
 const LONGEST_PAUSE: Column = column("longest pause", LIFE, "longest_pause_ns");
 const KILLED: Column = column("outage, leader killed", OUTAGES, "crash_leader_unavailability_ns");

@@ -53,7 +53,7 @@ pub fn medians(groups: &[Vec<&ScenarioResult>]) -> Vec<Row> {
 
 /// Returns the table of median response times and CPU time, grouped by guarantee.
 pub fn latency(groups: &[Vec<&ScenarioResult>]) -> Table {
-    let mut table = Table::new(&["system", "median", "CPU time of all replicas ÷ commits, at this rate"]);
+    let mut table = Table::new(&["system", "median", "CPU time per commit"]);
     for group in groups {
         table.add_heading(guarantee_in_words(&group[0].promise));
         table.add_rows(group.iter().map(|row| {
