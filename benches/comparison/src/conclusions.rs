@@ -30,8 +30,8 @@ const LIBRARY_REMARK: &str = "raft-rs and openraft implement Raft, and omnipaxos
 const SERVER_REMARK: &str = "Choose by purpose first: etcd is a key-value store on Raft, rabbitmq a queue on Raft, and \
                              zookeeper a tree of keys on Zab.";
 const LIMITS: &str = "A service that you build on a library will be slower than its row, because these libraries store no keys \
-                      and have no clients on a network. No rate is a capacity plan, because all replicas and the load share \
-                      one machine and one disk. Outages mostly follow the time-outs, which differ and can be set, so they are \
+                      and have no clients on a network. No rate on one shared machine is a capacity plan. \
+                      Outages mostly follow the time-outs, which differ and can be set, so they are \
                       not ranked.";
 
 /// Describes systems of one kind and one guarantee: the order of their rates, and what a write costs.

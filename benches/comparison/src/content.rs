@@ -169,7 +169,7 @@ fn response_time(measured: &Measured) -> Option<Vec<Block>> {
         Picture("response-time", title, chart::times(title, &tables::medians(&rows))),
         text(
             "Measured medians without queueing, over TCP and with a flushed log. Gossip keeps no log, and swim waits for our \
-             gossip interval of 50 ms. Compare only systems under one heading.",
+             gossip interval of 50 ms.",
         ),
         method(&[
             "Each median is of 4,000 requests at 200/s. Byzantine protocols get 1,500 requests at 50/s, because those that \
@@ -196,7 +196,7 @@ fn machines(measured: &Measured) -> Option<Vec<Block>> {
         method(&[
             "4,096 clients each wait for their answer, commands have 128 bytes, and a round trip takes 0.5 ms. CPU costs were \
              calibrated on the machine named below. They include encoding but not sockets, so real rates are lower. Their \
-             error is the median difference from the CPU time that was measured; it is doubtful if it is above 20 % or the \
+             error is the median difference from the CPU time that was measured; it is doubtful if it is above 15 % or the \
              machine was disturbed. Costs were fitted to small clusters, so those of large ones are uncertain.",
             "pbft is missing because its clients copy each command to every replica, for which the simulation charges nothing. \
              Libraries in other languages are missing because their CPU time includes a pipe.",
@@ -218,8 +218,7 @@ fn outages_of_libraries(measured: &Measured) -> Option<Vec<Block>> {
         method(&[
             "Three replicas (four for Byzantine protocols) flush their logs, have round trips of 0.5 ms, and get 200 \
              requests/s. Where only one follower reaches a quorum, there are five (seven for pbft). The benchmark asks every \
-             row for a time-out of 300 to 600 ms, and the column shows what each library can make of that. Every row passed \
-             its safety check, or it would show no numbers.",
+             row for a time-out of 300 to 600 ms, and the column shows what each library can make of that.",
         ]),
     ])
 }
