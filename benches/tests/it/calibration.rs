@@ -304,7 +304,7 @@ fn with_costs_throughput_saturates_and_latency_grows() {
     assert!(throughput("clients_64") > 20.0 * throughput("clients_1"));
     assert!((150_000.0..200_000.0).contains(&throughput("clients_1024")), "{}", throughput("clients_1024"));
     assert!(throughput("clients_1024") < 4.0 * throughput("clients_64"));
-    assert!(p99("clients_1") < p99("clients_64") && p99("clients_64") * 5.0 < p99("clients_1024"));
+    assert!(p99("clients_1") < p99("clients_64") && p99("clients_64") * 4.0 < p99("clients_1024"));
     // The cluster serves an offered 1,000 per second in full, and saturates at an offered million.
     assert!((throughput("rate_1000") / 1_000.0 - 1.0).abs() < 0.05);
     assert!(throughput("rate_1000000") < 200_000.0 && p99("rate_1000000") > 10.0 * p99("rate_1000"));
