@@ -131,9 +131,9 @@ mod tests {
         let page = read_to_string(folder.path().join("index.md")).unwrap();
         let in_order = [
             "## Writes on disk",
-            "**Libraries: ",
+            "**Libraries:",
             "90.0k/s",
-            "**Servers: ",
+            "**Servers:",
             "3.00k/s",
             "tail-by-rate.svg",
             "rabbitmq (9.00k/s) sustains more writes than etcd (3.00k/s).",

@@ -17,7 +17,7 @@ use crate::replica::{
 use crate::wire::{Message, Wire};
 
 /// The maximum number of items handled per wake-up.
-pub(super) const MAX_ITEMS_PER_WAKE_UP: usize = 1024;
+const MAX_ITEMS_PER_WAKE_UP: usize = 1024;
 
 impl<R: Replica> SimulatedCluster<R> {
     /// Runs one round: the inbox, then the client commands, then the effects. Returns `false` if the replica is paused
@@ -34,8 +34,8 @@ impl<R: Replica> SimulatedCluster<R> {
             self.nodes[id.index()].failure = Some("a flush of its log failed".into());
             return false;
         }
-        if self.stopwatch.is_some() {
-            self.start_stopwatch(id);
+        if let Some(stopwatch) = &mut self.stopwatch {
+            stopwatch.start_round(id, self.nodes[id.index()].inbox.iter().take(MAX_ITEMS_PER_WAKE_UP));
         }
         let SimNode { replica: Some(replica), inbox, effects, held, counters, application, .. } =
             &mut self.nodes[id.index()]
@@ -89,8 +89,8 @@ impl<R: Replica> SimulatedCluster<R> {
         let at = self.now + work as u64;
         self.propose(id, at);
         self.finish_round(id, at);
-        if self.stopwatch.is_some() {
-            self.stop_stopwatch();
+        if let Some(stopwatch) = &mut self.stopwatch {
+            stopwatch.stop();
         }
         true
     }
@@ -263,8 +263,8 @@ impl<R: Replica> SimulatedCluster<R> {
 
     /// Sends the queued messages in sequence, and returns the time at which the last one left.
     pub(super) fn send_messages(&mut self, from: ReplicaId, start: u64) -> u64 {
-        if self.stopwatch.is_some() {
-            self.pass_through_codec(from);
+        if let Some(stopwatch) = &mut self.stopwatch {
+            stopwatch.pass_through_codec(from, &mut self.nodes[from.index()]);
         }
         let mut sends = std::mem::take(&mut self.nodes[from.index()].effects.sends);
         let (mut work, mut at) = (0.0, start);

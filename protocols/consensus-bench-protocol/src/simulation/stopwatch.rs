@@ -2,9 +2,7 @@
 
 use bytes::Bytes;
 
-use super::cluster::SimulatedCluster;
-use super::node::InboxItem;
-use super::round::MAX_ITEMS_PER_WAKE_UP;
+use super::node::{InboxItem, SimNode};
 use crate::replica::{Replica, ReplicaId};
 use crate::wire::Wire;
 
@@ -37,6 +35,7 @@ pub(super) struct Stopwatch {
     buffer: Vec<u8>,
 }
 
+// The functions that a round calls are not inlined, so that they do not enlarge the event loop.
 impl Stopwatch {
     pub(super) fn new(clock: fn() -> u64) -> Self {
         let empty_step = |_| {
@@ -58,52 +57,49 @@ impl Stopwatch {
         self.start(TimedStep { replica: id.index(), ..TimedStep::default() });
     }
 
-    fn stop(&mut self) {
+    /// Ends the running step.
+    #[cold]
+    #[inline(never)]
+    pub(super) fn stop(&mut self) {
         if let Some((step, started)) = self.running.take() {
             let ns = (self.clock)().saturating_sub(started + self.reading_ns);
             self.steps.push(TimedStep { ns, ..step });
         }
     }
-}
 
-// These functions are not inlined, so that they do not enlarge the event loop.
-impl<R: Replica> SimulatedCluster<R> {
-    /// Starts timing a replica's round.
+    /// Starts timing a round in which a replica handles these items of its inbox.
     #[cold]
     #[inline(never)]
-    pub(super) fn start_stopwatch(&mut self, id: ReplicaId) {
-        let Some(stopwatch) = &mut self.stopwatch else { return };
+    pub(super) fn start_round<'a, M: 'a>(
+        &mut self,
+        id: ReplicaId,
+        items: impl Iterator<Item = &'a InboxItem<M>>,
+    ) {
         let mut step = TimedStep { replica: id.index(), ..TimedStep::default() };
-        for item in self.nodes[id.index()].inbox.iter().take(MAX_ITEMS_PER_WAKE_UP) {
+        for item in items {
             match item {
                 InboxItem::Request(_) => step.requests += 1,
                 InboxItem::Message(_, _, bytes) => step.received_bytes += u64::from(*bytes),
                 _ => {}
             }
         }
-        stopwatch.start(step);
+        self.start(step);
     }
 
-    /// Ends the timing of a round.
+    /// Replaces each message that a running round has queued with the result of encoding and decoding it. The sender is
+    /// charged for the encoding, and the receiver for copying the bytes and decoding them.
     #[cold]
     #[inline(never)]
-    pub(super) fn stop_stopwatch(&mut self) {
-        self.stopwatch.iter_mut().for_each(|stopwatch| stopwatch.stop());
-    }
-
-    /// Replaces each queued message with the result of encoding and decoding it. The sender is charged for the
-    /// encoding, and the receiver for copying the bytes and decoding them.
-    #[cold]
-    #[inline(never)]
-    pub(super) fn pass_through_codec(&mut self, from: ReplicaId) {
-        let Some(stopwatch) = self.stopwatch.as_mut().filter(|watch| watch.running.is_some()) else { return };
-        let node = &mut self.nodes[from.index()];
+    pub(super) fn pass_through_codec<R: Replica>(&mut self, from: ReplicaId, node: &mut SimNode<R>) {
+        if self.running.is_none() {
+            return;
+        }
         for (to, message) in &mut node.effects.sends {
-            stopwatch.buffer.clear();
-            message.encode(&mut stopwatch.buffer);
-            stopwatch.switch_to(*to);
-            let decoded = R::Message::decode(Bytes::copy_from_slice(&stopwatch.buffer));
-            stopwatch.switch_to(from);
+            self.buffer.clear();
+            message.encode(&mut self.buffer);
+            self.switch_to(*to);
+            let decoded = R::Message::decode(Bytes::copy_from_slice(&self.buffer));
+            self.switch_to(from);
             match decoded {
                 Ok(decoded) => *message = decoded,
                 Err(error) => {
