@@ -47,7 +47,7 @@ fn of_peers(systems: &[&System], margin: f64, remark: &str) -> Option<String> {
     (!sentences.is_empty()).then(|| format!("{} {remark}", sentences.join(" ")))
 }
 
-/// Names the system with the highest rate, together with all whose rate can't be told from it, and then the others.
+/// Names the system with the highest rate, together with all that are too close to rank, and then the others.
 fn order_of_rates(mut rates: Vec<(&str, Number)>, margin: f64) -> Option<String> {
     rates.sort_by(|one, other| other.1.metric.value.total_cmp(&one.1.metric.value));
     let best = rates.first()?.1.clone();

@@ -30,7 +30,7 @@ const DATA: &str = "target/comparison";
 /// Measures all protocols and servers under the same loads, and writes the page that compares them.
 #[derive(Parser)]
 struct Arguments {
-    /// What to measure again; by default everything, which takes about an hour.
+    /// The parts to measure again; by default all, which takes over an hour.
     /// A section of the page is updated only if all its parts have been measured
     #[arg(value_parser = PossibleValuesParser::new(PARTS.iter().map(|part| part.name)))]
     parts: Vec<String>,
