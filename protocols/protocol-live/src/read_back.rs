@@ -1,8 +1,10 @@
 //! Reads a node's commands back through a client after a run.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{RecvTimeoutError, channel};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use protocol_core::{AppliedLog, Order, Slot, patient};
 use protocol_data_plane::members::connect;
@@ -10,10 +12,11 @@ use protocol_data_plane::node::Node;
 use protocol_data_plane::service::{Failure, Service};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use crate::short_limits::shortened_in_tests;
 
-/// The timeout for reading back. A node that has just recovered from a fault may refuse for a while.
+/// The longest wait for a further command. A node that has just recovered from a fault may refuse for a while.
 const READ_BACK_TIMEOUT: Duration = Duration::from_secs(25);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// The interval at which the wait checks whether the node has exited.
@@ -32,17 +35,8 @@ pub(crate) fn read_back(
     let (sender, receiver) = channel();
     let task = clients.spawn(async move {
         let limit = patient(shortened_in_tests(READ_BACK_TIMEOUT));
-        let deadline = Instant::now() + limit;
-        let read = loop {
-            let reading = tokio::time::timeout_at(deadline.into(), read(&*service, &node, order));
-            let late = Err(Failure::Refused(format!("it took longer than {limit:?}")));
-            match reading.await.unwrap_or(late) {
-                Err(Failure::Refused(_)) if Instant::now() + RETRY_DELAY < deadline => {
-                    tokio::time::sleep(RETRY_DELAY).await;
-                }
-                read => break read,
-            }
-        };
+        let received = AtomicU64::new(0);
+        let read = retry_while_growing(&received, limit, || read(&*service, &node, order, &received)).await;
         sender.send(read).ok();
     });
     loop {
@@ -79,12 +73,85 @@ pub(crate) async fn is_responsive(service: Arc<dyn Service>, node: Node) -> bool
     }
 }
 
-async fn read(service: &dyn Service, node: &Node, order: Order) -> Result<AppliedLog, Failure> {
-    let mut log = AppliedLog::new(order);
+/// Repeats `attempt` while the node refuses it. Fails once `received` has not grown for `limit`.
+async fn retry_while_growing<T, F: Future<Output = Result<T, Failure>>>(
+    received: &AtomicU64,
+    limit: Duration,
+    attempt: impl Fn() -> F,
+) -> Result<T, Failure> {
+    let mut last_refusal = None;
+    let attempts = async {
+        loop {
+            match attempt().await {
+                Err(refusal @ Failure::Refused(_)) => last_refusal = Some(refusal),
+                result => return result,
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+    };
+    let stall = async {
+        let (mut seen, mut grew_at) = (0, Instant::now());
+        while grew_at.elapsed() < limit {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            let count = received.load(Relaxed);
+            if count > seen {
+                (seen, grew_at) = (count, Instant::now());
+            }
+        }
+    };
+    tokio::select! {
+        biased;
+        result = attempts => result,
+        () = stall => Err(last_refusal.unwrap_or(Failure::Refused(format!("no further command arrived within {limit:?}")))),
+    }
+}
+
+/// Reads all commands once. `received` keeps the largest count of any attempt, so that reading the same commands again
+/// is not progress.
+async fn read(
+    service: &dyn Service,
+    node: &Node,
+    order: Order,
+    received: &AtomicU64,
+) -> Result<AppliedLog, Failure> {
+    let (mut log, mut count) = (AppliedLog::new(order), 0);
     let client = connect(service, node).await?;
     let mut take = |slot: Slot, command| {
         log.apply(slot, &command);
+        count += 1;
+        received.fetch_max(count, Relaxed);
     };
     client.read_back(&mut take).await?;
     Ok(log)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Reads from a node that sends ten commands, each after `gap`, and then ends the attempt with `end`.
+    async fn read_slowly(gap: Duration, end: fn() -> Result<(), Failure>) -> Result<(), Failure> {
+        let received = AtomicU64::new(0);
+        let attempt = || async {
+            for count in 1..=10 {
+                tokio::time::sleep(gap).await;
+                received.fetch_max(count, Relaxed);
+            }
+            end()
+        };
+        retry_while_growing(&received, READ_BACK_TIMEOUT, attempt).await
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_timeout_counts_from_the_last_command() {
+        assert_eq!(read_slowly(READ_BACK_TIMEOUT / 2, || Ok(())).await, Ok(()));
+        let silent = Failure::Refused("no further command arrived within 25s".into());
+        assert_eq!(read_slowly(READ_BACK_TIMEOUT * 2, || Ok(())).await, Err(silent));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_always_refuses_at_the_same_command_fails_with_its_reason() {
+        let refuse = || Err(Failure::Refused("corrupt entry".into()));
+        assert_eq!(read_slowly(Duration::from_secs(1), refuse).await, refuse());
+    }
 }
