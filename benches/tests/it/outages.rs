@@ -62,6 +62,17 @@ fn after_a_crash_of_the_leader(protocol: &str) -> ScenarioResult {
 }
 
 #[test]
+fn the_seeds_meet_all_parts_of_an_election_round() {
+    // omnipaxos draws no timeouts, so its outage depends only on where the crash falls in its round of 150 ms.
+    let measure = "kind = 'virtual_fault_tolerance', rate_per_s = 500, for_s = 1, seeds = 5, \
+                   fault = [{ kind = 'crash', target = 'leader' }]";
+    let result = run(&pair("omnipaxos", measure));
+    let [shortest, longest] = ["min", "max"]
+        .map(|end| result.metric(&format!("crash_leader_unavailability_ns_{end}")).unwrap().value);
+    assert!(longest - shortest > 100e6, "{shortest} to {longest}");
+}
+
+#[test]
 fn late_answers_are_available_and_tell_one_outage_from_outages_that_recur() {
     // The share on time, and what it would be if the longest outage were the only one.
     let [once, recurring, never] = ["pbft", "tendermint-mac", "abd"].map(|protocol| {

@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use consensus_bench_data::plan::nanos;
+use consensus_bench_data::plan::{Episode, nanos};
 use consensus_bench_data::results::Safety;
 use consensus_bench_data::row::{CycleRecord, Demand, Strike, joined};
-use protocol_core::{Fault, Observation, ReplicaId};
+use protocol_core::{Fault, Observation, ReplicaId, Timing};
 
 use super::super::RunError;
 use super::error::EventError;
@@ -35,10 +35,23 @@ const ROTATION_THRESHOLD: usize = 6;
 pub(super) struct CycleSpec {
     /// The index of the repetition.
     pub(super) index: usize,
-    /// The time added to the undisturbed period, so that events occur at different points between two heartbeats.
+    /// The time added to the undisturbed period, from [`fault_offset`].
     pub(super) offset: Duration,
     /// The bandwidth of a link in bytes per second, if it is limited.
     pub(super) bandwidth: Option<f64>,
+}
+
+/// Returns the time by which a seed delays its faults, which is below the shortest election timeout.
+///
+/// An outage depends on where a fault falls in the protocol's periodic timers, such as election rounds and quorum checks,
+/// and new clusters all start those alike. Multiples of the golden ratio spread any number of consecutive seeds evenly.
+pub(super) fn fault_offset(episode: &Episode, timing: Timing, seed: u64) -> Duration {
+    /// The fractional part of the golden ratio, in units of 2⁻⁶⁴.
+    const GOLDEN_FRACTION: u64 = 0x9e37_79b9_7f4a_7c15;
+    if episode.procedures().next().is_some() {
+        return Duration::ZERO;
+    }
+    timing.election_min.mul_f64(seed.wrapping_mul(GOLDEN_FRACTION) as f64 / u64::MAX as f64)
 }
 
 /// The observations of one cycle.

@@ -20,7 +20,7 @@ use protocol_core::{
 
 use super::super::real_time::after_exit::check_after_exit;
 use super::super::{RunError, Stage};
-use super::cycle::{CycleSpec, ObservedCycle};
+use super::cycle::{CycleSpec, ObservedCycle, fault_offset};
 use super::error::{EventError, failed};
 use super::failover::{Failover, StateHistory};
 use super::journal::Journal;
@@ -77,19 +77,25 @@ pub(super) fn run(
     let limits = episode.state_bytes().map_or(job.limits, |bytes| {
         job.limits.for_start_of(config.limit + state_transfer_time(Some(bytes), bandwidth))
     });
+    let plan = Plan { replicas: episode.replicas(), ..job.plan.clone() };
+    let timing = job.launch_spec(&plan, folder)?.timing;
+    let offset = |index: usize| fault_offset(episode, timing, job.plan.seed.wrapping_add(index as u64));
+    let specs =
+        Vec::from_iter(cycles.clone().map(|index| CycleSpec { index, offset: offset(index), bandwidth }));
     // Clusters with the same seed would draw the same election timeouts.
     let seed = job.plan.seed.wrapping_add(cycles.start as u64);
     let job = &Job { limits, plan: Plan { seed, ..job.plan.clone() }, ..job.clone() };
-    let stage = Stage::start(job, &Plan { replicas: episode.replicas(), ..job.plan.clone() }, folder)?;
+    let stage = Stage::start(job, &Plan { seed, ..plan }, folder)?;
     *fsync = stage.fsync();
     let states = StateHistory::default();
-    let planned = (episode.load.rate_per_s, episode.cycle_s() * cycles.len() as f64);
+    let planned_s = specs.iter().map(|spec| episode.cycle_s() + spec.offset.as_secs_f64()).sum();
+    let planned = (episode.load.rate_per_s, planned_s);
     let before = CoreUse::of(&**stage.cluster());
     let mut journal = Journal::new(episode.replicas(), !is_server);
     let (seen, load) = under_load(job, planned, &stage, progress, |epoch, tracker| {
         let (stage, states, journal) = (&stage, &states, &mut journal);
         let mut cluster = RealTimeCluster { stage, epoch, tracker, states, journal, config, is_server };
-        cluster.cycles(tolerance, cycles, bandwidth, progress)
+        cluster.cycles(tolerance, &specs, progress)
     })?;
     let waited_share = CoreUse::of(&**stage.cluster()).share_waited_since(&before);
     // The clients' record shows these violations, whatever fails later.
@@ -259,14 +265,13 @@ impl RealTimeCluster<'_> {
     fn cycles(
         &mut self,
         tolerance: &Tolerance,
-        cycles: Range<usize>,
-        bandwidth: Option<f64>,
+        specs: &[CycleSpec],
         progress: &Progress,
     ) -> Result<Vec<ObservedCycle>, EventError> {
         let (episode, mut seen) = (tolerance.episode, Vec::new());
-        for index in cycles {
-            progress.step(&format!("{}, cycle {} of {}", episode.name, index + 1, episode.repeats));
-            match (CycleSpec { index, offset: Duration::ZERO, bandwidth }).run(self, tolerance) {
+        for spec in specs {
+            progress.step(&format!("{}, cycle {} of {}", episode.name, spec.index + 1, episode.repeats));
+            match spec.run(self, tolerance) {
                 // An interrupted cycle is discarded, and the earlier cycles are kept.
                 _ if interrupt::requested() => break,
                 // Earlier cycles have shown that the system does flush.

@@ -9,11 +9,11 @@ use protocol_core::{
     Action, AppliedLog, Change, ChangeError, DiskSeen, MessageKind, Observation, ReplicaId, SimulationSpec,
     Standing, Traffic,
 };
-use rand::{Rng, SeedableRng};
+use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
 use super::super::RunError;
-use super::cycle::CycleSpec;
+use super::cycle::{CycleSpec, fault_offset};
 use super::error::EventError;
 use super::journal::Journal;
 use super::judged::{ClusterRun, EvaluatedCycles};
@@ -87,17 +87,14 @@ impl<'a> SimulatedEpisode<'a> {
         Ok(None)
     }
 
-    /// Runs one cycle. Its seed determines elections, losses, the clients' offsets, and the point between two
-    /// heartbeats at which a fault occurs.
+    /// Runs one cycle. Its seed determines elections, losses, the clients' offsets, and the moment of a fault.
     pub(super) fn run(&mut self, index: usize, is_loaded: bool) -> Result<ClusterRun, EventError> {
         let (job, episode) = (self.job, self.tolerance.episode);
         let seed = self.spec.seed.wrapping_add(index as u64);
         let (spec, mut random) =
             (SimulationSpec { seed, ..self.spec.clone() }, ChaCha8Rng::seed_from_u64(seed));
         let has_operator = episode.procedures().next().is_some();
-        let heartbeat_ns = (spec.timing.heartbeat.as_nanos() as u64).max(1);
-        let offset =
-            Duration::from_nanos(if has_operator { 0 } else { random.random_range(0..heartbeat_ns) });
+        let offset = fault_offset(episode, spec.timing, seed);
         let rate = (self.clients, episode.load.rate_per_s);
         let mut load = VirtualLoad::start(&*job.protocol, &spec, &job.plan, rate, &mut random)?;
         // The first replicas start before the others, so some messages have already gone to replicas that were down.
