@@ -199,6 +199,8 @@ async function followed(browser, path) {
   const page = await open(browser, path, { scripts: false });
   const shown = async (selector) => (await Promise.all((await page.$$(selector)).map((one) => one.boundingBox()))).filter((box) => box);
   if ((await shown(".details")).length) fault(`${path}: details show before a click`);
+  const [[frame], last] = [await shown(".diagram"), (await shown(".row.culprit")).at(-1)];
+  if (last.y < frame.y || last.y > frame.y + frame.height) fault(`${path}: the diagram does not open at the violation`);
   await (await page.$$(".story a")).at(-1).click();
   const [row] = await shown(".row.culprit:target");
   if (!row || row.y < 0 || row.y > 900) fault(`${path}: a click on the last step does not show its row`);

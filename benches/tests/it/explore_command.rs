@@ -123,6 +123,15 @@ fn an_interrupt_keeps_what_was_found() {
 }
 
 #[test]
+fn the_story_of_a_stale_read_ends_with_that_read() {
+    let arguments = "explore --protocol raft-rs --set lease_reads_flag=1 --set election_max_ms=450 --commands 1500 \
+                     --set skip_bcast_commit_flag=0 --first-seed 251 --seeds 1";
+    let said = text(&Place::new().command(arguments).output().unwrap().stdout);
+    let last_step = said.lines().rfind(|line| line.contains(" ms  ")).unwrap();
+    assert!(last_step.starts_with('>') && last_step.contains("a read of key"), "{said}");
+}
+
+#[test]
 fn a_burst_of_events_in_one_instant_is_no_hang() {
     let said = explore_openraft(4957);
     assert!(said.contains("no violations"), "{said}");

@@ -37,7 +37,7 @@ pub(super) fn render_page(
     story: &Story,
     schedule: &str,
 ) -> String {
-    let diagram = Diagram::new(replicas, history, story);
+    let diagram = Diagram::new(replicas, &history[..story.covered], story);
     let content = html! {
         h2 { "What happened" }
         p { "A click on a step shows it in the diagram, with its details. " b { ">" } " marks the steps that show the violation, and · their causes." }

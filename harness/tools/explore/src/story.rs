@@ -28,11 +28,17 @@ pub(super) struct Story {
     pub(super) path: BTreeSet<usize>,
     /// The steps that are shown.
     pub(super) shown: BTreeSet<usize>,
+    /// The number of steps that the story covers. Later steps cannot have caused the violation.
+    pub(super) covered: usize,
 }
 
 impl Story {
     pub(super) fn new(history: &[LinkedEntry], promise: Promise, blame: &Blame) -> Story {
         let culprits = culprits(history, promise, blame);
+        // Linearizability is judged after the run, which may have gone on long after a stale read.
+        let is_stale_read = promise == Promise::Linearizability && stale_read(history).is_some();
+        let last = culprits.iter().max().filter(|_| is_stale_read);
+        let history = last.map_or(history, |&last| &history[..=last]);
         let shown_causes = |&index: &usize| {
             let is_shown = |cause: &usize| {
                 !matches!(history[*cause].step(), Some(Step::Sent(..) | Step::Flushes(_) | Step::Flushed(_)))
@@ -79,7 +85,7 @@ impl Story {
                 shown.insert(index);
             }
         }
-        Story { culprits, path, shown }
+        Story { culprits, path, shown, covered: history.len() }
     }
 
     /// Returns each line with the index of its step. `>` marks the steps that show the violation, and `·` their causes.
