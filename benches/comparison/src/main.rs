@@ -12,6 +12,7 @@ mod measured;
 mod on_disk;
 mod parts;
 mod publish;
+mod repeated;
 mod simulated;
 mod tables;
 mod versions;

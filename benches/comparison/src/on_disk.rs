@@ -1,14 +1,15 @@
 //! The comparison's first table and its curves: libraries and servers with sockets and a log on disk.
 
-use consensus_bench::results::{Number, ScenarioResult, guarantee_in_words};
+use consensus_bench::results::{Number, NumberKind, ScenarioResult, guarantee_in_words};
 use consensus_bench::table::{Table, election_time_out, missing_numbers};
 
 use crate::chart::Line;
-use crate::measured::System;
-use crate::tables::{NOTHING, format_number};
+use crate::measured::{System, withheld};
+use crate::repeated::Summary;
+use crate::tables::NOTHING;
 use crate::versions::with_version;
 
-/// The kinds of scenarios in `on-disk.toml`. A scenario's name begins with its kind.
+/// The kinds of scenarios of the table. A scenario's name begins with its kind.
 const RATES: &str = "rates";
 const TAIL: &str = "tail";
 const LIFE: &str = "life";
@@ -21,30 +22,47 @@ pub struct Column {
     /// The kind of scenario that measures the metric.
     scenario: &'static str,
     metric: &'static str,
+    summary: Summary,
 }
 
 const fn column(heading: &'static str, scenario: &'static str, metric: &'static str) -> Column {
-    Column { heading, scenario, metric }
+    Column { heading, scenario, metric, summary: Summary::Median }
 }
 
 pub const HIGHEST_RATE: Column = column("highest rate", RATES, "sustainable_per_s");
 pub const CPU_TIME: Column = column("CPU time per write, saturated", RATES, "saturated_cpu_ns_per_commit");
 pub const P99: Column = column("p99 at 1,000/s", TAIL, "response_ns_p99");
-const LONGEST_PAUSE: Column = column("longest pause", LIFE, "longest_pause_ns");
+const LONGEST_PAUSE: Column =
+    Column { summary: Summary::Minimum, ..column("longest pause, best run", LIFE, "longest_pause_ns") };
 const KILLED: Column = column("outage, leader killed", OUTAGES, "crash_leader_unavailability_ns");
 pub const SILENT: Column = column("outage, leader silent", OUTAGES, "pause_leader_unavailability_ns");
 const COLUMNS: [Column; 6] = [HIGHEST_RATE, CPU_TIME, P99, LONGEST_PAUSE, KILLED, SILENT];
 
 impl System<'_> {
-    /// Returns the row of a kind of scenario. The response times of a server are in the row of its rates.
-    pub fn row(&self, scenario: &str) -> Option<&ScenarioResult> {
-        let scenario = if self.is_server && scenario == TAIL { RATES } else { scenario };
-        self.rows.iter().copied().find(|row| row.scenario.name.starts_with(scenario))
+    /// Returns the rows of a kind of scenario, one for each run.
+    fn runs(&self, scenario: &'static str) -> impl Iterator<Item = &ScenarioResult> {
+        self.rows.iter().copied().filter(move |row| row.scenario.name.starts_with(scenario))
+    }
+
+    /// Returns the row of a kind of scenario that runs once.
+    pub fn row(&self, scenario: &'static str) -> Option<&ScenarioResult> {
+        self.runs(scenario).next()
+    }
+
+    fn number(&self, column: Column) -> Option<Number> {
+        let numbers = self.runs(column.scenario).filter_map(|row| row.number(column.metric));
+        column.summary.of_runs(numbers.filter(|number| number.kind != NumberKind::Absent).collect())
     }
 
     /// Returns the number in a column, or `None` if it is missing or only a bound.
     pub fn value(&self, column: Column) -> Option<Number> {
-        self.row(column.scenario)?.number(column.metric).filter(|number| number.kind.is_value())
+        self.number(column).filter(|number| number.kind.is_value())
+    }
+
+    /// Formats the number in a column, or returns the reason why there is none.
+    fn cell(&self, column: Column) -> String {
+        let text = self.number(column).map(|number| number.text_with("\n"));
+        text.or_else(|| self.runs(column.scenario).find_map(withheld)).unwrap_or(NOTHING.into())
     }
 }
 
@@ -66,9 +84,7 @@ pub fn table(groups: &[Vec<&System>]) -> Table {
         table.add_heading(format!("{kind}: {}", guarantee_in_words(alike[0].promise())));
         table.add_rows(alike.iter().map(|system| {
             let name = with_version(system.name(), &system.rows[0].implementation);
-            let cells = COLUMNS.map(|column| {
-                system.row(column.scenario).map_or(NOTHING.into(), |row| format_number(row, column.metric))
-            });
+            let cells = COLUMNS.map(|column| system.cell(column));
             let time_out = system.row(OUTAGES).and_then(election_time_out).unwrap_or(NOTHING.into());
             Vec::from_iter([name].into_iter().chain(cells).chain([time_out]))
         }));
@@ -86,9 +102,8 @@ pub fn curve(system: &System) -> Option<Line> {
 
 /// Returns a sentence that names the systems with a disturbed row, or `None` if there are none.
 pub fn disturbances(systems: &[System]) -> Option<String> {
-    let of_kind = |(scenario, numbers): (&str, &str)| {
-        let is_disturbed =
-            |system: &&System| system.row(scenario).is_some_and(|row| !row.disturbed.is_empty());
+    let of_kind = |(scenario, numbers): (&'static str, &str)| {
+        let is_disturbed = |system: &&System| system.runs(scenario).any(|row| !row.disturbed.is_empty());
         let names = Vec::from_iter(systems.iter().filter(is_disturbed).map(System::name));
         (!names.is_empty()).then(|| format!("the {numbers} of {}", names.join(", ")))
     };

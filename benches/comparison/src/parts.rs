@@ -8,6 +8,7 @@ use consensus_bench::files::write_atomically;
 
 use crate::calibrated::scenarios_for;
 use crate::cargo::cargo;
+use crate::repeated;
 use Scenarios::{Calibrated, LowRate, OnDisk, Preset, Virtual};
 
 /// One run of a program, whose results are one file in the data folder.
@@ -24,7 +25,7 @@ pub struct Part {
 /// The scenarios of a part, with their names separated by commas.
 #[derive(Clone, Copy)]
 enum Scenarios {
-    /// Scenarios of `on-disk.toml`.
+    /// Scenarios of `on-disk.toml` and `repeated.toml`.
     OnDisk(&'static str),
     /// Scenarios of `scenarios.toml` that run in real time.
     LowRate(&'static str),
@@ -43,13 +44,17 @@ const SPIN_VARIABLE: &str = "CONSENSUS_BENCH_SPIN";
 const LIBRARIES: &str = "consensus-bench";
 const EXTRA: &str = "consensus-bench-extra";
 const SERVERS: &str = "consensus-bench-servers";
-const WITH_LOG: &str = "raft-rs,openraft,omnipaxos,pbft,tendermint";
+const WITH_LOG: &str = "raft-rs,openraft,omnipaxos,pbft,tendermint-mac";
 const WITH_LEADER: &str = "raft-rs,raft-rs+messages_wait,openraft,openraft+check_quorum,omnipaxos,\
                            omnipaxos+no_messages_wait,pbft,tendermint-mac";
 /// Replica programs in Go and C. In virtual time they do the same work as libraries; their CPU time includes a pipe.
 const PROGRAMS: &str = "benches/manifests/etcd-raft/protocol.toml,benches/manifests/libraft/protocol.toml";
 /// A protocol that is measured only if `--program` gives its path.
 const VALKEY: &str = "redis-valkey";
+
+const OF_SERVERS: Scenarios = OnDisk("tail_RUN,life_of_servers_RUN,rates_of_servers,outages_of_6_s");
+const OF_JAVA: Scenarios = OnDisk("tail_of_java_RUN,life_of_servers_RUN,rates_of_java,outages_of_6_s");
+const WITH_LONG_FAULTS: Scenarios = OnDisk("tail_RUN,life_of_servers_RUN,rates_of_servers,outages_of_12_s");
 
 /// The servers' executables from `ci/install newest`.
 const NEWEST_SERVERS: [(&str, &str); 5] = [
@@ -71,13 +76,13 @@ const fn part(
 
 /// All parts, in the order of measurement. No cell of a table is measured by two parts.
 pub static PARTS: &[Part] = &[
-    part("disk-libraries", LIBRARIES, OnDisk("rates_of_libraries,life,outages_of_2_s"), WITH_LOG),
-    part("disk-tails", LIBRARIES, OnDisk("tail"), WITH_LOG),
-    part("disk-etcd", SERVERS, OnDisk("rates_of_servers,life,outages_of_6_s"), "etcd"),
-    part("disk-zookeeper", SERVERS, OnDisk("rates_of_java,life,outages_of_6_s"), "zookeeper"),
-    part("disk-rabbitmq", SERVERS, OnDisk("rates_of_servers,life,outages_of_12_s"), "rabbitmq"),
-    part("disk-nats", SERVERS, OnDisk("rates_of_servers,life,outages_of_12_s"), "nats"),
-    part("disk-redis", SERVERS, OnDisk("rates_of_servers,life,outages_of_6_s"), "redis,redis-valkey"),
+    part("disk-libraries", LIBRARIES, OnDisk("life_RUN,rates_of_libraries,outages_of_2_s"), WITH_LOG),
+    part("disk-tails", LIBRARIES, OnDisk("tail_RUN"), WITH_LOG),
+    part("disk-etcd", SERVERS, OF_SERVERS, "etcd"),
+    part("disk-zookeeper", SERVERS, OF_JAVA, "zookeeper"),
+    part("disk-rabbitmq", SERVERS, WITH_LONG_FAULTS, "rabbitmq"),
+    part("disk-nats", SERVERS, WITH_LONG_FAULTS, "nats"),
+    part("disk-redis", SERVERS, OF_SERVERS, "redis,redis-valkey"),
     part("latency", LIBRARIES, LowRate("latency"), "raft-rs,openraft,omnipaxos,abd,dynamo,no-op"),
     part(
         "latency-byzantine",
@@ -147,7 +152,12 @@ impl Part {
     /// Returns the flags that select the scenarios. For calibrated scenarios it calibrates the protocol first.
     fn scenario_flags(&self, data: &Path) -> Result<String, String> {
         Ok(match self.scenarios {
-            OnDisk(names) => format!("--file benches/comparison/on-disk.toml --scenario {names}"),
+            OnDisk(names) => {
+                let file = data.join("on-disk.toml");
+                write_atomically(&file, repeated::scenarios().as_bytes())
+                    .map_err(|error| error.to_string())?;
+                format!("--file {} --scenario {}", file.display(), repeated::names(names))
+            }
             LowRate(names) | Virtual(names) => {
                 format!("--file benches/comparison/scenarios.toml --scenario {names}")
             }
