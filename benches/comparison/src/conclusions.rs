@@ -1,28 +1,36 @@
 //! The sentences that follow from the first table. They are derived from its numbers, so that a new measurement can't
 //! contradict them.
 
-use consensus_bench::results::{Number, guarantee_in_words};
+use consensus_bench::results::Number;
 
 use crate::measured::System;
-use crate::on_disk::{CPU_TIME, Column, HIGHEST_RATE, OUTAGES, P99, SILENT};
+use crate::on_disk::{CPU_TIME, Column, HIGHEST_RATE, OUTAGES, P99};
 
 /// The factor by which a library's rate must exceed another's to count as higher. Their probes are interleaved.
 const LIBRARY_MARGIN: f64 = 1.25;
 /// The same factor for servers. They are measured minutes apart, and a shared machine's speed changes by up to this much.
 const SERVER_MARGIN: f64 = 2.0;
 
-/// Returns the conclusions, each with its reader or its topic. The first group has the guarantee that most users need.
-pub fn from_groups(groups: &[Vec<&System>]) -> Vec<(String, String)> {
-    let Some((first, others)) = groups.split_first() else { return Vec::new() };
+/// Returns the answer for each kind of reader, from the systems with the guarantee that most users need.
+pub fn answers(systems: &[&System]) -> Vec<(String, String)> {
     let (servers, libraries): (Vec<&System>, Vec<&System>) =
-        first.iter().partition(|system| system.is_server);
-    let conclusions = [
+        systems.iter().partition(|system| system.is_server);
+    with_text([
         ("If you embed a library", of_peers(&libraries, LIBRARY_MARGIN, LIBRARY_REMARK)),
         ("If you run a server", of_peers(&servers, SERVER_MARGIN, SERVER_REMARK)),
+    ])
+}
+
+/// Returns the cautions about the groups with other guarantees, and about the whole table.
+pub fn cautions(others: &[Vec<&System>]) -> Vec<(String, String)> {
+    with_text([
         ("If you need another guarantee", of_other_guarantees(others)),
         ("What does not follow", Some(LIMITS.into())),
-    ];
-    conclusions.into_iter().filter_map(|(topic, text)| Some((topic.into(), text?))).collect()
+    ])
+}
+
+fn with_text(topics: [(&str, Option<String>); 2]) -> Vec<(String, String)> {
+    topics.into_iter().filter_map(|(topic, text)| Some((topic.into(), text?))).collect()
 }
 
 const LIBRARY_REMARK: &str = "raft-rs and openraft implement Raft, and omnipaxos a Multi-Paxos. You write the storage, the \
@@ -41,7 +49,6 @@ fn of_peers(systems: &[&System], margin: f64, remark: &str) -> Option<String> {
         order_of_rates(rates.collect(), margin),
         span(systems, CPU_TIME).map(|span| format!("At saturation, a write's CPU time is {span}.")),
         span(systems, P99).map(|span| format!("At 1,000 writes/s, p99 is {span}.")),
-        span(systems, SILENT).map(|span| format!("A silent leader stops writes for {span}.")),
     ];
     let sentences = Vec::from_iter(sentences.into_iter().flatten());
     (!sentences.is_empty()).then(|| format!("{} {remark}", sentences.join(" ")))
@@ -92,13 +99,9 @@ fn span(systems: &[&System], column: Column) -> Option<String> {
 
 fn of_other_guarantees(groups: &[Vec<&System>]) -> Option<String> {
     let has_lost = |system: &&&System| system.row(OUTAGES).is_some_and(|row| row.commands_lost() > Some(0));
-    let losses = groups.iter().flatten().filter(has_lost).map(|system| {
-        let promise = guarantee_in_words(system.promise());
-        format!(
-            " {} lost acknowledged writes when its leader failed; it promises only that {promise}.",
-            system.name()
-        )
-    });
+    let losses = groups.iter().flatten().filter(has_lost);
+    let losses =
+        losses.map(|system| format!(" {} lost acknowledged writes when its leader failed.", system.name()));
     let caution = "Compare rows only under one heading, because a server that waits for no disk can lose writes in a power \
                    failure, and Byzantine protocols need a fourth replica and authenticate every message.";
     (!groups.is_empty()).then(|| caution.to_string() + &String::from_iter(losses))

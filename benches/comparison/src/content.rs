@@ -109,14 +109,15 @@ fn provenance_table(receipts: &[(&str, Receipt)]) -> Table {
 const METHOD_ON_DISK: [&str; 5] = [
     "Clusters have three replicas, or four if they are Byzantine. The replicas of a library share one thread, and their \
      client is next to the leader. Servers are processes, reached by their usual clients and connected through a proxy. \
-     pbft authenticates with MACs, and tendermint with signatures.",
-    "The highest rate keeps p99 below 100 ms without a growing queue, also on an aged cluster; its range is that of the \
-     probes. CPU time is that of all replicas at saturation. p99 is that of 10,000 writes, without the up to 11 % that \
-     met a stall of the cores. Intervals cover one run: another gave half the p99, and over 100 ms while the disk stalled. \
-     The curves are those of young clusters, with all stalls. Near 100 ms, as for tendermint, a small change of p99 halves \
-     the highest rate.",
-    "The longest pause is that of one saturated cluster in 400,000 writes or 120 s. It is a single observation, and the \
-     shared disk alone can pause for 300 ms, so shorter pauses rank nothing.",
+     Both Byzantine rows authenticate with MACs; the next section shows what signatures cost.",
+    "The highest rate keeps p99 below 100 ms without a growing queue, also through the pauses of an aged cluster; its range \
+     is that of the probes. CPU time is that of all replicas at saturation. The curves are those of young clusters, with all \
+     stalls. ZooKeeper warms up for 40 s, but its aged clusters start cold, so its rate is only a bound.",
+    "p99 is the median of three runs of 5,000 writes, without those that met a stall of the cores. The longest pause is that \
+     of a saturated cluster in 300,000 writes, or 120,000 for a server. The shared disk alone can pause for 300 ms, so the \
+     best of three runs counts. Pauses that grow with the data are longer later. Our own log also stops \
+     every library for over 100 ms when it is rewritten, about every 400,000 writes. The pauses leave that out, and the rates \
+     mostly do.",
     "An outage is the longest time without a commit under 50 writes/s, in seven faults of each kind. A killed process closes \
      its connections, on which zookeeper and rabbitmq elect before their time-out. A silent one is paused, like a host that \
      hangs. Fourteen faults can show that a system loses writes, but not that it never does, and the number of lost \
@@ -135,8 +136,7 @@ fn writes_on_disk(measured: &Measured) -> Option<Vec<Block>> {
     let rate_axis = ("writes per second", &[100.0, 300.0, 1e3, 3e3, 1e4, 3e4, 1e5, 3e5, 1e6][..]);
     let y_name = "p99 of libraries (solid) and servers (dashed) that flush on a majority";
     let mut set_up = format!(
-        "Measured with TCP and a log on disk, with writes of {} bytes. All replicas and the load run on one shared machine, \
-         whose disk also causes pauses.",
+        "Measured writes of {} bytes, with TCP and a log on disk. All replicas and the load run on one small, shared machine.",
         systems[0].rows[0].scenario.payload_bytes
     );
     let missing = PARTS.iter().filter(|part| part.has_servers() && !measured.has(part));
@@ -149,13 +149,14 @@ fn writes_on_disk(measured: &Measured) -> Option<Vec<Block>> {
     let of_faults = Vec::from_iter(systems.iter().filter_map(|system| system.row(on_disk::OUTAGES)));
     Some(vec![
         Text(set_up),
+        List(conclusions::answers(&groups[0])),
         Block::Table(on_disk::table(&groups)),
         Picture(
             "tail-by-rate",
             title,
             chart::lines(title, rate_axis, (y_name, chart::power_as_time), &curves),
         ),
-        List(conclusions::from_groups(&groups)),
+        List(conclusions::cautions(&groups[1..])),
         Method(paragraphs.collect()),
         Folded("Acknowledged writes after the faults", tables::verdicts(&of_faults)),
     ])
@@ -212,7 +213,7 @@ fn outages_of_libraries(measured: &Measured) -> Option<Vec<Block>> {
             "The longest time without a commit during a fault of 4 s. Most outages are limited by the election time-out, so \
              rows with different time-outs can't be ranked. A row with + differs from the row above in the setting that it \
              names. Tendermint's outage recurs whenever the faulty replica's turn comes, and the waiting requests commit in \
-             between. omnipaxos's outage depends on where in its heartbeat round a fault begins, and is longer in the first table.",
+             between.",
         ),
         Block::Table(tables::outages(&rows)),
         method(&[

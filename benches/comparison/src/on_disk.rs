@@ -11,6 +11,7 @@ use crate::versions::with_version;
 
 /// The kinds of scenarios of the table. A scenario's name begins with its kind.
 const RATES: &str = "rates";
+const RATES_OF_JAVA: &str = "rates_of_java";
 const TAIL: &str = "tail";
 const LIFE: &str = "life";
 pub const OUTAGES: &str = "outages";
@@ -35,7 +36,7 @@ pub const P99: Column = column("p99 at 1,000/s", TAIL, "response_ns_p99");
 const LONGEST_PAUSE: Column =
     Column { summary: Summary::Minimum, ..column("longest pause, best run", LIFE, "longest_pause_ns") };
 const KILLED: Column = column("outage, leader killed", OUTAGES, "crash_leader_unavailability_ns");
-pub const SILENT: Column = column("outage, leader silent", OUTAGES, "pause_leader_unavailability_ns");
+const SILENT: Column = column("outage, leader silent", OUTAGES, "pause_leader_unavailability_ns");
 const COLUMNS: [Column; 6] = [HIGHEST_RATE, CPU_TIME, P99, LONGEST_PAUSE, KILLED, SILENT];
 
 impl System<'_> {
@@ -51,7 +52,13 @@ impl System<'_> {
 
     fn number(&self, column: Column) -> Option<Number> {
         let numbers = self.runs(column.scenario).filter_map(|row| row.number(column.metric));
-        column.summary.of_runs(numbers.filter(|number| number.kind != NumberKind::Absent).collect())
+        let mut number =
+            column.summary.of_runs(numbers.filter(|number| number.kind != NumberKind::Absent).collect())?;
+        // The aged cluster gets no warm-up, so the pauses of Java's compiler lower its rate.
+        if column.metric == HIGHEST_RATE.metric && self.row(RATES_OF_JAVA).is_some() {
+            (number.kind, number.metric.lower, number.metric.upper) = (NumberKind::AtLeast, None, None);
+        }
+        Some(number)
     }
 
     /// Returns the number in a column, or `None` if it is missing or only a bound.

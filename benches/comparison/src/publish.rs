@@ -115,15 +115,19 @@ mod tests {
     fn the_page_opens_with_the_measured_table_and_its_conclusions() {
         let (data, folder) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         measure(data.path(), "outages", "raft-rs");
-        for (part, protocol, per_s) in
-            [("libraries", "raft-rs", 9e4), ("etcd", "etcd", 3e3), ("rabbitmq", "rabbitmq", 9e3)]
-        {
+        for (part, protocol, per_s) in [
+            ("libraries", "raft-rs", 9e4),
+            ("etcd", "etcd", 3e3),
+            ("rabbitmq", "rabbitmq", 9e3),
+            ("zookeeper", "zookeeper", 1e3),
+        ] {
             let part = format!("disk-{part}");
             measure(data.path(), &part, protocol);
             let path = data.path().join(format!("{part}.json"));
             let mut run = read_results(&path).unwrap();
             run.results.truncate(1);
-            run.results[0].scenario.name = "rates_of_test".into();
+            run.results[0].scenario.name =
+                if protocol == "zookeeper" { "rates_of_java" } else { "rates_of_test" }.into();
             run.results[0].metrics = vec![Metric::measured("sustainable_per_s", per_s, None, 1)];
             write_results(&path, &run).unwrap();
         }
@@ -131,12 +135,14 @@ mod tests {
         let page = read_to_string(folder.path().join("index.md")).unwrap();
         let in_order = [
             "## Writes on disk",
-            "**Libraries:",
-            "90.0k/s",
-            "**Servers:",
-            "3.00k/s",
-            "tail-by-rate.svg",
             "rabbitmq (9.00k/s) sustains more writes than etcd (3.00k/s).",
+            "**Libraries:",
+            "| 90.0k/s",
+            "**Servers:",
+            "| 3.00k/s",
+            "| ≥ 1.00k/s",
+            "tail-by-rate.svg",
+            "What does not follow",
             "## Simulated",
         ];
         let places =
