@@ -113,11 +113,11 @@ const METHOD_ON_DISK: [&str; 5] = [
     "The highest rate keeps p99 below 100 ms without a growing queue, also through the pauses of an aged cluster; its range \
      is that of the probes. CPU time is that of all replicas at saturation. The curves are those of young clusters, with all \
      stalls. ZooKeeper warms up for 40 s, but its aged clusters start cold, so its rate is only a bound.",
-    "p99 is the median of three runs of 5,000 writes, without those that met a stall of the cores. The longest pause is that \
+    "p99 is the median of three runs of 5,000 writes, without the up to 25 % that met a stall of the cores. The longest pause is that \
      of a saturated cluster in 300,000 writes, or 120,000 for a server. The shared disk alone can pause for 300 ms, so the \
-     best of three runs counts. Pauses that grow with the data are longer later. Our own log also stops \
-     every library for over 100 ms when it is rewritten, about every 400,000 writes. The pauses leave that out, and the rates \
-     mostly do.",
+     best of three runs counts. Pauses that grow with the data are longer later. Every library also stops \
+     for over 100 ms about every 400,000 writes, probably while our log is rewritten. The pauses leave that out, and the \
+     rates mostly do, so they may be too high.",
     "An outage is the longest time without a commit under 50 writes/s, in seven faults of each kind. A killed process closes \
      its connections, on which zookeeper and rabbitmq elect before their time-out. A silent one is paused, like a host that \
      hangs. Fourteen faults can show that a system loses writes, but not that it never does, and the number of lost \
