@@ -66,12 +66,30 @@ impl OpenLog for FileLog {
     }
 }
 
-/// Closes a file on another thread. Closing an unlinked file frees its pages and blocks, which takes about a
-/// millisecond per MiB and must not delay a flush.
+/// Frees and closes a replaced file on another thread.
 #[allow(clippy::disallowed_methods, reason = "a thread of the real-time driver, not a replica")]
 fn close_in_background(file: File) {
-    // If no thread can be started, the file is closed here.
-    drop(std::thread::Builder::new().name("wal-close".into()).spawn(move || drop(file)));
+    // If no thread can be started or a step fails, closing the file frees the rest.
+    drop(std::thread::Builder::new().name("wal-close".into()).spawn(move || free_in_steps(&file)));
+}
+
+/// Truncates a file step by step, unless it still has a name, such as a backup's hard link.
+///
+/// Freeing blocks takes about a millisecond per MiB, and can hold up the flushes of all other files on the disk. After
+/// each step those flushes get as much time as the step took.
+#[allow(clippy::disallowed_methods, reason = "a thread of the real-time driver, not a replica")]
+fn free_in_steps(file: &File) -> io::Result<()> {
+    const STEP_BYTES: u64 = 1 << 20;
+    let metadata = file.metadata()?;
+    #[cfg(unix)]
+    if std::os::unix::fs::MetadataExt::nlink(&metadata) == 0 {
+        for steps_left in (0..metadata.len() / STEP_BYTES).rev() {
+            let started = std::time::Instant::now();
+            file.set_len(steps_left * STEP_BYTES)?;
+            std::thread::sleep(started.elapsed());
+        }
+    }
+    Ok(())
 }
 
 /// Returns the intact records and their total size.
@@ -89,4 +107,21 @@ fn parse_records(mut bytes: Bytes) -> (Vec<Bytes>, u64) {
         bytes = rest;
     }
     (records, (total - bytes.len()) as u64)
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_file_without_a_name_is_freed() {
+        const BYTES: u64 = 3_500_000;
+        let (file, name) = tempfile::NamedTempFile::new().unwrap().into_parts();
+        file.set_len(BYTES).unwrap();
+        free_in_steps(&file).unwrap();
+        assert_eq!(file.metadata().unwrap().len(), BYTES);
+        name.close().unwrap();
+        free_in_steps(&file).unwrap();
+        assert_eq!(file.metadata().unwrap().len(), 0);
+    }
 }
