@@ -18,6 +18,8 @@ use crate::short_limits::shortened_in_tests;
 
 /// The longest wait for a further command. A node that has just recovered from a fault may refuse for a while.
 const READ_BACK_TIMEOUT: Duration = Duration::from_secs(25);
+/// The longest read-back, which cuts off a node that sends commands without end.
+const TOTAL_TIMEOUT: Duration = Duration::from_secs(600);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// The interval at which the wait checks whether the node has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -73,7 +75,8 @@ pub(crate) async fn is_responsive(service: Arc<dyn Service>, node: Node) -> bool
     }
 }
 
-/// Repeats `attempt` while the node refuses it. Fails once `received` has not grown for `limit`.
+/// Repeats `attempt` while the node refuses it. Fails once `received` has not grown for `limit`, or after
+/// [`TOTAL_TIMEOUT`].
 async fn retry_while_growing<T, F: Future<Output = Result<T, Failure>>>(
     received: &AtomicU64,
     limit: Duration,
@@ -103,6 +106,7 @@ async fn retry_while_growing<T, F: Future<Output = Result<T, Failure>>>(
         biased;
         result = attempts => result,
         () = stall => Err(last_refusal.unwrap_or(Failure::Refused(format!("no further command arrived within {limit:?}")))),
+        () = tokio::time::sleep(TOTAL_TIMEOUT) => Err(Failure::Refused(format!("its commands did not end within {TOTAL_TIMEOUT:?}"))),
     }
 }
 
@@ -147,6 +151,19 @@ mod tests {
         assert_eq!(read_slowly(READ_BACK_TIMEOUT / 2, || Ok(())).await, Ok(()));
         let silent = Failure::Refused("no further command arrived within 25s".into());
         assert_eq!(read_slowly(READ_BACK_TIMEOUT * 2, || Ok(())).await, Err(silent));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_keeps_sending_is_cut_off() {
+        let received = AtomicU64::new(0);
+        let attempt = || async {
+            while received.fetch_add(1, Relaxed) < 2 * TOTAL_TIMEOUT.as_secs() {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            }
+            Ok(())
+        };
+        let endless = Failure::Refused("its commands did not end within 600s".into());
+        assert_eq!(retry_while_growing(&received, READ_BACK_TIMEOUT, attempt).await, Err(endless));
     }
 
     #[tokio::test(start_paused = true)]
