@@ -33,14 +33,13 @@ fn with_text(topics: [(&str, Option<String>); 2]) -> Vec<(String, String)> {
     topics.into_iter().filter_map(|(topic, text)| Some((topic.into(), text?))).collect()
 }
 
-const LIBRARY_REMARK: &str = "raft-rs and openraft implement Raft, and omnipaxos a Multi-Paxos. You write the storage, the \
-                              network and the state machine yourself.";
+const LIBRARY_REMARK: &str = "raft-rs and openraft implement Raft. omnipaxos is a Multi-Paxos, and is safe only with our \
+                              adapter's workarounds. Your service will be slower, because these rows store no keys and have \
+                              no clients on a network.";
 const SERVER_REMARK: &str = "Choose by purpose first: etcd is a key-value store on Raft, rabbitmq a queue on Raft, and \
                              zookeeper a tree of keys on Zab.";
-const LIMITS: &str = "A service that you build on a library will be slower than its row, because these libraries store no keys \
-                      and have no clients on a network. No rate on one shared machine is a capacity plan. \
-                      Outages mostly follow the time-outs, which differ and can be set, so they are \
-                      not ranked.";
+const LIMITS: &str = "No rate on one shared machine is a capacity plan. Outages mostly follow the time-outs, which differ and \
+                      can be set, so they are not ranked.";
 
 /// Describes systems of one kind and one guarantee: the order of their rates, and what a write costs.
 fn of_peers(systems: &[&System], margin: f64, remark: &str) -> Option<String> {

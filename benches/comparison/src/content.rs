@@ -63,8 +63,8 @@ fn method(paragraphs: &[&str]) -> Block {
 pub fn about(receipts: &[(&str, Receipt)]) -> Vec<Block> {
     let terms = [
         ("451 ms [356, 546]", "a value with its 95 % interval"),
-        ("451 ms (356 to 546, n=7)", "the median and the range of seven repetitions or seeds"),
-        ("≥ 4.00 s", "the cluster did not recover before the benchmark ended the fault"),
+        ("451 ms (356 to 546, n=7)", "a value and the range of seven repetitions or seeds"),
+        ("≥ 4.00 s or ∞", "the cluster did not recover before the benchmark ended the fault"),
         ("< 50.0 ms", "no outage that can be distinguished from the gaps between requests"),
         (
             "‡",
@@ -81,8 +81,9 @@ pub fn about(receipts: &[(&str, Receipt)]) -> Vec<Block> {
         Heading("How to read the numbers"),
         List(terms.map(|(term, text)| (term.into(), text.into())).into()),
         text(
-            "The subcommand reproduce runs a receipt again, and says which of its numbers hold. The script ci/install with \
-             the argument newest fetches the servers of this page; for another version, name its file in --program.",
+            "The subcommand reproduce runs a receipt again, and checks its counts, ratios and outcomes of faults, but not its \
+             rates and times. The script ci/install with the argument newest \
+             fetches the servers of this page; for another version, name its file in --program.",
         ),
         Folded("Dates, commits and machines", provenance_table(receipts)),
     ]
@@ -110,22 +111,20 @@ const METHOD_ON_DISK: [&str; 5] = [
     "Clusters have three replicas, or four if they are Byzantine. The replicas of a library share one thread, and their \
      client is next to the leader. Servers are processes, reached by their usual clients and connected through a proxy. \
      Both Byzantine rows authenticate with MACs; the next section shows what signatures cost.",
-    "The highest rate keeps p99 below 100 ms without a growing queue, also through the pauses of an aged cluster; its range \
-     is that of the probes. CPU time is that of all replicas at saturation. The curves are those of young clusters, with all \
-     stalls. ZooKeeper warms up for 40 s, but its aged clusters start cold, so its rate is only a bound.",
-    "p99 is the median of three runs of 5,000 writes, without the up to 25 % that met a stall of the cores. The longest pause is that \
-     of a saturated cluster in 300,000 writes, or 120,000 for a server. The shared disk alone can pause for 300 ms, so the \
-     best of three runs counts. Pauses that grow with the data are longer later. Every library also stops \
-     for over 100 ms about every 400,000 writes, probably while our log is rewritten. The pauses leave that out, and the \
-     rates mostly do, so they may be too high.",
+    "The highest rate keeps p99 below 100 ms without a growing queue, in probes of seconds. It is lowered for the pauses of a \
+     cluster aged by about 400,000 writes at most, and its range can end at a rate that failed. CPU time is that of all \
+     replicas. The curves are those of young clusters. ZooKeeper warms up for 40 s before its rates and p99.",
+    "p99 is the median of three runs of 5,000 writes, with all stalls. The longest pause is that of a saturated cluster in \
+     600,000 writes, which include a rewrite of our log, or 120,000 for a server. The shared disk alone can pause for 300 ms, \
+     so the best of three runs counts. Pauses that grow with the data are longer later.",
     "An outage is the longest time without a commit under 50 writes/s, in seven faults of each kind. A killed process closes \
-     its connections, on which zookeeper and rabbitmq elect before their time-out. A silent one is paused, like a host that \
-     hangs. Fourteen faults can show that a system loses writes, but not that it never does, and the number of lost \
-     writes follows the rate and the fault's length.",
+     its connections, on which zookeeper and rabbitmq elect before their time-out. A silent one is paused, while the sentinels \
+     of redis keep running. Fourteen faults can show that a system loses writes, but not that it never does, and the number \
+     of lost writes follows the rate and the fault's length.",
     "Libraries have the settings of their documentation or their main user, which each adapter's README lists, and our \
-     time-outs. Servers have their makers' defaults, except for etcd's larger quota, zookeeper's tick of 500 ms, and the 1 s after which the \
-     sentinels of redis give up a master, with a failover time-out of 5 s. After a kill, our Redis client tries every node, \
-     and so finds the new master before the sentinels name it. The time-out of rabbitmq is our rough estimate.",
+     time-outs. Servers are the newest of Debian or conda-forge. They have their makers' defaults, except for etcd's larger \
+     quota, zookeeper's tick of 500 ms and heap of 512 MiB, and redis's append-only file and time-outs (5 s for a failover). \
+     After a kill, our Redis client tries every node, and so finds the new master before the sentinels name it.",
 ];
 
 fn writes_on_disk(measured: &Measured) -> Option<Vec<Block>> {
@@ -170,7 +169,8 @@ fn response_time(measured: &Measured) -> Option<Vec<Block>> {
         Picture("response-time", title, chart::times(title, &tables::medians(&rows))),
         text(
             "Measured medians without queueing, over TCP and with a flushed log. Gossip keeps no log, and swim waits for our \
-             gossip interval of 50 ms.",
+             gossip interval of 50 ms. abd and dynamo beat no-op because half of their requests are reads, which rarely need \
+             an fsync.",
         ),
         method(&[
             "Each median is of 4,000 requests at 200/s. Byzantine protocols get 1,500 requests at 50/s, because those that \
@@ -178,8 +178,7 @@ fn response_time(measured: &Measured) -> Option<Vec<Block>> {
              stall of the machine are left out. The replicas of pbft-signed and tendermint check all signatures on their one \
              thread, so their times include waiting for each other.",
             "no-op does one round trip and one fsync per command, so it shows what the benchmark, its sockets and its log \
-             take. Half of the requests of abd and dynamo are reads, which usually need no fsync, so their medians can be \
-             below that of no-op. Threads sleep between requests, so most CPU time goes into waking up.",
+             take. Threads sleep between requests, so most CPU time goes into waking up.",
         ]),
         Folded("Medians and CPU time", tables::latency(&rows)),
     ])
@@ -247,7 +246,7 @@ fn messages(measured: &Measured) -> Option<Vec<Block>> {
             "Messages between replicas for a single command, counted in virtual time. Batches share their messages, so a \
              loaded cluster needs far fewer for each command. Half of the commands of abd and dynamo are reads, so their \
              figure for a commit is the mean of a read and a write. A protocol above the minimum announces each commit \
-             to its followers separately, or writes a read's value back.",
+             to its followers separately, or needs two round trips for a write.",
         ),
         Folded("Commits and reads in the smallest cluster", tables::messages(&measured.rows("cost"))),
     ])

@@ -134,9 +134,9 @@ impl Block {
                     .map(|(term, text)| format!("- **{}**: {}", markdown_text(term), markdown_text(text)));
                 lines.collect::<Vec<_>>().join("\n")
             }
-            Block::Table(table) => table.markdown(),
+            Block::Table(table) => with_one_header(table),
             Block::Folded(name, table) => {
-                format!("<details><summary>{name}</summary>\n\n{}\n\n</details>", table.markdown())
+                format!("<details><summary>{name}</summary>\n\n{}\n\n</details>", with_one_header(table))
             }
             Block::Method(paragraphs) => {
                 let text = Vec::from_iter(paragraphs.iter().map(|text| markdown_text(text))).join("\n\n");
@@ -152,6 +152,15 @@ impl Block {
             Block::Sources(_) => self.html().into_string(),
         }
     }
+}
+
+/// Renders a table as Markdown in which the headings of its groups are rows, so that all columns line up.
+fn with_one_header(table: &Table) -> String {
+    let markdown = table.markdown();
+    let header = Vec::from_iter(markdown.lines().filter(|line| line.starts_with('|')).take(2));
+    let body = markdown.lines().filter(|line| !line.is_empty() && !header.contains(line));
+    let as_row = |line: &str| if line.starts_with('|') { line.into() } else { format!("| {line} |") };
+    Vec::from_iter(header.iter().copied().chain(body).map(as_row)).join("\n")
 }
 
 /// Renders a table that scrolls if it is wider than the page.

@@ -38,6 +38,18 @@ const LONGEST_PAUSE: Column =
 const KILLED: Column = column("outage, leader killed", OUTAGES, "crash_leader_unavailability_ns");
 const SILENT: Column = column("outage, leader silent", OUTAGES, "pause_leader_unavailability_ns");
 const COLUMNS: [Column; 6] = [HIGHEST_RATE, CPU_TIME, P99, LONGEST_PAUSE, KILLED, SILENT];
+const TIME_OUT: &str = "election time-out";
+const YOUNG_RATE: &str = "young_sustainable_per_s";
+
+/// The cells that differ from the rest of their column: the system, the column's heading, and the difference.
+const CAVEATS: [(&str, &str, &str); 6] = [
+    ("zookeeper", HIGHEST_RATE.heading, "not aged"),
+    ("zookeeper", LONGEST_PAUSE.heading, "cold JVM"),
+    ("zookeeper", TIME_OUT, "our setting"),
+    ("rabbitmq", TIME_OUT, "our estimate"),
+    ("redis", KILLED.heading, "client skips sentinels"),
+    ("redis", TIME_OUT, "our setting"),
+];
 
 impl System<'_> {
     /// Returns the rows of a kind of scenario, one for each run.
@@ -51,14 +63,25 @@ impl System<'_> {
     }
 
     fn number(&self, column: Column) -> Option<Number> {
-        let numbers = self.runs(column.scenario).filter_map(|row| row.number(column.metric));
-        let mut number =
-            column.summary.of_runs(numbers.filter(|number| number.kind != NumberKind::Absent).collect())?;
-        // The aged cluster gets no warm-up, so the pauses of Java's compiler lower its rate.
-        if column.metric == HIGHEST_RATE.metric && self.row(RATES_OF_JAVA).is_some() {
-            (number.kind, number.metric.lower, number.metric.upper) = (NumberKind::AtLeast, None, None);
-        }
-        Some(number)
+        let of_run = |row: &ScenarioResult| {
+            // An aged cluster gets no warm-up, so the pauses of Java's compiler would lower its rate.
+            if column.metric == HIGHEST_RATE.metric && row.scenario.name == RATES_OF_JAVA {
+                return row.number(YOUNG_RATE);
+            }
+            let mut number = row.number(column.metric).filter(|number| number.kind != NumberKind::Absent)?;
+            // A server's own threads can stall both cores, so the writes that met a stall count too.
+            if column.metric == P99.metric {
+                number.metric = row.metric(column.metric)?.clone();
+            }
+            Some(number)
+        };
+        column.summary.of_runs(self.runs(column.scenario).filter_map(of_run).collect())
+    }
+
+    /// Appends the system's caveat for a column, if it has one, to the text of a cell.
+    fn with_caveat(&self, heading: &str, text: String) -> String {
+        let own = CAVEATS.iter().filter(|&&(system, column, _)| system == self.name() && column == heading);
+        own.fold(text, |text, (.., caveat)| format!("{text}\n{caveat}"))
     }
 
     /// Returns the number in a column, or `None` if it is missing or only a bound.
@@ -68,7 +91,7 @@ impl System<'_> {
 
     /// Formats the number in a column, or returns the reason why there is none.
     fn cell(&self, column: Column) -> String {
-        let text = self.number(column).map(|number| number.text_with("\n"));
+        let text = self.number(column).map(|number| self.with_caveat(column.heading, number.text_with("\n")));
         text.or_else(|| self.runs(column.scenario).find_map(withheld)).unwrap_or(NOTHING.into())
     }
 }
@@ -82,8 +105,7 @@ pub fn by_promise<'a, 'b>(systems: &'a [System<'b>]) -> Vec<Vec<&'a System<'b>>>
 
 /// Returns the table, with a heading for the libraries and one for the servers of each guarantee.
 pub fn table(groups: &[Vec<&System>]) -> Table {
-    let heads =
-        ["system"].into_iter().chain(COLUMNS.map(|column| column.heading)).chain(["election time-out"]);
+    let heads = ["system"].into_iter().chain(COLUMNS.map(|column| column.heading)).chain([TIME_OUT]);
     let mut table = Table::new(&Vec::from_iter(heads));
     for alike in groups.iter().flat_map(|group| group.chunk_by(|one, other| one.is_server == other.is_server))
     {
@@ -93,7 +115,7 @@ pub fn table(groups: &[Vec<&System>]) -> Table {
             let name = with_version(system.name(), &system.rows[0].implementation);
             let cells = COLUMNS.map(|column| system.cell(column));
             let time_out = system.row(OUTAGES).and_then(election_time_out).unwrap_or(NOTHING.into());
-            Vec::from_iter([name].into_iter().chain(cells).chain([time_out]))
+            Vec::from_iter([name].into_iter().chain(cells).chain([system.with_caveat(TIME_OUT, time_out)]))
         }));
     }
     table

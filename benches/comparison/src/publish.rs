@@ -128,19 +128,23 @@ mod tests {
             run.results.truncate(1);
             run.results[0].scenario.name =
                 if protocol == "zookeeper" { "rates_of_java" } else { "rates_of_test" }.into();
-            run.results[0].metrics = vec![Metric::measured("sustainable_per_s", per_s, None, 1)];
+            run.results[0].metrics = vec![
+                Metric::measured("sustainable_per_s", per_s, None, 1),
+                Metric::measured("young_sustainable_per_s", 1.2 * per_s, None, 1),
+            ];
             write_results(&path, &run).unwrap();
         }
         publish(data.path(), &folder.path().join("index.html")).unwrap();
         let page = read_to_string(folder.path().join("index.md")).unwrap();
         let in_order = [
             "## Writes on disk",
-            "rabbitmq (9.00k/s) sustains more writes than etcd (3.00k/s).",
+            "rabbitmq (9.00k/s) sustains more writes than etcd (3.00k/s) and zookeeper (1.20k/s).",
             "**Libraries:",
             "| 90.0k/s",
             "**Servers:",
             "| 3.00k/s",
-            "| ≥ 1.00k/s",
+            "| 1.20k/s",
+            "not aged",
             "tail-by-rate.svg",
             "What does not follow",
             "## Simulated",
@@ -148,6 +152,7 @@ mod tests {
         let places =
             in_order.map(|text| page.find(text).unwrap_or_else(|| panic!("{text} is not in {page}")));
         assert!(places.is_sorted(), "{page}");
+        assert_eq!(page.matches("| highest rate |").count(), 1, "{page}");
     }
 
     #[test]

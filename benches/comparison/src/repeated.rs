@@ -66,7 +66,7 @@ mod tests {
         assert_eq!(text(Summary::Median, &runs), "15.0 ms (12.0 to 300, n=3)");
         assert_eq!(text(Summary::Minimum, &runs), "12.0 ms (12.0 to 300, n=3)");
         runs[0].kind = NumberKind::AtLeast;
-        assert_eq!(text(Summary::Median, &runs), "15.0 ms (12.0 ms to ∞, n=3)");
+        assert_eq!(text(Summary::Median, &runs), "15.0 ms (12.0 to ∞, n=3)");
         assert_eq!(text(Summary::Median, &runs[..2]), "≥ 300 ms");
     }
 

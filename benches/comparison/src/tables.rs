@@ -80,20 +80,24 @@ pub fn outages(rows: &[&ScenarioResult]) -> Table {
     Table::new(&Vec::from_iter(heads)).with_rows(rows.iter().map(line))
 }
 
-/// Returns the table of each system's safety verdict, with a link to its upstream documentation.
+/// Returns the table of safety verdicts, with links to the upstream documentation. Neighbours with one verdict share a row.
 pub fn verdicts(rows: &[&ScenarioResult]) -> Table {
-    let line = |row: &&ScenarioResult| {
+    let verdict = |row: &ScenarioResult| {
         let verdict = verdict_of(row);
         let source = verdict.source().map_or(String::new(), |source| format!("\n{source}"));
-        let lost = row.commands_lost().map_or(NOTHING.into(), |lost| lost.to_string());
+        format!("{}{source}", verdict.label())
+    };
+    let line = |alike: &[&ScenarioResult]| {
+        let lost: Option<u64> = alike.iter().map(|row| row.commands_lost()).sum();
         vec![
-            row.protocol.clone(),
-            row.safety.acknowledged.to_string(),
-            lost,
-            format!("{}{source}", verdict.label()),
+            Vec::from_iter(alike.iter().map(|row| row.protocol.as_str())).join(", "),
+            alike.iter().map(|row| row.safety.acknowledged).sum::<u64>().to_string(),
+            lost.map_or(NOTHING.into(), |lost| lost.to_string()),
+            verdict(alike[0]),
         ]
     };
-    Table::new(&["system", "acknowledged", "lost", "verdict"]).with_rows(rows.iter().map(line))
+    let groups = rows.chunk_by(|one, other| verdict(one) == verdict(other));
+    Table::new(&["systems", "acknowledged", "lost", "verdict"]).with_rows(groups.map(line))
 }
 
 /// Returns the table and the legend of a part with a built-in series, as reports show them.
