@@ -33,7 +33,7 @@ fn with_text(topics: [(&str, Option<String>); 2]) -> Vec<(String, String)> {
     topics.into_iter().filter_map(|(topic, text)| Some((topic.into(), text?))).collect()
 }
 
-const LIBRARY_REMARK: &str = "raft-rs and openraft implement Raft. omnipaxos is a Multi-Paxos, and is safe only with our \
+const LIBRARY_REMARK: &str = "raft-rs and openraft implement Raft. omnipaxos implements Omni-Paxos, and is safe only with our \
                               adapter's workarounds. Your service will be slower, because these rows store no keys and have \
                               no clients on a network.";
 const SERVER_REMARK: &str = "Choose by purpose first: etcd is a key-value store on Raft, rabbitmq a queue on Raft, and \
