@@ -27,7 +27,8 @@ use thiserror::Error;
 /// The settings that can be planted, each with its default and the range in which the true answers are unambiguous. For
 /// example, a tail near 1 % or 50 % of the commands would leave open whether a percentile falls into it.
 const PLANTABLE_SETTINGS: [(Tunable, f64, (f64, f64)); 10] = [
-    (WORK, 20.0, (0.1, 2_000.0)),
+    // The harness adds up to about 1 µs to each command, which has to stay well within the tolerance.
+    (WORK, 50.0, (0.1, 2_000.0)),
     (DELAY, 1_000.0, (1.0, 200_000.0)),
     (TAIL, 5_000.0, (1.0, 500_000.0)),
     (TAIL_SHARE, 3.0, (2.0, 45.0)),
