@@ -1,6 +1,7 @@
 //! The tables of throughput: the maximum and the sustainable rate, and then latency by rate.
 
 use consensus_bench_data::metric::{self, Key};
+use consensus_bench_data::output::printable;
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{CurvePoint, KneeLimit, Metric, ThroughputSummary};
 use consensus_bench_data::row::Row;
@@ -45,13 +46,27 @@ pub fn throughput_table(rows: &[&Row]) -> String {
     let aged = young_rate_note(rows.iter().map(|(row, _)| *row))
         .map_or_else(String::new, |sentence| sentence + ".\n");
     format!(
-        "Commits per second\n{}\nSustainable: the highest rate at which p99 ≤ {} ms and {} succeed, without a growing queue.\nOptimal: the best interval of \
+        "Commits per second\n{}\nSustainable: the highest rate at which p99 ≤ {} and {} succeed, without a growing queue.\nOptimal: the best interval of \
          the ramp that reached this success ratio.\n{aged}\nLatency against throughput\n{}",
         summary.terminal(),
-        first.knee.target_p99_ms,
+        latency_targets(rows.iter().map(|(row, _)| *row)).unwrap_or_default(),
         quantity::share(first.knee.target_success),
         curve.terminal()
     )
+}
+
+/// Returns the p99 target of the first search, followed by those that differ, as in `100 ms (swim: 1000 ms)`. Returns
+/// `None` if no row has a search.
+pub fn latency_targets<'a>(rows: impl Iterator<Item = &'a Row>) -> Option<String> {
+    let mut targets = rows.filter_map(|row| Some((row, row.throughput.as_ref()?.knee.target_p99_ms)));
+    let (_, first_ms) = targets.next()?;
+    let others = targets.filter(|&(_, ms)| ms != first_ms);
+    let others = Vec::from_iter(others.map(|(row, ms)| format!("{}: {ms} ms", printable(&row.protocol))));
+    Some(if others.is_empty() {
+        format!("{first_ms} ms")
+    } else {
+        format!("{first_ms} ms ({})", others.join(", "))
+    })
 }
 
 fn summary_row(row: &Row, found: &ThroughputSummary) -> Vec<String> {
@@ -155,5 +170,10 @@ mod tests {
         }
         insta::assert_snapshot!(throughput_table(&results.iter().collect::<Vec<_>>()));
         assert_eq!(throughput_table(&[]), "");
+
+        results[1].protocol = "swim".into();
+        results[1].throughput.as_mut().unwrap().knee.target_p99_ms = 1_000.0;
+        let table = throughput_table(&Vec::from_iter(&results));
+        assert!(table.contains("p99 ≤ 100 ms (swim: 1000 ms) and"), "{table}");
     }
 }

@@ -4,6 +4,7 @@ use consensus_bench_data::results::{CurvePoint, ThroughputSummary};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::summary::cpu_at;
 use consensus_bench_stats::median;
+use consensus_bench_table::latency_targets;
 
 use super::chart::{Axis, Card, ChartData, ChartPoint, ChartSeries, ReferenceLine, Scale, Style};
 use super::{View, both_scales, ids};
@@ -45,7 +46,7 @@ fn views_of(rows: &Rows) -> Vec<View> {
         );
         match metric {
             "p99" => {
-                let label = format!("target: {target} ms");
+                let label = format!("target: {}", latency_targets(rows.shown()).unwrap_or_default());
                 chart.references.push(ReferenceLine { of_x: false, at: target * 1e6, label });
             }
             "CPU time" => chart.notes.push("At low rates, most CPU time is spent waking threads.".into()),

@@ -10,7 +10,7 @@ use consensus_bench_data::results::{Better, ExactCell, Metric, guarantee_in_word
 use consensus_bench_data::row::Row;
 use consensus_bench_data::summary::{AVAILABILITY, ON_TIME, OUTAGE};
 use consensus_bench_table::quantity::counted;
-use consensus_bench_table::{election_time_out, is_rising, read_notes};
+use consensus_bench_table::{election_time_out, is_rising, latency_targets, read_notes};
 
 use super::{Board, BoardGroup, board_row, matrix};
 use crate::report::charts::ids;
@@ -76,8 +76,8 @@ impl<'a> BoardBuilder<'a> {
 
     fn sustained_rate(&self) -> Option<Board> {
         let rows = *self.scenarios_matching(&[IS_THROUGHPUT]).first()?;
-        let target = rows.shown().find_map(|row| row.throughput.as_ref()).map(|found| found.knee);
-        let target = target.map_or_else(String::new, |knee| format!(" with p99 ≤ {} ms", knee.target_p99_ms));
+        let target = latency_targets(rows.shown())
+            .map_or_else(String::new, |targets| format!(" with p99 ≤ {targets}"));
         let label = format!("highest sustainable request rate{target}");
         let mut board = self.board(rows, metric::SUSTAINABLE_PER_S, &label, ids::LOAD)?;
         let open =
