@@ -33,13 +33,14 @@ fn with_text(topics: [(&str, Option<String>); 2]) -> Vec<(String, String)> {
     topics.into_iter().filter_map(|(topic, text)| Some((topic.into(), text?))).collect()
 }
 
-const LIBRARY_REMARK: &str = "raft-rs and openraft implement Raft. omnipaxos implements Omni-Paxos, and is safe only with our \
-                              adapter's workarounds. Your service will be slower, because these rows store no keys and have \
-                              no clients on a network.";
+const LIBRARY_REMARK: &str = "raft-rs and openraft implement Raft. omnipaxos implements Omni-Paxos, and passes our safety \
+                              checks only with its adapter's workarounds. A service on any library will be slower, because \
+                              these rows store no keys and have no clients on a network.";
 const SERVER_REMARK: &str = "Choose by purpose first: etcd is a key-value store on Raft, rabbitmq a queue on Raft, and \
                              zookeeper a tree of keys on Zab.";
 const LIMITS: &str = "No rate on one shared machine is a capacity plan. Outages mostly follow the time-outs, which differ and \
-                      can be set, so they are not ranked.";
+                      can be set, so they are not ranked. Servers ran minutes apart, so ranking them needs a factor of two. A \
+                      library's longest pause is probably the rewrite of our log.";
 
 /// Describes systems of one kind and one guarantee: the order of their rates, and what a write costs.
 fn of_peers(systems: &[&System], margin: f64, remark: &str) -> Option<String> {

@@ -66,7 +66,7 @@ impl System<'_> {
         let of_run = |row: &ScenarioResult| {
             // An aged cluster gets no warm-up, so the pauses of Java's compiler would lower its rate.
             if column.metric == HIGHEST_RATE.metric && row.scenario.name == RATES_OF_JAVA {
-                return row.number(YOUNG_RATE);
+                return row.number(YOUNG_RATE).or_else(|| row.number(column.metric));
             }
             let mut number = row.number(column.metric).filter(|number| number.kind != NumberKind::Absent)?;
             // A server's own threads can stall both cores, so the writes that met a stall count too.
