@@ -14,7 +14,7 @@ const MAX_SEARCHED_LINES: usize = 1_000;
 /// The maximum number of characters kept from a server's message.
 const MAX_MESSAGE_CHARS: usize = 300;
 /// Phrases that indicate that a server has no space left for any writer.
-const FULL_PHRASES: [&str; 15] = [
+const FULL_PHRASES: [&str; 17] = [
     "no space left",
     "space exceeded",
     "alarm:nospace",
@@ -23,6 +23,8 @@ const FULL_PHRASES: [&str; 15] = [
     "misconf",
     "oom command",
     "outofmemory",
+    "outofmemoryerror",
+    "outofmemoryexception",
     "out of memory",
     "cannot allocate memory",
     "insufficient storage",
@@ -63,9 +65,15 @@ pub(crate) fn is_permanent(words: &str) -> bool {
     is_full(words) || contains_any(&TOO_LARGE_PHRASES, words)
 }
 
-/// Returns whether a message reports that the server has no space left.
+/// Returns whether a message reports that the server has no space left. Such a message ends a run, so a phrase does not
+/// count as part of a longer word.
 pub fn is_full(words: &str) -> bool {
-    contains_any(&FULL_PHRASES, words)
+    let words = strip_escapes(words).to_lowercase();
+    let stands_alone = |(start, phrase): (usize, &str)| {
+        !words[..start].ends_with(char::is_alphabetic)
+            && !words[start + phrase.len()..].starts_with(char::is_alphabetic)
+    };
+    FULL_PHRASES.iter().any(|phrase| words.contains(phrase) && words.match_indices(phrase).any(stands_alone))
 }
 
 fn contains_any(signs: &[&str], words: &str) -> bool {
@@ -92,9 +100,9 @@ fn find_cause(text: &str) -> Option<String> {
 /// Returns the line with the most specific error phrase. If several lines contain that phrase, returns the last.
 pub(crate) fn find_known_cause(text: &str) -> Option<String> {
     let lines = Vec::from_iter(last_messages(text).map(|line| (line.to_lowercase(), line)));
-    let with =
-        |phrases: &[&str]| lines.iter().find(|(lower, _)| phrases.iter().any(|one| lower.contains(one)));
-    let (_, line) = with(&FULL_PHRASES).or_else(|| CAUSE_PHRASES.chunks(1).find_map(with))?;
+    let with = |phrase: &&str| lines.iter().find(|(lower, _)| lower.contains(phrase));
+    let full = lines.iter().find(|(_, line)| is_full(line));
+    let (_, line) = full.or_else(|| CAUSE_PHRASES.iter().find_map(with))?;
     Some(to_single_line(line))
 }
 
@@ -201,6 +209,18 @@ go.uber.org/zap.(*Logger).Fatal(0xc0001, 0x2, 0x2)
             assert_eq!(find_cause(log).as_deref(), Some(cause));
         }
         assert_eq!(find_cause(" \n"), None);
+    }
+
+    #[test]
+    fn part_of_a_longer_word_does_not_mean_a_full_server() {
+        for (full, harmless) in [
+            ("-MISCONF Errors writing to the AOF file", "[WARN] the network may be misconfigured"),
+            ("java.lang.OutOfMemoryError: Java heap space", "arguments: -XX:+HeapDumpOnOutOfMemoryError"),
+            ("\u{1b}[31mOOM command not allowed", "unknown room command"),
+        ] {
+            assert!(is_full(full) && !is_full(harmless), "{full}");
+            assert_eq!(find_cause(&format!("{full}\n{harmless}")), Some(strip_escapes(full)));
+        }
     }
 
     #[test]
