@@ -30,7 +30,10 @@ pub(super) fn scaled(
     capacity: impl Fn(f64) -> Option<f64>,
 ) -> Plan {
     if matches!(written.work, Work::Throughput(_)) {
-        if order == Order::Set && is_eager(&capacity) {
+        // Rates that were searched with different latency targets can't be compared.
+        let keeps_target =
+            || earlier.map_or_else(|| is_eager(&capacity), |earlier| earlier.target == written.target);
+        if order == Order::Set && keeps_target() {
             let Plan { replicas, network, placement, read_percent, .. } = fitted;
             return Plan { replicas, network, placement, read_percent, ..written.clone() };
         }
@@ -105,6 +108,18 @@ mod tests {
         let estimate = std::cell::Cell::new(900.0);
         assert!(is_eager(|_| Some(estimate.replace(3_500.0))));
         assert!(!is_eager(|_| Some(900.0)));
+    }
+
+    #[test]
+    fn gossip_keeps_the_target_of_the_compared_result() {
+        let (eager, mut in_rounds) = (quick("throughput"), quick("throughput"));
+        in_rounds.target.response_p99_ms = 1_000.0;
+        for (earlier, capacity) in [(&eager, 900.0), (&in_rounds, 3_500.0)] {
+            assert_eq!(
+                &scaled(in_rounds.clone(), &eager, Order::Set, Some(earlier), |_| Some(capacity)),
+                earlier
+            );
+        }
     }
 
     #[test]
