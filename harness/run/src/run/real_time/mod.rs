@@ -16,6 +16,7 @@ pub(crate) mod phases;
 mod probes;
 mod rung;
 mod stage;
+mod steal;
 pub(crate) mod sweep;
 
 pub use closed::ClosedStage;

@@ -7,7 +7,7 @@ use consensus_bench_data::plan::Plan;
 use consensus_bench_data::scenario::{Arrivals, Phase, PhaseKind, Ramp};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{ArrivalSchedule, OpenLoop, Pacer, Recorder, Turns, drain};
-use consensus_bench_load::machine::fixed_computation_ns;
+use consensus_bench_load::machine::{allowed_cores, fixed_computation_ns};
 use tokio::runtime::Handle;
 
 use super::super::RunError;
@@ -15,6 +15,7 @@ use super::first_commit::await_first_commit;
 use super::generators::Generators;
 use super::ladder::{Ladder, PlannedProbe};
 use super::rung::Probe;
+use super::steal::StealTime;
 use crate::measure::Steadiness;
 use crate::run::core_use::CoreUse;
 
@@ -75,9 +76,13 @@ impl ProbeRunner<'_> {
     fn fixed_computation_ns(&self) -> Option<f64> {
         // The first runs wake the core and fill its caches.
         const TIMES: usize = 20;
+        Some(self.on_cluster_thread(|| (0..TIMES).map(|_| fixed_computation_ns()).min())?? as f64)
+    }
+
+    fn on_cluster_thread<T: Send + 'static>(&self, work: fn() -> T) -> Option<T> {
         let (sender, receiver) = std::sync::mpsc::channel();
-        self.runtime.spawn(async move { sender.send((0..TIMES).map(|_| fixed_computation_ns()).min()) });
-        Some(receiver.recv_timeout(RECOVERY_TIMEOUT).ok()?? as f64)
+        self.runtime.spawn(async move { sender.send(work()) });
+        receiver.recv_timeout(RECOVERY_TIMEOUT).ok()
     }
 
     fn probe(
@@ -88,6 +93,10 @@ impl ProbeRunner<'_> {
         // Use a single interval: parts of a probe are not reported, and each would end slightly late.
         let ramp = Some(Ramp { increment_per_s: 0.0, interval_s: duration_s });
         let phase = Phase { kind: PhaseKind::Stress, duration_s, requests: None, rate_per_s, ramp };
+        // Replicas in other processes may run on other cores or hosts.
+        let cores = load.cluster.processes().is_empty().then(|| self.on_cluster_thread(allowed_cores));
+        let cores = cores.flatten().unwrap_or_default();
+        let stolen_before = StealTime::of(&cores);
         let before = CoreUse::of(&**load.cluster);
         let mut record = self.generators.run_phase(self.pacer, load, &phase, None)?;
         let sent_until_ns = record.intervals.last().map_or(0, |last| last.start_ns + last.duration_ns);
@@ -97,6 +106,7 @@ impl ProbeRunner<'_> {
             None => self.await_last_commit(load).saturating_sub(sent_until_ns),
         };
         let after = CoreUse::of(&**load.cluster);
+        let stolen_s = StealTime::of(&cores).seconds_since(&stolen_before);
         record.tail.get_or_insert_with(|| load.book.turn(Recorder::new(load.timeout)));
 
         let recorders = || record.intervals.iter().map(|interval| &interval.recorder).chain(&record.tail);
@@ -116,6 +126,7 @@ impl ProbeRunner<'_> {
             p99_ns: p99_ns as f64,
             cpu_ns_per_commit: cpu_ns.map(|cpu_ns| cpu_ns as f64 / commits as f64),
             waited_share: after.waited_since(&before) as f64 / (sending_ns + draining_ns).max(1) as f64,
+            stolen_s,
         })
     }
 

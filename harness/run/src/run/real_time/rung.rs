@@ -31,6 +31,8 @@ pub(super) struct Probe {
     pub(super) cpu_ns_per_commit: Option<f64>,
     /// The share of the time in which the cluster's thread was ready and other programs had its core.
     pub(super) waited_share: f64,
+    /// The time for which the hypervisor took the cluster's core.
+    pub(super) stolen_s: f64,
 }
 
 /// The criteria by which probes are judged.
@@ -115,6 +117,12 @@ impl Rung {
     /// Returns the median over the probes, or 0 if there are none.
     pub(super) fn median(&self, of: impl Fn(&Probe) -> f64) -> f64 {
         median(&mut Vec::from_iter(self.probes.iter().map(of))).unwrap_or(0.0)
+    }
+
+    /// Returns the share of steal time in all probes together, because one probe spans too few of the kernel's ticks.
+    pub(super) fn stolen_share(&self) -> f64 {
+        let total_s: f64 = self.probes.iter().map(|probe| probe.sending_s + probe.draining_s).sum();
+        self.probes.iter().map(|probe| probe.stolen_s / total_s).sum()
     }
 
     pub(super) fn cpu_ns_per_commit(&self) -> Option<f64> {

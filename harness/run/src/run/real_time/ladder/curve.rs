@@ -132,6 +132,7 @@ impl Ladder {
 
     pub(super) fn disturbance(&self, max_wait_share: f64) -> Option<String> {
         let deciding = self.rungs[self.confirmed().unwrap_or(0)..].iter();
+        let stolen = deciding.clone().map(Rung::stolen_share).fold(0.0, f64::max);
         let waited = deciding.map(|rung| rung.median(|probe: &Probe| probe.waited_share)).fold(0.0, f64::max);
         let shared = (waited > max_wait_share).then(|| {
             format!(
@@ -139,7 +140,13 @@ impl Ladder {
                 quantity::share(waited)
             )
         });
-        shared.or_else(|| {
+        let stolen = (stolen > max_wait_share.max(self.limits.precision)).then(|| {
+            format!(
+                "near the highest rate, the hypervisor took the cluster's core for {} of the time",
+                quantity::share(stolen)
+            )
+        });
+        shared.or(stolen).or_else(|| {
             let [slow, fast] = self.find_slowed_rung()?.1.map(|per_s| quantity::in_unit(per_s, "1/s"));
             Some(format!(
                 "its capacity varied from {slow} to {fast}, as it does when the machine's speed changes"

@@ -54,6 +54,7 @@ impl Queue {
             p99_ns: quantile(0.99),
             cpu_ns_per_commit: Some(self.work_s * 1e9),
             waited_share: 0.0,
+            stolen_s: 0.0,
         }
     }
 }
@@ -215,6 +216,19 @@ fn a_core_that_other_programs_share_is_a_disturbance() {
         ..queue.probe(step, seed)
     });
     assert!(shared.disturbance(0.02).unwrap().contains("30"));
+}
+
+#[test]
+fn steal_time_beyond_the_precision_is_a_disturbance() {
+    let with_stolen = |share: f64| {
+        let ladder = climb(QUICK, Target::default(), 1, |step, seed| {
+            let probe = Queue::with_capacity((1.0 - share) * 3_333.0).probe(step, seed);
+            Probe { stolen_s: share * (probe.sending_s + probe.draining_s), ..probe }
+        });
+        ladder.disturbance(0.02)
+    };
+    assert_eq!(with_stolen(0.025), None);
+    assert!(with_stolen(0.075).unwrap().contains("the hypervisor took the cluster's core for 7."));
 }
 
 #[test]
