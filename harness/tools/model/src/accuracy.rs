@@ -142,7 +142,6 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
     let kept_commands = AGEING_START_COMMANDS as f64 / 10.0;
     let life_answers = [
         known("longest pause", metric::LONGEST_PAUSE_NS, value(PAUSE) * 1e6, LOOSE_TOLERANCE),
-        known("ageing", metric::AGEING_FACTOR, ageing, LOOSE_TOLERANCE),
         known(
             "settled memory, less the floor",
             metric::SETTLED_HEAP_BYTES,
@@ -150,8 +149,11 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
             LOOSE_TOLERANCE,
         ),
     ];
-    let life = experiment("long_life", &[PAUSE, AGEING, KEPT], &life_answers)?;
-    let life = life.with_setting(WORK, AGEING_WORK_US).with_setting(KEPT_COMMANDS, kept_commands);
+    let life =
+        experiment("long_life", &[PAUSE, KEPT], &life_answers)?.with_setting(KEPT_COMMANDS, kept_commands);
+    // Ageing has its own life: allocating the kept memory slows the young commits, and the work blurs the pause.
+    let factor = known("ageing", metric::AGEING_FACTOR, ageing, LOOSE_TOLERANCE);
+    let slowing = experiment("long_life", &[AGEING], &[factor])?.with_setting(WORK, AGEING_WORK_US);
 
     let durable_rate = known("durable rate", metric::SUSTAINABLE_PER_S, 1e9 / work_ns, LOOSE_TOLERANCE);
     let durable = experiment("durable", &[WORK], &[durable_rate])?.with_setting(FLUSHES, 1.0).without_ramp();
@@ -210,7 +212,20 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
     (scenario.network.kind, scenario.storage) = (TransportKind::Tcp, StorageConfig::Wal);
     scenario.arrivals = Arrivals::Constant;
     scenario.phases.iter_mut().for_each(|phase| phase.rate_per_s = UNBATCHED_PER_S);
-    Ok(vec![work, delays, memory, crash, aged, life, durable, durable_times, flushes, in_memory, with_io])
+    Ok(vec![
+        work,
+        delays,
+        memory,
+        crash,
+        aged,
+        slowing,
+        life,
+        durable,
+        durable_times,
+        flushes,
+        in_memory,
+        with_io,
+    ])
 }
 
 fn planted_values(set: &BTreeMap<String, f64>) -> Result<BTreeMap<&'static str, f64>, AccuracyError> {
