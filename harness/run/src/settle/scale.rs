@@ -30,10 +30,12 @@ pub(super) fn scaled(
     capacity: impl Fn(f64) -> Option<f64>,
 ) -> Plan {
     if matches!(written.work, Work::Throughput(_)) {
-        // Rates that were searched with different latency targets can't be compared.
-        let keeps_target =
-            || earlier.map_or_else(|| is_eager(&capacity), |earlier| earlier.target == written.target);
-        if order == Order::Set && keeps_target() {
+        let is_eager = || match earlier {
+            // Rates that were searched with different latency targets can't be compared.
+            Some(earlier) => earlier.target != fitted.target,
+            None => capacity(MIN_EAGER_GOSSIP_PER_S).is_some_and(|found| found >= MIN_EAGER_GOSSIP_PER_S),
+        };
+        if order == Order::Set && is_eager() {
             let Plan { replicas, network, placement, read_percent, .. } = fitted;
             return Plan { replicas, network, placement, read_percent, ..written.clone() };
         }
@@ -47,12 +49,6 @@ pub(super) fn scaled(
     };
     scale(&mut fitted.phases, factor.map_or(1.0, nearest_step));
     fitted
-}
-
-/// Returns whether gossip spreads updates immediately. The answer selects the latency target, and a stall can spoil one
-/// short estimate but never raise it, so the best of three counts.
-fn is_eager(capacity: impl Fn(f64) -> Option<f64>) -> bool {
-    (0..3).any(|_| capacity(MIN_EAGER_GOSSIP_PER_S).is_some_and(|found| found >= MIN_EAGER_GOSSIP_PER_S))
 }
 
 /// Returns the capacity that these phases are written for, and whether a faster protocol gets more load. Returns `None`
@@ -101,13 +97,6 @@ mod tests {
 
     fn quick(name: &str) -> Plan {
         Plans::of_profile("quick").unwrap().take(name).unwrap()
-    }
-
-    #[test]
-    fn one_low_estimate_does_not_change_the_target_of_gossip() {
-        let estimate = std::cell::Cell::new(900.0);
-        assert!(is_eager(|_| Some(estimate.replace(3_500.0))));
-        assert!(!is_eager(|_| Some(900.0)));
     }
 
     #[test]

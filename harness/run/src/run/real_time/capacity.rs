@@ -8,7 +8,7 @@ use consensus_bench_load::load::Pacer;
 
 use super::super::RunError;
 use super::open::OpenLoad;
-use super::stage::Stage;
+use super::stage::{Stage, io};
 use crate::job::Job;
 use crate::measure::Steadiness;
 
@@ -19,6 +19,8 @@ const MIN_GROWTH_FACTOR: f64 = 1.3;
 
 /// Doubles the load on one cluster until its commits stop growing, or reach `enough_per_s`.
 pub(crate) fn estimate(job: &Job, enough_per_s: f64, folder: &Path) -> Result<f64, RunError> {
+    // The estimate can precede the first run, which would create the folder.
+    std::fs::create_dir_all(folder).map_err(io("folder for logs in", folder))?;
     let stage = Stage::start(job, &job.plan, folder)?;
     let load = OpenLoad::of(job)?;
     let load = stage.start_load(move |cluster| {
@@ -54,7 +56,22 @@ fn find_max_throughput(enough_per_s: f64, mut commits_at: impl FnMut(f64) -> f64
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::plan::Plans;
+    use consensus_bench_load::reference::REFERENCE;
+
     use super::*;
+    use crate::job::Limits;
+    use crate::settle::job_of;
+    use crate::suite::Suite;
+
+    #[test]
+    fn estimate_works_before_its_folder_exists() {
+        let plan = Plans::of_profile("quick").unwrap().take("throughput").unwrap();
+        let job = job_of(Suite::default().get(REFERENCE).unwrap(), &plan, Limits::default());
+        let parent = tempfile::tempdir().unwrap();
+        let found = estimate(&job, 1.0, &parent.path().join("target/results"));
+        assert!(found.is_ok(), "{found:?}");
+    }
 
     #[test]
     fn estimate_survives_a_stall_and_stops_at_the_limit() {

@@ -281,7 +281,7 @@ impl<T> RunningLoad<T> {
     }
 }
 
-fn io(what: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> RunError {
+pub(super) fn io(what: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> RunError {
     let path: PathBuf = path.into();
     move |source| RunError::Io { what, path, source }
 }
