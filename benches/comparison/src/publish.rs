@@ -156,6 +156,24 @@ mod tests {
     }
 
     #[test]
+    fn the_first_table_includes_stalls_in_its_p99() {
+        let (data, folder) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        measure(data.path(), "disk-etcd", "etcd");
+        let path = data.path().join("disk-etcd.json");
+        let mut run = read_results(&path).unwrap();
+        run.results.truncate(1);
+        run.results[0].scenario.name = "tail_1".into();
+        run.results[0].metrics = vec![
+            Metric::measured("response_ns_p99", 25e6, None, 5_000),
+            Metric::measured("response_ns_p99_outside_stalls", 4e6, None, 4_000),
+        ];
+        write_results(&path, &run).unwrap();
+        publish(data.path(), &folder.path().join("index.html")).unwrap();
+        let page = read_to_string(folder.path().join("index.md")).unwrap();
+        assert!(page.contains("| 25.0 ms") && !page.contains("4.00 ms"), "{page}");
+    }
+
+    #[test]
     fn two_values_of_one_system_are_refused() {
         let data = tempfile::tempdir().unwrap();
         ["latency", "latency-extra"].iter().for_each(|part| measure(data.path(), part, "tendermint"));
