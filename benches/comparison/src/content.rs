@@ -82,9 +82,8 @@ pub fn about(receipts: &[(&str, Receipt)]) -> Vec<Block> {
         List(terms.map(|(term, text)| (term.into(), text.into())).into()),
         text(
             "The subcommand reproduce runs a receipt again, and checks its counts, ratios and outcomes of faults, but not \
-             its rates and times. A busy host leaves ratios undecided. disk-rabbitmq has only safety to check, and so ends \
-             undecided. The script ci/install with the argument newest fetches the servers of this page; for another \
-             version, name its file in --program.",
+             its rates and times. A busy host leaves ratios undecided. The script ci/install with the argument newest \
+             fetches the servers of this page; for another version, name its file in --program.",
         ),
         Folded("Dates, commits and machines", provenance_table(receipts)),
     ]
@@ -115,9 +114,9 @@ const METHOD_ON_DISK: [&str; 5] = [
     "The highest rate keeps p99 below 100 ms without a growing queue, in probes of seconds. It is lowered for the pauses of a \
      cluster aged by about 400,000 writes at most, and its range can end at a rate that failed. CPU time is that of all \
      replicas. The curves are those of young clusters. ZooKeeper warms up for 40 s before its rates and p99.",
-    "p99 is the median of three runs of 5,000 writes, with all stalls. Steal time has tripled it. The longest pause is \
-     that of a saturated cluster in 600,000 writes, or 120,000 for a server. The shared disk alone can pause for 300 ms, \
-     so the best of three runs counts. Pauses that grow with the data are longer later.",
+    "p99 is the median of three runs of 5,000 writes (libraries: 20,000), with all stalls. Steal time has tripled it. The \
+     longest pause is that of a saturated cluster in 600,000 writes, or 120,000 for a server. The shared disk alone can pause \
+     for 300 ms, so the best of three runs counts. Pauses that grow with the data are longer later.",
     "An outage is the longest time without a commit under 50 writes/s, in seven faults of each kind. A killed process closes \
      its connections, on which zookeeper and rabbitmq elect before their time-out. A silent one is paused, while the sentinels \
      of redis keep running. Fourteen faults can show that a system loses writes, but not that it never does, and the number \

@@ -55,6 +55,7 @@ const VALKEY: &str = "redis-valkey";
 const OF_SERVERS: Scenarios = OnDisk("tail_RUN,life_of_servers_RUN,rates_of_servers,outages_of_6_s");
 const OF_JAVA: Scenarios = OnDisk("tail_of_java_RUN,life_of_servers_RUN,rates_of_java,outages_of_6_s");
 const WITH_LONG_FAULTS: Scenarios = OnDisk("tail_RUN,life_of_servers_RUN,rates_of_servers,outages_of_12_s");
+const WITH_RESTS: Scenarios = OnDisk("tail_RUN,life_of_servers_RUN,rates_of_servers,outages_after_a_rest");
 
 /// The servers' executables from `ci/install newest`.
 const NEWEST_SERVERS: [(&str, &str); 5] = [
@@ -77,11 +78,10 @@ const fn part(
 /// All parts, in the order of measurement. No cell of a table is measured by two parts.
 pub static PARTS: &[Part] = &[
     part("disk-libraries", LIBRARIES, OnDisk("rates_of_libraries,outages_of_2_s"), WITH_LOG),
-    part("disk-tails", LIBRARIES, OnDisk("tail_RUN,life_RUN"), WITH_LOG),
+    part("disk-tails", LIBRARIES, OnDisk("tail_of_libraries_RUN,life_RUN"), WITH_LOG),
     part("disk-etcd", SERVERS, OF_SERVERS, "etcd"),
     part("disk-zookeeper", SERVERS, OF_JAVA, "zookeeper"),
-    part("disk-rabbitmq", SERVERS, OnDisk("tail_RUN,life_of_servers_RUN,rates_of_servers"), "rabbitmq"),
-    part("disk-rabbitmq-outages", SERVERS, OnDisk("outages_after_a_rest"), "rabbitmq"),
+    part("disk-rabbitmq", SERVERS, WITH_RESTS, "rabbitmq"),
     part("disk-nats", SERVERS, WITH_LONG_FAULTS, "nats"),
     part("disk-redis", SERVERS, OF_SERVERS, "redis,redis-valkey"),
     part("latency", LIBRARIES, LowRate("latency"), "raft-rs,openraft,omnipaxos,abd,dynamo,no-op"),
