@@ -44,7 +44,7 @@ pub fn spins() -> bool {
         match std::env::var(SPIN_VARIABLE).as_deref() {
             Ok("0") => false,
             Ok("1") => thread_cpu_ns().is_some(),
-            _ => !has_quota() && idle_cores().is_some_and(|cores| cores >= MIN_IDLE_CORES),
+            _ => !has_quota() && idle_cores() >= MIN_IDLE_CORES,
         }
     })
 }

@@ -1,5 +1,6 @@
 //! The kernel's statistics about this process, and the CPU affinity of its threads.
 
+mod core_ticks;
 mod own_clock;
 #[cfg(target_os = "linux")]
 pub mod proc_file;
@@ -14,6 +15,7 @@ use std::ops::Sub;
 
 use protocol_core::ProcessUse;
 
+pub use core_ticks::{CoreTicks, CoresReading};
 pub use own_clock::{OwnClock, fixed_computation_ns};
 pub use threads::{ThreadTimes, Threads, parse_schedstat};
 
@@ -96,28 +98,17 @@ pub(crate) fn thread_cpu_ns() -> Option<u64> {
     None
 }
 
-/// Returns how many of the cores that this thread may use are idle during the next 200 ms, or `None` if the system does
-/// not report it.
-pub(crate) fn idle_cores() -> Option<f64> {
-    #[cfg(target_os = "linux")]
-    {
-        const SAMPLE_TIME: std::time::Duration = std::time::Duration::from_millis(200);
-        let allowed = rustix::thread::sched_getaffinity(None).ok()?;
-        let idle_of = |line: &str| {
-            let mut fields = line.strip_prefix("cpu")?.split(' ');
-            let core: usize = fields.next()?.parse().ok()?;
-            let is_allowed = core < rustix::thread::CpuSet::MAX_CPU && allowed.is_set(core);
-            fields.nth(3)?.parse::<f64>().ok().filter(|_| is_allowed)
-        };
-        let idle_ticks =
-            || Some(std::fs::read_to_string("/proc/stat").ok()?.lines().filter_map(idle_of).sum::<f64>());
-        let (before, start) = (idle_ticks()?, std::time::Instant::now());
-        std::thread::sleep(SAMPLE_TIME);
-        let ticks = start.elapsed().as_secs_f64() * rustix::param::clock_ticks_per_second() as f64;
-        Some((idle_ticks()? - before) / ticks)
+/// Returns how many of the cores that this thread may use are idle during the next 200 ms, or 0 if the system does not
+/// report it.
+pub(crate) fn idle_cores() -> f64 {
+    const SAMPLE_TIME: std::time::Duration = std::time::Duration::from_millis(200);
+    let cores = allowed_cores();
+    if cores.is_empty() {
+        return 0.0;
     }
-    #[cfg(not(target_os = "linux"))]
-    None
+    let (before, start) = (CoresReading::of(&cores), std::time::Instant::now());
+    std::thread::sleep(SAMPLE_TIME);
+    CoresReading::of(&cores).idle_s_since(&before) / start.elapsed().as_secs_f64()
 }
 
 /// Returns the nanoseconds that this process's runnable threads waited for a core, or `None` if the system does not

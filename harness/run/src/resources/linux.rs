@@ -3,6 +3,7 @@
 use consensus_bench_data::machine::{CpuTimes, Threads};
 
 use super::reading::{CoreTime, SystemReading};
+use consensus_bench_load::machine::CoreTicks;
 use consensus_bench_load::machine::proc_file::ProcFile;
 
 /// The unit of `/proc/meminfo`.
@@ -74,13 +75,8 @@ fn read_and_parse<T>(file: &mut Option<ProcFile>, parse: impl Fn(&str) -> Option
 /// Parses the busy and total time of all cores, in clock ticks. I/O wait counts as idle, because the core was free.
 /// Time stolen by the hypervisor counts as busy.
 fn machine_stat(text: &str) -> Option<CoreTime> {
-    let mut ticks = [0_u64; 8];
-    let mut numbers = text.strip_prefix("cpu ")?.lines().next()?.split_ascii_whitespace();
-    for tick in &mut ticks {
-        *tick = numbers.next()?.parse().ok()?;
-    }
-    let [user, nice, system, idle, io_wait, interrupt, soft_interrupt, steal] = ticks;
-    let busy = user + nice + system + interrupt + soft_interrupt + steal;
+    let CoreTicks { working, idle, io_wait, steal } = CoreTicks::of_machine(text)?;
+    let busy = working + steal;
     Some(CoreTime { busy, all: busy + idle + io_wait })
 }
 

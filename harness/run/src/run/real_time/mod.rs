@@ -16,7 +16,6 @@ pub(crate) mod phases;
 mod probes;
 mod rung;
 mod stage;
-mod steal;
 pub(crate) mod sweep;
 
 pub use closed::ClosedStage;

@@ -7,7 +7,7 @@ use consensus_bench_data::plan::Plan;
 use consensus_bench_data::scenario::{Arrivals, Phase, PhaseKind, Ramp};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{ArrivalSchedule, OpenLoop, Pacer, Recorder, Turns, drain};
-use consensus_bench_load::machine::{allowed_cores, fixed_computation_ns};
+use consensus_bench_load::machine::{CoresReading, allowed_cores, fixed_computation_ns};
 use tokio::runtime::Handle;
 
 use super::super::RunError;
@@ -15,7 +15,6 @@ use super::first_commit::await_first_commit;
 use super::generators::Generators;
 use super::ladder::{Ladder, PlannedProbe};
 use super::rung::Probe;
-use super::steal::StealTime;
 use crate::measure::Steadiness;
 use crate::run::core_use::CoreUse;
 
@@ -96,7 +95,7 @@ impl ProbeRunner<'_> {
         // Replicas in other processes may run on other cores or hosts.
         let cores = load.cluster.processes().is_empty().then(|| self.on_cluster_thread(allowed_cores));
         let cores = cores.flatten().unwrap_or_default();
-        let stolen_before = StealTime::of(&cores);
+        let cores_before = CoresReading::of(&cores);
         let before = CoreUse::of(&**load.cluster);
         let mut record = self.generators.run_phase(self.pacer, load, &phase, None)?;
         let sent_until_ns = record.intervals.last().map_or(0, |last| last.start_ns + last.duration_ns);
@@ -106,7 +105,7 @@ impl ProbeRunner<'_> {
             None => self.await_last_commit(load).saturating_sub(sent_until_ns),
         };
         let after = CoreUse::of(&**load.cluster);
-        let stolen_s = StealTime::of(&cores).seconds_since(&stolen_before);
+        let stolen_s = CoresReading::of(&cores).stolen_s_since(&cores_before);
         record.tail.get_or_insert_with(|| load.book.turn(Recorder::new(load.timeout)));
 
         let recorders = || record.intervals.iter().map(|interval| &interval.recorder).chain(&record.tail);

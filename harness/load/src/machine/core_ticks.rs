@@ -1,0 +1,91 @@
+//! How the cores spent their time, according to `/proc/stat`.
+
+/// Linux reports these times in hundredths of a second.
+const TICK_S: f64 = 0.01;
+
+/// The times of one core, or their sums over all cores, in clock ticks.
+#[derive(Clone, Copy)]
+pub struct CoreTicks {
+    /// The time spent in programs, in the kernel and in interrupts.
+    pub working: u64,
+    /// The time without work or pending I/O.
+    pub idle: u64,
+    /// The time without work while I/O was pending.
+    pub io_wait: u64,
+    /// The time for which a hypervisor kept the core from this machine. Steal time lowers a saturated cluster's rate,
+    /// but appears neither in a thread's CPU time nor in its run delay.
+    pub steal: u64,
+}
+
+impl CoreTicks {
+    /// Parses the sums over all cores from the text of `/proc/stat`.
+    pub fn of_machine(stat: &str) -> Option<CoreTicks> {
+        CoreTicks::parse(stat.lines().next()?.strip_prefix("cpu ")?)
+    }
+
+    fn parse(numbers: &str) -> Option<CoreTicks> {
+        let (mut ticks, mut numbers) = ([0_u64; 8], numbers.split_ascii_whitespace());
+        for tick in &mut ticks {
+            *tick = numbers.next()?.parse().ok()?;
+        }
+        let [user, nice, system, idle, io_wait, interrupt, soft_interrupt, steal] = ticks;
+        Some(CoreTicks { working: user + nice + system + interrupt + soft_interrupt, idle, io_wait, steal })
+    }
+}
+
+/// A reading of the times of some cores.
+pub struct CoresReading(Vec<CoreTicks>);
+
+impl CoresReading {
+    /// Reads the times so far. The reading is empty if the system does not report them.
+    pub fn of(cores: &[usize]) -> CoresReading {
+        CoresReading::parse(&std::fs::read_to_string("/proc/stat").unwrap_or_default(), cores)
+    }
+
+    fn parse(stat: &str, cores: &[usize]) -> CoresReading {
+        let of_line = |line: &str| {
+            let (core, numbers) = line.strip_prefix("cpu")?.split_once(' ')?;
+            let core = core.parse().ok()?;
+            CoreTicks::parse(numbers).filter(|_| cores.contains(&core))
+        };
+        CoresReading(stat.lines().filter_map(of_line).collect())
+    }
+
+    /// Returns the most seconds of steal time of one core. A mean would hide them, because idle cores lose nothing.
+    pub fn stolen_s_since(&self, before: &CoresReading) -> f64 {
+        self.seconds_since(before, |ticks| ticks.steal).fold(0.0, f64::max)
+    }
+
+    /// Returns the sum of the cores' idle seconds.
+    pub(super) fn idle_s_since(&self, before: &CoresReading) -> f64 {
+        self.seconds_since(before, |ticks| ticks.idle).sum()
+    }
+
+    fn seconds_since(&self, before: &CoresReading, part: fn(&CoreTicks) -> u64) -> impl Iterator<Item = f64> {
+        let pairs = self.0.iter().zip(&before.0);
+        pairs.map(move |(after, before)| part(after).saturating_sub(part(before)) as f64 * TICK_S)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns two readings, between which three cores lost 0.1, 0.5 and 4 s, and idled ten times as long.
+    fn readings(cores: &[usize]) -> [CoresReading; 2] {
+        [[600, 500, 100, 0], [1_060, 510, 150, 400]].map(|ticks| {
+            let lines = ["cpu ", "cpu0", "cpu1", "cpu2"].into_iter().zip(ticks);
+            let lines =
+                lines.map(|(name, steal)| format!("{name} 1 2 3 {} 5 6 7 {steal} 9 10\n", 10 * steal));
+            CoresReading::parse(&String::from_iter(lines), cores)
+        })
+    }
+
+    #[test]
+    fn steal_time_is_that_of_the_worst_core_and_idle_time_is_the_sum() {
+        for (cores, expected) in [(&[0, 1][..], (0.5, 6.0)), (&[2], (4.0, 40.0)), (&[], (0.0, 0.0))] {
+            let [before, after] = readings(cores);
+            assert_eq!((after.stolen_s_since(&before), after.idle_s_since(&before)), expected);
+        }
+    }
+}
