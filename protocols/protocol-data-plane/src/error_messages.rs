@@ -14,7 +14,7 @@ const MAX_SEARCHED_LINES: usize = 1_000;
 /// The maximum number of characters kept from a server's message.
 const MAX_MESSAGE_CHARS: usize = 300;
 /// Phrases that indicate that a server has no space left for any writer.
-const FULL_PHRASES: [&str; 17] = [
+const FULL_PHRASES: [&str; 19] = [
     "no space left",
     "space exceeded",
     "alarm:nospace",
@@ -27,9 +27,11 @@ const FULL_PHRASES: [&str; 17] = [
     "outofmemoryexception",
     "out of memory",
     "cannot allocate memory",
+    "insufficient memory",
     "insufficient storage",
     "insufficient resources",
     "out of resources",
+    "resource limits exceeded",
     "maximum bytes exceeded",
     "maximum messages exceeded",
 ];
@@ -230,6 +232,8 @@ go.uber.org/zap.(*Logger).Fatal(0xc0001, 0x2, 0x2)
             "etcdserver: request is too large",
             "grpc: received message larger than max (2500056 vs. 2097152)",
             "OOM command not allowed when used memory > 'maxmemory'.",
+            "insufficient memory resources available",
+            "resource limits exceeded for account",
         ] {
             assert!(is_permanent(words), "{words}");
         }
