@@ -65,7 +65,8 @@ fn detectable_difference(kind: ComparisonKind) -> Option<String> {
     match kind {
         ComparisonKind::Count => Some("any difference in the first 12 digits".into()),
         ComparisonKind::Ratio => Some(format!(
-            "for ratios that agree, a factor of {TIME_MARGIN} in times and of {TRAFFIC_MARGIN} in messages and bytes"
+            "for ratios that agree, a factor of {TIME_MARGIN} in times and of {TRAFFIC_MARGIN} in messages and bytes \
+             ({TIME_MARGIN} if commands travel in batches)"
         )),
         ComparisonKind::Verdict => Some("a different outcome in half of the cycles".into()),
         ComparisonKind::Time => Some(format!(

@@ -9,8 +9,11 @@ use consensus_bench_data::metric;
 
 /// Ratios of times agree if a difference by this factor is ruled out.
 pub const TIME_MARGIN: f64 = 1.5;
-/// Ratios of messages and bytes agree if a difference by this factor is ruled out.
+/// Ratios of messages and bytes agree if a difference by this factor is ruled out, unless commands travel in batches.
 pub const TRAFFIC_MARGIN: f64 = 1.25;
+/// From this many commands per proposal on, messages and bytes have the margin of times. A batch holds the commands that
+/// arrived during a round, so traffic per commit then varies as the time of a round does.
+const MIN_BATCH: f64 = 2.0;
 /// Machines may differ by this factor in the median response time and in CPU time per commit.
 pub const MACHINE_MARGIN: f64 = 100.0;
 const PLAUSIBILITY_METRICS: [&str; 2] = [metric::RESPONSE_NS_P50.name(), metric::CPU_NS_PER_COMMIT.name()];
@@ -100,6 +103,8 @@ struct ReceiptEntry {
     value: Value,
     /// Whether the number is based on response times or CPU times of a disturbed run.
     is_disturbed: bool,
+    /// For a ratio, the commands per proposal of the protocol that has more. Otherwise 1.
+    batch: f64,
 }
 
 impl ReceiptComparison {
@@ -153,13 +158,17 @@ impl Receipt {
     fn entries<'a>(&self, row: Option<&'a ReceiptRow>) -> BTreeMap<EntryKey<'a>, ReceiptEntry> {
         let mut all = BTreeMap::new();
         let Some(row) = row else { return all };
-        let mut note =
-            |key, kind, value, is_disturbed| all.insert(key, ReceiptEntry { kind, value, is_disturbed });
-        let point = |value: f64| Value::Bounded(ValueWithInterval(value, value, value));
-        let is_disturbed = |protocol: &str| {
-            let is_it = |one: &&ReceiptRow| one.protocol == protocol && one.plan.name == row.plan.name;
-            self.rows.iter().filter(is_it).any(|one| !one.disturbed.is_empty())
+        let rows_of = |protocol: &'a str| {
+            self.rows.iter().filter(move |one| one.protocol == protocol && one.plan.name == row.plan.name)
         };
+        let mut note = |key: EntryKey<'a>, kind, value, is_disturbed| {
+            let divided = key.1.into_iter().flat_map(|base| rows_of(base).chain([row]));
+            let batches = divided.filter_map(|one| one.own.get(metric::COMMANDS_PER_PROPOSAL.name()));
+            let batch = batches.map(|batch| batch.0).fold(1.0, f64::max);
+            all.insert(key, ReceiptEntry { kind, value, is_disturbed, batch })
+        };
+        let point = |value: f64| Value::Bounded(ValueWithInterval(value, value, value));
+        let is_disturbed = |protocol: &'a str| rows_of(protocol).any(|one| !one.disturbed.is_empty());
         for (name, &value) in &row.own {
             note(
                 (name.as_str(), None),
@@ -200,8 +209,8 @@ fn compare_entries(
     let (name, base) = key;
     // If the new run classifies the number as a mere time, the receipt's stricter kind still applies.
     let kind = found.filter(|found| found.kind != ComparisonKind::Time).or(claimed).or(found)?.kind;
-    let (finding, apart_at_most) = match comparable_values(kind, name, claimed, found) {
-        Ok(values) => compare_values(kind, name, values),
+    let (finding, apart_at_most) = match comparable_entries(kind, name, claimed, found) {
+        Ok(entries) => compare_values(kind, name, entries),
         Err(finding) => (finding, None),
     };
     let [claimed, found] = [claimed, found].map(|entry| entry.map(|entry| entry.value));
@@ -233,19 +242,19 @@ fn is_absent_from_old_receipts(name: &str) -> bool {
     newer.iter().any(|known| key.has_quantity_of(known))
 }
 
-/// Returns the two values if they may be compared, and otherwise the resulting finding. Only this function decides
+/// Returns the two entries if they may be compared, and otherwise the resulting finding. Only this function decides
 /// that.
-fn comparable_values(
+fn comparable_entries(
     kind: ComparisonKind,
     name: &str,
     claimed: Option<&ReceiptEntry>,
     found: Option<&ReceiptEntry>,
-) -> Result<[Value; 2], NumberVerdict> {
+) -> Result<[ReceiptEntry; 2], NumberVerdict> {
     match (kind, claimed, found) {
         (ComparisonKind::Time, Some(claimed), Some(found))
             if PLAUSIBILITY_METRICS.contains(&name) && !(found.is_disturbed && is_response(name)) =>
         {
-            Ok([claimed.value, found.value])
+            Ok([*claimed, *found])
         }
         (ComparisonKind::Time, ..) => Err(NumberVerdict::NotChecked),
         (ComparisonKind::Safety | ComparisonKind::Count, _, None) => Err(NumberVerdict::Differs),
@@ -263,18 +272,21 @@ fn comparable_values(
         (_, Some(claimed), Some(found)) if claimed.is_disturbed || found.is_disturbed => {
             Err(NumberVerdict::Undecided("a run was disturbed"))
         }
-        (_, Some(claimed), Some(found)) => Ok([claimed.value, found.value]),
+        (_, Some(claimed), Some(found)) => Ok([*claimed, *found]),
     }
 }
 
-fn compare_values(kind: ComparisonKind, name: &str, values: [Value; 2]) -> (NumberVerdict, Option<f64>) {
-    let finding = match (kind, values) {
+fn compare_values(
+    kind: ComparisonKind,
+    name: &str,
+    entries: [ReceiptEntry; 2],
+) -> (NumberVerdict, Option<f64>) {
+    let finding = match (kind, entries.map(|entry| entry.value)) {
         (ComparisonKind::Ratio, [Value::Bounded(claimed), Value::Bounded(found)]) => {
-            return test_equivalence(
-                claimed,
-                found,
-                if is_time(name) { TIME_MARGIN } else { TRAFFIC_MARGIN },
-            );
+            return match is_time(name) {
+                true => test_equivalence(claimed, found, TIME_MARGIN),
+                false => compare_traffic([claimed, found], entries.map(|entry| entry.batch)),
+            };
         }
         (
             ComparisonKind::Time,
@@ -291,6 +303,22 @@ fn compare_values(kind: ComparisonKind, name: &str, values: [Value; 2]) -> (Numb
         _ => NumberVerdict::Differs,
     };
     (finding, None)
+}
+
+/// Compares two ratios of messages or bytes. A faster machine forms smaller batches, so a difference refutes the receipt
+/// only if the batches are alike.
+fn compare_traffic(
+    [claimed, found]: [ValueWithInterval; 2],
+    [claimed_batch, found_batch]: [f64; 2],
+) -> (NumberVerdict, Option<f64>) {
+    let (smaller, larger) = (claimed_batch.min(found_batch), claimed_batch.max(found_batch));
+    let margin = if smaller >= MIN_BATCH { TIME_MARGIN } else { TRAFFIC_MARGIN };
+    match test_equivalence(claimed, found, margin) {
+        (NumberVerdict::Differs, apart) if larger > TRAFFIC_MARGIN * smaller => {
+            (NumberVerdict::Undecided("the batches differ in size"), apart)
+        }
+        result => result,
+    }
 }
 
 fn is_time(name: &str) -> bool {

@@ -78,6 +78,33 @@ fn finding(claimed: &Receipt, new: &Receipt, name: &str, is_ratio: bool) -> Numb
 }
 
 #[test]
+fn traffic_of_batches_has_the_margin_of_times_and_differs_only_at_equal_size() {
+    use NumberVerdict::*;
+    let name = metric::MESSAGES_PER_COMMIT.name();
+    let crosses = Undecided("the interval crosses the margin");
+    for batching_row in [0, 1] {
+        let with = |ratio: f64, batch: f64| {
+            let (mut receipt, point) = (receipt(100.0, 300.0, 4.0), |one| ValueWithInterval(one, one, one));
+            receipt.rows[1].ratios.values_mut().next().unwrap().insert(name.into(), point(ratio));
+            receipt.rows[batching_row].own.insert(metric::COMMANDS_PER_PROPOSAL.name().into(), point(batch));
+            receipt
+        };
+        for (factor, batches, expected) in [
+            (1.2, [3.0, 2.6], Agrees),
+            (1.2, [1.1, 1.1], crosses),
+            // A receipt can't widen its margin by claiming batches.
+            (1.2, [3.0, 1.1], crosses),
+            (1.4, [1.1, 1.1], Differs),
+            (2.0, [3.0, 2.6], Differs),
+            (2.0, [3.0, 1.5], Undecided("the batches differ in size")),
+        ] {
+            let found = finding(&with(1.0, batches[0]), &with(factor, batches[1]), name, true);
+            assert_eq!(found, expected, "{factor} with {batches:?}");
+        }
+    }
+}
+
+#[test]
 fn the_new_run_decides_what_is_compared() {
     let new = receipt(100.0, 300.0, 4.0);
     let altered = |alter: &dyn Fn(&mut ReceiptRow)| {
