@@ -38,9 +38,9 @@ const LIBRARY_REMARK: &str = "raft-rs and openraft implement Raft. omnipaxos imp
                               these rows store no keys and have no clients on a network.";
 const SERVER_REMARK: &str = "Choose by purpose first: etcd is a key-value store on Raft, rabbitmq a queue on Raft, and \
                              zookeeper a tree of keys on Zab.";
-const LIMITS: &str = "No rate on one shared machine is a capacity plan. Outages mostly follow the time-outs, which differ and \
-                      can be set, so they are not ranked. Servers ran minutes apart, so ranking them needs a factor of two. A \
-                      library's longest pause is probably the rewrite of our log.";
+const LIMITS: &str = "No rate is a capacity plan: on this shared machine, even 80 % of one may not hold for a minute. Outages \
+                      mostly follow the time-outs, which differ and can be set, so they are not ranked. Servers ran minutes \
+                      apart, so ranking them needs a factor of two. A library's longest pause is probably the rewrite of our log.";
 
 /// Describes systems of one kind and one guarantee: the order of their rates, and what a write costs.
 fn of_peers(systems: &[&System], margin: f64, remark: &str) -> Option<String> {

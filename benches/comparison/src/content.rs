@@ -114,7 +114,7 @@ const METHOD_ON_DISK: [&str; 5] = [
     "The highest rate keeps p99 below 100 ms without a growing queue, in probes of seconds. It is lowered for the pauses of a \
      cluster aged by about 400,000 writes at most, and its range can end at a rate that failed. CPU time is that of all \
      replicas. The curves are those of young clusters. ZooKeeper warms up for 40 s before its rates and p99.",
-    "p99 is the median of three runs of 5,000 writes (libraries: 20,000), with all stalls. Steal time has tripled it. The \
+    "p99 is the median of three runs of 5,000 writes, with all stalls. Steal time has tripled it. The \
      longest pause is that of a saturated cluster in 600,000 writes, or 120,000 for a server. The shared disk alone can pause \
      for 300 ms, so the best of three runs counts. Pauses that grow with the data are longer later.",
     "An outage is the longest time without a commit under 50 writes/s, in seven faults of each kind. A killed process closes \
@@ -190,7 +190,7 @@ fn machines(measured: &Measured) -> Option<Vec<Block>> {
     Some(vec![
         text(
             "Commits per second if each replica has a core and a network card of its own, and logs are in memory. Behind a \
-             full card, a rate shows only how many bytes the leader sends for a command.",
+             full card, a rate shows only how many bytes the leader sends for a command, which batches reduce.",
         ),
         Block::Table(simulated::rates(&systems)),
         method(&[

@@ -78,7 +78,7 @@ const fn part(
 /// All parts, in the order of measurement. No cell of a table is measured by two parts.
 pub static PARTS: &[Part] = &[
     part("disk-libraries", LIBRARIES, OnDisk("rates_of_libraries,outages_of_2_s"), WITH_LOG),
-    part("disk-tails", LIBRARIES, OnDisk("tail_of_libraries_RUN,life_RUN"), WITH_LOG),
+    part("disk-tails", LIBRARIES, OnDisk("tail_RUN,life_RUN"), WITH_LOG),
     part("disk-etcd", SERVERS, OF_SERVERS, "etcd"),
     part("disk-zookeeper", SERVERS, OF_JAVA, "zookeeper"),
     part("disk-rabbitmq", SERVERS, WITH_RESTS, "rabbitmq"),
