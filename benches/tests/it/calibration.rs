@@ -102,6 +102,26 @@ fn costs_are_calibrated_used_and_validated_against_real_time() {
     let folders = std::fs::read_dir(place.path().join("home")).unwrap();
     let kept = folders.filter(|folder| folder.as_ref().unwrap().path().join("validation.json").is_file());
     assert_eq!(kept.count(), 1);
+
+    check_doubts_about_a_deployment(&place);
+}
+
+/// Checks that unreliable costs mark a deployment's row, and that the model warns once the costs are gone.
+fn check_doubts_about_a_deployment(place: &Workspace) {
+    let scenario = "[[scenario]]\nname = 's'\ndeployment = { card_bytes_per_s = 12.5e6 }\n[scenario.measure]\nkind = 'exact'\n\
+                    replicas = [3]\nclients = [1, 2, 4, 8, 16]\ncommits = 320\nrecovery = false\ncosts = 'calibrated'";
+    std::fs::write(place.path().join("s.toml"), scenario).unwrap();
+    let disturbed =
+        &place.json("run -q --file s.toml --protocol raft-rs --format json")["results"][0]["disturbed"];
+    assert!(disturbed.to_string().contains("--brief"), "{disturbed}");
+    let warns = || {
+        let output = place.run("model raft-rs --predict clients=32");
+        assert!(output.status.success(), "{}", text(&output.stderr));
+        text(&output.stderr).contains("formulas ignore the limits of a deployment")
+    };
+    assert!(!warns());
+    std::fs::remove_file(place.costs()).unwrap();
+    assert!(warns());
 }
 
 /// Closed loops in real time, and one in virtual time where work is free.

@@ -45,6 +45,11 @@ pub fn read_modes(protocol: &Descriptor) -> Vec<ReadMode> {
     names.map(|name| ReadMode { name, settings: settings(name) }).collect()
 }
 
+/// Returns the names that the rows of the protocol `name` have in a run with reads.
+pub fn names_in_modes(name: &str, protocol: &dyn Protocol) -> Vec<String> {
+    read_modes(&protocol.descriptor()).iter().map(|mode| mode.name_of(name)).collect()
+}
+
 /// Returns the protocol's guarantee under these settings. Lease reads are linearizable only under further conditions,
 /// so they are not ranked with linearizable reads.
 pub(crate) fn effective_promise(protocol: &dyn Protocol, settings: &BTreeMap<String, f64>) -> &'static str {

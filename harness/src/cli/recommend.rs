@@ -20,6 +20,7 @@ use consensus_bench_data::row::{Row, Run};
 use consensus_bench_data::store::{Store, git_commit};
 use consensus_bench_load::interrupt;
 use consensus_bench_profile::ProfileFiles;
+use consensus_bench_run::reading::names_in_modes;
 use consensus_bench_run::suite::Suite;
 
 use super::failure::Failure;
@@ -77,9 +78,9 @@ impl Recommend {
             all.withheld.extend(advice.withheld);
         }
         self.add_newest_profiles(suite, &store, &mut all);
-        all.recommendations.retain(|one| self.is_selected(&one.protocol));
-        all.symptoms.retain(|one| self.is_selected(&one.protocol));
-        all.withheld.retain(|one| self.is_selected(&one.protocol));
+        all.recommendations.retain(|one| self.is_selected(suite, &one.protocol));
+        all.symptoms.retain(|one| self.is_selected(suite, &one.protocol));
+        all.withheld.retain(|one| self.is_selected(suite, &one.protocol));
         rank(&mut all.recommendations);
         match self.format {
             AdviceFormat::Text => say!("{}", text(&all)),
@@ -137,7 +138,7 @@ impl Recommend {
         for index in 0..advice.recommendations.len() {
             let one = &advice.recommendations[index];
             let measured = |row: &&Row| (&row.protocol, &row.plan.name) == (&one.protocol, &one.scenario);
-            let is_next = left > 0 && self.is_selected(&one.protocol);
+            let is_next = left > 0 && self.is_selected(suite, &one.protocol);
             let Some(row) = rows.iter().find(measured).filter(|_| is_next) else { continue };
             let Some(job) = job_of_row(row, one.cell.as_ref(), suite, Default::default()) else {
                 continue;
@@ -162,8 +163,8 @@ impl Recommend {
         Ok(())
     }
 
-    fn is_selected(&self, protocol: &String) -> bool {
-        self.protocol.is_empty() || self.protocol.contains(protocol)
+    fn is_selected(&self, suite: &Suite, row: &str) -> bool {
+        self.protocol.is_empty() || self.protocol.iter().any(|name| is_row_of(suite, name, row))
     }
 
     /// Adds advice on code from the newest profiles, for protocols that got no such advice from the runs.
@@ -178,7 +179,7 @@ impl Recommend {
             .map(|one| one.protocol.clone())
             .collect();
         let is_asked = |protocol: &str| {
-            !advised.contains(protocol) && suite.get(protocol).is_ok() && self.is_selected(&protocol.into())
+            !advised.contains(protocol) && suite.get(protocol).is_ok() && self.is_selected(suite, protocol)
         };
         let build = (git_commit(), machine::describe().fingerprint);
         let found = code_advice::of_newest(store, (build.0.as_deref(), &build.1), is_asked);
@@ -196,7 +197,7 @@ impl Recommend {
             Some((files.folder.parent()?.file_name()?.to_string_lossy().into_owned(), protocol))
         }));
         let is_profiled = |name: &String| profiles.iter().any(|(_, protocol)| protocol == name);
-        let mut runs = match self.runs(suite, store, self.newest_with_protocols(store)) {
+        let mut runs = match self.runs(suite, store, self.newest_with_protocols(suite, store)) {
             Err(_) if !self.protocol.is_empty() && self.protocol.iter().all(is_profiled) => Vec::new(),
             Err(_) if self.protocol.is_empty() && !profiles.is_empty() && store.latest().is_err() => {
                 Vec::new()
@@ -215,11 +216,11 @@ impl Recommend {
 
     /// Returns the ids of the newest runs. For each requested protocol that they lack, the newest run with that
     /// protocol is added.
-    fn newest_with_protocols(&self, store: &Store) -> Vec<String> {
+    fn newest_with_protocols(&self, suite: &Suite, store: &Store) -> Vec<String> {
         let mut ids = newest_runs(store);
         let has = |id: &String, name: &String| {
             let runs = store.locate(id).map(|(found, _)| found.runs).unwrap_or_default();
-            runs.iter().flat_map(|run| &run.rows).any(|one| one.protocol == *name)
+            runs.iter().flat_map(|run| &run.rows).any(|one| is_row_of(suite, name, &one.protocol))
         };
         let folders = store.run_folders();
         let mut earlier = Vec::from_iter(
@@ -251,7 +252,7 @@ impl Recommend {
             };
             runs.extend(found.runs.into_iter().map(with_folder));
         }
-        let has = |run: &Run, name: &String| run.rows.iter().any(|one| one.protocol == *name);
+        let has = |run: &Run, name: &String| run.rows.iter().any(|one| is_row_of(suite, name, &one.protocol));
         if let Some(absent) = self.protocol.iter().find(|name| !runs.iter().any(|(run, _)| has(run, name))) {
             suite.get(absent)?;
             let runs = named.join(", ");
@@ -260,4 +261,11 @@ impl Recommend {
         runs.retain(|(run, _)| self.protocol.is_empty() || self.protocol.iter().any(|name| has(run, name)));
         Ok(runs)
     }
+}
+
+/// Returns whether `row` names the protocol, or the protocol in one of its read modes.
+fn is_row_of(suite: &Suite, protocol: &str, row: &str) -> bool {
+    let modes =
+        || suite.get(protocol).map(|one| names_in_modes(protocol, &*one.protocol)).unwrap_or_default();
+    row == protocol || modes().iter().any(|name| name == row)
 }

@@ -5,6 +5,7 @@ mod file;
 mod fit;
 mod machine_times;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use consensus_bench_data::inner::ToInner;
@@ -21,7 +22,7 @@ pub use machine_times::MachineTimes;
 use consensus_bench_data::machine;
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::Machine;
-use consensus_bench_data::scenario::{CostsConfig, ExactPlan, NamedCosts, WorkCosts};
+use consensus_bench_data::scenario::{CostsConfig, ExactPlan, NamedCosts, StorageConfig, WorkCosts};
 use consensus_bench_data::store::Store;
 
 use crate::job::Job;
@@ -196,6 +197,14 @@ pub fn check_costs(jobs: &[Job]) -> Result<(), CalibrationError> {
         }
     }
     Ok(())
+}
+
+/// Returns the reasons why the calibrated costs of a job are unreliable. The machine's own times matter only to a log.
+pub(crate) fn doubts_about_costs(job: &Job) -> Result<Vec<String>, CalibrationError> {
+    let calibration = of_this_machine()?;
+    let of_machine = calibration.disturbed.iter().filter(|_| job.plan.storage == StorageConfig::Wal);
+    let reasons = BTreeSet::from_iter(calibration.of(&job.name)?.disturbed.iter().chain(of_machine));
+    Ok(reasons.iter().map(|reason| format!("its calibrated costs are unreliable: {reason}")).collect())
 }
 
 /// Reads the calibration of this machine.

@@ -19,7 +19,7 @@ use super::flushes::flushes_in_sequence;
 use super::reads::measure_read_costs;
 use super::simulated::{NEVER, spec, uniform_delay};
 use super::usage::MachineUsage;
-use crate::costs::CostModel;
+use crate::costs::{CostModel, doubts_about_costs};
 use crate::job::Job;
 use crate::measure::{
     Dissemination, ExactRecord, LagSums, Latencies, LinkTimes, closed_loop_metrics, conduct,
@@ -64,6 +64,7 @@ pub(crate) fn run(job: &Job, plan: &ExactPlan, progress: &Progress, row: &mut Ro
     exact_open::run(job, plan, progress, spec, (&mut found, row))?;
     if plan.costs.is_calibrated() {
         exact_open::mark_as_wall_clock(&mut found.cells);
+        row.disturbed.extend(doubts_about_costs(job)?);
     }
     if row.safety.violations.is_empty() {
         found.growth = growth_fits(&found.cells, job.protocol.descriptor().floors);

@@ -15,9 +15,10 @@ use clap::Args;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::{FileError, file_name};
 use consensus_bench_data::machine;
-use consensus_bench_data::output::say;
+use consensus_bench_data::output::{note, printable, say};
 use consensus_bench_data::plan::Deployment;
 use consensus_bench_data::row::Run;
+use consensus_bench_run::reading::names_in_modes;
 use consensus_bench_run::run::RunError;
 use consensus_bench_run::suite::{Registration, Suite};
 use protocol_core::{Settings, SimulationSpec, check_size};
@@ -48,7 +49,7 @@ pub struct ModelCommand {
     /// Predicts for another value of a protocol's setting, by simulation
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_setting)]
     set: Vec<(String, f64)>,
-    /// Predicts with the simulator instead of formulas
+    /// Predicts with the simulator instead of formulas, which is the default for deployments
     #[arg(long)]
     simulate: bool,
     /// Output file for the model; by default models/PROTOCOL.json beside the runs
@@ -140,7 +141,18 @@ impl ModelCommand {
         }
         let fitted = DeployedModel::fit(&self.protocol, &runs)?;
         if fitted.model.places.is_empty() {
+            let has_rows =
+                |name: &String| runs.iter().flat_map(|run| &run.rows).any(|row| row.protocol == *name);
+            let modes = Vec::from_iter(
+                names_in_modes(&self.protocol, &*registration.protocol).into_iter().filter(has_rows),
+            );
             let (protocol, runs) = (&self.protocol, self.runs.join(", "));
+            if !modes.is_empty() {
+                return Err(Failure::baseline(format!(
+                    "{runs}: {protocol} has results for each read mode: name one of {}",
+                    modes.join(", ")
+                )));
+            }
             return Err(Failure::baseline(format!(
                 "{runs}: no results of {protocol} to fit a model to: `cargo consensus-bench run --preset full \
                  --protocol {protocol} --scenario scalability,throughput` measures enough"
@@ -231,11 +243,20 @@ impl ModelCommand {
         }
         name.extend(self.set.iter().map(|(set, value)| format!(", {set}={value}")));
         let simulator = || self.simulator(registration, (place, deployment), request);
-        let mut prediction = if self.simulate || !self.set.is_empty() {
-            let known =
-                Simulator::new(registration, &place.surroundings, None, &BTreeMap::new())?.on(deployment);
-            by_simulation::predict(&known, &simulator()?, &place.cells, setting)?
+        let known = || Simulator::new(registration, &place.surroundings, None, &BTreeMap::new());
+        // Formulas know neither cards nor regions. A deployment gets them only if this machine lacks its costs.
+        let has_costs =
+            || (other_machine.is_none() || !place.surroundings.is_of_the_clock()) && known().is_ok();
+        let mut prediction = if self.simulate || !self.set.is_empty() || (deployment.is_some() && has_costs())
+        {
+            by_simulation::predict(&known()?.on(deployment), &simulator()?, &place.cells, setting)?
         } else {
+            if deployment.is_some() {
+                note!(
+                    "{}: formulas ignore the limits of a deployment; to simulate it, calibrate and run it on this machine",
+                    printable(&name)
+                );
+            }
             let by = request.place.as_ref();
             let by = by.map(|to| latency_change(registration, &place.surroundings, to, setting.replicas));
             match place.predict(setting, by.transpose()?) {
