@@ -20,7 +20,7 @@ use super::{Report, Session, print_saved};
 
 /// The variable that replaces `--fail-on-regression` under `cargo bench`, which accepts only Criterion's flags.
 const FAIL_VARIABLE: &str = "CONSENSUS_BENCH_FAIL_ON_REGRESSION";
-/// The file name of the last comparison's HTML page, in the store's home.
+/// The file name of a comparison's HTML page. The overview writes it to the store's home, and other runs to their folders.
 const COMPARISON_PAGE: &str = "compared.html";
 
 impl Session {
@@ -128,12 +128,21 @@ impl Session {
         if !(code == EXIT_BASELINE && self.options.baselines.lenient) {
             self.set_exit_code(code);
         }
-        if self.is_overview() {
-            let path = self.store.home.join(COMPARISON_PAGE);
-            match write_atomically(&path, answer_page(answer, self.exit_code).as_bytes()) {
-                Ok(()) => say!("report: {}", path.display()),
-                Err(error) => self.failed("report", &error.to_string()),
-            }
+        self.write_answer_page(answer);
+    }
+
+    fn write_answer_page(&mut self, answer: &Answer) {
+        let (label, folder) = match &self.folder {
+            _ if self.is_overview() => ("report", &self.store.home),
+            // The run's own report follows under the label `report`.
+            Some(folder) if !self.options.is_test => ("comparison", &folder.path),
+            _ => return,
+        };
+        let path = folder.join(COMPARISON_PAGE);
+        match write_atomically(&path, answer_page(answer, self.exit_code).as_bytes()) {
+            Ok(()) if self.options.report == Report::Json => {}
+            Ok(()) => say!("{label}: {}", path.display()),
+            Err(error) => self.failed(label, &error.to_string()),
         }
     }
 
