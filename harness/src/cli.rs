@@ -170,7 +170,7 @@ enum Subcommands {
     /// Searches for better settings and verifies them
     #[command(
         after_help = "Examples: cargo consensus-bench tune raft-rs --scenario high_load --goal max-throughput, \
-                            cargo consensus-bench tune pbft --scenario low_load --goal min-p99 --delay 20ms \
+                            cargo consensus-bench tune raft-rs --scenario low_load --goal min-p99 --delay 20ms \
                             --output tuned.toml"
     )]
     Tune(Box<tune::Tune>),

@@ -243,7 +243,7 @@ fn the_model_predicts_each_deployment_on_its_own_machines() {
     };
     let place = Place::with("s.toml", file("12.5e6") + &file("25e6").replace("name = 's'", "name = 'fast'"));
     place.says("run --file s.toml --protocol raft-rs");
-    let found = place.json("model raft-rs --simulate --predict clients=64,replicas=9 --format json");
+    let found = place.json("model raft-rs --predict clients=64,replicas=9 --format json");
     for (index, card) in [CARD, 2.0 * CARD].into_iter().enumerate() {
         let predicted = &found["predictions"][index];
         let per_s = predicted["prediction"]["throughput_per_s"]["value"].as_f64().unwrap();
@@ -277,4 +277,39 @@ fn advice_names_the_full_resource_and_its_gain_is_reached() {
         assert!((same / before - 1.0).abs() < 0.05, "{rule}: {before} to {same}");
     }
     assert!(run(1e10, 1e3).1.is_null(), "nothing is full");
+}
+
+#[test]
+fn a_full_disk_gets_advice_whose_gain_is_reached_and_the_page_shows_it() {
+    let [(place, before), (_, after)] = [5e7, 2.5e7].map(|fsync_ns| {
+        let measure =
+            format!("replicas = [3], clients = [16], commits = 320, costs = {{ fsync_ns = {fsync_ns} }}");
+        let place = exact_with("storage = 'wal'", "card_bytes_per_s = 1e10", &measure);
+        let per_s = value(&cells(&place, "raft-rs")[0].1, "throughput_per_s");
+        (place, per_s)
+    });
+    let advice = &place.json("recommend --format json")["recommendations"][0];
+    assert_eq!(advice["rule"], "disk-bound", "{advice}");
+    assert!(
+        (after / before / advice["expected"]["ratio"].as_f64().unwrap() - 1.0).abs() < 0.05,
+        "{after} {advice}"
+    );
+    let page = place.says("report --output -");
+    for text in ["What rate does the deployment reach?", "Simulated.", "Each replica has", "faster fsync"] {
+        assert!(page.contains(text), "{text}");
+    }
+    assert!(!page.contains("Nothing to recommend"));
+}
+
+#[test]
+fn a_protocols_name_finds_the_rows_of_its_read_modes() {
+    let place = exact(
+        "card_bytes_per_s = 12.5e6",
+        "replicas = [3], clients = [32], warm_up_commits = 64, commits = 320",
+    );
+    place.says("run --file s.toml --protocol raft-rs");
+    place.says("run --file s.toml --protocol raft-rs --reads 50");
+    let advice = &place.json("recommend --protocol raft-rs --format json")["recommendations"][0];
+    assert!(advice["protocol"].as_str().unwrap().starts_with("raft-rs:"), "{advice}");
+    assert!(place.refuses("model raft-rs", 5).contains("name one of raft-rs:quorum, "));
 }

@@ -18,8 +18,8 @@ pub use crate::stored::failure::NOT_SERVED;
 pub use facts::{Background, Facts, TopFunctions};
 pub use finding::{Finding, by_arithmetic};
 pub use rules::{
-    CARD_BOUND, CODE_RULES, CONNECTIONS, CORE_BOUND, DISK_RULES, GENERATOR_LIMITED, LONG_LIFE, PROXY, RULES,
-    Rule, UNBATCHED, explains_disturbance, find,
+    CODE_RULES, CONNECTIONS, DEPLOYMENT_RULES, DISK_RULES, GENERATOR_LIMITED, LONG_LIFE, PROXY, RULES, Rule,
+    UNBATCHED, explains_disturbance, find,
 };
 pub use tunables::TunableValue;
 

@@ -1,13 +1,14 @@
 //! The explanation of each rule: what it means, how it is detected, what helps and when it can mislead.
 
 /// Pages by the names of their rules, in alphabetical order.
-const PAGES: [(&str, &str); 34] = [
+const PAGES: [(&str, &str); 35] = [
     ("allocation-heavy", include_str!("../rules/allocation-heavy.md")),
     ("avoidable-copies", include_str!("../rules/avoidable-copies.md")),
     ("batch-too-small", include_str!("../rules/batch-too-small.md")),
     ("card-bound", include_str!("../rules/card-bound.md")),
     ("core-bound", include_str!("../rules/core-bound.md")),
     ("costly-function", include_str!("../rules/costly-function.md")),
+    ("disk-bound", include_str!("../rules/disk-bound.md")),
     ("disk-stall", include_str!("../rules/disk-stall.md")),
     ("election-too-slow", include_str!("../rules/election-too-slow.md")),
     ("election-too-twitchy", include_str!("../rules/election-too-twitchy.md")),
@@ -59,7 +60,7 @@ mod tests {
 
     use super::*;
     use consensus_bench_data::findings::{
-        CARD_BOUND, CODE_RULES, CORE_BOUND, DISK_RULES, LONG_LIFE, RULES, UNBATCHED,
+        CODE_RULES, DEPLOYMENT_RULES, DISK_RULES, LONG_LIFE, RULES, UNBATCHED,
     };
 
     #[test]
@@ -69,7 +70,8 @@ mod tests {
             .map(|rule| rule.name)
             .chain(CODE_RULES)
             .chain(DISK_RULES)
-            .chain([UNBATCHED, LONG_LIFE, CARD_BOUND, CORE_BOUND])
+            .chain([UNBATCHED, LONG_LIFE])
+            .chain(DEPLOYMENT_RULES)
             .collect();
         let pages: BTreeSet<&str> = PAGES.iter().map(|(name, _)| *name).collect();
         assert_eq!(rules, pages);

@@ -1,5 +1,5 @@
-//! Rules for a simulated machine whose network card or core is full. They read the row itself, because the facts do not
-//! include deployments.
+//! Rules for a simulated machine whose network card, core or disk is full. They read the row itself, because the facts do
+//! not include deployments.
 
 use crate::findings::facts::Facts;
 use crate::findings::finding::{Finding, best_case_effect};
@@ -8,10 +8,11 @@ use crate::results::limit::FULL_SHARE;
 use crate::results::{Cell, Change, Confidence, ExactCell, RateLimit, Resource, Severity};
 use crate::row::Row;
 
-/// The name of the rule for a full network card.
-pub const CARD_BOUND: &str = "card-bound";
-/// The name of the rule for a full core.
-pub const CORE_BOUND: &str = "core-bound";
+/// The names of the rules for a full network card, core and disk.
+pub const DEPLOYMENT_RULES: [&str; 3] = [CARD_BOUND, CORE_BOUND, DISK_BOUND];
+const CARD_BOUND: &str = "card-bound";
+const CORE_BOUND: &str = "core-bound";
+const DISK_BOUND: &str = "disk-bound";
 /// The expected effect is that of a resource that is this many times as fast.
 const SPEED_UP: f64 = 2.0;
 /// Fewer replicas are recommended only above this size, which is the smallest that tolerates a Byzantine replica.
@@ -19,15 +20,17 @@ const SMALL_CLUSTER: usize = 4;
 /// Fewer replicas are recommended only if messages to peers take at least this share of the card's bytes.
 const MIN_PEER_SHARE: f64 = 0.5;
 
-/// Finds the full card or core that limits the rate of the cell which `facts` describe.
+/// Finds the full card, core or disk that limits the rate of the cell which `facts` describe.
 pub(in crate::findings) fn full_machine(facts: &Facts, row: &Row) -> Option<Finding> {
     row.plan.deployment.as_ref()?;
     let cell = row.exact.as_ref()?.cells.iter().find(|cell| facts.cell == Some(Cell::of(cell)))?;
-    let (key, direction) = match RateLimit::of_cell(cell)? {
+    let limit = RateLimit::of_cell(cell)?;
+    let (key, direction) = match limit {
         RateLimit::CardIn => (metric::BUSIEST_CARD_IN_SHARE, Some("incoming")),
         RateLimit::CardOut => (metric::BUSIEST_CARD_OUT_SHARE, Some("outgoing")),
         RateLimit::Core => (metric::BUSIEST_CORE_SHARE, None),
-        RateLimit::Disk | RateLimit::Clients | RateLimit::OfferedRate => return None,
+        RateLimit::Disk => (metric::BUSIEST_DISK_SHARE, None),
+        RateLimit::Clients | RateLimit::OfferedRate => return None,
     };
     let (share, rate) = (value(cell, key)?, facts.commits_per_s.filter(|&rate| rate > 0.0)?);
     let (found, action, condition) = match direction {
@@ -45,6 +48,17 @@ pub(in crate::findings) fn full_machine(facts: &Facts, row: &Row) -> Option<Find
                 Finding::new(CARD_BOUND, Resource::Network, Severity::High, reason),
                 format!("give the replicas more {direction} bandwidth, or use smaller payloads{fewer}"),
                 "the cards are twice as fast and nothing else becomes full",
+            )
+        }
+        None if limit == RateLimit::Disk => {
+            let reason = format!(
+                "the busiest replica's disk was flushing for {:.0} % of the time at {rate:.0} commits/s",
+                share * 100.0
+            );
+            (
+                Finding::new(DISK_BOUND, Resource::Fsync, Severity::High, reason),
+                "use disks with a faster fsync, or let more commands share each fsync".into(),
+                "an fsync takes half as long and nothing else becomes full",
             )
         }
         None => {

@@ -22,8 +22,8 @@ use super::finding::Finding;
 
 pub use batching::UNBATCHED;
 pub(super) use batching::{is_affordable_linger, unbatched};
+pub use deployments::DEPLOYMENT_RULES;
 pub(super) use deployments::full_machine;
-pub use deployments::{CARD_BOUND, CORE_BOUND};
 pub(super) use disks::{idle_after_failure, stalled_leader};
 pub use generator::GENERATOR_LIMITED;
 pub use long_life::LONG_LIFE;

@@ -2,6 +2,7 @@
 
 use consensus_bench_advise::advice::is_defect;
 use consensus_bench_advise::measured::{change_in_words, describe_trade_off, is_from_trial, is_measured};
+use consensus_bench_data::findings::DEPLOYMENT_RULES;
 use consensus_bench_data::metric::{self, Key, Kind};
 use consensus_bench_data::output::with_own_command;
 use consensus_bench_data::results::{Confidence, Effect, Evidence, Recommendation, Status};
@@ -24,8 +25,10 @@ pub(super) fn section(material: &Material, cards: &[Card]) -> Markup {
     let links = LinkTargets { cards, profiled: !material.profiles.is_empty() };
     let defects = Vec::from_iter(advice.symptoms.iter().filter(|one| is_defect(one)));
     let item = |one: &Recommendation| html! { li data-protocol=(one.protocol) { (render_recommendation(one, &links)) } };
+    // A full resource was observed, and has no setting that a trial could change.
+    let is_full_resource = |one: &Recommendation| DEPLOYMENT_RULES.contains(&one.rule.as_str());
     let (measured, unconfirmed): (Vec<_>, Vec<_>) =
-        advice.recommendations.iter().partition(|one| is_measured(one));
+        advice.recommendations.iter().partition(|one| is_measured(one) || is_full_resource(one));
     let (first, more) = measured.split_at(MAX_EXPANDED.min(measured.len()));
     html! {
         @if first.is_empty() { p { "Nothing to recommend." } }

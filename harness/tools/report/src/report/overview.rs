@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::iter::once;
 
+use consensus_bench_data::metric;
 use consensus_bench_data::plan::TIMELINE;
 use consensus_bench_data::row::{Row, Run};
 use consensus_bench_data::threshold::ThresholdOutcome;
@@ -58,6 +59,14 @@ pub(super) fn rankings(story: &RunSummary, looks: &Appearances) -> Markup {
     let boards = |boards: &[Board]| (!boards.is_empty()).then(|| board_tables(boards, looks));
     let costs = (!story.costs.is_empty())
         .then(|| html! { @for boards in &story.costs { (cost_table(boards, looks)) } });
+    let is_rate = |board: &Board| board.metric.has_quantity_of(metric::THROUGHPUT_PER_S);
+    let about_costs = match Vec::from_iter(story.costs.iter().flatten().map(is_rate)) {
+        rates if !rates.contains(&true) => "What does a commit cost in each protocol?",
+        rates if rates.contains(&false) => {
+            "What does a commit cost, and what rate does the deployment reach?"
+        }
+        _ => "What rate does the deployment reach?",
+    };
     let questions = [
         (
             "Which protocol sustains the most load?",
@@ -65,7 +74,7 @@ pub(super) fn rankings(story: &RunSummary, looks: &Appearances) -> Markup {
             "throughput",
             "searches for the highest rate that meets the target",
         ),
-        ("What does a commit cost in each protocol?", costs, "cost", "counts it"),
+        (about_costs, costs, "cost", "counts it"),
         (
             "What happened when the leader crashed?",
             boards(&story.leader),

@@ -10,7 +10,7 @@ use consensus_bench_data::results::{Better, ExactCell, Metric, guarantee_in_word
 use consensus_bench_data::row::Row;
 use consensus_bench_data::summary::{AVAILABILITY, ON_TIME, OUTAGE};
 use consensus_bench_table::quantity::counted;
-use consensus_bench_table::{election_time_out, is_rising, latency_targets, read_notes};
+use consensus_bench_table::{describe_machine, election_time_out, is_rising, latency_targets, read_notes};
 
 use super::{Board, BoardGroup, board_row, matrix};
 use crate::report::charts::ids;
@@ -107,9 +107,10 @@ impl<'a> BoardBuilder<'a> {
         let cell = cells.iter().filter(is_alike).max_by_key(|cell| cell.clients)?;
         let metric = metric::THROUGHPUT_PER_S.at(part_of(row, cell));
         let note = format!(
-            "On {}, with {} and each protocol's smallest cluster in this scenario.",
+            "On {}, with {} and each protocol's smallest cluster in this scenario. Each replica has {}.",
             printable(&cell.topology),
-            counted(cell.clients, "client")
+            counted(cell.clients, "client"),
+            describe_machine(row.plan.deployment.as_ref()?)
         );
         Some(Board { note, ..self.board(rows, &metric, "commits per second", ids::COST)? })
     }
@@ -198,7 +199,11 @@ impl<'a> BoardBuilder<'a> {
         let mut all = Vec::new();
         for rows in self.scenarios_matching(kinds) {
             let mut boards = boards_of(rows);
+            let is_simulated = rows.shown().all(|row| row.plan.work.is_virtual());
             for board in &mut boards {
+                if is_simulated {
+                    board.note = format!("Simulated. {}", board.note).trim_end().into();
+                }
                 board.groups.retain(|group| group.rows.iter().any(|row| !shown.contains(&row.protocol)));
             }
             boards.retain(|board| !board.groups.is_empty());
