@@ -190,7 +190,8 @@ fn machines(measured: &Measured) -> Option<Vec<Block>> {
     Some(vec![
         text(
             "Commits per second if each replica has a core and a network card of its own, and logs are in memory. Behind a \
-             full card, a rate shows only how many bytes the leader sends for a command, which batches reduce.",
+             full card, a rate shows only how many bytes the leader sends for a command, and ranks nothing: omnipaxos gains a \
+             quarter at 1 Gbit/s if our driver waits for batches.",
         ),
         Block::Table(simulated::rates(&systems)),
         method(&[
