@@ -1,4 +1,4 @@
-//! How the cores spent their time, according to `/proc/stat`.
+//! Reads the working, idle and steal times of cores from `/proc/stat`.
 
 /// Linux reports these times in hundredths of a second.
 const TICK_S: f64 = 0.01;
