@@ -116,6 +116,15 @@ fn what_was_found_is_told_with_its_interval_and_the_command_to_set_it() {
 }
 
 #[test]
+fn the_command_overrides_the_scenarios_share_of_reads() {
+    let settings = SettingValues::from([("read_percent".into(), 90.0)]);
+    assert_eq!(
+        Tuning { settings, ..tuning() }.command(&finalist()),
+        "cargo consensus-bench run --protocol raft-rs --scenario high_load --reads 90 --set linger_us=512"
+    );
+}
+
+#[test]
 fn latency_target_missed_by_current_settings_is_reported() {
     let stands = Some("nothing was better".into());
     let missed = Tuning { stands, now_p99_ns: Some(9e6), ..tuning() };

@@ -4,6 +4,7 @@ use std::fmt::{Display, Formatter};
 
 use crate::measured::setting_owner;
 use consensus_bench_data::output::with_own_command;
+use protocol_core::Operation;
 
 use super::{Finalist, ProposedSetting, Tuning};
 use crate::trial::{SettingValues, TrialVerdict};
@@ -64,10 +65,13 @@ impl Tuning {
 
     /// Returns the command that runs the scenario with a finalist's settings.
     pub fn command(&self, finalist: &Finalist) -> String {
-        let settings = self.settings_with(finalist);
+        let mut settings = self.settings_with(finalist);
+        // Only `--reads` overrides a scenario's own share of reads.
+        let reads = settings.remove(Operation::READ_PERCENT.name);
+        let reads = reads.map(|percent| format!(" --reads {percent}")).unwrap_or_default();
         let set: String = settings.iter().map(|(name, value)| format!(" --set {name}={value}")).collect();
         with_own_command(format!(
-            "cargo consensus-bench run --protocol {} --scenario {}{set}",
+            "cargo consensus-bench run --protocol {} --scenario {}{reads}{set}",
             self.protocol, self.scenario
         ))
     }
