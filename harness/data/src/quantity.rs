@@ -18,9 +18,44 @@ pub fn ends(name: &str, value: f64, ends: [f64; 2], unit: &str) -> Option<[Strin
     format_bounds_with(|value| quantity.text(value, unit), value, ends)
 }
 
+/// Formats an exact value. Such values are compared for equality, so they get enough digits to distinguish base and head.
+pub fn exact(value: f64, unit: &str, base: Option<f64>, head: Option<f64>) -> String {
+    let time = |value: Option<f64>| value.map(|value| in_unit(value, "ns"));
+    if unit == "ns" && time(base) != time(head) {
+        in_unit(value, "ns")
+    } else {
+        distinctly(value, base, head)
+    }
+}
+
+/// Formats a value with three significant digits, or with enough decimals to distinguish base and head.
+pub fn distinctly(value: f64, base: Option<f64>, head: Option<f64>) -> String {
+    const MAX_DECIMALS: usize = 17;
+    let shown = |value: f64, decimals: usize| format!("{value:.decimals$}");
+    let usual = (2.0 - value.abs().log10().floor()).clamp(0.0, MAX_DECIMALS as f64) as usize;
+    let differ = |decimals: &usize| {
+        base == head || base.map(|one| shown(one, *decimals)) != head.map(|one| shown(one, *decimals))
+    };
+    let text = shown(value, (usual..MAX_DECIMALS).find(differ).unwrap_or(MAX_DECIMALS));
+    if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.').into() } else { text }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn exact_values_are_rounded_as_far_as_they_stay_distinct() {
+        for ([base, head], unit, expected) in [
+            ([1_000.0, 1_000.0 / 3.0], "1/s", ["1000", "333"]),
+            ([295.187_5, 295.225_8], "bytes", ["295.19", "295.23"]),
+            ([0.0, 0.064_516], "1", ["0", "0.0645"]),
+            ([1e6, 3e6], "ns", ["1.00 ms", "3.00 ms"]),
+            ([1e6, 1e6 + 1.0], "ns", ["1000000", "1000001"]),
+        ] {
+            assert_eq!([base, head].map(|value| exact(value, unit, Some(base), Some(head))), expected);
+        }
+    }
 
     #[test]
     fn shares_are_in_per_cent_in_every_part_and_variant() {

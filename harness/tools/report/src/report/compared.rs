@@ -147,9 +147,8 @@ fn format_setting(setting: Option<f64>) -> String {
 }
 
 fn metric_cells(metric: &ComparedMetric) -> [Cell; 5] {
-    // Exact values are compared for equality, and rounding could make different values look equal.
     let number = |value: f64| match metric.class {
-        Class::Exact => value.to_string(),
+        Class::Exact => quantity::exact(value, &metric.unit, Some(metric.a.value), Some(metric.b.value)),
         _ => quantity::of_metric(&metric.name, value, &metric.unit),
     };
     let word = match (metric.verdict, metric.class) {

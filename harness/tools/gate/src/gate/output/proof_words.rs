@@ -5,7 +5,7 @@ use consensus_bench_data::results::Better;
 use consensus_bench_table::quantity;
 
 use super::causes::describe_finding;
-use super::wording::{format_distinctly, sanitize};
+use super::wording::sanitize;
 use crate::gate::prove::{ChangedCount, Proof, ProofVerdict, Role};
 use crate::report::{Finding, FindingVerdict, Tier};
 
@@ -156,7 +156,7 @@ pub(super) fn format_values(count: &ChangedCount) -> String {
     let value = |value: Option<f64>| {
         value.map_or_else(
             || quantity::NOTHING.into(),
-            |value| format_distinctly(value, count.base, count.head),
+            |value| quantity::distinctly(value, count.base, count.head),
         )
     };
     format!("{} → {}", value(count.base), value(count.head))

@@ -188,32 +188,15 @@ pub(super) fn verdict(finding: &Finding) -> String {
     if is_warning(finding) { format!("{name} (warning)") } else { name.into() }
 }
 
-/// Formats a value of a finding. Counts are compared for equality, so they get enough digits to distinguish base and
-/// head.
+/// Formats a value of a finding.
 pub(super) fn format_value(tier: Tier, finding: &Finding, value: Option<f64>) -> String {
     match value {
         None => NOTHING.into(),
         Some(value) if matches!(tier, Tier::Exact | Tier::Instructions) => {
-            let time = |value: Option<f64>| value.map(|value| quantity::in_unit(value, "ns"));
-            match finding.unit == "ns" && time(finding.base) != time(finding.head) {
-                true => quantity::in_unit(value, "ns"),
-                false => format_distinctly(value, finding.base, finding.head),
-            }
+            quantity::exact(value, &finding.unit, finding.base, finding.head)
         }
         Some(value) => sanitize(&quantity::of_metric(&finding.metric, value, &finding.unit)),
     }
-}
-
-/// Formats a value with three significant digits, or with enough decimals to distinguish base and head.
-pub(super) fn format_distinctly(value: f64, base: Option<f64>, head: Option<f64>) -> String {
-    const MAX_DECIMALS: usize = 17;
-    let shown = |value: f64, decimals: usize| format!("{value:.decimals$}");
-    let usual = (2.0 - value.abs().log10().floor()).clamp(0.0, MAX_DECIMALS as f64) as usize;
-    let differ = |decimals: &usize| {
-        base == head || base.map(|one| shown(one, *decimals)) != head.map(|one| shown(one, *decimals))
-    };
-    let text = shown(value, (usual..MAX_DECIMALS).find(differ).unwrap_or(MAX_DECIMALS));
-    if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.').into() } else { text }
 }
 
 /// Formats the head's value. For paired measurements, this is the base's value scaled by the paired change. The median
