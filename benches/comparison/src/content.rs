@@ -82,8 +82,9 @@ pub fn about(receipts: &[(&str, Receipt)]) -> Vec<Block> {
         List(terms.map(|(term, text)| (term.into(), text.into())).into()),
         text(
             "The subcommand reproduce runs a receipt again, and checks its counts, ratios and outcomes of faults, but not \
-             its rates and times. A busy host leaves ratios undecided. The script ci/install with the argument newest \
-             fetches the servers of this page; for another version, name its file in --program.",
+             its rates and times. Noise leaves ratios undecided: disk-tails reproduced once in five attempts. The script \
+             ci/install with the argument newest fetches the servers of this page; for another version, name its file in \
+             --program.",
         ),
         Folded("Dates, commits and machines", provenance_table(receipts)),
     ]
