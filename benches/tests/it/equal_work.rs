@@ -9,7 +9,7 @@ use protocol_core::{
 };
 
 const MILLISECOND: Duration = Duration::from_millis(1);
-const WITH_A_LOG: [&str; 7] =
+pub const WITH_A_LOG: [&str; 7] =
     ["raft-rs", "openraft", "omnipaxos", "pbft", "pbft-signed", "tendermint-mac", "tendermint"];
 
 fn protocol(name: &str) -> std::sync::Arc<dyn Protocol> {

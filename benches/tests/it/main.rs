@@ -41,6 +41,7 @@ mod quorums;
 mod receipts;
 mod register_slips;
 mod report;
+mod restarts;
 mod series;
 #[cfg(target_os = "linux")]
 mod sizes;

@@ -90,6 +90,8 @@ pub struct PbftReplica {
     pub(crate) view_at_tick: u64,
     /// The last sequence number that each replica claims to have executed.
     pub(crate) claimed: Vec<u64>,
+    /// The last sequence number that each replica had executed when it last reported being stuck.
+    pub(crate) stuck_at: Vec<Option<u64>>,
     /// The round-robin cursor over the peers.
     pub(crate) turn: u32,
     /// Whether the timer for missing requests is set.
@@ -133,6 +135,7 @@ impl PbftReplica {
             executed_at_tick: 0,
             view_at_tick: 0,
             claimed: vec![0; replicas],
+            stuck_at: vec![None; replicas],
             turn: id.0,
             fetching: false,
             incomplete: BTreeSet::new(),

@@ -71,33 +71,33 @@ impl PbftReplica {
         {
             self.send(from, Body::Stable(certificate.clone()), out);
         }
+        // Claims are cheaper than votes, but the peer needs f + 1 of them. If it asks again, fewer replicas may know of
+        // the commit, and the others may need this replica's votes for a quorum.
+        let asks_again = self.stuck_at[from.index()].replace(status.executed) == Some(status.executed);
         let last = self.log.last().min(status.executed.saturating_add(MAX_RESENT_SEQS));
         for seq in status.executed.saturating_add(1)..=last {
-            self.resend(from, seq, out);
+            let committed = self.log.get(seq).and_then(|slot| slot.committed);
+            if let Some(digest) = committed {
+                self.send(from, Body::Committed { seq, digest }, out);
+            }
+            if asks_again || (committed.is_none() && self.active) {
+                self.resend_votes(from, seq, out);
+            }
         }
     }
 
-    /// Tells `to` that `seq` is committed, or else resends this replica's messages for it in the current view.
-    fn resend(&mut self, to: ReplicaId, seq: u64, out: &mut Out) {
+    /// Resends this replica's votes for `seq`.
+    fn resend_votes(&mut self, to: ReplicaId, seq: u64, out: &mut Out) {
         let (view, leads) = (self.view, self.leads());
         let Some(slot) = self.log.get(seq) else { return };
-        if let Some(digest) = slot.committed {
-            return self.send(to, Body::Committed { seq, digest }, out);
-        }
-        if !self.active {
-            return;
-        }
-        let Some(digest) = slot.proposal else { return };
-        let vote = Vote { view, seq, digest };
-        let (prepared, committed) = (slot.sent_prepare, slot.sent_commit);
-        let batch = slot.content(&digest).map(|content| content.batch.clone());
-        match batch {
-            Some(batch) if leads => self.send(to, Body::PrePrepare { view, seq, batch }, out),
-            _ if prepared && !leads => self.send(to, Body::Prepare(vote), out),
-            _ => {}
-        }
-        if committed {
-            self.send(to, Body::Commit(vote), out);
+        let acceptance = slot.proposal.and_then(|digest| match slot.content(&digest) {
+            Some(content) if leads => Some(Body::PrePrepare { view, seq, batch: content.batch.clone() }),
+            _ => (slot.sent_prepare && !leads).then_some(Body::Prepare(Vote { view, seq, digest })),
+        });
+        // A COMMIT stays valid after its sender has left the view.
+        let commit = slot.prepared.map(|(view, digest)| Body::Commit(Vote { view, seq, digest }));
+        for body in acceptance.into_iter().chain(commit) {
+            self.send(to, body, out);
         }
     }
 
