@@ -113,10 +113,34 @@ fn a_killed_leader_is_replaced_without_a_loss() {
     }
 }
 
+/// Returns whether strace is installed, which injects the disk faults of servers.
+fn has_strace() -> bool {
+    let version = std::process::Command::new("strace").arg("--version").output();
+    version.inspect_err(|missing| eprintln!("not tested: strace: {missing}")).is_ok()
+}
+
+#[test]
+fn loss_that_only_the_final_restart_reveals_names_that_restart() {
+    if !has_strace() {
+        return;
+    }
+    let text = "[[scenario]]\nname = 's'\nstorage = 'wal'\nnetwork.kind = 'tcp'\n[scenario.measure]\n\
+        kind = 'fault_tolerance'\nrate_per_s = 100\nbefore_s = 0.2\nfor_s = 2\nafter_s = 0.2\ncycles = 1\n\
+        fault = [{ kind = 'flush_error', target = 'leader' }]";
+    let suite = Suite::of([Arc::new(Mock::ordering(Slip::FlushesInVain)) as Arc<_>]).unwrap();
+    let job = job_of(&suite.all()[0], &Plans::parse("test", text).unwrap().all[0], Limits::default());
+    let row = job.run(tempfile::tempdir().unwrap().path(), &Progress::default());
+    assert_eq!(row.outcome, Outcome::Unsafe);
+    let first = &row.safety.violations[0];
+    assert!(
+        first.contains("did not apply") && first.ends_with("(after a restart of all replicas)"),
+        "{first}"
+    );
+}
+
 #[test]
 fn leader_is_replaced_on_disk_errors_but_not_on_stalls() {
-    if let Err(missing) = std::process::Command::new("strace").arg("--version").output() {
-        eprintln!("not tested: strace: {missing}");
+    if !has_strace() {
         return;
     }
     let scenario = "[[scenario]]\nname = \"disks\"\nstorage = \"wal\"\nnetwork = { kind = \"tcp\" }\n\

@@ -36,6 +36,8 @@ pub enum Slip {
     GetsFull,
     /// The leader flushes each command, and exits if the flush fails.
     Flushes,
+    /// The leader behaves as with `Flushes`, but the log lasts only while some node is running.
+    FlushesInVain,
     /// One command in 10,000 is acknowledged but not stored.
     LosesOneIn10000,
     /// The first node that is read back has not applied the last command yet, although its status counts it.

@@ -20,7 +20,9 @@ fn serves_where_it_was_started_as_a_node() {
         eprintln!("starting\nERROR: listen tcp 127.0.0.1:{port}: bind: address already in use\nbye");
         std::process::exit(3);
     }
-    let (ends_after, flushes) = (if slip == "EndsOnTheWay" { 100 } else { u64::MAX }, slip == "Flushes");
+    let (ends_after, flushes) =
+        (if slip == "EndsOnTheWay" { 100 } else { u64::MAX }, slip.starts_with("Flushes"));
+    let _running = (slip == "FlushesInVain").then(|| clear_log_if_alone(Path::new(folder)));
     let listener = TcpListener::bind(("127.0.0.1", port.parse().unwrap())).unwrap();
     let node = Arc::new(Node {
         folder: folder.into(),
@@ -35,6 +37,19 @@ fn serves_where_it_was_started_as_a_node() {
         let (node, connection) = (node.clone(), connection.unwrap());
         std::thread::spawn(move || node.answer(connection));
     }
+}
+
+/// Empties the log if no other node is running. Returns the lock that shows this node as running.
+fn clear_log_if_alone(folder: &Path) -> File {
+    let path = folder.join("running");
+    let probe = File::create(&path).unwrap();
+    if probe.try_lock().is_ok() {
+        File::create(folder.join("log")).unwrap();
+    }
+    drop(probe);
+    let running = File::open(path).unwrap();
+    running.lock_shared().unwrap();
+    running
 }
 
 struct Node {

@@ -156,7 +156,14 @@ fn check_logs(
     progress.step(&format!("{}, restart of all", episode.name));
     restart_all(stage, config)?;
     // Check the same commands again. Any that are missing now were only in memory.
-    Ok(check(claims)?)
+    let after_restart = |what: &String| format!("{what} (after a restart of all replicas)");
+    match check(claims) {
+        Ok(safety) => {
+            Ok(Safety { violations: safety.violations.iter().map(after_restart).collect(), ..safety })
+        }
+        Err(RunError::Failed(why)) => Err(failed(after_restart(&why))),
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// Checks a system whose documentation says that a fault can lose acknowledged writes. Such a loss is counted but is
