@@ -358,3 +358,39 @@ fn invalid_sizes_and_settings_are_refused_with_a_reason() {
     let error = Pbft::MAC.simulate(&spec).err().unwrap().to_string();
     assert!(error.contains("checkpoint_interval_batches"), "{error}");
 }
+
+#[test]
+fn a_tentative_answer_waits_until_the_batch_is_prepared_on_disk() {
+    let mut spec = uniform(4, 10, 1);
+    (spec.durable, spec.costs.fsync_ns) = (true, 1_000_000.0);
+    without_statuses(&mut spec);
+    let [committed, tentative] = [0.0, 1.0].map(|flag| {
+        set(&mut spec, Pbft::MAC, &[("tentative_flag", flag)]);
+        closed_loop(&mut *Pbft::MAC.simulate(&spec).unwrap(), 0..1)[0]
+    });
+    assert_eq!(
+        [committed, tentative],
+        [33_000_000, 23_000_000],
+        "it saves a delay, and none of three flushes"
+    );
+}
+
+#[test]
+fn lost_checkpoint_votes_do_not_keep_the_log_full() {
+    for (interval, window) in [(1.0, 1.0), (2.0, 2.0), (2.0, 3.0)] {
+        let mut spec = lossy(1);
+        spec.links.iter_mut().flatten().for_each(|link| link.loss = 0.2);
+        set(
+            &mut spec,
+            Pbft::MAC,
+            &[("checkpoint_interval_batches", interval), ("log_window_batches", window)],
+        );
+        let mut simulation = Pbft::MAC.simulate(&spec).unwrap();
+        // Without this replica, a certificate needs every vote.
+        simulation.inject(Fault::Crash(ReplicaId(3))).unwrap();
+        closed_loop(&mut *simulation, 0..100);
+        run_for(&mut *simulation, 10);
+        assert_agree(&*simulation, 3, 100);
+        assert_no_one_accused(&simulation.observe());
+    }
+}

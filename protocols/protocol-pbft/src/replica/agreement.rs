@@ -255,6 +255,10 @@ impl PbftReplica {
     /// it. The application only sees committed batches, so nothing ever has to be undone.
     fn reply_tentatively(&mut self, out: &mut Out) {
         let seq = self.executed + 1;
+        // A crash could still erase that the batch is prepared, and the next view would then drop it.
+        if self.holds_commit(seq) {
+            return;
+        }
         let executed_ids = &self.executed_ids;
         let Some(slot) = self.log.get_mut(seq).filter(|slot| slot.sent_commit && !slot.tentative) else {
             return;

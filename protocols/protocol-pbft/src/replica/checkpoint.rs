@@ -99,6 +99,13 @@ impl PbftReplica {
         self.checkpoints.awaited.is_some() && !std::mem::replace(&mut self.checkpoints.called, true)
     }
 
+    /// Resends this replica's vote for its latest checkpoint, unless that is stable already.
+    pub(crate) fn resend_checkpoint(&mut self, to: ReplicaId, out: &mut Out) {
+        if let Some((_, &vote)) = self.checkpoints.votes[self.id.index()].last_key_value() {
+            self.send(to, Body::Checkpoint(vote), out);
+        }
+    }
+
     /// Handles a CHECKPOINT.
     pub(crate) fn on_checkpoint(&mut self, from: ReplicaId, vote: CheckpointVote, out: &mut Out) {
         if vote.replica != from || !vote.seq.is_multiple_of(self.options.checkpoint_interval) {

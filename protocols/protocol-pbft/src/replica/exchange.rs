@@ -121,6 +121,11 @@ impl PbftReplica {
         }
     }
 
+    /// Returns whether this replica's COMMIT for `seq` is waiting for its records to become durable.
+    pub(crate) fn holds_commit(&self, seq: u64) -> bool {
+        self.held.iter().any(|held| matches!(&held.body, Body::Commit(vote) if vote.seq == seq))
+    }
+
     pub(crate) fn synced(&mut self, token: SyncToken, out: &mut Out) {
         self.durability.done = self.durability.done.max(token.0);
         while self.held.front().is_some_and(|held| held.until <= token) {

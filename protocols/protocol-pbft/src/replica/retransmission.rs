@@ -71,6 +71,10 @@ impl PbftReplica {
         {
             self.send(from, Body::Stable(certificate.clone()), out);
         }
+        // The next checkpoint makes up for lost votes, but a peer whose log is full never reaches it.
+        if status.executed.saturating_sub(status.stable) >= self.options.log_window {
+            self.resend_checkpoint(from, out);
+        }
         // Claims are cheaper than votes, but the peer needs f + 1 of them. If it asks again, fewer replicas may know of
         // the commit, and the others may need this replica's votes for a quorum.
         let asks_again = self.stuck_at[from.index()].replace(status.executed) == Some(status.executed);
