@@ -25,6 +25,13 @@ fn a_byzantine_replica_that_meets_its_own_forgotten_vote_violates_nothing() {
     assert!(said.contains("no violations"), "{said}");
 }
 
+#[test]
+fn a_command_that_is_answered_before_it_is_applied_is_not_lost() {
+    let said = Place::new()
+        .says("explore --protocol pbft --wide --first-seed 80005 --seeds 1 --set tentative_flag=1");
+    assert!(said.contains("no violations"), "{said}");
+}
+
 /// Runs one wide schedule with the settings under which it reaches its situation.
 fn explore_openraft(seed: u64) -> String {
     let settings = "--set pre_vote_flag=1 --set check_quorum_flag=1";

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use protocol_core::{CommandId, Fault, Order, ReplicaId};
+use protocol_core::{CommandId, Fault, IdSet, Order, ReplicaId};
 
 use super::{BUDGET_PERIOD, OBSERVE_INTERVAL, ScheduleRun};
 use crate::outcome::{ExploreError, Promise};
@@ -85,6 +85,17 @@ impl ScheduleRun<'_> {
         (self.acknowledged.len(), applied)
     }
 
+    /// Returns whether no replica has applied a write that was acknowledged after those in `before`. A protocol may
+    /// answer before it applies, so equal logs do not show that the replicas are done.
+    fn has_unapplied_answers(&self, before: &IdSet) -> bool {
+        if self.order != Order::Total {
+            return false;
+        }
+        let logs = self.simulation.audit();
+        let is_unapplied = |id| logs.iter().all(|(_, log)| !log.is_read(id) && !log.ids().contains(id));
+        self.acknowledged.difference(before).any(is_unapplied)
+    }
+
     /// Ends all faults, and waits until commands are answered and all replicas have caught up. Returns whether the
     /// check reached a verdict within the event limit.
     pub(super) fn recover(&mut self, schedule: &FaultSchedule) -> Result<bool, ExploreError> {
@@ -96,7 +107,7 @@ impl ScheduleRun<'_> {
         }
         let (mut end, mut progress) = (self.simulation.now() + RECOVERY_TIMEOUT, None);
         self.run_until(self.simulation.now() + PROBE_DELAY)?;
-        let mut first_probe = self.submitted;
+        let (mut first_probe, acknowledged_before) = (self.submitted, self.acknowledged.clone());
         let probes = if self.order.shows_in_logs() { PROBES } else { REGISTER_PROBES };
         (0..probes).for_each(|_| self.submit(self.simulation.now()));
         let mut probe_again = self.simulation.now() + PROBE_DELAY;
@@ -115,6 +126,11 @@ impl ScheduleRun<'_> {
             let level = self.order != Order::Total || replicas.all(|replica| replica.delivered == delivered);
             let are_members = self.operator.request_members(&observation, &mut *self.simulation);
             if missing == 0 && level && are_members {
+                let may_wait = self.simulation.now() < end && !self.is_at_limit();
+                if may_wait && self.has_unapplied_answers(&acknowledged_before) {
+                    self.simulation.run_until(self.simulation.now() + PROBE_DELAY);
+                    continue;
+                }
                 return Ok(true);
             }
             if self.is_at_limit() {
