@@ -143,6 +143,31 @@ fn declared_count_change_is_reported_and_passes() {
     assert!(reported.contains("declared"), "{reported}");
 }
 
+/// Git exports these variables to hooks.
+#[test]
+fn gate_in_a_git_hook_leaves_the_repository_as_it_was() {
+    let repository = Repository::new();
+    repository.write("a.rs", "fn f() {}");
+    repository.commit();
+    let state = || {
+        ["status --porcelain --branch", "ls-files --stage", "worktree list"]
+            .map(|words| repository.git(&Vec::from_iter(words.split(' '))))
+    };
+    let before = state();
+    let folder = repository.path().join(".git");
+    for variables in [
+        vec![("GIT_DIR", folder.clone())],
+        vec![("GIT_INDEX_FILE", ".git/index".into())],
+        vec![("GIT_DIR", folder.clone()), ("GIT_INDEX_FILE", folder.join("index"))],
+    ] {
+        let mut gate = repository.command("gate --protocol raft-rs --tier paired --base HEAD^");
+        let (_, reported) = reported(&gate.envs(variables).output().unwrap());
+        // The test repository does not build, which shows that its commits were checked out.
+        assert!(reported.contains("does not build"), "{reported}");
+        assert_eq!(state(), before);
+    }
+}
+
 #[test]
 fn later_commits_on_the_base_branch_are_ignored() {
     let repository = Repository::new();

@@ -22,6 +22,24 @@ const MAX_ANSWER_MIB: usize = 256;
 /// Longer lines are passed on in pieces of this size.
 const MAX_LINE_BYTES: u64 = 1 << 20;
 const MAX_QUEUED_LINES: usize = 64;
+/// The variables that tie git to one repository, whatever its folder. Git exports some of them to its hooks, and a child
+/// that inherited them would check out other commits into the user's index. These are those of
+/// `git rev-parse --local-env-vars` without the settings, which git also keeps when it enters a submodule.
+const REPOSITORY_VARIABLES: [&str; 13] = [
+    "GIT_ALTERNATE_OBJECT_DIRECTORIES",
+    "GIT_COMMON_DIR",
+    "GIT_CONFIG",
+    "GIT_DIR",
+    "GIT_GRAFT_FILE",
+    "GIT_IMPLICIT_WORK_TREE",
+    "GIT_INDEX_FILE",
+    "GIT_NO_REPLACE_OBJECTS",
+    "GIT_OBJECT_DIRECTORY",
+    "GIT_PREFIX",
+    "GIT_REPLACE_REF_BASE",
+    "GIT_SHALLOW_FILE",
+    "GIT_WORK_TREE",
+];
 
 /// The exit status and output of a finished child process.
 #[derive(Debug)]
@@ -68,6 +86,10 @@ pub(super) struct Running {
 impl Running {
     pub(super) fn start(command: &mut Command, input: &[u8]) -> io::Result<Running> {
         die_with_parent_in_foreground(command);
+        // Every child loses them, because cargo and build scripts start git too.
+        for name in REPOSITORY_VARIABLES {
+            command.env_remove(name);
+        }
         let stdin = if input.is_empty() { Stdio::null() } else { Stdio::piped() };
         let mut child = command.stdin(stdin).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
         if let Some(mut stdin) = child.stdin.take() {
