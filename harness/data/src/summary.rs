@@ -4,6 +4,7 @@
 use std::sync::LazyLock;
 
 use crate::metric::{self, Key, Part};
+use crate::plan::{Lifespan, Work};
 use crate::results::{CurvePoint, Metric, Number};
 use crate::row::Row;
 use crate::scenario::{StorageConfig, TransportKind};
@@ -30,12 +31,20 @@ pub fn is_durable(row: &Row) -> bool {
     row.plan.network.kind == TransportKind::Tcp && row.plan.storage == StorageConfig::Wal
 }
 
-/// Returns the highest rate of clusters that are seconds old, which is what other short measurements compare with.
-pub fn young_rate(row: &Row) -> Option<Number> {
-    let mut highest = row.number(metric::SUSTAINABLE_PER_S)?;
-    highest.metric.value =
-        row.metric(metric::YOUNG_SUSTAINABLE_PER_S).map_or(highest.metric.value, |young| young.value);
-    Some(highest)
+/// Returns the number of commands that fixed work asks for.
+pub fn fixed_commands(work: Lifespan) -> u64 {
+    work.commands.unwrap_or(Lifespan::USUAL_COMMANDS)
+}
+
+/// Returns the second number of requests in flight with which fixed work is measured: a quarter of the first.
+pub fn fewer_clients(clients: usize) -> usize {
+    clients.div_ceil(4)
+}
+
+/// Returns whether a row of fixed work got fewer commands because of its time limit.
+pub fn was_cut_short(row: &Row) -> bool {
+    let Work::FixedWork(work) = row.plan.work else { return false };
+    row.metric(metric::FIXED_COMMANDS).is_some_and(|done| done.value < fixed_commands(work) as f64)
 }
 
 /// Returns the metric for the median CPU time per commit of the probes at one rate.

@@ -170,6 +170,7 @@ fn canonical_events(work: &Work) -> Value {
     match work {
         Work::Groups { counts } => json!({ "groups": counts }),
         Work::LongLife(span) => json!({ "long_life": span }),
+        Work::FixedWork(work) => json!({ "fixed_work": work }),
         Work::Events { load, faults, timeline } => {
             let written_out = |event: &Event| Event {
                 at_s: event.at_s.filter(|&at_s| at_s != 0.0).or(Some(0.0)),

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 
 use consensus_bench_data::plan::{Lifespan, Plan};
+use consensus_bench_data::stored::StoredWork;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::run::GeneratorPart;
 use consensus_bench_run::serve::{HostPart, ReplicaPart};
@@ -141,6 +142,8 @@ pub struct TurnsRequest {
     pub(crate) protocol: String,
     pub(crate) settings: BTreeMap<String, f64>,
     pub(crate) scenario: Plan,
+    /// The work, of which a serialized plan may hold only a part.
+    pub(crate) work: StoredWork,
     /// The folder for histograms and logs.
     pub(crate) folder: PathBuf,
 }

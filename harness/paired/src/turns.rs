@@ -16,6 +16,7 @@ use consensus_bench_data::output::say;
 use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::Row;
+use consensus_bench_data::stored::StoredWork;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::Turns;
 use consensus_bench_load::progress::{ListingGuard, Progress};
@@ -42,7 +43,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 pub fn can_take_turns(jobs: &[(String, Job)]) -> bool {
     let may_pause = |Job { protocol, plan, .. }: &Job| match plan.work {
         // A waiting server is not idle enough to let another server reach its highest rate.
-        Work::Throughput(_) => {
+        Work::Throughput(_) | Work::FixedWork(_) => {
             !is_server(&**protocol) && plan.hooks.is_empty() && plan.network.base_port.is_none()
         }
         _ => plan.can_take_turns(),
@@ -155,6 +156,7 @@ fn start_child(job: &Job, folder: &Path) -> io::Result<InteractiveChild> {
         protocol: job.name.clone(),
         settings: job.settings.clone(),
         scenario: job.plan.clone(),
+        work: StoredWork::from(&job.plan),
         folder: folder.into(),
     }));
     let mut command = Command::new(std::env::current_exe()?);
@@ -174,7 +176,8 @@ pub struct TurnsResponse {
 /// Runs the job in the child, waiting for its turn before each block.
 pub fn run_as_child(suite: &Suite, asked: TurnsRequest) -> Result<TurnsResponse, SuiteError> {
     interrupt::listen_silently().ok();
-    let TurnsRequest { protocol, settings, scenario, folder } = asked;
+    let TurnsRequest { protocol, settings, mut scenario, work, folder } = asked;
+    work.restore(&mut scenario);
     // The parent has settled the plan already. Only its placement is missing, which requests do not hold.
     let here = job_of(suite.get(&protocol)?, &scenario, Limits::default());
     let job = Job { plan: Plan { placement: here.plan.placement.clone(), ..scenario }, settings, ..here };

@@ -223,7 +223,7 @@ pub fn is_rising(result: &ScenarioResult) -> bool {
 pub struct Family<'a> {
     /// The family's name.
     pub name: &'a str,
-    /// The family's protocol with the most results in real time.
+    /// The first of the family's protocols that ran in most scenarios.
     pub protocol: &'a str,
     /// The best change of a setting and the best change of code, the more promising first.
     pub steps: Vec<&'a Recommendation>,
@@ -235,7 +235,9 @@ impl Family<'_> {
     /// Returns whether the family has a number in most columns, so that it is more informative than the tables of
     /// single scenarios.
     pub fn is_answered(&self) -> bool {
-        story::families(&self.material.into()).iter().any(|one| one.name == self.name && one.is_answered())
+        story::families(&self.material.into())
+            .iter()
+            .any(|one| one.protocol == self.protocol && one.is_answered())
     }
 }
 
@@ -246,14 +248,16 @@ pub fn families(material: &Material) -> Vec<Family<'_>> {
         let steps = story::next_steps(material.advice.as_ref(), found.protocol);
         Some(Family { name: &result.family, protocol: &result.protocol, steps, material })
     };
-    story::families(&material.into()).iter().filter_map(family).collect()
+    let mut families = Vec::from_iter(story::families(&material.into()).iter().filter_map(family));
+    families.dedup_by_key(|family| family.name);
+    families
 }
 
 /// Returns a table with a row for each family, and a sentence that states where its numbers come from.
 pub fn family_table(families: &[Family]) -> (Table, String) {
     let materials = convert::<_, material::Material>(families.iter().map(|family| family.material));
     let inner = families.iter().zip(&materials).filter_map(|(family, material)| {
-        story::families(material).into_iter().find(|one| one.name == family.name)
+        story::families(material).into_iter().find(|one| one.protocol == family.protocol)
     });
     story::family_table(&Vec::from_iter(inner))
 }
@@ -273,7 +277,7 @@ mod tests {
         assert_eq!(brief_tables(released.results()), brief::brief_tables(inner.results()));
         assert_eq!(released.protocols(), inner.protocols());
         assert_eq!(released.scenarios().len(), inner.scenarios().len());
-        let table = story::family_table(&story::families(&inner)).0.terminal();
+        let table = story::family_table(&story::families(&inner)[..1]).0.terminal();
         assert_eq!(family_table(&families(&released)).0.terminal(), table);
     }
 }

@@ -196,7 +196,9 @@ impl From<Work> for Measure {
         match work {
             Work::Load => Measure::Load,
             Work::Latency => Measure::Latency,
-            Work::Resources | Work::Groups { .. } | Work::LongLife(_) => Measure::Resources,
+            Work::Resources | Work::Groups { .. } | Work::LongLife(_) | Work::FixedWork(_) => {
+                Measure::Resources
+            }
             Work::Throughput(search) => Measure::Throughput(search),
             Work::Scalability(sweep) => Measure::Scalability(sweep),
             Work::Exact(plan) => Measure::Exact(plan),
@@ -435,6 +437,7 @@ pub(crate) fn lost_part(plan: &Plan) -> Option<&'static str> {
         Some(_) => Some("its `read_percent`"),
         None if plan.deployment.is_some() => Some("its `deployment`"),
         None if matches!(plan.work, Work::LongLife(_)) => Some("its long-life measurement"),
+        None if matches!(plan.work, Work::FixedWork(_)) => Some("its fixed work"),
         None if plan.as_stored().work != plan.work => Some("its events or sizes"),
         None => None,
     }

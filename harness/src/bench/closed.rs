@@ -132,8 +132,7 @@ impl ClosedLoops<'_> {
                     self.samples.shown_baseline.as_ref().and_then(|name| self.samples.stored_time(id, name));
                 times.push(LoopTiming { protocol: protocol.name.clone(), clients, time, stored });
             }
-            disturbed
-                .extend(CoreUse::disturbance(&waited, plan).map(|why| format!("* {}: {why}", protocol.name)));
+            disturbed.extend(CoreUse::disturbance(&waited).map(|why| format!("* {}: {why}", protocol.name)));
         }
         run_captured(shows_output, || group.finish());
         let table = times_table(&plan.name, &times, self.samples.shown_baseline.as_deref());

@@ -15,8 +15,8 @@ const LABEL: &str = "overview";
 /// The scenarios that have a table of their own, and run first.
 const SCENARIOS_WITH_TABLES: [&str; 5] = ["cost", "wan", "long_life", "scalability", "stress"];
 /// The scenarios that only the summary and the report show.
-const SUMMARISED_SCENARIOS: [&str; 6] =
-    ["virtual_byzantine", "low_load", "resources", "throughput", "durable", "fault_tolerance"];
+const SUMMARISED_SCENARIOS: [&str; 5] =
+    ["virtual_byzantine", "low_load", "fixed_work", "fixed_work_wal", "fault_tolerance"];
 
 /// Returns the overview of the chosen protocols. Returns all scenarios instead if the filter selects individual
 /// scenarios.

@@ -3,6 +3,7 @@
 
 mod counts;
 mod events;
+mod fixed_work;
 mod life;
 mod loads;
 mod sweep;
@@ -59,9 +60,10 @@ impl Layout {
             Work::Load => loads::load(first, shown),
             Work::Latency => loads::latency(first, shown),
             Work::Resources => loads::resources(first, shown),
-            Work::Throughput(_) => loads::throughput(first, shown),
+            Work::Throughput(_) => loads::throughput(first),
             Work::Groups { .. } => loads::groups(first, rows),
             Work::LongLife(_) => life::layout(first, shown),
+            Work::FixedWork(work) => fixed_work::layout(first, *work, shown),
             Work::Scalability(sweep) => sweep::layout(first, sweep, shown),
             Work::Exact(plan) => counts::layout(first, plan, shown),
             Work::Events { load, .. } => events::layout(load, rows, shown),

@@ -72,7 +72,7 @@ pub(crate) fn shown_rows<'a>(rows: &[&'a Row]) -> impl Iterator<Item = &'a Row> 
 }
 
 #[doc(hidden)]
-pub use throughput::{latency_targets, young_rate_note};
+pub use throughput::{latency_targets, sustained_text};
 
 /// The reason why a result's numbers are not shown.
 enum OmissionReason {

@@ -11,7 +11,7 @@ use super::quantity::{self, NOTHING};
 use super::{Table, shown_rows};
 
 const SUMMARY_HEADS: [&str; 6] =
-    ["protocol", "average", "maximum", "optimal", "sustainable", "next rate tried,\nand its result"];
+    ["protocol", "average", "maximum", "optimal", "sustained", "next rate tried,\nand its result"];
 const CURVE_HEADS: [&str; 8] =
     ["protocol", "offered", "achieved", "success", "p50", "p99", "CPU/commit", "target"];
 
@@ -43,11 +43,9 @@ pub fn throughput_table(rows: &[&Row]) -> String {
         let name = &result.row_name();
         curve.add_rows(found.curve.iter().map(|point| curve_row(name, point, cpu_at(result, point))));
     }
-    let aged = young_rate_note(rows.iter().map(|(row, _)| *row))
-        .map_or_else(String::new, |sentence| sentence + ".\n");
     format!(
-        "Commits per second\n{}\nSustainable: the highest rate at which p99 ≤ {} and {} succeed, without a growing queue.\nOptimal: the best interval of \
-         the ramp that reached this success ratio.\n{aged}\nLatency against throughput\n{}",
+        "Commits per second\n{}\nSustained: the highest rate that kept p99 ≤ {} and {} success for this long, without a growing queue.\nOptimal: the best interval of \
+         the ramp that reached this success ratio.\n\nLatency against throughput\n{}",
         summary.terminal(),
         latency_targets(rows.iter().map(|(row, _)| *row)).unwrap_or_default(),
         quantity::share(first.knee.target_success),
@@ -85,7 +83,7 @@ fn summary_row(row: &Row, found: &ThroughputSummary) -> Vec<String> {
         quantity::count(found.average_per_s),
         rate(metric::MAXIMUM_PER_S, Some(found.maximum_per_s)),
         rate(metric::OPTIMAL_PER_S, found.optimal_per_s),
-        rate(metric::SUSTAINABLE_PER_S, knee.sustainable_per_s),
+        sustained_text(row).unwrap_or_else(|| NOTHING.into()),
         why_not,
     ]
 }
@@ -110,19 +108,13 @@ fn curve_row(name: &str, point: &CurvePoint, cpu_ns: Option<f64>) -> Vec<String>
     ]
 }
 
-/// Returns a sentence with the rates that young clusters reached in the search, for the rows whose highest rate is
-/// lower.
-pub fn young_rate_note<'a>(rows: impl Iterator<Item = &'a Row>) -> Option<String> {
-    let young = Vec::from_iter(rows.filter_map(|row| {
-        let [aged, young] = [metric::SUSTAINABLE_PER_S, metric::YOUNG_SUSTAINABLE_PER_S]
-            .map(|key| Some(quantity::in_unit(row.metric(key)?.value, "1/s")));
-        (aged? != *young.as_ref()?).then_some(format!("{} {}", row.protocol, young?))
-    }));
-    (!young.is_empty()).then(|| {
-        format!(
-            "On young clusters, excluding the machine's slow periods, the highest rate is: {}",
-            young.join(", ")
-        )
+/// Formats the highest rate of a search with the length of its trial, as in `52.0k/s for 10.0 s`. Earlier versions ran
+/// no trial, so their rates are called estimates.
+pub fn sustained_text(row: &Row) -> Option<String> {
+    let rate = row.number(metric::SUSTAINABLE_PER_S)?.value_text();
+    Some(match row.number(metric::SUSTAINED_FOR_NS) {
+        Some(held) => format!("{rate} for {}", held.value_text()),
+        None => format!("{rate}, estimated"),
     })
 }
 

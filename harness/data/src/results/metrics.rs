@@ -76,7 +76,7 @@ declare! {
     CONTROL_MESSAGES_PER_COMMIT = lower("control_messages_per_commit", "1").kind(Traffic);
     BYTES_PER_COMMIT = lower("bytes_per_commit", "bytes").kind(Traffic).head("bytes/commit");
     SYNCS_PER_COMMIT = lower("syncs_per_commit", "1").kind(Traffic);
-    LOG_BYTES_PER_COMMIT = lower("log_bytes_per_commit", "bytes").kind(Traffic);
+    LOG_BYTES_PER_COMMIT = lower("log_bytes_per_commit", "bytes").kind(Traffic).head("log bytes/commit");
     ALLOCATIONS_PER_COMMIT = lower("allocations_per_commit", "1").head("allocations/commit");
     ALLOCATED_BYTES_PER_COMMIT = lower("allocated_bytes_per_commit", "bytes");
     COMMANDS_PER_PROPOSAL = descriptive("commands_per_proposal", "1").kind(Traffic);
@@ -84,17 +84,22 @@ declare! {
     HEARTBEATS_PER_S = descriptive("heartbeats_per_s", "1/s");
     // Sustainable rates and breaking points.
     SUSTAINABLE_PER_S = higher("sustainable_per_s", "1/s").head("sustained");
+    SUSTAINED_FOR_NS = descriptive("sustained_for_ns", "ns").head("for");
     SATURATED_CPU_NS_PER_COMMIT =
         lower("saturated_cpu_ns_per_commit", "ns").kind(Resource).form(Bracket).cpu_class().head("CPU/commit");
     CURVE_CPU_NS_PER_COMMIT = descriptive("curve_cpu_ns_per_commit", "ns").cpu_class();
-    YOUNG_SUSTAINABLE_PER_S = descriptive("young_sustainable_per_s", "1/s");
-    AGED_BY_COMMANDS = descriptive("aged_by_commands", "1");
-    HARNESS_CPU_NS_PER_COMMIT = descriptive("harness_cpu_ns_per_commit", "ns").kind(Resource).cpu_class();
-    FIXED_COMPUTATION_NS = descriptive("fixed_computation_ns", "ns").form(Bracket);
     MAXIMUM_PER_S = higher("maximum_per_s", "1/s");
     OPTIMAL_PER_S = higher("optimal_per_s", "1/s");
     BREAKING_POINT_PER_S = higher("breaking_point_per_s", "1/s").form(Bracket);
     RECOVERY_NS = lower("recovery_ns", "ns").form(Bracket).head("recovery");
+    // Only results of earlier versions have these, which corrected the highest rate by formulas.
+    YOUNG_SUSTAINABLE_PER_S = descriptive("young_sustainable_per_s", "1/s");
+    AGED_BY_COMMANDS = descriptive("aged_by_commands", "1");
+    HARNESS_CPU_NS_PER_COMMIT = descriptive("harness_cpu_ns_per_commit", "ns").kind(Resource).cpu_class();
+    FIXED_COMPUTATION_NS = descriptive("fixed_computation_ns", "ns").form(Bracket);
+    // Fixed work.
+    FIXED_COMMANDS = descriptive("fixed_commands", "1").head("commands");
+    FEWER_CLIENTS_PER_S = higher("fewer_clients_per_s", "1/s");
     // A long life.
     LIFE_COMMANDS = descriptive("life_commands", "1").head("commands");
     LIFE_AGE_NS = descriptive("life_age_ns", "ns").head("age");
@@ -103,7 +108,7 @@ declare! {
     YOUNG_NS_PER_COMMIT = lower("young_ns_per_commit", "ns");
     AGED_NS_PER_COMMIT = lower("aged_ns_per_commit", "ns");
     AGEING_FACTOR = lower("ageing_factor", "1").head("ageing");
-    SETTLED_HEAP_BYTES = lower("settled_heap_bytes", "bytes").kind(Resource).head("settled memory");
+    SETTLED_HEAP_BYTES = lower("settled_heap_bytes", "bytes").kind(Resource).head("memory");
     UNSETTLED_BYTES_PER_COMMIT = descriptive("unsettled_bytes_per_commit", "bytes").kind(Resource);
     // The accuracy of the generator, and disturbances of the run.
     ACHIEVED_OVER_OFFERED = descriptive("achieved_over_offered", "1").form(Share);

@@ -30,6 +30,8 @@ const MIN_KEPT_UP_RATIO: f64 = 0.99;
 /// At this utilisation, a request spends twice its service time in a single queue with random arrivals and constant
 /// service time (M/D/1).
 const SATURATED_UTILISATION: f64 = 0.7;
+/// A value whose bounds differ by this factor is not shown without them.
+const WIDE_FACTOR: f64 = 2.0;
 /// The mark after a number that changed when a benchmark setting was doubled.
 pub const FOLLOWS_MARK: &str = "‡";
 
@@ -157,6 +159,31 @@ impl Number {
         }
     }
 
+    /// Returns whether the bounds differ by a factor of two or more, so that the value alone would mislead.
+    #[doc(hidden)]
+    pub fn is_wide(&self) -> bool {
+        let bounds = self.metric.lower.zip(self.metric.upper);
+        bounds.is_some_and(|(lower, upper)| upper > 0.0 && upper >= WIDE_FACTOR * lower)
+    }
+
+    /// Formats the number for a place without room for bounds. This is its value, or only its bounds if it
+    /// [is wide](Number::is_wide), as in `800 µs to 23.0 ms`.
+    #[doc(hidden)]
+    pub fn short_text(&self) -> String {
+        let Metric { key, lower, upper, unit, .. } = &self.metric;
+        let Some((lower, upper)) = lower.zip(*upper).filter(|_| self.is_wide()) else {
+            return self.value_text();
+        };
+        let [lower, upper] = [lower, upper].map(|end| key.quantity().text(end, unit));
+        // The range takes the value's place, and keeps the marks that follow the value.
+        let lower = match (lower.split_once(' '), upper.split_once(' ')) {
+            (Some((number, unit)), Some((_, upper_unit))) if unit == upper_unit => number,
+            _ => &lower,
+        };
+        let value = key.quantity().text(self.metric.value, unit);
+        self.value_text().replacen(&value, &format!("{lower} to {upper}"), 1)
+    }
+
     /// Formats the bounds that follow the value: `[356, 546]` for a 95 % interval, `(356 to 546, n=3)` for a range. If
     /// there are no bounds or they round to the value, returns `None`, or only the number of observations for some
     /// ranges.
@@ -229,6 +256,13 @@ impl Row {
         self.headline(key).map(|metric| self.number_of(metric))
     }
 
+    /// Returns whether other work on the machine may have changed this metric of the row. Such work delays a cluster, so
+    /// it changes times and rates, but neither CPU time nor sizes.
+    #[doc(hidden)]
+    pub fn is_disturbed_in(&self, metric: &Metric) -> bool {
+        !self.disturbed.is_empty() && metric.class != Class::Cpu && metric.unit != "bytes"
+    }
+
     /// Classifies a metric of this result or of one of its phases.
     pub fn number_of(&self, metric: &Metric) -> Number {
         self.classify(metric, &|key| self.metric(key).is_some())
@@ -296,6 +330,9 @@ impl Row {
                     return Number { kind: NumberKind::Range, ..number };
                 }
             },
+            _ if matches!(self.plan.work, Work::FixedWork(_)) && metric.lower.is_some() => {
+                return Number { kind: NumberKind::Range, ..number };
+            }
             _ if key == metric::SETTLED_HEAP_BYTES
                 && self.metric(metric::UNSETTLED_BYTES_PER_COMMIT).is_some() =>
             {

@@ -62,7 +62,7 @@ impl Checker<'_> {
         self.check_hooks(&scenario.hooks)?;
         match work {
             Work::Load | Work::Latency | Work::Resources | Work::Groups { .. } => {}
-            Work::LongLife(span) => {
+            Work::LongLife(span) | Work::FixedWork(span) => {
                 self.check_range(
                     "measure.commands",
                     span.commands.unwrap_or(10_000) as f64,

@@ -64,6 +64,7 @@ enum MeasureTable {
     Joining(EventsTable),
     Groups(GroupsTable),
     LongLife(super::plan::Lifespan),
+    FixedWork(super::plan::Lifespan),
     Exact(ExactPlan),
     VirtualFaultTolerance(EventsTable),
     VirtualDisks(EventsTable),
@@ -153,6 +154,7 @@ impl MeasureTable {
             MeasureTable::Scalability(sweep) => Ok(Work::Scalability(sweep)),
             MeasureTable::Exact(plan) => Ok(Work::Exact(plan)),
             MeasureTable::LongLife(span) => Ok(Work::LongLife(span)),
+            MeasureTable::FixedWork(span) => Ok(Work::FixedWork(span)),
             MeasureTable::Groups(GroupsTable { groups }) => {
                 Ok(Work::Groups { counts: groups.unwrap_or(Work::GROUPS.into()) })
             }

@@ -7,7 +7,7 @@ use crate::metric;
 use crate::results::topic::groups_in;
 use crate::row::Row;
 use crate::scenario::FaultTarget;
-use crate::scenario::plan::{Event, EventKind, Work};
+use crate::scenario::plan::{Event, EventKind, Lifespan, Work};
 
 const TARGETS: [FaultTarget; 4] =
     [FaultTarget::Leader, FaultTarget::Follower, FaultTarget::Minority, FaultTarget::Majority];
@@ -17,6 +17,10 @@ const TARGETS: [FaultTarget; 4] =
 pub(super) fn reconstruct_work(row: &Row) -> Work {
     match row.plan.work.clone() {
         Work::Resources if row.metric(metric::LIFE_COMMANDS).is_some() => Work::LongLife(Default::default()),
+        Work::Resources if row.metric(metric::FIXED_COMMANDS).is_some() => {
+            let commands = row.metric(metric::FIXED_COMMANDS).map(|done| done.value as u64);
+            Work::FixedWork(Lifespan { commands, ..Lifespan::default() })
+        }
         Work::Resources if row.plan.phases.is_empty() => Work::Groups { counts: groups_in(row) },
         Work::Events { load, faults: listed, .. } => {
             // Among events with the same name, the first one is kept.

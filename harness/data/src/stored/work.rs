@@ -27,6 +27,11 @@ pub enum StoredWork {
         /// The length of the run.
         span: Lifespan,
     },
+    /// One cluster commits a fixed number of commands, to measure its throughput.
+    FixedWork {
+        /// The amount of work.
+        span: Lifespan,
+    },
     /// Events happen under a constant load.
     Events {
         /// Events that each run on a separate cluster.
@@ -45,6 +50,7 @@ impl From<&Plan> for StoredWork {
         match plan.work.clone() {
             Work::Groups { counts } => StoredWork::Groups { counts },
             Work::LongLife(span) => StoredWork::LongLife { span },
+            Work::FixedWork(span) => StoredWork::FixedWork { span },
             Work::Events { faults, timeline, .. } => StoredWork::Events { faults, timeline, deployment },
             _ => StoredWork::Loads { deployment },
         }
@@ -63,18 +69,20 @@ impl StoredWork {
         if let StoredWork::Loads { deployment } | StoredWork::Events { deployment, .. } = self {
             plan.deployment.clone_from(deployment);
         }
-        let is_resources = matches!(plan.work, Work::Resources | Work::Groups { .. } | Work::LongLife(_));
+        let is_resources = matches!(
+            plan.work,
+            Work::Resources | Work::Groups { .. } | Work::LongLife(_) | Work::FixedWork(_)
+        );
         plan.work = match (self.clone(), plan.work.clone()) {
             (StoredWork::Events { faults, timeline, .. }, Work::Events { load, .. }) => {
                 Work::Events { load, faults, timeline }
             }
             (StoredWork::Groups { counts }, _) if is_resources => Work::Groups { counts },
             (StoredWork::LongLife { span }, _) if is_resources => Work::LongLife(span),
+            (StoredWork::FixedWork { span }, _) if is_resources => Work::FixedWork(span),
             (StoredWork::Loads { .. }, Work::Events { .. } | Work::Groups { .. }) => return false,
             (StoredWork::Loads { .. }, work) => work,
-            (StoredWork::Events { .. } | StoredWork::Groups { .. } | StoredWork::LongLife { .. }, _) => {
-                return false;
-            }
+            _ => return false,
         };
         true
     }

@@ -2,21 +2,16 @@
 
 use std::time::Instant;
 
-use consensus_bench_data::plan::Plan;
-use consensus_bench_data::scenario::StorageConfig;
-use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
 use consensus_bench_load::machine::{CpuTimes, Threads};
 use consensus_bench_load::quantity;
 use protocol_core::Cluster;
 
 use crate::resources::{CLUSTER_THREAD, GENERATOR_THREAD};
 
-/// Returns the largest acceptable share of time in which a cluster waits for its core. The kernel threads that write
-/// its log look like other programs, and take a few per cent.
-pub(super) fn max_wait_share(plan: &Plan) -> f64 {
-    const MAX_SHARE_WITH_LOG: f64 = 0.12;
-    if plan.storage == StorageConfig::Wal { MAX_SHARE_WITH_LOG } else { RUN_DELAY_AT_MOST }
-}
+/// The largest share of the time in which a saturated cluster may wait for its core without being marked. Less changes a
+/// rate no more than the machine's own speed does. The kernel threads that write a log look like other programs, and take
+/// a few per cent.
+pub(super) const MAX_WAIT_SHARE: f64 = 0.12;
 
 /// A reading of the threads' times. The kernel forgets a thread that has ended, so the cluster must be running at both
 /// readings of a measurement.
@@ -59,9 +54,14 @@ impl CoreUse {
 
     /// Returns the reason to mark a row as disturbed, or `None` if the mean of its measurements' waiting `shares` is
     /// acceptable.
-    pub fn disturbance(shares: &[f64], plan: &Plan) -> Option<String> {
+    pub fn disturbance(shares: &[f64]) -> Option<String> {
+        CoreUse::disturbance_above(MAX_WAIT_SHARE, shares)
+    }
+
+    /// Returns the reason like [`disturbance`](CoreUse::disturbance), if the mean exceeds `limit`.
+    pub(super) fn disturbance_above(limit: f64, shares: &[f64]) -> Option<String> {
         let mean = shares.iter().sum::<f64>() / shares.len().max(1) as f64;
-        (mean > max_wait_share(plan)).then(|| {
+        (mean > limit).then(|| {
             format!("other programs used the cluster's core for {} of the time", quantity::share(mean))
         })
     }
@@ -72,14 +72,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn row_is_disturbed_above_two_percent_waiting_time() {
-        let in_memory = Plan::named("row");
-        assert_eq!(CoreUse::disturbance(&[], &in_memory), None);
-        assert_eq!(CoreUse::disturbance(&[0.0, 0.03], &in_memory), None);
-        assert!(CoreUse::disturbance(&[0.0, 0.1], &in_memory).unwrap().contains("for 5"));
-        assert_eq!(
-            CoreUse::disturbance(&[0.0, 0.1], &Plan { storage: StorageConfig::Wal, ..in_memory }),
-            None
-        );
+    fn a_few_percent_of_waiting_do_not_disturb_a_row() {
+        assert_eq!(CoreUse::disturbance(&[]), None);
+        assert_eq!(CoreUse::disturbance(&[0.021, 0.024]), None);
+        assert!(CoreUse::disturbance(&[0.0, 0.5]).unwrap().contains("for 25 %"));
     }
 }

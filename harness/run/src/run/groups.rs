@@ -10,6 +10,7 @@ use consensus_bench_data::metric::{self, Key, Part};
 use consensus_bench_data::results::{Metric, Outcome, Safety};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{NetworkConfig, StorageConfig};
+use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{ClosedLoop, ClosedLoopError};
 use consensus_bench_load::progress::Progress;
@@ -88,7 +89,8 @@ pub(super) fn run(job: &Job, counts: &[u64], progress: &Progress, row: &mut Row)
         groups.check_and_stop(&mut row.safety)?;
         row.metrics.extend(metrics.iter().map(|metric| Part::Groups(count).listed(metric)));
     }
-    row.disturbed.extend(CoreUse::disturbance(&waited, &job.plan));
+    // Even short waits change the tail of response times.
+    row.disturbed.extend(CoreUse::disturbance_above(RUN_DELAY_AT_MOST, &waited));
     Ok(())
 }
 

@@ -54,6 +54,7 @@ impl Job {
                     |span, _| isolated(&*self.protocol, || life::simulated_life(self, span, &mut |_| ()));
                 life::run(self, *span, folder, progress, live, (result, record))
             }
+            Work::FixedWork(work) => real_time::fixed_work::run(self, *work, None, folder, progress, result),
             Work::Scalability(sweep) => real_time::sweep::run(self, sweep, folder, progress, result),
             Work::Exact(plan) => virtual_time::exact::run(self, plan, progress, result),
             Work::Load | Work::Latency | Work::Resources | Work::Throughput(_) => {
@@ -68,10 +69,13 @@ impl Job {
         Job { may_spin: false, ..self.clone() }.run(folder, progress)
     }
 
-    /// Runs the job's load phases, taking turns with other loads.
+    /// Runs the job's load phases or its fixed work, taking turns with other loads.
     pub fn run_in_turns(&self, folder: &Path, turns: Box<dyn Turns + Send>, progress: &Progress) -> Row {
-        self.run_guarded(folder, |result, _| {
-            PhaseRunner { job: self, folder, progress }.run(Some(turns), result)
+        self.run_guarded(folder, |result, _| match self.plan.work {
+            Work::FixedWork(work) => {
+                real_time::fixed_work::run(self, work, Some(turns), folder, progress, result)
+            }
+            _ => PhaseRunner { job: self, folder, progress }.run(Some(turns), result),
         })
     }
 

@@ -74,6 +74,10 @@ impl Job {
             Work::LongLife(_) => {
                 vec![Needs::new(0.0, in_flight_bytes(scenario, (scenario.replicas as f64, 256.0)))]
             }
+            Work::FixedWork(_) => {
+                let requests = (scenario.replicas as f64, scenario.clients as f64);
+                vec![Needs::new(0.0, in_flight_bytes(scenario, requests))]
+            }
             Work::Scalability(sweep) => {
                 let seconds = sweep.rounds as f64 * sweep.round_s;
                 cells(&sweep.replicas, &sweep.clients)

@@ -1,7 +1,7 @@
 //! Shortens plans for test runs and for the overview.
 
 use consensus_bench_data::plan::{Clock, Plan, Work};
-use consensus_bench_data::scenario::{FaultTarget, KneeSearch, PhaseKind, StorageConfig};
+use consensus_bench_data::scenario::{FaultTarget, KneeSearch};
 
 use super::resize::resized;
 
@@ -16,18 +16,6 @@ const MAX_FAULTS: usize = 1;
 /// The number of cluster sizes in a sweep, and its client counts. Only the best closed loop of each size is shown.
 const MAX_SIZES: usize = 3;
 const CLIENTS: [usize; 2] = [16, 256];
-/// The maximum durations of the phases before the throughput search, in seconds. Each cluster of the search repeats the
-/// warm-up.
-const MAX_WARM_UP_S: f64 = 0.1;
-const MAX_RAMP_S: f64 = 0.5;
-/// The relative precision at which the throughput search ends. A shared machine's speed varies by more than this.
-const PRECISION: f64 = 0.06;
-/// The precision with a log on disk, whose speed varies even more.
-const PRECISION_WITH_LOG: f64 = 0.15;
-/// The length of a probe, in seconds.
-const PROBE_S: f64 = 0.2;
-/// The length of the measured phase of `resources`, in seconds. The scenario `long_life` shows whether memory grows.
-const RESOURCES_S: f64 = 1.0;
 /// The length of the measured phase of `low_load`, in seconds. It includes enough requests for a p99.
 const LOW_LOAD_S: f64 = 2.0;
 
@@ -78,7 +66,7 @@ fn shorten_work(work: &mut Work) {
                 load.for_s = if all_run { load.for_s.min(MAX_PHASE_S) } else { load.for_s };
             }
         }
-        Work::LongLife(span) => (span.commands, span.limit_s) = (Some(10_000), 1.0),
+        Work::LongLife(span) | Work::FixedWork(span) => (span.commands, span.limit_s) = (Some(10_000), 1.0),
         Work::Load | Work::Latency | Work::Resources | Work::Groups { .. } => {}
     }
 }
@@ -86,22 +74,10 @@ fn shorten_work(work: &mut Work) {
 /// Shortens a plan for the overview. In real time it keeps only the first faults and cluster sizes, and gets shorter
 /// phases.
 pub fn for_overview(mut plan: Plan) -> Plan {
-    if let Work::Throughput(_) = plan.work {
-        for phase in &mut plan.phases {
-            match phase.kind {
-                PhaseKind::WarmUp => phase.duration_s = phase.duration_s.min(MAX_WARM_UP_S),
-                _ if phase.ramp.is_some() => phase.duration_s = phase.duration_s.min(MAX_RAMP_S),
-                _ => {}
-            }
-        }
+    let is_constant = plan.work == Work::Load && plan.phases.iter().all(|phase| phase.ramp.is_none());
+    if let Some(index) = plan.measured_phase().filter(|_| is_constant) {
+        plan.phases[index].duration_s = LOW_LOAD_S;
     }
-    let is_constant = plan.phases.iter().all(|phase| phase.ramp.is_none());
-    match (&plan.work, plan.measured_phase()) {
-        (Work::Resources, Some(index)) => plan.phases[index].duration_s = RESOURCES_S,
-        (Work::Load, Some(index)) if is_constant => plan.phases[index].duration_s = LOW_LOAD_S,
-        _ => {}
-    }
-    let precision = if plan.storage == StorageConfig::Wal { PRECISION_WITH_LOG } else { PRECISION };
     let is_real = !plan.work.is_virtual();
     match &mut plan.work {
         Work::Events { faults, timeline, .. } if is_real && timeline.is_empty() => {
@@ -112,10 +88,6 @@ pub fn for_overview(mut plan: Plan) -> Plan {
         Work::Scalability(sweep) => {
             sweep.replicas.truncate(MAX_SIZES);
             sweep.clients = CLIENTS.into();
-        }
-        Work::Throughput(search) => {
-            (search.precision, search.probe_s) =
-                (search.precision.max(precision), search.probe_s.min(PROBE_S))
         }
         _ => {}
     }
@@ -144,7 +116,7 @@ mod tests {
         let faults = Vec::from_iter(short("fault_tolerance").work.events().map(|event| event.name()));
         assert_eq!(faults, ["crash_leader"]);
         assert_eq!(short("virtual_byzantine"), plans.take("virtual_byzantine").unwrap());
-        for name in ["throughput", "scalability"] {
+        for name in ["low_load", "scalability"] {
             assert_ne!(short(name), plans.take(name).unwrap());
             short(name).check(name).unwrap();
         }

@@ -15,14 +15,14 @@ use crate::phases::phases_table;
 use crate::quantity;
 use crate::resources::resources_table;
 use crate::series::{GROUPS, series_table};
-use crate::throughput::{throughput_table, young_rate_note};
+use crate::throughput::{sustained_text, throughput_table};
 
 pub(super) fn load(first: &Row, shown: &[&Row]) -> Layout {
     let is_stress = first.plan.phases.iter().any(|phase| phase.kind == PhaseKind::Stress);
     let (about, short) = if is_stress {
         let columns = vec![
             offered_rate_column().with_heading("steady load"),
-            Column::number("steady p99", |row| row.number(metric::RESPONSE_NS_P99).map(without_interval)),
+            Column::text("steady p99", |row| Some(row.number(metric::RESPONSE_NS_P99)?.short_text())),
             Column::number("breaking point", |row| row.breaking_point()),
             Column::text("overloaded for", |row| Some(quantity::in_unit(overloaded_ns(row)?, "ns"))),
             Column::number("time to recover", |row| row.recovery_time()),
@@ -84,12 +84,12 @@ pub(super) fn resources(first: &Row, shown: &[&Row]) -> Layout {
     }
 }
 
-pub(super) fn throughput(first: &Row, shown: &[&Row]) -> Layout {
+pub(super) fn throughput(first: &Row) -> Layout {
     let mut short = vec![
-        Column::metric(metric::SUSTAINABLE_PER_S).with_heading("highest rate"),
+        Column::text(metric::SUSTAINABLE_PER_S.quantity().head, sustained_text),
         Column::metric(metric::SATURATED_CPU_NS_PER_COMMIT),
     ];
-    let mut notes = Vec::from_iter(young_rate_note(shown.iter().copied()));
+    let mut notes = Vec::new();
     let measured = first.plan.measured_phase().map(|index| &first.plan.phases[index]);
     if measured.is_some_and(|phase| phase.ramp.is_none()) {
         short.extend([
@@ -106,8 +106,9 @@ pub(super) fn throughput(first: &Row, shown: &[&Row]) -> Layout {
         notes.push("p50 and p99 are medians of short probes on young clusters, and miss pauses that are rarer or come later".into());
     }
     Layout {
-        about: "the highest rate that meets the target, and the CPU time of all replicas at saturation"
-            .into(),
+        about:
+            "the highest rate that met the target in a trial, and the CPU time of all replicas at saturation"
+                .into(),
         short,
         notes,
         headline: Headline::for_metric(metric::SUSTAINABLE_PER_S),
@@ -186,12 +187,6 @@ fn with_rate_and_cpu(columns: impl Iterator<Item = Column>) -> Vec<Column> {
         Some(if cpu.follows.is_empty() { share } else { format!("{share} {FOLLOWS_MARK}") })
     });
     [offered_rate_column()].into_iter().chain(columns).chain([busy]).collect()
-}
-
-/// Removes a number's confidence interval, for which the short table has no room. The full tables show it.
-fn without_interval(mut number: Number) -> Number {
-    (number.metric.lower, number.metric.upper) = (None, None);
-    number
 }
 
 /// Returns the median p99 of the last intervals of the recovery phase. An overload may have raised the p99 permanently.

@@ -1,5 +1,5 @@
-//! The latency curves of both programs for the HTML page, from a few blocks at fractions of the baseline's highest
-//! rate. They do not affect any verdict.
+//! The latency curves of both programs for the HTML page, from a few blocks at fractions of the baseline's
+//! throughput. They do not affect any verdict.
 
 use consensus_bench_compare::answer::{PairedCurve, PairedCurvePoint};
 use consensus_bench_load::load_kind::LoadKind;
@@ -11,7 +11,7 @@ const RATE_FRACTIONS: [f64; 3] = [0.1, 0.4, 0.7];
 const ROUNDS: usize = 3;
 const BLOCK_MS: f64 = 80.0;
 
-/// Measures the curve of a comparison's cluster, whose highest rate was `highest_per_s`.
+/// Measures the curve of a comparison's cluster, whose throughput was `highest_per_s`.
 pub(super) fn measure_curve(
     spec: &PairedComparison,
     highest_per_s: f64,

@@ -57,7 +57,7 @@ pub fn why_not_judged(plan: &Plan) -> Option<&'static str> {
             constant_rate(plan).filter(|&rate| rate < MIN_JUDGED_RATE_PER_S)?;
             "a load below 10 requests/s is too sparse for short blocks; compare a higher rate"
         }
-        Work::Exact(_) | Work::Throughput(_) | Work::Scalability(_) => return None,
+        Work::Exact(_) | Work::Throughput(_) | Work::FixedWork(_) | Work::Scalability(_) => return None,
         Work::LongLife(_) if plan.network == Default::default() && plan.storage == StorageConfig::Memory => {
             return None;
         }
@@ -83,8 +83,8 @@ pub(super) fn for_row(row: &Row, order: Option<Order>) -> Result<Vec<Question>, 
     }
     why_not_judged(&row.plan).map_or(Ok(()), Err)?;
     Ok(match &row.plan.work {
-        Work::Throughput(_) => {
-            [highest_rate_question(row)].into_iter().chain(durability_questions(row)).collect()
+        Work::Throughput(_) | Work::FixedWork(_) => {
+            [throughput_question(row)].into_iter().chain(durability_questions(row)).collect()
         }
         Work::LongLife(span) => vec![life_question(row, *span)],
         Work::Scalability(_) => size_questions(row),
@@ -94,7 +94,7 @@ pub(super) fn for_row(row: &Row, order: Option<Order>) -> Result<Vec<Question>, 
             let load = block_load(&row.plan, order, kept_up);
             let usual = [
                 (BlockQuantity::CPU, "CPU/commit"),
-                (BlockQuantity::THROUGHPUT, "throughput"),
+                (BlockQuantity::THROUGHPUT, "commits/s"),
                 (BlockQuantity::P50, "p50"),
             ];
             let has_tail = matches!(load, LoadKind::Open { rate_per_s } if rate_per_s >= RATE_RANGE_PER_S.0);
@@ -109,7 +109,7 @@ pub(super) fn for_row(row: &Row, order: Option<Order>) -> Result<Vec<Question>, 
 pub(super) fn for_overview(row: &Row, has_simulated_outage: bool) -> Vec<Question> {
     let mut questions = for_summary_columns(row, has_simulated_outage);
     if row.family == Family::Gossip.name()
-        && matches!(row.plan.work, Work::Throughput(_) | Work::Scalability(_))
+        && matches!(row.plan.work, Work::Throughput(_) | Work::FixedWork(_) | Work::Scalability(_))
     {
         questions.iter_mut().for_each(|one| one.cluster.timing = Some(GOSSIP_TIMING));
     }
@@ -118,12 +118,11 @@ pub(super) fn for_overview(row: &Row, has_simulated_outage: bool) -> Vec<Questio
 
 fn for_summary_columns(row: &Row, has_simulated_outage: bool) -> Vec<Question> {
     match &row.plan.work {
-        Work::Throughput(_) if is_durable(row) && is_in_one_process(row) => durability_questions(row),
-        Work::Throughput(_) if is_durable(row) => Vec::new(),
-        Work::Throughput(_) => vec![highest_rate_question(row)],
+        Work::Throughput(_) | Work::FixedWork(_) if is_durable(row) => durability_questions(row),
+        Work::Throughput(_) | Work::FixedWork(_) => vec![throughput_question(row)],
         Work::LongLife(span) if is_in_one_process(row) => vec![life_question(row, *span)],
         Work::Events { .. } if !has_simulated_outage => Vec::from_iter(outage_question(row)),
-        // The highest rate already represents the smallest size.
+        // The throughput already represents the smallest size.
         Work::Scalability(_) => size_questions(row).into_iter().skip(1).collect(),
         _ => Vec::new(),
     }
@@ -132,7 +131,7 @@ fn for_summary_columns(row: &Row, has_simulated_outage: bool) -> Vec<Question> {
 /// Returns the position of a row's columns in the grid.
 pub(super) fn grid_position(row: &Row) -> usize {
     match row.plan.work {
-        Work::Throughput(_) => is_durable(row).into(),
+        Work::Throughput(_) | Work::FixedWork(_) => is_durable(row).into(),
         Work::Events { .. } | Work::Exact(_) => 3,
         Work::Scalability(_) => 4,
         _ => 2,
@@ -159,7 +158,8 @@ fn saturating_load(row: &Row, clients: usize) -> ComparisonLoad {
 /// Returns the CPU measurements of a durable cluster. Waiting for a disk is too noisy to judge, but the CPU time of
 /// encoding, decoding and writing the log is not.
 fn durability_questions(row: &Row) -> Vec<Question> {
-    let columns = [("over TCP", "cpu_ns_per_commit_over_tcp"), ("with log", "cpu_ns_per_commit_with_log")];
+    let columns =
+        [("CPU with TCP", "cpu_ns_per_commit_over_tcp"), ("CPU with log", "cpu_ns_per_commit_with_log")];
     let question = |(cluster, (column, metric))| Question {
         cluster,
         load: ComparisonLoad::Saturated(SATURATING_CLIENTS),
@@ -173,7 +173,11 @@ fn durability_questions(row: &Row) -> Vec<Question> {
 }
 
 fn life_question(row: &Row, span: Lifespan) -> Question {
-    let columns = BlockQuantity::LIFE_QUANTITIES.into_iter().zip(["pause", "aged CPU", MEMORY_COLUMN]);
+    let columns = BlockQuantity::LIFE_QUANTITIES.into_iter().zip([
+        metric::LONGEST_PAUSE_NS.quantity().head,
+        "aged CPU",
+        MEMORY_COLUMN,
+    ]);
     let asked =
         columns.map(|(quantity, column)| quantity_column(quantity, column, quantity.metric)).collect();
     Question { cluster: row.plan.cluster(CLUSTER_NAME), load: ComparisonLoad::Life(span), asked }
@@ -198,17 +202,19 @@ fn quantity_column(quantity: BlockQuantity, column: &str, metric: impl ToString)
     QuantityColumn { quantity, column: column.into(), metric: metric.to_string() }
 }
 
-/// Returns the closed loop that replaces the search for the highest rate. A search takes half a minute, and its result
-/// is bounded by the capacity, which a closed loop measures directly.
-fn highest_rate_question(row: &Row) -> Question {
-    let asked = vec![
-        quantity_column(BlockQuantity::THROUGHPUT, "highest rate", metric::SUSTAINABLE_PER_S),
-        quantity_column(BlockQuantity::CPU, "CPU/commit", metric::SATURATED_CPU_NS_PER_COMMIT),
-    ];
+/// Returns the closed loop of a row's fixed work. A closed loop also replaces the search for the highest rate, which
+/// takes a minute and whose result is bounded by the throughput.
+fn throughput_question(row: &Row) -> Question {
+    let (clients, rate, cpu) = match row.plan.work {
+        Work::FixedWork(_) => (row.plan.clients, metric::THROUGHPUT_PER_S, metric::CPU_NS_PER_COMMIT),
+        _ => (SATURATING_CLIENTS, metric::SUSTAINABLE_PER_S, metric::SATURATED_CPU_NS_PER_COMMIT),
+    };
+    let asked = [(BlockQuantity::THROUGHPUT, rate), (BlockQuantity::CPU, cpu)]
+        .map(|(quantity, key)| quantity_column(quantity, quantity.metric.quantity().head, key));
     Question {
-        asked,
+        asked: asked.into(),
         cluster: row.plan.cluster(CLUSTER_NAME),
-        load: saturating_load(row, SATURATING_CLIENTS),
+        load: saturating_load(row, clients),
     }
 }
 

@@ -8,7 +8,6 @@ use consensus_bench_compare::{RanRow, Verdict};
 use consensus_bench_data::quantity::counted;
 use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_data::store::ProgramError;
-use consensus_bench_data::summary::young_rate;
 use consensus_bench_gate::policy::{Policy, sampling_plan, with_policy_tolerance};
 use consensus_bench_load::load_kind::{self, LoadKind};
 use consensus_bench_paired::{
@@ -176,9 +175,8 @@ impl<'a> Rerun<'a> {
                         profiled.push(cause);
                     }
                 }
-                if let Some(highest) = young_rate(subject.row).filter(|_| with_curves && subject.has_curve())
-                {
-                    answer.curves.push(curves::measure_curve(spec, highest.metric.value, &plan, &progress));
+                if let Some(highest) = subject.top_of_curve_per_s().filter(|_| with_curves) {
+                    answer.curves.push(curves::measure_curve(spec, highest, &plan, &progress));
                 }
             }
             answer.judged.enter(ran);

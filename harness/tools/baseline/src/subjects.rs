@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use consensus_bench_compare::{Comparison, common_rows, name_of};
+use consensus_bench_data::metric;
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::row::{Row, RowOfRun};
 use consensus_bench_data::store::{ProgramError, Store};
@@ -11,6 +12,9 @@ use consensus_bench_paired::SideSetup;
 
 use super::questions::{self, Question, grid_position};
 use super::{RecordedSide, RerunOptions};
+
+/// The overview's scenarios of fixed work, each with the scenario of the same cluster that older baselines have instead.
+const FORMER_SCENARIOS: [(&str, &str); 2] = [("fixed_work", "throughput"), ("fixed_work_wal", "durable")];
 
 /// A scenario that the overview does not measure itself, but leaves to the comparison.
 #[derive(Clone, Debug, PartialEq)]
@@ -66,8 +70,14 @@ pub(super) fn from_deferred<'a>(
     let (mut subjects, mut lacking) = (Vec::new(), Vec::new());
     for Deferred { scenario, protocols } in deferred {
         for (protocol, settings) in protocols {
-            let is_it = |one: &RowOfRun| one.row.plan.name == *scenario && one.row.protocol == *protocol;
-            let Some(base_row) = baseline.recorded.rows().find(is_it) else {
+            let row_of = |name: &str| {
+                baseline
+                    .recorded
+                    .rows()
+                    .find(|one| one.row.plan.name == name && one.row.protocol == *protocol)
+            };
+            let former = FORMER_SCENARIOS.iter().find(|(name, _)| name == scenario);
+            let Some(base_row) = row_of(scenario).or_else(|| row_of(former?.1)) else {
                 lacking.push(format!("{scenario} {protocol}"));
                 continue;
             };
@@ -89,9 +99,14 @@ pub(super) fn from_deferred<'a>(
 }
 
 impl RerunRow<'_> {
-    /// Returns whether the row has a latency curve.
-    pub(super) fn has_curve(&self) -> bool {
-        matches!(self.row.plan.work, Work::Throughput(_)) && !is_durable(self.row)
+    /// Returns the rate up to which the row gets a latency curve, or `None` if it gets none.
+    pub(super) fn top_of_curve_per_s(&self) -> Option<f64> {
+        let rate = match self.row.plan.work {
+            _ if is_durable(self.row) => return None,
+            Work::FixedWork(_) => metric::THROUGHPUT_PER_S,
+            _ => metric::SUSTAINABLE_PER_S,
+        };
+        Some(self.row.metric(rate)?.value)
     }
 }
 

@@ -76,8 +76,10 @@ fn scenario_describes_work(row: &Row) -> bool {
             .iter()
             .map(|episode| &episode.name)
             .eq(row.faults.iter().map(|fault| &fault.fault)),
-        // Only groups and long lives are measured without phases.
-        Work::Resources | Work::Groups { .. } | Work::LongLife(_) => !row.plan.phases.is_empty(),
+        // Only groups, long lives and fixed work are measured without phases.
+        Work::Resources | Work::Groups { .. } | Work::LongLife(_) | Work::FixedWork(_) => {
+            !row.plan.phases.is_empty()
+        }
         _ => true,
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::plan::{Plan, Plans, Work};
+use consensus_bench_data::plan::{Lifespan, Plan, Plans, Work};
 use consensus_bench_data::results::{NO_OP, Number};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{Arrivals, ScenarioError, StorageConfig, TransportKind};
@@ -46,8 +46,8 @@ const LOOSE_TOLERANCE: f64 = 0.10;
 const MIN_FAULT_S: f64 = 0.9;
 /// The work per command in the experiments on ageing, in µs.
 const AGEING_WORK_US: f64 = 10.0;
-/// The planted delay and tail of a durable cluster in µs. Both are longer than a flush on most disks.
-const DURABLE_DELAYS_US: [f64; 2] = [20_000.0, 50_000.0];
+/// The time that the fixed work takes, in seconds.
+const FIXED_WORK_S: f64 = 5.0;
 /// A rate at which each flush ends before the next request, so that every command has its own flush.
 const UNBATCHED_PER_S: f64 = 100.0;
 
@@ -123,27 +123,24 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
     let floor = |quantity, metric| KnownAnswer { quantity, metric, truth: None };
 
     let work_ns = value(WORK) * 1e3;
-    let rate = known("highest rate", metric::SUSTAINABLE_PER_S, 1e9 / work_ns, TIGHT_TOLERANCE);
-    let cpu = [
-        known("CPU/commit", metric::SATURATED_CPU_NS_PER_COMMIT, work_ns, TIGHT_TOLERANCE),
-        floor("the harness's part of it", metric::HARNESS_CPU_NS_PER_COMMIT),
-    ];
-    let work = experiment("throughput", &[WORK], &[rate, cpu[0], cpu[1]])?.without_ramp();
+    let rate = |quantity, metric, tolerance| known(quantity, metric, 1e9 / work_ns, tolerance);
+    let cpu = known("CPU/commit", metric::CPU_NS_PER_COMMIT, work_ns, TIGHT_TOLERANCE);
+    let in_memory = rate("commits/s", metric::THROUGHPUT_PER_S, TIGHT_TOLERANCE);
+    let work = experiment("fixed_work", &[WORK], &[in_memory, cpu])?.with_work_of(FIXED_WORK_S);
+    let durable = rate("with TCP and log", metric::THROUGHPUT_PER_S, LOOSE_TOLERANCE);
+    let durable = experiment("fixed_work_wal", &[WORK], &[durable])?
+        .with_setting(FLUSHES, 1.0)
+        .with_work_of(FIXED_WORK_S);
+    // A trial that fails at the capacity is repeated at nine tenths of it.
+    let sustained = rate("sustained", metric::SUSTAINABLE_PER_S, LOOSE_TOLERANCE + TIGHT_TOLERANCE);
+    let sustained = experiment("throughput", &[WORK], &[sustained])?.without_ramp();
 
     let ageing = 1.0 + value(AGEING) / 100.0;
-    let aged_rate = known(
-        "highest rate when aged",
-        metric::SUSTAINABLE_PER_S,
-        1e6 / (ageing * AGEING_WORK_US),
-        LOOSE_TOLERANCE,
-    );
-    let aged =
-        experiment("throughput", &[AGEING], &[aged_rate])?.with_setting(WORK, AGEING_WORK_US).without_ramp();
     let kept_commands = AGEING_START_COMMANDS as f64 / 10.0;
     let life_answers = [
         known("longest pause", metric::LONGEST_PAUSE_NS, value(PAUSE) * 1e6, LOOSE_TOLERANCE),
         known(
-            "settled memory, less the floor",
+            "memory, less the floor",
             metric::SETTLED_HEAP_BYTES,
             value(KEPT) * kept_commands,
             LOOSE_TOLERANCE,
@@ -155,18 +152,6 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
     let factor = known("ageing", metric::AGEING_FACTOR, ageing, LOOSE_TOLERANCE);
     let slowing = experiment("long_life", &[AGEING], &[factor])?.with_setting(WORK, AGEING_WORK_US);
 
-    let durable_rate = known("durable rate", metric::SUSTAINABLE_PER_S, 1e9 / work_ns, LOOSE_TOLERANCE);
-    let durable = experiment("durable", &[WORK], &[durable_rate])?.with_setting(FLUSHES, 1.0).without_ramp();
-    let [delay_us, tail_us] = DURABLE_DELAYS_US;
-    let times = [
-        known("durable p50", metric::RESPONSE_NS_P50, delay_us * 1e3, TIGHT_TOLERANCE),
-        known("durable p99", metric::RESPONSE_NS_P99, tail_us * 1e3, LOOSE_TOLERANCE),
-    ];
-    let mut durable_times = experiment("durable", &[TAIL_SHARE], &times)?
-        .with_setting(FLUSHES, 1.0)
-        .with_setting(DELAY, delay_us)
-        .with_setting(TAIL, tail_us);
-    durable_times.plan.work = Work::Load;
     let mut flushes = experiment(
         "cost",
         &[FLUSHES],
@@ -181,7 +166,7 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
     let delays = experiment("low_load", &[DELAY, TAIL, TAIL_SHARE], &[p50, p99])?;
 
     let kept = known(
-        "memory, less the floor",
+        "young heap, less the floor",
         metric::OWN_HEAP_BYTES,
         value(KEPT) * MEMORY_COMMANDS as f64,
         LOOSE_TOLERANCE,
@@ -201,6 +186,8 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
     }
     crash.plan.replicas = 3;
 
+    let cpu_floor =
+        experiment("fixed_work", &[], &[floor("CPU/commit of no-op", metric::CPU_NS_PER_COMMIT)])?;
     let in_memory = experiment("low_load", &[], &[floor("p50 of no-op", metric::RESPONSE_NS_P50)])?;
     let with_io = [
         floor("p50 of no-op, sockets and log", metric::RESPONSE_NS_P50),
@@ -213,17 +200,7 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
     scenario.arrivals = Arrivals::Constant;
     scenario.phases.iter_mut().for_each(|phase| phase.rate_per_s = UNBATCHED_PER_S);
     Ok(vec![
-        work,
-        delays,
-        memory,
-        crash,
-        aged,
-        slowing,
-        life,
-        durable,
-        durable_times,
-        flushes,
-        in_memory,
+        work, durable, delays, life, crash, sustained, slowing, memory, flushes, cpu_floor, in_memory,
         with_io,
     ])
 }
@@ -276,6 +253,13 @@ fn on_time_share(silence_s: f64, period_s: f64, fault_s: f64) -> f64 {
 impl Experiment {
     fn with_setting(mut self, tunable: Tunable, value: f64) -> Experiment {
         self.settings.insert(tunable.name.into(), value);
+        self
+    }
+
+    /// Sizes the fixed work so that the planted CPU time adds up to `seconds`.
+    fn with_work_of(mut self, seconds: f64) -> Experiment {
+        let commands = Some((seconds * 1e6 / self.settings[WORK.name]) as u64);
+        self.plan.work = Work::FixedWork(Lifespan { commands, ..Lifespan::default() });
         self
     }
 

@@ -48,7 +48,7 @@ pub struct Plan {
     /// Bytes of every command's payload.
     #[serde(default = "default_payload")]
     pub payload_bytes: usize,
-    /// The number of clients in the closed loop that Criterion times.
+    /// The number of clients in fixed work, and in the closed loop that Criterion times.
     #[serde(default = "default_clients")]
     pub clients: usize,
     /// The arrival process of the open loop.

@@ -33,6 +33,8 @@ pub enum Work {
     },
     /// One cluster commits for long enough to compact, grow and expire its data.
     LongLife(Lifespan),
+    /// One cluster commits a fixed number of commands in a closed loop of the plan's clients.
+    FixedWork(Lifespan),
     /// Events happen under a constant load, on either clock.
     Events {
         /// The load, and the times around the events.
@@ -44,15 +46,21 @@ pub enum Work {
     },
 }
 
-/// The length of a long life.
+/// The length of a long life or of fixed work.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Lifespan {
-    /// The number of commands; by default enough for three compactions, and at least 400,000.
+    /// The number of commands; by default 400,000, or more if a long life needs them for three compactions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub commands: Option<u64>,
-    /// The time limit in seconds, after which the run ends even if commands remain.
+    /// The time limit in seconds. A protocol that would take longer gets fewer commands.
     pub limit_s: f64,
+}
+
+impl Lifespan {
+    /// The default number of commands. In a long life they take 125 s of virtual time, which is longer than the expiry
+    /// times of common libraries.
+    pub const USUAL_COMMANDS: u64 = 400_000;
 }
 
 impl Default for Lifespan {
@@ -82,6 +90,7 @@ impl Work {
             Work::Scalability(_) => "scalability",
             Work::Exact(_) => "exact",
             Work::LongLife(_) => "long_life",
+            Work::FixedWork(_) => "fixed_work",
             Work::Events { .. } if self.is_virtual() => "virtual_fault_tolerance",
             Work::Events { .. } => "fault_tolerance",
         }

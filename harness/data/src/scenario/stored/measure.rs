@@ -1,5 +1,5 @@
 //! Serializes a plan's work as the `measure` of a stored scenario. That form has no timeline, lists only faults of
-//! replicas and links, and calls groups and long lives `resources`.
+//! replicas and links, and calls groups, long lives and fixed work `resources`.
 
 use std::borrow::Cow;
 
@@ -92,7 +92,9 @@ impl From<Work> for StoredMeasure {
         match work {
             Work::Load => StoredMeasure::Load,
             Work::Latency => StoredMeasure::Latency,
-            Work::Resources | Work::Groups { .. } | Work::LongLife(_) => StoredMeasure::Resources,
+            Work::Resources | Work::Groups { .. } | Work::LongLife(_) | Work::FixedWork(_) => {
+                StoredMeasure::Resources
+            }
             Work::Throughput(search) => StoredMeasure::Throughput(search),
             Work::Scalability(sweep) => StoredMeasure::Scalability(sweep),
             Work::Exact(plan) => StoredMeasure::Exact(plan),

@@ -233,10 +233,9 @@ impl EpisodeRun<'_> {
         if !self.is_safe {
             return Ok(());
         }
-        let waited = CoreUse::disturbance(
-            &Vec::from_iter(cluster_traces.iter().map(|cluster_trace| cluster_trace.waited_share)),
-            &job.plan,
-        );
+        let waited = CoreUse::disturbance(&Vec::from_iter(
+            cluster_traces.iter().map(|cluster_trace| cluster_trace.waited_share),
+        ));
         if let Some(why) = waited.filter(|_| self.result.disturbed.is_empty()) {
             self.result.disturbed.push(format!("in {}, {why}", episode.name));
         }

@@ -18,29 +18,25 @@ use consensus_bench_load::progress::Progress;
 use protocol_core::Role;
 
 pub use numbers::{Life, Pause};
-pub(super) use real_time::RealTimeLife;
 pub use virtual_time::simulated_life;
 
 use super::RunError;
 use crate::job::Job;
 
 const LIVES: usize = 3;
-/// The minimum number of commands in a life. They take 125 s of virtual time, which is longer than the expiry times of
-/// common libraries.
-const MIN_COMMANDS: u64 = 400_000;
 /// A life lasts for this many compaction intervals.
 const COMPACTIONS: f64 = 3.5;
 /// The size of the bursts in which commands arrive, and so the largest batch.
 const BURST_SIZE: u64 = 64;
 
 /// Returns the number of commands in a life that covers three compactions of the job's protocol.
-pub(super) fn default_commands(job: &Job) -> Result<u64, RunError> {
+fn default_commands(job: &Job) -> Result<u64, RunError> {
     let (descriptor, settings) = (job.protocol.descriptor(), job.checked_settings()?);
     let intervals =
         descriptor.settings().filter(|tunable| tunable.role == Role::SnapshotInterval).map(|tunable| {
             settings.get(tunable) * if tunable.name.ends_with("_batches") { BURST_SIZE as f64 } else { 1.0 }
         });
-    Ok(MIN_COMMANDS.max((COMPACTIONS * intervals.fold(0.0, f64::max)) as u64))
+    Ok(Lifespan::USUAL_COMMANDS.max((COMPACTIONS * intervals.fold(0.0, f64::max)) as u64))
 }
 
 /// Runs the job's life and fills the result. `live` runs one life in virtual time, and profiles the given slice.

@@ -7,6 +7,10 @@
 //! The capacity is measured because a short probe passes a rate at which the backlog grows slowly. The commits per
 //! second of a saturated cluster, counted until its last answer, cannot exceed the capacity, and so they bound the
 //! highest rate.
+//!
+//! Short probes only propose a rate. It counts as sustained once a fresh cluster has held it throughout a *trial*, which
+//! is long enough to include compactions, pauses and slow periods of the machine. After a failed trial, a lower rate is
+//! tried.
 
 mod curve;
 #[cfg(test)]
@@ -26,10 +30,6 @@ const OVERLOAD_FACTOR: f64 = 1.15;
 const KNEE_MARGIN: f64 = 0.01;
 /// The share by which two measurements of the same capacity may differ.
 const CAPACITY_ERROR: f64 = 0.01;
-/// If a saturated cluster commits this many times as much at a higher rate, the machine was slower at the lower one.
-const SPEED_CHANGE_FACTOR: f64 = 1.15;
-/// The maximum number of rungs that are discarded because the machine was slow.
-const MAX_RETRIES: usize = 2;
 /// A probe of the estimate is clearly saturated if it commits less than this share of its rate. It is too short to
 /// distinguish a slight overload from a stall.
 const CLEAR_SATURATION_SHARE: f64 = 0.8;
@@ -39,8 +39,13 @@ const STEP_DOWN_FACTOR: f64 = 4.0;
 const MIN_REQUESTS: f64 = 10.0;
 const MAX_ADDED_RUNGS: usize = 12;
 const MAX_ROUNDS: usize = 5;
-/// A search with a coarser precision than this repeats no probes and ages no cluster.
-pub(super) const ROUGH_PRECISION: f64 = 0.25;
+/// A search with a coarser precision than this repeats no probes, and its trials are as short as a confirming probe.
+const ROUGH_PRECISION: f64 = 0.25;
+/// The rates of successive trials, as shares of the rate that the probes propose.
+const TRIAL_SHARES: [f64; 8] = [1.0, 0.9, 0.8, 0.65, 0.5, 0.3, 0.15, 0.05];
+/// A trial takes this many times as long as a confirming probe, up to `MAX_TRIAL_S`.
+const TRIAL_FACTOR: f64 = 20.0;
+const MAX_TRIAL_S: f64 = 30.0;
 /// The factor by which the rate stays below a rate limit, so that the limit admits the bursts of random arrivals.
 const RATE_LIMIT_HEADROOM: f64 = 1.1;
 
@@ -79,30 +84,16 @@ pub(super) struct Ladder {
     /// The rungs by ascending rate. The list is empty during the estimate.
     rungs: Vec<Rung>,
     added_rungs: usize,
-    /// The number of rungs that were dropped because the machine was slow during their probes.
-    retries: usize,
+    /// The trials by descending rate, each with one probe.
+    trials: Vec<Rung>,
     steps: VecDeque<PlannedProbe>,
-    /// The lowest capacity that any probe has shown, including probes of dropped rungs.
-    lowest_capacity_per_s: f64,
-    /// The times of a fixed computation, one before each probe.
-    pub(super) computations_ns: Vec<f64>,
 }
 
 impl Ladder {
     pub(super) fn new(limits: KneeSearch, target: Target, seed: u64) -> Ladder {
-        let (estimate_rungs, rungs, steps, computations_ns) = Default::default();
-        let mut ladder = Ladder {
-            limits,
-            target,
-            seed,
-            estimate_rungs,
-            rungs,
-            added_rungs: 0,
-            retries: 0,
-            steps,
-            lowest_capacity_per_s: f64::INFINITY,
-            computations_ns,
-        };
+        let (estimate_rungs, rungs, trials, steps) = Default::default();
+        let mut ladder =
+            Ladder { limits, target, seed, estimate_rungs, rungs, added_rungs: 0, trials, steps };
         ladder.add_estimate_probe(limits.start_per_s);
         ladder
     }
@@ -115,30 +106,60 @@ impl Ladder {
     /// Records the result of the [next](Ladder::next) probe.
     pub(super) fn record(&mut self, probe: Probe) {
         let Some(step) = self.steps.pop_front() else { return };
+        if let Some(trial) = self.trials.last_mut() {
+            trial.probes.push(probe);
+            return self.add_trial();
+        }
         let Some(index) = self.rungs.iter().position(|rung| rung.rate_per_s == step.rate_per_s) else {
             self.estimate_rungs.last_mut().into_iter().for_each(|rung| rung.probes.push(probe));
             return self.continue_estimate();
         };
         self.rungs[index].probes.push(probe);
         let (criteria, rung) = (self.criteria(), &self.rungs[index]);
-        self.lowest_capacity_per_s =
-            criteria.capacity_per_s(&probe).into_iter().fold(self.lowest_capacity_per_s, f64::min);
         let passed = rung.count(|probe| criteria.passes(probe));
         if rung.confirming && 2 * passed.max(rung.probes.len() - passed) > self.rounds() {
             // The remaining probes could not change the majority.
             self.steps.clear();
         }
         if self.steps.is_empty() && self.added_rungs < MAX_ADDED_RUNGS {
-            if let Some((index, _)) = self.find_slowed_rung().filter(|_| self.retries < MAX_RETRIES) {
-                self.rungs.remove(index);
-                self.retries += 1;
-            }
             self.rate_to_add().into_iter().for_each(|rate_per_s| self.add_rung(rate_per_s));
+        }
+        if self.steps.is_empty() {
+            self.add_trial();
         }
     }
 
     pub(super) fn probes_so_far(&self) -> u64 {
-        self.estimate_rungs.iter().chain(&self.rungs).map(|rung| rung.probes.len() as u64).sum()
+        let all = [&self.estimate_rungs, &self.rungs, &self.trials].into_iter().flatten();
+        all.map(|rung| rung.probes.len() as u64).sum()
+    }
+
+    /// Plans the next trial, unless one has passed, all have failed, or the probes propose no rate.
+    fn add_trial(&mut self) {
+        let next = self.confirmed().zip(TRIAL_SHARES.get(self.trials.len()));
+        let Some((index, share)) = next.filter(|_| self.passed_trial().is_none()) else { return };
+        let proposed = self.rungs[index].rate_per_s;
+        let rate_per_s = if self.trials.is_empty() { proposed } else { self.round_rate(share * proposed) };
+        if self.trials.last().is_none_or(|failed| rate_per_s < failed.rate_per_s) {
+            self.trials.push(Rung { rate_per_s, confirming: true, probes: Vec::new() });
+            self.steps.push_back(PlannedProbe { rate_per_s, duration_s: self.trial_s(), begins_round: true });
+        }
+    }
+
+    fn trial_s(&self) -> f64 {
+        let KneeSearch { confirm_s, precision, .. } = self.limits;
+        let longer =
+            if precision > ROUGH_PRECISION { 0.0 } else { MAX_TRIAL_S.min(TRIAL_FACTOR * confirm_s) };
+        confirm_s.max(longer)
+    }
+
+    fn passed_trial(&self) -> Option<&Rung> {
+        self.trials.last().filter(|trial| trial.mostly(|probe| self.criteria().passes(probe)))
+    }
+
+    /// Returns the index of the highest confirmed rung that holds.
+    fn confirmed(&self) -> Option<usize> {
+        (0..self.rungs.len()).rev().find(|&index| self.rungs[index].confirming && self.holds(index))
     }
 
     /// Returns the number of rounds. Long probes vary less, and a rough answer needs no repetition.
@@ -274,18 +295,6 @@ impl Ladder {
         let just_below = lowest..rung.rate_per_s;
         rung.mostly(|probe| criteria.passes(probe))
             && !self.capacities_above(index).any(|one| just_below.contains(&one))
-    }
-
-    /// Returns the index of the rung just above the knee, with the slow and the fast capacity, if that rung was
-    /// saturated only because the machine was slow.
-    fn find_slowed_rung(&self) -> Option<(usize, [f64; 2])> {
-        let (criteria, index) = (self.criteria(), self.highest_held()? + 1);
-        let is_saturated =
-            |rung: &&Rung| rung.mostly(|one| criteria.is_saturated(one) && !criteria.is_generator_bound(one));
-        let slow = self.rungs.get(index).filter(is_saturated)?.median(|probe| criteria.achieved_per_s(probe));
-        let fast = self.capacities_above(index).reduce(f64::max)?;
-        (fast > SPEED_CHANGE_FACTOR * slow.max(self.rungs[index].rate_per_s / SPEED_CHANGE_FACTOR))
-            .then_some((index, [slow, fast]))
     }
 
     fn highest_held(&self) -> Option<usize> {

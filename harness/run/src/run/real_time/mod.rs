@@ -1,13 +1,12 @@
 //! Runs in real time.
 
 pub(super) mod after_exit;
-mod aged_rate;
 pub(crate) mod capacity;
 mod closed;
 mod first_commit;
+pub(crate) mod fixed_work;
 mod generator;
 mod generators;
-mod harness_cost;
 mod ladder;
 mod machine_record;
 pub(crate) mod open;

@@ -26,9 +26,9 @@ use super::generators::Generators;
 use super::ladder::{self, Ladder};
 use super::machine_record::{MachineRecord, outside_stalls};
 use super::open::OpenLoad;
+use super::own_memory;
 use super::probes::{ProbeRunner, RECOVERY_TIMEOUT};
 use super::stage::Stage;
-use super::{aged_rate, harness_cost, own_memory};
 use crate::histogram_log::{self, LogError};
 use crate::host::HostError;
 use crate::job::Job;
@@ -85,18 +85,7 @@ impl PhaseRunner<'_> {
             let probed = self.run_on_fresh_cluster(&scenario, turns, load.ladder.take(), row)?;
             (turns, load.ladder) = (probed.turns, probed.ladder);
         }
-        let slow_per_s = load.ladder.as_ref().and_then(Ladder::slow_capacity_per_s);
-        report(job, load, self.folder, row)?;
-        if search.precision > ladder::ROUGH_PRECISION
-            || !row.safety.violations.is_empty()
-            || interrupt::requested()
-        {
-            return Ok(());
-        }
-        turns.iter_mut().for_each(|turns| turns.wait());
-        self.progress.step("ageing a cluster");
-        harness_cost::measure(self.job, self.folder, row)?;
-        aged_rate::measure(self.job, &search, slow_per_s, self.folder, row)
+        report(job, load, self.folder, row)
     }
 
     /// Launches a cluster, runs the phases and then the probes on it, and adds its safety check to the result.
@@ -165,6 +154,7 @@ pub(crate) fn limit(job: &Job) -> Duration {
             let after_probe_s = (job.plan.timeout() + RECOVERY_TIMEOUT).as_secs_f64();
             ladder::longest_s(search, after_probe_s)
         }
+        Work::FixedWork(work) => work.limit_s,
         _ => 0.0,
     };
     Duration::from_secs_f64(2.0 * planned + search)

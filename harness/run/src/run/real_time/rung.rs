@@ -5,8 +5,6 @@ use consensus_bench_stats::median;
 
 /// A cluster keeps pace if it commits this share of the offered rate.
 const MIN_PACE_SHARE: f64 = 0.98;
-/// An overtime of this share of the planned length is too long to be caused by one slow flush.
-const CLEAR_OVERTIME_SHARE: f64 = 0.1;
 /// The minimum success ratio for estimating the capacity from a probe. Below it, too much of the cluster's work is
 /// missing from the count of commits.
 pub(super) const MIN_SUCCESS_FOR_CAPACITY: f64 = 0.99;
@@ -76,17 +74,6 @@ impl ProbeCriteria {
 
     pub(super) fn passes(&self, probe: &Probe) -> bool {
         self.meets_target(probe) && !self.is_saturated(probe)
-    }
-
-    /// Returns the commits per second of a probe that was CPU-bound throughout and whose backlog grew throughout. A
-    /// single pause or stall does not qualify, because it leaves the core idle or most requests unaffected.
-    pub(super) fn capacity_per_s(&self, probe: &Probe) -> Option<f64> {
-        let achieved_per_s = self.achieved_per_s(probe);
-        let is_busy = probe.cpu_ns_per_commit? * achieved_per_s >= BUSY_CORES * 1e9;
-        let overtime_s = self.overtime_s(probe);
-        let grew =
-            overtime_s >= CLEAR_OVERTIME_SHARE * probe.planned_s && probe.p50_ns / 1e9 >= overtime_s / 4.0;
-        (is_busy && grew && probe.success >= MIN_SUCCESS_FOR_CAPACITY).then_some(achieved_per_s)
     }
 
     /// Returns whether the backlog was mostly in the generator, in which case the probe hardly measures the cluster.

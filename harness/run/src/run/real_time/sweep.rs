@@ -74,7 +74,7 @@ pub(crate) fn run(
         let (found, metrics) = scalability(&measured, job.plan.seed);
         row.scalability = Some(found);
         row.metrics = metrics;
-        row.disturbed.extend(CoreUse::disturbance(&waited, &job.plan));
+        row.disturbed.extend(CoreUse::disturbance(&waited));
     }
     Ok(())
 }

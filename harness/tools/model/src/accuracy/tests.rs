@@ -14,8 +14,8 @@ fn truth_of(values: &[(&str, f64)], quantity: &str) -> f64 {
 
 #[test]
 fn true_answers_follow_from_the_planted_values() {
-    assert_eq!(truth_of(&[("work_us", 40.0)], "highest rate"), 25_000.0);
-    assert_eq!(truth_of(&[("kept_bytes", 64.0)], "memory, less the floor"), 640_000.0);
+    assert_eq!(truth_of(&[("work_us", 40.0)], "commits/s"), 25_000.0);
+    assert_eq!(truth_of(&[("kept_bytes", 64.0)], "young heap, less the floor"), 640_000.0);
     assert_eq!(truth_of(&[("delay_us", 8_000.0)], "p99"), 16e6);
     let on_time = |period_ms| truth_of(&[("silence_ms", 300.0), ("silence_period_ms", period_ms)], "on time");
     // The fault of 900 ms contains one silence in the first case, and two and a third in the second. The

@@ -3,6 +3,7 @@
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::Knob;
 use consensus_bench_data::scenario::Phase;
+use consensus_bench_data::summary::fixed_commands;
 use consensus_bench_run::job::Job;
 
 /// The name of the compaction setting, which all adapters with a log have.
@@ -38,7 +39,7 @@ pub(super) fn with_knob_doubled(job: &Job, knob: Knob) -> Option<Job> {
 fn has_timeout(work: &Work) -> bool {
     match work {
         Work::Load | Work::Latency | Work::Resources | Work::Throughput(_) => true,
-        Work::Scalability(_) | Work::Events { .. } => true,
+        Work::Scalability(_) | Work::FixedWork(_) | Work::Events { .. } => true,
         Work::Exact(plan) => !plan.rates_per_s.is_empty(),
         Work::Groups { .. } | Work::LongLife(_) => false,
     }
@@ -76,7 +77,8 @@ fn double_rate(job: &mut Job) {
         | Work::Resources
         | Work::Scalability(_)
         | Work::Groups { .. }
-        | Work::LongLife(_) => {}
+        | Work::LongLife(_)
+        | Work::FixedWork(_) => {}
     }
     for phase in phases_mut(job) {
         phase.rate_per_s *= 2.0;
@@ -92,6 +94,9 @@ fn double_duration(job: &mut Job) {
         Work::Throughput(search) => double([&mut search.probe_s, &mut search.confirm_s]),
         Work::Scalability(sweep) => sweep.round_s *= 2.0,
         Work::Exact(plan) => plan.commits *= 2,
+        Work::FixedWork(work) => {
+            (work.commands, work.limit_s) = (Some(2 * fixed_commands(*work)), 2.0 * work.limit_s)
+        }
         Work::Load | Work::Latency | Work::Resources | Work::Groups { .. } | Work::LongLife(_) => {}
     }
     for phase in phases_mut(job) {

@@ -6,6 +6,7 @@ use std::iter::once;
 
 use consensus_bench_data::metric;
 use consensus_bench_data::plan::TIMELINE;
+use consensus_bench_data::results::Number;
 use consensus_bench_data::row::{Row, Run};
 use consensus_bench_data::threshold::ThresholdOutcome;
 use consensus_bench_history::timestamp;
@@ -69,10 +70,10 @@ pub(super) fn rankings(story: &RunSummary, looks: &Appearances) -> Markup {
     };
     let questions = [
         (
-            "Which protocol sustains the most load?",
+            "Which protocol commits the most?",
             boards(story.capacity.as_slice()),
-            "throughput",
-            "searches for the highest rate that meets the target",
+            "fixed_work",
+            "times a fixed number of commands",
         ),
         (about_costs, costs, "cost", "counts it"),
         (
@@ -157,7 +158,7 @@ fn cost_table(boards: &[Board], looks: &Appearances) -> Markup {
 /// Returns a cell with a cost. There is no room for its confidence interval, so that goes into the tooltip.
 fn cost_cell(row: Option<BoardRow>) -> Cell {
     let Some(row) = row else { return quantity::NOTHING.into() };
-    Cell::from(row.metric.key.quantity().text(row.metric.value, &row.metric.unit)).titled(Some(row.shown))
+    Cell::from(Number::of(&row.metric).short_text()).titled(Some(row.shown))
 }
 
 /// Renders a line for each protocol, with its targets.

@@ -13,17 +13,13 @@ use consensus_bench_table::quantity::{self, NOTHING};
 use super::material::Material;
 
 mod boards;
-mod disagreements;
 mod families;
 mod matrix;
 mod steps;
 mod targets;
 
 use boards::BoardBuilder;
-pub(super) use disagreements::{describe_lowered_rates, disagreements};
 pub use families::{Family, families, family_table};
-#[doc(hidden)]
-pub(super) use families::{describe_conditions, durable_and_long_life_table};
 pub use matrix::{Matrix, MatrixCell, MatrixColumn};
 #[doc(hidden)]
 pub use steps::{next_steps, step_in_words};
@@ -32,7 +28,7 @@ pub use targets::{CheckedTarget, Targets};
 /// All findings of a run.
 #[derive(Clone, Debug)]
 pub struct RunSummary {
-    /// The ranking by highest sustained load.
+    /// The ranking by throughput, or else by sustained rate.
     pub capacity: Option<Board>,
     /// The rankings by cost per commit: the boards of one scenario, then those of further scenarios for protocols that
     /// it lacks.
@@ -274,7 +270,7 @@ fn board_row(
         shown: matrix::with_cluster_size(shown(&metric, row), replicas),
         replicas,
         ratio: place.and_then(|place| place.ratio_to_best),
-        disturbed: !row.disturbed.is_empty(),
+        disturbed: row.is_disturbed_in(&metric),
         interrupted: row.outcome == Outcome::Interrupted,
         metric,
     }
@@ -302,7 +298,7 @@ fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> P
         }
         let of_board = rows.iter().find(|result| result.plan.name == board.scenario);
         let value = of_board.map_or_else(|| Number::of(&row.metric), |result| number(&row.metric, result));
-        let value = matrix::with_cluster_size(value.value_text(), row.replicas);
+        let value = matrix::with_cluster_size(value.short_text(), row.replicas);
         parts.push(format!("{value} {}{}", short_label(board), format_rank(group, row)));
     }
     match rows.iter().filter_map(|result| result.commands_lost()).reduce(|all, one| all + one) {
@@ -358,7 +354,8 @@ pub(super) fn documented_losses(material: &Material, protocol: &str) -> Vec<Stri
 fn short_label(board: &Board) -> String {
     match &board.metric {
         key if key == metric::SUSTAINABLE_PER_S => "sustained".into(),
-        key if key == metric::THROUGHPUT_PER_S => "committed under a rising load".into(),
+        // The value's unit already shows that this is a rate.
+        key if key == metric::THROUGHPUT_PER_S => board.label.replace("commits per second", "committed"),
         // The value's unit already shows that these are bytes.
         _ if board.unit == "bytes" => board.label.replace("bytes ", ""),
         _ => board.label.clone(),

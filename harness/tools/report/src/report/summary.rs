@@ -46,24 +46,14 @@ pub(super) fn section(material: &Material, story: &RunSummary, lead: Option<Mark
     }
 }
 
-/// Renders the main numbers of each family, with their conditions in a collapsed section. Returns `None` if most of
-/// the numbers were not measured.
+/// Renders the table of the summary with its legend, or returns `None` if most of its numbers were not measured.
 pub(super) fn families(material: &Material) -> Option<Markup> {
     let families = story::families(material);
-    let (table, sources) = story::family_table(&families);
-    let (durable, durable_sources) = story::durable_and_long_life_table(&families).unzip();
+    let (table, legend) = story::family_table(&families);
     families.iter().any(Family::is_answered).then(|| {
         html! {
             (table.of_class("numbers families").scrolling("Families").html())
-            @if let Some(table) = durable {
-                (table.of_class("numbers families").scrolling("Durable clusters and long lives").html())
-            }
-            details.notes {
-                summary { "How each column was measured" }
-                @for line in [sources].into_iter().chain(durable_sources) { p.about { "Measured: " (line) "." } }
-                @if let Some(line) = story::describe_conditions(&families) { p.about { (line) } }
-                @for line in story::disagreements(material, &families) { p.about { (line.replace('`', "")) } }
-            }
+            p.about { @for line in legend.lines() { (line) br; } }
         }
     })
 }

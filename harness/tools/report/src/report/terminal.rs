@@ -13,8 +13,8 @@ use consensus_bench_table::{quantity, wrapped};
 
 use super::material::{Material, Rows};
 use super::story::{
-    Board, BoardGroup, ProtocolStory, RunSummary, describe_conditions, describe_lowered_rates,
-    documented_losses, durable_and_long_life_table, families, family_table, step_in_words,
+    Board, BoardGroup, Family, ProtocolStory, RunSummary, documented_losses, families, family_table,
+    step_in_words,
 };
 
 /// The width of the summary.
@@ -79,35 +79,25 @@ pub fn summary(material: &Material, colours: bool) -> String {
     lines.join("\n")
 }
 
-/// Returns whether the summary is one table of families, which it is when the material answers most questions for
-/// several families.
+/// Returns whether the summary is one table, which it is when the material answers most questions for several families,
+/// or includes the throughput.
 pub fn is_by_family(material: &Material) -> bool {
-    let families = families(material);
-    // Only that table shows a durable cluster beside one in memory.
-    let fewest = if durable_and_long_life_table(&families).is_some() { 1 } else { 2 };
-    families.iter().filter(|family| family.is_answered()).count() >= fewest
+    let mut answered = families(material);
+    answered.retain(Family::is_answered);
+    answered.iter().any(|one| one.has_throughput() || one.name != answered[0].name)
 }
 
 fn family_lines(material: &Material, story: &RunSummary, paint: &Painter) -> Vec<String> {
     let families = families(material);
-    let (tables, sources): (Vec<_>, Vec<_>) =
-        [family_table(&families)].into_iter().chain(durable_and_long_life_table(&families)).unzip();
-    let mut lines = Vec::from_iter(tables.into_iter().map(|table| table.compact().terminal()));
-    let sentences = sources
-        .iter()
-        .map(|source| format!("{}.", capitalised(source)))
-        .chain(describe_conditions(&families));
-    let notes = [
-        Vec::from_iter(sentences).join(" "),
-        describe_lowered_rates(material, &families).unwrap_or_default(),
-    ];
-    lines.extend(
-        notes
-            .iter()
-            .filter(|note| !note.is_empty())
-            .flat_map(|note| wrapped(&printable(note), " ", FAMILY_TABLE_WIDTH)),
-    );
-    lines.extend(crash_sparklines(material, paint).into_iter().filter(|line| !line.is_empty()));
+    let (table, legend) = family_table(&families);
+    let mut lines = vec![table.compact().terminal()];
+    // Only protocols with the same guarantee are ranked.
+    let rankings = story.capacity.iter().flat_map(|board| {
+        let ranked = board.groups.iter().filter(|group| group.rows.len() > 1);
+        ranked.map(|group| format!("{}: {}.", capitalised(&board.label), group.verdict))
+    });
+    let notes = legend.lines().map(String::from).chain(rankings);
+    lines.extend(notes.flat_map(|note| wrapped(&printable(&note), " ", FAMILY_TABLE_WIDTH)));
     // The tables already mark disturbed results. Protocols that are not in the tables are listed only if they failed,
     // or missed or may have missed a target.
     let shown = |one: &ProtocolStory| {

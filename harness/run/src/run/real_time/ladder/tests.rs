@@ -151,43 +151,31 @@ fn only_a_slightly_lower_capacity_overrules_a_passed_rate() {
 }
 
 #[test]
-fn slow_machine_causes_a_retry_or_a_disturbed_result() {
-    let slow_for = |rungs: usize| {
-        let mut confirming = 0;
-        climb(QUICK, Target::default(), 1, |step, seed| {
-            let confirms = step.duration_s == QUICK.confirm_s;
-            confirming += usize::from(confirms && step.begins_round);
-            Queue::with_capacity(if confirms && confirming <= rungs { 8_300.0 } else { 10_000.0 })
-                .probe(step, seed)
-        })
+fn a_rate_is_sustained_only_after_its_trial() {
+    // The cluster is slower in a long run than in short probes, as one is that ages or compacts.
+    let with_lasting = |capacity_per_s: f64| {
+        let mut trials = Vec::new();
+        let ladder = climb(QUICK, Target::default(), 1, |step, seed| {
+            let is_trial = step.duration_s > QUICK.confirm_s;
+            trials.extend(is_trial.then_some(step));
+            Queue::with_capacity(if is_trial { capacity_per_s } else { 10_000.0 }).probe(step, seed)
+        });
+        (ladder, trials)
     };
-    let (passing, lasting) = (slow_for(1), slow_for(usize::MAX));
-    assert!(highest(&passing) >= 9_500.0 && passing.disturbance(0.02).is_none(), "{:?}", passing.curve());
-    assert!(
-        lasting.disturbance(0.02).is_some_and(|why| why.contains("capacity varied")),
-        "{:?}",
-        lasting.curve()
+    let (ladder, trials) = with_lasting(7_000.0);
+    assert!(trials.iter().all(|trial| trial.duration_s == 10.0 && trial.begins_round), "{trials:?}");
+    let [.., failed, passed] = trials[..] else { panic!("{trials:?}") };
+    assert!((6_000.0..7_000.0).contains(&passed.rate_per_s), "{trials:?}");
+    let knee = ladder.knee();
+    assert_eq!(
+        (knee.sustainable_per_s, knee.broke_at_per_s),
+        (Some(passed.rate_per_s), Some(failed.rate_per_s))
     );
-}
+    let held = ladder.curve().into_iter().rfind(|point| point.held);
+    assert_eq!(held.map(|point| point.offered_per_s), knee.sustainable_per_s);
 
-#[test]
-fn slow_capacity_comes_from_slow_periods_not_single_stalls() {
-    // The disturbance affects the ladder's third round.
-    let disturbed = |disturb: fn(PlannedProbe, u64) -> Probe| {
-        let mut rounds = 0;
-        climb(QUICK, Target::default(), 1, |step, seed| {
-            rounds += usize::from(step.begins_round);
-            if rounds == 3 { disturb(step, seed) } else { Queue::with_capacity(10_000.0).probe(step, seed) }
-        })
-    };
-    let slow = disturbed(|step, seed| Queue::with_capacity(6_000.0).probe(step, seed)).slow_capacity_per_s();
-    assert!(slow.is_some_and(|slow| (5_800.0..=6_000.0).contains(&slow)), "{slow:?}");
-    let stalled = disturbed(|step, seed| {
-        let probe = Queue::with_capacity(10_000.0).probe(step, seed);
-        Probe { draining_s: probe.draining_s + 0.1, ..probe }
-    });
-    assert_eq!(stalled.slow_capacity_per_s(), None);
-    assert_eq!(climb_with_queue(QUICK, Queue::with_capacity(10_000.0), 1).slow_capacity_per_s(), None);
+    let (collapsing, trials) = with_lasting(100.0);
+    assert_eq!((collapsing.knee().sustainable_per_s, trials.len()), (None, TRIAL_SHARES.len()));
 }
 
 #[test]
@@ -210,25 +198,25 @@ fn a_cluster_that_never_meets_the_target_has_no_highest_rate() {
 #[test]
 fn a_core_that_other_programs_share_is_a_disturbance() {
     let queue = Queue::with_capacity(10_000.0);
-    assert_eq!(climb_with_queue(QUICK, queue, 1).disturbance(0.02), None);
+    assert_eq!(climb_with_queue(QUICK, queue, 1).disturbance(), None);
     let shared = climb(QUICK, Target::default(), 1, |step, seed| Probe {
         waited_share: 0.3,
         ..queue.probe(step, seed)
     });
-    assert!(shared.disturbance(0.02).unwrap().contains("30"));
+    assert!(shared.disturbance().unwrap().contains("30"));
 }
 
 #[test]
-fn steal_time_beyond_the_precision_is_a_disturbance() {
+fn much_steal_time_is_a_disturbance() {
     let with_stolen = |share: f64| {
         let ladder = climb(QUICK, Target::default(), 1, |step, seed| {
             let probe = Queue::with_capacity((1.0 - share) * 3_333.0).probe(step, seed);
             Probe { stolen_s: share * (probe.sending_s + probe.draining_s), ..probe }
         });
-        ladder.disturbance(0.02)
+        ladder.disturbance()
     };
-    assert_eq!(with_stolen(0.025), None);
-    assert!(with_stolen(0.075).unwrap().contains("the hypervisor took the cluster's core for 7."));
+    assert_eq!(with_stolen(0.05), None);
+    assert!(with_stolen(0.175).unwrap().contains("the hypervisor took the cluster's core for 17."));
 }
 
 #[test]

@@ -11,8 +11,8 @@ use super::{View, both_scales, ids};
 use crate::report::material::{Material, Rows};
 
 const ABOUT: &str = "Each mark is the median of the repeated probes at one rate; further right and lower is better. \
-                     The last filled mark of a line is its knee: the highest rate at which a young cluster met the \
-                     target without a growing queue.";
+                     The last filled mark of a line is its knee: the highest rate that met the target \
+                     throughout a trial.";
 /// The factor within which rates are merged into one mark.
 const MERGE_FACTOR: f64 = 1.1;
 

@@ -5,6 +5,7 @@ pub(super) mod both;
 pub mod chart;
 mod cost;
 mod faults;
+mod fixed_work;
 mod load;
 mod map;
 mod marks;
@@ -27,6 +28,8 @@ pub const MOST_POINTS: usize = 160;
 
 /// The ids of the cards, which advice and verdicts link to.
 pub mod ids {
+    /// The throughput in fixed work.
+    pub const FIXED_WORK: &str = "fixed-work";
     /// Latency against throughput.
     pub const LOAD: &str = "latency-throughput";
     /// Percentile curves.
@@ -56,6 +59,7 @@ pub mod ids {
 /// Returns all charts that the material has data for, downsampled to at most `most_points` points per series.
 pub fn cards(material: &Material, most_points: usize) -> Vec<Card> {
     let all = [
+        fixed_work::card(material),
         load::card(material),
         over_time::load_card(material),
         faults::outage_card(material),

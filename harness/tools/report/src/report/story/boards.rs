@@ -19,6 +19,7 @@ use crate::report::material::{Material, Rows};
 /// A predicate that selects a kind of work.
 type WorkFilter = fn(&Work) -> bool;
 
+const IS_FIXED_WORK: WorkFilter = |work| matches!(work, Work::FixedWork(_));
 const IS_THROUGHPUT: WorkFilter = |work| matches!(work, Work::Throughput(_));
 /// The kinds of work that costs are taken from, in order of preference. Costs are most comparable under one constant
 /// load.
@@ -55,10 +56,10 @@ impl<'a> BoardBuilder<'a> {
         kinds.iter().flat_map(of).collect()
     }
 
-    /// Returns the board of the highest sustained rate. Without a search for that rate, it ranks the throughput under a
-    /// rising load.
+    /// Returns the board of the throughput in fixed work. Without fixed work it ranks the sustained rate, or else the
+    /// throughput under a rising load.
     pub(super) fn capacity(&self) -> Option<Board> {
-        let mut board = self.sustained_rate().or_else(|| {
+        let mut board = self.fixed_work_rate().or_else(|| self.sustained_rate()).or_else(|| {
             let rising = self.scenarios.iter().find(|rows| rows.shown().any(is_rising))?;
             self.board(
                 rising,
@@ -74,11 +75,21 @@ impl<'a> BoardBuilder<'a> {
         Some(board)
     }
 
+    fn fixed_work_rate(&self) -> Option<Board> {
+        let rows = *self.scenarios_matching(&[IS_FIXED_WORK]).first()?;
+        let label = format!("commits per second with {} in flight", rows.shown().next()?.plan.clients);
+        self.board(rows, metric::THROUGHPUT_PER_S, &label, ids::FIXED_WORK)
+    }
+
     fn sustained_rate(&self) -> Option<Board> {
         let rows = *self.scenarios_matching(&[IS_THROUGHPUT]).first()?;
         let target = latency_targets(rows.shown())
             .map_or_else(String::new, |targets| format!(" with p99 ≤ {targets}"));
-        let label = format!("highest sustainable request rate{target}");
+        let held = rows.shown().find_map(|row| row.number(metric::SUSTAINED_FOR_NS));
+        let label = match held {
+            Some(held) => format!("highest rate sustained for {}{target}", held.value_text()),
+            None => format!("estimated highest rate{target}"),
+        };
         let mut board = self.board(rows, metric::SUSTAINABLE_PER_S, &label, ids::LOAD)?;
         let open =
             |row: &Row| row.throughput.as_ref().is_some_and(|found| found.knee.broke_at_per_s.is_none());
@@ -94,7 +105,9 @@ impl<'a> BoardBuilder<'a> {
         // Prefer saturation, because at a constant rate much of the CPU time is spent on wake-ups.
         let saturated =
             self.material.results().any(|row| row.metric(metric::SATURATED_CPU_NS_PER_COMMIT).is_some());
-        let kinds = Vec::from_iter(saturated.then_some(IS_THROUGHPUT).into_iter().chain(COST_SOURCES));
+        let kinds = Vec::from_iter(
+            [IS_FIXED_WORK].into_iter().chain(saturated.then_some(IS_THROUGHPUT)).chain(COST_SOURCES),
+        );
         self.cover_all_protocols(&kinds, |rows| self.cost_boards(rows))
     }
 
@@ -141,6 +154,9 @@ impl<'a> BoardBuilder<'a> {
         // The rates of the phases before a throughput search are unsuitable for measuring the cost of a commit.
         let cpu = match rows.shown().any(|result| result.throughput.is_some()) {
             true => of(metric::SATURATED_CPU_NS_PER_COMMIT, "CPU time per commit at saturation", ids::LOAD),
+            false if rows.shown().any(|row| IS_FIXED_WORK(&row.plan.work)) => {
+                of(metric::CPU_NS_PER_COMMIT, "CPU time per commit", ids::FIXED_WORK)
+            }
             false => of(metric::CPU_NS_PER_COMMIT, "CPU time per commit", ids::RESOURCES),
         };
         [

@@ -1,0 +1,176 @@
+//! Throughput from fixed work: one cluster commits a fixed number of commands in a closed loop, and that number is
+//! divided by the time.
+//!
+//! The work is done in short turns, which alternate with those of the scenario's other protocols. A slow period of the
+//! machine therefore slows them all. The turns are grouped into rounds, whose range shows how much the rate varied.
+
+use std::path::Path;
+use std::time::Duration;
+
+use consensus_bench_data::metric::{self, Key};
+use consensus_bench_data::plan::Lifespan;
+use consensus_bench_data::results::{Metric, Outcome};
+use consensus_bench_data::row::Row;
+use consensus_bench_data::summary::{fewer_clients, fixed_commands};
+use consensus_bench_load::interrupt;
+use consensus_bench_load::load::Turns;
+use consensus_bench_load::progress::Progress;
+
+use super::super::RunError;
+use super::closed::ClosedStage;
+use crate::job::Job;
+use crate::run::block::{BlockShape, MeasuredRound, launch_serving, measure_closed};
+use crate::run::core_use::CoreUse;
+
+const ROUNDS: u64 = 5;
+const MAX_TURNS_PER_ROUND: u64 = 10;
+/// The number of commands that a client should send in a turn. With fewer, the start and the end of the turn, when not
+/// all clients are busy, would lower the rate.
+const COMMANDS_PER_CLIENT_AND_TURN: u64 = 12;
+const WARM_UP_COMMANDS_PER_CLIENT: u64 = 4;
+
+/// The turns of one round.
+type Round = Vec<MeasuredRound>;
+
+/// Commits the work with the plan's clients, then a proportional part of it with fewer clients, and fills the row.
+pub(crate) fn run(
+    job: &Job,
+    work: Lifespan,
+    turns: Option<Box<dyn Turns + Send>>,
+    folder: &Path,
+    progress: &Progress,
+    row: &mut Row,
+) -> Result<(), RunError> {
+    let closed = launch_serving(job, &job.plan, folder)?;
+    row.fsync = closed.stage().fsync();
+    let mut runner = Runner { closed: &closed, turns, progress, waited: Vec::new() };
+    let metrics = runner.measure(job, work).inspect_err(|_| closed.check_after_exit(job, &mut row.safety))?;
+    // The check would disturb another protocol's turn.
+    runner.await_turn();
+    row.safety.include(closed.check()?);
+    if let Some(stopped) = closed.stage().replica_stopped().filter(|_| row.safety.violations.is_empty()) {
+        return Err(stopped);
+    }
+    if interrupt::requested() {
+        // A part of the work is not the fixed work, so it gives no numbers.
+        row.outcome = Outcome::Interrupted;
+        return Ok(());
+    }
+    row.metrics = metrics;
+    row.disturbed.extend(CoreUse::disturbance(&runner.waited));
+    Ok(())
+}
+
+struct Runner<'a> {
+    closed: &'a ClosedStage,
+    turns: Option<Box<dyn Turns + Send>>,
+    progress: &'a Progress,
+    /// The share of each turn in which other programs had the cluster's core.
+    waited: Vec<f64>,
+}
+
+impl Runner<'_> {
+    fn measure(&mut self, job: &Job, work: Lifespan) -> Result<Vec<Metric>, RunError> {
+        let (clients, fewer) = (job.plan.clients, fewer_clients(job.plan.clients));
+        self.await_turn();
+        let warm_up = BlockShape::round(clients, WARM_UP_COMMANDS_PER_CLIENT * clients as u64);
+        let in_time = warm_up.sized_to(self.closed, Duration::from_secs_f64(work.limit_s), 0)?.commands;
+        let commands = fixed_commands(work).min(in_time);
+
+        let log_bytes = || Ok::<_, RunError>(self.closed.stage().observe()?.total().log_bytes);
+        let logged_before = log_bytes()?;
+        let rounds = self.commit(clients, commands)?;
+        let committed = commits(&rounds.concat());
+        let logged = self.closed.stage().observe()?.total().log_bytes - logged_before;
+        let with_fewer = self.commit(fewer, commands * fewer as u64 / clients as u64)?;
+
+        let metrics = [
+            over_rounds(metric::THROUGHPUT_PER_S, &rounds, per_s),
+            over_rounds(metric::FEWER_CLIENTS_PER_S, &with_fewer, per_s),
+            over_rounds(metric::CPU_NS_PER_COMMIT, &rounds, cpu_ns_per_commit),
+            Some(Metric::measured(metric::LOG_BYTES_PER_COMMIT, logged as f64 / committed, None, 1)),
+            Some(Metric::measured(metric::FIXED_COMMANDS, committed, None, 1)),
+        ];
+        Ok(metrics.into_iter().flatten().collect())
+    }
+
+    fn commit(&mut self, clients: usize, commands: u64) -> Result<Vec<Round>, RunError> {
+        let mut rounds = Vec::new();
+        for (number, sizes) in turn_sizes(clients, commands).into_iter().enumerate() {
+            self.progress.step(&format!("{clients} in flight, round {} of {ROUNDS}", number + 1));
+            let mut round = Round::new();
+            for commands in sizes {
+                self.await_turn();
+                if interrupt::requested() {
+                    return Ok(rounds);
+                }
+                let cluster = &**self.closed.stage().cluster();
+                let before = CoreUse::of(cluster);
+                round.extend(measure_closed(self.closed, BlockShape::round(clients, commands))?.rounds);
+                self.waited.push(CoreUse::of(cluster).share_waited_since(&before));
+            }
+            rounds.push(round);
+        }
+        Ok(rounds)
+    }
+
+    fn await_turn(&mut self) {
+        self.turns.iter_mut().for_each(|turns| turns.wait());
+    }
+}
+
+/// Returns the number of commands in each turn of each round. They add up to `commands`, unless that is too few to give
+/// every client a command in every round.
+fn turn_sizes(clients: usize, commands: u64) -> Vec<Vec<u64>> {
+    let commands = commands.max(ROUNDS * clients as u64);
+    let fitting = commands / (ROUNDS * COMMANDS_PER_CLIENT_AND_TURN * clients as u64);
+    let per_round = fitting.clamp(1, MAX_TURNS_PER_ROUND);
+    let all = ROUNDS * per_round;
+    let sizes = Vec::from_iter((0..all).map(|turn| (commands + turn) / all));
+    sizes.chunks(per_round as usize).map(<[u64]>::to_vec).collect()
+}
+
+/// Returns the value of all turns together, with the lowest and the highest value of a round as its bounds.
+fn over_rounds(key: &Key, rounds: &[Round], of: fn(&[MeasuredRound]) -> Option<f64>) -> Option<Metric> {
+    let each: Vec<f64> = rounds.iter().map(|round| of(round)).collect::<Option<_>>()?;
+    let range = each.iter().copied().reduce(f64::min).zip(each.iter().copied().reduce(f64::max))?;
+    Some(Metric::measured(key, of(&rounds.concat())?, Some(range), each.len() as u64))
+}
+
+fn commits(turns: &[MeasuredRound]) -> f64 {
+    turns.iter().map(|turn| turn.commits as f64).sum()
+}
+
+fn per_s(turns: &[MeasuredRound]) -> Option<f64> {
+    Some(commits(turns) / turns.iter().map(|turn| turn.took.as_secs_f64()).sum::<f64>())
+}
+
+fn cpu_ns_per_commit(turns: &[MeasuredRound]) -> Option<f64> {
+    let spent: u64 = turns.iter().map(|turn| turn.cpu_ns).sum::<Option<u64>>()?;
+    (spent > 0).then(|| spent as f64 / commits(turns))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn turns_add_up_to_the_work() {
+        for (clients, commands, turns) in [(256, 300_000, 50), (2_048, 500_003, 20), (64, 1_001, 5)] {
+            let sizes = turn_sizes(clients, commands);
+            assert_eq!((sizes.len(), sizes.concat().len()), (5, turns));
+            assert_eq!(sizes.concat().iter().sum::<u64>(), commands);
+        }
+        assert_eq!(turn_sizes(256, 3), [[256]; 5]);
+    }
+
+    #[test]
+    fn a_pause_in_one_round_lowers_the_rate_and_widens_its_range() {
+        let turn = |ms| MeasuredRound { commits: 100, took: Duration::from_millis(ms), cpu_ns: Some(5_000) };
+        let rounds = [[125, 125], [125, 1_375], [125, 125]].map(|round| round.map(turn).to_vec());
+        let rate = over_rounds(metric::THROUGHPUT_PER_S, &rounds, per_s).unwrap();
+        assert_eq!((rate.value, rate.lower, rate.upper), (300.0, Some(200.0 / 1.5), Some(800.0)));
+        assert_eq!(over_rounds(metric::CPU_NS_PER_COMMIT, &rounds, cpu_ns_per_commit).unwrap().value, 50.0);
+        assert_eq!(over_rounds(metric::THROUGHPUT_PER_S, &[], per_s), None);
+    }
+}
