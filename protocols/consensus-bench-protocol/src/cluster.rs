@@ -49,7 +49,7 @@ pub enum SubmitError {
     /// The replica that accepted the command went down before it answered.
     #[error("the replica that accepted the command crashed before it responded")]
     Lost,
-    /// A replica accepted the command, but did not answer before the deadline.
+    /// The command was not answered before the deadline.
     #[error("timed out")]
     TimedOut,
     /// The protocol does not support this operation.
@@ -138,7 +138,7 @@ pub struct Request {
     pub command: Command,
     /// The time at which the client sent the request.
     pub sent: Instant,
-    /// The time at which the client stops waiting. Retries after it are useless.
+    /// The time at which the client stops waiting. The command should not be passed to a library after it.
     pub deadline: Instant,
     /// Whether the receiving replica should only report when it has delivered the command, which was submitted to
     /// another replica ([`ClientRule::Broadcast`](crate::ClientRule::Broadcast)).

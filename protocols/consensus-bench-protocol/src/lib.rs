@@ -64,6 +64,7 @@ pub const EXAMPLE: &str = include_str!("../example.rs");
 mod accusations;
 mod action;
 mod applied;
+mod backlog;
 mod batch;
 mod behaviour;
 mod byzantine;
@@ -119,6 +120,8 @@ mod wire;
 
 pub use action::{Action, ActionError};
 pub use applied::{Application, Applied, AppliedLog, Order};
+#[doc(hidden)]
+pub use backlog::Backlog;
 pub use batch::Batch;
 pub use behaviour::Behaviour;
 pub use byzantine::{Byzantine, Corruptible};

@@ -9,6 +9,7 @@ use protocol_core::{
 };
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::time::Instant;
 
 use crate::allowance::Allowance;
 use crate::error_messages::is_permanent;
@@ -62,9 +63,9 @@ impl Serving {
     async fn handle_request(self: Arc<Self>, request: Request) {
         let Request { command, deadline, reply, .. } = request;
         let mut last_error = None;
-        let answered =
-            tokio::time::timeout_at(deadline.into(), self.submit_with_retries(command, &mut last_error))
-                .await;
+        let deadline = Instant::from(deadline);
+        let submitting = self.submit_with_retries(command, deadline, &mut last_error);
+        let answered = tokio::time::timeout_at(deadline, submitting).await;
         match answered.unwrap_or(Err(SubmitError::TimedOut)) {
             Ok((node, output)) => {
                 self.refusals.record_served();
@@ -82,6 +83,7 @@ impl Serving {
     async fn submit_with_retries(
         &self,
         command: Command,
+        deadline: Instant,
         last_error: &mut Option<String>,
     ) -> Result<(ReplicaId, u64), SubmitError> {
         let operation = (self.operation)(command.id(), &self.settings);
@@ -92,6 +94,10 @@ impl Serving {
         let is_admitted =
             self.allowance.as_ref().is_none_or(|allowance| allowance.admits(operation, &command));
         while is_admitted && self.refusals.end().is_none() {
+            // The caller's timeout polls this future before it checks the deadline.
+            if Instant::now() >= deadline {
+                return Err(SubmitError::TimedOut);
+            }
             if let Some((node, client)) = self.members.client(command.id().0) {
                 let call = self.members.record_call(node);
                 match client.call(operation, command.clone()).await {

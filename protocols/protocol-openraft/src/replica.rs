@@ -21,7 +21,7 @@ use crate::gate::GatedTasks;
 use crate::log_store::LogStore;
 use crate::network::{Carrier, Endpoint, Links, TransportConfig};
 use crate::reads::Reads;
-use crate::responder::PendingRequests;
+use crate::responder::{PendingRequests, fail_expired};
 use crate::state_machine::StateMachine;
 use crate::types::{Raft, Rpc, TypeConfig};
 
@@ -262,6 +262,7 @@ async fn submit_requests(
     let mut requests = Vec::with_capacity(MAX_ACCEPT_BATCH);
     let mut proposals = Vec::with_capacity(MAX_ACCEPT_BATCH);
     while queue.recv_many(&mut requests, MAX_ACCEPT_BATCH).await > 0 {
+        fail_expired(&mut requests);
         if reads.mix.is_some() {
             let apart = requests.extract_if(.., |request| reads.bypasses_log(request.command.id()));
             let tickets = waiting.register_reads(apart);

@@ -145,6 +145,14 @@ impl PendingRequests {
     }
 }
 
+/// Removes the requests whose deadline has passed, and answers them with a timeout.
+pub(crate) fn fail_expired(requests: &mut Vec<Request>) {
+    let now = Instant::now();
+    for request in requests.extract_if(.., |request| request.deadline <= now) {
+        request.reply.answer(Err(SubmitError::TimedOut));
+    }
+}
+
 impl RequestTable {
     fn insert(&mut self, waiter: Waiter) -> Key {
         let index = self.vacant.pop().unwrap_or_else(|| {

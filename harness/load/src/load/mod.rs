@@ -8,6 +8,7 @@ mod arrivals;
 mod blocks;
 mod closed_loop;
 mod open_loop;
+mod outlet;
 mod outside_stalls;
 mod share;
 mod trace;

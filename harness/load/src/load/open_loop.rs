@@ -6,6 +6,7 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use protocol_core::{Answers, Cluster, CommandSource, Observation, Reply, Request};
 
+use super::outlet::Outlet;
 use super::tracker::RequestTracker;
 use super::{ArrivalSchedule, OtherGenerators, Pacer};
 use crate::interrupt;
@@ -24,7 +25,7 @@ const COUNTED_PHASE_INTERVALS: f64 = 20.0;
 const RECOVERY_INTERVALS: f64 = 40.0;
 /// The maximum number of due requests that are sent together.
 const MAX_BURST: usize = 64;
-/// The interval at which the generator checks for timeouts and reads its own CPU time.
+/// The interval at which the generator checks for timeouts, serves the backlog and reads its own CPU time.
 const TIMEOUT_CHECK_INTERVAL_NS: u64 = 1_000_000;
 /// The interval at which the generator checks whether the cluster still accepts requests.
 const REFUSAL_CHECK_INTERVAL_NS: u64 = 500_000_000;
@@ -91,6 +92,20 @@ pub struct OpenLoop<'a> {
     pub progress: &'a Progress,
 }
 
+impl OpenLoop<'_> {
+    fn outlet(&self) -> Outlet {
+        let answers: Arc<dyn Answers> = self.book.clone();
+        Outlet {
+            cluster: Arc::downgrade(self.cluster),
+            answers: Arc::downgrade(&answers),
+            commands: CommandSource::default(),
+            payload: self.payload.to_vec(),
+            sizes: self.book.sizes(),
+            timeout: self.timeout,
+        }
+    }
+}
+
 /// Lets several loads take turns: each sends in one interval and then waits for the others.
 pub trait Turns {
     /// Blocks until it is this load's turn. All of the load's earlier requests have ended when this is called.
@@ -139,6 +154,7 @@ fn run(
     let mut spare: Vec<Recorder> = (0..=intervals.planned).map(|_| Recorder::new(load.timeout)).collect();
     let mut fresh = || spare.pop().unwrap_or_else(|| Recorder::new(load.timeout));
     load.book.reserve_windows(intervals.planned + 1);
+    load.book.connect(load.outlet());
     let mut sender = Sender {
         pacer,
         load,
@@ -178,6 +194,7 @@ fn run(
         sender.schedule.go_on(rate, to_ns);
         let covered_ns = sender.send(from_ns, to_ns);
         if !sender.should_stop() {
+            serve_backlog(pacer, load.book, sender.origin_ns + to_ns);
             pacer.sleep_until(sender.origin_ns + to_ns);
         }
         load.book.give_up_overdue();
@@ -238,6 +255,18 @@ pub fn drain(pacer: &Pacer, tracker: &RequestTracker) {
     }
 }
 
+/// Submits requests from the backlog until it is empty, or until shortly before `until_ns`.
+fn serve_backlog(pacer: &Pacer, tracker: &RequestTracker, until_ns: u64) {
+    loop {
+        let next_ns = pacer.now_ns() + TIMEOUT_CHECK_INTERVAL_NS;
+        if next_ns >= until_ns || !tracker.has_backlog() {
+            return;
+        }
+        pacer.sleep_until(next_ns);
+        tracker.give_up_overdue();
+    }
+}
+
 /// The readings taken between two intervals.
 struct Snapshot {
     at_ns: u64,
@@ -285,6 +314,7 @@ impl Intervals {
     /// pause would let it catch up and appear to sustain the load.
     fn wait_until_idle(&self, pacer: &Pacer, tracker: &RequestTracker) -> bool {
         let deadline_ns = pacer.now_ns() + (MAX_DRAIN_SHARE * self.length_ns) as u64;
+        serve_backlog(pacer, tracker, deadline_ns);
         while tracker.open() > 0 && pacer.now_ns() < deadline_ns {
             pacer.sleep_until(pacer.now_ns() + 500_000);
         }
@@ -369,6 +399,9 @@ impl Sender<'_> {
                 if interrupt::requested() || *is_refused {
                     return offset.saturating_sub(from_ns);
                 }
+                if intended - now > TIMEOUT_CHECK_INTERVAL_NS {
+                    serve_backlog(pacer, load.book, intended);
+                }
                 match &spin {
                     Some(spin) => spin.wait_until(pacer, intended, || load.book.open() == 0),
                     None => pacer.sleep_until(intended),
@@ -440,7 +473,63 @@ fn next_rate(rate: f64, ramp: Option<Ramp>, success: f64) -> f64 {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Mutex;
+
+    use async_trait::async_trait;
+    use protocol_core::{AppliedLog, Committed, Fault, FaultError, Phases, ReplicaId, Slot, locked};
+
     use super::*;
+
+    /// A cluster that keeps its requests until the test answers them.
+    #[derive(Default)]
+    struct Stuck(Mutex<Vec<Request>>);
+
+    #[async_trait]
+    impl Cluster for Stuck {
+        fn submit(&self, request: Request) {
+            locked(&self.0).push(request);
+        }
+
+        async fn inject(&self, _: Fault) -> Result<(), FaultError> {
+            Ok(())
+        }
+
+        fn observe(&self) -> Observation {
+            Observation::default()
+        }
+
+        fn audit(&self) -> Vec<(ReplicaId, AppliedLog)> {
+            Vec::new()
+        }
+
+        async fn stop(&self) {}
+    }
+
+    #[test]
+    fn an_overload_waits_in_front_of_the_cluster_even_after_its_phase() {
+        const REQUESTS: u64 = 20_000;
+        let (pacer, stuck, timeout) = (Pacer::start(), Arc::new(Stuck::default()), Duration::from_secs(3600));
+        let cluster: Arc<dyn Cluster> = stuck.clone();
+        let book = Arc::new(RequestTracker::new(pacer.epoch(), timeout, usize::MAX));
+        let (arrivals, progress) = (Arrivals::Constant, &Progress::default());
+        let load =
+            OpenLoop { cluster: &cluster, book: &book, arrivals, payload: b"x", timeout, seed: 1, progress };
+        let phase =
+            Phase { kind: PhaseKind::Stress, duration_s: 0.1, rate_per_s: 1e6, ramp: None, requests: None };
+        while book.submitted() < REQUESTS {
+            run_phase(&pacer, &load, &phase);
+        }
+        assert!(book.has_backlog() && (locked(&stuck.0).len() as u64) < book.submitted());
+
+        let committed = Committed { slot: Slot(0), output: 0, phases: Phases::default() };
+        while book.open() > 0 {
+            let requests = std::mem::take(&mut *locked(&stuck.0));
+            assert!(!requests.is_empty(), "answers make room for more requests");
+            requests.into_iter().for_each(|request| request.reply.answer(Ok(committed)));
+            book.give_up_overdue();
+        }
+        assert_eq!(book.acknowledged().len(), book.submitted());
+    }
 
     #[test]
     fn the_ramp_rises_holds_and_falls_but_not_below_one() {

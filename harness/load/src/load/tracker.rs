@@ -6,8 +6,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
-use protocol_core::{Answers, CommandId, Committed, IdSet, ReplicaId, SubmitError, locked};
+use protocol_core::{Answers, Backlog, CommandId, Committed, IdSet, ReplicaId, SubmitError, locked};
 
+use super::outlet::Outlet;
 use super::outside_stalls::{OutsideStalls, Response, StallWindows};
 use super::share::GeneratorShare;
 use super::trace::{RequestEnd, SentRequest, Trace};
@@ -66,6 +67,8 @@ impl Window {
 
 struct BookState {
     window: Window,
+    /// The requests in flight that the cluster has not received yet, each with the time at which it was sent.
+    backlog: Backlog<(CommandId, u64)>,
     recorder: Recorder,
     acknowledged: IdSet,
     writes_acknowledged: u64,
@@ -119,6 +122,8 @@ pub struct RequestTracker {
     timeout: Duration,
     max_in_flight: usize,
     state: Mutex<BookState>,
+    /// The way from the backlog to the cluster, or `None` before the first phase.
+    outlet: Mutex<Option<Outlet>>,
     submitted: AtomicU64,
     stalls: Option<Arc<Stalls>>,
     /// This generator's share of the load, or `None` if it sends all requests.
@@ -133,6 +138,7 @@ impl RequestTracker {
     pub fn new(epoch: Instant, timeout: Duration, max_in_flight: usize) -> Self {
         let state = BookState {
             window: Window::default(),
+            backlog: Backlog::default(),
             recorder: Recorder::new(timeout),
             acknowledged: IdSet::default(),
             writes_acknowledged: 0,
@@ -147,6 +153,7 @@ impl RequestTracker {
             timeout,
             max_in_flight,
             state: Mutex::new(state),
+            outlet: Mutex::default(),
             submitted: AtomicU64::new(0),
             stalls: None,
             share: None,
@@ -294,11 +301,24 @@ impl RequestTracker {
         self.record_send(&mut self.state(), intended, now)
     }
 
-    /// Records several requests and appends their ids to `ids`. The lock is taken only once, because it moves between
-    /// two cores.
+    /// Records several requests. Appends the ids of those that the cluster has room for to `ids`, and adds the others
+    /// to the backlog. The lock is taken only once, because it moves between two cores.
     pub(super) fn send_all(&self, intended: &[u64], now: u64, ids: &mut Vec<CommandId>) {
-        let mut state = self.state();
-        ids.extend(intended.iter().filter_map(|&intended| self.record_send(&mut state, intended, now)));
+        let (mut state, timeout) = (self.state(), self.timeout_ns());
+        ids.extend(intended.iter().filter_map(|&intended| {
+            let id = self.record_send(&mut state, intended, now)?;
+            state.backlog.offer(id, now, timeout, (id, now)).map(|_| id)
+        }));
+    }
+
+    /// Sets the outlet through which requests leave the backlog.
+    pub(super) fn connect(&self, outlet: Outlet) {
+        *locked(&self.outlet) = Some(outlet);
+    }
+
+    /// Returns whether any request is waiting for room in the cluster.
+    pub(super) fn has_backlog(&self) -> bool {
+        !self.state().backlog.is_empty()
     }
 
     fn record_send(&self, state: &mut BookState, intended: u64, now: u64) -> Option<CommandId> {
@@ -322,10 +342,11 @@ impl RequestTracker {
         Some(id)
     }
 
-    /// Fails the requests that were sent longer ago than the timeout.
+    /// Fails the requests that were sent longer ago than the timeout, and submits those of the backlog that the cluster
+    /// now has room for. Call this regularly while requests are in flight.
     pub fn give_up_overdue(&self) {
         let now = self.now_ns();
-        let Some(limit) = now.checked_sub(self.timeout_ns()) else { return };
+        let limit = now.saturating_sub(self.timeout_ns());
         let mut state = self.state();
         while let Some((sequence, intended)) = state.window.take_sent_before(limit) {
             let id = self.global_id(sequence);
@@ -334,6 +355,17 @@ impl RequestTracker {
             }
             state.recorder.timed_out += 1;
             state.record_failure(Some(id), intended, now, now - intended);
+        }
+        // Stale requests stay in flight until they time out, so that they do not count as fast responses.
+        while state.backlog.pop_stale(now).is_some() {}
+        let ready = std::iter::from_fn(|| state.backlog.pop_ready(now));
+        let ready: Vec<_> = ready.map(|(id, sent)| (id, self.epoch + Duration::from_nanos(sent))).collect();
+        // The cluster may answer at once, which needs the lock.
+        drop(state);
+        if !ready.is_empty()
+            && let Some(outlet) = &mut *locked(&self.outlet)
+        {
+            outlet.submit(ready);
         }
     }
 
@@ -409,6 +441,7 @@ impl RequestTracker {
     fn record_answer(&self, id: CommandId, by: Option<ReplicaId>, outcome: Result<Committed, SubmitError>) {
         let now = self.now_ns();
         let mut state = self.state();
+        state.backlog.record(id, outcome.as_ref().err());
         if outcome.is_ok() && state.acknowledged.insert(id) && !state.is_read(id) {
             state.writes_acknowledged += 1;
         }

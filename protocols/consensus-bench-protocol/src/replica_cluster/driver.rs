@@ -10,7 +10,7 @@ use super::task::ErasedDriver;
 use super::waiting::WaitingRequests;
 use crate::applied::Application;
 use crate::client::SharedClient;
-use crate::cluster::{Committed, Request};
+use crate::cluster::{Committed, Request, SubmitError};
 use crate::command::{Command, CommandId};
 use crate::held::HeldMessages;
 use crate::lock::locked;
@@ -112,6 +112,9 @@ impl<R: Replica> ErasedDriver for Driver<R> {
         }
         self.node.counters.woke(messages);
         self.fire_timers(now);
+        if !self.requests.is_empty() {
+            fail_expired(&mut self.requests, self.epoch + Duration::from_nanos(now.0));
+        }
         if !self.should_linger(now) {
             self.propose(now);
         }
@@ -136,6 +139,7 @@ impl<R: Replica> Driver<R> {
     fn should_linger(&mut self, now: Time) -> bool {
         let linger = self.linger.duration();
         if linger.is_zero() || self.requests.is_empty() {
+            self.lingers_until = None;
             return false;
         }
         let orders = !self.led_by_another || self.client.rotates_replicas();
@@ -407,6 +411,13 @@ impl<R: Replica> Drop for Driver<R> {
             self.client.refused(self.id, request, None);
         }
         self.node.pause_control.mark_stopped();
+    }
+}
+
+/// Removes the requests whose deadline has passed, and answers them with a timeout.
+fn fail_expired(requests: &mut Vec<Request>, now: Instant) {
+    for request in requests.extract_if(.., |request| request.deadline <= now) {
+        request.reply.answer(Err(SubmitError::TimedOut));
     }
 }
 

@@ -9,9 +9,45 @@ use crate::cluster::SubmitError;
 use crate::command::CommandId;
 use crate::replica::{Replica, ReplicaId, Time};
 
+/// The interval at which clients check whether commands can leave their backlog, as the real generator does.
+const POLL_INTERVAL_NS: u64 = 1_000_000;
+
 impl<R: Replica> SimulatedCluster<R> {
+    /// Sends a new command, or adds it to the backlog. A command without a deadline never waits there, because its
+    /// client never gives up.
+    pub(super) fn offer_command(&mut self, pending: Pending) {
+        if pending.deadline == u64::MAX {
+            return self.route_command(pending);
+        }
+        let is_first = self.clients.backlog.is_empty();
+        let (id, timeout) = (pending.command.id(), pending.deadline.saturating_sub(self.now));
+        match self.clients.backlog.offer(id, self.now, timeout, pending) {
+            Some(pending) => self.route_command(pending),
+            None if is_first => self.schedule_poll(),
+            None => {}
+        }
+    }
+
+    /// Sends the commands of the backlog for which the cluster has room, and lets the stale ones time out.
+    #[cold]
+    pub(super) fn poll_backlog(&mut self) {
+        while let Some(pending) = self.clients.backlog.pop_stale(self.now) {
+            self.events.push(pending.deadline.max(self.now), SimEvent::Expired(pending));
+        }
+        while let Some(pending) = self.clients.backlog.pop_ready(self.now) {
+            self.route_command(pending);
+        }
+        if !self.clients.backlog.is_empty() {
+            self.schedule_poll();
+        }
+    }
+
+    fn schedule_poll(&mut self) {
+        self.events.push(self.now.saturating_add(POLL_INTERVAL_NS), SimEvent::PollBacklog);
+    }
+
     /// Sends a command to the replicas that the client rule selects.
-    pub(super) fn route_command(&mut self, pending: Pending) {
+    fn route_command(&mut self, pending: Pending) {
         let id = pending.command.id();
         match self.clients.rule {
             ClientRule::Leader | ClientRule::Coordinator => {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{Answered, Spread};
+use crate::backlog::Backlog;
 use crate::client::{Verdict, Votes};
 use crate::client_rule::ClientRule;
 use crate::cluster::SubmitError;
@@ -88,6 +89,7 @@ pub struct Clients {
     /// The number of times that a command was redirected or retried.
     pub resubmissions: u64,
     tallies: BTreeMap<CommandId, Tally>,
+    pub(super) backlog: Backlog<Pending>,
     /// The routes of commands, or `None` unless they are recorded.
     pub(super) routes: Option<BTreeMap<CommandId, Route>>,
 }
@@ -102,6 +104,7 @@ impl Clients {
             leader: ReplicaId(0),
             resubmissions: 0,
             tallies: BTreeMap::new(),
+            backlog: Backlog::default(),
             routes: None,
         }
     }
@@ -199,9 +202,13 @@ impl Clients {
 
     /// Records a replica's answer, and returns the combined answer if this one decides the outcome.
     pub(super) fn record_answer(&mut self, answered: Answered) -> Option<Answered> {
-        if !self.gathers_answers() {
-            return Some(answered);
-        }
+        let answered = if self.gathers_answers() { self.tally(answered)? } else { answered };
+        self.backlog.record(answered.id, answered.outcome.as_ref().err());
+        Some(answered)
+    }
+
+    /// Adds an answer to its command's tally, and returns the combined answer if that decides the outcome.
+    fn tally(&mut self, answered: Answered) -> Option<Answered> {
         let replicas = self.delays.len();
         let gather = self.tallies.get_mut(&answered.id)?;
         gather.taken_up = gather.taken_up.min(answered.taken_up);

@@ -23,7 +23,7 @@ use crate::applied::{Application, AppliedLog, Order};
 use crate::behaviour::Behaviour;
 use crate::change::{ChangeError, Standing};
 use crate::client_rule::{ClientRule, Seal};
-use crate::cluster::{Fault, FaultError, Observation};
+use crate::cluster::{Fault, FaultError, Observation, SubmitError};
 use crate::command::{Command, CommandId};
 use crate::disk_fault::{DiskFault, DiskFaultError, DiskSeen};
 use crate::launch_error::LaunchError;
@@ -61,6 +61,10 @@ pub(super) enum SimEvent<M> {
     Answered(Answered),
     /// A client stops waiting for a command that every replica had to deliver.
     GivenUp(CommandId),
+    /// The clients check whether commands can leave their backlog.
+    PollBacklog,
+    /// The deadline of a command that became stale in the backlog has passed.
+    Expired(Pending),
 }
 
 impl<M> From<CardEvent<M>> for SimEvent<M> {
@@ -247,7 +251,7 @@ impl<R: Replica> SimulatedCluster<R> {
 
     pub(super) fn handle(&mut self, event: SimEvent<R::Message>) {
         match event {
-            SimEvent::Submit(pending) => self.route_command(pending),
+            SimEvent::Submit(pending) => self.offer_command(pending),
             SimEvent::Request(to, pending) => self.post(to, InboxItem::Request(pending)),
             SimEvent::Refused(by, pending, hint) => self.on_refused(by, pending, hint),
             SimEvent::Message { from, to, message, bytes, connection } => {
@@ -279,6 +283,10 @@ impl<R: Replica> SimulatedCluster<R> {
             }
             SimEvent::Answered(answered) => self.answers.extend(self.clients.record_answer(answered)),
             SimEvent::GivenUp(id) => self.give_up(id),
+            SimEvent::PollBacklog => self.poll_backlog(),
+            SimEvent::Expired(pending) => {
+                self.answers.push_back(pending.answer(self.now, self.now, Err(SubmitError::TimedOut)));
+            }
             SimEvent::LingerOver(id, wait) => {
                 if self.nodes[id.index()].lingers.is_some_and(|(_, latest)| latest == wait) {
                     self.post(id, InboxItem::LingerOver);

@@ -7,6 +7,7 @@ use super::disk::Flushed;
 use super::node::{InboxItem, SimNode};
 use super::{Answered, Costs, Packet, Passed, Step, Witness};
 use crate::client_rule::ClientRule;
+use crate::cluster::SubmitError;
 use crate::held::HeldMessages;
 use crate::network::FRAME_HEADER_BYTES;
 use crate::operation::Mix;
@@ -85,6 +86,9 @@ impl<R: Replica> SimulatedCluster<R> {
         if self.linger_ns > 0 || self.nodes[id.index()].lingers.is_some() {
             self.linger(id);
         }
+        if self.requests.iter().any(|pending| pending.deadline <= self.now) {
+            self.fail_expired(id);
+        }
         work += self.costs.request_ns * self.requests.len() as f64;
         let at = self.now + work as u64;
         self.propose(id, at);
@@ -114,6 +118,16 @@ impl<R: Replica> SimulatedCluster<R> {
             let until = self.now.saturating_add(self.linger_ns);
             node.lingers = Some((until, node.waits));
             self.events.push(until, SimEvent::LingerOver(id, node.waits));
+        }
+    }
+
+    /// Removes this round's commands whose deadline has passed, and answers them with a timeout.
+    #[cold]
+    fn fail_expired(&mut self, id: ReplicaId) {
+        let now = self.now;
+        for pending in self.requests.extract_if(.., |pending| pending.deadline <= now) {
+            let answer = pending.answer(now, now, Err(SubmitError::TimedOut));
+            self.clients.send_answer(id, answer, self.cards.as_deref(), &mut self.events);
         }
     }
 

@@ -5,6 +5,7 @@ mod clients;
 mod failed_flushes;
 mod held_messages;
 mod links;
+mod overload;
 mod start;
 mod timed_steps;
 
