@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 
 use consensus_bench_data::text;
 
-use super::Frame;
+use super::names::implementing_type;
+use super::{Frame, Origin};
 
 /// A sampled source line for each frame of each stack, in the same order. Frames without debug information have none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -30,18 +31,28 @@ impl SampledLines {
 }
 
 impl SourceCache {
-    /// Gives the inlined body of an `async fn` or an async block the name of its function. The compiler calls these
-    /// frames `{async_fn#0}` and `{async_block#0}`.
-    pub(super) fn name_async_frame(&self, frame: Frame, line: u32) -> Frame {
-        let is_async = frame.function.starts_with("{async_");
-        match is_async.then(|| self.function_at(&frame.file, line, &frame.function)).flatten() {
-            Some((function, _)) => Frame { function, ..frame },
-            None => frame,
-        }
+    /// Completes a function's name from its source, because line tables give a method neither its type nor its module.
+    /// The body of an `async fn` or an async block, which the compiler calls `{async_fn#0}` or `{async_block#0}`, gets
+    /// the name of its function.
+    pub(super) fn name_frame(&self, frame: Frame, line: u32) -> Frame {
+        let (name, generics) =
+            frame.function.split_at(frame.function.find('<').unwrap_or(frame.function.len()));
+        let is_async = name.starts_with("{async_");
+        let is_bare = !name.is_empty() && !name.starts_with('{') && !name.contains("::");
+        // Without a known file, the first part of a name is taken for its crate.
+        let is_located = !Origin::of(&frame).file.is_empty();
+        let function =
+            match (is_async || (is_bare && is_located)).then(|| self.function_at(&frame.file, line, name)) {
+                Some(Some((function, _))) if is_async => function,
+                Some(Some((function, _))) => function + generics,
+                _ => return frame,
+            };
+        Frame { function, ..frame }
     }
 
     /// Returns the name and line of the last function called `name` that begins at or before `line`. For a closure,
-    /// which has no name, it returns the enclosing function. Returns `None` if the source has no such function.
+    /// which has no name, it returns the enclosing function. A method's name begins with its type. Returns `None` if
+    /// the source has no such function.
     pub(super) fn function_at(&self, file: &str, line: u32, name: &str) -> Option<(String, u32)> {
         let mut files = self.0.borrow_mut();
         let source = files.entry(file.into()).or_insert_with(|| {
@@ -49,6 +60,7 @@ impl SourceCache {
                 .map_or_else(|_| Vec::new(), |text| text.lines().map(String::from).collect())
         });
         let is_closure = name.starts_with('{');
+        let name = name.rsplit("::").next().unwrap_or(name);
         let mut end = line as usize;
         // The body of a function with a macro such as `#[instrument]` has the line of that attribute.
         if is_closure && source.get(end.checked_sub(1)?)?.trim_start().starts_with("#[") {
@@ -58,8 +70,21 @@ impl SourceCache {
         let mut functions =
             before.filter_map(|(index, text)| Some((declared_function(text)?, index as u32 + 1)));
         let (found, at) = functions.find(|(found, _)| is_closure || *found == name)?;
-        Some((found.into(), at))
+        let owner = enclosing_type(&source[..at as usize]);
+        Some((owner.map_or_else(|| found.into(), |owner| format!("{owner}::{found}")), at))
     }
+}
+
+/// Returns the type or trait in whose block the last line lies, judging by the indentation.
+fn enclosing_type(source: &[String]) -> Option<String> {
+    let indent = |line: &str| line.len() - line.trim_start().len();
+    let depth = indent(source.last()?);
+    // These lines are comments, or continue the head of a block.
+    let is_skipped =
+        |line: &str| line.is_empty() || ["/", "{", ">", "where"].iter().any(|start| line.starts_with(start));
+    let start = source.iter().rposition(|line| indent(line) < depth && !is_skipped(line.trim_start()))?;
+    let length = source[start..].iter().position(|line| line.contains('{'))? + 1;
+    implementing_type(&Vec::from_iter(source[start..start + length].iter().map(|line| line.trim())).join(" "))
 }
 
 /// Returns the name of the function that a line declares, such as `step` for `pub(crate) async fn step<T>(`.
@@ -87,7 +112,7 @@ mod tests {
             .unwrap();
         let name = |function: &str, file: &str| {
             SourceCache::default()
-                .name_async_frame(Frame { function: function.into(), file: file.into() }, 3)
+                .name_frame(Frame { function: function.into(), file: file.into() }, 3)
                 .function
         };
         let file = source.path().to_str().unwrap();
@@ -108,13 +133,33 @@ mod tests {
         std::fs::write(&path, SOURCE).unwrap();
         let (sources, file) = (SourceCache::default(), path.display().to_string());
         let at = |line, name| sources.function_at(&file, line, name);
-        assert_eq!(at(4, "decode"), Some(("decode".into(), 3)));
-        assert_eq!(at(5, "{closure#0}"), Some(("decode".into(), 3)));
-        assert_eq!(at(10, "{async_fn#0}"), Some(("other".into(), 9)));
-        assert_eq!(at(10, "decode"), Some(("decode".into(), 3)));
+        assert_eq!(at(4, "Keys::decode"), Some(("Keys::decode".into(), 3)));
+        assert_eq!(at(5, "{closure#0}"), Some(("Keys::decode".into(), 3)));
+        assert_eq!(at(10, "{async_fn#0}"), Some(("Keys::other".into(), 9)));
+        assert_eq!(at(10, "decode"), Some(("Keys::decode".into(), 3)));
         assert_eq!(at(10, "made_by_a_macro"), None);
         assert_eq!(at(1_000, "decode"), None, "the file has changed");
         assert_eq!(sources.function_at("/nowhere/a.rs", 1, "f"), None);
+    }
+
+    #[test]
+    fn method_gets_the_name_of_its_type() {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::create_dir(folder.path().join("src")).unwrap();
+        let path = folder.path().join("src/log.rs");
+        let source = "impl<T> Store\n    for Log<T>\nwhere\n    T: Clone,\n{\n    fn compact() {\n        fn inner() {}\n    \
+                      }\n}\n\nfn free() {}\n";
+        std::fs::write(&path, source).unwrap();
+        for (function, line, expected) in [
+            ("compact<a::B>", 8, "Log::compact<a::B>"),
+            ("a::Log<T>::compact", 8, "a::Log<T>::compact"),
+            ("{closure#0}", 8, "{closure#0}"),
+            ("inner", 7, "inner"),
+            ("free", 11, "free"),
+        ] {
+            let frame = Frame { function: function.into(), file: path.display().to_string() };
+            assert_eq!(SourceCache::default().name_frame(frame, line).function, expected);
+        }
     }
 
     #[test]

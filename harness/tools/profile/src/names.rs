@@ -15,6 +15,25 @@ pub(super) fn short_name(name: &str) -> String {
     if short.is_empty() { "(unnamed)".into() } else { short }
 }
 
+/// Returns the type that the head of an `impl` block names, or the name of a trait that is being declared. Returns
+/// `None` for any other block.
+pub(super) fn implementing_type(head: &str) -> Option<String> {
+    let is_qualifier = |word: &&str| word.starts_with("pub") || *word == "unsafe";
+    let head = Vec::from_iter(head.split_whitespace().skip_while(is_qualifier)).join(" ");
+    let rest = match head.strip_prefix("impl<") {
+        Some(generics) => generics.get(find_closing_bracket(generics) + 1..)?,
+        None => head.strip_prefix("impl ").or_else(|| head.strip_prefix("trait "))?,
+    };
+    let bare = strip_generics(rest.trim_start());
+    let bare =
+        [" where ", "{", ": "].iter().fold(bare.as_str(), |text, end| text.split(end).next().unwrap_or(text));
+    // The type comes last, after a trait and words such as `&mut` and `dyn`.
+    let name =
+        bare.split(" + ").next()?.split_whitespace().last()?.trim_start_matches('&').rsplit("::").next()?;
+    (!name.is_empty() && name.chars().all(|letter| letter.is_alphanumeric() || letter == '_'))
+        .then(|| name.into())
+}
+
 /// Removes generics and trait qualifiers: `<A<T> as B>::f<U>` becomes `A::f`.
 fn strip_generics(name: &str) -> String {
     let mut bare = String::new();
@@ -73,6 +92,22 @@ fn before_top_level<'a>(text: &'a str, mark: &str) -> &'a str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn head_of_a_block_gives_its_type() {
+        for (head, expected) in [
+            ("impl Authenticator {", Some("Authenticator")),
+            ("impl<K: Hash + Eq, F: Fn() -> u8> Cache<K, F> where K: Clone, {", Some("Cache")),
+            ("unsafe impl<'a> From<Vec<u8>> for &'a mut log::Log<u8> {", Some("Log")),
+            ("pub(crate) trait Storage<T>: Send + Sync {", Some("Storage")),
+            ("impl Wire for $name {", None),
+            ("impl<A, B> Wire for (A, B) {", None),
+            ("mod tests {", None),
+            ("fn make() -> impl Store {", None),
+        ] {
+            assert_eq!(implementing_type(head).as_deref(), expected, "{head}");
+        }
+    }
 
     #[test]
     fn names_are_short_but_keep_their_types() {

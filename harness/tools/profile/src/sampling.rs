@@ -162,7 +162,7 @@ struct Symbolizer {
 
 impl Symbolizer {
     fn resolve(&mut self, address: usize) -> Vec<FrameLine> {
-        let with_name = |(frame, line): FrameLine| (self.sources.name_async_frame(frame, line), line);
+        let with_name = |(frame, line): FrameLine| (self.sources.name_frame(frame, line), line);
         self.by_address
             .entry(address)
             .or_insert_with(|| resolve_address(address).into_iter().map(with_name).collect())
