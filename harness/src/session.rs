@@ -9,7 +9,6 @@ mod extra_error;
 mod overview;
 mod pace;
 mod profiles;
-mod trials;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

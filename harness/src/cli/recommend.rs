@@ -146,7 +146,7 @@ impl Recommend {
             line.set_message(format!("trying {} on {}", one.rule, job.id()));
             let length = TrialLength::of(&job);
             let mut one = one.clone();
-            let was_tried = try_out(&mut one, job, &length, None);
+            let was_tried = try_out(&mut one, job, &length);
             if interrupt::requested()
                 && !was_tried.as_ref().is_err_and(|error| error.exit_code() == EXIT_UNSAFE)
             {

@@ -1,7 +1,6 @@
-//! The errors of the profiles and trials at the end of the overview. The overview does not need their results, so only a
-//! violation or a file that was not written changes its exit code.
+//! The errors of the profiles at the end of the overview. The overview does not need their results, so only a violation
+//! or a file that was not written changes its exit code.
 
-use consensus_bench_advise::trial::TrialError;
 use consensus_bench_data::exit::print_violations;
 use consensus_bench_data::files::FileError;
 use consensus_bench_data::output::{note, report_error};
@@ -10,13 +9,11 @@ use consensus_bench_profile::ProfileError;
 use consensus_bench_run::run::RunError;
 use thiserror::Error;
 
-/// The reason why a profile or a trial is missing.
+/// The reason why a profile is missing.
 #[derive(Debug, Error)]
 pub(super) enum ExtraError {
     #[error(transparent)]
     Profile(#[from] ProfileError),
-    #[error(transparent)]
-    Trial(#[from] TrialError),
     #[error(transparent)]
     File(#[from] FileError),
     #[error(transparent)]
@@ -24,20 +21,18 @@ pub(super) enum ExtraError {
 }
 
 impl ExtraError {
-    /// Prints the reason why `protocol` has no profile or trial. `what` names which of the two.
+    /// Prints the reason why `protocol` lacks `what`, such as its profile.
     pub(super) fn report(&self, protocol: &str, what: &str) {
         match self {
-            Self::Profile(ProfileError::Run(RunError::Unsafe(how)))
-            | Self::Trial(TrialError::UnsafeBase(how) | TrialError::Run(RunError::Unsafe(how))) => {
+            Self::Profile(ProfileError::Run(RunError::Unsafe(how))) => {
                 print_violations(&format!("the {what} of {protocol}"), std::slice::from_ref(how));
             }
             Self::File(_)
             | Self::Store(_)
-            | Self::Profile(ProfileError::File(_) | ProfileError::Folder { .. })
-            | Self::Trial(TrialError::Folder(_)) => {
+            | Self::Profile(ProfileError::File(_) | ProfileError::Folder { .. }) => {
                 report_error(format_args!("{protocol}: no {what}: {self}"))
             }
-            Self::Profile(_) | Self::Trial(_) => note!("{protocol}: no {what}: {self}"),
+            Self::Profile(_) => note!("{protocol}: no {what}: {self}"),
         }
     }
 }

@@ -2,7 +2,6 @@
 //! measuring advice at the end.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use consensus_bench_advise::measured::is_measured;
 use consensus_bench_baseline::{Deferred, reason_unusable};
@@ -17,12 +16,9 @@ use consensus_bench_run::suite::Suite;
 
 use super::Session;
 
-/// The time after which no further round of a trial starts, so that profiles and trials together take at most 20 s.
-const TIME_FOR_ADVICE: Duration = Duration::from_secs(18);
-
 /// The state of an overview.
 pub(super) struct Overview {
-    /// The protocols that can be profiled and tried.
+    /// The protocols that can be profiled.
     suite: Suite,
     /// The scenarios that the summary shows in place of their tables.
     pub(super) summarised: &'static [&'static str],
@@ -70,14 +66,11 @@ impl Session {
         self.only_compares()
     }
 
-    /// Profiles each family and runs a trial of its most promising setting. Writes the HTML report to `path`, and
-    /// returns the material with only the measured advice.
+    /// Profiles each family, writes the HTML report to `path`, and returns the material with only the measured advice.
     pub(super) fn with_measured_advice(&mut self, mut material: Material, path: &Path) -> Material {
         let Some(suite) = self.overview.as_ref().map(|overview| &overview.suite) else { return material };
         if self.exit_code == EXIT_OK && !self.is_over() {
-            let until = Instant::now() + TIME_FOR_ADVICE;
             self.profile(suite, &material);
-            self.try_settings(suite, &material, until);
             material = Material::load(&self.store, &self.results.run_id).unwrap_or(material);
         }
         if let Err(error) = write_atomically(path, page(&material).as_bytes()) {

@@ -1,7 +1,6 @@
 //! Tests a recommendation, by running the current and the recommended settings side by side.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
 
 use crate::measured::enter_trial;
 use consensus_bench_data::plan::Work;
@@ -15,7 +14,7 @@ use consensus_bench_run::run::Limits;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::Suite;
 
-use super::side_by_side::side_by_side_until;
+use super::side_by_side::side_by_side;
 use super::{Goal, SettingValues, SideBySide, Trial, TrialError, TrialLength, TrialVerdict};
 
 /// Returns the goal that shows the effect of a rule's change under the given load. Returns `None` if no trial of a load
@@ -45,16 +44,15 @@ pub fn verify(
     length: &TrialLength,
 ) -> Result<Option<Status>, TrialError> {
     let mut tried = recommendation.clone();
-    Ok(try_out(&mut tried, job, length, None)?.then_some(tried.status))
+    Ok(try_out(&mut tried, job, length)?.then_some(tried.status))
 }
 
 /// Tests a recommendation like [`verify`], but records the status and the price in it, and returns whether it could be
-/// tested. No round starts after `until`.
+/// tested.
 pub fn try_out(
     recommendation: &mut Recommendation,
     job: Job,
     length: &TrialLength,
-    until: Option<Instant>,
 ) -> Result<bool, TrialError> {
     let (Change::Setting { name, to, .. }, Some(goal)) =
         (&recommendation.change, goal_of(&recommendation.rule, recommendation.cell.as_ref()))
@@ -63,16 +61,16 @@ pub fn try_out(
     };
     let mut changed: SettingValues = recommendation.with.clone();
     changed.insert(name.clone(), *to);
-    match side_by_side_until(&Trial::of(job, goal), [&SettingValues::new(), &changed], length, until) {
-        Ok(found) => record_outcome(recommendation, &found, length),
+    match side_by_side(&Trial::of(job, goal), &SettingValues::new(), &changed, length) {
+        Ok(found) => record_outcome(recommendation, &found),
         Err(TrialError::Unsuitable(_)) => return Ok(false),
         Err(error) => return Err(error),
     }
     Ok(true)
 }
 
-fn record_outcome(recommendation: &mut Recommendation, found: &SideBySide, length: &TrialLength) {
-    let status = trial_status(found, length);
+fn record_outcome(recommendation: &mut Recommendation, found: &SideBySide) {
+    let status = trial_status(found);
     let shifts = match &status {
         Status::Verified { effect, .. } => {
             found.shift(&effect.metric).into_iter().chain(found.price()).collect()
@@ -82,7 +80,7 @@ fn record_outcome(recommendation: &mut Recommendation, found: &SideBySide, lengt
     enter_trial(recommendation, status, &shifts, found.disturbed_blocks());
 }
 
-fn trial_status(found: &SideBySide, length: &TrialLength) -> Status {
+fn trial_status(found: &SideBySide) -> Status {
     let is_disturbed = found.disturbed_blocks() > 0;
     let disturbed = if is_disturbed { found.disturbed.clone() } else { BTreeMap::new() };
     match (found.verdict.clone(), found.effect.clone()) {
@@ -91,8 +89,8 @@ fn trial_status(found: &SideBySide, length: &TrialLength) -> Status {
         (TrialVerdict::Better, None) => Status::Rescued { rounds: found.rounds, disturbed },
         (TrialVerdict::Worse, Some(effect)) => Status::Refuted { effect, disturbed },
         (TrialVerdict::Undecided, Some(effect)) => Status::Inconclusive { effect, disturbed },
-        // Neither a busy machine nor a lack of time is evidence against a setting.
-        (_, None) if is_disturbed || found.rounds < length.rounds => Status::Untested,
+        // A busy machine is no evidence against a setting.
+        (_, None) if is_disturbed => Status::Untested,
         (_, None) if found.rounds < MIN_PAIRS => {
             Status::Refused { reason: format!("{} rounds are too few for an interval", found.rounds) }
         }
@@ -154,7 +152,7 @@ mod tests {
 
     fn tested_with(blocks: Blocks) -> Recommendation {
         let mut one = untested();
-        record_outcome(&mut one, &judge(&blocks), &TrialLength { rounds: 6, ..TrialLength::default() });
+        record_outcome(&mut one, &judge(&blocks));
         one
     }
 
@@ -184,11 +182,8 @@ mod tests {
     }
 
     #[test]
-    fn a_trial_without_time_leaves_a_setting_untested() {
-        let (mut one, job) = (untested(), trial(Order::Total, open_loop_scenario(), Goal::MinCost).job);
-        assert!(try_out(&mut one, job.clone(), &TrialLength::default(), Some(Instant::now())).unwrap());
-        assert_eq!(one, untested());
-        // Without the deadline the trial runs, and finds that this protocol cannot be launched.
+    fn a_setting_is_refused_if_its_protocol_cannot_be_launched() {
+        let (one, job) = (untested(), trial(Order::Total, open_loop_scenario(), Goal::MinCost).job);
         assert!(matches!(verify(&one, job, &TrialLength::default()), Ok(Some(Status::Refused { .. }))));
     }
 

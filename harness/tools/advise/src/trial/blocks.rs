@@ -10,8 +10,6 @@ use consensus_bench_stats::median;
 
 use super::{P99Target, Sample, SideBySide, Trial, TrialVerdict};
 
-/// After this many rounds without a usable pair, a trial that is short of time gives up.
-const GIVE_UP_ROUNDS: usize = 3;
 /// The metric that latency targets apply to.
 const P99: &str = metric::RESPONSE_NS_P99.name();
 
@@ -34,12 +32,6 @@ impl Blocks {
         let (ran, undisturbed) = (self.rounds.len(), self.undisturbed().count());
         let is_in_reach = undisturbed + (2 * planned).saturating_sub(ran) >= MIN_PAIRS;
         ran < planned || (planned >= MIN_PAIRS && (1..MIN_PAIRS).contains(&undisturbed) && is_in_reach)
-    }
-
-    /// Returns whether the first rounds gave no undisturbed pair of values for a metric.
-    pub(super) fn is_hopeless(&self, metric: &str) -> bool {
-        self.rounds.len() >= GIVE_UP_ROUNDS
-            && metric_pairs(metric, &Vec::from_iter(self.undisturbed())).is_empty()
     }
 
     fn undisturbed(&self) -> impl Iterator<Item = &BlockPair> {

@@ -1,7 +1,7 @@
 //! Compares two settings in interleaved blocks, and estimates the change's effect on each metric.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::measured::MedianShift;
 use consensus_bench_data::inner::ToInner;
@@ -147,26 +147,12 @@ pub fn side_by_side(
     changed: &SettingValues,
     length: &TrialLength,
 ) -> Result<SideBySide, TrialError> {
-    side_by_side_until(trial, [base, changed], length, None)
-}
-
-/// Compares settings like `side_by_side`, with an optional deadline. With a deadline, no round starts after it, or
-/// after the first rounds gave no usable pair.
-pub(super) fn side_by_side_until(
-    trial: &Trial,
-    [base, changed]: [&SettingValues; 2],
-    length: &TrialLength,
-    until: Option<Instant>,
-) -> Result<SideBySide, TrialError> {
     trial.check()?;
     trial.check_settings(base).map_err(TrialError::Base)?;
     let refused = trial.check_settings(changed).err().map(|error| error.to_string());
     let mut sides =
         SettingsPair { trial, values: [base, changed], length, blocks: Blocks::default(), refused };
-    let gives_up = |blocks: &Blocks| {
-        until.is_some_and(|until| Instant::now() >= until || blocks.is_hopeless(trial.goal.metric()))
-    };
-    while sides.refused.is_none() && sides.blocks.wants_round(length.rounds) && !gives_up(&sides.blocks) {
+    while sides.refused.is_none() && sides.blocks.wants_round(length.rounds) {
         let number = sides.blocks.rounds.len() as u64;
         if !interleave(&mut sides, length.seed, number..number + 1)?.interrupted.is_empty() {
             return Err(TrialError::Interrupted);

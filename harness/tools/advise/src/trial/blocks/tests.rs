@@ -85,11 +85,6 @@ fn disturbed_rounds_are_replaced_while_an_interval_is_in_reach() {
         );
     }
     assert!(!linger_blocks(4, 0).wants_round(4), "nobody asked for an interval");
-    let is_hopeless = |blocks: Blocks| blocks.is_hopeless("cpu_ns_per_commit");
-    assert_eq!(
-        [linger_blocks(0, 2), linger_blocks(0, 3), linger_blocks(1, 3)].map(is_hopeless),
-        [false, true, false]
-    );
 }
 
 #[test]
