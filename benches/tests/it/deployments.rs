@@ -168,7 +168,7 @@ fn a_deployment_is_part_of_the_work_and_of_its_receipt() {
     let place = exact("card_bytes_per_s = 1e6", measure);
     let said = place.says("run --file s.toml --protocol raft-rs --save-baseline slow");
     assert!(
-        said.contains("a network card of 1.00 MB/s each way") && said.contains("Commits per second"),
+        said.contains("a network card of 1.00 MB/s each way") && said.contains("Most commits per second"),
         "{said}"
     );
     place.says("receipt latest --output receipt.json");

@@ -45,6 +45,7 @@ mod restarts;
 mod series;
 #[cfg(target_os = "linux")]
 mod sizes;
+mod summaries;
 mod timeline_readers;
 mod timelines;
 mod trial;

@@ -86,6 +86,14 @@ fn late_answers_are_available_and_tell_one_outage_from_outages_that_recur() {
     assert_eq!(never.0, 1.0);
 }
 
+#[test]
+fn an_outage_that_recurs_says_so() {
+    for (protocol, recurs) in [("pbft", false), ("tendermint-mac", true), ("abd", false)] {
+        let outage = after_a_crash_of_the_leader(protocol).number("crash_leader_unavailability_ns").unwrap();
+        assert_eq!(outage.value_text().ends_with(" recurring"), recurs, "{protocol}: {outage}");
+    }
+}
+
 fn run_from_file(protocol: &str, measure: &str) -> ScenarioResult {
     let text =
         format!("[[scenario]]\nname = 'a'\nstorage = 'wal'\ntimeout_ms = 8000\nmeasure = {{ {measure} }}");

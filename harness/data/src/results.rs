@@ -44,7 +44,7 @@ pub use faults::{FaultCycle, FaultResult, FaultTimeline};
 pub use headline::{OUTSIDE_STALLS, guarantee_in_words, left_out, may_leave_out, outside_or_all};
 pub use knob::Knob;
 pub use limit::RateLimit;
-pub use number::{FEWEST_BEYOND, FOLLOWS_MARK, Number, NumberKind, Qualified};
+pub use number::{CommitRates, FEWEST_BEYOND, FOLLOWS_MARK, Number, NumberKind, Qualified};
 pub use quorums::{ClusterQuorums, quorums_in_words};
 pub use ranking::{
     Analysis, Basis, Cost, Costs, Crossing, CurveComparison, CurveOutcome, NotRanked, Place, Ranking, Ratio,

@@ -79,18 +79,20 @@ pub struct Number {
     pub reason: Option<&'static str>,
     /// The benchmark settings whose doubling changed the number.
     pub follows: Vec<Knob>,
+    /// Whether the number is the longest of several outages during one fault.
+    recurs: bool,
 }
 
 impl From<inner::Number> for Number {
     fn from(number: inner::Number) -> Self {
-        let inner::Number { kind, metric, reason, follows } = number;
-        Self { kind, metric: metric.into(), reason, follows }
+        let inner::Number { kind, metric, reason, follows, recurs } = number;
+        Self { kind, metric: metric.into(), reason, follows, recurs }
     }
 }
 
 impl From<Number> for inner::Number {
-    fn from(Number { kind, metric, reason, follows }: Number) -> Self {
-        Self { kind, metric: (&metric).into(), reason, follows }
+    fn from(Number { kind, metric, reason, follows, recurs }: Number) -> Self {
+        Self { kind, metric: (&metric).into(), reason, follows, recurs }
     }
 }
 

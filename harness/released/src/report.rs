@@ -225,7 +225,7 @@ pub struct Family<'a> {
     pub name: &'a str,
     /// The family's protocol with the most results in real time.
     pub protocol: &'a str,
-    /// The best change of a setting and the best change of code, the more promising first.
+    /// The most promising change of the code or of a setting, if there is one.
     pub steps: Vec<&'a Recommendation>,
     /// The material that has the family's numbers.
     material: &'a Material,

@@ -27,7 +27,7 @@ pub struct Story {
 
 impl From<inner::RunSummary> for Story {
     fn from(story: inner::RunSummary) -> Self {
-        let inner::RunSummary { capacity, costs, leader, protocols, matrix } = story;
+        let inner::RunSummary { capacity, costs, leader, protocols, matrix, .. } = story;
         Self {
             capacity: capacity.map(Into::into),
             costs: costs.into_iter().map(convert).collect(),
@@ -146,6 +146,7 @@ impl From<inner::BoardRow> for BoardRow {
             ratio,
             disturbed,
             interrupted,
+            ..
         } = row;
         Self {
             protocol,

@@ -7,7 +7,7 @@ use consensus_bench_data::row::Row;
 
 /// A column of a table with a line for each row.
 pub struct Column {
-    /// The heading, on one line.
+    /// The heading.
     pub head: String,
     cell: Box<CellFn>,
 }

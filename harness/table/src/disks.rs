@@ -14,7 +14,7 @@ const HEADS: [&str; 8] = [
     "fault",
     "protocol",
     "outage",
-    "avail-\nable",
+    "served\nbefore\ntime-out",
     "another\nleads",
     "serves\nreads",
     "the replica",
@@ -28,7 +28,7 @@ const LEGEND: &str = "Medians over the cycles, timed from the start of the fault
                       ignores errors: it keeps writing while every fsync fails; runs on after error: it neither stops nor needs a\n\
                       restart, although an fsync error may have dropped data; commands missing: acknowledged commands did not reach\n\
                       every replica. Control: the same run without a fault. Outage: the longest time without a commit, during or after\n\
-                      the fault. Available: requests during the fault that succeeded within the clients' time-out.";
+                      the fault. Served before time-out: the share of the requests during the fault that succeeded.";
 
 pub(super) const DISKS: Sheet = Sheet {
     title: "When a disk fails",

@@ -3,32 +3,31 @@
 use consensus_bench_data::metric::{self, Key, Variant};
 use consensus_bench_data::plan::TIMELINE;
 use consensus_bench_data::results::FaultResult;
-use consensus_bench_data::row::Row;
+use consensus_bench_data::row::{Row, joined};
 use consensus_bench_data::summary::ON_TIME_DELAY_MS;
 
-use super::Table;
 use super::numbers::{fault_number, format_value, format_with_bounds, with_cycle_count};
 use super::quantity::{self, NOTHING};
-
-const HEADS: [&str; 12] = [
-    "fault",
-    "protocol",
-    "outage",
-    "avail-\nable",
-    "on\ntime",
-    "new\nleader",
-    "first\ncommit",
-    "95 % of\nthe rate",
-    "backlog\ndrained",
-    "p99\nbefore",
-    "p99\nduring",
-    "failed",
-];
+use super::{Table, distinct};
 
 /// Renders the faults of all rows. Returns an empty string if there are none.
 pub fn faults_table(rows: &[&Row]) -> String {
     let Some(first) = rows.iter().find(|row| !row.faults.is_empty()) else { return String::new() };
-    let mut table = Table::new(&HEADS);
+    let [served, punctual] = share_heads(rows, "\n");
+    let mut table = Table::new(&[
+        "fault",
+        "protocol",
+        "outage",
+        &served,
+        &punctual,
+        "new\nleader",
+        "first\ncommit",
+        "95 %\nof the\nrate",
+        "backlog\ndrained",
+        "p99\nbefore",
+        "p99\nduring",
+        "fail-\ned",
+    ]);
     let mut notes = Vec::new();
     for name in fault_names(rows) {
         for row in rows {
@@ -52,54 +51,74 @@ pub fn faults_table(rows: &[&Row]) -> String {
          New leader: time until another leader was elected. In a leaderless protocol, replica 0 counts as the leader."
     );
     let mut parts = vec![table.terminal(), legend];
-    parts.extend(availability_legend(rows));
-    parts.extend(fault_lengths(rows, &fault_names(rows)));
+    parts.extend(shares_note(rows, &fault_names(rows)));
     parts.extend(notes);
     parts.extend(lost);
     parts.join("\n")
 }
 
-/// Defines the availability and the share on time. Returns `None` if no row has an availability.
-pub fn availability_legend(rows: &[&Row]) -> Option<String> {
-    let has = |row: &Row, key| row.faults.iter().any(|fault| fault.metric(key).is_some());
-    let row = rows.iter().find(|row| has(row, metric::AVAILABILITY_RATIO))?;
-    // Results without a share on time were stored by a version that defined the availability by time.
-    if !has(row, metric::ON_TIME_RATIO) {
-        return Some("Available: the share of the fault's time with commits.".into());
-    }
-    Some(format!(
-        "Available: requests during the fault that succeeded within {} s. On time: at most {ON_TIME_DELAY_MS} ms later \
-         than usual.",
-        row.plan.timeout_ms / 1e3
-    ))
+/// Returns the headings of the two shares of a fault's requests. Each has a line break, and `gap` where a narrow column
+/// needs another.
+pub(crate) fn share_heads(rows: &[&Row], gap: &str) -> [String; 2] {
+    let served = match counts_time(rows) {
+        true => format!("time\nwith{gap}commits"),
+        false => format!("served\nwithin{gap}{}", format_timeouts(rows)),
+    };
+    [served, format!("at most\n{ON_TIME_DELAY_MS} ms{gap}late")]
 }
 
-/// Describes the durations of these faults, to which their availability refers. Returns `None` if no row has an
-/// availability.
-pub fn fault_lengths(rows: &[&Row], names: &[&str]) -> Option<String> {
+/// Returns whether the rows were stored by a version whose only share was that of the fault's time with commits.
+fn counts_time(rows: &[&Row]) -> bool {
+    let has = |key| rows.iter().flat_map(|row| &row.faults).any(|fault| fault.metric(key).is_some());
+    has(metric::AVAILABILITY_RATIO) && !has(metric::ON_TIME_RATIO)
+}
+
+fn format_timeouts(rows: &[&Row]) -> String {
+    let timeouts = Vec::from_iter(rows.iter().map(|row| format!("{} s", row.plan.timeout_ms / 1e3)));
+    distinct(timeouts.iter().map(String::as_str)).join(" or ")
+}
+
+/// States what the shares of these faults refer to, with the faults' lengths. Returns `None` if no row has a share.
+pub fn shares_note(rows: &[&Row], names: &[&str]) -> Option<String> {
     let mut lengths: Vec<(String, Vec<&str>)> = Vec::new();
-    // The faults of a timeline each have their own length.
-    for &name in names.iter().filter(|&&name| name != TIMELINE) {
-        let given = rows.iter().flat_map(|row| &row.faults).filter(|fault| fault.fault == name);
-        let cycles = given
-            .filter(|fault| fault.number(metric::AVAILABILITY_RATIO).is_some())
-            .flat_map(|fault| &fault.cycles);
-        // Use the shortest cycle, because the others took longer to inject or undo the fault.
-        let Some(shortest_ns) = cycles.map(|cycle| cycle.fault_ns).min() else { continue };
-        let length = format!("{} s", (shortest_ns as f64 / 1e7).round() / 100.0);
+    for &name in names {
+        let Some(length_ns) = rows.iter().filter_map(|row| fault_length_ns(row, name)).min() else {
+            continue;
+        };
+        let length = format!("{} s", (length_ns as f64 / 1e7).round() / 100.0);
         match lengths.iter_mut().find(|(known, _)| *known == length) {
             Some((_, names)) => names.push(name),
             None => lengths.push((length, vec![name])),
         }
     }
-    // The most common length comes last, without the names of its faults.
+    // The most common length needs no names.
     lengths.sort_by_key(|(_, names)| names.len());
     let (usual, _) = lengths.pop()?;
-    if lengths.is_empty() {
-        return Some(format!("Faults last {usual}"));
+    let others = lengths.iter().map(|(length, names)| format!("{length} for {}", names.join(", ")));
+    let others =
+        if lengths.is_empty() { String::new() } else { format!(" ({})", Vec::from_iter(others).join("; ")) };
+    Some(match counts_time(rows) {
+        true => format!("Shares are of the time with commits during {usual} of fault{others}."),
+        false => format!(
+            "Shares are of the requests during {usual} of fault{others}, and change with that length and the time-out \
+             of {}.",
+            format_timeouts(rows)
+        ),
+    })
+}
+
+/// Returns the time for which a fault was in force, if it has a share. That is the time of its shortest cycle, because
+/// the others took longer to inject or undo the fault.
+fn fault_length_ns(row: &Row, name: &str) -> Option<u64> {
+    let fault = row.faults.iter().find(|fault| fault.fault == name)?;
+    fault.metric(metric::AVAILABILITY_RATIO)?;
+    if name != TIMELINE {
+        return fault.cycles.iter().map(|cycle| cycle.fault_ns).min();
     }
-    let others = lengths.iter().map(|(length, names)| format!("{length} ({})", names.join(", ")));
-    Some(format!("Faults last {}; all others last {usual}", Vec::from_iter(others).join(", ")))
+    // The times between the events of a timeline do not count.
+    let cycles = row.record.cycles_of(name).iter();
+    let periods = cycles.map(|cycle| joined(cycle.strikes.iter().map(|one| one.began_ns..one.lifted_ns)));
+    periods.map(|periods| periods.iter().map(|time| time.end.saturating_sub(time.start)).sum()).min()
 }
 
 /// Returns the names of all faults, in order of first appearance.

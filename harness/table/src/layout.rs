@@ -30,8 +30,10 @@ pub struct Layout {
     pub sheet: Option<&'static Sheet>,
     /// The episodes that have columns in the short table.
     pub episodes: Vec<String>,
-    /// The single metric that represents a row in the HTML report.
+    /// The single metric that represents a row in summaries. The short table shows it too.
     pub headline: Headline,
+    /// A function that returns a row's own key of the headline, where the short table chooses a cell for each row.
+    pub(crate) headline_key: Option<Box<KeyFn>>,
     /// A description of the cluster and the load, for the heading of the full tables.
     pub(crate) conditions: String,
     /// The columns of the first full table.
@@ -40,6 +42,8 @@ pub struct Layout {
     /// is an empty string.
     pub(crate) details: Vec<fn(&[&Row]) -> String>,
 }
+
+type KeyFn = dyn Fn(&Row) -> Option<Key>;
 
 /// The main metric of a scenario.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -66,6 +70,11 @@ impl Layout {
             Work::Exact(plan) => counts::layout(first, plan, shown),
             Work::Events { load, .. } => events::layout(load, rows, shown),
         }
+    }
+
+    /// Returns the key of a row's headline. Its cluster size and load may differ from those of other rows.
+    pub fn headline_of(&self, row: &Row) -> Key {
+        self.headline_key.as_ref().and_then(|of| of(row)).unwrap_or_else(|| self.headline.metric.clone())
     }
 }
 

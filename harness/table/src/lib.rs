@@ -54,13 +54,13 @@ pub use resources::resources_table;
 #[doc(hidden)]
 pub use {
     column::{Column, Shown},
-    faults::{availability_legend, fault_lengths},
+    faults::shares_note,
     full::full_tables,
     grouping::{NAME_CLASH_WARNING, by_table, distinct, share_a_table},
     layout::{Headline, Layout, is_rising},
     machines::machines_note,
     notes::read_notes,
-    series::{render_sheet, sheets_for_topic},
+    series::{render_sheet, sheet_note, sheets_for_topic},
     sheet::{FilledLine, filled},
     throughput::limit_of_search,
     timeline::timeline_departures,

@@ -33,6 +33,11 @@ pub fn legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<String> 
                 "∞ the upper end is not known, because the fault or the observation ended first".into(),
             );
         }
+        if number.recurs {
+            lines.push(
+                "recurring: commits stopped repeatedly during the fault; this is the longest stop".into(),
+            );
+        }
         if !number.follows.is_empty() {
             lines.push(format!("{FOLLOWS_MARK} it changed when a benchmark parameter was doubled"));
         }

@@ -7,7 +7,7 @@ use consensus_bench_data::row::Row;
 
 use super::Table;
 use super::disks::DISKS;
-use super::faults::{faults_not_measured, safety_summary};
+use super::faults::{fault_names, faults_not_measured, safety_summary, shares_note};
 use super::numbers::fault_number;
 use super::quantity::in_unit;
 use super::sheet::{Line, Sheet, describe_violation, fault_lines, filled};
@@ -86,10 +86,16 @@ pub fn render_sheet(sheet: &Sheet, rows: &[&Row]) -> Option<String> {
     (!table.is_empty()).then(|| table.terminal())
 }
 
+/// States what a sheet's shares of requests refer to, if it has any.
+pub fn sheet_note(sheet: &Sheet, rows: &[&Row]) -> Option<String> {
+    shares_note(rows, &fault_names(rows)).filter(|_| sheet.heads == DISKS.heads)
+}
+
 /// Renders a sheet with its legend, the faults that were not measured, and the results of the safety check.
 pub(super) fn series_table(sheet: &Sheet, rows: &[&Row]) -> String {
     let mut parts =
         Vec::from_iter(render_sheet(sheet, rows).map(|table| format!("{table}\n{}", sheet.legend)));
+    parts.extend(sheet_note(sheet, rows));
     parts.extend(rows.iter().flat_map(|row| faults_not_measured(row)));
     let measured = |row: &&&Row| row.faults.iter().any(|fault| fault.not_measured.is_none());
     parts.extend(rows.iter().filter(measured).map(|row| safety_summary(row)));

@@ -6,29 +6,28 @@ use consensus_bench_data::row::Row;
 
 use super::Table;
 use super::faults::{
-    availability_legend, fault_lengths, fault_names, faults_not_measured, safety_summary, tolerance_note,
+    fault_names, faults_not_measured, safety_summary, share_heads, shares_note, tolerance_note,
 };
 use super::numbers::{fault_number, with_cycle_count};
 use super::quantity::NOTHING;
 
-const HEADS: [&str; 11] = [
-    "fault",
-    "protocol",
-    "outage\nlowest",
-    "\nmedian",
-    "\nhighest",
-    "avail-\nable",
-    "on\ntime",
-    "first\ncommit",
-    "caught\nup",
-    "p99\nduring",
-    "fail-\ned",
-];
-
 /// Renders the faults of all rows. Returns an empty string if there are none.
 pub fn virtual_faults_table(rows: &[&Row]) -> String {
     let Some(first) = rows.iter().find(|row| !row.faults.is_empty()) else { return String::new() };
-    let mut table = Table::new(&HEADS);
+    let [served, punctual] = share_heads(rows, "\n");
+    let mut table = Table::new(&[
+        "fault",
+        "protocol",
+        "outage\nlowest",
+        "\nmedian",
+        "\nhighest",
+        &served,
+        &punctual,
+        "first\ncommit",
+        "caught\nup",
+        "p99\nduring",
+        "fail-\ned",
+    ]);
     let mut notes = Vec::new();
     for name in fault_names(rows) {
         for row in rows {
@@ -45,8 +44,7 @@ pub fn virtual_faults_table(rows: &[&Row]) -> String {
     let measured = |row: &&&Row| row.faults.iter().any(|fault| fault.not_measured.is_none());
     let verdicts = rows.iter().filter(measured).map(|row| safety_summary(row));
     let mut parts = vec![table.terminal(), legend(seeds, first.plan.timeout_ms)];
-    parts.extend(availability_legend(rows));
-    parts.extend(fault_lengths(rows, &fault_names(rows)));
+    parts.extend(shares_note(rows, &fault_names(rows)));
     parts.extend(cluster_size_note(first));
     parts.extend(notes);
     parts.extend(verdicts);

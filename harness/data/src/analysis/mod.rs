@@ -16,7 +16,7 @@ mod scalability;
 
 use effort::ExtraWork;
 
-pub use ranking::UNEQUAL_TIMEOUTS;
+pub use ranking::{UNEQUAL_TIMEOUTS, prints_alike};
 pub use scalability::{CellRounds, scalability};
 
 /// The names of the metrics for costs per commit.

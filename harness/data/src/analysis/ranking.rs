@@ -134,6 +134,11 @@ fn ranking(group: &Group, key: &Key) -> Option<Ranking> {
         exclude_differing_timeouts(&mut entries, &mut not_ranked);
     }
     not_ranked.extend(group.not_ranked.iter().cloned());
+    if let [alone] = &entries[..] {
+        let reason = "no other row can be compared with it".into();
+        not_ranked.push(NotRanked { protocol: alone.row.row_name(), reason });
+        entries.clear();
+    }
     entries.sort_by(|a, b| match better {
         Better::Higher => b.metric.value.total_cmp(&a.metric.value),
         _ => a.metric.value.total_cmp(&b.metric.value),
@@ -182,9 +187,14 @@ fn assign_places(entries: &[Entry], seed: u64) -> (Vec<Place>, Basis) {
             tied_with_previous,
         });
     }
-    // A single row was compared with nothing.
-    let basis = if entries.len() > 1 { basis } else { Basis::Values };
+    let basis = if entries.is_empty() { Basis::Values } else { basis };
     (places, basis)
+}
+
+/// Returns whether two values look the same in a table. Such values share a rank.
+pub fn prints_alike(a: &Metric, b: &Metric) -> bool {
+    let text = |metric: &Metric| metric.key.quantity().text(metric.value, &metric.unit);
+    text(a) == text(b)
 }
 
 /// The result of comparing a row with a better or equal one.
@@ -195,18 +205,18 @@ struct Comparison {
 }
 
 fn compare(better: &Entry, other: &Entry, seed: u64) -> Comparison {
-    compare_by_blocks(better, other, seed).or_else(|| compare_by_intervals(better, other)).unwrap_or_else(
-        || Comparison {
-            tied: better.metric.value == other.metric.value,
-            ratio: stats::ratio(better.metric.value, other.metric.value).map(|value| Ratio {
-                value,
-                lower: None,
-                upper: None,
-                p: None,
-            }),
-            basis: Basis::Values,
-        },
-    )
+    let found = compare_by_blocks(better, other, seed).or_else(|| compare_by_intervals(better, other));
+    let found = found.unwrap_or_else(|| Comparison {
+        tied: false,
+        ratio: stats::ratio(better.metric.value, other.metric.value).map(|value| Ratio {
+            value,
+            lower: None,
+            upper: None,
+            p: None,
+        }),
+        basis: Basis::Values,
+    });
+    Comparison { tied: found.tied || prints_alike(&better.metric, &other.metric), ..found }
 }
 
 fn compare_by_blocks(better: &Entry, other: &Entry, seed: u64) -> Option<Comparison> {

@@ -97,6 +97,13 @@ fn blocks_tell_rows_apart_whose_intervals_overlap() {
 }
 
 #[test]
+fn values_that_print_alike_share_a_rank() {
+    let of = |name: &str, value| latency(name, value, (value, value));
+    let found = ranking(&[of("a", 62_480.0), of("b", 62_520.0), of("c", 62_600.0)]);
+    assert_eq!(order(&found), [("a", 1, false), ("b", 1, true), ("c", 3, false)]);
+}
+
+#[test]
 fn mixed_or_contradicting_blocks_are_a_tie() {
     let mixed: Vec<u64> = blocks(1.0)
         .iter()
@@ -228,7 +235,7 @@ fn unranked_rows_have_a_reason() {
     let missing = row("missing");
     let not_a_number = latency("odd", f64::NAN, (1.0, 1.0));
     let found = ranking(&[failed, base, broken, interrupted, missing, not_a_number]);
-    assert_eq!(order(&found), [("a", 1, false)]);
+    assert!(found.places.is_empty());
     let reasons: Vec<(&str, &str)> = found
         .not_ranked
         .iter()
@@ -242,6 +249,7 @@ fn unranked_rows_have_a_reason() {
             ("failed", "it failed: no leader"),
             ("unsafe", "it violated safety"),
             ("interrupted", "it was interrupted"),
+            ("a", "no other row can be compared with it"),
         ]
     );
 }
@@ -333,7 +341,7 @@ fn rows_that_do_other_work_are_not_ranked_against_each_other() {
     assert_eq!(ranked(&[a.clone(), c.clone(), b.clone(), d]), [["a", "b"], ["c", "d"]]);
     let signs = "c: its clients sign their commands, whereas clients of the ranked rows do not";
     assert_eq!(ranked(&[c.clone(), a.clone(), b]), [["a", "b", signs]]);
-    assert_eq!(ranked(&[a.clone(), c]), [["a", signs]]);
+    assert_eq!(ranked(&[a.clone(), c]), [[signs, "a: no other row can be compared with it"]]);
 
     let (same, rare) =
         (of("e", "codes", &[("compaction_mib", 64.0)]), of("f", "codes", &[("compaction_mib", 128.0)]));

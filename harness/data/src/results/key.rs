@@ -279,4 +279,14 @@ impl Part {
     pub fn in_words(&self) -> String {
         self.prefix().replace('_', " ")
     }
+
+    /// Returns the size of the part's cluster, if the part has a size of its own.
+    pub fn replicas(&self) -> Option<usize> {
+        match *self {
+            Part::Size(replicas) | Part::Loop { replicas, .. } | Part::Cell { replicas, .. } => {
+                Some(replicas)
+            }
+            _ => None,
+        }
+    }
 }

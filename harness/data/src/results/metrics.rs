@@ -158,8 +158,8 @@ declare! {
 
     UNAVAILABILITY_NS = lower("unavailability_ns", "ns").kind(Outage).ranked_in_parts();
     UNAVAILABILITY_NS_P90 = lower("unavailability_ns_p90", "ns").kind(Outage).form(Percentile(9_000));
-    AVAILABILITY_RATIO = higher("availability_ratio", "1").form(Share).head("available");
-    ON_TIME_RATIO = higher("on_time_ratio", "1").form(Share).head("on time");
+    AVAILABILITY_RATIO = higher("availability_ratio", "1").form(Share).head("served within the time-out");
+    ON_TIME_RATIO = higher("on_time_ratio", "1").form(Share).head("at most 100 ms late");
     GAP_BEFORE_NS = descriptive("gap_before_ns", "ns");
     UNRECOVERED_NS = descriptive("unrecovered_ns", "ns");
     FIRST_COMMIT_NS = lower("first_commit_ns", "ns").kind(Recovery);

@@ -5,6 +5,7 @@
 //! versions.
 
 mod faults;
+mod gaps;
 mod ramps;
 #[cfg(test)]
 mod tests;
@@ -15,6 +16,8 @@ use std::fmt;
 use consensus_bench_load::quantity::{NOTHING, format_bounds_with};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+pub use gaps::CommitRates;
 
 use super::declared::{Form, Kind};
 use super::key::{Key, Part};
@@ -83,6 +86,8 @@ pub struct Number {
     pub reason: Option<&'static str>,
     /// The benchmark settings whose doubling changed the number.
     pub follows: Vec<Knob>,
+    /// Whether the number is the longest of several outages during one fault.
+    pub recurs: bool,
 }
 
 impl Number {
@@ -104,7 +109,7 @@ impl Number {
 
     fn unqualified(metric: &Metric) -> Number {
         let kind = if metric.class == Class::Exact { NumberKind::Exact } else { NumberKind::Measured };
-        Number { kind, metric: metric.clone(), reason: None, follows: Vec::new() }
+        Number { kind, metric: metric.clone(), reason: None, follows: Vec::new(), recurs: false }
     }
 
     fn into_bound(self, kind: NumberKind, value: f64, reason: &'static str) -> Number {
@@ -144,10 +149,10 @@ impl Number {
         }
     }
 
-    /// Formats the value without its bounds: `451 ms`, `≥ 2.50 s`, `< 10.0 ms` or `-`.
+    /// Formats the value without its bounds: `451 ms`, `310 ms recurring`, `≥ 2.50 s`, `< 10.0 ms` or `-`.
     pub fn value_text(&self) -> String {
         let Metric { key, value, unit, .. } = &self.metric;
-        let value = key.quantity().text(*value, unit);
+        let value = key.quantity().text(*value, unit) + if self.recurs { " recurring" } else { "" };
         match self.kind {
             NumberKind::Absent => NOTHING.into(),
             NumberKind::AtLeast => format!("≥ {value}"),
@@ -207,7 +212,7 @@ pub struct Qualified {
 impl Qualified {
     /// Converts a number, or returns `None` if it is simply exact or measured.
     pub fn of(number: impl Into<Number>) -> Option<Qualified> {
-        let Number { kind, metric, reason, follows } = number.into();
+        let Number { kind, metric, reason, follows, .. } = number.into();
         let is_plain = matches!(kind, NumberKind::Exact | NumberKind::Measured) && follows.is_empty();
         let is_bound = matches!(kind, NumberKind::AtLeast | NumberKind::BelowResolution);
         let (bound, reason) = (is_bound.then_some(metric.value), reason.map(String::from));
@@ -251,6 +256,7 @@ impl Row {
         let of_fault = of_fault.and_then(|fault| fault.number(&key.at(Part::Whole)));
         let mut number = of_fault.unwrap_or_else(|| self.classify_by_load(metric));
         number.metric.key.clone_from(key);
+        number.recurs = number.kind.is_value() && self.outage_recurs(key);
         let timeout_ns = self.plan.timeout_ms * 1e6;
         let is_percentile = matches!(key.quantity().form, Form::Percentile(_) | Form::CyclePercentile);
         // Histograms keep three digits.

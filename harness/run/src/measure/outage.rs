@@ -17,8 +17,8 @@ const STEP_NS: u64 = 10_000_000;
 const MIN_CYCLES_FOR_P90: usize = 20;
 /// The length of a timeline's bins. Several fit into an outage of 100 ms.
 const BIN_NS: u64 = 20_000_000;
-/// The maximum number of bins in a timeline. A longer observation gets longer bins.
-const MAX_BINS: u64 = 250;
+/// The maximum number of bins in a timeline. A longer observation gets longer bins, which hide short outages.
+const MAX_BINS: u64 = 1_000;
 
 /// The key times of one cycle, in nanoseconds since the load's epoch.
 #[derive(Clone, Debug)]

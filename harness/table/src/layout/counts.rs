@@ -9,7 +9,7 @@ use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::ExactPlan;
 use consensus_bench_data::topology;
 
-use super::{Headline, Layout, describe_closed_loop, description_or};
+use super::{Headline, KeyFn, Layout, describe_closed_loop, description_or};
 use crate::column::Column;
 use crate::dissemination::dissemination_table;
 use crate::exact::exact_table;
@@ -61,7 +61,8 @@ pub(super) fn layout(first: &Row, plan: &ExactPlan, shown: &[&Row]) -> Layout {
         true => vec![exact_table, dissemination_table],
         false => vec![virtual_load_table],
     };
-    let headline = headline(shown, has_places).unwrap_or_default();
+    let (label, headline_key) = headline_key(plan, is_deployed);
+    let headline = headline(shown, &label, &headline_key).unwrap_or_default();
     let reading =
         shown.iter().filter(|row| cells(row).iter().any(|cell| cell.metric(WRITE_LATENCY).is_some()));
     let reading = Vec::from_iter(reading.map(|row| row.protocol.as_str())).join(", ");
@@ -77,22 +78,50 @@ pub(super) fn layout(first: &Row, plan: &ExactPlan, shown: &[&Row]) -> Layout {
         short,
         notes,
         headline,
+        headline_key: Some(headline_key),
         conditions: describe_closed_loop(first),
         details,
         ..Layout::default()
     }
 }
 
-fn headline(shown: &[&Row], has_places: bool) -> Option<Headline> {
-    let mut all = shown.iter().flat_map(|row| cells(row).iter().map(move |cell| (row, cell)));
-    // Prefer the widest topology except the planet, for which some clusters are too small.
-    let (row, cell) =
-        all.clone().find(|(_, cell)| has_places && cell.topology == "wan5").or_else(|| all.next())?;
-    let key = if has_places { LATENCY } else { metric::MESSAGES_PER_COMMIT };
-    Some(Headline {
-        metric: key.at(part_of(row, cell)),
-        head: format!("{}, {}, {} replicas", key.quantity().head, printable(&cell.topology), cell.replicas),
-    })
+/// Returns the description of the headline, and a function that finds it among a row's numbers in the short table.
+fn headline_key(plan: &ExactPlan, is_deployed: bool) -> (String, Box<KeyFn>) {
+    let listed = |row: &Row, key: &Key, cell: &ExactCell| key.at(part_of(row, cell));
+    let place = plan.topologies.first().cloned().unwrap_or_default();
+    if plan.topologies.len() > 1 {
+        // Prefer the widest topology except the planet, for which some clusters are too small.
+        let place = plan
+            .topologies
+            .iter()
+            .take(MAX_TOPOLOGY_COLUMNS)
+            .find(|name| *name == "wan5")
+            .unwrap_or(&place)
+            .clone();
+        let label = format!("median time to commit, {}", printable(&place));
+        return (
+            label,
+            Box::new(move |row| latency_cell(row, &place).map(|(key, cell)| listed(row, key, cell))),
+        );
+    }
+    if is_deployed || !plan.costs.is_none() {
+        let key = move |row: &Row| {
+            // A deployment's table has a column for each size.
+            let smallest = cells(row).iter().map(|cell| cell.replicas).min()?;
+            let cell = fastest(cells(row).iter().filter(|cell| !is_deployed || cell.replicas == smallest))?;
+            Some(listed(row, metric::THROUGHPUT_PER_S, cell))
+        };
+        return ("most commits per second".into(), Box::new(key));
+    }
+    let key = move |row: &Row| Some(listed(row, metric::MESSAGES_PER_COMMIT, cells(row).first()?));
+    (format!("messages/commit, {}", printable(&place)), Box::new(key))
+}
+
+/// Returns the headline of the first row that has one, with that row's cluster size in the heading.
+fn headline(shown: &[&Row], label: &str, key_of: &KeyFn) -> Option<Headline> {
+    let metric = shown.iter().find_map(|row| key_of(row))?;
+    let head = format!("{label}, {}", quantity::counted(metric.part().replicas()?, "replica"));
+    Some(Headline { metric, head })
 }
 
 fn cells(row: &Row) -> &[ExactCell] {
@@ -113,16 +142,20 @@ fn describe_first_load(plan: &ExactPlan) -> String {
     }
 }
 
-/// Returns the latency column of a topology. It shows the smallest cluster that has a replica in every region, or else
-/// the largest cluster.
-fn latency_column(topology: &str) -> Column {
+/// Returns the cell that stands for a topology, with the key of its latency. It is the smallest cluster that has a
+/// replica in every region, or else the largest cluster.
+fn latency_cell<'a>(row: &'a Row, topology: &str) -> Option<(&'static Key, &'a ExactCell)> {
     let regions = topology::built_in(topology).map_or(1, |known| known.regions.len());
+    let mut here = first_load_cells(row).filter(|cell| cell.topology == topology);
+    let cell = here.clone().find(|cell| cell.replicas >= regions).or_else(|| here.next_back())?;
+    Some((if cell.metric(WRITE_LATENCY).is_some() { WRITE_LATENCY } else { LATENCY }, cell))
+}
+
+fn latency_column(topology: &str) -> Column {
     let place = topology.to_string();
     Column::text(topology, move |row| {
-        let mut here = first_load_cells(row).filter(|cell| cell.topology == place);
-        let cell = here.clone().find(|cell| cell.replicas >= regions).or_else(|| here.next_back())?;
-        let median = cell.metric(WRITE_LATENCY).or(cell.metric(LATENCY))?;
-        Some(format!("{} ({})", quantity::in_unit(median.value, "ns"), cell.replicas))
+        let (key, cell) = latency_cell(row, &place)?;
+        Some(format!("{} ({})", quantity::in_unit(cell.metric(key)?.value, "ns"), cell.replicas))
     })
 }
 
@@ -155,8 +188,13 @@ fn size_throughput_column(replicas: usize) -> Column {
 }
 
 fn format_max_throughput<'a>(cells: impl Iterator<Item = &'a ExactCell>) -> Option<String> {
-    let rates = cells.filter_map(|cell| cell.metric(metric::THROUGHPUT_PER_S));
-    rates.map(|metric| metric.value).max_by(f64::total_cmp).map(quantity::count)
+    Some(quantity::count(fastest(cells)?.metric(metric::THROUGHPUT_PER_S)?.value))
+}
+
+/// Returns the cell with the highest throughput.
+fn fastest<'a>(cells: impl Iterator<Item = &'a ExactCell>) -> Option<&'a ExactCell> {
+    let rates = cells.filter_map(|cell| Some((cell.metric(metric::THROUGHPUT_PER_S)?.value, cell)));
+    rates.max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, cell)| cell)
 }
 
 #[cfg(test)]

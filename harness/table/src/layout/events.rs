@@ -12,8 +12,9 @@ use consensus_bench_data::scenario::FaultKind;
 use super::{Headline, Layout, describe_open_loop, description_or};
 use crate::column::{Column, Shown};
 use crate::disks::DiskSights;
-use crate::faults::faults_table;
+use crate::faults::{faults_table, share_heads};
 use crate::notes::election_time_out;
+use crate::numbers::fault_number;
 use crate::quantity;
 use crate::series::{extra_sheet_tables, series_table, sheet_for_topic};
 use crate::virtual_faults::virtual_faults_table;
@@ -37,8 +38,9 @@ pub(super) fn layout(load: &EventLoad, rows: &[&Row], shown: &[&Row]) -> Layout 
         (None, Clock::Real) => vec![faults_table, extra_sheet_tables],
         (None, Clock::Virtual { .. }) => vec![virtual_faults_table, extra_sheet_tables],
     };
+    let episodes = episodes_with_columns(measured);
     let layout = Layout {
-        headline: headline(&measured),
+        headline: headline(&episodes),
         conditions: describe_conditions(first, load),
         details,
         ..Layout::default()
@@ -46,13 +48,14 @@ pub(super) fn layout(load: &EventLoad, rows: &[&Row], shown: &[&Row]) -> Layout 
     let has = |name: &str| rows.iter().flat_map(|row| &row.faults).any(|fault| fault.fault == name);
     if topic == Topic::Disks && DISK_FAULT_COLUMNS.iter().all(|(name, _)| has(name)) {
         return Layout {
-            about: "outage and availability by disk fault, and what the replica did".into(),
+            about: "outage by disk fault, the requests served within the time-out, and what the replica did"
+                .into(),
+            headline: headline(&[DISK_FAULT_COLUMNS[0].0.into()]),
             short: DISK_FAULT_COLUMNS.map(disk_fault_column).into(),
             episodes: DISK_FAULT_COLUMNS.map(|(name, _)| name.into()).into(),
             ..layout
         };
     }
-    let episodes = episodes_with_columns(measured);
     let about = match episodes.iter().any(|name| name == TIMELINE) {
         true => format!("outage; {}", description_or(first, "events on one timeline")),
         false => "outage by fault, and acknowledged commands that were lost".into(),
@@ -61,7 +64,7 @@ pub(super) fn layout(load: &EventLoad, rows: &[&Row], shown: &[&Row]) -> Layout 
         Column::text("election time-out", election_time_out),
         Column::text("lost", |row| Some(row.commands_lost()?.to_string())),
     ];
-    let short = episodes.iter().flat_map(|name| outage_columns(name)).chain(others).collect();
+    let short = episodes.iter().flat_map(|name| outage_columns(name, shown)).chain(others).collect();
     Layout {
         about,
         short,
@@ -108,9 +111,9 @@ fn describe_conditions(first: &Row, load: &EventLoad) -> String {
 }
 
 /// Returns the headline: the outage after the leader's crash, or else the outage of the first episode.
-fn headline(measured: &[&FaultResult]) -> Headline {
-    let chosen = measured.iter().find(|fault| fault.fault == LEADER_CRASH).or(measured.first());
-    let episode = Part::Episode(chosen.map_or(LEADER_CRASH, |fault| &fault.fault).into());
+fn headline(episodes: &[String]) -> Headline {
+    let chosen = episodes.iter().find(|name| *name == LEADER_CRASH).or(episodes.first());
+    let episode = Part::Episode(chosen.map_or(LEADER_CRASH, String::as_str).into());
     Headline {
         metric: metric::UNAVAILABILITY_NS.at(episode.clone()),
         head: format!("outage, {}", episode.in_words()),
@@ -132,13 +135,14 @@ fn episodes_with_columns(mut measured: Vec<&FaultResult>) -> Vec<String> {
 }
 
 /// Returns an episode's columns for the outage (the longest time without a commit), and for the shares of its
-/// requests that succeeded and that were on time.
-fn outage_columns(name: &str) -> [Column; 3] {
+/// requests that were served, and served without much delay.
+fn outage_columns(name: &str, shown: &[&Row]) -> [Column; 3] {
+    let [served, punctual] = share_heads(shown, " ");
     let episode = Part::Episode(name.into());
     [
         Column::metric(&metric::UNAVAILABILITY_NS.at(episode.clone())).with_heading(episode.in_words()),
-        Column::metric(&metric::AVAILABILITY_RATIO.at(episode.clone())),
-        Column::metric(&metric::ON_TIME_RATIO.at(episode)),
+        Column::metric(&metric::AVAILABILITY_RATIO.at(episode.clone())).with_heading(served),
+        Column::metric(&metric::ON_TIME_RATIO.at(episode)).with_heading(punctual),
     ]
 }
 
@@ -147,8 +151,8 @@ fn disk_fault_column((name, head): (&'static str, &str)) -> Column {
     Column::new(head, move |row| {
         let fault = row.faults.iter().find(|fault| fault.fault == name && fault.not_measured.is_none())?;
         let DiskSights { unavailable, replica, .. } = DiskSights::in_row(row, fault);
-        let available = fault.number(metric::AVAILABILITY_RATIO).map(|number| number.value_text());
-        let value = Vec::from_iter(unavailable.into_iter().chain(available).chain([replica])).join(", ");
-        Some(Shown { value, bounds: None, number: fault.number(metric::UNAVAILABILITY_NS) })
+        let served = fault.number(metric::AVAILABILITY_RATIO).map(|share| share.value_text());
+        let value = Vec::from_iter(unavailable.into_iter().chain(served).chain([replica])).join(", ");
+        Some(Shown { value, bounds: None, number: fault_number(row, fault, metric::UNAVAILABILITY_NS) })
     })
 }

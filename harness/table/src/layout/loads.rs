@@ -2,7 +2,7 @@
 
 use consensus_bench_data::metric::{self, Key, Part, Variant};
 use consensus_bench_data::plan::{Work, groups_in};
-use consensus_bench_data::results::{CurvePoint, FOLLOWS_MARK, Metric, Number};
+use consensus_bench_data::results::{CurvePoint, FOLLOWS_MARK, Metric, Number, NumberKind};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::PhaseKind;
 use consensus_bench_data::summary::{MEMORY_COMMANDS, resident_memory};
@@ -35,11 +35,13 @@ pub(super) fn load(first: &Row, shown: &[&Row]) -> Layout {
     } else {
         response_time_columns(first, shown)
     };
-    let headline = Headline::for_metric(if is_rising(first) {
-        metric::THROUGHPUT_PER_S
+    let headline = if is_rising(first) {
+        Headline { metric: metric::MAXIMUM_PER_S.clone(), head: "highest rate reached".into() }
+    } else if shown.iter().any(|row| row.breaking_point().is_some()) {
+        Headline { metric: metric::BREAKING_POINT_PER_S.clone(), head: "breaking point".into() }
     } else {
-        metric::RESPONSE_NS_P99
-    });
+        response_headline(shown)
+    };
     let has_failures =
         |row: &&Row| row.phases.iter().flat_map(|phase| &phase.intervals).any(|one| one.failed > 0);
     let notes = Vec::from_iter((is_stress && shown.iter().any(has_failures)).then(|| {
@@ -56,7 +58,7 @@ pub(super) fn latency(first: &Row, shown: &[&Row]) -> Layout {
     Layout {
         about,
         short,
-        headline: Headline::for_metric(metric::RESPONSE_NS_P99),
+        headline: response_headline(shown),
         conditions: describe_open_loop(first),
         details: vec![latency_table],
         ..Layout::default()
@@ -118,14 +120,30 @@ pub(super) fn throughput(first: &Row, shown: &[&Row]) -> Layout {
 
 pub(super) fn groups(first: &Row, rows: &[&Row]) -> Layout {
     let count = rows.iter().flat_map(|row| groups_in(row)).find(|&count| count > 1).unwrap_or(1);
-    let metric = metric::BUSY_RESPONSE_NS_P99.at(Part::Groups(count));
+    let percentiles = [metric::BUSY_RESPONSE_NS_P99, metric::BUSY_RESPONSE_NS_P50];
+    let [p99, p50] = percentiles.map(|key| key.at(Part::Groups(count)));
+    let (metric, name) = if has_number(rows, &p99) { (p99, "p99") } else { (p50, "p50") };
     Layout {
         sheet: Some(&GROUPS),
-        headline: Headline { metric, head: format!("p99, {count} groups") },
+        headline: Headline {
+            metric,
+            head: format!("{name}, {}", quantity::counted(count as usize, "group")),
+        },
         conditions: describe_open_loop(first),
         details: vec![|rows| series_table(&GROUPS, rows)],
         ..Layout::default()
     }
+}
+
+/// Returns the p99 as the headline, or the median if there were too few requests for a p99.
+fn response_headline(shown: &[&Row]) -> Headline {
+    let is_too_short =
+        !has_number(shown, metric::RESPONSE_NS_P99) && has_number(shown, metric::RESPONSE_NS_P50);
+    Headline::for_metric(if is_too_short { metric::RESPONSE_NS_P50 } else { metric::RESPONSE_NS_P99 })
+}
+
+fn has_number(rows: &[&Row], key: &Key) -> bool {
+    rows.iter().filter_map(|row| row.number(key)).any(|number| number.kind != NumberKind::Absent)
 }
 
 /// Returns whether a row's load rises during its measured phase.

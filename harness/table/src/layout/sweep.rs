@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use consensus_bench_data::metric::{self, Part};
+use consensus_bench_data::metric::{self, Key, Part};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::Sweep;
 
@@ -14,7 +14,7 @@ use crate::scalability::scalability_table;
 pub(super) fn layout(first: &Row, sweep: &Sweep, shown: &[&Row]) -> Layout {
     let cells = shown.iter().flat_map(|row| &row.scalability).flat_map(|found| &found.cells);
     let sizes = BTreeSet::from_iter(cells.map(|cell| cell.replicas));
-    let replicas = sweep.replicas.first().copied().unwrap_or(first.plan.replicas);
+    let replicas = sizes.first().copied().unwrap_or(first.plan.replicas);
     let clients = sweep.clients.iter().copied().max().unwrap_or(1);
     let most = counted(clients, "client");
     let note = "On shared cores, total work limits the rate. With a core each, the busiest replica does, so the \
@@ -26,13 +26,24 @@ pub(super) fn layout(first: &Row, sweep: &Sweep, shown: &[&Row]) -> Layout {
         ),
         short: sizes.into_iter().map(size_throughput_column).collect(),
         headline: Headline {
-            metric: metric::THROUGHPUT_PER_S.at(Part::Loop { replicas, clients }),
-            head: format!("commits/s, {replicas} replicas, {clients} clients"),
+            metric: metric::BEST_PER_S.at(Part::Size(replicas)),
+            head: format!("most commits per second, {}", counted(replicas, "replica")),
         },
+        headline_key: Some(Box::new(smallest_cluster_key)),
         conditions: describe_closed_loop(first),
         details: vec![|rows| scalability_table(rows)],
         ..Layout::default()
     }
+}
+
+/// Returns the key of the highest throughput of a row's smallest cluster.
+fn smallest_cluster_key(row: &Row) -> Option<Key> {
+    let sweep = row.scalability.as_ref()?;
+    let replicas = sweep.cells.iter().map(|cell| cell.replicas).min()?;
+    // Older results have only the metrics of single loops.
+    let of_loop =
+        metric::THROUGHPUT_PER_S.at(Part::Loop { replicas, clients: sweep.best_of(replicas)?.clients });
+    [metric::BEST_PER_S.at(Part::Size(replicas)), of_loop].into_iter().find(|key| row.metric(key).is_some())
 }
 
 /// Returns the column with the highest throughput of clusters of exactly this size.

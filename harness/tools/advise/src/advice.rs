@@ -2,10 +2,10 @@
 //! fix. These are pure functions.
 
 use consensus_bench_data::findings::{
-    Background, Finding, GENERATOR_LIMITED, UNBATCHED, explains_disturbance, findings,
+    Background, DISK_RULES, Finding, GENERATOR_LIMITED, LONG_LIFE, UNBATCHED, explains_disturbance, findings,
 };
 use consensus_bench_data::results::{
-    Advice, Confidence, Outcome, Recommendation, Severity, Status, Symptom, Withheld,
+    Advice, Bottleneck, Confidence, Outcome, Recommendation, Resource, Status, Symptom, Withheld,
 };
 use consensus_bench_data::row::Row;
 use protocol_core::Descriptor;
@@ -14,8 +14,6 @@ use crate::measured;
 
 /// The minimum possible gain for which a change is recommended.
 const MIN_IMPACT: f64 = 0.05;
-/// The rule that names the exhausted resource. Under enough load some resource always is exhausted.
-const EXHAUSTED_RESOURCE_RULE: &str = "resource-constraint";
 
 /// Returns advice on all results of a run. `descriptor` looks up a protocol by name; without a descriptor, the
 /// protocol's tunables are unknown.
@@ -86,10 +84,13 @@ fn add_finding(advice: &mut Advice, row: &Row, finding: Finding) {
     }
 }
 
-/// Returns whether a finding without a recommendation is a defect that can be fixed, such as a leader that stays in
-/// office with a stalled disk. The other findings only describe the load, and are not shown.
+/// Returns whether a finding without a recommendation is a defect of the protocol: a wrong reaction to an injected disk
+/// fault, or a cost or memory that grows with age. The other findings describe the load, the disk or the machine, and
+/// are not shown. That includes a pause that no function of the protocol explains.
 pub fn is_defect(symptom: &Symptom) -> bool {
-    symptom.bottleneck.severity == Severity::High && symptom.bottleneck.rule != EXHAUSTED_RESOURCE_RULE
+    let Bottleneck { rule, resource, .. } = &symptom.bottleneck;
+    let grows = rule == LONG_LIFE && matches!(resource, Resource::Cpu | Resource::Memory);
+    grows || DISK_RULES.contains(&rule.as_str())
 }
 
 /// Copies the trial results from earlier advice on the same run.

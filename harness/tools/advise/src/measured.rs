@@ -118,6 +118,11 @@ pub fn change_in_words(one: &Recommendation) -> String {
     change + &String::from_iter(others)
 }
 
+/// Returns whether a recommendation changes a setting of consensus-bench, which the author of a protocol can't ship.
+pub fn is_own_setting(one: &Recommendation) -> bool {
+    matches!(&one.change, Change::Setting { name, .. } if setting_owner(name).is_some())
+}
+
 /// Returns the owner of a setting that protocols list although their library or server does not have it.
 pub fn setting_owner(setting: &str) -> Option<&'static str> {
     let is_among = |names: [&str; 2]| names.contains(&setting);

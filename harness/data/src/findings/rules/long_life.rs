@@ -39,7 +39,7 @@ fn long_pause(row: &Row) -> Option<Finding> {
         .impact(pause_ns / target_ns)
         .confidence(Confidence::High)
         .seen(&facts(), metric::LONGEST_PAUSE_NS.name(), pause_ns, Some(limit_ns), "ns");
-    let change = |place| Change::Code { place, action: "spread this work over many commands".into() };
+    let change = |place| Change::Code { place, action: "spread this work out".into() };
     Some(Finding { change: row.record.paused_in.clone().map(change), ..found })
 }
 

@@ -117,7 +117,7 @@ impl FaultResult {
     }
 
     /// Returns the shortest outage that can be distinguished from no outage.
-    fn resolution_ns(&self) -> f64 {
+    pub(super) fn resolution_ns(&self) -> f64 {
         let rates = self.cycles.iter().map(|cycle| cycle.rate_before_per_s);
         let of_load = MIN_OUTAGE_REQUESTS * 1e9 / rates.fold(0.0, f64::max);
         let calm_gap = self.metric(metric::GAP_BEFORE_NS).map_or(0.0, |gap| gap.value);

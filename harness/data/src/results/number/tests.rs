@@ -3,7 +3,7 @@ use std::path::Path;
 use super::*;
 use crate::files;
 use crate::metric::{self, Key};
-use crate::results::{FaultCycle, FaultResult};
+use crate::results::{FaultCycle, FaultResult, FaultTimeline};
 use crate::threshold::{ThresholdOutcome, kept};
 
 const MS: u64 = 1_000_000;
@@ -94,6 +94,48 @@ fn row_classifies_fault_metrics_using_their_fault() {
     assert_eq!(row.number(&Key::parse("cut_leader_unavailability_ns")).unwrap().kind, NumberKind::AtLeast);
     let of = |most| kept(&row, &row.metrics[0], 0.0, most);
     assert_eq!([of(2e9), of(60e9)], [ThresholdOutcome::No, ThresholdOutcome::Unknown]);
+}
+
+/// Returns a row whose commits stop in these bins of 20 ms. The fault lasts from bin 50 to bin 175.
+fn row_with_gaps(gaps: &[(usize, usize)]) -> Row {
+    let mut commits = vec![20; 250];
+    gaps.iter().for_each(|&(from, to)| commits[from..to].fill(0));
+    let mut fault = fault(&[310]);
+    fault.cycles[0].timeline = Some(FaultTimeline { from_s: -1.0, bin_s: 0.02, commits });
+    let metrics = vec![Part::Episode(fault.fault.clone()).listed(&fault.metrics[0])];
+    Row { faults: vec![fault], metrics, ..row() }
+}
+
+#[test]
+fn an_outage_recurs_if_commits_stop_again_during_its_fault() {
+    for (gaps, expected) in [
+        (&[(50, 65)][..], "310 ms"),
+        (&[(50, 65), (66, 81), (82, 97)], "310 ms recurring"),
+        (&[(50, 65), (100, 102)], "310 ms"),
+        (&[(50, 65), (180, 195)], "310 ms"),
+        (&[(10, 25), (50, 65)], "310 ms"),
+    ] {
+        let row = row_with_gaps(gaps);
+        assert_eq!(row.number_of(&row.metrics[0]).value_text(), expected, "{gaps:?}");
+    }
+}
+
+#[test]
+fn commit_rate_is_zero_only_during_an_outage() {
+    let zeros = |fault: &FaultResult| {
+        let rates = fault.commit_rates().unwrap().per_s;
+        Vec::from_iter((0..250).filter(|&bin| rates[bin] == 0.0))
+    };
+    let mut fault = row_with_gaps(&[(10, 12), (50, 65)]).faults.remove(0);
+    assert_eq!(zeros(&fault), Vec::from_iter(50..65));
+    // At 20 requests/s, three of five bins are empty.
+    let cycle = &mut fault.cycles[0];
+    (cycle.rate_before_per_s, cycle.unavailability_ns) = (20.0, 50 * MS);
+    cycle.timeline.as_mut().unwrap().commits = [1, 0, 1, 0, 0].repeat(50);
+    assert!(fault.commit_rates().unwrap().per_s.iter().all(|rate| (rate - 20.0).abs() < 1e-9));
+    fault.cycles[0].unavailability_ns = 510 * MS;
+    fault.cycles[0].timeline.as_mut().unwrap().commits[51..75].fill(0);
+    assert_eq!(zeros(&fault), Vec::from_iter(51..75));
 }
 
 #[test]

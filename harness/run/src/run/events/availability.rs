@@ -1,7 +1,7 @@
 //! Computes how a cluster served the requests that were due during a fault.
 //!
-//! The availability is the share of them that succeeded, however late. The share that was on time distinguishes a
-//! single outage from a recurring one, which the longest gap between commits cannot.
+//! The availability is the share of them that succeeded, however late. The share that was on time also counts
+//! delays. Both change with the fault's length.
 
 use std::ops::Range;
 

@@ -365,3 +365,21 @@ fn trade_offs_and_driver_settings_are_labelled() {
     carry_over(&advice(linger.clone()), &mut again);
     assert_eq!(again, advice(linger), "the price is carried over with the status");
 }
+
+#[test]
+fn limits_and_stalls_of_the_disk_or_the_machine_are_no_defects() {
+    for (rule, resource, expected) in [
+        ("fsync-bound", Resource::Fsync, false),
+        ("disk-bound", Resource::Fsync, false),
+        ("linger-too-long", Resource::Network, false),
+        ("resource-constraint", Resource::Cpu, false),
+        (GENERATOR_LIMITED, Resource::Generator, false),
+        (LONG_LIFE, Resource::ClusterThread, false),
+        (LONG_LIFE, Resource::Memory, true),
+        ("failed-flush", Resource::Fsync, true),
+    ] {
+        let bottleneck = Finding::new(rule, resource, Severity::High, String::new()).bottleneck();
+        let symptom = Symptom { protocol: String::new(), scenario: String::new(), bottleneck };
+        assert_eq!(is_defect(&symptom), expected, "{rule}");
+    }
+}

@@ -9,9 +9,9 @@ use consensus_bench_data::results::{FaultResult, OF_PROGRAMS, Outcome};
 use consensus_bench_data::row::Row;
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{
-    Layout, NAME_CLASH_WARNING, QUEUEING_MARK, Table, availability_legend, fault_lengths,
-    faults_not_measured, held_back, is_rising, legend, limit_of_search, machines_note, missing_numbers,
-    read_notes, render_sheet, response_notes, timeline_departures,
+    Layout, NAME_CLASH_WARNING, QUEUEING_MARK, Table, faults_not_measured, held_back, is_rising, legend,
+    limit_of_search, machines_note, missing_numbers, read_notes, render_sheet, response_notes, shares_note,
+    sheet_note, timeline_departures,
 };
 
 use super::material::{Rows, by_scenario};
@@ -47,10 +47,12 @@ fn scenario_table(rows: &Rows) -> (Vec<String>, Vec<String>, Vec<String>) {
     let Layout { about, short: columns, notes: of_columns, sheet, episodes, .. } = Layout::of(&rows.all);
     if let Some(sheet) = sheet {
         let head = format!("{}: {}", rows.title, sheet.title.to_lowercase());
-        let table = render_sheet(sheet, &rows.shown().collect::<Vec<_>>());
+        let shown = Vec::from_iter(rows.shown());
+        let table = render_sheet(sheet, &shown);
         let numbers = rows.shown().flat_map(|row| row.sound_metrics().map(row.classifier()));
         let legend = legend(&Vec::from_iter(numbers));
-        return ([head].into_iter().chain(table).collect(), legend, notes(rows));
+        let notes = sheet_note(sheet, &shown).into_iter().chain(notes(rows)).collect();
+        return ([head].into_iter().chain(table).collect(), legend, notes);
     }
     let place = common_network_and_storage(rows);
     let heads: Vec<&str> =
@@ -82,15 +84,15 @@ fn scenario_table(rows: &Rows) -> (Vec<String>, Vec<String>, Vec<String>) {
         table.push(render_split_if_wide(&heads, &lines));
     }
     let mut parts = Vec::new();
-    if let Some(lengths) =
-        fault_lengths(&Vec::from_iter(rows.shown()), &Vec::from_iter(episodes.iter().map(String::as_str)))
+    if let Some(note) =
+        shares_note(&Vec::from_iter(rows.shown()), &Vec::from_iter(episodes.iter().map(String::as_str)))
     {
-        let legend = availability_legend(&Vec::from_iter(rows.shown())).unwrap_or_default();
-        parts.push(format!("{legend} {lengths}"));
+        parts.push(note);
         let mut faults = rows.shown().flat_map(|row| &row.faults);
         if faults.any(|fault| episodes.contains(&fault.fault) && has_uncounted_outage(fault)) {
             parts.push(
-                "With 100 % on time, any outage came after its fault or was too short to count.".into(),
+                "Where no request was late, the outage came after its fault or was too short to count."
+                    .into(),
             );
         }
     }
@@ -108,16 +110,16 @@ fn has_uncounted_outage(fault: &FaultResult) -> bool {
         && fault.number(metric::UNAVAILABILITY_NS).is_some_and(|outage| outage.kind.is_value())
 }
 
-/// Renders one table, or two if it is too wide, both starting with the names. An outage stays with the shares that
-/// follow it.
+/// Renders one table, or two if it is too wide, both starting with the names. The shares, whose headings have two
+/// lines, stay with their outage.
 fn render_split_if_wide(heads: &[&str], lines: &[Vec<String>]) -> String {
     let part = |columns: Range<usize>| {
         let lines = lines.iter().map(|line| [&line[..1], &line[columns.clone()]].concat());
         Table::new(&[&heads[..1], &heads[columns.clone()]].concat()).with_rows(lines).compact().terminal()
     };
-    let shares = [metric::AVAILABILITY_RATIO, metric::ON_TIME_RATIO].map(|key| key.quantity().head);
     let middle = 1 + (heads.len() / 2).next_multiple_of(2);
-    let second = (middle..heads.len()).find(|&at| !shares.contains(&heads[at])).unwrap_or(heads.len());
+    let is_share = |at: usize| heads[at].contains('\n');
+    let second = (middle..heads.len()).find(|&at| !is_share(at)).unwrap_or(heads.len());
     let whole = part(1..heads.len());
     match second >= heads.len() || whole.lines().all(|line| line.chars().count() <= MAX_TABLE_WIDTH) {
         true => whole,

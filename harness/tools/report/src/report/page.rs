@@ -52,7 +52,7 @@ pub fn page(material: &Material) -> String {
             section("pictures", "Charts", pictures.map(|cards| html! { div.leading { (cards) } })),
             section("families", "Family by family", unless_leading(Lead::Families)),
             section("advice", "What to change", advice),
-            section("overview", "Rankings", unless_leading(Lead::Rankings)),
+            section("overview", "Rankings", unless_leading(Lead::Rankings).filter(|_| story.has_peers())),
             section("charts", "More charts", figures::render_cards(others, &looks, detail)),
             section("protocols", "Protocol by protocol", overview::protocols(material, &story, &looks)),
             section("results", "All results", unless_leading(Lead::Matrix)),

@@ -1,6 +1,6 @@
 //! The tables of the built-in series: disk faults, membership changes, joining replicas, and many groups.
 
-use consensus_bench_table::{Cell, Sheet, Table, filled, sheets_for_topic};
+use consensus_bench_table::{Cell, Sheet, Table, filled, sheet_note, sheets_for_topic};
 use maud::{Markup, html};
 
 use super::identity::Appearances;
@@ -34,7 +34,7 @@ fn table(sheet: &Sheet, rows: &Rows, looks: &Appearances) -> Option<Markup> {
     }
     Some(html! {
         h3 { (sheet.title) " (" (rows.title) ")" }
-        p { (sheet.legend) }
+        p { (sheet.legend) @if let Some(note) = sheet_note(sheet, &shown) { " " (note) } }
         details open[length <= MAX_EXPANDED_ROWS] { summary { (length) " rows" } (table.html()) }
     })
 }

@@ -3,11 +3,13 @@
 
 use std::collections::BTreeSet;
 
+use consensus_bench_data::analysis::prints_alike;
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{
     Better, Class, Metric, Number, NumberKind, Outcome, Ranking, Ratio, guarantee_in_words, verdict_of,
 };
 use consensus_bench_data::row::Row;
+use consensus_bench_table::is_rising;
 use consensus_bench_table::quantity::{self, NOTHING};
 
 use super::material::Material;
@@ -39,6 +41,8 @@ pub struct RunSummary {
     pub costs: Vec<Vec<Board>>,
     /// The rankings by outage after a leader crash, one for each scenario.
     pub leader: Vec<Board>,
+    /// The main number of each scenario that those rankings do not show.
+    pub headlines: Vec<Board>,
     /// A summary of each protocol.
     pub protocols: Vec<ProtocolStory>,
     /// The table of every protocol under every scenario.
@@ -91,6 +95,8 @@ pub struct BoardRow {
     pub tied: bool,
     /// The value.
     pub metric: Metric,
+    /// The kind of the value.
+    pub kind: NumberKind,
     /// The formatted value, with its confidence interval or range.
     pub shown: String,
     /// The cluster size, if it differs from the size in the metric's name.
@@ -135,12 +141,24 @@ impl RunSummary {
         let capacity = boards.capacity();
         let costs = boards.costs();
         let leader = boards.leader_outages();
+        let ranked = Vec::from_iter(capacity.iter().chain(&leader).chain(costs.iter().flatten()));
+        let headlines = boards.headlines(&ranked);
         let protocols = material.protocols().into_iter().map(|protocol| {
-            let lines = capacity.iter().chain(&leader).chain(costs.iter().flatten());
-            protocol_story(material, protocol, lines.collect())
+            let is_ranked = ranked.iter().any(|board| board.row_of(protocol).is_some());
+            protocol_story(
+                material,
+                protocol,
+                if is_ranked { ranked.clone() } else { headlines.iter().collect() },
+            )
         });
         let protocols = protocols.collect();
-        RunSummary { protocols, matrix: Matrix::of(material), capacity, costs, leader }
+        RunSummary { protocols, matrix: Matrix::of(material), capacity, costs, leader, headlines }
+    }
+
+    /// Returns whether the rankings by rate, cost or outage have two rows that can be compared.
+    pub(super) fn has_peers(&self) -> bool {
+        let boards = self.capacity.iter().chain(&self.leader).chain(self.costs.iter().flatten());
+        boards.flat_map(|board| &board.groups).any(|group| group.rows.len() > 1)
     }
 }
 
@@ -192,13 +210,16 @@ impl BoardGroup {
                 .collect();
             (all.len() > 1).then(|| join_with_and(&all))
         };
-        let is_exact = |row: &BoardRow| row.metric.class == Class::Exact;
-        let equals =
-            |row: &BoardRow| is_exact(row) && is_exact(first) && row.metric.value == first.metric.value;
+        let is_exact = |row: &BoardRow| row.metric.class == Class::Exact && row.kind.is_value();
+        let is_alike = |row: &BoardRow| prints_alike(&row.metric, &first.metric);
+        let equals = |row: &BoardRow| is_exact(row) && is_exact(first) && is_alike(row);
         if let Some(all) = named_with_first(&equals) {
             return format!("{all} are the same");
         }
-        if let Some(all) = named_with_first(&|row| row.place == first.place && row.place.is_some()) {
+        // Rankings that older versions stored may order values that print alike.
+        if let Some(all) =
+            named_with_first(&|row| row.place.is_some() && (row.place == first.place || is_alike(row)))
+        {
             return format!("no significant difference between {all}");
         }
         // Exact counts can be ordered without a ranking.
@@ -245,6 +266,14 @@ fn format_margin(ratio: &Ratio, better: Better) -> String {
     }
 }
 
+/// Shortens a text to at most `most` characters.
+pub(super) fn truncate(text: &str, most: usize) -> String {
+    if text.chars().count() <= most {
+        return text.into();
+    }
+    text.chars().take(most - 1).chain(['…']).collect()
+}
+
 fn join_with_and(names: &[&str]) -> String {
     match names {
         [] => String::new(),
@@ -255,7 +284,17 @@ fn join_with_and(names: &[&str]) -> String {
 
 /// Returns a metric of a result with its bounds, or `None` if it has no number.
 pub(super) fn metric_of(row: &Row, key: &Key) -> Option<Metric> {
-    row.number(key).filter(|number| number.kind != NumberKind::Absent).map(|number| number.metric)
+    let number = ramp_number(row, key).or_else(|| row.number(key));
+    number.filter(|number| number.kind != NumberKind::Absent).map(|number| number.metric)
+}
+
+/// Returns a number that tables derive from the intervals of a rising load, if `key` is one of those.
+fn ramp_number(row: &Row, key: &Key) -> Option<Number> {
+    match key {
+        key if key == metric::BREAKING_POINT_PER_S => row.breaking_point(),
+        key if key == metric::MAXIMUM_PER_S && is_rising(row) => row.reached_rate(),
+        _ => None,
+    }
 }
 
 fn board_row(
@@ -271,6 +310,7 @@ fn board_row(
         name,
         place: place.map(|place| place.place),
         tied: place.is_some_and(|place| place.tied_with_previous),
+        kind: number(&metric, row).kind,
         shown: matrix::with_cluster_size(shown(&metric, row), replicas),
         replicas,
         ratio: place.and_then(|place| place.ratio_to_best),
@@ -286,7 +326,7 @@ pub fn shown(metric: &Metric, row: &Row) -> String {
 }
 
 fn number(metric: &Metric, row: &Row) -> Number {
-    row.number_of(row.metric(&metric.key).unwrap_or(metric))
+    ramp_number(row, &metric.key).unwrap_or_else(|| row.number_of(row.metric(&metric.key).unwrap_or(metric)))
 }
 
 fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> ProtocolStory {

@@ -1,6 +1,5 @@
 //! The first section of a run's page: the table that the terminal's summary also begins with, and the warnings.
 
-use consensus_bench_data::plan::Work;
 use consensus_bench_table::quantity;
 use maud::{Markup, html};
 
@@ -22,12 +21,10 @@ pub(super) enum Lead {
 impl Lead {
     /// Chooses the part that says most about the material.
     pub(super) fn choose(material: &Material, story: &RunSummary) -> Lead {
-        // Most runs have costs, but only some are made to measure them.
-        let is_about_costs = !story.costs.is_empty()
-            && material.results().all(|row| matches!(row.plan.work, Work::Exact(_) | Work::Resources));
+        let has_rankings = story.capacity.is_some() || !story.costs.is_empty() || !story.leader.is_empty();
         if is_by_family(material) {
             Lead::Families
-        } else if story.capacity.is_some() || is_about_costs || !story.leader.is_empty() {
+        } else if has_rankings && story.headlines.is_empty() {
             Lead::Rankings
         } else {
             Lead::Matrix

@@ -2,19 +2,20 @@
 
 use std::io::IsTerminal;
 
-use consensus_bench_advise::measured::{change_in_words, describe_trade_off, is_measured};
+use consensus_bench_advise::measured::{change_in_words, describe_trade_off, is_measured, is_own_setting};
 use consensus_bench_data::output::{printable, with_own_command};
 use consensus_bench_data::plan::Work;
-use consensus_bench_data::results::{Recommendation, Status};
+use consensus_bench_data::results::{CommitRates, Recommendation, Status};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::threshold::ThresholdOutcome;
 use consensus_bench_stats::median;
 use consensus_bench_table::{quantity, wrapped};
 
+use super::charts::is_idle;
 use super::material::{Material, Rows};
 use super::story::{
     Board, BoardGroup, ProtocolStory, RunSummary, describe_conditions, describe_lowered_rates,
-    documented_losses, durable_and_long_life_table, families, family_table, step_in_words,
+    documented_losses, durable_and_long_life_table, families, family_table, step_in_words, truncate,
 };
 
 /// The width of the summary.
@@ -23,6 +24,8 @@ const SUMMARY_WIDTH: usize = 80;
 const FAMILY_TABLE_WIDTH: usize = 120;
 /// The width of a sparkline, in characters.
 const SPARKLINE_WIDTH: usize = 48;
+/// The number of moments at which the commit rate around a crash is sampled.
+const CRASH_SAMPLES: usize = 24 * SPARKLINE_WIDTH;
 /// The upper limit of a sparkline, as a multiple of its median.
 const MAX_BURST_FACTOR: f64 = 1.6;
 /// The maximum length of a row's name, in characters.
@@ -68,7 +71,9 @@ pub fn summary(material: &Material, colours: bool) -> String {
     }
     // Show only the first cost of each scenario. The page has the others.
     let costs = story.costs.iter().filter_map(|boards| boards.first());
-    for board in story.capacity.iter().chain(costs).chain(&story.leader) {
+    // A scenario that has another headline was not made to measure costs.
+    let costs = costs.filter(|cost| story.headlines.iter().all(|board| board.scenario != cost.scenario));
+    for board in story.capacity.iter().chain(costs).chain(&story.leader).chain(&story.headlines) {
         lines.extend(board_lines(board, &paint));
     }
     lines.extend(load_sparklines(material, &paint));
@@ -207,43 +212,39 @@ fn load_sparklines(material: &Material, paint: &Painter) -> Vec<String> {
 }
 
 fn commits_over_time(row: &Row) -> Vec<u64> {
-    let intervals = row.phases.iter().flat_map(|phase| &phase.intervals);
-    intervals.map(|one| (one.succeeded as f64 / one.duration_s.max(1e-9)).round() as u64).collect()
+    let intervals = row.phases.iter().flat_map(|phase| &phase.intervals).filter(|one| !is_idle(one));
+    intervals.map(|one| (one.succeeded as f64 / one.duration_s.max(1e-9)).ceil() as u64).collect()
 }
 
 /// Returns a sparkline of commits around the leader's crash, for each row of the first scenario that crashes leaders.
 fn crash_sparklines(material: &Material, paint: &Painter) -> Vec<String> {
     let scenarios = material.scenarios();
-    let with_fault =
-        scenarios.iter().find(|rows| rows.shown().any(|result| leader_timeline(result).is_some()));
+    let with_fault = scenarios.iter().find(|rows| rows.shown().any(|row| leader_crash_rates(row).is_some()));
     let Some(rows) = with_fault else { return Vec::new() };
-    let mut lines =
-        vec![String::new(), paint.bold(&format!("Commits around the leader's crash (▲), in {}", rows.title))];
-    let names: Vec<String> = rows.shown().map(|result| rows.name_of(result)).collect();
-    let wide = name_width(names.iter().map(String::as_str), 20);
-    let mut marked = false;
-    for result in rows.shown() {
-        let Some((commits, fault_at)) = leader_timeline(result) else { continue };
-        if !marked {
-            let at = (fault_at * SPARKLINE_WIDTH as f64) as usize;
-            lines.push(format!("  {:<wide$} {}▲", "", " ".repeat(at)));
-            marked = true;
-        }
-        lines.push(format!(
-            "  {:<wide$} {}",
-            truncate(&rows.name_of(result), wide),
-            sparkline(&commits, SPARKLINE_WIDTH)
-        ));
-    }
-    lines
+    let series =
+        Vec::from_iter(rows.shown().filter_map(|row| Some((rows.name_of(row), leader_crash_rates(row)?))));
+    // The lines share their mark, so they show the period in which all rows were observed.
+    let timelines = || series.iter().map(|(_, rates)| rates.timeline);
+    let from_s = timelines().map(|one| one.from_s).fold(f64::MIN, f64::max);
+    let until_s =
+        timelines().map(|one| one.from_s + one.bin_s * one.commits.len() as f64).fold(f64::MAX, f64::min);
+    let wide = name_width(series.iter().map(|(name, _)| name.as_str()), 20);
+    let line = |(name, CommitRates { timeline, per_s, .. }): &(String, CommitRates)| {
+        let sample = |index: usize| {
+            let at_s = from_s + (until_s - from_s) * (index as f64 + 0.5) / CRASH_SAMPLES as f64;
+            Some(per_s.get(((at_s - timeline.from_s) / timeline.bin_s) as usize)?.ceil() as u64)
+        };
+        let rates = Vec::from_iter((0..CRASH_SAMPLES).filter_map(sample));
+        format!("  {:<wide$} {}", truncate(name, wide), sparkline(&rates, SPARKLINE_WIDTH))
+    };
+    let crash_at = ((-from_s / (until_s - from_s)).clamp(0.0, 1.0) * SPARKLINE_WIDTH as f64) as usize;
+    let head = paint.bold(&format!("Commits around the leader's crash (▲), in {}", rows.title));
+    let mark = format!("  {:<wide$} {}▲", "", " ".repeat(crash_at));
+    [String::new(), head, mark].into_iter().chain(series.iter().map(line)).collect()
 }
 
-/// Returns the commits around the leader's crash, and the position of the crash as a fraction of the timeline.
-fn leader_timeline(row: &Row) -> Option<(Vec<u64>, f64)> {
-    let fault = row.faults.iter().find(|fault| fault.fault == "crash_leader")?;
-    let timeline = fault.cycles.iter().find_map(|cycle| cycle.timeline.as_ref())?;
-    let length = timeline.bin_s * timeline.commits.len() as f64;
-    Some((timeline.commits.clone(), (-timeline.from_s / length).clamp(0.0, 1.0)))
+fn leader_crash_rates(row: &Row) -> Option<CommitRates<'_>> {
+    row.faults.iter().find(|fault| fault.fault == "crash_leader")?.commit_rates()
 }
 
 /// Renders a series in at most `width` characters. Each character shows the mean of its values, and zero is a space.
@@ -325,7 +326,8 @@ fn problem_lines(material: &Material, protocols: &[ProtocolStory], paint: &Paint
 }
 
 fn next_step_lines(material: &Material, paint: &Painter) -> Vec<String> {
-    let is_open = |one: &&Recommendation| is_measured(one) || one.status == Status::Untested;
+    let is_open =
+        |one: &&Recommendation| (is_measured(one) || one.status == Status::Untested) && !is_own_setting(one);
     let first = material.advice.as_ref().map(|advice| (advice, advice.recommendations.iter().find(is_open)));
     let text = match first {
         Some((_, Some(one))) => format!(
@@ -360,13 +362,6 @@ fn next_step_lines(material: &Material, paint: &Painter) -> Vec<String> {
 fn capitalised(text: &str) -> String {
     let mut characters = text.chars();
     characters.next().map(|first| first.to_uppercase().chain(characters).collect()).unwrap_or_default()
-}
-
-fn truncate(text: &str, most: usize) -> String {
-    if text.chars().count() <= most {
-        return text.into();
-    }
-    text.chars().take(most - 1).chain(['…']).collect()
 }
 
 /// Wraps text into indented lines of at most [`SUMMARY_WIDTH`] characters. Longer words are truncated.

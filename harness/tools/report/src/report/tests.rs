@@ -326,10 +326,16 @@ fn empty_run_has_a_page() {
     run.rows.clear();
     run.analysis = None;
     let page = page(&samples::material_from_results("nothing", run));
-    assert!(
-        page.contains("0 protocols, 0 scenarios")
-            && page.contains("Not measured in this run. The scenario <code>throughput</code>")
-    );
+    assert!(page.contains("0 protocols, 0 scenarios"));
+}
+
+#[test]
+fn protocols_without_peers_are_not_ranked() {
+    let mut run = samples::run();
+    run.rows.retain(|row| row.protocol != "openraft");
+    run.analysis = None;
+    let page = page(&samples::material_from_results("alone", run));
+    assert!(!page.contains(">Rankings<") && !page.contains(">1st<"));
 }
 
 /// Parses the colours of one theme, by name.

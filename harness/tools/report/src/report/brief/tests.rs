@@ -89,13 +89,10 @@ fn each_outage_has_its_availability_and_wide_tables_split() {
     result.faults = vec![named("cut_majority", false), named("a", true), named("b", true), named("c", true)];
     result.metrics = fault_metrics_of_scenario(&result.faults);
     let shown = brief_tables([&result]);
-    assert_eq!(
-        cells_of(&shown, "protocol"),
-        ["a", "available", "on time", "b", "available", "on time"],
-        "{shown}"
-    );
+    assert_eq!(cells_of(&shown, "protocol"), ["a", "served", "at most", "b", "served", "at most"], "{shown}");
+    assert_eq!(shown.matches(" s  100 ms late").count(), 3, "{shown}");
     assert_eq!(shown.matches(" 9 %").count(), 3, "{shown}");
-    assert!(shown.contains("Faults last ") && !shown.contains("majority"), "{shown}");
+    assert!(shown.contains("Shares are of the requests during ") && !shown.contains("majority"), "{shown}");
 }
 
 #[test]

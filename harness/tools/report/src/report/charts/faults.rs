@@ -1,7 +1,7 @@
 //! Charts of faults: the commit rate around each fault, and the time to recover.
 
 use consensus_bench_data::metric::{self, Key, Part};
-use consensus_bench_data::results::{FaultCycle, FaultResult};
+use consensus_bench_data::results::{CommitRates, FaultResult};
 use consensus_bench_data::row::Row;
 
 use super::chart::{Axis, Band, Card, ChartData, ChartForm, ChartPoint, ChartSeries, Scale, Style};
@@ -44,18 +44,14 @@ pub(super) fn outage_card(material: &Material) -> Option<Card> {
 }
 
 fn outage_chart(rows: &Rows, name: &str) -> ChartData {
-    let cycles: Vec<(&Row, &FaultCycle)> = rows
-        .shown()
-        .filter_map(|result| {
-            let fault = measured_fault(result, name)?;
-            Some((result, fault.cycles.iter().find(|cycle| cycle.timeline.is_some())?))
-        })
-        .collect();
-    let series = cycles.iter().map(|(result, cycle)| ChartSeries {
+    let cycles = Vec::from_iter(
+        rows.shown().filter_map(|row| Some((row, measured_fault(row, name)?.commit_rates()?))),
+    );
+    let series = cycles.iter().map(|(result, rates)| ChartSeries {
         name: rows.name_of(result),
         protocol: Some(result.protocol.clone()),
         style: Style::Line,
-        points: timeline_points(cycle),
+        points: rate_points(rates),
     });
     let mut chart = ChartData::lines(
         format!("{}: commits per second around {}", rows.title, fault_label(name)),
@@ -63,23 +59,16 @@ fn outage_chart(rows: &Rows, name: &str) -> ChartData {
         Axis::of("commits per second", "1/s", Scale::Linear),
         series.collect(),
     );
-    let longest = cycles.iter().map(|(_, cycle)| cycle.fault_ns).max().unwrap_or(0) as f64 / 1e9;
-    let rate = cycles.iter().map(|(_, cycle)| cycle.rate_before_per_s).fold(0.0, f64::max);
+    let longest = cycles.iter().map(|(_, rates)| rates.cycle.fault_ns).max().unwrap_or(0) as f64 / 1e9;
+    let rate = cycles.iter().map(|(_, rates)| rates.cycle.rate_before_per_s).fold(0.0, f64::max);
     chart.clip_bursts(MAX_RATE_FACTOR * rate);
     chart.bands = vec![Band { from: 0.0, to: longest, label: fault_label(name), is_fault: true }];
     chart
 }
 
-fn timeline_points(cycle: &FaultCycle) -> Vec<ChartPoint> {
-    let Some(timeline) = &cycle.timeline else { return Vec::new() };
+fn rate_points(CommitRates { timeline, per_s, .. }: &CommitRates) -> Vec<ChartPoint> {
     let at = |index: usize| timeline.from_s + (index as f64 + 0.5) * timeline.bin_s;
-    let rate = |commits: u64| commits as f64 / timeline.bin_s.max(1e-9);
-    timeline
-        .commits
-        .iter()
-        .enumerate()
-        .map(|(index, &commits)| ChartPoint::at(at(index), rate(commits)))
-        .collect()
+    per_s.iter().enumerate().map(|(index, &rate)| ChartPoint::at(at(index), rate)).collect()
 }
 
 /// Returns the card of recovery times, with a row for each fault and a mark for each protocol.
@@ -117,11 +106,13 @@ pub(super) fn recovery_card(material: &Material) -> Option<Card> {
     card_from_views(ids::RECOVERY, "How long does recovery take?", ABOUT_RECOVERY, views)
 }
 
-/// Returns the cumulative distribution of a fault's outages, for the rows that injected it often enough.
+/// Returns the cumulative distribution of a fault's outages, for the rows that injected it often enough and whose
+/// outage is not a mere bound.
 fn outage_distribution(rows: &Rows, name: &str) -> ChartData {
     let often = rows.shown().filter_map(|result| {
-        let cycles = &measured_fault(result, name)?.cycles;
-        (cycles.len() >= MIN_OUTAGES_FOR_DISTRIBUTION).then_some((result, cycles))
+        let fault = measured_fault(result, name)?;
+        let is_measured = fault.number(metric::UNAVAILABILITY_NS)?.kind.is_value();
+        (is_measured && fault.cycles.len() >= MIN_OUTAGES_FOR_DISTRIBUTION).then_some((result, &fault.cycles))
     });
     let series = often.map(|(result, cycles)| {
         let mut outages: Vec<f64> = cycles.iter().map(|cycle| cycle.unavailability_ns as f64 / 1e9).collect();
@@ -152,9 +143,8 @@ fn recovery_point(result: &Row, name: &str, row: usize, key: &Key) -> Option<Cha
     if !complete {
         notes.push(format!("reached in {} of {} cycles", found.n, fault.cycles.len()));
     }
-    for key in [metric::AVAILABILITY_RATIO, metric::ON_TIME_RATIO] {
-        notes
-            .extend(fault.number(key).map(|share| format!("{} {}", share.value_text(), key.quantity().head)));
+    if number.recurs {
+        notes.push("recurring".into());
     }
     if !fault.tolerated {
         notes.push("more than is tolerated".into());

@@ -18,6 +18,7 @@ mod topologies;
 mod trend;
 
 pub use chart::{Card, ChartData, View};
+pub(super) use over_time::is_idle;
 pub use svg::draw;
 
 use super::material::Material;

@@ -64,6 +64,12 @@ pub(super) fn load_card(material: &Material) -> Option<Card> {
     card_from_views(ids::OVER_TIME, "What happened over time?", ABOUT_LOAD, views)
 }
 
+/// Returns whether no request began or ended in an interval, as happens at low rates. Its zeros would look like an
+/// outage.
+pub(in crate::report) fn is_idle(interval: &Interval) -> bool {
+    interval.sent == 0 && interval.succeeded == 0 && interval.failed == 0
+}
+
 fn load_chart(rows: &Rows, what: &str, unit: &str, of: IntervalGetter) -> ChartData {
     let mut series: Vec<ChartSeries> = rows
         .shown()
@@ -72,6 +78,7 @@ fn load_chart(rows: &Rows, what: &str, unit: &str, of: IntervalGetter) -> ChartD
             protocol: Some(result.protocol.clone()),
             style: Style::Line,
             points: intervals(result)
+                .filter(|(_, one)| !is_idle(one))
                 .map(|(at, one)| ChartPoint::at(at + one.duration_s / 2.0, of(one)))
                 .collect(),
         })

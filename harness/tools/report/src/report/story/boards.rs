@@ -1,16 +1,17 @@
-//! Builds the boards, which rank protocols by capacity, cost and outage.
+//! Builds the boards, which rank protocols by capacity, cost and outage, or by the main number of a scenario.
 
 use std::collections::BTreeSet;
 
 use consensus_bench_data::analysis::{UNEQUAL_TIMEOUTS, are_peer_rows};
-use consensus_bench_data::metric::{self, Key, part_of};
+use consensus_bench_data::metric::{self, Key, Kind, part_of};
 use consensus_bench_data::output::printable;
 use consensus_bench_data::plan::Work;
-use consensus_bench_data::results::{Better, ExactCell, Metric, guarantee_in_words, verdict_of};
+use consensus_bench_data::results::{Better, Metric, guarantee_in_words, verdict_of};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::summary::{AVAILABILITY, ON_TIME, OUTAGE};
-use consensus_bench_table::quantity::counted;
-use consensus_bench_table::{describe_machine, election_time_out, is_rising, latency_targets, read_notes};
+use consensus_bench_data::summary::OUTAGE;
+use consensus_bench_table::{
+    Headline, Layout, describe_machine, election_time_out, is_rising, latency_targets, read_notes,
+};
 
 use super::{Board, BoardGroup, board_row, matrix};
 use crate::report::charts::ids;
@@ -98,21 +99,12 @@ impl<'a> BoardBuilder<'a> {
         self.cover_all_protocols(&kinds, |rows| self.cost_boards(rows))
     }
 
-    /// Returns the board of a deployment's throughput, with the most clients and the smallest cluster.
+    /// Returns the board of a deployment's highest throughput, if that is what its table shows.
     fn deployed_rate(&self, rows: &Rows) -> Option<Board> {
-        let row = rows.shown().find(|row| row.plan.deployment.is_some())?;
-        let cells = &row.exact.as_ref()?.cells;
-        let is_alike =
-            |cell: &&ExactCell| (&cell.topology, cell.replicas) == (&cells[0].topology, cells[0].replicas);
-        let cell = cells.iter().filter(is_alike).max_by_key(|cell| cell.clients)?;
-        let metric = metric::THROUGHPUT_PER_S.at(part_of(row, cell));
-        let note = format!(
-            "On {}, with {} and each protocol's smallest cluster in this scenario. Each replica has {}.",
-            printable(&cell.topology),
-            counted(cell.clients, "client"),
-            describe_machine(row.plan.deployment.as_ref()?)
-        );
-        Some(Board { note, ..self.board(rows, &metric, "commits per second", ids::COST)? })
+        let machine = describe_machine(rows.shown().find_map(|row| row.plan.deployment.as_ref())?);
+        let board = self.headline(rows, &Layout::of(&rows.all))?;
+        let is_rate = board.metric.has_quantity_of(metric::THROUGHPUT_PER_S);
+        is_rate.then(|| Board { note: format!("Each replica has {machine}."), ..board })
     }
 
     fn cost_boards(&self, rows: &Rows) -> Vec<Board> {
@@ -155,23 +147,53 @@ impl<'a> BoardBuilder<'a> {
 
     pub(super) fn leader_outages(&self) -> Vec<Board> {
         let boards = self.cover_all_protocols(&CRASH_SOURCES, |rows| {
-            let label = "outage after a leader crash";
-            let mut board = self.board(rows, &OUTAGE, label, ids::OUTAGE);
-            for group in board.iter_mut().flat_map(|board| &mut board.groups) {
-                self.name_unequal_timeouts(rows, group);
-            }
-            board
-                .map(|board| Board { note: describe_availability(rows) + &describe_losses(rows), ..board })
-                .into_iter()
-                .collect()
+            let board = self.board(rows, &OUTAGE, "outage after a leader crash", ids::OUTAGE);
+            Vec::from_iter(board.map(|board| self.with_fault_notes(rows, board)))
         });
         boards.into_iter().flatten().collect()
     }
 
+    /// Returns a board with the main number of each scenario, unless one of the `ranked` boards already has it.
+    pub(super) fn headlines(&self, ranked: &[&Board]) -> Vec<Board> {
+        let of_scenario = |rows: &Rows| {
+            let layout = Layout::of(&rows.all);
+            let is_shown = |board: &&Board| {
+                board.scenario == rows.scenario && board.metric.has_quantity_of(&layout.headline.metric)
+            };
+            if ranked.iter().any(is_shown) && !rows.reuses_scenario_name() {
+                return None;
+            }
+            let mut board = self.headline(rows, &layout)?;
+            board.note = format_offered_rates(rows).map_or_else(String::new, |rate| format!("At {rate}."));
+            if board.metric.is(metric::UNAVAILABILITY_NS) {
+                board = self.with_fault_notes(rows, board);
+            }
+            Some(with_clock_note(rows, board))
+        };
+        self.scenarios.iter().filter_map(of_scenario).collect()
+    }
+
+    fn headline(&self, rows: &Rows, layout: &Layout) -> Option<Board> {
+        let Headline { metric, head } = &layout.headline;
+        let is_response = metric.quantity().kind == Kind::Response;
+        let label = if is_response { format!("response time, {head}") } else { head.clone() };
+        self.board_of(rows, (metric, &label, ids::COST), |row| {
+            Some((layout.headline_of(row), matrix::headline_of(row, layout)?))
+        })
+    }
+
+    /// Adds the lost commands and the unequal election timeouts to a board of outages.
+    fn with_fault_notes(&self, rows: &Rows, mut board: Board) -> Board {
+        for group in &mut board.groups {
+            self.name_unequal_timeouts(rows, &board.metric, group);
+        }
+        Board { note: describe_losses(rows), ..board }
+    }
+
     /// Adds the rows that are not ranked because of their election timeouts to the group's verdict.
-    fn name_unequal_timeouts(&self, rows: &Rows, group: &mut BoardGroup) {
+    fn name_unequal_timeouts(&self, rows: &Rows, outage: &Key, group: &mut BoardGroup) {
         let rankings = self.material.rankings.iter();
-        let rankings = rankings.filter(|one| one.scenario == rows.scenario && one.metric == OUTAGE.name());
+        let rankings = rankings.filter(|one| one.scenario == rows.scenario && one.metric == outage.name());
         let left_out = rankings.flat_map(|one| &one.not_ranked).filter(|one| one.reason == UNEQUAL_TIMEOUTS);
         let left_out = BTreeSet::from_iter(left_out.map(|one| &one.protocol));
         let describe = |row: &Row| {
@@ -198,12 +220,9 @@ impl<'a> BoardBuilder<'a> {
         let mut shown: BTreeSet<String> = BTreeSet::new();
         let mut all = Vec::new();
         for rows in self.scenarios_matching(kinds) {
-            let mut boards = boards_of(rows);
-            let is_simulated = rows.shown().all(|row| row.plan.work.is_virtual());
+            let mut boards =
+                Vec::from_iter(boards_of(rows).into_iter().map(|board| with_clock_note(rows, board)));
             for board in &mut boards {
-                if is_simulated {
-                    board.note = format!("Simulated. {}", board.note).trim_end().into();
-                }
                 board.groups.retain(|group| group.rows.iter().any(|row| !shown.contains(&row.protocol)));
             }
             boards.retain(|board| !board.groups.is_empty());
@@ -217,12 +236,25 @@ impl<'a> BoardBuilder<'a> {
 
     /// Returns the board of all rows that have the metric.
     fn board(&self, rows: &Rows, metric: &Key, label: &str, card: &'static str) -> Option<Board> {
+        self.board_of(rows, (metric, label, card), |row| {
+            Some((metric.clone(), matrix::metric_or_smallest(row, metric)?))
+        })
+    }
+
+    /// Returns the board of all rows for which `value_of` finds the key of their ranking, a value and its cluster's
+    /// size.
+    fn board_of(
+        &self,
+        rows: &Rows,
+        (metric, label, card): (&Key, &str, &'static str),
+        value_of: impl Fn(&Row) -> Option<(Key, (Metric, Option<usize>))>,
+    ) -> Option<Board> {
         let mut groups: Vec<(&Row, BoardGroup)> = Vec::new();
         let mut first: Option<Metric> = None;
         for result in rows.shown() {
-            let Some((found, size)) = matrix::metric_or_smallest(result, metric) else { continue };
+            let Some((key, (found, size))) = value_of(result) else { continue };
             first.get_or_insert_with(|| found.clone());
-            let ranking = matrix::find_ranking(self.material, result, metric, found.value);
+            let ranking = matrix::find_ranking(self.material, result, &key, found.value);
             let row = board_row(result, rows.name_of(result), (found, size), ranking);
             match groups.iter_mut().find(|(peer, _)| are_peer_rows(peer, result)) {
                 Some((_, group)) => group.rows.push(row),
@@ -250,16 +282,12 @@ fn format_offered_rates(rows: &Rows) -> Option<String> {
     (!rates.is_empty()).then(|| rates.join(" or "))
 }
 
-/// Returns a sentence on the requests during the leader's crash, or an empty string if no row measured them.
-fn describe_availability(rows: &Rows) -> String {
-    let of_row = |row: &Row| {
-        let [available, on_time] = [&AVAILABILITY, &ON_TIME].map(|key| Some(row.number(key)?.value_text()));
-        Some(format!("{} {} ({})", rows.name_of(row), available?, on_time?))
-    };
-    match Vec::from_iter(rows.shown().filter_map(of_row)).join(", ") {
-        shares if shares.is_empty() => shares,
-        shares => format!("Requests during the fault that succeeded (on time): {shares}. "),
+/// Marks a board whose rows ran in virtual time.
+fn with_clock_note(rows: &Rows, mut board: Board) -> Board {
+    if rows.shown().all(|row| row.plan.work.is_virtual()) {
+        board.note = format!("Simulated. {}", board.note).trim_end().into();
     }
+    board
 }
 
 fn sorted_with_verdict(mut group: BoardGroup, better: Better) -> BoardGroup {

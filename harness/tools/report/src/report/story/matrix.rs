@@ -1,10 +1,10 @@
 //! The table of every protocol under every scenario, with each scenario's main metric.
 
 use consensus_bench_data::inner::ToInner;
-use consensus_bench_data::metric::{self, Key, Part, part_of};
+use consensus_bench_data::metric::{Key, Part, part_of};
 use consensus_bench_data::results::{ExactCell, Metric, Outcome, Ranking, verdict_of};
 use consensus_bench_data::row::Row;
-use consensus_bench_table::{Headline, Layout, quantity};
+use consensus_bench_table::{Layout, quantity};
 
 use super::{metric_of, shown};
 use crate::report::material::{Material, Rows};
@@ -52,22 +52,22 @@ impl Matrix {
         let material = &*material.to_inner();
         let scenarios = material.scenarios();
         let mut columns = Vec::new();
-        let mut metrics = Vec::new();
+        let mut layouts = Vec::new();
         for rows in &scenarios {
-            let Headline { metric, head: what } = Layout::of(&rows.all).headline;
-            columns.push(MatrixColumn { scenario: rows.title.clone(), what });
-            metrics.push(metric);
+            let layout = Layout::of(&rows.all);
+            columns.push(MatrixColumn { scenario: rows.title.clone(), what: layout.headline.head.clone() });
+            layouts.push(layout);
         }
         let row = |protocol: &str| -> Vec<MatrixCell> {
-            let cells = scenarios.iter().zip(&metrics);
-            cells.map(|(rows, metric)| cell(material, rows, protocol, metric)).collect()
+            let cells = scenarios.iter().zip(&layouts);
+            cells.map(|(rows, layout)| cell(material, rows, protocol, layout)).collect()
         };
         let rows = material.protocols().into_iter().map(|name| (name.to_string(), row(name))).collect();
         Matrix { columns, rows }
     }
 }
 
-fn cell(material: &Material, rows: &Rows, protocol: &str, key: &Key) -> MatrixCell {
+fn cell(material: &Material, rows: &Rows, protocol: &str, layout: &Layout) -> MatrixCell {
     // If a protocol has several rows, only the first is shown here. The charts show all of them.
     let Some(result) = rows.all.iter().find(|result| result.protocol == protocol) else {
         return MatrixCell { text: "–".into(), ..MatrixCell::default() };
@@ -82,10 +82,10 @@ fn cell(material: &Material, rows: &Rows, protocol: &str, key: &Key) -> MatrixCe
         let text = if failed { "✗ failed" } else { "not measured" };
         return MatrixCell { text: text.into(), failed: Some(reason), disturbed, ..MatrixCell::default() };
     }
-    let Some((found, size)) = metric_or_smallest(result, key) else {
+    let Some((found, size)) = headline_of(result, layout) else {
         return MatrixCell { text: "–".into(), disturbed, ..MatrixCell::default() };
     };
-    let ranking = find_ranking(material, result, key, found.value);
+    let ranking = find_ranking(material, result, &layout.headline_of(result), found.value);
     let row_name = result.row_name();
     let place = ranking.and_then(|ranking| ranking.places.iter().find(|place| place.protocol == row_name));
     let shares = |number: usize| {
@@ -93,7 +93,7 @@ fn cell(material: &Material, rows: &Rows, protocol: &str, key: &Key) -> MatrixCe
     };
     MatrixCell {
         text: with_cluster_size(shown(&found, result), size)
-            + &context_suffix(result, key).unwrap_or_default(),
+            + &constant_rate(result).map_or_else(String::new, |rate| format!(" at {rate}")),
         interrupted: result.outcome == Outcome::Interrupted,
         place: place.map(|place| place.place),
         tie: place.is_some_and(|place| place.tied_with_previous || shares(place.place)),
@@ -102,21 +102,17 @@ fn cell(material: &Material, rows: &Rows, protocol: &str, key: &Key) -> MatrixCe
     }
 }
 
-/// Returns the context that a number needs: the availability beside an outage, or the rate of a constant load.
-fn context_suffix(row: &Row, key: &Key) -> Option<String> {
-    match key.is(metric::UNAVAILABILITY_NS) {
-        true => Some(format!(
-            ", {} available",
-            row.number(&metric::AVAILABILITY_RATIO.at(key.part().clone()))?.value_text()
-        )),
-        false => Some(format!(" at {}", constant_rate(row)?)),
-    }
+/// Returns a row's headline, with its cluster's size if that differs from the size in the heading.
+pub(super) fn headline_of(row: &Row, layout: &Layout) -> Option<(Metric, Option<usize>)> {
+    let key = layout.headline_of(row);
+    let size = key.part().replicas().filter(|&size| Some(size) != layout.headline.metric.part().replicas());
+    Some((metric_of(row, &key)?, size))
 }
 
-/// Formats the rate of a row whose measured phase has a constant rate.
+/// Formats the rate of a row whose main number was measured at a constant rate.
 pub(super) fn constant_rate(row: &Row) -> Option<String> {
     let phase = row.plan.phases.get(row.plan.measured_phase()?)?;
-    let is_constant = phase.ramp.is_none() && row.throughput.is_none();
+    let is_constant = phase.ramp.is_none() && row.throughput.is_none() && row.breaking_point().is_none();
     is_constant.then(|| quantity::in_unit(phase.rate_per_s, "1/s"))
 }
 
@@ -143,7 +139,8 @@ pub(super) fn with_cluster_size(shown: String, replicas: Option<usize>) -> Strin
     }
 }
 
-/// Returns the ranking that contains this row with this value.
+/// Returns the ranking that contains this row with this value. Older versions also stored rankings of a single row,
+/// which are ignored.
 pub(super) fn find_ranking<'a>(
     material: &'a Material,
     result: &Row,
@@ -153,6 +150,7 @@ pub(super) fn find_ranking<'a>(
     let row = result.row_name();
     material.rankings.iter().find(|ranking| {
         ranking.metric == key.name()
+            && ranking.places.len() > 1
             && ranking.scenario == result.plan.name
             && ranking.promise == result.promise
             && ranking.places.iter().any(|place| place.protocol == row && place.value == value)

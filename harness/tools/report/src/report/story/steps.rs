@@ -1,56 +1,65 @@
-//! The next steps for a protocol, which the summary and the page show below the table of families. Every step is
-//! measured: it is either a location in the code with its cost, or a setting that a trial has confirmed.
+//! The next step for a protocol, which the summary and the page show below the table of families. Every step is
+//! measured: it is either a location in the code with its cost, or a setting of the library that a trial has confirmed.
 
-use consensus_bench_advise::measured::{change_in_words, describe_hotspot, describe_trade_off, is_measured};
+use consensus_bench_advise::measured::{
+    change_in_words, cpu_share, describe_hotspot, describe_trade_off, is_measured, is_own_setting,
+};
 use consensus_bench_data::findings::LONG_LIFE;
 use consensus_bench_data::metric;
 use consensus_bench_data::output::with_own_command;
 use consensus_bench_data::results::{Advice, Change, Recommendation, Status};
 use consensus_bench_table::quantity;
 
+use super::truncate;
 use crate::report::material::Material;
 
 /// The smallest confirmed gain that is worth a step.
 const MIN_GAIN: f64 = 0.05;
+/// The maximum length of a step, which leaves room for the protocol's name on its line.
+const MAX_STEP_CHARS: usize = 105;
 
-/// Returns the best change of a setting, the best change of code, and a remedy for a long pause, the most promising
-/// first.
+/// Returns the most promising step for a protocol, if there is one.
 pub fn next_steps<'a>(advice: Option<&'a Advice>, protocol: &str) -> Vec<&'a Recommendation> {
-    let all = advice.into_iter().flat_map(|advice| &advice.recommendations);
-    let mut steps: Vec<&Recommendation> = Vec::new();
-    for one in all.filter(|one| one.protocol == protocol && is_worth_recommending(one)) {
-        if steps.iter().all(|step| {
-            (is_code_change(step), step.rule == LONG_LIFE) != (is_code_change(one), one.rule == LONG_LIFE)
-        }) {
-            steps.push(one);
-        }
-    }
-    steps
+    let mut all = advice.into_iter().flat_map(|advice| &advice.recommendations);
+    Vec::from_iter(all.find(|one| one.protocol == protocol && is_worth_recommending(one)))
 }
 
 fn is_worth_recommending(one: &Recommendation) -> bool {
     let is_small =
         matches!(&one.status, Status::Verified { effect, .. } if (effect.ratio - 1.0).abs() < MIN_GAIN);
-    is_measured(one) && !is_small && !matches!(one.change, Change::Surroundings { .. })
+    is_measured(one)
+        && !is_small
+        && !is_own_setting(one)
+        && !matches!(one.change, Change::Surroundings { .. })
 }
 
-fn is_code_change(one: &Recommendation) -> bool {
-    matches!(one.change, Change::Code { .. })
-}
-
-/// Describes a step with its measured effect. Also returns the command that verifies a code change, if there is one.
+/// Describes a step with its measured effect, in at most 105 characters. Also returns the command that verifies a code
+/// change, if there is one.
 pub fn step_in_words(material: &Material, step: &Recommendation) -> (String, Option<String>) {
-    let change = change_in_words(step);
+    let (change, reason) = (change_in_words(step), &step.reason);
+    let Change::Code { place, .. } = &step.change else {
+        let load = describe_trial_load(material, step);
+        let outcome = describe_trade_off(step).map_or_else(String::new, |outcome| format!("; {outcome}"));
+        return (first_that_fits([format!("{load}, {change}{outcome}"), change + &outcome]), None);
+    };
     if step.rule == LONG_LIFE {
         // `prove` does not run a long life.
-        return (format!("{}, {change}", step.reason), None);
+        return (first_that_fits([format!("{reason}, {change}"), format!("{reason}, in {place}")]), None);
     }
-    if is_code_change(step) {
-        let words = describe_hotspot(step).unwrap_or_else(|| format!("{change} ({})", step.reason));
-        return (words, prove_command(material, &step.protocol));
-    }
-    let outcome = describe_trade_off(step).map_or_else(String::new, |outcome| format!("; {outcome}"));
-    (format!("{}, {change}{outcome}", describe_trial_load(material, step)), None)
+    let words = match describe_hotspot(step).zip(cpu_share(step)) {
+        Some((in_full, share)) => {
+            let takes = |place: &str| format!("{place} takes {:.0} % of the CPU time", 100.0 * share);
+            first_that_fits([in_full, takes(place), takes(place.rsplit('/').next().unwrap_or(place))])
+        }
+        None => first_that_fits([format!("{change} ({reason})"), change]),
+    };
+    (words, prove_command(material, &step.protocol))
+}
+
+/// Returns the first wording that fits a step's line, or else the beginning of the last.
+fn first_that_fits<const N: usize>(wordings: [String; N]) -> String {
+    let fitting = wordings.iter().find(|words| words.chars().count() <= MAX_STEP_CHARS);
+    truncate(fitting.unwrap_or(&wordings[N - 1]), MAX_STEP_CHARS)
 }
 
 /// Describes the load of a setting's trial. The measured gain and cost are valid only under that load.

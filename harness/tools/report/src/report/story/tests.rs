@@ -20,6 +20,7 @@ fn row(protocol: &str, value: f64, place: Option<usize>, ratio: Option<(f64, f64
         place,
         tied: false,
         metric: metric(value),
+        kind: NumberKind::Measured,
         shown: quantity::count(value),
         ratio: ratio.map(|(value, lower, upper)| Ratio {
             value,
@@ -269,6 +270,10 @@ fn verdicts_on_exact_counts_have_no_chance_caveat() {
         |row: BoardRow| BoardRow { metric: Metric { class: Class::Exact, ..row.metric.clone() }, ..row };
     let equal = vec![exact(row("a", 24.0, None, None)), exact(row("b", 24.0, None, None))];
     assert_eq!(verdict(equal, Better::Lower), "a and b are the same");
+    let alike = vec![exact(row("a", 62.52, None, None)), exact(row("b", 62.48, None, None))];
+    assert_eq!(verdict(alike.clone(), Better::Higher), "a and b are the same");
+    let bounds = alike.into_iter().map(|row| BoardRow { kind: NumberKind::AtLeast, ..row });
+    assert_eq!(verdict(bounds.collect(), Better::Higher), "not ranked: a 62.5, b 62.5");
     let bare = vec![exact(row("a", 23.0, None, None)), exact(row("b", 24.0, None, None))];
     assert_eq!(verdict(bare, Better::Lower), "a is ahead of b");
     let seeds = |[lower, value, upper]: [f64; 3], place: usize| {

@@ -164,16 +164,20 @@ fn hotspot() -> Recommendation {
         unit: "1".into(),
         source: String::new(),
     };
-    let change = Change::Code { place: "raft/src/raft.rs:7 (step)".into(), action: String::new() };
+    let change = Change::Code { place: "raft/src/raft.rs:7 (Raft::step)".into(), action: String::new() };
     Recommendation { evidence: vec![share], ..recommendation_for(change) }
 }
 
-fn linger(status: Status) -> Recommendation {
-    let mut one = recommendation_for(Change::Setting { name: "linger_us".into(), from: 0.0, to: 1_000.0 });
+fn setting(name: &str, status: Status) -> Recommendation {
+    let mut one = recommendation_for(Change::Setting { name: name.into(), from: 0.0, to: 1_000.0 });
     let shifts = [("cpu_ns_per_commit", 12e3, 9e3), ("response_ns_p50", 20e3, 550e3)]
         .map(|(metric, before, after)| MedianShift { metric: metric.into(), before, after });
     enter_trial(&mut one, status, &shifts, 0);
     one
+}
+
+fn confirmed() -> Status {
+    Status::Verified { effect: less_cpu_time(0.75), disturbed: Default::default() }
 }
 
 /// Returns the summary with raft-rs in this family and openraft in another.
@@ -188,8 +192,8 @@ fn two_family_summary(family: &str, recommendations: Vec<Recommendation>) -> Str
 
 #[test]
 fn several_families_are_one_table_with_a_next_step_for_each() {
-    let confirmed = linger(Status::Verified { effect: less_cpu_time(0.75), disturbed: Default::default() });
-    let shown = two_family_summary("raft", vec![linger(Status::Untested), hotspot(), confirmed]);
+    let advice = vec![setting("linger_us", confirmed()), hotspot(), setting("batch_us", confirmed())];
+    let shown = two_family_summary("raft", advice);
     assert!(shown.lines().count() <= 40, "{shown}");
     insta::assert_snapshot!(shown);
 }
@@ -205,7 +209,7 @@ fn setting_without_confirmed_gain_is_not_recommended() {
         Status::Verified { effect: effect(), disturbed: [("threads waited".into(), 20)].into() },
         Status::Verified { effect: less_cpu_time(0.98), disturbed: none() },
     ] {
-        let shown = two_family_summary("raft", vec![linger(status)]);
+        let shown = two_family_summary("raft", vec![setting("batch_us", status)]);
         assert!(shown.contains("raft-rs: nothing to recommend"), "{shown}");
     }
 }
@@ -214,4 +218,72 @@ fn setting_without_confirmed_gain_is_not_recommended() {
 fn prove_command_is_not_offered_for_gossip() {
     let shown = two_family_summary("gossip", vec![hotspot()]);
     assert!(shown.contains("takes 20 % of the CPU time") && !shown.contains("verify"), "{shown}");
+}
+
+#[test]
+fn setting_of_the_driver_is_no_step_in_any_summary() {
+    let mut one_scenario = samples::material();
+    one_scenario.runs[0].rows.retain(|row| row.plan.name == "latency");
+    for (name, is_advised) in [("linger_us", false), ("batch_us", true)] {
+        let recommendations = vec![setting(name, confirmed())];
+        assert_eq!(two_family_summary("raft", recommendations.clone()).contains(name), is_advised);
+        one_scenario.advice = Some(Advice { recommendations, ..Advice::default() });
+        assert_eq!(summary(&one_scenario, false).contains(name), is_advised);
+    }
+}
+
+#[test]
+fn step_fits_its_line_and_keeps_its_function() {
+    let material = samples::material();
+    let at = |place: &str| Change::Code { place: place.into(), action: "spread this work out".into() };
+    let words = |step: Recommendation| step_in_words(&material, &step).0;
+    let deep = format!("{}mod.rs:33 (Authenticator::of)", "folder/".repeat(10));
+    assert_eq!(
+        words(Recommendation { change: at(&deep), ..hotspot() }),
+        "mod.rs:33 (Authenticator::of) takes 20 % of the CPU time"
+    );
+    let pause = |place: &str| Recommendation {
+        rule: consensus_bench_data::findings::LONG_LIFE.into(),
+        reason: "it pauses for 147 ms after 229k commands".into(),
+        ..recommendation_for(at(place))
+    };
+    assert!(
+        words(pause("TimeBoundCache::insert (iroh-gossip)")).ends_with("(iroh-gossip): spread this work out")
+    );
+    assert!(
+        words(pause("TimeBoundCache::expire_until (iroh-gossip)")).ends_with("expire_until (iroh-gossip)")
+    );
+    assert_eq!(words(setting(&"x".repeat(200), confirmed())).chars().count(), 105);
+}
+
+#[test]
+fn every_scenario_has_a_summary_with_the_numbers_of_its_table() {
+    for rows in samples::material().scenarios() {
+        let mut run = samples::run();
+        run.rows.retain(|row| row.plan.name == rows.scenario);
+        let table = crate::report::brief::brief_tables(&run.rows);
+        let material = samples::material_from_results("one", run);
+        let (story, shown) = (RunSummary::of(&material), summary(&material, false));
+        let boards = story.headlines.iter().chain(&story.capacity).chain(&story.leader);
+        let board = boards.chain(story.costs.iter().flatten()).next().expect(rows.scenario);
+        for row in board.groups.iter().flat_map(|group| &group.rows) {
+            assert!(shown.contains(&row.shown), "{shown}");
+            let value = quantity::in_unit(row.metric.value, &row.metric.unit);
+            // One table shows CPU time as a share of a core. The other has no median, and this run no p99.
+            assert!(
+                table.contains(&value) || ["resources", "stress"].contains(&rows.scenario),
+                "{value}: {table}"
+            );
+        }
+    }
+}
+
+#[test]
+fn summary_of_a_stress_test_is_its_breaking_point() {
+    let mut run = samples::run();
+    run.rows.retain(|row| row.plan.name == "stress");
+    let point = consensus_bench_data::results::Metric::measured(metric::BREAKING_POINT_PER_S, 7e3, None, 1);
+    run.rows[0].metrics.push(point);
+    let shown = summary(&samples::material_from_results("one", run), false);
+    assert!(shown.contains("Breaking point, in stress") && shown.contains("7.00k/s"), "{shown}");
 }
