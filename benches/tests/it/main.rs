@@ -16,6 +16,7 @@ mod equal_work;
 mod exact;
 mod explore_command;
 mod fault_effects;
+mod fixed_work;
 mod gate;
 mod history;
 mod kept_programs;

@@ -8,6 +8,7 @@ use super::{Group, blocks};
 use crate::metric::{self, Key, Kind, Part};
 use crate::results::{Basis, Better, Class, Metric, NotRanked, NumberKind, Place, Ranking, Ratio};
 use crate::row::Row;
+use crate::summary::was_cut_short;
 
 /// The ranked metrics, in order.
 const RANKED_METRICS: [&Key; 10] = [
@@ -25,6 +26,9 @@ const RANKED_METRICS: [&Key; 10] = [
 
 /// The reason why a row's outage is not ranked with those of the other rows.
 pub const UNEQUAL_TIMEOUTS: &str = "its election time-outs differ from the other rows";
+
+/// The reason why a row's throughput in fixed work is not ranked.
+const OTHER_ORDER: &str = "its rank depends on the number of requests in flight";
 
 const RESAMPLES: usize = 1_000;
 
@@ -86,6 +90,9 @@ fn entry<'a>(row: &'a Row, key: &Key) -> Result<Entry<'a>, String> {
     if knee.is_some_and(|knee| knee.sustainable_per_s.is_none()) {
         return Err("no rate met the target".into());
     }
+    if was_cut_short(row) {
+        return Err("it got fewer commands, for lack of time".into());
+    }
     let number = row.number(key).ok_or_else(missing)?;
     if let Some(doubt) = number.doubt() {
         return Err(doubt);
@@ -112,6 +119,25 @@ fn exclude_differing_timeouts(entries: &mut Vec<Entry>, not_ranked: &mut Vec<Not
     }
 }
 
+/// Returns whether the slowest round of `row` beats the fastest round of `other` in this rate, or `None` if one of them
+/// lacks the rate.
+fn is_faster(row: &Row, other: &Row, rate: &Key) -> Option<bool> {
+    Some(row.metric(rate)?.lower? > other.metric(rate)?.upper?)
+}
+
+/// Excludes the throughputs of rows that are ahead of each other with different numbers of requests in flight.
+fn exclude_changing_orders(entries: &mut Vec<Entry>, not_ranked: &mut Vec<NotRanked>) {
+    let is_overtaken = |row: &Row, other: &Row| {
+        is_faster(row, other, metric::THROUGHPUT_PER_S) == Some(true)
+            && is_faster(other, row, metric::FEWER_CLIENTS_PER_S) == Some(true)
+    };
+    let rows = Vec::from_iter(entries.iter().map(|entry| entry.row));
+    let changes = |row| rows.iter().any(|other| is_overtaken(row, other) || is_overtaken(other, row));
+    for changing in entries.extract_if(.., |entry| changes(entry.row)) {
+        not_ranked.push(NotRanked { protocol: changing.row.row_name(), reason: OTHER_ORDER.into() });
+    }
+}
+
 fn ranking(group: &Group, key: &Key) -> Option<Ranking> {
     let (mut entries, mut not_ranked) = (Vec::new(), Vec::new());
     let is_piped = |row: &Row| row.metric(metric::THROUGH_PIPE).is_some();
@@ -132,6 +158,9 @@ fn ranking(group: &Group, key: &Key) -> Option<Ranking> {
     }
     if key.quantity().kind == Kind::Outage {
         exclude_differing_timeouts(&mut entries, &mut not_ranked);
+    }
+    if key == metric::THROUGHPUT_PER_S {
+        exclude_changing_orders(&mut entries, &mut not_ranked);
     }
     not_ranked.extend(group.not_ranked.iter().cloned());
     if let [alone] = &entries[..] {
@@ -216,7 +245,9 @@ fn compare(better: &Entry, other: &Entry, seed: u64) -> Comparison {
         }),
         basis: Basis::Values,
     });
-    Comparison { tied: found.tied || prints_alike(&better.metric, &other.metric), ..found }
+    let is_unconfirmed = better.metric.key == metric::THROUGHPUT_PER_S
+        && is_faster(better.row, other.row, metric::FEWER_CLIENTS_PER_S) == Some(false);
+    Comparison { tied: found.tied || is_unconfirmed || prints_alike(&better.metric, &other.metric), ..found }
 }
 
 fn compare_by_blocks(better: &Entry, other: &Entry, seed: u64) -> Option<Comparison> {

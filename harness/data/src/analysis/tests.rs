@@ -511,3 +511,25 @@ fn other_timelines_are_named_and_not_ranked() {
     assert!(left_out.protocol.starts_with("later"));
     assert_eq!(left_out.reason, "its events or sizes differ: event[0].at_s 0.6 ≠ 0.5");
 }
+
+#[test]
+fn fixed_work_is_ranked_only_if_both_numbers_in_flight_agree() {
+    let fixed = |protocol, rates: [f64; 2], commands| {
+        let mut row = with_metric(row(protocol), "fixed_commands", commands, None);
+        (row.plan.work, row.plan.phases) = (crate::plan::Work::FixedWork(Default::default()), Vec::new());
+        for (name, rate) in ["throughput_per_s", "fewer_clients_per_s"].into_iter().zip(rates) {
+            row = with_metric(row, name, rate, Some((0.9 * rate, 1.1 * rate)));
+        }
+        row
+    };
+    let beside = |rates, commands| {
+        let Ranking { places, not_ranked, .. } =
+            ranking(&[fixed("a", [200.0, 100.0], 4e5), fixed("b", rates, commands)]);
+        (Vec::from_iter(places.iter().map(|one| one.place)), not_ranked.first().map(|one| one.reason.clone()))
+    };
+    assert_eq!(beside([100.0, 50.0], 4e5), (vec![1, 2], None));
+    assert_eq!(beside([100.0, 95.0], 4e5), (vec![1, 1], None));
+    let reason = |text: &str| (Vec::new(), Some(text.to_string()));
+    assert_eq!(beside([100.0, 150.0], 4e5), reason("its rank depends on the number of requests in flight"));
+    assert_eq!(beside([100.0, 50.0], 1e4), reason("it got fewer commands, for lack of time"));
+}

@@ -165,7 +165,6 @@ impl Number {
     }
 
     /// Returns whether the bounds differ by a factor of two or more, so that the value alone would mislead.
-    #[doc(hidden)]
     pub fn is_wide(&self) -> bool {
         let bounds = self.metric.lower.zip(self.metric.upper);
         bounds.is_some_and(|(lower, upper)| upper > 0.0 && upper >= WIDE_FACTOR * lower)
@@ -173,7 +172,6 @@ impl Number {
 
     /// Formats the number for a place without room for bounds. This is its value, or only its bounds if it
     /// [is wide](Number::is_wide), as in `800 µs to 23.0 ms`.
-    #[doc(hidden)]
     pub fn short_text(&self) -> String {
         let Metric { key, lower, upper, unit, .. } = &self.metric;
         let Some((lower, upper)) = lower.zip(*upper).filter(|_| self.is_wide()) else {
@@ -263,7 +261,6 @@ impl Row {
 
     /// Returns whether other work on the machine may have changed this metric of the row. Such work delays a cluster, so
     /// it changes times and rates, but neither CPU time nor sizes.
-    #[doc(hidden)]
     pub fn is_disturbed_in(&self, metric: &Metric) -> bool {
         !self.disturbed.is_empty() && metric.class != Class::Cpu && metric.unit != "bytes"
     }

@@ -127,3 +127,26 @@ fn side_setup(
 fn current_program() -> Result<std::path::PathBuf, ProgramError> {
     std::env::current_exe().map_err(|source| ProgramError::Io { path: "this program".into(), source })
 }
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench_data::files::read_results;
+    use consensus_bench_data::store::NamedRuns;
+
+    use super::*;
+
+    #[test]
+    fn the_search_of_an_older_baseline_stands_for_fixed_work() {
+        let stored = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/it/report-run/results.json");
+        let recorded = &NamedRuns { name: "old".into(), runs: vec![read_results(stored.as_ref()).unwrap()] };
+        let store = Store { home: "nowhere".into(), committed: None, fingerprint: String::new() };
+        let deferred = ["fixed_work", "fixed_work_wal"]
+            .map(|name| Deferred { scenario: name.into(), protocols: vec![("raft-rs".into(), [].into())] });
+        let (subjects, lacking) =
+            from_deferred(RecordedSide { recorded, reference: None }, &deferred, &store, |_| true);
+        let questions = subjects[0].questions.as_ref().unwrap();
+        let columns = Vec::from_iter(questions[0].asked.iter().map(|asked| asked.column.as_str()));
+        assert_eq!(columns, ["commits/s", "CPU/commit"]);
+        assert_eq!(lacking, ["fixed_work_wal raft-rs"]);
+    }
+}

@@ -248,3 +248,11 @@ fn ramp_that_ends_before_saturation_gives_bounds() {
     *row.metrics.last_mut().unwrap() = Metric::measured(metric::RECOVERY_NS, 2e8, Some((15e7, 2e8)), 1);
     assert_eq!(row.recovery_time().unwrap().value_text(), "≥ 150 ms");
 }
+
+#[test]
+fn bounds_that_differ_by_a_factor_of_two_replace_the_value() {
+    let p99 = |bounds| Number::of(&Metric::measured(metric::RESPONSE_NS_P99, 137e6, Some(bounds), 2_000));
+    assert_eq!(p99((100e6, 199e6)).short_text(), "137 ms");
+    assert_eq!(p99((100e6, 200e6)).short_text(), "100 to 200 ms");
+    assert_eq!(p99((0.8e6, 23e9)).short_text(), "800 µs to 23.0 s");
+}

@@ -21,35 +21,56 @@ fn the_summary_fits_its_width_and_says_the_same_without_colours() {
     insta::assert_snapshot!(plain);
 }
 
-#[test]
-fn durable_cluster_and_long_life_go_in_second_table() {
+/// Returns the stored run with rows of fixed work and of a long life for raft-rs.
+fn with_fixed_work(change: impl Fn(&mut Row)) -> Material {
+    use consensus_bench_data::plan::Plans;
     use consensus_bench_data::results::Metric;
-    use consensus_bench_data::scenario::TransportKind;
 
     let mut material = samples::material();
     let rows = &mut material.runs[0].rows;
-    let mut durable = rows
-        .iter()
-        .find(|row| row.protocol == "raft-rs" && row.metric(metric::SUSTAINABLE_PER_S).is_some())
-        .unwrap()
-        .clone();
-    let mut life = durable.clone();
-    life.plan.work = Work::LongLife(Default::default());
-    (life.plan.name, life.metrics) =
-        ("long_life".into(), vec![Metric::measured(metric::LONGEST_PAUSE_NS, 7e6, None, 1)]);
-    (durable.plan.network.kind, durable.plan.storage) = (TransportKind::Tcp, StorageConfig::Wal);
-    durable
-        .metrics
-        .iter_mut()
-        .filter(|metric| metric.key == metric::SUSTAINABLE_PER_S)
-        .for_each(|rate| rate.value = 3.0);
-    rows.splice(0..0, [durable, life]);
-    let shown = summary(&material, false);
-    let lines = Vec::from_iter(shown.lines().filter(|line| line.starts_with(" raft ")));
+    rows.retain(|row| row.protocol == "raft-rs" && row.throughput.is_none());
+    rows.iter_mut().for_each(|row| row.disturbed.clear());
+    let measured = |key, value, bounds| Metric::measured(key, value, bounds, 5);
+    let cpu = measured(metric::CPU_NS_PER_COMMIT, 2_310.0, Some((2_200.0, 2_500.0)));
+    let life =
+        [(metric::LIFE_COMMANDS, 4e5), (metric::SETTLED_HEAP_BYTES, 13e6), (metric::LONGEST_PAUSE_NS, 7e6)];
+    for (scenario, metrics) in [
+        ("fixed_work", vec![measured(metric::THROUGHPUT_PER_S, 410e3, Some((390e3, 430e3))), cpu]),
+        ("fixed_work_wal", vec![measured(metric::THROUGHPUT_PER_S, 150e3, Some((80e3, 190e3)))]),
+        ("long_life", life.map(|(key, value)| measured(key, value, None)).into()),
+    ] {
+        let plan = Plans::of_profile("quick").unwrap().take(scenario).unwrap();
+        let mut row = Row { plan, metrics, phases: Vec::new(), resources: None, ..rows[0].clone() };
+        change(&mut row);
+        rows.push(row);
+    }
+    material
+}
+
+fn cells_of_raft_rs(summary: &str) -> Vec<&str> {
+    let line = summary.lines().find(|line| line.starts_with(" raft-rs ")).unwrap();
+    line.split("  ").map(str::trim).filter(|cell| !cell.is_empty()).collect()
+}
+
+#[test]
+fn the_summary_is_one_table_with_a_short_legend() {
+    let shown = summary(&with_fixed_work(|_| ()), false);
+    let cells = cells_of_raft_rs(&shown);
+    assert_eq!(cells[2..5], ["410k (390k to 430k)", "80.0k to 190k", "2.31 µs"], "{shown}");
+    assert_eq!(cells[7..9], ["13.0 MB", "7.00 ms"], "{shown}");
+    assert_eq!(cells.len(), 2 + 8, "{shown}");
+    let legend = family_table(&families(&with_fixed_work(|_| ()))).1;
+    assert!(legend.contains("300k commands, 256 in flight") && shown.contains("300k commands"), "{shown}");
     assert!(
-        lines[0].contains("8.42/s") && lines[1].contains("3.00/s") && lines[1].contains("7.00 ms"),
-        "{shown}"
+        legend.lines().count() <= 3 && legend.lines().all(|line| line.chars().count() < FAMILY_TABLE_WIDTH)
     );
+}
+
+#[test]
+fn a_star_marks_times_and_rates_but_neither_cpu_time_nor_memory() {
+    let shown = summary(&with_fixed_work(|row| row.disturbed.push("busy".into())), false);
+    let starred = Vec::from_iter(cells_of_raft_rs(&shown).into_iter().filter(|cell| cell.ends_with('*')));
+    assert_eq!(starred, ["410k (390k to 430k) *", "80.0k to 190k *", "7.00 ms *"], "{shown}");
 }
 
 #[test]
