@@ -9,6 +9,7 @@ use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Better, Metric, guarantee_in_words, verdict_of};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::summary::OUTAGE;
+use consensus_bench_table::quantity::counted;
 use consensus_bench_table::{
     Headline, Layout, describe_machine, election_time_out, is_rising, latency_targets, read_notes,
 };
@@ -307,17 +308,16 @@ fn describe_losses(rows: &Rows) -> String {
     let (unknown, known): (Vec<&Row>, Vec<&Row>) =
         rows.all.iter().partition(|result| result.commands_lost().is_none() && result.reads_missed_writes());
     let cycles: usize = known.iter().flat_map(|result| &result.faults).map(|fault| fault.cycles.len()).sum();
+    let faults = counted(cycles, "fault");
     let lost: u64 = known.iter().filter_map(|result| result.commands_lost()).sum();
     let mut said = Vec::new();
     match lost {
         0 if known.is_empty() => {}
-        0 => said.push(format!("No acknowledged command was lost or applied twice, in {cycles} faults.")),
+        0 => said.push(format!("No acknowledged command was lost or applied twice, in {faults}.")),
         some if known.iter().all(|result| loses_only_as_documented(result)) => {
-            said.push(format!("{some} acknowledged writes were lost, as documented, in {cycles} faults."));
+            said.push(format!("{some} acknowledged writes were lost, as documented, in {faults}."));
         }
-        some => {
-            said.push(format!("{some} acknowledged commands were lost or applied twice, in {cycles} faults."))
-        }
+        some => said.push(format!("{some} acknowledged commands were lost or applied twice, in {faults}.")),
     }
     if !unknown.is_empty() {
         let names: Vec<&str> = unknown.iter().map(|result| result.protocol.as_str()).collect();
