@@ -3,15 +3,18 @@
 
 use consensus_bench_data::caller::variable;
 use consensus_bench_run::settle::shorten::for_overview;
-use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_run::suite::Suite;
+use protocol_core::Family;
 
 use super::args::BenchArgs;
 use super::environment::{FILE_VARIABLE, chosen_protocols, configured_plans, has_quick_loads};
 use super::matching::all_scenarios;
 use super::target::BenchTarget;
-use super::target_scenario::{ClosedLoopMode, SetupError, TargetScenario};
+use super::target_scenario::{ClosedLoopMode, SetupError, TargetScenario, commit_scenario};
 
 const LABEL: &str = "overview";
+/// The client counts that Criterion times. Fixed work measures more clients.
+const COMMIT_CLIENTS: [usize; 2] = [1, 64];
 /// The scenarios that have a table of their own, and run first.
 const SCENARIOS_WITH_TABLES: [&str; 5] = ["cost", "wan", "long_life", "scalability", "stress"];
 /// The scenarios that only the summary and the report show.
@@ -33,24 +36,30 @@ pub(super) fn target(usual: &[&str], suite: &Suite, args: &BenchArgs) -> Result<
 }
 
 fn scenarios(suite: &Suite) -> Result<Vec<TargetScenario>, SetupError> {
-    let (file, mut scenarios) = (configured_plans()?, vec![TargetScenario::commit(suite)?]);
+    let commit = TargetScenario::new(commit_scenario()?, suite, ClosedLoopMode::CommitOnly(&COMMIT_CLIENTS))?;
+    let (file, mut scenarios) = (configured_plans()?, vec![commit]);
     for name in SCENARIOS_WITH_TABLES.iter().chain(&SUMMARISED_SCENARIOS) {
         let plan = if has_quick_loads() { for_overview(file.take(name)?) } else { file.take(name)? };
         let mut scenario = TargetScenario::new(plan, suite, ClosedLoopMode::Off)?;
-        if *name == "virtual_byzantine" {
-            let tolerant = suite.all().iter().filter(|one| is_byzantine(one));
-            match Vec::from_iter(tolerant.map(|one| one.name.clone())) {
-                names if names.is_empty() => continue,
-                names => scenario.suite = scenario.suite.select(&names)?,
-            }
+        let applying = suite.all().iter().filter(|one| applies(name, one.protocol.descriptor().family));
+        match Vec::from_iter(applying.map(|one| one.name.clone())) {
+            names if names.is_empty() => continue,
+            names if names.len() < suite.all().len() => scenario.suite = scenario.suite.select(&names)?,
+            _ => {}
         }
         scenarios.push(scenario);
     }
     Ok(scenarios)
 }
 
-fn is_byzantine(one: &Registration) -> bool {
-    one.protocol.descriptor().family == protocol_core::Family::Byzantine
+/// Returns whether a scenario of the overview says something about a family.
+fn applies(scenario: &str, family: Family) -> bool {
+    match scenario {
+        "virtual_byzantine" => family == Family::Byzantine,
+        // Gossip writes no log.
+        "fixed_work_wal" => family != Family::Gossip,
+        _ => true,
+    }
 }
 
 /// Returns the protocols that the filter selects, or `None` if it selects no benchmark or only some of a protocol's

@@ -1,4 +1,4 @@
-//! The scenarios of a bench target. A scenario is a scenario with its protocols.
+//! The scenarios of a bench target, each with its protocols.
 
 use consensus_bench_data::plan::{Plan, Plans, Work};
 use consensus_bench_data::scenario::ScenarioError;
@@ -29,8 +29,8 @@ pub(super) enum ClosedLoopMode {
     Off,
     /// One closed loop with the scenario's clients, if it is a load scenario.
     Scenario,
-    /// The closed loops of `commit`. The harness measures no rows.
-    CommitOnly,
+    /// The closed loops of `commit`, with these client counts. The harness measures no rows.
+    CommitOnly(&'static [usize]),
 }
 
 /// A scenario of a target, with its protocols.
@@ -58,13 +58,13 @@ impl TargetScenario {
     }
 
     pub(super) fn commit(suite: &Suite) -> Result<TargetScenario, SetupError> {
-        TargetScenario::new(commit_scenario()?, suite, ClosedLoopMode::CommitOnly)
+        TargetScenario::new(commit_scenario()?, suite, ClosedLoopMode::CommitOnly(&COMMIT_CLIENTS))
     }
 
     /// Returns the client count of each closed loop.
     pub(super) fn clients(&self) -> Vec<usize> {
         match self.closed {
-            ClosedLoopMode::CommitOnly => COMMIT_CLIENTS.into(),
+            ClosedLoopMode::CommitOnly(clients) => clients.into(),
             ClosedLoopMode::Scenario if self.plan.work == Work::Load => vec![self.plan.clients],
             ClosedLoopMode::Scenario | ClosedLoopMode::Off => Vec::new(),
         }
@@ -72,7 +72,7 @@ impl TargetScenario {
 
     /// Returns whether the harness measures rows for this scenario.
     pub(super) fn has_rows(&self) -> bool {
-        self.closed != ClosedLoopMode::CommitOnly
+        !matches!(self.closed, ClosedLoopMode::CommitOnly(_))
     }
 
     /// Returns the ids of this scenario's benchmarks for one protocol.

@@ -21,7 +21,7 @@ use consensus_bench_run::suite::Suite;
 use super::Session;
 use super::extra_error::ExtraError;
 
-const PROFILE_TIME: Duration = Duration::from_millis(1_300);
+const PROFILE_TIME: Duration = Duration::from_millis(1_000);
 
 impl Session {
     /// Profiles each protocol of the summary.

@@ -1,7 +1,7 @@
 //! Shortens plans for test runs and for the overview.
 
 use consensus_bench_data::plan::{Clock, Plan, Work};
-use consensus_bench_data::scenario::{FaultTarget, KneeSearch};
+use consensus_bench_data::scenario::{FaultTarget, KneeSearch, PhaseKind};
 
 use super::resize::resized;
 
@@ -13,11 +13,18 @@ const TEST_SIZE: u64 = 2;
 
 /// The number of faults that are kept from a scenario's list in real time.
 const MAX_FAULTS: usize = 1;
-/// The number of cluster sizes in a sweep, and its client counts. Only the best closed loop of each size is shown.
+/// The number of cluster sizes in a sweep, and its rounds. It keeps only its largest client count.
 const MAX_SIZES: usize = 3;
-const CLIENTS: [usize; 2] = [16, 256];
-/// The length of the measured phase of `low_load`, in seconds. It includes enough requests for a p99.
+const MAX_ROUNDS: usize = 4;
+/// The length of the steady phase of `low_load`, in seconds. It includes enough requests for a p99.
 const LOW_LOAD_S: f64 = 2.0;
+/// The maximum lengths of other phases, in seconds.
+const MAX_PHASES_S: [(PhaseKind, f64); 4] = [
+    (PhaseKind::WarmUp, 0.25),
+    (PhaseKind::RampUp, 0.3),
+    (PhaseKind::Steady, 1.0),
+    (PhaseKind::Recovery, 2.0),
+];
 
 /// Returns a copy of the plan in which each part takes a fraction of a second. It shows that everything runs, but
 /// gives no meaningful measurements.
@@ -74,6 +81,10 @@ fn shorten_work(work: &mut Work) {
 /// Shortens a plan for the overview. In real time it keeps only the first faults and cluster sizes, and gets shorter
 /// phases.
 pub fn for_overview(mut plan: Plan) -> Plan {
+    for phase in &mut plan.phases {
+        let most = MAX_PHASES_S.iter().find(|(kind, _)| *kind == phase.kind);
+        phase.duration_s = most.map_or(phase.duration_s, |(_, most_s)| phase.duration_s.min(*most_s));
+    }
     let is_constant = plan.work == Work::Load && plan.phases.iter().all(|phase| phase.ramp.is_none());
     if let Some(index) = plan.measured_phase().filter(|_| is_constant) {
         plan.phases[index].duration_s = LOW_LOAD_S;
@@ -87,7 +98,8 @@ pub fn for_overview(mut plan: Plan) -> Plan {
         }
         Work::Scalability(sweep) => {
             sweep.replicas.truncate(MAX_SIZES);
-            sweep.clients = CLIENTS.into();
+            sweep.clients.drain(..sweep.clients.len().saturating_sub(1));
+            sweep.rounds = sweep.rounds.min(MAX_ROUNDS);
         }
         _ => {}
     }
@@ -116,7 +128,7 @@ mod tests {
         let faults = Vec::from_iter(short("fault_tolerance").work.events().map(|event| event.name()));
         assert_eq!(faults, ["crash_leader"]);
         assert_eq!(short("virtual_byzantine"), plans.take("virtual_byzantine").unwrap());
-        for name in ["low_load", "scalability"] {
+        for name in ["low_load", "stress", "scalability"] {
             assert_ne!(short(name), plans.take(name).unwrap());
             short(name).check(name).unwrap();
         }

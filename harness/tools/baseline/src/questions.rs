@@ -84,7 +84,8 @@ pub(super) fn for_row(row: &Row, order: Option<Order>) -> Result<Vec<Question>, 
     why_not_judged(&row.plan).map_or(Ok(()), Err)?;
     Ok(match &row.plan.work {
         Work::Throughput(_) | Work::FixedWork(_) => {
-            [throughput_question(row)].into_iter().chain(durability_questions(row)).collect()
+            let durability = if is_durable(row) { durability_questions(row) } else { Vec::new() };
+            [throughput_question(row)].into_iter().chain(durability).collect()
         }
         Work::LongLife(span) => vec![life_question(row, *span)],
         Work::Scalability(_) => size_questions(row),
@@ -118,8 +119,10 @@ pub(super) fn for_overview(row: &Row, has_simulated_outage: bool) -> Vec<Questio
 
 fn for_summary_columns(row: &Row, has_simulated_outage: bool) -> Vec<Question> {
     match &row.plan.work {
-        Work::Throughput(_) | Work::FixedWork(_) if is_durable(row) => durability_questions(row),
-        Work::Throughput(_) | Work::FixedWork(_) => vec![throughput_question(row)],
+        // The durable variants of the cluster in memory represent the durable row too, which gossip lacks.
+        Work::Throughput(_) | Work::FixedWork(_) if !is_durable(row) => {
+            [throughput_question(row)].into_iter().chain(durability_questions(row)).collect()
+        }
         Work::LongLife(span) if is_in_one_process(row) => vec![life_question(row, *span)],
         Work::Events { .. } if !has_simulated_outage => Vec::from_iter(outage_question(row)),
         // The throughput already represents the smallest size.
@@ -131,7 +134,7 @@ fn for_summary_columns(row: &Row, has_simulated_outage: bool) -> Vec<Question> {
 /// Returns the position of a row's columns in the grid.
 pub(super) fn grid_position(row: &Row) -> usize {
     match row.plan.work {
-        Work::Throughput(_) | Work::FixedWork(_) => is_durable(row).into(),
+        Work::Throughput(_) | Work::FixedWork(_) => 0,
         Work::Events { .. } | Work::Exact(_) => 3,
         Work::Scalability(_) => 4,
         _ => 2,
@@ -155,7 +158,7 @@ fn saturating_load(row: &Row, clients: usize) -> ComparisonLoad {
     }
 }
 
-/// Returns the CPU measurements of a durable cluster. Waiting for a disk is too noisy to judge, but the CPU time of
+/// Returns the CPU measurements of a row's cluster with sockets and with a log. Waiting for a disk is too noisy to judge, but the CPU time of
 /// encoding, decoding and writing the log is not.
 fn durability_questions(row: &Row) -> Vec<Question> {
     let columns =
@@ -167,8 +170,7 @@ fn durability_questions(row: &Row) -> Vec<Question> {
     };
     let mut cluster = row.plan.cluster(CLUSTER_NAME);
     cluster.network = Default::default();
-    let clusters =
-        tcp_and_log_variants(&cluster).into_iter().filter(|_| is_durable(row) && is_in_one_process(row));
+    let clusters = tcp_and_log_variants(&cluster).into_iter().filter(|_| is_in_one_process(row));
     clusters.zip(columns).map(question).collect()
 }
 

@@ -27,12 +27,14 @@ const MAX_TURNS_PER_ROUND: u64 = 10;
 /// The number of commands that a client should send in a turn. With fewer, the start and the end of the turn, when not
 /// all clients are busy, would lower the rate.
 const COMMANDS_PER_CLIENT_AND_TURN: u64 = 12;
+/// The work with fewer clients only checks a ranking, so it is smaller by this factor.
+const FEWER_CLIENTS_DIVISOR: u64 = 8;
 const WARM_UP_COMMANDS_PER_CLIENT: u64 = 4;
 
 /// The turns of one round.
 type Round = Vec<MeasuredRound>;
 
-/// Commits the work with the plan's clients, then a proportional part of it with fewer clients, and fills the row.
+/// Commits the work with the plan's clients, then a part of it with fewer clients, and fills the row.
 pub(crate) fn run(
     job: &Job,
     work: Lifespan,
@@ -82,7 +84,7 @@ impl Runner<'_> {
         let rounds = self.commit(clients, commands)?;
         let committed = commits(&rounds.concat());
         let logged = self.closed.stage().observe()?.total().log_bytes - logged_before;
-        let with_fewer = self.commit(fewer, commands * fewer as u64 / clients as u64)?;
+        let with_fewer = self.commit(fewer, commands / FEWER_CLIENTS_DIVISOR)?;
 
         let metrics = [
             over_rounds(metric::THROUGHPUT_PER_S, &rounds, per_s),

@@ -25,7 +25,7 @@ const PROBE_COMMANDS_PER_CLIENT: u64 = 10;
 const MIN_PROBE_COMMANDS: u64 = 500;
 
 /// The number of passes through all combinations over which a combination's rounds are spread, if clusters start
-/// quickly. This is done because a shared machine's speed changes within seconds.
+/// quickly and each pass gets two rounds. This is done because a shared machine's speed changes within seconds.
 const PASSES: usize = 4;
 
 /// Measures every combination, and stores the cells and the scalability law fitted to them in `result`.
@@ -40,7 +40,7 @@ pub(crate) fn run(
     // Over slow links or with a log, the warm-up round takes longer than the measured rounds.
     let is_in_memory = job.plan.network.delay_ms == 0.0 && job.plan.storage == StorageConfig::Memory;
     let is_quick = is_in_memory && job.plan.placement.place.is_none() && !is_server(&*job.protocol);
-    let passes = if is_quick { PASSES.min(sweep.rounds) } else { 1 };
+    let passes = if is_quick { PASSES.min(sweep.rounds.div_ceil(2)) } else { 1 };
     let (mut measured, mut shapes, mut waited) = (Vec::new(), BTreeMap::new(), Vec::new());
     for pass in 0..passes {
         let rounds = (sweep.rounds + pass) / passes;

@@ -395,7 +395,9 @@ fn short_label(board: &Board) -> String {
     match &board.metric {
         key if key == metric::SUSTAINABLE_PER_S => "sustained".into(),
         // The value's unit already shows that this is a rate.
-        key if key == metric::THROUGHPUT_PER_S => board.label.replace("commits per second", "committed"),
+        key if key == metric::THROUGHPUT_PER_S || key == metric::MAXIMUM_PER_S => {
+            board.label.replace("commits per second", "committed")
+        }
         // The value's unit already shows that these are bytes.
         _ if board.unit == "bytes" => board.label.replace("bytes ", ""),
         _ => board.label.clone(),

@@ -59,13 +59,13 @@ impl<'a> BoardBuilder<'a> {
     }
 
     /// Returns the board of the throughput in fixed work. Without fixed work it ranks the sustained rate, or else the
-    /// throughput under a rising load.
+    /// highest throughput under a rising load.
     pub(super) fn capacity(&self) -> Option<Board> {
         let mut board = self.fixed_work_rate().or_else(|| self.sustained_rate()).or_else(|| {
             let rising = self.scenarios.iter().find(|rows| rows.shown().any(is_rising))?;
             self.board(
                 rising,
-                metric::THROUGHPUT_PER_S,
+                metric::MAXIMUM_PER_S,
                 "commits per second under a rising load",
                 ids::OVER_TIME,
             )

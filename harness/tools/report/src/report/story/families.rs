@@ -252,17 +252,16 @@ fn describe_others(families: &[Family]) -> Vec<String> {
 /// Returns the sentences on protocols whose work differs from that of the others, and on the star.
 fn describe_exceptions(families: &[Family]) -> Vec<String> {
     let all = || families.iter().flat_map(|family| &family.entries);
-    let about = |what: &str, applies: fn(&Entry) -> bool| {
-        let names = distinct(all().filter(|entry| applies(entry)).map(|entry| entry.row.protocol.as_str()));
-        (!names.is_empty()).then(|| format!("{}: {what}", names.join(", ")))
-    };
-    let has_no_log = |entry: &Entry| {
-        let logged = entry.row.metric(metric::LOG_BYTES_PER_COMMIT);
-        entry.measure == Measure::DurableThroughput && logged.is_some_and(|bytes| bytes.value == 0.0)
-    };
+    let gossip = families.iter().filter(|family| family.name == "gossip");
+    let gossip = Vec::from_iter(gossip.map(|family| family.protocol)).join(", ");
+    let has_durable = entries(families, Measure::DurableThroughput).next().is_some();
+    let cut_short =
+        distinct(all().filter(|entry| was_cut_short(entry.row)).map(|entry| entry.row.protocol.as_str()));
     let others = [
-        about("no log", has_no_log),
-        about("fewer commands, for lack of time", |entry| was_cut_short(entry.row)),
+        (has_durable && !gossip.is_empty()).then(|| format!("{gossip}: no log")),
+        (!cut_short.is_empty())
+            .then(|| format!("{}: fewer commands, for lack of time", cut_short.join(", "))),
+        all().any(|entry| entry.number.recurs).then(|| "recurring: the longest of several stops".into()),
         all().any(Entry::is_disturbed).then(|| "*: other programs delayed it".into()),
     ];
     let rows = Vec::from_iter(families.iter().filter_map(|family| Some(family.entries.first()?.row)));
