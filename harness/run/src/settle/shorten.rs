@@ -15,7 +15,7 @@ const TEST_SIZE: u64 = 2;
 const MAX_FAULTS: usize = 1;
 /// The number of cluster sizes in a sweep, and its rounds. It keeps only its largest client count.
 const MAX_SIZES: usize = 3;
-const MAX_ROUNDS: usize = 4;
+const MAX_ROUNDS: usize = 6;
 /// The length of the steady phase of `low_load`, in seconds. It includes enough requests for a p99.
 const LOW_LOAD_S: f64 = 2.0;
 /// The maximum lengths of other phases, in seconds.

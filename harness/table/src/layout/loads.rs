@@ -24,9 +24,9 @@ pub(super) fn load(first: &Row, shown: &[&Row]) -> Layout {
             offered_rate_column().with_heading("steady load"),
             Column::text("steady p99", |row| Some(row.number(metric::RESPONSE_NS_P99)?.short_text())),
             Column::number("breaking point", |row| row.breaking_point()),
-            Column::text("overloaded for", |row| Some(quantity::in_unit(overloaded_ns(row)?, "ns"))),
+            Column::text("overloaded", |row| Some(quantity::in_unit(overloaded_ns(row)?, "ns"))),
             Column::number("time to recover", |row| row.recovery_time()),
-            Column::text("p99 at the end", last_p99),
+            Column::text("final p99", last_p99),
         ];
         ("a steady load, a ramp beyond the breaking point, and the steady load again".into(), columns)
     } else if is_rising(first) {
