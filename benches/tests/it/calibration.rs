@@ -327,5 +327,7 @@ fn with_costs_throughput_saturates_and_latency_grows() {
     assert!(p99("clients_1") < p99("clients_64") && p99("clients_64") * 4.0 < p99("clients_1024"));
     // The cluster serves an offered 1,000 per second in full, and saturates at an offered million.
     assert!((throughput("rate_1000") / 1_000.0 - 1.0).abs() < 0.05);
-    assert!(throughput("rate_1000000") < 200_000.0 && p99("rate_1000000") > 10.0 * p99("rate_1000"));
+    // The offered million lasts 20 ms, so the batch that is answered at its edge counts for a few per cent.
+    assert!(throughput("rate_1000000") < 220_000.0, "{}", throughput("rate_1000000"));
+    assert!(p99("rate_1000000") > 10.0 * p99("rate_1000"));
 }

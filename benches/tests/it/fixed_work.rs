@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::place::Place;
+use crate::place::{Place, text};
 
 const SCENARIOS: &str = r#"
 [[scenario]]
@@ -47,4 +47,12 @@ fn work_that_does_not_fit_its_time_limit_says_so() {
     let said =
         Place::with("s.toml", SCENARIOS).says("run -q --file s.toml --scenario cut_short --protocol raft-rs");
     assert!(said.contains("raft-rs: only ") && said.contains("fitted into the time limit"), "{said}");
+}
+
+#[test]
+fn clients_that_the_work_cannot_occupy_are_refused() {
+    let place = Place::with("s.toml", &SCENARIOS.replace("clients = 32", "clients = 5000"));
+    let output = place.run("run -q --file s.toml --scenario work --protocol raft-rs");
+    assert_eq!(output.status.code(), Some(2));
+    assert!(text(&output.stderr).contains("a tenth of `measure.commands`"), "{}", text(&output.stderr));
 }

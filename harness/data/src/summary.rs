@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use crate::metric::{self, Key, Part};
 use crate::plan::{Lifespan, Work};
-use crate::results::{CurvePoint, Metric, Number};
+use crate::results::{CurvePoint, Metric, Number, Outcome};
 use crate::row::Row;
 use crate::scenario::{StorageConfig, TransportKind};
 
@@ -44,7 +44,8 @@ pub fn fewer_clients(clients: usize) -> usize {
 /// Returns whether a row of fixed work got fewer commands because of its time limit.
 pub fn was_cut_short(row: &Row) -> bool {
     let Work::FixedWork(work) = row.plan.work else { return false };
-    row.metric(metric::FIXED_COMMANDS).is_some_and(|done| done.value < fixed_commands(work) as f64)
+    row.outcome == Outcome::Completed
+        && row.metric(metric::FIXED_COMMANDS).is_some_and(|done| done.value < fixed_commands(work) as f64)
 }
 
 /// Returns the metric for the median CPU time per commit of the probes at one rate.

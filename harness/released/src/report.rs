@@ -277,7 +277,7 @@ mod tests {
         assert_eq!(brief_tables(released.results()), brief::brief_tables(inner.results()));
         assert_eq!(released.protocols(), inner.protocols());
         assert_eq!(released.scenarios().len(), inner.scenarios().len());
-        let table = story::family_table(&story::families(&inner)[..1]).0.terminal();
+        let table = story::family_table(&story::families(&inner)).0.terminal();
         assert_eq!(family_table(&families(&released)).0.terminal(), table);
     }
 }

@@ -419,7 +419,8 @@ pub fn find<'a>(scenarios: &'a [Scenario], name: &str) -> Result<&'a Scenario, S
 /// later are skipped instead, because programs that read a preset's file must keep working.
 fn scenarios_in(Plans { source, mut all, .. }: Plans) -> Result<Vec<Scenario>, ScenarioError> {
     if all.len() > 1 {
-        let is_addition = |plan: &Plan| ["long_life", "virtual_absence"].contains(&plan.name.as_str());
+        const ADDITIONS: [&str; 4] = ["long_life", "virtual_absence", "fixed_work", "fixed_work_wal"];
+        let is_addition = |plan: &Plan| ADDITIONS.contains(&plan.name.as_str());
         all.retain(|plan| !is_addition(plan) || lost_part(plan).is_none());
     }
     if let Some((name, lost)) = all.iter().find_map(|plan| Some((&plan.name, lost_part(plan)?))) {

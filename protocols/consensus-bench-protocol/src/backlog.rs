@@ -9,8 +9,10 @@ use std::collections::VecDeque;
 use crate::cluster::SubmitError;
 use crate::command::CommandId;
 
-/// The number of unanswered requests that a cluster may always have.
-const MIN_WINDOW: usize = 4096;
+/// The number of unanswered requests that a cluster may have whatever its rate, as at its start or during an outage.
+const USUAL_WINDOW: usize = 4096;
+/// The same number for a cluster that has made requests wait within the last timeout.
+const OVERLOADED_WINDOW: usize = 16;
 /// The number of periods, in which answers are counted, per timeout.
 const PERIODS_PER_TIMEOUT: u64 = 4;
 /// The time after which one request is submitted despite a full window. All requests in the window may be lost, as at
@@ -19,16 +21,20 @@ const PROBE_INTERVAL_NS: u64 = 10_000_000;
 
 /// The requests that wait for room in a cluster. Times are in nanoseconds, in either clock.
 ///
-/// The cluster's *window* holds as many requests as it has recently answered in a quarter of the timeout, and at least
-/// 4,096. A request leaves the window when it or a later request is answered. A timeout makes no room, because the
-/// cluster may still be working on the request. A request that has waited for half of its timeout is *stale*, and is
-/// never submitted, because its answer would probably come too late.
+/// The cluster's *window* holds as many requests as it answers in its shortest response time and a quarter of the
+/// timeout. Until requests have to wait, it holds at least 4,096. A request leaves the window when it or a later request
+/// is answered. A timeout makes no room, because the cluster may still be working on the request. A request that has
+/// waited for half of the time that its answer leaves is *stale*, and is never submitted.
 #[derive(Debug)]
 pub struct Backlog<T> {
     waiting: VecDeque<Waiting<T>>,
-    /// The requests in the window, in the order of their submission.
-    window: VecDeque<CommandId>,
+    /// The requests in the window, each with the time of its submission, in that order.
+    window: VecDeque<(CommandId, u64)>,
     last_submission: u64,
+    /// The time until which the cluster counts as overloaded.
+    overloaded_until: u64,
+    /// The shortest time from a submission to its commit, if there was one.
+    least_latency: Option<u64>,
     /// The start of the current period.
     period_start: u64,
     /// The numbers of answers in the current and in the previous period.
@@ -50,8 +56,10 @@ impl<T> Default for Backlog<T> {
         Backlog {
             waiting: VecDeque::new(),
             // Preallocate, so that the window adds nothing to the allocations of a commit.
-            window: VecDeque::with_capacity(MIN_WINDOW),
+            window: VecDeque::with_capacity(USUAL_WINDOW),
             last_submission: 0,
+            overloaded_until: 0,
+            least_latency: None,
             period_start: 0,
             answers: (0, 0),
             silent_periods: 0,
@@ -65,19 +73,24 @@ impl<T> Backlog<T> {
         if self.waiting.is_empty() && self.admit(id, now, timeout) {
             return Some(request);
         }
+        self.overloaded_until = now.saturating_add(timeout);
         self.waiting.push_back(Waiting { id, sent: now, timeout, request });
         None
     }
 
     /// Records the outcome of a request, even if it came late.
-    pub fn record(&mut self, id: CommandId, error: Option<&SubmitError>) {
+    pub fn record(&mut self, id: CommandId, now: u64, error: Option<&SubmitError>) {
         if error == Some(&SubmitError::TimedOut) {
             return;
         }
         self.answers.0 += 1;
         self.silent_periods = 0;
-        while self.window.front().is_some_and(|&oldest| oldest <= id) {
+        while let Some(&(oldest, submitted)) = self.window.front().filter(|(oldest, _)| *oldest <= id) {
             self.window.pop_front();
+            if oldest == id && error.is_none() {
+                let latency = now.saturating_sub(submitted);
+                self.least_latency = Some(self.least_latency.map_or(latency, |least| least.min(latency)));
+            }
         }
     }
 
@@ -88,7 +101,8 @@ impl<T> Backlog<T> {
         // After a whole timeout without an answer nothing waits. Probes then have their full time, which a cluster with
         // a long latency needs.
         let is_silent = self.silent_periods > PERIODS_PER_TIMEOUT;
-        if !is_silent && now.saturating_sub(oldest.sent) < oldest.timeout / 2 {
+        let spare = oldest.timeout.saturating_sub(self.least_latency.unwrap_or(0));
+        if !is_silent && now.saturating_sub(oldest.sent) < spare / 2 {
             return None;
         }
         self.waiting.pop_front().map(|waiting| waiting.request)
@@ -110,15 +124,20 @@ impl<T> Backlog<T> {
 
     /// Adds a request to the window. Returns `false` if there is no room.
     fn admit(&mut self, id: CommandId, now: u64, timeout: u64) -> bool {
-        if now.saturating_sub(self.period_start) >= timeout / PERIODS_PER_TIMEOUT {
+        let period = (timeout / PERIODS_PER_TIMEOUT).max(1);
+        if now.saturating_sub(self.period_start) >= period {
             (self.period_start, self.answers) = (now, (0, self.answers.0));
             self.silent_periods += 1;
         }
-        let is_full = self.window.len() >= MIN_WINDOW.max(self.answers.0).max(self.answers.1);
+        let least = if now < self.overloaded_until { OVERLOADED_WINDOW } else { USUAL_WINDOW };
+        let is_full = self.window.len() >= least && {
+            let periods = 1.0 + self.least_latency.unwrap_or(0) as f64 / period as f64;
+            self.window.len() as f64 >= periods * self.answers.0.max(self.answers.1) as f64
+        };
         if is_full && now.saturating_sub(self.last_submission) < PROBE_INTERVAL_NS {
             return false;
         }
-        self.window.push_back(id);
+        self.window.push_back((id, now));
         self.last_submission = now;
         true
     }
@@ -131,7 +150,7 @@ mod tests {
     use super::*;
 
     const TIMEOUT: u64 = 1_000_000_000;
-    const FULL: u64 = MIN_WINDOW as u64;
+    const FULL: u64 = USUAL_WINDOW as u64;
 
     /// Offers requests, and returns how many of them may be submitted at once.
     fn offer(backlog: &mut Backlog<u64>, ids: Range<u64>, now: u64) -> u64 {
@@ -146,9 +165,10 @@ mod tests {
     fn answers_make_room_and_timeouts_do_not() {
         let mut backlog = Backlog::default();
         assert_eq!(offer(&mut backlog, 0..FULL + 9, 0), FULL);
-        backlog.record(CommandId(0), Some(&SubmitError::TimedOut));
+        backlog.record(CommandId(FULL - 1), 0, Some(&SubmitError::TimedOut));
         assert_eq!(backlog.pop_ready(1), None);
-        backlog.record(CommandId(2), None);
+        // Three requests fewer than the window of an overloaded cluster remain unanswered.
+        backlog.record(CommandId(FULL - OVERLOADED_WINDOW as u64 + 2), 0, None);
         assert_eq!(offer(&mut backlog, FULL + 9..FULL + 10, 1), 0, "older requests go first");
         assert_eq!(ready(&mut backlog, 1), [FULL, FULL + 1, FULL + 2]);
     }
@@ -158,7 +178,7 @@ mod tests {
         let mut backlog = Backlog::default();
         offer(&mut backlog, 0..FULL + 3, 0);
         assert_eq!(ready(&mut backlog, PROBE_INTERVAL_NS), [FULL]);
-        backlog.record(CommandId(FULL), None);
+        backlog.record(CommandId(FULL), PROBE_INTERVAL_NS, None);
         assert_eq!(ready(&mut backlog, PROBE_INTERVAL_NS), [FULL + 1, FULL + 2]);
     }
 
@@ -191,7 +211,7 @@ mod tests {
             for id in 0..3 * FULL + periods {
                 let now = (id + 1).saturating_sub(3 * FULL) * TIMEOUT / 4;
                 assert_eq!(offer(&mut backlog, id..id + 1, now), 1);
-                backlog.record(CommandId(id), None);
+                backlog.record(CommandId(id), now, None);
             }
             assert_eq!(offer(&mut backlog, 4 * FULL..9 * FULL, periods * TIMEOUT / 4), window);
         }

@@ -71,6 +71,17 @@ impl Checker<'_> {
                     "10000 to 1000000000",
                 )?;
                 self.check_range("measure.limit_s", span.limit_s, 0.1, 86_400.0, "0.1 to 86400")?;
+                if matches!(work, Work::FixedWork(_)) {
+                    // Every client needs commands in every round, and a ranking needs a second, smaller number.
+                    let most = (crate::summary::fixed_commands(*span) / 10) as f64;
+                    self.check_range(
+                        "clients",
+                        whole(scenario.clients),
+                        2.0,
+                        most,
+                        "2 to a tenth of `measure.commands`",
+                    )?;
+                }
             }
             Work::Throughput(search) => self.check_knee_search(search)?,
             Work::Scalability(sweep) => self.check_sweep(sweep)?,

@@ -441,7 +441,7 @@ impl RequestTracker {
     fn record_answer(&self, id: CommandId, by: Option<ReplicaId>, outcome: Result<Committed, SubmitError>) {
         let now = self.now_ns();
         let mut state = self.state();
-        state.backlog.record(id, outcome.as_ref().err());
+        state.backlog.record(id, now, outcome.as_ref().err());
         if outcome.is_ok() && state.acknowledged.insert(id) && !state.is_read(id) {
             state.writes_acknowledged += 1;
         }

@@ -8,6 +8,7 @@ use super::resize::resized;
 /// The maximum duration of a phase in a test run, which is long enough to send some requests.
 const MAX_PHASE_S: f64 = 0.2;
 const MAX_RATE_PER_S: f64 = 1_000.0;
+const MAX_CLIENTS: usize = 256;
 /// The megabytes of state, or the number of groups, in a test run.
 const TEST_SIZE: u64 = 2;
 
@@ -38,6 +39,9 @@ pub fn for_test(plan: &Plan) -> Plan {
             ramp.interval_s = ramp.interval_s.min(MAX_PHASE_S / 2.0);
             ramp.increment_per_s = ramp.increment_per_s.min(MAX_RATE_PER_S);
         }
+    }
+    if matches!(plan.work, Work::FixedWork(_)) {
+        plan.clients = plan.clients.min(MAX_CLIENTS);
     }
     shorten_work(&mut plan.work);
     plan

@@ -22,7 +22,7 @@ pub(super) fn load(first: &Row, shown: &[&Row]) -> Layout {
     let (about, short) = if is_stress {
         let columns = vec![
             offered_rate_column().with_heading("steady load"),
-            Column::text("steady p99", |row| Some(row.number(metric::RESPONSE_NS_P99)?.short_text())),
+            Column::new("steady p99", |row| row.number(metric::RESPONSE_NS_P99).map(without_interval)),
             Column::number("breaking point", |row| row.breaking_point()),
             Column::text("overloaded", |row| Some(quantity::in_unit(overloaded_ns(row)?, "ns"))),
             Column::number("time to recover", |row| row.recovery_time()),
@@ -108,9 +108,7 @@ pub(super) fn throughput(first: &Row) -> Layout {
         notes.push("p50 and p99 are medians of short probes on young clusters, and miss pauses that are rarer or come later".into());
     }
     Layout {
-        about:
-            "the highest rate that met the target in a trial, and the CPU time of all replicas at saturation"
-                .into(),
+        about: "the highest rate that met the target in a trial, and the CPU time at saturation".into(),
         short,
         notes,
         headline: Headline::for_metric(metric::SUSTAINABLE_PER_S),
@@ -205,6 +203,13 @@ fn with_rate_and_cpu(columns: impl Iterator<Item = Column>) -> Vec<Column> {
         Some(if cpu.follows.is_empty() { share } else { format!("{share} {FOLLOWS_MARK}") })
     });
     [offered_rate_column()].into_iter().chain(columns).chain([busy]).collect()
+}
+
+/// Shows a number without its confidence interval, for which the short table has no room. The full tables show it.
+fn without_interval(mut number: Number) -> Shown {
+    let value = number.short_text();
+    (number.metric.lower, number.metric.upper) = (None, None);
+    Shown { value, ..number.into() }
 }
 
 /// Returns the median p99 of the last intervals of the recovery phase. An overload may have raised the p99 permanently.

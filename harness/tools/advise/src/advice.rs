@@ -5,7 +5,7 @@ use consensus_bench_data::findings::{
     Background, DISK_RULES, Finding, GENERATOR_LIMITED, LONG_LIFE, UNBATCHED, explains_disturbance, findings,
 };
 use consensus_bench_data::results::{
-    Advice, Bottleneck, Confidence, Outcome, Recommendation, Resource, Status, Symptom, Withheld,
+    Advice, Bottleneck, Confidence, Outcome, Recommendation, Resource, Severity, Status, Symptom, Withheld,
 };
 use consensus_bench_data::row::Row;
 use protocol_core::Descriptor;
@@ -85,12 +85,12 @@ fn add_finding(advice: &mut Advice, row: &Row, finding: Finding) {
 }
 
 /// Returns whether a finding without a recommendation is a defect of the protocol: a wrong reaction to an injected disk
-/// fault, or a cost or memory that grows with age. The other findings describe the load, the disk or the machine, and
-/// are not shown. That includes a pause that no function of the protocol explains.
+/// fault, a cost or memory that grows with age, or a pause that breaks the latency target. The other findings describe
+/// the load, the disk or the machine, and are not shown.
 pub fn is_defect(symptom: &Symptom) -> bool {
-    let Bottleneck { rule, resource, .. } = &symptom.bottleneck;
-    let grows = rule == LONG_LIFE && matches!(resource, Resource::Cpu | Resource::Memory);
-    grows || DISK_RULES.contains(&rule.as_str())
+    let Bottleneck { rule, resource, severity, .. } = &symptom.bottleneck;
+    let ages = rule == LONG_LIFE && *severity == Severity::High && *resource != Resource::Fsync;
+    ages || DISK_RULES.contains(&rule.as_str())
 }
 
 /// Copies the trial results from earlier advice on the same run.

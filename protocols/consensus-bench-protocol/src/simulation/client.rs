@@ -203,7 +203,7 @@ impl Clients {
     /// Records a replica's answer, and returns the combined answer if this one decides the outcome.
     pub(super) fn record_answer(&mut self, answered: Answered) -> Option<Answered> {
         let answered = if self.gathers_answers() { self.tally(answered)? } else { answered };
-        self.backlog.record(answered.id, answered.outcome.as_ref().err());
+        self.backlog.record(answered.id, answered.answered.0, answered.outcome.as_ref().err());
         Some(answered)
     }
 

@@ -81,6 +81,34 @@ fn a_simulated_cluster_serves_a_low_load_again_after_an_overload() {
     }
 }
 
+/// Returns the answers in time per second, for the requests of the fourth second of a constant rate.
+fn served_later(rate_per_s: u64, timeout: u64, client_delay: Duration) -> u64 {
+    const SECONDS: u64 = 5;
+    let mut spec = SimulationSpec::uniform(1, TICK, 1);
+    spec.client_delays = vec![client_delay];
+    let mut simulation = SimulatedCluster::launch(&spec, DriverOptions::default(), queue).unwrap();
+    for (id, at) in (0..).zip((0..SECONDS * SECOND).step_by((SECOND / rate_per_s) as usize)) {
+        simulation.submit(Time(at), command(id), Time(at + timeout));
+    }
+    simulation.run_until(Time(SECONDS * SECOND + timeout));
+    let is_served = |answer: &&Answered| {
+        let is_later = (3 * SECOND..4 * SECOND).contains(&answer.submitted.0);
+        is_later && answer.outcome.is_ok() && answer.answered.0 - answer.submitted.0 <= timeout
+    };
+    simulation.take_answers().iter().filter(is_served).count() as u64
+}
+
+#[test]
+fn an_overloaded_cluster_keeps_serving_even_if_its_first_window_outlasts_the_timeout() {
+    let served = served_later(4 * CAPACITY_PER_S, SECOND / 4, Duration::ZERO);
+    assert!(served >= CAPACITY_PER_S * 9 / 10, "{served}");
+}
+
+#[test]
+fn a_long_latency_is_not_mistaken_for_an_overload() {
+    assert_eq!(served_later(8_000, 2 * SECOND, Duration::from_millis(350)), 8_000);
+}
+
 #[test]
 fn a_simulated_replica_does_not_receive_expired_requests() {
     let mut simulation = simulate(ClientRule::Leader);

@@ -7,6 +7,7 @@ use super::super::finding::Finding;
 use crate::metric::{self, Key};
 use crate::results::{Change, Confidence, Resource, Severity};
 use crate::row::Row;
+use crate::scenario::StorageConfig;
 
 /// The name of the rules about a long life, and of their page.
 pub const LONG_LIFE: &str = "long-life";
@@ -35,7 +36,10 @@ fn long_pause(row: &Row) -> Option<Finding> {
     let place = count(metric_value(row, metric::LONGEST_PAUSE_AFTER_COMMANDS)?);
     let reason = format!("it pauses for {} after {place} commands", in_unit(pause_ns, "ns"));
     let severity = if pause_ns > target_ns { Severity::High } else { Severity::Medium };
-    let found = Finding::new(LONG_LIFE, Resource::ClusterThread, severity, reason)
+    // A cluster with a log on disk that pauses outside its own functions waits for the disk.
+    let waits_for_disk = row.plan.storage == StorageConfig::Wal && row.record.paused_in.is_none();
+    let resource = if waits_for_disk { Resource::Fsync } else { Resource::ClusterThread };
+    let found = Finding::new(LONG_LIFE, resource, severity, reason)
         .impact(pause_ns / target_ns)
         .confidence(Confidence::High)
         .seen(&facts(), metric::LONGEST_PAUSE_NS.name(), pause_ns, Some(limit_ns), "ns");

@@ -23,7 +23,9 @@ use crate::run::block::{BlockShape, MeasuredRound, launch_serving, measure_close
 use crate::run::core_use::CoreUse;
 
 const ROUNDS: u64 = 5;
-const MAX_TURNS_PER_ROUND: u64 = 10;
+/// A round has up to this many turns, or more if they would exceed `MAX_COMMANDS_PER_TURN`.
+const USUAL_TURNS_PER_ROUND: u64 = 10;
+const MAX_COMMANDS_PER_TURN: u64 = 10_000;
 /// The number of commands that a client should send in a turn. With fewer, the start and the end of the turn, when not
 /// all clients are busy, would lower the rate.
 const COMMANDS_PER_CLIENT_AND_TURN: u64 = 12;
@@ -54,9 +56,7 @@ pub(crate) fn run(
         return Err(stopped);
     }
     if interrupt::requested() {
-        // A part of the work is not the fixed work, so it gives no numbers.
         row.outcome = Outcome::Interrupted;
-        return Ok(());
     }
     row.metrics = metrics;
     row.disturbed.extend(CoreUse::disturbance(&runner.waited));
@@ -82,8 +82,10 @@ impl Runner<'_> {
         let log_bytes = || Ok::<_, RunError>(self.closed.stage().observe()?.total().log_bytes);
         let logged_before = log_bytes()?;
         let rounds = self.commit(clients, commands)?;
-        let committed = commits(&rounds.concat());
-        let logged = self.closed.stage().observe()?.total().log_bytes - logged_before;
+        if rounds.is_empty() {
+            return Ok(Vec::new());
+        }
+        let (committed, logged) = (commits(&rounds.concat()), log_bytes()?.saturating_sub(logged_before));
         let with_fewer = self.commit(fewer, commands / FEWER_CLIENTS_DIVISOR)?;
 
         let metrics = [
@@ -96,6 +98,7 @@ impl Runner<'_> {
         Ok(metrics.into_iter().flatten().collect())
     }
 
+    /// Commits the commands in turns. After an interrupt, returns the rounds that are complete.
     fn commit(&mut self, clients: usize, commands: u64) -> Result<Vec<Round>, RunError> {
         let mut rounds = Vec::new();
         for (number, sizes) in turn_sizes(clients, commands).into_iter().enumerate() {
@@ -126,7 +129,7 @@ impl Runner<'_> {
 fn turn_sizes(clients: usize, commands: u64) -> Vec<Vec<u64>> {
     let commands = commands.max(ROUNDS * clients as u64);
     let fitting = commands / (ROUNDS * COMMANDS_PER_CLIENT_AND_TURN * clients as u64);
-    let per_round = fitting.clamp(1, MAX_TURNS_PER_ROUND);
+    let per_round = fitting.clamp(1, USUAL_TURNS_PER_ROUND.max(commands / (ROUNDS * MAX_COMMANDS_PER_TURN)));
     let all = ROUNDS * per_round;
     let sizes = Vec::from_iter((0..all).map(|turn| (commands + turn) / all));
     sizes.chunks(per_round as usize).map(<[u64]>::to_vec).collect()
@@ -158,7 +161,9 @@ mod tests {
 
     #[test]
     fn turns_add_up_to_the_work() {
-        for (clients, commands, turns) in [(256, 300_000, 50), (2_048, 500_003, 20), (64, 1_001, 5)] {
+        for (clients, commands, turns) in
+            [(256, 300_000, 50), (2_048, 500_003, 20), (64, 1_001, 5), (256, 4_000_000, 400)]
+        {
             let sizes = turn_sizes(clients, commands);
             assert_eq!((sizes.len(), sizes.concat().len()), (5, turns));
             assert_eq!(sizes.concat().iter().sum::<u64>(), commands);

@@ -374,7 +374,8 @@ fn limits_and_stalls_of_the_disk_or_the_machine_are_no_defects() {
         ("linger-too-long", Resource::Network, false),
         ("resource-constraint", Resource::Cpu, false),
         (GENERATOR_LIMITED, Resource::Generator, false),
-        (LONG_LIFE, Resource::ClusterThread, false),
+        (LONG_LIFE, Resource::Fsync, false),
+        (LONG_LIFE, Resource::ClusterThread, true),
         (LONG_LIFE, Resource::Memory, true),
         ("failed-flush", Resource::Fsync, true),
     ] {

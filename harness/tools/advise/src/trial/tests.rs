@@ -99,7 +99,7 @@ fn plan_must_have_one_topology_and_one_size() {
 fn every_built_in_scenario_is_tried_as_it_is_or_refused() {
     for scenario in consensus_bench_data::plan::Plans::of_profile("quick").unwrap().all {
         let name = scenario.name.clone();
-        let is_one_load = ["load", "stress", "throughput", "durable", "latency", "resources"]
+        let is_one_load = ["load", "stress", "throughput", "durable", "fixed_work", "latency", "resources"]
             .iter()
             .any(|of| name.contains(of));
         let is_counted = matches!(scenario.work, Work::Exact(_));

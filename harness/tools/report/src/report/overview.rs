@@ -13,6 +13,7 @@ use consensus_bench_history::timestamp;
 use consensus_bench_table::{Cell, Table, quantity};
 use maud::{Markup, html};
 
+use super::charts::Card;
 use super::identity::Appearances;
 use super::material::Material;
 use super::story::{self, Board, BoardRow, CheckedTarget, Matrix, RunSummary, ordinal};
@@ -56,10 +57,10 @@ pub(super) fn format_utc_time(unix_s: u64) -> String {
 }
 
 /// Renders the rankings of protocols by rate, cost and outage, and then names the scenarios of the missing ones.
-pub(super) fn rankings(story: &RunSummary, looks: &Appearances) -> Markup {
-    let boards = |boards: &[Board]| (!boards.is_empty()).then(|| board_tables(boards, looks));
+pub(super) fn rankings(story: &RunSummary, cards: &[Card], looks: &Appearances) -> Markup {
+    let boards = |boards: &[Board]| (!boards.is_empty()).then(|| board_tables(boards, cards, looks));
     let costs = (!story.costs.is_empty())
-        .then(|| html! { @for boards in &story.costs { (cost_table(boards, looks)) } });
+        .then(|| html! { @for boards in &story.costs { (cost_table(boards, cards, looks)) } });
     let is_rate = |board: &Board| board.metric.has_quantity_of(metric::THROUGHPUT_PER_S);
     let about_costs = match Vec::from_iter(story.costs.iter().flatten().map(is_rate)) {
         rates if !rates.contains(&true) => "What does a commit cost in each protocol?",
@@ -95,10 +96,18 @@ pub(super) fn rankings(story: &RunSummary, looks: &Appearances) -> Markup {
     }
 }
 
-fn board_tables(boards: &[Board], looks: &Appearances) -> Markup {
+/// Renders the name of a board's scenario, as a link to its chart if the page has one.
+fn scenario_link(board: &Board, cards: &[Card]) -> Markup {
+    match cards.iter().any(|card| card.id == board.card) {
+        true => html! { a href={ "#" (board.card) } { (board.scenario) } },
+        false => html! { (board.scenario) },
+    }
+}
+
+fn board_tables(boards: &[Board], cards: &[Card], looks: &Appearances) -> Markup {
     html! {
         @for board in boards {
-            p.what { (board.label) ", in " a href={ "#" (board.card) } { (board.scenario) } }
+            p.what { (board.label) ", in " (scenario_link(board, cards)) }
             @for group in &board.groups {
                 @if !group.title.is_empty() && board.groups.len() > 1 { p.promise { (group.title) } }
                 @if group.rows.len() > 1 { p.verdict { (group.verdict) } }
@@ -137,7 +146,7 @@ fn bars(board: &Board, rows: &[BoardRow], looks: &Appearances) -> Markup {
 }
 
 /// Renders the table of one scenario, with a column for each cost.
-fn cost_table(boards: &[Board], looks: &Appearances) -> Markup {
+fn cost_table(boards: &[Board], cards: &[Card], looks: &Appearances) -> Markup {
     let Some(first) = boards.first() else { return html! {} };
     let row_of = |board: &Board, name: &str| -> Option<BoardRow> {
         board.groups.iter().flat_map(|group| &group.rows).find(|row| row.name == name).cloned()
@@ -149,7 +158,7 @@ fn cost_table(boards: &[Board], looks: &Appearances) -> Markup {
         table.add_row_of(Some(&row.protocol), once(row_name_cell(row, looks)).chain(costs));
     }
     html! {
-        p.what { "in " a href={ "#" (first.card) } { (first.scenario) } }
+        p.what { "in " (scenario_link(first, cards)) }
         (table.html())
         @if !first.note.is_empty() { p.note { (first.note) } }
     }

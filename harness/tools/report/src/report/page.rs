@@ -38,7 +38,7 @@ pub fn page(material: &Material) -> String {
         let looks = Appearances::of(material.protocols());
         let render = |part| match part {
             Lead::Families => summary::families(material),
-            Lead::Rankings => Some(overview::rankings(&story, &looks)),
+            Lead::Rankings => Some(overview::rankings(&story, &cards, &looks)),
             Lead::Matrix => Some(overview::matrix(&story, &looks)),
         };
         let unless_leading = |part| if part == lead { None } else { render(part) };

@@ -1,4 +1,4 @@
-//! The findings of a run as plain data: which protocol sustains the most load, what a commit costs, how a leader crash
+//! The findings of a run as plain data: which protocol commits the most, what a commit costs, how a leader crash
 //! affects clients, and whether the targets were met. The page and the terminal both render this data.
 
 use std::collections::BTreeSet;

@@ -96,7 +96,7 @@ fn page_is_complete_and_makes_no_network_requests() {
         ["https://a", "@import", "//e"]
     );
     for expected in [
-        "Which protocol sustains the most load?",
+        "Which protocol commits the most?",
         "set batch_commands from 1 to 64",
         "href=\"#cost\"",
         "<a href=\"#profile\">Where the CPU time goes</a></li>",

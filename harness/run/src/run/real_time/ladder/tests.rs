@@ -90,7 +90,8 @@ fn highest_rate_is_just_below_capacity_for_any_probe_length() {
             let limits = KneeSearch { probe_s, confirm_s: 2.0 * probe_s, ..QUICK };
             let ladder = climb_with_queue(limits, Queue::with_capacity(capacity), seed);
             let ratio = highest(&ladder) / capacity;
-            assert!((0.95..=1.0).contains(&ratio), "{capacity}/s, {probe_s} s, seed {seed}: {ratio}");
+            // A rate that fails its longer trial is lowered by a tenth.
+            assert!((0.9 * 0.95..=1.0).contains(&ratio), "{capacity}/s, {probe_s} s, seed {seed}: {ratio}");
             assert!(ladder.curve().iter().all(|point| !point.held || point.offered_per_s <= capacity));
             assert_eq!(ladder.knee().limit, KneeLimit::Target);
             assert_eq!(ladder.saturated_cpu().unwrap().value, 1.0 / capacity * 1e9);
@@ -120,7 +121,7 @@ fn a_tight_target_ends_the_ladder_below_the_capacity() {
         (Queue::with_capacity(10_000.0), Target { response_p99_ms: 1.0, ..Target::default() });
     let ladder = climb(QUICK, target, 1, |step, seed| queue.probe(step, seed));
     let (held, broke) = (highest(&ladder), ladder.knee().broke_at_per_s.unwrap());
-    assert!((4_000.0..8_000.0).contains(&held) && broke <= 1.03 * held, "{held} to {broke}");
+    assert!((4_000.0..8_000.0).contains(&held) && TRIAL_SHARES[1] * broke <= held + 1.0, "{held} to {broke}");
 }
 
 #[test]

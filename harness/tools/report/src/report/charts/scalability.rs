@@ -18,7 +18,11 @@ const FIT_POINTS: usize = 40;
 pub(super) fn card(material: &Material) -> Option<Card> {
     let mut views = Vec::new();
     for rows in material.scenarios() {
-        for replicas in cluster_sizes(&rows) {
+        // With one client count, a chart by clients would have only one mark for each protocol.
+        let has_curves = scalability_results(&rows)
+            .iter()
+            .any(|(_, found)| found.cells.iter().any(|cell| cell.clients != found.cells[0].clients));
+        for replicas in cluster_sizes(&rows).into_iter().filter(|_| has_curves) {
             views.push(view(&rows.title, format!("{replicas} replicas"), chart_by_clients(&rows, replicas)));
         }
         views.push(view(&rows.title, "by replicas", chart_by_replicas(&rows)));

@@ -8,7 +8,7 @@ use consensus_bench_data::output::printable;
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Better, Metric, guarantee_in_words, verdict_of};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::summary::OUTAGE;
+use consensus_bench_data::summary::{OUTAGE, fewer_clients};
 use consensus_bench_table::quantity::counted;
 use consensus_bench_table::{
     Headline, Layout, describe_machine, election_time_out, is_rising, latency_targets, read_notes,
@@ -79,8 +79,20 @@ impl<'a> BoardBuilder<'a> {
 
     fn fixed_work_rate(&self) -> Option<Board> {
         let rows = *self.scenarios_matching(&[IS_FIXED_WORK]).first()?;
-        let label = format!("commits per second with {} in flight", rows.shown().next()?.plan.clients);
-        self.board(rows, metric::THROUGHPUT_PER_S, &label, ids::FIXED_WORK)
+        let clients = rows.shown().next()?.plan.clients;
+        let label = format!("commits per second with {clients} in flight");
+        let mut board = self.board(rows, metric::THROUGHPUT_PER_S, &label, ids::FIXED_WORK)?;
+        let rankings = self.material.rankings.iter();
+        let rankings =
+            rankings.filter(|one| one.scenario == rows.scenario && one.metric == board.metric.name());
+        for left_out in rankings.flat_map(|one| &one.not_ranked) {
+            board.note += &format!("{} is not ranked: {}. ", left_out.protocol, left_out.reason);
+        }
+        if board.groups.iter().any(|group| group.rows.len() > 1) {
+            board.note +=
+                &format!("An order counts only if it holds with {} in flight too.", fewer_clients(clients));
+        }
+        Some(board)
     }
 
     fn sustained_rate(&self) -> Option<Board> {
