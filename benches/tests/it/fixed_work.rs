@@ -51,7 +51,7 @@ fn work_that_does_not_fit_its_time_limit_says_so() {
 
 #[test]
 fn clients_that_the_work_cannot_occupy_are_refused() {
-    let place = Place::with("s.toml", &SCENARIOS.replace("clients = 32", "clients = 5000"));
+    let place = Place::with("s.toml", SCENARIOS.replace("clients = 32", "clients = 5000"));
     let output = place.run("run -q --file s.toml --scenario work --protocol raft-rs");
     assert_eq!(output.status.code(), Some(2));
     assert!(text(&output.stderr).contains("a tenth of `measure.commands`"), "{}", text(&output.stderr));

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use super::plan::{Clock, EventLoad, Work};
+use super::plan::{Clock, EventLoad, Lifespan, Work};
 use super::topologies::Topologies;
 use super::{
     CostsConfig, ExactPlan, Hooks, KneeSearch, NetworkConfig, Phase, ScenarioError, Sweep, Target,
@@ -73,7 +73,7 @@ impl Checker<'_> {
                 self.check_range("measure.limit_s", span.limit_s, 0.1, 86_400.0, "0.1 to 86400")?;
                 if matches!(work, Work::FixedWork(_)) {
                     // Every client needs commands in every round, and a ranking needs a second, smaller number.
-                    let most = (crate::summary::fixed_commands(*span) / 10) as f64;
+                    let most = (span.commands.unwrap_or(Lifespan::USUAL_COMMANDS) / 10) as f64;
                     self.check_range(
                         "clients",
                         whole(scenario.clients),
