@@ -277,7 +277,10 @@ mod tests {
         assert_eq!(brief_tables(released.results()), brief::brief_tables(inner.results()));
         assert_eq!(released.protocols(), inner.protocols());
         assert_eq!(released.scenarios().len(), inner.scenarios().len());
-        let table = story::family_table(&story::families(&inner)).0.terminal();
+        // The released function returns one protocol for each family.
+        let mut firsts = story::families(&inner);
+        firsts.dedup_by_key(|family| family.name);
+        let table = story::family_table(&firsts).0.terminal();
         assert_eq!(family_table(&families(&released)).0.terminal(), table);
     }
 }
