@@ -353,35 +353,10 @@ pub fn burn_ns() -> f64 {
 
 #[cfg(test)]
 mod tests {
-    use async_trait::async_trait;
-    use protocol_core::{AppliedLog, Fault, FaultError, Observation, Phases, ReplicaId, Slot};
+    use protocol_core::{Phases, Slot};
 
+    use super::super::holding::Holding;
     use super::*;
-
-    /// A cluster that keeps its requests until the test answers them.
-    #[derive(Default)]
-    struct Holding(Mutex<Vec<Request>>);
-
-    #[async_trait]
-    impl Cluster for Holding {
-        fn submit(&self, request: Request) {
-            locked(&self.0).push(request);
-        }
-
-        async fn inject(&self, _: Fault) -> Result<(), FaultError> {
-            Ok(())
-        }
-
-        fn observe(&self) -> Observation {
-            Observation::default()
-        }
-
-        fn audit(&self) -> Vec<(ReplicaId, AppliedLog)> {
-            Vec::new()
-        }
-
-        async fn stop(&self) {}
-    }
 
     #[test]
     fn answers_after_a_timeout_start_no_command_and_complete_no_other_round() {

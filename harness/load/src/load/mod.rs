@@ -7,6 +7,8 @@
 mod arrivals;
 mod blocks;
 mod closed_loop;
+#[cfg(test)]
+mod holding;
 mod open_loop;
 mod outlet;
 mod outside_stalls;

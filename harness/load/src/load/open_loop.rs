@@ -473,42 +473,16 @@ fn next_rate(rate: f64, ramp: Option<Ramp>, success: f64) -> f64 {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Mutex;
+    use protocol_core::{Committed, Phases, Slot, locked};
 
-    use async_trait::async_trait;
-    use protocol_core::{AppliedLog, Committed, Fault, FaultError, Phases, ReplicaId, Slot, locked};
-
+    use super::super::holding::Holding;
     use super::*;
-
-    /// A cluster that keeps its requests until the test answers them.
-    #[derive(Default)]
-    struct Stuck(Mutex<Vec<Request>>);
-
-    #[async_trait]
-    impl Cluster for Stuck {
-        fn submit(&self, request: Request) {
-            locked(&self.0).push(request);
-        }
-
-        async fn inject(&self, _: Fault) -> Result<(), FaultError> {
-            Ok(())
-        }
-
-        fn observe(&self) -> Observation {
-            Observation::default()
-        }
-
-        fn audit(&self) -> Vec<(ReplicaId, AppliedLog)> {
-            Vec::new()
-        }
-
-        async fn stop(&self) {}
-    }
 
     #[test]
     fn an_overload_waits_in_front_of_the_cluster_even_after_its_phase() {
         const REQUESTS: u64 = 20_000;
-        let (pacer, stuck, timeout) = (Pacer::start(), Arc::new(Stuck::default()), Duration::from_secs(3600));
+        let (pacer, stuck, timeout) =
+            (Pacer::start(), Arc::new(Holding::default()), Duration::from_secs(3600));
         let cluster: Arc<dyn Cluster> = stuck.clone();
         let book = Arc::new(RequestTracker::new(pacer.epoch(), timeout, usize::MAX));
         let (arrivals, progress) = (Arrivals::Constant, &Progress::default());
