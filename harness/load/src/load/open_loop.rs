@@ -490,12 +490,17 @@ mod tests {
             OpenLoop { cluster: &cluster, book: &book, arrivals, payload: b"x", timeout, seed: 1, progress };
         let phase =
             Phase { kind: PhaseKind::Stress, duration_s: 0.1, rate_per_s: 1e6, ramp: None, requests: None };
-        while book.submitted() < REQUESTS {
+        let committed = Committed { slot: Slot(0), output: 0, phases: Phases::default() };
+        // A cluster that has never answered gets all requests until the first one times out.
+        run_phase(&pacer, &load, &Phase { rate_per_s: 100.0, ..phase.clone() });
+        std::mem::take(&mut *locked(&stuck.0))
+            .into_iter()
+            .for_each(|request| request.reply.answer(Ok(committed)));
+        while !book.has_backlog() || book.submitted() < REQUESTS {
             run_phase(&pacer, &load, &phase);
         }
-        assert!(book.has_backlog() && (locked(&stuck.0).len() as u64) < book.submitted());
+        assert!(locked(&stuck.0).len() < book.open() as usize);
 
-        let committed = Committed { slot: Slot(0), output: 0, phases: Phases::default() };
         while book.open() > 0 {
             let requests = std::mem::take(&mut *locked(&stuck.0));
             assert!(!requests.is_empty(), "answers make room for more requests");
