@@ -207,7 +207,13 @@ fn legend(chart: &ChartData, looks: &Appearances) -> Markup {
                     (series.name)
                 }
             }
-            @if models > 0 { li.muted { "thin lines without marks: computed, reported by the protocol, or of one generator" } }
+            @if models > 0 {
+                li.muted {
+                    "thin lines without marks: "
+                    @if chart.series.iter().any(|series| series.name.ends_with(", base")) { "the base" }
+                    @else { "computed, reported by the protocol, or of one generator" }
+                }
+            }
         }
     }
 }
