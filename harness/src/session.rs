@@ -15,6 +15,7 @@ use std::path::Path;
 use std::sync::OnceLock;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
+use consensus_bench_baseline::RuleOverrides;
 use consensus_bench_data::analysis::analysis_of;
 use consensus_bench_data::exit::{
     EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, print_violations, unless_interrupted,
@@ -23,7 +24,7 @@ use consensus_bench_data::files::write_results;
 use consensus_bench_data::output::{has_failed, note, printable, say};
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::{Knob, Manifest, Outcome, SCHEMA_VERSION};
-use consensus_bench_data::row::{Row, Run};
+use consensus_bench_data::row::{Build, Row, Run};
 use consensus_bench_data::store::{
     NamedRuns, RunFolder, SaveReport, Store, StoreError, check_name, git_commit, note_program,
 };
@@ -97,6 +98,16 @@ pub struct SessionOptions {
     pub is_test: bool,
 }
 
+/// What Criterion's flags ask of a run, beyond its options.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) struct Preferences {
+    /// Whether the summary has colours, or `None` to decide by the terminal.
+    pub(crate) colours: Option<bool>,
+    /// Whether no HTML is written.
+    pub(crate) has_no_pages: bool,
+    pub(crate) rules: RuleOverrides,
+}
+
 /// A run in progress.
 pub struct Session {
     store: Store,
@@ -108,6 +119,9 @@ pub struct Session {
     baseline: Option<NamedRuns>,
     /// Whether the run started with a baseline. The comparison takes the value out of `baseline`.
     has_baseline: bool,
+    /// The baseline that is compared in place of this run, which then measures nothing.
+    loaded: Option<NamedRuns>,
+    preferences: Preferences,
     results: Run,
     /// The run as programs read it, which is converted when they ask for it.
     released: OnceLock<RunResults>,
@@ -165,6 +179,7 @@ impl Session {
             rows: Vec::new(),
             analysis: None,
             refused: Vec::new(),
+            build: Some(Build::of_this_program()),
         };
         Ok(Session {
             store,
@@ -174,6 +189,8 @@ impl Session {
             options,
             has_baseline: baseline.is_some(),
             baseline,
+            loaded: None,
+            preferences: Preferences::default(),
             results,
             released: OnceLock::new(),
             throttle: WriteThrottle::start(),
@@ -193,6 +210,10 @@ impl Session {
     /// Sets whether every table is printed at the end, instead of one short table for each scenario.
     pub(crate) fn with_details(self, details: bool) -> Session {
         Session { details, ..self }
+    }
+
+    pub(crate) fn with_preferences(self, preferences: Preferences) -> Session {
+        Session { preferences, ..self }
     }
 
     /// Runs the pairs in order until the run is stopped. A pair that fails does not stop the others.
@@ -393,8 +414,13 @@ impl Session {
 }
 
 /// Prints how many rows were saved to a baseline, and which rows were not.
-pub(crate) fn print_saved(name: &str, report: &SaveReport) {
-    say!("baseline `{name}`: {} saved", counted(report.saved.len(), "row"));
+pub(crate) fn print_saved(store: &Store, name: &str, report: &SaveReport) {
+    let listed = store.list_baselines().unwrap_or_default().into_iter().find(|entry| entry.name == name);
+    let kept = match listed.map_or(0, |entry| entry.rows).saturating_sub(report.saved.len()) {
+        0 => String::new(),
+        kept => format!(", and {kept} of earlier runs kept"),
+    };
+    say!("baseline `{name}`: {} saved{kept}", counted(report.saved.len(), "row"));
     for row in &report.not_saved {
         say!("baseline `{name}`: {} not saved: {}", row.row, row.reason);
     }

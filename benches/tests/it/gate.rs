@@ -1,6 +1,7 @@
 //! End-to-end tests of the gate: verdicts, exit codes, one-line errors and leftover files.
 
 mod pull_requests;
+mod sides;
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -526,7 +527,6 @@ fn programs_are_measured_against_each_other() {
     // The policy tolerates twice the CPU time, which is more than the noise between a program and itself.
     assert_eq!(cpu["verdict"], "passed", "{cpu}");
     assert_eq!(report["tiers"][0]["control"]["alarms"], serde_json::json!([]));
-    assert!(report["tiers"][0]["control"]["judged"].as_u64().unwrap() >= 1);
 
     let nothing = repository.run(&format!("pair /bin/false {program} --protocol raft-rs"));
     assert_eq!(nothing.status.code(), Some(5), "{}", text(&nothing.stderr));

@@ -40,7 +40,7 @@ fn missing_or_changed_program_is_reported_and_numbers_remain() {
     let warning = "baseline `before`: timings will get no verdict: ";
     assert!(text(&run.stderr).contains(warning), "{}", text(&run.stderr));
     std::fs::remove_file(place.home().join("baselines/before/kept-programs")).unwrap();
-    compared(0, "it was saved without its program");
+    compared(5, "it was saved without its program");
     assert!(text(&place.run("baseline show before").stdout).contains("brief"));
 }
 
@@ -51,10 +51,10 @@ fn a_program_that_could_not_be_kept_fails_the_saving() {
     std::fs::write(place.home().join("programs"), "").unwrap();
     let saved = place.run("run -q --no-history --file s.toml --protocol raft-rs --save before");
     let said = text(&saved.stderr);
-    assert!(saved.status.code() == Some(1) && said.contains("are saved but not the program"), "{said}");
+    assert!(saved.status.code() == Some(1) && said.contains("the program can't be kept"), "{said}");
 }
 
-/// Saves a baseline, applies `change` to each of its files, and returns the exit code and output of a comparison with
+/// Saves a baseline without its program, applies `change` to each of its files, and returns the exit code and output of a comparison with
 /// it.
 fn against_changed(scenarios: &str, change: impl Fn(&mut serde_json::Value)) -> (Option<i32>, String) {
     let place = Place::new();
@@ -70,12 +70,13 @@ fn against_changed(scenarios: &str, change: impl Fn(&mut serde_json::Value)) -> 
             std::fs::write(&path, saved.to_string()).unwrap();
         }
     }
+    std::fs::remove_file(place.home().join("baselines/b/kept-programs")).ok();
     let compared = run("--baseline");
     (compared.status.code(), text(&compared.stdout) + &text(&compared.stderr))
 }
 
 #[test]
-fn timings_do_not_pass_a_baseline_of_another_machine_although_the_counts_are_equal() {
+fn timings_of_another_machine_without_their_program_do_not_pass_although_the_counts_are_equal() {
     let (code, said) = against_changed("cost,low_load", |saved| {
         saved["manifest"]["machine"]["fingerprint"] = "000000000000".into();
     });

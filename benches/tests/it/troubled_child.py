@@ -88,7 +88,8 @@ def server(node: str, folder: str, host: str, port: str, first_port: str) -> Non
     asyncio.run(listen())
 
 
-ROLE = sys.argv[1]
+# The request for a block comes on standard input.
+ROLE = sys.argv[1] if sys.argv[1:] else "block"
 if ROLE == "replica":
     replica()
 elif ROLE == "server":

@@ -64,30 +64,24 @@ impl Source {
     }
 }
 
-/// Returns a spinner that shows the current step on standard error. It is hidden if standard error is not a terminal.
+/// Returns a spinner that shows the current step on standard error. Without a terminal, the step is printed once a minute
+/// instead.
 pub fn step_line() -> ProgressBar {
-    if !std::io::stderr().is_terminal() {
-        return ProgressBar::hidden();
-    }
-    let line = ProgressBar::new_spinner();
-    line.enable_steady_tick(Duration::from_millis(200));
-    line
-}
-
-/// Returns a [`step_line`] that also appears in logs: without a terminal, the current step is printed once a minute.
-pub fn logged_step_line() -> ProgressBar {
     const LOG_INTERVAL: Duration = Duration::from_secs(60);
-    let line = step_line();
-    let shown = line.downgrade();
-    if line.is_hidden() {
-        std::thread::spawn(move || {
-            for minutes in 1.. {
-                std::thread::sleep(LOG_INTERVAL);
-                let Some(line) = shown.upgrade().filter(|line| !line.is_finished()) else { return };
-                note!("after {minutes} min: {}", line.message());
-            }
-        });
+    if std::io::stderr().is_terminal() {
+        let line = ProgressBar::new_spinner();
+        line.enable_steady_tick(Duration::from_millis(200));
+        return line;
     }
+    let line = ProgressBar::hidden();
+    let shown = line.downgrade();
+    std::thread::spawn(move || {
+        for minutes in 1.. {
+            std::thread::sleep(LOG_INTERVAL);
+            let Some(line) = shown.upgrade().filter(|line| !line.is_finished()) else { return };
+            note!("after {minutes} min: {}", line.message());
+        }
+    });
     line
 }
 

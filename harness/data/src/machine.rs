@@ -36,7 +36,7 @@ pub fn describe() -> Machine {
         memory_bytes: system.total_memory(),
         os: System::long_os_version().unwrap_or_else(unknown),
         kernel: System::kernel_version().unwrap_or_else(unknown),
-        rustc: env!("CONSENSUS_BENCH_RUSTC").to_string(),
+        rustc: consensus_bench_load::machine::COMPILER.to_string(),
     };
     if let Some(cores) = CpuQuota::of_this_process().cores() {
         apply_cpu_quota(&mut machine, cores);

@@ -16,6 +16,8 @@ use serde::{Deserialize, Serialize};
 
 /// Version of the line that a block prints.
 pub const BLOCK_VERSION: u32 = 1;
+/// The name of the scenario that [`measure_block`] measures, with all its defaults.
+pub const BLOCK_SCENARIO: &str = "commit";
 /// The metrics of a block, each with its name, unit and better direction. CPU time comes first, because a busy machine
 /// affects it least.
 pub const PAIRED_METRICS: [(&str, &str, Better); 3] = [
@@ -79,7 +81,7 @@ pub fn measure_block(
     spec: &BlockSpec,
     folder: &Path,
 ) -> Result<Block, RunError> {
-    let job = job_of(registration, &Plan::named("commit"), Limits::default());
+    let job = job_of(registration, &Plan::named(BLOCK_SCENARIO), Limits::default());
     if job.protocol.descriptor().order == Order::Set {
         return Err(RunError::Failed(
             "gossip does not guarantee delivery, so a closed loop might never finish".into(),

@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use consensus_bench_data::plan::{Lifespan, Plan};
 use consensus_bench_data::scenario::{StorageConfig, TimingConfig, TransportKind};
 use consensus_bench_load::load_kind::LoadKind;
 
-use crate::interleave::time_per_block;
 use crate::judge::Rules;
 use crate::quantity::BlockQuantity;
 use crate::request::{BlockLoad, LifeRequest, RowBlock};
@@ -31,8 +30,6 @@ const SERVER_START_TIME: Duration = Duration::from_secs(3);
 const SERVER_BLOCK_MS: f64 = 1_500.0;
 const SERVER_CONFIRM_PAIRS: usize = 12;
 const SERVER_TOLERANCE: f64 = 0.1;
-/// With fewer fresh pairs, even a change in every one of them is not significant after the correction.
-const MIN_CONFIRM_PAIRS: usize = 14;
 /// CPU time gets up to this multiple of the usual fresh pairs. Its blocks are short, and more of them compensate for a
 /// busy machine.
 const MAX_CPU_PAIRS_FACTOR: usize = 10;
@@ -40,6 +37,8 @@ const MAX_CPU_PAIRS_FACTOR: usize = 10;
 /// undecided.
 const MAX_SCREENINGS: usize = 3;
 const MAX_CPU_SCREENINGS: usize = 7;
+/// A time limit leaves room for this multiple of the first screening.
+const MIN_LIMIT_FACTOR: u32 = 4;
 /// The approximate duration of a life, in seconds.
 const LIFE_S: f64 = 3.0;
 /// A block of an open loop lasts for at least this many requests.
@@ -126,13 +125,6 @@ pub fn tcp_and_log_variants(cluster: &Plan) -> [Plan; 2] {
 pub const GOSSIP_TIMING: TimingConfig =
     TimingConfig { heartbeat_ms: 10.0, election_min_ms: 300.0, election_max_ms: 600.0 };
 
-impl BlockQuantity {
-    /// Returns the quantity with the wider tolerance for servers.
-    pub fn for_servers(self) -> BlockQuantity {
-        self.with_min_tolerance(SERVER_TOLERANCE)
-    }
-}
-
 /// The numbers that a user's policy sets for all comparisons.
 #[derive(Clone, Copy, Debug)]
 pub struct SamplingPolicy {
@@ -159,10 +151,10 @@ pub struct SamplingPlan {
     pub injected_slowdown: f64,
     /// After this time, only comparisons whose CPU time is undecided are screened again.
     pub(super) rescreen_budget: Duration,
+    /// The time after which no round begins.
+    pub(super) until: Option<Instant>,
     /// Whether any of the protocols is an external server.
     pub(super) has_servers: bool,
-    /// Whether a comparison also gets fresh rounds when a change merely can't be excluded.
-    pub(super) is_thorough: bool,
 }
 
 impl SamplingPlan {
@@ -173,14 +165,25 @@ impl SamplingPlan {
             seed,
             injected_slowdown: 0.0,
             rescreen_budget: Duration::MAX,
+            until: None,
             has_servers: false,
-            is_thorough: false,
         }
     }
 
-    /// Returns the gate's variant of the plan, which takes minutes longer but leaves little undecided.
-    pub fn thorough(self) -> SamplingPlan {
-        SamplingPlan { is_thorough: true, ..self }
+    /// Returns the plan with a time after which no round begins.
+    pub fn ending_at(self, until: Instant) -> SamplingPlan {
+        SamplingPlan { until: Some(until), ..self }
+    }
+
+    /// Returns the plan with only the first half of its remaining time.
+    pub(super) fn first_half(&self) -> SamplingPlan {
+        let halfway = |until: Instant| until - until.saturating_duration_since(Instant::now()) / 2;
+        SamplingPlan { until: self.until.map(halfway), ..self.clone() }
+    }
+
+    /// Returns whether no further round may begin.
+    pub fn is_over(&self) -> bool {
+        self.until.is_some_and(|until| Instant::now() >= until)
     }
 
     pub(super) fn rules(&self, quantity: &BlockQuantity) -> Rules {
@@ -191,11 +194,9 @@ impl SamplingPlan {
         }
     }
 
-    /// Returns the fewest and the most fresh pairs for a suspect.
-    pub(super) fn fresh_pair_limits(&self, is_cpu: bool) -> (usize, usize) {
-        let usual = self.policy.confirm_pairs;
-        let fewest = if self.is_thorough { usual } else { MIN_CONFIRM_PAIRS.min(usual) };
-        (fewest, if is_cpu && !self.has_servers { MAX_CPU_PAIRS_FACTOR * usual } else { usual })
+    /// Returns the most fresh pairs that a suspect gets.
+    pub(super) fn max_fresh_pairs(&self, is_cpu: bool) -> usize {
+        self.policy.confirm_pairs * if is_cpu && !self.has_servers { MAX_CPU_PAIRS_FACTOR } else { 1 }
     }
 
     /// Returns the most pairs with which a comparison is screened.
@@ -204,9 +205,20 @@ impl SamplingPlan {
         screenings * self.policy.screen_pairs
     }
 
-    /// Adapts the plan to servers.
-    pub fn for_servers(mut self) -> SamplingPlan {
-        self.has_servers = true;
+    /// Widens the tolerances of the comparisons of servers, and adapts the plan if there are any. `is_server` is called
+    /// with the name of a protocol.
+    pub fn adapted_to_servers(
+        mut self,
+        comparisons: &mut [PairedComparison],
+        is_server: impl Fn(&str) -> bool,
+    ) -> SamplingPlan {
+        for spec in comparisons.iter_mut().filter(|spec| is_server(&spec.base.protocol)) {
+            spec.quantities.iter_mut().for_each(|one| *one = one.with_min_tolerance(SERVER_TOLERANCE));
+            self.has_servers = true;
+        }
+        if !self.has_servers {
+            return self;
+        }
         let policy = &mut self.policy;
         policy.block_ms = policy.block_ms.max(SERVER_BLOCK_MS);
         policy.confirm_pairs = policy.confirm_pairs.min(SERVER_CONFIRM_PAIRS);
@@ -220,12 +232,17 @@ impl SamplingPlan {
     pub fn fit_to_budget(mut self, budget: Duration, comparisons: &[PairedComparison]) -> SamplingPlan {
         const MIN_BLOCK_MS: f64 = 60.0;
         let blocks = SCREEN_SIDES * comparisons.len() * self.policy.screen_pairs;
-        let each = time_per_block(budget, blocks).saturating_sub(START_TIME).as_secs_f64()
+        let each = budget.div_f64(blocks.max(1) as f64).saturating_sub(START_TIME).as_secs_f64()
             / (1.0 + OVERHEAD_FRACTION);
         self.policy.block_ms =
             (each * 1e3).clamp(MIN_BLOCK_MS.min(self.policy.block_ms), self.policy.block_ms);
         self.rescreen_budget = budget;
         self
+    }
+
+    /// Returns the time limit of comparisons that no gate schedules: `least`, or a multiple of their first screening.
+    pub fn time_limit(&self, least: Duration, comparisons: &[PairedComparison]) -> Duration {
+        least.max(MIN_LIMIT_FACTOR * self.estimated_duration(comparisons))
     }
 
     /// Returns the estimated duration of the first screening of the comparisons.

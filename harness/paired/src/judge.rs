@@ -108,6 +108,11 @@ pub struct Judgement {
     pub shift: Shift,
 }
 
+/// Returns whether a verdict is a regression or an improvement.
+pub fn is_change(judged: &Judgement) -> bool {
+    matches!(judged.verdict, FindingVerdict::Regressed | FindingVerdict::Improved)
+}
+
 /// The change from the first to the second value of some pairs, on a logarithmic scale.
 pub struct LogShift {
     /// The logarithms of the pairs' ratios.
@@ -161,11 +166,6 @@ fn detectable(logs: &[f64]) -> f64 {
     (student(Z_SIGNIFICANT) + student(Z_POWER)) * standard_error
 }
 
-/// Returns the number of pairs needed to detect a relative change of this size, given the spread of `shift`.
-pub(super) fn pairs_to_detect(shift: &Shift, change: f64) -> f64 {
-    shift.pairs as f64 * (shift.detectable / change).powi(2)
-}
-
 /// Returns whether the screening blocks call for fresh ones: they suggest a change, or can't exclude one beyond the
 /// tolerance.
 pub fn suspicious(shift: &Shift, rules: &Rules) -> bool {
@@ -195,15 +195,15 @@ pub fn judge(shift: Shift, rules: &Rules, stage: DecidingStage) -> Judgement {
 }
 
 /// A shift, oriented so that positive values are worse.
-struct Worsening {
-    estimate: f64,
-    lower: f64,
-    upper: f64,
+pub(super) struct Worsening {
+    pub(super) estimate: f64,
+    pub(super) lower: f64,
+    pub(super) upper: f64,
 }
 
 /// Orients a shift so that halving a throughput is as bad as doubling a time: a throughput of 1 / (1 + x) counts as
 /// worse by x.
-fn worsening(shift: &Shift, better: Better) -> Worsening {
+pub(super) fn worsening(shift: &Shift, better: Better) -> Worsening {
     let inverse = |relative: f64| (1.0 + relative).recip() - 1.0;
     match better {
         Better::Higher => Worsening {

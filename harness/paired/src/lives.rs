@@ -1,127 +1,244 @@
 //! Compares base and head over a long life: pauses, the cost of a commit in an aged cluster, and settled memory.
 //!
 //! A life takes seconds, but repeats exactly and averages over many commands. So one round of both sides can clear a
-//! quantity, and a change counts when each of three rounds shows it.
+//! quantity. A change in two rounds makes it a suspect, which the judge decides from fresh rounds like any other.
 
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use consensus_bench_data::child::ChildError;
 use consensus_bench_data::plan::Lifespan;
 use consensus_bench_load::machine::allowed_cores;
 use consensus_bench_load::quantity::count;
-use consensus_bench_run::life::Life;
+use consensus_bench_run::life::{Life, Pause};
 use protocol_core::locked;
 
-use crate::comparison::{BASE, HEAD, PairedComparison};
-use crate::decision::{ComparisonError, PairedResult};
+use crate::comparison::{BASE, HEAD, PairedComparison, SamplingPlan};
+use crate::decision::{MeasuredRounds, PairedResult, decide};
 use crate::duet::run_concurrently;
+use crate::error::ComparisonError;
 use crate::fresh_life::request_life;
 use crate::judge::{FindingVerdict, Judgement, Shift};
-use crate::pauses::{self, Pauses};
+use crate::pauses::{MIN_GROWTH_NS, Pauses};
 use crate::quantity::BlockQuantity;
+use crate::row_block::Readings;
 
-const ROUNDS: usize = 3;
+const SCREEN_ROUNDS: usize = 2;
 /// The number of bytes by which memory must grow in addition to its tolerance.
 const MIN_GROWTH_BYTES: f64 = 16_384.0;
+/// A fresh life that only confirms a pause ends this many slices after it.
+const SLICES_AFTER_PAUSE: u64 = 20;
 /// Lives may hold gigabytes, so at most this many comparisons run at once.
 const MAX_CONCURRENT_COMPARISONS: usize = 4;
 
-/// Runs comparisons of long lives, each on its own core.
-pub(super) fn run_all(comparisons: &[(&PairedComparison, Lifespan)]) -> Vec<PairedResult> {
+/// The lives of base and head in one round, or the reason why there are none.
+type LivesOrError = Result<[Life; 2], ComparisonError>;
+
+/// The screened lives of a comparison.
+pub(super) struct ScreenedLives {
+    /// The number of rounds, and the last one.
+    rounds: usize,
+    last: [Life; 2],
+    suspects: Vec<BlockQuantity>,
+    cleared: Vec<BlockQuantity>,
+    /// The head's pause that has changed, and the base's pause that it replaces.
+    changed: Option<(Pause, Option<Pause>)>,
+}
+
+/// Screens comparisons of long lives.
+pub(super) fn screen_all(
+    comparisons: &[(&PairedComparison, Lifespan)],
+    plan: &SamplingPlan,
+) -> Vec<Result<ScreenedLives, ComparisonError>> {
+    on_all_cores(comparisons.len(), |index, core| {
+        let (spec, span) = comparisons[index];
+        ScreenedLives::new(&spec.quantities, plan, || run_both_lives(spec, span, core))
+    })
+}
+
+/// Decides the comparisons that were screened.
+pub(super) fn decide_all(
+    comparisons: &[(&PairedComparison, Lifespan)],
+    screened: &[Result<ScreenedLives, ComparisonError>],
+    plan: &SamplingPlan,
+) -> Vec<PairedResult> {
+    on_all_cores(comparisons.len(), |index, core| match (&screened[index], comparisons[index]) {
+        (Ok(lives), (spec, span)) => lives.decide(plan, |commands| {
+            run_both_lives(spec, Lifespan { commands: Some(commands), ..span }, core)
+        }),
+        (Err(error), _) => PairedResult { failure: Some(error.clone()), ..PairedResult::default() },
+    })
+}
+
+/// Calls `work` with each index below `count` and a core of its own, and returns the results in order.
+fn on_all_cores<T: Send>(count: usize, work: impl Fn(usize, Option<usize>) -> T + Sync) -> Vec<T> {
     let mut cores =
         Vec::from_iter(allowed_cores().into_iter().rev().take(MAX_CONCURRENT_COMPARISONS).map(Some));
     cores.resize(cores.len().max(1), None);
-    let (waiting, results) = (
-        Mutex::new(comparisons.iter().enumerate()),
-        Mutex::new(vec![PairedResult::default(); comparisons.len()]),
-    );
-    let next = || locked(&waiting).next();
-    run_concurrently(None, &Vec::from_iter(0..cores.len()), |worker| {
-        while let Some((index, &(spec, span))) = next() {
-            let found = run_comparison(&spec.quantities, || run_both_lives(spec, span, cores[worker]));
-            locked(&results)[index] = found;
-        }
+    let waiting = Mutex::new(0..count);
+    let of_workers = run_concurrently(None, &Vec::from_iter(0..cores.len()), |worker| {
+        Vec::from_iter(
+            std::iter::from_fn(|| locked(&waiting).next()).map(|index| (index, work(index, cores[worker]))),
+        )
     });
-    locked(&results).clone()
+    BTreeMap::from_iter(of_workers.into_iter().flatten()).into_values().collect()
 }
 
-/// Runs both lives, and returns them or the side that failed.
-fn run_both_lives(
-    spec: &PairedComparison,
-    span: Lifespan,
-    core: Option<usize>,
-) -> Result<[Life; 2], (usize, ChildError)> {
+fn run_both_lives(spec: &PairedComparison, span: Lifespan, core: Option<usize>) -> LivesOrError {
     let live = |side| {
         let setup = if side == HEAD { &spec.head } else { &spec.base };
-        let life = request_life(&setup.program, spec.life_request(setup, span, None))
-            .map_err(|error| (side, error))?
-            .life;
+        let life = request_life(&setup.program, spec.life_request(setup, span, None))?.life;
         match life.safety.violations.first() {
-            Some(reason) => Err((side, ChildError::Unsafe { reason: reason.clone() })),
+            Some(reason) => Err(ChildError::Unsafe { reason: reason.clone() }),
             None if life.was_overloaded => {
                 let reason = "it cannot keep up with the load of a simulated long life".into();
-                Err((side, ChildError::Failed { program: setup.program.clone(), reason }))
+                Err(ChildError::Failed { program: setup.program.clone(), reason })
             }
             None => Ok(life),
         }
     };
-    let mut lives = run_concurrently(core, &[BASE, HEAD], live);
-    match (lives.remove(HEAD), lives.remove(BASE)) {
-        (Ok(head), Ok(base)) => Ok([base, head]),
-        // Any other failure counts against the head only if the base runs.
-        (Err(failure @ (_, ChildError::Unsafe { .. })), _) | (_, Err(failure)) | (Err(failure), _) => {
-            Err(failure)
-        }
+    let lives = run_concurrently(core, &[BASE, HEAD], |side| {
+        live(side).map_err(|error| ComparisonError::of_side(side, error))
+    });
+    match ComparisonError::first_of(lives.iter().filter_map(|life| life.as_ref().err().cloned())) {
+        Some(error) => Err(error),
+        None => Ok([lives[BASE].clone()?, lives[HEAD].clone()?]),
     }
 }
 
-fn run_comparison(
-    quantities: &[BlockQuantity],
-    mut round: impl FnMut() -> Result<[Life; 2], (usize, ChildError)>,
-) -> PairedResult {
-    let (mut result, mut rounds) = (PairedResult::default(), Vec::new());
-    while rounds.len() < ROUNDS
-        && (rounds.is_empty() || quantities.iter().any(|one| needs_another_round(one, &rounds)))
-    {
-        match round() {
-            Ok(lives) => rounds.push(lives),
-            Err((side, error)) => return PairedResult::failed(side, &error),
-        }
-        // A time limit may have ended one life earlier.
-        let slices = rounds.iter().flatten().map(|life| life.slices_ns.len()).min().unwrap_or(0);
-        rounds.iter_mut().flatten().for_each(|life| life.truncate(slices));
-    }
-    let mut added = None;
-    for quantity in quantities {
-        let mut seen = Vec::from_iter(rounds.iter().filter_map(|lives| values(quantity, lives)));
-        if is_pause(quantity) && !seen.is_empty() {
-            let [base, head] = recurring_pauses(&rounds);
-            added = head.longest_added(&base, quantity.tolerance);
-            seen = vec![
-                added.map_or((base.longest_ns(), head.longest_ns()), |(pause, before)| (before, pause.ns)),
-            ];
-        }
-        match seen.last() {
-            Some(&last) => {
-                result.metrics.insert(quantity.metric, judge_quantity(quantity, &seen, rounds.len()));
-                result.medians.insert(quantity.metric, (last.0.max(1.0), last.1));
+impl ScreenedLives {
+    /// Screens one comparison. `round` runs both lives.
+    fn new(
+        quantities: &[BlockQuantity],
+        plan: &SamplingPlan,
+        mut round: impl FnMut() -> LivesOrError,
+    ) -> Result<ScreenedLives, ComparisonError> {
+        let mut screened: Vec<[Life; 2]> = Vec::new();
+        while screened.len() < SCREEN_ROUNDS
+            && (screened.is_empty() || quantities.iter().any(|one| is_open(one, &screened)))
+        {
+            if plan.is_over() {
+                return Err(ComparisonError::OutOfTime);
             }
-            // Without a counting allocator there is no memory to compare.
-            None if quantity.metric == BlockQuantity::SETTLED_HEAP.metric => {}
-            None => result.failure = Some(ComparisonError::TooSlow),
+            screened.push(round()?);
+            // A time limit may have ended one life earlier.
+            let slices = screened.iter().flatten().map(|life| life.slices_ns.len()).min().unwrap_or(0);
+            screened.iter_mut().flatten().for_each(|life| life.truncate(slices));
+        }
+        let changed =
+            quantities.iter().find(|one| is_pause(one)).and_then(|pause| changed_pause(pause, &screened));
+        let is_suspect =
+            |one: &&BlockQuantity| if is_pause(one) { changed.is_some() } else { is_open(one, &screened) };
+        let (suspects, cleared) = quantities.iter().partition(is_suspect);
+        let rounds = screened.len();
+        Ok(ScreenedLives { rounds, last: screened.remove(rounds - 1), suspects, cleared, changed })
+    }
+
+    /// Returns whether fresh lives are needed.
+    pub(super) fn has_suspects(&self) -> bool {
+        !self.suspects.is_empty()
+    }
+
+    /// Returns the verdicts. `round` runs both lives up to a number of commands.
+    fn decide(&self, plan: &SamplingPlan, round: impl FnMut(u64) -> LivesOrError) -> PairedResult {
+        let ScreenedLives { rounds, last, suspects, cleared, changed } = self;
+        let places = Vec::from_iter(changed.iter().flat_map(|&(pause, gone)| [Some(pause), gone]).flatten());
+        let mut result = confirm(suspects, &places, &last[HEAD], plan, round);
+        for quantity in cleared {
+            match values(quantity, last, &[]) {
+                Some((before, after)) => {
+                    let relative = after.max(1.0) / before.max(1.0) - 1.0;
+                    let (pairs, detectable) = (*rounds, quantity.tolerance);
+                    let shift =
+                        Shift { relative, lower: relative, upper: relative, p: 1.0, pairs, detectable };
+                    result
+                        .metrics
+                        .insert(quantity.metric, Judgement { verdict: FindingVerdict::Passed, shift });
+                    result.medians.insert(quantity.metric, (before.max(1.0), after));
+                }
+                // Without a counting allocator there is no memory to compare.
+                None if quantity.metric == BlockQuantity::SETTLED_HEAP.metric => {}
+                None => result.failure = result.failure.or(Some(ComparisonError::TooSlow)),
+            }
+        }
+        result.caveat = last[HEAD].was_cut_short().then(|| {
+            let [lived, planned] =
+                [last[HEAD].commands(), last[HEAD].planned_commands].map(|commands| count(commands as f64));
+            format!(
+                "the time limit ended the long life, so only {lived} of its {planned} commands were compared"
+            )
+        });
+        result.head_life = Some((last[HEAD].clone(), changed.map(|(pause, _)| pause)));
+        result
+    }
+}
+
+/// Lets the judge decide the suspects from fresh lives, which are no longer than the screened one. A pause is measured
+/// at the given places.
+fn confirm(
+    suspects: &[BlockQuantity],
+    places: &[Pause],
+    screened: &Life,
+    plan: &SamplingPlan,
+    mut round: impl FnMut(u64) -> LivesOrError,
+) -> PairedResult {
+    let last_place = places.iter().map(|pause| pause.after_commands).max().filter(|_| suspects.len() == 1);
+    let enough = last_place.map_or(u64::MAX, |last| last + SLICES_AFTER_PAUSE * screened.slice_commands);
+    let slices = Vec::from_iter(places.iter().map(|pause| pause.slice));
+    let mut rounds = MeasuredRounds::of_suspect(suspects.into());
+    while !suspects.is_empty() && rounds.next_stage(plan, true).is_some() {
+        if plan.is_over() {
+            rounds.run_out_of_time(plan);
+            break;
+        }
+        match round(enough.min(screened.commands())) {
+            Ok(mut lives) => {
+                let shorter = lives[BASE].slices_ns.len().min(lives[HEAD].slices_ns.len());
+                lives.iter_mut().for_each(|life| life.truncate(shorter));
+                let readings = |side: usize| {
+                    Readings::of(suspects.iter().filter_map(|one| {
+                        let (base, head) = values(one, &lives, &slices)?;
+                        Some((one.metric, [base, head][side] + offset(one)))
+                    }))
+                };
+                rounds.record([BASE, HEAD].map(readings).into());
+            }
+            Err(error) => rounds.failed = Some(error),
         }
     }
-    result.caveat = rounds.last().map(|[_, head]| head).filter(|life| life.was_cut_short()).map(|life| {
-        let [lived, planned] =
-            [life.commands(), life.planned_commands].map(|commands| count(commands as f64));
-        format!("the time limit ended the long life, so only {lived} of its {planned} commands were compared")
-    });
-    result.head_life = rounds.pop().map(|[_, head]| (head, added.map(|(pause, _)| pause)));
+    let mut result = decide(&[rounds], plan).remove(0);
+    for quantity in suspects {
+        let (Some(Judgement { shift, .. }), Some((base, head))) =
+            (result.metrics.get_mut(quantity.metric), result.medians.get_mut(quantity.metric))
+        else {
+            continue;
+        };
+        // Express the change without the offset.
+        let before = (*base - offset(quantity)).max(1.0);
+        for relative in [&mut shift.relative, &mut shift.lower, &mut shift.upper, &mut shift.detectable] {
+            *relative = (*relative * *base / before).max(-1.0);
+        }
+        (*base, *head) = (before, *head - offset(quantity));
+    }
     result
 }
 
 fn is_pause(quantity: &BlockQuantity) -> bool {
     quantity.metric == BlockQuantity::PAUSE.metric
+}
+
+/// Returns the amount that is added to both sides, so that their ratio exceeds the tolerance only if the quantity has
+/// also grown by its minimum.
+fn offset(quantity: &BlockQuantity) -> f64 {
+    match quantity.unit {
+        _ if is_pause(quantity) => MIN_GROWTH_NS / quantity.tolerance,
+        "bytes" => MIN_GROWTH_BYTES / quantity.tolerance,
+        _ => 0.0,
+    }
+}
+
+fn exceeds(quantity: &BlockQuantity, value: f64, other: f64) -> bool {
+    value + offset(quantity) > (1.0 + quantity.tolerance) * (other + offset(quantity))
 }
 
 /// Returns the pauses that each side has had in all rounds, of which there is at least one.
@@ -134,26 +251,43 @@ fn recurring_pauses(rounds: &[[Life; 2]]) -> [Pauses; 2] {
     [BASE, HEAD].map(of_all)
 }
 
-/// Returns whether the rounds so far show a change, which another round has to confirm.
-fn needs_another_round(quantity: &BlockQuantity, rounds: &[[Life; 2]]) -> bool {
+/// Returns the head's longest new pause, or else its longest pause if that has become shorter. The second pause is the
+/// one of the base that it replaces.
+fn changed_pause(quantity: &BlockQuantity, rounds: &[[Life; 2]]) -> Option<(Pause, Option<Pause>)> {
+    let [base, head] = recurring_pauses(rounds);
+    rounds[0][BASE].old_age()?;
+    head.longest_added(&base, quantity.tolerance).or_else(|| {
+        let (before, now) = base.longest().zip(head.longest())?;
+        exceeds(quantity, before.ns, now.ns).then_some((now, Some(before)))
+    })
+}
+
+/// Returns whether all rounds so far show a change.
+fn is_open(quantity: &BlockQuantity, rounds: &[[Life; 2]]) -> bool {
     if is_pause(quantity) {
         // A stall of the base looks like a pause that has moved, so any pause that the base lacks calls for another
         // round.
         let [base, head] = recurring_pauses(rounds);
-        return !head.missing_from(&base, quantity.tolerance).is_empty()
-            || exceeds(quantity, base.longest_ns(), head.longest_ns());
+        return !head.missing_from(&base, quantity.tolerance, MIN_GROWTH_NS).is_empty()
+            || changed_pause(quantity, rounds).is_some();
     }
-    verdict(quantity, &Vec::from_iter(rounds.iter().filter_map(|lives| values(quantity, lives))))
-        != FindingVerdict::Passed
+    let always = |is: &dyn Fn((f64, f64)) -> bool| {
+        rounds.iter().all(|lives| values(quantity, lives, &[]).is_some_and(is))
+    };
+    always(&|(before, after)| exceeds(quantity, after, before))
+        || always(&|(before, after)| exceeds(quantity, before, after))
 }
 
-/// Returns a quantity of both sides in one round.
-fn values(quantity: &BlockQuantity, [base, head]: &[Life; 2]) -> Option<(f64, f64)> {
+/// Returns a quantity of both sides in one round. The pause is the total near `slices`, or without any the longest.
+fn values(quantity: &BlockQuantity, [base, head]: &[Life; 2], slices: &[usize]) -> Option<(f64, f64)> {
     let (aged, speed) = (base.old_age()?, base.computation_ns());
+    let pause_ns = |life| match Pauses::from_life(life) {
+        pauses if slices.is_empty() => pauses.longest().map(|pause| pause.ns),
+        // A life that its time limit ended before these slices says nothing about them.
+        pauses => slices.iter().all(|&slice| slice < aged.end).then(|| pauses.total_near(slices)),
+    };
     match quantity.metric {
-        _ if is_pause(quantity) => {
-            Some((Pauses::from_life(base).longest_ns(), Pauses::from_life(head).longest_ns()))
-        }
+        _ if is_pause(quantity) => pause_ns(base).zip(pause_ns(head)),
         metric if metric == BlockQuantity::AGED_CPU.metric => {
             Some((base.cost_ns(aged.clone(), speed), head.cost_ns(aged, speed)))
         }
@@ -161,38 +295,13 @@ fn values(quantity: &BlockQuantity, [base, head]: &[Life; 2]) -> Option<(f64, f6
     }
 }
 
-fn exceeds(quantity: &BlockQuantity, value: f64, other: f64) -> bool {
-    if is_pause(quantity) {
-        return pauses::exceeds(value, other, quantity.tolerance);
-    }
-    value > (1.0 + quantity.tolerance) * other + if quantity.unit == "bytes" { MIN_GROWTH_BYTES } else { 0.0 }
-}
-
-fn verdict(quantity: &BlockQuantity, seen: &[(f64, f64)]) -> FindingVerdict {
-    let always = |is: &dyn Fn(&(f64, f64)) -> bool| !seen.is_empty() && seen.iter().all(is);
-    let worse = seen.iter().filter(|&&(before, after)| exceeds(quantity, after, before)).count();
-    match worse {
-        0 if always(&|&(before, after)| exceeds(quantity, before, after)) => FindingVerdict::Improved,
-        1.. if worse == seen.len() => FindingVerdict::Regressed,
-        1.. if 2 * worse >= seen.len() => FindingVerdict::Inconclusive,
-        _ => FindingVerdict::Passed,
-    }
-}
-
-/// Returns the verdict, with the last round's change and the range of all.
-fn judge_quantity(quantity: &BlockQuantity, seen: &[(f64, f64)], rounds: usize) -> Judgement {
-    let changes = Vec::from_iter(seen.iter().map(|(before, after)| after.max(1.0) / before.max(1.0) - 1.0));
-    let [lower, upper] = [f64::min, f64::max].map(|pick| changes.iter().copied().reduce(pick).unwrap_or(0.0));
-    // The probability that this many rounds agree in direction by chance.
-    let p = 0.5_f64.powi(rounds as i32 - 1);
-    let relative = changes.last().copied().unwrap_or(0.0);
-    let shift = Shift { relative, lower, upper, p, pairs: rounds, detectable: quantity.tolerance };
-    Judgement { verdict: verdict(quantity, seen), shift }
-}
-
 #[cfg(test)]
 mod tests {
+    use FindingVerdict::{Improved, Passed, Regressed};
+    use consensus_bench_data::metric::LONGEST_PAUSE_NS as PAUSE;
+
     use super::*;
+    use crate::decision::tests::plan;
 
     /// Returns a life whose slices take 1 ms, plus the given pauses.
     fn life(pauses_ms: &[(usize, f64)], aged_factor: f64) -> Life {
@@ -202,57 +311,85 @@ mod tests {
         Life { slice_commands: 256, slices_ns, heap_bytes: vec![1e6; 1_000], ..Life::default() }
     }
 
-    fn verdicts(rounds: Vec<[Life; 2]>) -> ([FindingVerdict; 3], PairedResult) {
-        let mut rounds = rounds.into_iter();
-        let result = run_comparison(&BlockQuantity::LIFE_QUANTITIES, || Ok(rounds.next().unwrap()));
-        assert!(rounds.next().is_none(), "it needs every round");
-        (BlockQuantity::LIFE_QUANTITIES.map(|quantity| result.metrics[quantity.metric].verdict), result)
+    /// Compares the lives that `lives` returns for each round. Returns the verdicts on the pause, the aged CPU time and
+    /// the memory, and the number of rounds.
+    fn verdicts(lives: impl Fn(usize) -> [Life; 2]) -> ([FindingVerdict; 3], usize, PairedResult) {
+        let mut rounds = 0;
+        let mut round = |commands: u64| {
+            let mut both = lives(rounds);
+            rounds += 1;
+            both.iter_mut().for_each(|life| life.truncate(commands as usize / 256));
+            Ok(both)
+        };
+        let screened =
+            ScreenedLives::new(&BlockQuantity::LIFE_QUANTITIES, &plan(), || round(256_000)).unwrap();
+        let result = screened.decide(&plan(), round);
+        (
+            BlockQuantity::LIFE_QUANTITIES.map(|quantity| result.metrics[quantity.metric].verdict),
+            rounds,
+            result,
+        )
+    }
+
+    /// Returns the verdict on the pause if every round has these pauses, and the number of rounds.
+    fn of_pauses(base: &[(usize, f64)], head: &[(usize, f64)]) -> (FindingVerdict, usize) {
+        let (found, rounds, _) = verdicts(|_| [life(base, 1.0), life(head, 1.0)]);
+        (found[0], rounds)
     }
 
     #[test]
     fn new_pause_is_located_among_longer_shared_pauses() {
         let own = Vec::from_iter((1..20).map(|index| (50 * index, 10.0 * index as f64)));
-        let pair = [life(&own, 1.0), life(&[&own[..], &[(390, 20.0)]].concat(), 1.0)];
-        let (found, result) = verdicts(vec![pair; ROUNDS]);
-        assert_eq!(found, [FindingVerdict::Regressed, FindingVerdict::Passed, FindingVerdict::Passed]);
+        let (found, rounds, result) =
+            verdicts(|_| [life(&own, 1.0), life(&[&own[..], &[(390, 20.0)]].concat(), 1.0)]);
+        assert_eq!((found, rounds), ([Regressed, Passed, Passed], 12));
         assert_eq!(result.head_life.unwrap().1.unwrap().slice, 390);
+        let (before, change) = (result.medians[PAUSE].0, result.metrics[PAUSE].shift.relative);
+        assert!((before * (1.0 + change) - 20e6).abs() < 1e3, "{before} {change}");
     }
 
     #[test]
-    fn moved_pause_passes_and_base_stall_hides_no_regression() {
-        let moved = [life(&[(100, 20.0)], 1.0), life(&[(150, 20.0)], 1.0)];
-        assert_eq!(verdicts(vec![moved; ROUNDS]).0[0], FindingVerdict::Passed);
-        let stalled = |slice| [life(&[(slice, 90.0)], 1.0), life(&[(150, 20.0)], 1.0)];
-        assert_eq!(verdicts(vec![stalled(10), stalled(20), stalled(30)]).0[0], FindingVerdict::Regressed);
+    fn a_pause_that_moved_passes_even_if_it_crosses_the_threshold() {
+        assert_eq!(of_pauses(&[(100, 20.0)], &[(150, 20.0)]), (Passed, 2));
+        assert_eq!(of_pauses(&[(100, 1.9)], &[(150, 2.3)]), (Passed, 2));
+        assert_eq!(of_pauses(&[(100, 20.0)], &[(150, 90.0)]), (Regressed, 12));
+        assert_eq!(of_pauses(&[(100, 90.0)], &[(150, 20.0)]), (Improved, 12));
+    }
+
+    #[test]
+    fn a_pause_that_fresh_lives_lack_raises_no_alarm() {
+        let (found, rounds, _) =
+            verdicts(|round| [life(&[], 1.0), life(&[(150, if round < 4 { 2.3 } else { 0.0 })], 1.0)]);
+        assert_eq!((found, rounds), ([Passed; 3], 10));
+    }
+
+    #[test]
+    fn stalls_of_the_machine_neither_hide_a_pause_nor_raise_an_alarm() {
+        let stalled = |round: usize| life(&[(10 + 10 * round, 90.0)], 1.0);
+        assert_eq!(verdicts(|round| [stalled(round), life(&[(900, 20.0)], 1.0)]).0[0], Regressed);
+        let (found, rounds, _) = verdicts(|round| [life(&[], 1.0), stalled(round)]);
+        assert_eq!((found, rounds), ([Passed; 3], 2));
     }
 
     #[test]
     fn existing_pause_does_not_hide_a_longer_neighbour() {
-        let beside = [life(&[(103, 14.0)], 1.0), life(&[(100, 20.0), (103, 14.0)], 1.0)];
-        assert_eq!(verdicts(vec![beside; ROUNDS]).0[0], FindingVerdict::Regressed);
-        let earlier = [life(&[(103, 14.0)], 1.0), life(&[(100, 20.0)], 1.0)];
-        assert_eq!(verdicts(vec![earlier]).0[0], FindingVerdict::Passed);
+        assert_eq!(of_pauses(&[(103, 14.0)], &[(100, 20.0), (103, 14.0)]).0, Regressed);
+        assert_eq!(of_pauses(&[(103, 14.0)], &[(100, 20.0)]), (Passed, 1));
     }
 
     #[test]
     fn verdict_on_a_truncated_life_states_its_coverage() {
         let whole = Life { planned_commands: 256_000, ..life(&[], 1.0) };
-        assert_eq!(verdicts(vec![[whole.clone(), whole.clone()]]).1.caveat, None);
+        assert_eq!(verdicts(|_| [whole.clone(), whole.clone()]).2.caveat, None);
         let mut short = whole.clone();
         short.truncate(100);
-        assert!(verdicts(vec![[short, whole]]).1.caveat.unwrap().contains("only 25.6k of its 256k commands"));
-    }
-
-    #[test]
-    fn a_stall_of_the_machine_costs_another_round_and_no_alarm() {
-        let stalled = |slice| [life(&[], 1.0), life(&[(slice, 50.0)], 1.0)];
-        assert_eq!(verdicts(vec![stalled(10), stalled(20)]).0, [FindingVerdict::Passed; 3]);
+        let caveat = verdicts(|_| [short.clone(), whole.clone()]).2.caveat.unwrap();
+        assert!(caveat.contains("only 25.6k of its 256k commands"), "{caveat}");
     }
 
     #[test]
     fn a_cost_and_a_memory_that_grow_with_age_are_found() {
         let head = Life { heap_bytes: vec![1.1e6; 1_000], ..life(&[], 2.0) };
-        let (found, _) = verdicts(vec![[life(&[], 1.0), head]; ROUNDS]);
-        assert_eq!(found, [FindingVerdict::Passed, FindingVerdict::Regressed, FindingVerdict::Regressed]);
+        assert_eq!(verdicts(|_| [life(&[], 1.0), head.clone()]).0, [Passed, Regressed, Regressed]);
     }
 }

@@ -9,7 +9,7 @@ use consensus_bench_run::life::{Life, Pause};
 /// each life.
 const MAX_SLICE_DISTANCE: usize = 3;
 /// The amount by which a pause must grow in addition to its tolerance.
-const MIN_GROWTH_NS: f64 = 2e6;
+pub(super) const MIN_GROWTH_NS: f64 = 2e6;
 
 /// The pauses that all lives of one side have had.
 #[derive(Clone, Debug)]
@@ -43,16 +43,30 @@ impl Pauses {
         }
     }
 
-    pub(super) fn longest_ns(&self) -> f64 {
-        self.by_slice.iter().map(|pause| pause.ns).fold(0.0, f64::max)
+    pub(super) fn longest(&self) -> Option<Pause> {
+        self.by_slice.iter().copied().max_by(|a, b| a.ns.total_cmp(&b.ns))
     }
 
-    /// Returns the pauses that the other side lacks, longest first, each with the other side's pause at that point.
-    pub(super) fn missing_from(&self, other: &Pauses, tolerance: f64) -> Vec<(Pause, f64)> {
+    /// Returns the total length of the pauses near these slices.
+    pub(super) fn total_near(&self, slices: &[usize]) -> f64 {
+        let is_near =
+            |pause: &&Pause| slices.iter().any(|slice| slice.abs_diff(pause.slice) <= MAX_SLICE_DISTANCE);
+        self.by_slice.iter().filter(is_near).map(|pause| pause.ns).sum()
+    }
+
+    /// Returns the pauses that exceed the other side's at that point by the tolerance and `min_growth_ns`, longest
+    /// first, each with the other side's pause.
+    pub(super) fn missing_from(
+        &self,
+        other: &Pauses,
+        tolerance: f64,
+        min_growth_ns: f64,
+    ) -> Vec<(Pause, f64)> {
         let both = (0..self.by_slice.len().min(other.by_slice.len()))
             .map(|index| (self.by_slice[index], self.counterpart_ns(other, index)));
-        let mut beyond =
-            Vec::from_iter(both.filter(|(pause, there_ns)| exceeds(pause.ns, *there_ns, tolerance)));
+        let mut beyond = Vec::from_iter(
+            both.filter(|(pause, there_ns)| pause.ns > (1.0 + tolerance) * there_ns + min_growth_ns),
+        );
         beyond.sort_by(|a, b| b.0.ns.total_cmp(&a.0.ns));
         beyond
     }
@@ -69,23 +83,18 @@ impl Pauses {
         other.by_slice[index].ns.max(near_ns - still_ns)
     }
 
-    /// Returns the longest new pause that has not merely moved, with the length that it is compared with.
-    pub(super) fn longest_added(&self, other: &Pauses, tolerance: f64) -> Option<(Pause, f64)> {
-        let vanished = other
-            .missing_from(self, tolerance)
-            .into_iter()
-            .map(|(pause, _)| pause.ns)
-            .chain(std::iter::repeat(0.0));
-        let ranks = self.missing_from(other, tolerance).into_iter().zip(vanished);
-        let mut compared = ranks.map(|((pause, there_ns), vanished_ns)| (pause, there_ns.max(vanished_ns)));
-        compared.find(|(pause, before_ns)| exceeds(pause.ns, *before_ns, tolerance))
+    /// Returns the longest new pause that has not merely moved, with the vanished pause that it is compared with. A
+    /// vanished pause counts however short it is, because one near the threshold would otherwise count on one side only.
+    pub(super) fn longest_added(&self, other: &Pauses, tolerance: f64) -> Option<(Pause, Option<Pause>)> {
+        let mut vanished = other.missing_from(self, tolerance, 0.0).into_iter().map(|(pause, _)| pause);
+        self.missing_from(other, tolerance, MIN_GROWTH_NS).into_iter().find_map(|(pause, there_ns)| {
+            let gone = vanished.next();
+            let before_ns = gone.map_or(there_ns, |gone| gone.ns.max(there_ns));
+            (pause.ns > (1.0 + tolerance) * before_ns + MIN_GROWTH_NS).then_some((pause, gone))
+        })
     }
 }
 
 fn nearby_slices(index: usize, slices: usize) -> Range<usize> {
     index.saturating_sub(MAX_SLICE_DISTANCE)..slices.min(index + MAX_SLICE_DISTANCE + 1)
-}
-
-pub(super) fn exceeds(ns: f64, other_ns: f64, tolerance: f64) -> bool {
-    ns > (1.0 + tolerance) * other_ns + MIN_GROWTH_NS
 }

@@ -58,7 +58,8 @@ impl BlockQuantity {
     /// The quantities of a long life.
     pub const LIFE_QUANTITIES: [BlockQuantity; 3] = [Self::PAUSE, Self::AGED_CPU, Self::SETTLED_HEAP];
 
-    pub(super) const ALL: [BlockQuantity; 6] =
+    /// The quantities of blocks.
+    pub const ALL: [BlockQuantity; 6] =
         [Self::CPU, Self::THROUGHPUT, Self::P50, Self::P99, Self::MEMORY, Self::OUTAGE];
     /// The quantities of every block with a load.
     pub const LOAD_QUANTITIES: [BlockQuantity; 3] = [Self::CPU, Self::THROUGHPUT, Self::P50];

@@ -36,15 +36,29 @@ pub struct Readings {
     response_ns_p99: Option<f64>,
     own_heap_bytes: Option<f64>,
     unavailability_ns: Option<f64>,
+    /// The values that did not come from a block's process.
+    #[serde(skip)]
+    others: Vec<(&'static Key, f64)>,
 }
 
 impl From<Block> for Readings {
     fn from(block: Block) -> Readings {
-        Readings { block, response_ns_p99: None, own_heap_bytes: None, unavailability_ns: None }
+        Readings {
+            block,
+            response_ns_p99: None,
+            own_heap_bytes: None,
+            unavailability_ns: None,
+            others: Vec::new(),
+        }
     }
 }
 
 impl Readings {
+    /// Creates the readings of a long life or a trial.
+    pub fn of(values: impl IntoIterator<Item = (&'static Key, f64)>) -> Readings {
+        Readings { others: values.into_iter().collect(), ..Readings::empty() }
+    }
+
     fn empty() -> Readings {
         let (throughput_per_s, response_ns_p50) = (0.0, 0.0);
         Block {
@@ -59,6 +73,9 @@ impl Readings {
 
     /// Returns the value of a quantity's metric, or `None` if it was not measured.
     pub(super) fn metric(&self, key: &Key) -> Option<f64> {
+        if let Some(&(_, value)) = self.others.iter().find(|(other, _)| *other == key) {
+            return Some(value);
+        }
         let others = [
             (BlockQuantity::P99, self.response_ns_p99),
             (BlockQuantity::MEMORY, self.own_heap_bytes),

@@ -195,7 +195,8 @@ pub fn compare_side_by_side(
     let sides = [(&of_base, base), (&of_head, head)]
         .map(|(recorded, side)| RecordedSide { recorded, reference: side.reference });
     let Rematch { store, known, budget, planted } = *options;
-    let options = RerunOptions { store: &store.into(), known, budget, planted };
+    let options =
+        RerunOptions { store: &store.into(), known, budget, planted, overrides: Default::default() };
     Ok(baseline::answer(sides, &[], &options, say, progress)?.judged)
 }
 

@@ -56,6 +56,7 @@ impl From<&RunResults> for Run {
             rows: convert(&results),
             analysis,
             refused: Vec::new(),
+            build: None,
         }
     }
 }

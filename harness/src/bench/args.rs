@@ -1,11 +1,14 @@
 //! The flags that Criterion and the harness share. Criterion validates and documents them; this module parses those
 //! that also apply to the harness.
 
+use std::process::Command;
+
+use consensus_bench_data::child::{QUICK, output_of};
 use consensus_bench_data::exit::EXIT_USAGE;
 use consensus_bench_data::output::note;
 use regex::Regex;
 
-use crate::session::Baselines;
+use crate::session::{Baselines, Preferences};
 
 /// Criterion's flags that take a value. They are listed so that a value is not mistaken for the filter.
 const FLAGS_WITH_VALUE: [&str; 20] = [
@@ -28,6 +31,18 @@ const FLAGS_WITH_VALUE: [&str; 20] = [
     "--sample-size",
     "--save-baseline",
     "--significance-level",
+    "--warm-up-time",
+];
+
+/// The flags that say how Criterion samples, analyses and prints. The harness's own rows have no use for them.
+const FOR_CLOSED_LOOPS: [&str; 8] = [
+    "--confidence-level",
+    "--measurement-time",
+    "--nresamples",
+    "--output-format",
+    "--plotting-backend",
+    "--quick",
+    "--sample-size",
     "--warm-up-time",
 ];
 
@@ -113,36 +128,87 @@ fn describe_filter_error(error: &regex::Error) -> String {
     format!("the filter is not a regular expression: {cause}; escape a special character with `\\`")
 }
 
-/// Criterion's flags that control its output and its stored samples.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+/// Criterion's other flags, which [`BenchArgs`] can't hold because it is released.
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct CriterionFlags {
     /// Whether `--verbose` was given.
     pub(super) verbose: bool,
+    /// Whether `--quiet` was given.
+    pub(super) quiet: bool,
     /// Whether `--output-format` was given, which means that a program reads Criterion's output.
     pub(super) has_format: bool,
-    /// Whether Criterion's samples are discarded instead of saved as a baseline.
+    /// Whether the results stay out of the history and of Criterion's baseline.
     pub(super) discards_samples: bool,
-    /// The baseline whose samples Criterion loads instead of measuring new ones.
+    /// The baseline that is compared instead of new measurements.
     pub(super) load_baseline: Option<String>,
+    /// The first flag that acts only on the closed loops that Criterion times.
+    pub(super) for_closed_loops: Option<String>,
+    pub(super) preferences: Preferences,
 }
 
 impl CriterionFlags {
+    /// Parses this process's flags. Exits with an error message if Criterion would panic on one.
     pub(super) fn from_env() -> CriterionFlags {
-        CriterionFlags::parse(std::env::args().skip(1))
+        CriterionFlags::parse(std::env::args().skip(1)).unwrap_or_else(|error| {
+            note!("error: {error}");
+            std::process::exit(i32::from(EXIT_USAGE))
+        })
     }
 
-    fn parse(arguments: impl IntoIterator<Item = String>) -> CriterionFlags {
-        let mut criterion_flags = CriterionFlags::default();
+    fn parse(arguments: impl IntoIterator<Item = String>) -> Result<CriterionFlags, String> {
+        let mut flags = CriterionFlags::default();
         for (flag, value) in pair_flags(arguments) {
+            check_value(&flag, value.as_deref().unwrap_or_default())?;
+            let (number, rules) =
+                (value.as_ref().and_then(|value| value.parse().ok()), &mut flags.preferences.rules);
             match flag.as_str() {
-                "-v" | "--verbose" => criterion_flags.verbose = true,
-                "--output-format" => criterion_flags.has_format = true,
-                "--discard-baseline" => criterion_flags.discards_samples = true,
-                "--load-baseline" => criterion_flags.load_baseline = value,
+                "-v" | "--verbose" => flags.verbose = true,
+                "--quiet" => flags.quiet = true,
+                "--output-format" => flags.has_format = true,
+                "--discard-baseline" => flags.discards_samples = true,
+                "--load-baseline" => flags.load_baseline = value,
+                "--noise-threshold" => rules.tolerance = number,
+                "--significance-level" => rules.significance = number,
+                "-n" | "--noplot" => flags.preferences.has_no_pages = true,
+                "-c" | "--color" | "--colour" => {
+                    flags.preferences.colours =
+                        value.filter(|value| value != "auto").map(|value| value == "always");
+                }
                 _ => {}
             }
+            if FOR_CLOSED_LOOPS.contains(&flag.as_str()) {
+                flags.for_closed_loops.get_or_insert(flag);
+            }
         }
-        criterion_flags
+        Ok(flags)
+    }
+}
+
+/// Refuses a value that Criterion parses and then panics on.
+fn check_value(flag: &str, value: &str) -> Result<(), String> {
+    let (range, expected) = match flag {
+        "--sample-size" => (10.0..f64::INFINITY, "at least 10"),
+        "--warm-up-time" | "--measurement-time" | "--nresamples" | "--noise-threshold" => {
+            (1e-9..1e9, "a number above 0")
+        }
+        "--profile-time" => (1.0..1e9, "at least 1"),
+        "--confidence-level" | "--significance-level" => {
+            (f64::MIN_POSITIVE..1.0, "a fraction between 0 and 1")
+        }
+        "--plotting-backend"
+            if value == "gnuplot" && output_of(Command::new("gnuplot").arg("--version"), QUICK).is_err() =>
+        {
+            return Err(
+                "`--plotting-backend gnuplot` needs gnuplot; install it, or leave the flag out".into()
+            );
+        }
+        _ => return Ok(()),
+    };
+    match value.parse() {
+        Ok(number) if !range.contains(&number) => {
+            Err(format!("`{flag} {value}` is out of range; expected {expected}"))
+        }
+        _ => Ok(()),
     }
 }
 
@@ -155,7 +221,7 @@ pub(super) fn hide_baseline_from_criterion() {
         use std::os::unix::process::CommandExt;
         let Some((hidden, others)) = split_baseline_flag(std::env::args().skip(1)) else { return };
         let Ok(program) = std::env::current_exe() else { return };
-        let error = std::process::Command::new(program).args(others).env(BASELINE_VARIABLE, hidden).exec();
+        let error = Command::new(program).args(others).env(BASELINE_VARIABLE, hidden).exec();
         note!("--baseline can't be combined with --save-baseline, because the restart failed: {error}");
     }
 }
@@ -241,17 +307,17 @@ mod tests {
     }
 
     #[test]
-    fn output_flags_are_parsed_in_any_position() {
-        let parse = |line: &str| CriterionFlags::parse(line.split_whitespace().map(String::from));
-        assert_eq!(parse("--bench --colour never openraft"), CriterionFlags::default());
-        let all = parse("-v --output-format=bencher --discard-baseline --load-baseline old --baseline x");
-        let expected = CriterionFlags {
-            verbose: true,
-            has_format: true,
-            discards_samples: true,
-            load_baseline: Some("old".into()),
-        };
-        assert_eq!(all, expected);
+    fn other_flags_are_parsed_in_any_position() {
+        let parse = |line: &str| CriterionFlags::parse(line.split_whitespace().map(String::from)).unwrap();
+        assert_eq!(parse("--bench --colour auto openraft"), CriterionFlags::default());
+        let all = parse(
+            "--output-format=bencher --load-baseline old --quick --significance-level 0.05 --baseline x",
+        );
+        assert!(all.has_format && all.preferences.rules.significance == Some(0.05));
+        assert_eq!(
+            [all.load_baseline, all.for_closed_loops],
+            ["old", "--output-format"].map(|one| Some(one.into()))
+        );
     }
 
     #[test]

@@ -49,8 +49,9 @@ pub fn with_criterion(benchmarks: impl FnOnce(&mut Criterion)) {
 
 /// Returns the usual Criterion instance with `defaults` applied. The command line overrides them.
 pub(super) fn configured_criterion(defaults: impl FnOnce(Criterion) -> Criterion) -> Criterion {
-    // Validate the flags first, because Criterion panics if the filter is not a regular expression.
+    // Validate the flags first, because Criterion panics on a filter that is not a regular expression, and on some values.
     BenchArgs::from_env();
+    CriterionFlags::from_env();
     hide_baseline_from_criterion();
     // Criterion warns that gnuplot is missing before a plotting backend can be chosen.
     let capture = OutputCapture::hide_all().ok();
@@ -74,6 +75,8 @@ pub(super) struct ClosedLoops<'a> {
     pub(super) samples: SampleStore,
     pub(super) args: &'a BenchArgs,
     pub(super) criterion_flags: CriterionFlags,
+    /// The ids of the loops that were timed.
+    pub(super) measured: Vec<[String; 3]>,
 }
 
 impl ClosedLoops<'_> {
@@ -117,9 +120,7 @@ impl ClosedLoops<'_> {
                     session.failed(&id.join("/"), &self.samples.no_result_reason());
                     continue;
                 };
-                if let Err(reason) = self.samples.save(id) {
-                    session.failed(&id.join("/"), &reason);
-                }
+                self.measured.push(id.map(String::from));
                 if protocol.protocol.descriptor().family == Family::Quorum {
                     let reads = Operation::READ_PERCENT;
                     let percent = job.settings.get(reads.name).copied().unwrap_or(reads.default);
@@ -149,6 +150,13 @@ impl ClosedLoops<'_> {
                 );
             }
         }
+    }
+
+    /// Saves the samples as Criterion's baseline. A run that failed replaces none.
+    pub(super) fn save(&self, has_failed: bool) -> Result<(), String> {
+        let ids = self.measured.iter().map(|id| id.each_ref().map(String::as_str));
+        ids.filter(|&id| !(has_failed && self.samples.would_replace(id)))
+            .try_for_each(|id| self.samples.save(id))
     }
 
     /// Writes Criterion's index page, which links to the pages of all benchmarks.

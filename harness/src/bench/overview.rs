@@ -9,10 +9,9 @@ use protocol_core::Family;
 use super::args::BenchArgs;
 use super::environment::{FILE_VARIABLE, chosen_protocols, configured_plans, has_quick_loads};
 use super::matching::all_scenarios;
-use super::target::BenchTarget;
+use super::target::{BenchTarget, OVERVIEW};
 use super::target_scenario::{ClosedLoopMode, SetupError, TargetScenario, commit_scenario};
 
-const LABEL: &str = "overview";
 /// The client counts that Criterion times. Fixed work measures more clients.
 const COMMIT_CLIENTS: [usize; 2] = [1, 64];
 /// The scenarios that have a table of their own, and run first.
@@ -26,13 +25,13 @@ const SUMMARISED_SCENARIOS: [&str; 5] =
 pub(super) fn target(usual: &[&str], suite: &Suite, args: &BenchArgs) -> Result<BenchTarget, SetupError> {
     let suite = suite.select(&chosen_protocols(usual, args))?;
     if args.list || variable(FILE_VARIABLE).is_some() {
-        return Ok(BenchTarget::new(LABEL, all_scenarios(&suite)?));
+        return Ok(BenchTarget::new(OVERVIEW, all_scenarios(&suite)?));
     }
     let Some(named) = named_protocols(&scenarios(&suite)?, &suite, args) else {
-        return Ok(BenchTarget::new(LABEL, all_scenarios(&suite)?));
+        return Ok(BenchTarget::new(OVERVIEW, all_scenarios(&suite)?));
     };
     let scenarios = scenarios(&suite.select(&named)?)?;
-    Ok(BenchTarget { summarised: Some(&SUMMARISED_SCENARIOS), ..BenchTarget::new(LABEL, scenarios) })
+    Ok(BenchTarget { summarised: Some(&SUMMARISED_SCENARIOS), ..BenchTarget::new(OVERVIEW, scenarios) })
 }
 
 fn scenarios(suite: &Suite) -> Result<Vec<TargetScenario>, SetupError> {

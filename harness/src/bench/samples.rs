@@ -5,10 +5,10 @@
 //! skips the comparison if its baseline does not exist, so this module gives it a nonexistent name and then copies the
 //! new samples to the real baseline.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::SystemTime;
 
-use consensus_bench_data::store::Store;
+use consensus_bench_data::store::target_folder;
 use criterion::Criterion;
 use serde::Deserialize;
 
@@ -114,6 +114,11 @@ impl SampleStore {
         Some(TimeEstimate { ns: point_estimate, lower: lower_bound, upper: upper_bound })
     }
 
+    /// Returns whether saving a benchmark would replace earlier samples.
+    pub(super) fn would_replace(&self, id: [&str; 3]) -> bool {
+        self.save.as_ref().is_some_and(|name| self.folder(id).join(name).exists())
+    }
+
     /// Copies a benchmark's latest samples to the requested baseline, if any.
     pub(super) fn save(&self, id: [&str; 3]) -> Result<(), String> {
         let Some(name) = &self.save else { return Ok(()) };
@@ -125,9 +130,8 @@ impl SampleStore {
             .map_err(|error| format!("can't save Criterion's baseline `{name}` in {}: {error}", to.display()))
     }
 
-    /// Returns an error message if no benchmark of `group` has the requested baseline.
+    /// Returns an error message if no benchmark of `group` has a baseline that is compared or loaded.
     pub(super) fn missing_baseline_error(&self, args: &BenchArgs, group: &str) -> Option<String> {
-        let name = args.baseline.as_ref().filter(|_| !args.lenient)?;
         let below = |folders: Vec<PathBuf>| -> Vec<PathBuf> {
             let entries = folders.iter().filter_map(|folder| std::fs::read_dir(folder).ok());
             entries.flatten().flatten().map(|entry| entry.path()).filter(|path| path.is_dir()).collect()
@@ -140,7 +144,8 @@ impl SampleStore {
             .collect();
         known.sort();
         known.dedup();
-        (!known.contains(name)).then(|| {
+        let mut needed = args.baseline.iter().filter(|_| !args.lenient).chain(&self.load_baseline);
+        needed.find(|name| !known.contains(name)).map(|name| {
             let known = if known.is_empty() { "there are none yet".into() } else { known.join(", ") };
             format!("Criterion has no baseline `{name}` for `{group}`; baselines: {known}")
         })
@@ -160,15 +165,7 @@ impl SampleStore {
 /// Returns `CRITERION_HOME`, or else the folder `criterion` in cargo's target directory, regardless of where the
 /// harness stores its runs.
 fn criterion_home() -> PathBuf {
-    if let Some(home) = std::env::var_os("CRITERION_HOME") {
-        return home.into();
-    }
-    let is_target = |folder: &&Path| folder.join("CACHEDIR.TAG").is_file();
-    let from_cargo =
-        std::env::var_os("CARGO_TARGET_DIR").map(PathBuf::from).filter(|folder| folder.is_absolute());
-    let executable = std::env::current_exe().unwrap_or_default();
-    let target = from_cargo.or_else(|| executable.ancestors().skip(1).find(is_target).map(Path::to_path_buf));
-    target.unwrap_or_else(|| Store::from_environment("").home.with_file_name("")).join("criterion")
+    std::env::var_os("CRITERION_HOME").map_or_else(|| target_folder().join("criterion"), PathBuf::from)
 }
 
 // The tests of the exports run the same tool, so the module is shared.

@@ -2,8 +2,10 @@
 
 use std::io::IsTerminal;
 
-use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_USAGE, exit_code_of};
+use consensus_bench_command::step_line;
+use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, EXIT_USAGE, exit_code_of};
 use consensus_bench_data::output::{note, say};
+use consensus_bench_data::row::Row;
 use consensus_bench_data::store::check_name;
 use consensus_bench_history::{HistoryError, Retention};
 use consensus_bench_load::interrupt;
@@ -16,13 +18,16 @@ use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_table::fit_terminal;
 
 use super::args::{BenchArgs, CriterionFlags};
-use super::closed::{ClosedLoops, criterion};
+use super::closed::{ClosedLoops, criterion, is_measuring};
 use super::environment::has_quick_loads;
 use super::matching::{self, Unmatched};
 use super::samples::SampleStore;
-use super::target_scenario::TargetScenario;
+use super::target_scenario::{ClosedLoopMode, TargetScenario};
 use crate::call::Call;
 use crate::session::{Baselines, Session, SessionError, SessionOptions};
+
+/// The label of the one target that a plain `cargo bench` runs.
+pub(super) const OVERVIEW: &str = "overview";
 
 /// A bench target before it runs.
 pub(super) struct BenchTarget {
@@ -56,6 +61,27 @@ impl BenchTarget {
             Err(Unmatched::NoBenchmark(why)) => return report_error(&why, EXIT_BASELINE),
         };
         let has_rows = scenarios.iter().any(TargetScenario::has_rows);
+        // Stored rows are compared without Criterion.
+        let loaded = criterion_flags.load_baseline.clone().filter(|_| has_rows && is_measuring(&args));
+        if loaded.is_some() {
+            scenarios.retain(TargetScenario::has_rows);
+            scenarios.iter_mut().for_each(|scenario| scenario.closed = ClosedLoopMode::Off);
+        }
+        let times_loops = scenarios
+            .iter()
+            .any(|scenario| scenario.matching_ids(&args).iter().any(|id| id.contains("/clients=")));
+        if let Some(flag) =
+            criterion_flags.for_closed_loops.as_ref().filter(|_| is_measuring(&args) && !times_loops)
+        {
+            let why = format!(
+                "`{flag}` applies only to the closed loops that Criterion times, such as `commit`, and none runs here"
+            );
+            // Cargo passes the same flags to every target, so only the overview knows that no other target uses them.
+            if self.label == OVERVIEW {
+                return usage_error(&format!("{why}; leave it out"));
+            }
+            note!("{why}");
+        }
         let options = match session_options(&args, &criterion_flags, has_rows) {
             Ok(options) => options,
             Err(error) => return usage_error(&error),
@@ -63,6 +89,7 @@ impl BenchTarget {
         let mut session = match Session::start(&self.label, options) {
             Ok(session) => session
                 .with_details(criterion_flags.verbose)
+                .with_preferences(criterion_flags.preferences)
                 .with_fail_on_regression(false)
                 .with_verdict_required()
                 .with_suite(suite),
@@ -75,24 +102,38 @@ impl BenchTarget {
         {
             return report_error(&why, EXIT_BASELINE);
         }
-        // The comparison replaces Criterion's closed loops.
-        scenarios.retain(|scenario| scenario.has_rows() || !session.only_compares());
+        let is_wanted = |row: &Row| {
+            let is_of =
+                |one: &TargetScenario| one.plan.name == row.plan.name && one.suite.get(&row.protocol).is_ok();
+            scenarios.iter().any(is_of)
+                && args.wants(&format!("{}/{}/{}", row.plan.name, row.protocol, row.plan.work.id()))
+        };
+        if let Some(Err(error)) = loaded.as_ref().map(|name| session.load_instead(name, is_wanted)) {
+            return report_error(&error, exit_code_of(&error));
+        }
+        // The comparison replaces Criterion's closed loops, unless a flag is meant for them.
+        let needs_loops = !session.only_compares() || criterion_flags.for_closed_loops.is_some();
+        scenarios.retain(|scenario| scenario.has_rows() || needs_loops);
         let samples = SampleStore::new(&args, &criterion_flags);
         if let Some(missing) = samples.missing_baseline_error(&args, "commit").filter(|_| !has_rows) {
             return report_error(&missing, EXIT_BASELINE);
         }
-        let mut loops =
-            ClosedLoops { criterion: samples.configure(criterion), samples, args: &args, criterion_flags };
+        // On a terminal, each measurement has a line of its own.
+        let line = (!criterion_flags.quiet && !std::io::stderr().is_terminal()).then(step_line);
+        let (criterion, measured) = (samples.configure(criterion), Vec::new());
+        let mut loops = ClosedLoops { criterion, samples, args: &args, criterion_flags, measured };
         for scenario in &scenarios {
+            line.iter().for_each(|line| line.set_message(scenario.plan.name.clone()));
             let clients = scenario.clients();
             if !clients.is_empty() && !session.is_over() {
                 loops.run(&mut session, &scenario.suite, &scenario.plan, &clients);
             }
-            if scenario.has_rows() && !session.defer(&scenario.plan, &scenario.suite) {
+            if scenario.has_rows() && !session.defer(&scenario.plan, &scenario.suite) && loaded.is_none() {
                 measure(&mut session, &args, scenario);
                 session.show_new_rows();
             }
         }
+        drop(line);
         let has_loops = scenarios.iter().any(|scenario| !scenario.clients().is_empty());
         if has_loops {
             loops.finish();
@@ -101,7 +142,11 @@ impl BenchTarget {
             || args.baseline.is_some()
             || args.save_baseline.is_some();
         let ran_nothing = !(has_loops || session.only_compares() || args.list) && session.rows().is_empty();
-        match session.finish() {
+        let code = session.finish();
+        match loops
+            .save(code != EXIT_OK)
+            .map_or_else(|reason| report_error(&reason, code.max(EXIT_TOOL)), |()| code)
+        {
             EXIT_OK if is_relied_on && ran_nothing && !is_served => report_error(
                 &"every requested benchmark is refused, so nothing ran; choose other protocols",
                 EXIT_BASELINE,
@@ -117,12 +162,16 @@ fn session_options(
     has_rows: bool,
 ) -> Result<SessionOptions, HistoryError> {
     // Without a terminal, each start would print a line, and cargo already names every target that it runs.
-    let quiet = !criterion_flags.verbose && !std::io::stderr().is_terminal();
+    let quiet = criterion_flags.quiet || !criterion_flags.verbose && !std::io::stderr().is_terminal();
     Ok(SessionOptions {
         baselines: if has_rows { Baselines::from(args) } else { Baselines::default() },
         verbosity: if quiet { Verbosity::Quiet } else { Verbosity::Normal },
         // A test run is not recorded in the history.
-        history: if args.test { None } else { Some(Retention::from_environment()?) },
+        history: if args.test || criterion_flags.discards_samples {
+            None
+        } else {
+            Some(Retention::from_environment()?)
+        },
         // A test run also stays off the report that combines all targets.
         call: if args.test || args.list { None } else { Call::of_this_process() },
         is_test: args.test,

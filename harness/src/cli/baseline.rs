@@ -2,17 +2,21 @@
 
 mod counts;
 
+use std::collections::BTreeSet;
+
 use clap::Subcommand;
 use clap::builder::StringValueParser;
 use consensus_bench_data::exit::EXIT_OK;
-use consensus_bench_data::output::{note, report_error, say};
+use consensus_bench_data::output::{note, say};
+use consensus_bench_data::results::{Outcome, verdict_of};
+use consensus_bench_data::row::Row;
+use consensus_bench_data::store::{SaveError, Store};
 use consensus_bench_gate::gate::instructions::{InstructionsError, measure, measure_suite};
 use consensus_bench_gate::gate::source::workspace;
 use consensus_bench_gate::gate::{GateError, head_target};
 use consensus_bench_load::quantity::counted;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_table::full_tables;
-use std::path::PathBuf;
 
 use super::failure::Failure;
 use super::lists::Trimmed;
@@ -85,21 +89,7 @@ pub(super) fn baseline(suite: &Suite, command: BaselineCommand) -> Result<u8, Fa
                 say!("{} ({place}, {}, {programs}): {path}", entry.name, counted(entry.rows, "row"));
             }
         }
-        BaselineCommand::Save { name, run } => {
-            for results in &store.load(&run)?.runs {
-                let saved = store.save_baseline(&name, results)?;
-                print_saved(&name, &saved);
-                let Some(first) = results.rows.first() else { continue };
-                let lacks_program =
-                    |why| format!("baseline `{name}`: the numbers are saved, but not the program: {why}");
-                let keep = |program: PathBuf| store.keep_program(&name, results, &saved, &program);
-                match store.program_of(&run, results, first).map(keep) {
-                    Ok(Ok(_)) => {}
-                    Ok(Err(unwritten)) => report_error(lacks_program(unwritten)),
-                    Err(missing) => note!("{}", lacks_program(missing)),
-                }
-            }
-        }
+        BaselineCommand::Save { name, run } => save(&store, &name, &run)?,
         BaselineCommand::Show { name } => {
             let rows: Vec<_> =
                 store.load_baseline(&name)?.runs.into_iter().flat_map(|run| run.rows).collect();
@@ -125,4 +115,31 @@ pub(super) fn baseline(suite: &Suite, command: BaselineCommand) -> Result<u8, Fa
         BaselineCommand::Rm { name } => store.remove(&name)?,
     }
     Ok(EXIT_OK)
+}
+
+/// Saves stored results as a baseline, each with its program if that still exists.
+fn save(store: &Store, name: &str, reference: &str) -> Result<(), Failure> {
+    let (runs, mut missing) = (store.load(reference)?.runs, BTreeSet::new());
+    let has_failed = |row: &Row| row.outcome != Outcome::Completed && !verdict_of(row).is_documented_loss();
+    if store.baseline_folder(name).is_some()
+        && runs.iter().any(|run| !run.complete || run.rows.iter().any(has_failed))
+    {
+        return Err(Failure::usage(format!(
+            "`{reference}` was stopped or has failed, so it does not replace the baseline `{name}`; choose another name"
+        )));
+    }
+    let with_programs = Vec::from_iter(runs.iter().map(|run| {
+        let timed = run.rows.iter().find(|row| !row.plan.work.is_virtual());
+        let program = timed.map(|row| store.program_of(reference, run, row));
+        (run, program.and_then(|found| found.map_err(|error| missing.insert(error.to_string())).ok()))
+    }));
+    match store.save_with_programs(name, &with_programs) {
+        Ok(saved) => print_saved(store, name, &saved),
+        Err(SaveError::Store(error)) => return Err(error.into()),
+        Err(error) => return Err(Failure::tool(error.to_string())),
+    }
+    missing
+        .iter()
+        .for_each(|why| note!("baseline `{name}`: the numbers are saved, but not the program: {why}"));
+    Ok(())
 }

@@ -204,6 +204,7 @@ impl Compare {
             known: &known,
             budget: self.budget.unwrap_or(USUAL_BUDGET),
             planted: self.plant,
+            overrides: Default::default(),
         };
         let sides = [(&a, &self.a), (&b, &self.b)]
             .map(|(recorded, name)| RecordedSide { recorded, reference: Some(name) });

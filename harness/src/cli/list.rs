@@ -114,6 +114,7 @@ fn list_json(suite: &Suite, plans: &[Plan]) -> serde_json::Value {
             serde_json::json!({
                 "name": registration.name, "family": protocol.family.name(),
                 "implementation": protocol.implementation, "commit_means": protocol.commit_means,
+                "settings": registration.settings,
                 "closed_loop": protocol.order != Order::Set,
                 "quorums": listed_quorums(registration),
                 "smallest": protocol.cluster_sizes.0, "largest": protocol.cluster_sizes.1,

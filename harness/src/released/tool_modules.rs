@@ -79,8 +79,9 @@ pub mod gate {
         CLIENTS, Conformance, FailedTest, GateError, GateOptions, Library, PAIRED_METRICS,
         PROOF_SCHEMA_VERSION, Patch, PatchError, ProgramComparison as Contest, Programs, Proof, ProofVerdict,
         ProveError, ProveOptions, ReferenceSource as Reference, SCHEDULES, UnitAndDirection as Known,
-        as_typed, blocked_unmeasured, judge_programs as judge_contest, judge_safety, judge_values, row,
+        as_typed, judge_programs as judge_contest, judge_safety, judge_values, row,
     };
+    pub use consensus_bench_gate::noise::blocked_unmeasured;
     pub use consensus_bench_released::gate::{
         Counted, count, false_verdicts, head_target, judge_counts, judge_targets, prove, run_gate,
         run_named_pair, run_pair, scenarios_of,

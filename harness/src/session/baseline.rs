@@ -6,12 +6,12 @@ use consensus_bench_baseline::{
 };
 use consensus_bench_command::step_line;
 use consensus_bench_compare::answer::Answer;
-use consensus_bench_compare::{Verdict, compare_rows};
+use consensus_bench_compare::{Verdict, common_rows};
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_UNSAFE, EXIT_USAGE, record_violation};
 use consensus_bench_data::files::write_atomically;
-use consensus_bench_data::output::{note, say};
+use consensus_bench_data::output::{has_failed, note, say};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::store::NamedRuns;
+use consensus_bench_data::store::{NamedRuns, StoreError};
 use consensus_bench_report::report::page::answer_page;
 use consensus_bench_run::job::Job;
 use consensus_bench_run::suite::Suite;
@@ -43,6 +43,18 @@ impl Session {
         let of_suite = suite.all().iter().map(|one| (one.name.clone(), one.protocol.descriptor()));
         self.descriptors.extend(of_suite);
         self
+    }
+
+    /// Makes the session compare the `wanted` rows of the baseline `name` instead of measuring its own.
+    pub(crate) fn load_instead(
+        &mut self,
+        name: &str,
+        wanted: impl Fn(&Row) -> bool,
+    ) -> Result<(), StoreError> {
+        let mut loaded = self.store.load_baseline(name)?;
+        loaded.runs.retain(|run| run.rows.iter().all(&wanted));
+        self.loaded = Some(loaded);
+        Ok(())
     }
 
     /// Warns about scenarios that can't be judged against the baseline, and returns whether the jobs may run. A run
@@ -81,15 +93,13 @@ impl Session {
 
     fn compare_with(&mut self, baseline: &NamedRuns) {
         let deferred = self.overview.as_ref().map(|overview| overview.deferred.clone()).unwrap_or_default();
-        let mut run = self.results.clone();
-        // An overview that is also saved has rows for the deferred scenarios. Drop them, because the comparison judges
-        // those scenarios by blocks.
-        run.rows.retain(|row| deferred.iter().all(|one| one.scenario != row.plan.name));
-        let now = NamedRuns { name: "this run".into(), runs: vec![run] };
+        let loaded_name = self.loaded.as_ref().map(|loaded| loaded.name.clone());
+        let own = || NamedRuns { name: "this run".into(), runs: vec![self.results.clone()] };
+        let now = self.loaded.clone().unwrap_or_else(own);
         // The overview reports rows that the baseline lacks in its answer instead.
         let needs_a_row = !(self.options.baselines.lenient || self.is_overview());
-        if needs_a_row && compare_rows(baseline, &now).rows.is_empty() {
-            note!("baseline `{}`: it has no row that this run can be compared with", baseline.name);
+        if needs_a_row && common_rows(baseline, &now).is_empty() {
+            note!("baseline `{}`: it has no row that {} can be compared with", baseline.name, now.name);
             self.set_exit_code(EXIT_BASELINE);
         }
         if self.is_over() {
@@ -97,10 +107,16 @@ impl Session {
         }
         let known = |name: &str| self.descriptors.get(name).cloned();
         let budget = if deferred.is_empty() { USUAL_BUDGET } else { OVERVIEW_BUDGET };
-        let how = RerunOptions { store: &self.store, known: &known, budget, planted: None };
+        let how = RerunOptions {
+            store: &self.store,
+            known: &known,
+            budget,
+            planted: None,
+            overrides: self.preferences.rules,
+        };
         let sides = [
             RecordedSide { recorded: baseline, reference: Some(&baseline.name) },
-            RecordedSide { recorded: &now, reference: None },
+            RecordedSide { recorded: &now, reference: loaded_name.as_deref() },
         ];
         let line = step_line();
         let found =
@@ -133,6 +149,7 @@ impl Session {
 
     fn write_answer_page(&mut self, answer: &Answer) {
         let (label, folder) = match &self.folder {
+            _ if self.preferences.has_no_pages => return,
             _ if self.is_overview() => ("report", &self.store.home),
             // The run's own report follows under the label `report`.
             Some(folder) if !self.options.is_test => ("comparison", &folder.path),
@@ -157,26 +174,33 @@ impl Session {
         }
     }
 
+    /// Saves the run with its program. A run that failed may start a baseline, but replaces none, because a retry would
+    /// then be compared with the failure.
     fn save(&mut self, name: &str) {
-        let report = match self.store.save_baseline(name, &self.results) {
-            Ok(report) => report,
-            Err(error) => return self.failed("save-baseline", &error.to_string()),
+        let has_failed = self.exit_code != EXIT_OK || has_failed();
+        let refusal = match () {
+            () if self.options.is_test => Some("a test measures nothing"),
+            () if self.is_over() => Some("the run was stopped"),
+            () if has_failed && self.store.baseline_folder(name).is_some() => {
+                Some("the run failed; to accept a change, save the baseline without comparing")
+            }
+            () => None,
         };
-        match self.options.report {
-            Report::Tables => print_saved(name, &report),
-            Report::Json => report.not_saved.iter().for_each(|row| {
+        if let Some(reason) = refusal {
+            return note!("baseline `{name}` is not saved, because {reason}");
+        }
+        let saved =
+            std::env::current_exe().map_err(|error| format!("this program: {error}")).and_then(|program| {
+                self.store
+                    .save_with_programs(name, &[(&self.results, Some(program))])
+                    .map_err(|error| error.to_string())
+            });
+        match (saved, self.options.report) {
+            (Err(reason), _) => self.failed("save-baseline", &reason),
+            (Ok(report), Report::Tables) => print_saved(&self.store, name, &report),
+            (Ok(report), Report::Json) => report.not_saved.iter().for_each(|row| {
                 note!("baseline `{name}`: {} not saved: {}", row.row, row.reason);
             }),
-        }
-        let kept = std::env::current_exe().map_err(|error| error.to_string()).and_then(|program| {
-            let keep = self.store.keep_program(name, &self.results, &report, &program);
-            keep.map_err(|error| error.to_string())
-        });
-        if let Err(reason) = kept {
-            let why = format!(
-                "the numbers of `{name}` are saved but not the program, so comparisons can't run it: {reason}"
-            );
-            self.failed("save-baseline", &why);
         }
     }
 }

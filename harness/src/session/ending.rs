@@ -80,6 +80,9 @@ impl Session {
     pub(super) fn write_reports(&mut self, folder: &RunFolder) -> Option<(Material, PathBuf)> {
         let material = Material::of_run(&self.store, self.results.clone(), &folder.path);
         let path = folder.path.join(DEFAULT_FILE);
+        if self.preferences.has_no_pages {
+            return Some((material, path));
+        }
         if let Err(error) = write_atomically(&path, page(&material).as_bytes()) {
             self.failed("report", &error.to_string());
             return None;
@@ -114,14 +117,19 @@ impl Session {
             path = self.store.home.join(DEFAULT_FILE);
             material = self.with_measured_advice(material, &path);
         }
-        say!("\n{}", terminal::summary(&material, terminal::colours()));
+        say!(
+            "\n{}",
+            terminal::summary(&material, self.preferences.colours.unwrap_or_else(terminal::colours))
+        );
         for line in against(&self.store.home, &self.results.rows) {
             say!("{line}");
         }
         if !terminal::is_by_family(&material) {
             self.print_code_advice();
         }
-        say!("report: {}", path.display());
+        if !self.preferences.has_no_pages {
+            say!("report: {}", path.display());
+        }
     }
 
     /// Prints the most expensive location in the code, or how to find it. Only replicas in this process can be

@@ -50,10 +50,10 @@ impl Session {
         self.overview.is_some()
     }
 
-    /// Returns whether this is an overview that measures only what gets a verdict, and prints only the answer.
+    /// Returns whether the session measures only what gets a verdict, and prints only the answer.
     pub(crate) fn only_compares(&self) -> bool {
         let baselines = &self.options.baselines;
-        self.is_overview() && self.has_baseline && baselines.save.is_none()
+        self.loaded.is_some() || self.is_overview() && self.has_baseline && baselines.save.is_none()
     }
 
     /// Defers a real-time plan to the overview's comparison. Returns whether the plan then needs no rows of its own.
@@ -73,7 +73,9 @@ impl Session {
             self.profile(suite, &material);
             material = Material::load(&self.store, &self.results.run_id).unwrap_or(material);
         }
-        if let Err(error) = write_atomically(path, page(&material).as_bytes()) {
+        if !self.preferences.has_no_pages
+            && let Err(error) = write_atomically(path, page(&material).as_bytes())
+        {
             self.failed("report", &error.to_string());
         }
         material.advice.iter_mut().for_each(|advice| advice.recommendations.retain(is_measured));

@@ -1,6 +1,6 @@
 //! Tests the gate on the contents of a pull request: schedules, accepted findings, changed packages and a new suite.
 
-use super::{Repository, reported};
+use super::{BRIEF_POLICY, Repository, reported};
 use crate::place::text;
 
 #[test]
@@ -37,16 +37,15 @@ fn accepted_finding_is_shown_and_covers_no_other() {
     std::fs::create_dir(repository.path().join("ci/schedules")).unwrap();
     repository.write("ci/schedules/a.schedule", panics);
     let gate = |code| {
-        let (found, said) = repository.gate("--tier safety --write json=target/gate.json");
+        let (found, said) = repository.gate("--tier safety");
         assert_eq!(found, Some(code), "{said}");
         said.split_whitespace().collect::<Vec<_>>().join(" ")
     };
-    gate(6);
-    let report: serde_json::Value = serde_json::from_str(&repository.read("target/gate.json")).unwrap();
-    let violation = report["tiers"][0]["findings"][0]["reason"].as_str().unwrap().split("; ").next().unwrap();
-    let known = format!(
-        "[[finding]]\nprotocol = 'raft-rs'\nschedule = 'a.schedule'\nviolation = {violation:?}\nreason = 'reported to @everyone'"
-    );
+    let said = repository.gate("--tier safety").1;
+    let printed = said[said.find("[[finding]]").unwrap()..].split("\n\n").next().unwrap();
+    let known = printed.replace("reason = \"\"", "reason = 'reported to @everyone'");
+    repository.write("ci/accepted.toml", &known.replace("a.schedule", "b.schedule"));
+    assert!(gate(6).contains("line 1 nearly matches: its `schedule` differs"));
     repository.write("ci/accepted.toml", &known);
     assert!(gate(0).contains("accepted in ci/accepted.toml, line 1: reported to @everyone"));
     assert!(repository.gate("--tier safety --format markdown").1.contains("reported to `@`everyone"));
@@ -81,6 +80,23 @@ fn only_the_protocols_that_a_change_reaches_get_seeds() {
     // Half of 2 plain, 20 varied and 20 wide schedules.
     assert!(said.starts_with("pass: 21 metrics judged"), "{said}");
     assert!(!said.contains("inner invariants"), "{said}");
+
+    // A package that only the features of the build bring in reaches its adapter too.
+    std::fs::create_dir_all(repository.path().join("extra/src")).unwrap();
+    repository.write("extra/Cargo.toml", "[package]\nname = 'extra'\nedition = '2024'\n");
+    let optional = "[dependencies]\nextra = { path = '../extra', optional = true }";
+    repository
+        .write("protocol-raft-rs/Cargo.toml", &(repository.read("protocol-raft-rs/Cargo.toml") + optional));
+    repository.write(
+        "ci/policy.toml",
+        &format!("{BRIEF_POLICY}[build]\narguments = ['--features', 'protocol-raft-rs/extra']"),
+    );
+    for source in ["", "fn changed() {}"] {
+        repository.write("extra/src/lib.rs", source);
+        repository.commit();
+    }
+    let said = reported(&repository.run("gate --tier safety --base HEAD^ --shard 1/2")).1;
+    assert!(said.contains("reaches: raft-rs; unaffected"), "{said}");
 
     // A protocol is counted if the change reaches it, or edits its committed counts.
     let mut counts: serde_json::Value =

@@ -3,11 +3,10 @@
 //! Local baselines are in the target folder and are deleted with it. Committed baselines are in the workspace, under
 //! the fingerprint of the machine that measured them. A local baseline hides a committed one of the same name.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::{EXACT_BASELINE, NamedRuns, Store, StoreError, folder_error, is_safe_name, list_names};
-use crate::files::{self, remove_leftovers};
+use crate::files;
 use crate::results::{Outcome, verdict_of};
 use crate::row::{Row, Run};
 
@@ -43,55 +42,7 @@ impl BaselineLocation {
     }
 }
 
-/// The outcome of saving a run as a baseline.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SaveReport {
-    /// Files written.
-    pub saved: Vec<PathBuf>,
-    /// The rows that were skipped. The baseline keeps its previous results for them.
-    pub not_saved: Vec<NotSaved>,
-}
-
-/// A row that cannot be saved in a baseline.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NotSaved {
-    /// The names of the scenario and the row.
-    pub row: String,
-    /// The reason why the row was not saved.
-    pub reason: String,
-}
-
 impl Store {
-    /// Saves the completed results of a run as a local baseline, one file per result.
-    ///
-    /// Rows with the same name are replaced, and the baseline's other rows are kept.
-    pub fn save_baseline(&self, name: &str, run: &Run) -> Result<SaveReport, StoreError> {
-        check_name(name)?;
-        let folder = self.local_baselines().join(name);
-        remove_leftovers(&folder);
-        let (mut report, mut known) = (SaveReport::default(), BTreeSet::new());
-        for result in &run.rows {
-            let path = folder.join(file_name(result));
-            let reason = match reason_not_to_compare(result) {
-                // The second row would overwrite the first.
-                None if known.contains(&path) => Some("the run has this row twice".to_string()),
-                reason => reason,
-            };
-            match reason {
-                Some(reason) => {
-                    let row = format!("{} {}", result.plan.name, result.row_name());
-                    report.not_saved.push(NotSaved { row, reason });
-                }
-                None => {
-                    write_row(&path, &single_result_run(run, result))?;
-                    known.insert(path.clone());
-                    report.saved.push(path);
-                }
-            }
-        }
-        Ok(report)
-    }
-
     /// Loads a baseline: the local one if it exists, and otherwise the committed one for this machine.
     pub fn load_baseline(&self, name: &str) -> Result<NamedRuns, StoreError> {
         check_name(name)?;
@@ -170,7 +121,7 @@ impl Store {
     }
 
     /// Returns the folder of a baseline, if it exists and has rows.
-    pub(super) fn baseline_folder(&self, name: &str) -> Option<PathBuf> {
+    pub fn baseline_folder(&self, name: &str) -> Option<PathBuf> {
         check_name(name).ok()?;
         let folders = [Some(self.local_baselines()), self.committed_baselines()];
         let has_rows = |folder: &PathBuf| row_files(folder).is_ok_and(|rows| !rows.is_empty());
@@ -218,25 +169,6 @@ pub fn file_name(row: &Row) -> String {
     files::file_name(&format!("{}.{}.{network}-{storage}", scenario.name, row.protocol), "json")
 }
 
-/// Returns a copy of `run` with only one result. It avoids cloning the other results, because a run may have thousands.
-fn single_result_run(run: &Run, row: &Row) -> Run {
-    let mut row = Row { doubled: None, ..row.clone() };
-    // Comparisons use only metrics, so the resource samples are not saved in baselines.
-    if let Some(resources) = &mut row.resources {
-        resources.samples.clear();
-    }
-    Run {
-        schema_version: run.schema_version,
-        run_id: run.run_id.clone(),
-        started_unix_s: run.started_unix_s,
-        complete: true,
-        manifest: run.manifest.clone(),
-        rows: vec![row],
-        analysis: None,
-        refused: Vec::new(),
-    }
-}
-
 /// Returns the reason why a result cannot be compared or saved in a baseline, or `None` if it can.
 pub fn reason_not_to_compare(row: &Row) -> Option<String> {
     if let Some(reason) = row.exact.as_ref().and_then(|exact| exact.not_simulated.as_ref()) {
@@ -269,7 +201,7 @@ fn read_row(path: &Path) -> Result<Run, StoreError> {
     }
 }
 
-fn write_row(path: &Path, run: &Run) -> Result<(), StoreError> {
+pub(super) fn write_row(path: &Path, run: &Run) -> Result<(), StoreError> {
     if let Some(folder) = path.parent() {
         std::fs::create_dir_all(folder).map_err(|source| folder_error("make", folder, source))?;
     }

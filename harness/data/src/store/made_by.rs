@@ -60,8 +60,8 @@ impl Store {
 /// Returns the current commit, followed by `+` if the working tree has changes, or `None` outside a git repository.
 pub fn git_commit() -> Option<String> {
     let commit = git(&["rev-parse", "HEAD"])?;
-    let changed =
-        git(&["status", "--porcelain", "--untracked-files=no"]).is_some_and(|changes| !changes.is_empty());
+    let changed = git(&["status", "--porcelain", "--untracked-files=no", "--ignore-submodules=untracked"])
+        .is_some_and(|changes| !changes.is_empty());
     Some(if changed { format!("{commit}+") } else { commit })
 }
 

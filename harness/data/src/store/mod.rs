@@ -15,14 +15,18 @@ mod exact_values;
 mod made_by;
 mod programs;
 mod run_folder;
+mod saving;
 mod strip;
+mod target;
 
 pub use baselines::reason_not_to_compare;
-pub use baselines::{BaselineEntry, BaselineLocation, NotSaved, SaveReport, check_name};
+pub use baselines::{BaselineEntry, BaselineLocation, check_name};
 pub use exact_values::{ExactValues, row_of};
 pub use made_by::{git_commit, lock_file_of, note_program};
 pub use programs::{ProgramError, write_stripped, write_with_symbols};
 pub use run_folder::RunFolder;
+pub use saving::{NotSaved, SaveError, SaveReport};
+pub use target::target_folder;
 
 /// The name of the results file in a run's folder.
 pub const RESULTS_FILE: &str = "results.json";
@@ -136,10 +140,12 @@ pub enum StoreError {
 impl Store {
     /// Locates the store from the environment, the executable's path and the caller's working folder.
     pub fn from_environment(fingerprint: &str) -> Store {
-        let executable = std::env::current_exe().ok();
-        let here = folder_of_caller();
-        let store =
-            Store::from_inputs(|name| std::env::var_os(name), executable.as_deref(), &here, fingerprint);
+        let store = Store::from_inputs(
+            |name| std::env::var_os(name),
+            target_folder,
+            &folder_of_caller(),
+            fingerprint,
+        );
         hold_until_the_end(&store.home);
         store
     }
@@ -147,7 +153,7 @@ impl Store {
     /// Locates the store from explicit inputs instead of the process's environment.
     fn from_inputs(
         variable: impl Fn(&str) -> Option<OsString>,
-        executable: Option<&Path>,
+        target: impl FnOnce() -> PathBuf,
         here: &Path,
         fingerprint: &str,
     ) -> Store {
@@ -157,7 +163,7 @@ impl Store {
             .or_else(|| find_workspace(here));
         let home = match path_in("CONSENSUS_BENCH_HOME") {
             Some(home) => here.join(home),
-            None => target_folder(path_in("CARGO_TARGET_DIR"), executable, here).join("consensus-bench"),
+            None => target().join("consensus-bench"),
         };
         // Outside a workspace, use the current folder's `baselines`, unless it is the home's folder of local baselines.
         let keeps_some = || (here != home && here.join("baselines").is_dir()).then(|| here.into());
@@ -252,8 +258,8 @@ impl Store {
         paths.filter(|path| path.is_file()).collect()
     }
 
-    /// Loads the results that `reference` names. It is tried in this order: as the path of a results file or a run's
-    /// folder, as `latest`, as a baseline's name, and as a run's id.
+    /// Loads the results that `reference` names. It is tried in this order: as a baseline's name, as the path of a
+    /// results file or a run's folder, as `latest`, and as a run's id.
     pub fn load(&self, reference: &str) -> Result<NamedRuns, StoreError> {
         Ok(self.locate(reference)?.0)
     }
@@ -270,6 +276,8 @@ impl Store {
         let in_folder = |folder: &Path| one(&folder.join(RESULTS_FILE), Some(folder));
         if reference.is_empty() {
             Err(self.unknown_reference(reference))
+        } else if self.baseline_folder(reference).is_some() {
+            Ok((self.load_baseline(reference)?, None))
         } else if path.is_file() {
             let is_results = path.file_name().is_some_and(|name| name == RESULTS_FILE);
             one(path, path.parent().filter(|_| is_results))
@@ -278,8 +286,6 @@ impl Store {
         } else if reference == "latest" {
             let (run, folder) = self.latest_with_folder()?;
             Ok((NamedRuns { name: run.run_id.clone(), runs: vec![run] }, Some(folder)))
-        } else if self.baseline_folder(reference).is_some() {
-            Ok((self.load_baseline(reference)?, None))
         } else if run_folder::is_id(reference) && in_home.join(RESULTS_FILE).is_file() {
             in_folder(&in_home)
         } else {
@@ -302,23 +308,6 @@ impl Store {
             format!("last runs: {}", last.join(", "))
         };
         StoreError::UnknownReference { reference: reference.into(), baselines: self.known_baselines(), runs }
-    }
-}
-
-/// Returns cargo's target folder.
-///
-/// The executable's location takes precedence over a relative `CARGO_TARGET_DIR`, because only cargo knows which folder
-/// that path is relative to.
-fn target_folder(from_cargo: Option<PathBuf>, executable: Option<&Path>, here: &Path) -> PathBuf {
-    let is_target = |folder: &&Path| {
-        folder.join("CACHEDIR.TAG").is_file() || folder.file_name().is_some_and(|name| name == "target")
-    };
-    match from_cargo {
-        Some(folder) if folder.is_absolute() => folder,
-        relative => executable
-            .and_then(|path| path.ancestors().skip(1).find(is_target))
-            .map(Path::to_path_buf)
-            .unwrap_or_else(|| here.join(relative.unwrap_or_else(|| "target".into()))),
     }
 }
 

@@ -47,7 +47,7 @@ pub(crate) struct KeptProgram {
 
 /// The list of a baseline's programs.
 #[derive(Debug, Serialize, Deserialize)]
-struct ProgramRecord {
+pub(super) struct ProgramRecord {
     schema_version: u32,
     programs: Vec<KeptProgram>,
     /// The digest of each row's program, by the name of the row's file.
@@ -111,8 +111,7 @@ impl ProgramError {
 impl Store {
     /// Returns the program that measured a result, which [`Store::load`] found under `reference`.
     pub fn program_of(&self, reference: &str, run: &Run, row: &Row) -> Result<PathBuf, ProgramError> {
-        let is_baseline = !Path::new(reference).exists() && self.baseline_folder(reference).is_some();
-        match is_baseline {
+        match self.baseline_folder(reference).is_some() {
             true => self.program_of_row(reference, &file_name(row)),
             false => self.program_of_run(run),
         }
@@ -130,32 +129,33 @@ impl Store {
         saved: &SaveReport,
         program: &Path,
     ) -> Result<(), ProgramError> {
-        // Counts of virtual time are compared for equality, and need no program.
-        let is_virtual = |row: &Row| row.plan.work.is_virtual();
-        if saved.saved.is_empty() || run.rows.iter().all(is_virtual) {
+        let Some(kept) =
+            (!saved.saved.is_empty()).then(|| self.keep_copy(run, program)).transpose()?.flatten()
+        else {
             return Ok(());
-        }
-        let age = age_limit(crate::caller::variable(KEEP_PROGRAMS_VARIABLE))?;
+        };
         let folder = self.local_baselines().join(baseline);
         let mut record = ProgramRecord::read(&folder)?;
+        let names =
+            saved.saved.iter().filter_map(|path| Some(path.file_name()?.to_string_lossy().into_owned()));
+        let unused = record.assign(names.collect(), Some(&kept));
+        record.write(&folder)?;
+        self.remove_unused_programs(&unused)
+    }
+
+    /// Stores a copy of the program that measured a run, and removes the copies that have expired. Returns `None` for a
+    /// run in virtual time, whose counts are compared without a program.
+    pub(super) fn keep_copy(&self, run: &Run, program: &Path) -> Result<Option<KeptProgram>, ProgramError> {
+        if run.rows.iter().all(|row| row.plan.work.is_virtual()) {
+            return Ok(None);
+        }
+        let age = age_limit(crate::caller::variable(KEEP_PROGRAMS_VARIABLE))?;
         let (digest, size_bytes) = self.add_program(program)?;
         // Run the stored copy, so that any damage from stripping the debug sections is noticed now.
         query_protocols(&self.program_path(&digest))?;
-        let kept_unix_s = unix_s(SystemTime::now());
-        let commit = run.manifest.commit.clone();
-        let kept = KeptProgram { digest, size_bytes, commit, kept_unix_s };
-        let names = saved.saved.iter().filter_map(|path| path.file_name()).map(|name| name.to_string_lossy());
-        record.rows.extend(names.map(|name| (name.into_owned(), kept.digest.clone())));
-        record.programs.retain(|known| known.digest != kept.digest);
-        record.programs.push(kept.clone());
-        let in_use: BTreeSet<&String> = record.rows.values().collect();
-        let (used, unused) = std::mem::take(&mut record.programs)
-            .into_iter()
-            .partition(|known| in_use.contains(&known.digest));
-        record.programs = used;
-        record.write(&folder)?;
-        self.remove_unused_programs(&unused)?;
-        self.expire_programs(age)
+        self.expire_programs(age)?;
+        let (commit, kept_unix_s) = (run.manifest.commit.clone(), unix_s(SystemTime::now()));
+        Ok(Some(KeptProgram { digest, size_bytes, commit, kept_unix_s }))
     }
 
     /// Returns the program that measured a row of a local baseline. `row` is the name of the row's file.
@@ -238,15 +238,30 @@ impl Store {
 
 impl ProgramRecord {
     /// Reads the record in a baseline's folder. Baselines of earlier versions have none, and yield an empty record.
-    fn read(folder: &Path) -> Result<ProgramRecord, FileError> {
+    pub(super) fn read(folder: &Path) -> Result<ProgramRecord, FileError> {
         match RECORD_DOCUMENT.read(&folder.join(RECORD_FILE)) {
             Err(FileError::Missing { .. }) => Ok(ProgramRecord::default()),
             read => read,
         }
     }
 
-    fn write(&self, folder: &Path) -> Result<(), FileError> {
+    /// Sets the program of the rows with these file names, and returns the programs that no row refers to any more.
+    pub(super) fn assign(&mut self, rows: Vec<String>, program: Option<&KeptProgram>) -> Vec<KeptProgram> {
+        for row in rows {
+            self.rows.remove(&row);
+            self.rows.extend(program.map(|kept| (row, kept.digest.clone())));
+        }
+        self.programs.retain(|known| program.is_none_or(|kept| known.digest != kept.digest));
+        self.programs.extend(program.cloned());
+        let in_use: BTreeSet<&String> = self.rows.values().collect();
+        self.programs.extract_if(.., |known| !in_use.contains(&known.digest)).collect()
+    }
+
+    pub(super) fn write(&self, folder: &Path) -> Result<(), FileError> {
         let path = folder.join(RECORD_FILE);
+        if self.rows.is_empty() && !path.exists() {
+            return Ok(());
+        }
         let bytes = serde_json::to_vec_pretty(self)
             .map_err(|error| FileError::NotReadableBack { path: path.clone(), reason: error.to_string() })?;
         write_atomically(&path, &bytes)

@@ -7,6 +7,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use super::{RESULTS_FILE, StoreError, folder_error, list_names};
 use crate::files::{self, hold_until_the_end, remove_leftovers};
 use crate::inner::ToInner;
+use crate::output::note;
+use crate::quantity::counted;
 use crate::row::Run;
 
 /// Length of `20261121T114500.123Z`.
@@ -14,6 +16,11 @@ const TIMESTAMP_LENGTH: usize = 20;
 
 /// The maximum number of attempts to find a free name for runs with the same label and millisecond.
 const MAX_NAME_ATTEMPTS: u32 = 1_000;
+
+/// The oldest runs are removed while all runs together take more than this many bytes.
+const MAX_BYTES_OF_RUNS: u64 = 1_000_000_000;
+/// This many of the newest runs are kept, whatever their size.
+const MIN_KEPT_RUNS: usize = 10;
 
 /// The folder of one run, with its results, histograms and reports.
 #[derive(Clone, Debug)]
@@ -28,7 +35,8 @@ pub struct RunFolder {
 
 impl RunFolder {
     /// Creates a folder named after the time and a label. Two runs never share a folder. This process holds the folder
-    /// until it exits. Temporary files that killed runs left in their folders are removed.
+    /// until it exits. Temporary files that killed runs left in their folders are removed, and so are the oldest runs
+    /// if the runs take too much space.
     pub(super) fn create(home: &Path, label: &str) -> Result<RunFolder, StoreError> {
         // A clock before 1970 is wrong, but that need not fail the run.
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -36,6 +44,13 @@ impl RunFolder {
         hold_until_the_end(home);
         hold_until_the_end(&folder.path);
         list_ids(home)?.iter().for_each(|id| remove_leftovers(&home.join(id)));
+        if let removed @ 1.. = remove_oldest(home, MAX_BYTES_OF_RUNS)? {
+            let (runs, gigabytes) = (counted(removed, "old run"), MAX_BYTES_OF_RUNS / 1_000_000_000);
+            note!(
+                "removed {runs}, because the runs in {} took more than {gigabytes} GB; baselines and the history stay",
+                home.display()
+            );
+        }
         Ok(folder)
     }
 
@@ -76,6 +91,30 @@ impl RunFolder {
     pub fn write_results(&self, run: &impl ToInner<Run>) -> Result<(), StoreError> {
         let run = &*run.to_inner();
         Ok(files::write_results(&self.results_path(), run)?)
+    }
+}
+
+/// Removes the runs that are not among the newest `max_bytes`, unless a process holds them. Returns their number.
+fn remove_oldest(home: &Path, max_bytes: u64) -> Result<usize, StoreError> {
+    let (mut bytes, mut removed) = (0, 0);
+    for (newer, id) in list_ids(home)?.iter().rev().enumerate() {
+        let path = home.join(id);
+        bytes += size_of(&path);
+        let is_free = || std::fs::File::open(&path).is_ok_and(|folder| folder.try_lock().is_ok());
+        if bytes > max_bytes && newer >= MIN_KEPT_RUNS && is_free() {
+            removed += usize::from(std::fs::remove_dir_all(&path).is_ok());
+        }
+    }
+    Ok(removed)
+}
+
+/// Returns the bytes of the files in a folder and below it, without following links.
+fn size_of(path: &Path) -> u64 {
+    match path.symlink_metadata() {
+        Ok(found) if found.is_dir() => {
+            std::fs::read_dir(path).into_iter().flatten().flatten().map(|entry| size_of(&entry.path())).sum()
+        }
+        found => found.map_or(0, |found| found.len()),
     }
 }
 
@@ -174,6 +213,23 @@ mod tests {
         RunFolder::create(home.path(), "next").unwrap();
         assert_eq!(logs.map(|folder| folder.exists()), [false, true]);
         assert!(killed.results_path().exists());
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn the_oldest_runs_make_room_unless_they_are_in_use() {
+        let home = tempfile::tempdir().unwrap();
+        let runs =
+            Vec::from_iter((0..15).map(|second| {
+                RunFolder::create_at(home.path(), "run", Duration::from_secs(second)).unwrap()
+            }));
+        runs.iter().for_each(|run| std::fs::write(run.results_path(), [0; 100]).unwrap());
+        let _held = files::hold(&runs[0].path);
+        assert_eq!(
+            [1_500, 1_250, 0].map(|max_bytes| remove_oldest(home.path(), max_bytes).unwrap()),
+            [0, 2, 2]
+        );
+        assert_eq!(list_ids(home.path()).unwrap()[..2], [runs[0].id.clone(), runs[5].id.clone()]);
     }
 
     #[test]

@@ -24,39 +24,19 @@ fn scratch() -> tempfile::TempDir {
     tempfile::tempdir().unwrap()
 }
 
-fn located(variables: &[(&str, &Path)], executable: &Path, here: &Path) -> Store {
+fn located(variables: &[(&str, &Path)], target: &Path, here: &Path) -> Store {
     let variable = |name: &str| {
         variables.iter().find(|(known, _)| *known == name).map(|(_, value)| value.as_os_str().to_os_string())
     };
-    Store::from_inputs(variable, Some(executable), here, "f")
+    Store::from_inputs(variable, || target.into(), here, "f")
 }
 
 #[test]
-fn the_home_is_where_the_environment_or_the_executable_says() {
-    let folder = scratch();
-    let root = folder.path();
-    let here = root.join("here");
-    fs::create_dir_all(root.join("odd/debug")).unwrap();
-    fs::write(root.join("odd/CACHEDIR.TAG"), "").unwrap();
-    let (tagged, named, installed) =
-        (root.join("odd/debug/bench"), root.join("target/release/bench"), root.join("bin/bench"));
-    let absolute = root.join("elsewhere");
-
-    let home = |variables: &[(&str, &Path)], executable: &Path| located(variables, executable, &here).home;
-    assert_eq!(home(&[], &tagged), root.join("odd/consensus-bench"));
-    assert_eq!(home(&[], &named), root.join("target/consensus-bench"));
-    assert_eq!(home(&[], &installed), here.join("target/consensus-bench"));
-    let from_cargo: [(&str, &Path); 1] = [("CARGO_TARGET_DIR", &absolute)];
-    assert_eq!(home(&from_cargo, &named), absolute.join("consensus-bench"));
-    // The path is relative to the folder in which cargo was called, which may differ from `here`.
-    let from_cargo: [(&str, &Path); 1] = [("CARGO_TARGET_DIR", Path::new("odd"))];
-    assert_eq!(home(&from_cargo, &tagged), root.join("odd/consensus-bench"));
-    assert_eq!(home(&from_cargo, &installed), here.join("odd/consensus-bench"));
-    let ours: [(&str, &Path); 2] =
-        [("CONSENSUS_BENCH_HOME", &absolute), ("CARGO_TARGET_DIR", Path::new("odd"))];
-    assert_eq!(home(&ours, &tagged), absolute);
-    let empty: [(&str, &Path); 1] = [("CONSENSUS_BENCH_HOME", Path::new(""))];
-    assert_eq!(home(&empty, &named), root.join("target/consensus-bench"));
+fn the_home_is_in_the_target_folder_unless_the_variable_names_another() {
+    let home = |value: &str| {
+        located(&[("CONSENSUS_BENCH_HOME", Path::new(value))], "/t".as_ref(), "/here".as_ref()).home
+    };
+    assert_eq!(["", "own", "/own"].map(home), ["/t/consensus-bench", "/here/own", "/own"].map(PathBuf::from));
 }
 
 #[test]
@@ -134,6 +114,20 @@ fn baseline_is_saved_and_replaced_row_by_row() {
     assert_eq!(of, [("openraft", first.run_id.as_str()), ("raft-rs", second.run_id.as_str())]);
     assert_eq!(loaded.runs[1], second);
     assert_eq!(store.load("main").unwrap(), loaded);
+}
+
+#[test]
+fn a_save_that_fails_halfway_leaves_the_baseline_as_it_was() {
+    let folder = scratch();
+    let store = store(&folder);
+    store.save_baseline("main", &run()).unwrap();
+    let before = store.load_baseline("main").unwrap();
+    let mut second = Run { run_id: "20261122T000000.000Z-again".into(), ..run() };
+    assert!(store.save_with_programs("main", &[(&second, Some("nowhere".into()))]).is_err());
+    // JSON can't hold this value, so the second row can't be written.
+    second.rows[1].metrics[0].value = f64::NAN;
+    assert!(store.save_baseline("main", &second).is_err());
+    assert_eq!(store.load_baseline("main").unwrap(), before);
 }
 
 #[test]

@@ -11,7 +11,7 @@ use super::failure::served_nothing;
 use super::plans::RunPlans;
 use crate::plan::{Placement, Plan};
 use crate::results::{Analysis, Manifest};
-use crate::row::{Row, Run};
+use crate::row::{Build, Row, Run};
 use crate::scenario::Place;
 
 /// One run: one manifest, and a result for every pair of protocol and scenario.
@@ -33,6 +33,9 @@ pub struct ResultsFile<'a> {
     /// The comparison of the protocols; none until the run ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     analysis: Option<Cow<'a, Analysis>>,
+    /// The way in which the program was built; none in older results.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    build: Option<Build>,
     #[serde(flatten)]
     plans: RunPlans,
 }
@@ -47,6 +50,7 @@ impl Serialize for Run {
             manifest: Cow::Borrowed(&self.manifest),
             results: Cow::Borrowed(&self.rows),
             analysis: self.analysis.as_ref().map(Cow::Borrowed),
+            build: self.build.clone(),
             plans: RunPlans::of_runs([self]),
         };
         file.serialize(serializer)
@@ -67,6 +71,7 @@ impl<'de> Deserialize<'de> for Run {
             rows,
             analysis: file.analysis.map(Cow::into_owned),
             refused: file.plans.refused,
+            build: file.build,
         })
     }
 }

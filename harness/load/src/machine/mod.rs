@@ -19,6 +19,13 @@ pub use core_ticks::{CoreTicks, CoresReading};
 pub use own_clock::{OwnClock, fixed_computation_ns};
 pub use threads::{ThreadTimes, Threads, parse_schedstat};
 
+/// The version of the compiler that built this program.
+pub const COMPILER: &str = env!("CONSENSUS_BENCH_RUSTC");
+/// Cargo's profile for this program, with its level of optimisation and the variables that override it.
+pub const PROFILE: &str = env!("CONSENSUS_BENCH_BUILT_AS");
+/// The flags that cargo passed to the compiler.
+pub const COMPILER_FLAGS: &str = env!("CONSENSUS_BENCH_RUSTFLAGS");
+
 /// CPU time spent, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CpuTimes {

@@ -5,6 +5,7 @@
 
 mod counts;
 mod curves;
+mod origins;
 mod programs;
 mod questions;
 mod rerun;
@@ -16,12 +17,12 @@ use std::time::Duration;
 
 use consensus_bench_compare::answer::{Answer, AnswerCell};
 use consensus_bench_compare::{
-    ComparedRow, Comparison, JudgedComparison, common_rows, compare_rows, name_of,
+    ComparedRow, Comparison, JudgedComparison, common_rows, compare_rows_to_rerun, name_of,
 };
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK};
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::{Row, RowOfRun};
-use consensus_bench_data::store::{NamedRuns, Store};
+use consensus_bench_data::store::{NamedRuns, ProgramError, Store};
 use consensus_bench_data::task::TaskDifference;
 use consensus_bench_gate::policy::{PolicyError, workspace_policy};
 use protocol_core::Descriptor;
@@ -55,13 +56,25 @@ pub struct RerunOptions<'a> {
     /// The extra CPU time per commit that a study injects into the head to test detection, or `None` outside
     /// studies. In a study, two copies of one program are judged as different programs.
     pub planted: Option<f64>,
+    /// The rules that replace those of the policy.
+    pub overrides: RuleOverrides,
+}
+
+/// The rules of timings that Criterion's flags set.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct RuleOverrides {
+    /// The tolerance that replaces the policy's, and that quantities with their own have at least.
+    pub tolerance: Option<f64>,
+    /// The significance level.
+    pub significance: Option<f64>,
 }
 
 /// Compares two sides, and runs both interleaved if their programs are available. `say` is called beforehand with the
 /// expected duration, and `progress` with the current step. An interrupt ends the comparison early with the results so
 /// far.
 ///
-/// Only the base has the rows of `deferred` scenarios. If there are any, the grid has a line per protocol instead of per row.
+/// The `deferred` scenarios are judged only by blocks, so the current program needs no rows of them. If there are any,
+/// the grid has a line per protocol instead of per row.
 pub fn answer(
     [base, head]: [RecordedSide<'_>; 2],
     deferred: &[Deferred],
@@ -69,33 +82,52 @@ pub fn answer(
     say: impl Fn(&str),
     progress: impl Fn(&str),
 ) -> Result<Answer, PolicyError> {
-    let (mut comparison, is_overview) = (compare_rows(base.recorded, head.recorded), !deferred.is_empty());
+    let (mut measured, whole_head) = (head.recorded.clone(), head);
+    for run in &mut measured.runs {
+        run.rows.retain(|row| deferred.iter().all(|one| one.scenario != row.plan.name));
+    }
+    let head = RecordedSide { recorded: &measured, ..head };
+    let can_rerun = |of_base: RowOfRun, of_head: RowOfRun| {
+        let has_program = |(side, row)| subjects::side_setup(options.store, "", side, row).is_ok();
+        !options.budget.is_zero() && [(base, of_base), (head, of_head)].into_iter().all(has_program)
+    };
+    let (mut comparison, is_overview) =
+        (compare_rows_to_rerun(base.recorded, head.recorded, can_rerun), !deferred.is_empty());
     let (counts, outages) = virtual_time_cells(base.recorded, &comparison, is_overview);
     let is_simulated = |protocol: &str| {
         outages.iter().any(|cell| cell.line == protocol && cell.column == questions::OUTAGE_COLUMN)
     };
-    let (mut subjects, mut lacking) = subjects::from_deferred(base, deferred, options.store, is_simulated);
+    let (mut subjects, mut lacking) =
+        subjects::from_deferred([base, whole_head], deferred, options.store, is_simulated);
     let of_both = common_rows(base.recorded, head.recorded);
     let gutted = of_both.iter().filter(|(_, base, head)| has_lost_counts(base.row, head.row));
-    lacking.extend(gutted.map(|(name, ..)| format!("the counts of {name}")));
-    if !lacking.is_empty() {
-        say(&format!("baseline `{}` lacks {}: save it again", base.recorded.name, lacking.join(", ")));
+    lacking[0].extend(gutted.map(|(name, ..)| format!("the counts of {name}")));
+    for (side, rows) in [base, head].iter().zip(&lacking).filter(|(_, rows)| !rows.is_empty()) {
+        say(&format!("baseline `{}` lacks {}: save it again", side.recorded.name, rows.join(", ")));
     }
+    let lacking = lacking.concat();
     if !options.budget.is_zero() {
         subjects.extend(subjects::from_measured([base, head], &comparison, options));
     }
     comparison.only_in_a.retain(|name| subjects.iter().all(|subject| subject.name != *name));
     // Two stored runs may come from different machines. But a baseline that cannot judge the current run must not let
     // it pass.
-    let is_foreign = |(_, base, _): &(String, RowOfRun, RowOfRun)| {
-        !base.row.plan.work.is_virtual() && base.run.manifest.machine.fingerprint != options.store.fingerprint
+    let is_foreign = |&(_, base, head): &(String, RowOfRun, RowOfRun)| {
+        let is_from_elsewhere = base.run.manifest.machine.fingerprint != options.store.fingerprint;
+        !base.row.plan.work.is_virtual() && is_from_elsewhere && !can_rerun(base, head)
     };
+    let lacks_program = subjects.iter().any(|one| matches!(one.sides, Err((_, ProgramError::NeverKept))));
     let is_foreign = head.reference.is_none() && of_both.iter().any(is_foreign);
     let min_exit_code = if lacking.is_empty() && !is_foreign { EXIT_OK } else { EXIT_BASELINE };
     comparison.only_in_b.extend(lacking);
     let judged = JudgedComparison { comparison, side_by_side: Vec::new() };
-    let mut answer =
-        Answer { judged, cells: Vec::new(), curves: Vec::new(), notes: Vec::new(), min_exit_code };
+    let mut answer = Answer {
+        judged,
+        cells: Vec::new(),
+        curves: Vec::new(),
+        notes: origins::notes([base.recorded, head.recorded]),
+        min_exit_code,
+    };
     let (policy, _) = workspace_policy(options.store, None)?;
     let mut rerun = Rerun::new(options, &policy);
     for subject in subjects {
@@ -110,6 +142,9 @@ pub fn answer(
     let place = place.map_or(answer.cells.len(), |index| index + 1);
     answer.cells.splice(place..place, outages);
     answer.cells.extend(counts);
+    if lacks_program && answer.cells.is_empty() {
+        answer.min_exit_code = answer.min_exit_code.max(EXIT_BASELINE);
+    }
     let is_older = |side: RecordedSide<'_>| side.recorded.rows().any(|one| one.row.has_unrecorded_timeline());
     if is_older(base) != is_older(head) {
         answer.notes.push(format!("Timelines may differ because {}.", TaskDifference::Rules));
@@ -149,13 +184,7 @@ fn virtual_time_cells(
 /// they can.
 pub fn reason_unusable(store: &Store, baseline: &NamedRuns, wanted: impl Fn(&Row) -> bool) -> Option<String> {
     let mut real = baseline.rows().filter(|one| !one.row.plan.work.is_virtual() && wanted(one.row));
-    real.find_map(|RowOfRun { run, row }| match &run.manifest.machine.fingerprint {
-        other if *other != store.fingerprint => Some(format!(
-            "it was saved on another machine, kernel or compiler ({other}, this one is {}); save it again here",
-            store.fingerprint
-        )),
-        _ => store.program_of(&baseline.name, run, row).err().map(|error| error.to_string()),
-    })
+    real.find_map(|RowOfRun { run, row }| Some(store.program_of(&baseline.name, run, row).err()?.to_string()))
 }
 
 #[cfg(test)]

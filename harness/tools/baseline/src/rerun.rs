@@ -1,17 +1,18 @@
 //! Measures both sides of all rows again, interleaved, and adds the results to the answer.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use consensus_bench_compare::answer::Answer;
 use consensus_bench_compare::{RanRow, Verdict};
 use consensus_bench_data::quantity::counted;
 use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_data::store::ProgramError;
-use consensus_bench_gate::policy::{Policy, sampling_plan, with_policy_tolerance};
+use consensus_bench_gate::policy::{Policy, sampling_plan, time_of, with_policy_tolerance};
 use consensus_bench_load::load_kind::{self, LoadKind};
 use consensus_bench_paired::{
-    BlockQuantity, ComparisonLoad, PairedComparison, PairedResult, SideSetup, run_comparisons,
+    BlockQuantity, ComparisonError, ComparisonLoad, PairedComparison, PairedResult, SamplingPlan, SideSetup,
+    run_comparisons,
 };
 use consensus_bench_profile::find_causes;
 use consensus_bench_run::place::are_servers;
@@ -19,10 +20,12 @@ use consensus_bench_run::place::are_servers;
 use super::programs::PreparedPrograms;
 use super::questions::Question;
 use super::subjects::RerunRow;
-use super::{RerunOptions, curves, verdicts};
+use super::{RerunOptions, RuleOverrides, curves, verdicts};
 
 /// The most cells whose causes are profiled.
 const MAX_PROFILED: usize = 6;
+/// The share of the time limit that is kept for profiles and curves.
+const AFTERWARDS_SHARE: f64 = 0.1;
 const UNREPORTED_NOTE: &str =
     "One program does not report some metrics. If it is an older version, save the baseline again.";
 
@@ -35,7 +38,6 @@ pub(super) struct Rerun<'a> {
     /// The index of each comparison, by its debug text. Rows that differ only in aspects that blocks omit share one
     /// comparison.
     comparison_indices: BTreeMap<String, usize>,
-    has_servers: bool,
     asked: Vec<(RerunRow<'a>, Vec<IndexedQuestion>)>,
 }
 
@@ -45,15 +47,7 @@ type IndexedQuestion = (Question, Option<usize>);
 impl<'a> Rerun<'a> {
     pub(super) fn new(options: &'a RerunOptions<'a>, policy: &'a Policy) -> Self {
         let (programs, comparison_indices) = (PreparedPrograms::new(options.store), BTreeMap::new());
-        Rerun {
-            options,
-            policy,
-            programs,
-            comparisons: Vec::new(),
-            comparison_indices,
-            has_servers: false,
-            asked: Vec::new(),
-        }
+        Rerun { options, policy, programs, comparisons: Vec::new(), comparison_indices, asked: Vec::new() }
     }
 
     /// Adds a row, or returns the reason why it can't be run.
@@ -102,10 +96,8 @@ impl<'a> Rerun<'a> {
             question.load = ComparisonLoad::Timed(LoadKind::Closed { clients });
         }
         for asked in &mut question.asked {
-            let quantity = with_policy_tolerance(asked.quantity, self.policy, &base.protocol);
-            asked.quantity = if are_servers { quantity.for_servers() } else { quantity };
+            asked.quantity = self.options.overrides.quantity(asked.quantity, self.policy, &base.protocol);
         }
-        self.has_servers |= are_servers;
         let found = PairedComparison {
             name: base.protocol.clone(),
             cluster: question.cluster.clone(),
@@ -123,26 +115,28 @@ impl<'a> Rerun<'a> {
 
     /// Runs all comparisons, and profiles the causes of regressions.
     pub(super) fn run(
-        self,
+        mut self,
         answer: &mut Answer,
         with_curves: bool,
         say: impl Fn(&str),
         progress: impl Fn(&str),
     ) {
-        let mut plan = sampling_plan(&self.policy.paired, USUAL_SEED)
-            .fit_to_budget(self.options.budget, &self.comparisons);
+        let is_server = |name: &str| (self.options.known)(name).is_some_and(|known| are_servers(&known));
+        let mut plan = (self.options.overrides.plan(self.policy))
+            .fit_to_budget(self.options.budget, &self.comparisons)
+            .adapted_to_servers(&mut self.comparisons, is_server);
         plan.injected_slowdown = self.options.planted.unwrap_or_default();
-        let plan = if self.has_servers { plan.for_servers() } else { plan };
+        let (started, limit) = (Instant::now(), plan.time_limit(time_of(self.policy), &self.comparisons));
         if !self.comparisons.is_empty() {
-            let (count, time) = (
-                counted(self.comparisons.len(), "cluster"),
-                format_estimate(plan.estimated_duration(&self.comparisons)),
-            );
+            let count = counted(self.comparisons.len(), "cluster");
+            let [time, limit] = [plan.estimated_duration(&self.comparisons), limit].map(format_time);
             say(&format!(
-                "running both programs in turn on {count}: {time}, and longer if some look different"
+                "running both programs on {count}: about {time} on an idle machine if nothing has changed, and at most {limit}"
             ));
         }
-        let results = run_comparisons(&self.comparisons, &plan, &progress);
+        let for_verdicts = plan.clone().ending_at(started + limit.mul_f64(1.0 - AFTERWARDS_SHARE));
+        let (results, plan) =
+            (run_comparisons(&self.comparisons, &for_verdicts, &progress), plan.ending_at(started + limit));
         let mut profiled = Vec::new();
         for (subject, questions) in &self.asked {
             let mut ran = RanRow {
@@ -151,13 +145,11 @@ impl<'a> Rerun<'a> {
                 why_not: None,
                 lost_program: false,
             };
-            for (question, index) in questions {
+            for (position, (question, index)) in questions.iter().enumerate() {
                 let first = answer.cells.len();
-                add_cells(answer, &mut ran, &subject.line, question, index.map(|index| &results[index]));
-                let Some((spec, result)) = index.map(|index| (&self.comparisons[index], &results[index]))
-                else {
-                    continue;
-                };
+                let compared = index.map(|index| (&self.comparisons[index], &results[index]));
+                add_cells(answer, &mut ran, &subject.line, question, compared);
+                let Some((spec, result)) = compared.filter(|_| !plan.is_over()) else { continue };
                 for (cell, asked) in answer.cells[first..].iter_mut().zip(&question.asked) {
                     // One CPU profile per protocol is enough.
                     let cause = (&spec.name, asked.quantity.metric);
@@ -175,7 +167,8 @@ impl<'a> Rerun<'a> {
                         profiled.push(cause);
                     }
                 }
-                if let Some(highest) = subject.top_of_curve_per_s().filter(|_| with_curves) {
+                // The other questions of a row are variants of its cluster.
+                if let Some(highest) = subject.top_of_curve_per_s().filter(|_| with_curves && position == 0) {
                     answer.curves.push(curves::measure_curve(spec, highest, &plan, &progress));
                 }
             }
@@ -190,8 +183,9 @@ fn add_cells(
     ran: &mut RanRow,
     line: &str,
     question: &Question,
-    result: Option<&PairedResult>,
+    compared: Option<(&PairedComparison, &PairedResult)>,
 ) {
+    let result = compared.map(|(_, result)| result);
     let row = answer.judged.comparison.rows.iter_mut().find(|row| row.name == ran.name);
     let load = match question.load {
         ComparisonLoad::Timed(load) => Some(load),
@@ -203,7 +197,7 @@ fn add_cells(
         row.notes.dedup();
     }
     for asked in &question.asked {
-        let (cell, metric) = verdicts::cell_and_metric(line, asked, result);
+        let (cell, metric) = verdicts::cell_and_metric(line, asked, compared);
         let is_unreported = metric.is_none() && result.is_some_and(|result| result.failure.is_none());
         if is_unreported && !answer.notes.iter().any(|note| note == UNREPORTED_NOTE) {
             answer.notes.push(UNREPORTED_NOTE.into());
@@ -212,7 +206,8 @@ fn add_cells(
         ran.metrics.extend(metric);
     }
     answer.notes.extend(result.and_then(|result| Some(format!("{line}: {}.", result.caveat.as_ref()?))));
-    answer.min_exit_code = answer.min_exit_code.max(result.map_or(0, |result| result.exit_code));
+    let failure = result.and_then(|result| result.failure.as_ref());
+    answer.min_exit_code = answer.min_exit_code.max(failure.map_or(0, ComparisonError::exit_code));
     ran.why_not = ran.why_not.take().or_else(|| Some(result?.failure.as_ref()?.to_string()));
 }
 
@@ -225,9 +220,26 @@ fn describe_load(load: LoadKind) -> String {
     }
 }
 
-fn format_estimate(time: Duration) -> String {
+fn format_time(time: Duration) -> String {
     match time.as_secs_f64() {
-        seconds if seconds < 90.0 => format!("about {:.0} s", seconds.max(1.0)),
-        seconds => format!("about {:.0} min", seconds / 60.0),
+        seconds if seconds < 90.0 => format!("{:.0} s", seconds.max(1.0)),
+        seconds => format!("{:.0} min", seconds / 60.0),
+    }
+}
+
+impl RuleOverrides {
+    /// Returns a protocol's quantity with its tolerance.
+    pub(super) fn quantity(&self, quantity: BlockQuantity, policy: &Policy, protocol: &str) -> BlockQuantity {
+        match self.tolerance {
+            Some(tolerance) => quantity.with_min_tolerance(tolerance),
+            None => with_policy_tolerance(quantity, policy, protocol),
+        }
+    }
+
+    /// Returns the plan for comparisons.
+    pub(super) fn plan(&self, policy: &Policy) -> SamplingPlan {
+        let mut plan = sampling_plan(&policy.paired, USUAL_SEED);
+        plan.policy.significance = self.significance.unwrap_or(plan.policy.significance);
+        plan
     }
 }

@@ -60,36 +60,43 @@ pub(super) fn from_measured<'a>(
 }
 
 /// Returns the baseline's rows for the deferred scenarios, in the order of the grid's columns, and the names of the
-/// rows that the baseline lacks.
+/// rows that each side lacks.
 pub(super) fn from_deferred<'a>(
-    baseline: RecordedSide<'a>,
+    [baseline, head]: [RecordedSide<'a>; 2],
     deferred: &[Deferred],
     store: &Store,
     has_simulated_outage: impl Fn(&str) -> bool,
-) -> (Vec<RerunRow<'a>>, Vec<String>) {
-    let (mut subjects, mut lacking) = (Vec::new(), Vec::new());
+) -> (Vec<RerunRow<'a>>, [Vec<String>; 2]) {
+    let (mut subjects, mut lacking) = (Vec::new(), [Vec::new(), Vec::new()]);
     for Deferred { scenario, protocols } in deferred {
         for (protocol, settings) in protocols {
-            let row_of = |name: &str| {
-                baseline
-                    .recorded
-                    .rows()
-                    .find(|one| one.row.plan.name == name && one.row.protocol == *protocol)
-            };
             let former = FORMER_SCENARIOS.iter().find(|(name, _)| name == scenario);
-            let Some(base_row) = row_of(scenario).or_else(|| row_of(former?.1)) else {
-                lacking.push(format!("{scenario} {protocol}"));
-                continue;
+            let [base_row, head_row] = [baseline, head].map(|side| {
+                let row_of = |name: &str| {
+                    side.recorded
+                        .rows()
+                        .find(|one| one.row.plan.name == name && one.row.protocol == *protocol)
+                };
+                row_of(scenario).or_else(|| row_of(former?.1))
+            });
+            let is_lacking = [base_row.is_none(), head.reference.is_some() && head_row.is_none()];
+            for (rows, _) in lacking.iter_mut().zip(is_lacking).filter(|(_, is_lacking)| *is_lacking) {
+                rows.push(format!("{scenario} {protocol}"));
+            }
+            let Some(base_row) = base_row.filter(|_| !is_lacking.contains(&true)) else { continue };
+            let head_setup = || match head_row {
+                Some(row) => side_setup(store, "head", head, row),
+                None => {
+                    let program = current_program().map_err(|error| ("head", error))?;
+                    Ok(SideSetup { program, protocol: protocol.clone(), settings: settings.clone() })
+                }
             };
-            let head_setup =
-                |program| SideSetup { program, protocol: protocol.clone(), settings: settings.clone() };
             subjects.push(RerunRow {
                 name: name_of(base_row.row),
                 line: protocol.clone(),
                 row: base_row.row,
-                sides: side_setup(store, "base", baseline, base_row).and_then(|setup| {
-                    Ok([setup, head_setup(current_program().map_err(|error| ("head", error))?)])
-                }),
+                sides: side_setup(store, "base", baseline, base_row)
+                    .and_then(|setup| Ok([setup, head_setup()?])),
                 questions: Ok(questions::for_overview(base_row.row, has_simulated_outage(protocol))),
             });
         }
@@ -110,7 +117,7 @@ impl RerunRow<'_> {
     }
 }
 
-fn side_setup(
+pub(super) fn side_setup(
     store: &Store,
     name: &'static str,
     side: RecordedSide<'_>,
@@ -143,10 +150,10 @@ mod tests {
         let deferred = ["fixed_work", "fixed_work_wal"]
             .map(|name| Deferred { scenario: name.into(), protocols: vec![("raft-rs".into(), [].into())] });
         let (subjects, lacking) =
-            from_deferred(RecordedSide { recorded, reference: None }, &deferred, &store, |_| true);
+            from_deferred([RecordedSide { recorded, reference: None }; 2], &deferred, &store, |_| true);
         let questions = subjects[0].questions.as_ref().unwrap();
         let columns = Vec::from_iter(questions[0].asked.iter().map(|asked| asked.column.as_str()));
         assert_eq!(columns, ["commits/s", "CPU/commit"]);
-        assert_eq!(lacking, ["fixed_work_wal raft-rs"]);
+        assert_eq!(lacking.concat(), ["fixed_work_wal raft-rs"]);
     }
 }

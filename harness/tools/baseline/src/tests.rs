@@ -1,17 +1,128 @@
-//! A study of how often a whole comparison with a baseline raises a false alarm.
+//! Tests that all callers of the judge agree, and studies how often a whole comparison raises a false alarm.
 
 use std::collections::BTreeMap;
 
-use consensus_bench_data::plan::Plans;
-use consensus_bench_gate::policy::{Policy, sampling_plan, with_policy_tolerance};
-use consensus_bench_paired::request::BlockLoad;
+use consensus_bench_advise::trial::{SIGNIFICANCE, TrialVerdict, verdict_on};
+use consensus_bench_compare::Verdict;
+use consensus_bench_gate::gate::recorded_findings;
+use consensus_bench_gate::noise::{RecordedSides, blocked_unmeasured};
+use consensus_bench_gate::policy::{Policy, sampling_plan};
 use consensus_bench_paired::{
-    Block, BlockQuantity, ComparisonLoad, FindingVerdict, NamedBlocks, PairedComparison, RoundReadings,
-    SideSetup, replay,
+    BLOCK_VERSION, Block, BlockQuantity, FindingVerdict, NamedBlocks, RoundReadings, pairs_of, replay,
 };
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+
+use crate::RuleOverrides;
+use crate::verdicts::verdict_and_basis;
+
+const SIDES: [&str; 3] = ["base", "head", "copy"];
+const CPU: BlockQuantity = BlockQuantity::CPU;
+
+/// Returns rounds of a busy machine, in which the head takes `times` as much CPU time, with a noise of `spread`.
+fn recorded(times: f64, spread: f64, random: &mut ChaCha8Rng) -> Vec<NamedBlocks> {
+    let mut block = |times: f64| {
+        let ns = 1e3 * times * (1.0 + spread * (random.random::<f64>() - 0.5));
+        let (throughput_per_s, run_delay) = (1e9 / ns, Some(0.5));
+        Block {
+            version: BLOCK_VERSION,
+            cpu_ns_per_commit: Some(ns),
+            throughput_per_s,
+            response_ns_p50: ns,
+            run_delay,
+        }
+    };
+    (0..60)
+        .map(|_| {
+            SIDES
+                .into_iter()
+                .zip([1.0, times, 1.0])
+                .map(|(side, times)| (side.into(), block(times)))
+                .collect()
+        })
+        .collect()
+}
+
+fn in_order(rounds: &[NamedBlocks]) -> Vec<RoundReadings> {
+    rounds.iter().map(|round| SIDES.map(|side| round[side].clone().into()).into()).collect()
+}
+
+/// Returns the verdict of `--baseline` and of `compare` for runs, with the number of pairs behind it.
+fn of_baseline(rounds: &[NamedBlocks], policy: &Policy, overrides: RuleOverrides) -> (Verdict, usize) {
+    let quantities = BlockQuantity::LOAD_QUANTITIES.map(|one| overrides.quantity(one, policy, "p"));
+    let result = &replay(&quantities, vec![in_order(rounds)], &overrides.plan(policy))[0];
+    let (verdict, _, pairs) = verdict_and_basis(&quantities[0], result);
+    (verdict, pairs)
+}
+
+#[test]
+fn all_callers_give_the_same_rounds_the_same_verdict() {
+    let like_trials =
+        format!("paired.significance = {SIGNIFICANCE}\n[[rule]]\ntier = 'paired'\ntolerance = 0.0");
+    let mut seen = BTreeMap::<_, usize>::new();
+    for seed in 0..80 {
+        let mut random = ChaCha8Rng::seed_from_u64(seed);
+        let (times, spread) = (random.random_range(0.92..1.1), random.random_range(0.01..0.3));
+        let (rounds, is_trial) = (recorded(times, spread, &mut random), seed % 2 == 0);
+        let policy =
+            &Policy::parse("policy.toml".as_ref(), if is_trial { &like_trials } else { "" }).unwrap();
+        let plan = &sampling_plan(&policy.paired, seed);
+        // `calibrate noise` judges the rounds from this one on, so all others get them in that order.
+        let start = ChaCha8Rng::seed_from_u64(seed).random_range(0..rounds.len());
+        let window = [&rounds[start..], &rounds[..start]].concat();
+
+        // The gate, and `compare` for programs and protocols.
+        let of_gate = recorded_findings("p", in_order(&window), policy).remove(0);
+        let (verdict, pairs) = (of_gate.verdict, of_gate.shift.unwrap().pairs);
+        let expected = match verdict {
+            FindingVerdict::Regressed => (Verdict::Worse, TrialVerdict::Worse),
+            FindingVerdict::Improved => (Verdict::Better, TrialVerdict::Better),
+            FindingVerdict::Passed => (Verdict::Same, TrialVerdict::Undecided),
+            _ => (Verdict::Unknown, TrialVerdict::Undecided),
+        };
+        assert_eq!(
+            of_baseline(&window, policy, RuleOverrides::default()),
+            (expected.0, pairs),
+            "seed {seed}"
+        );
+
+        let quantities = &[CPU.with_min_tolerance(of_gate.tolerance)];
+        let sides =
+            RecordedSides { rounds: &rounds, unchanged: ["base", "copy"], quantities, plan, windows: 1 };
+        let detected = sides.error_rates(&[("head".into(), 0.1)])[CPU.metric.name()].effects[0].detected;
+        let blocked = blocked_unmeasured("p", &rounds, ["base", "copy", "head"], policy, (1, seed)).unwrap();
+        assert_eq!([detected == 1.0, blocked == 1], [verdict == FindingVerdict::Regressed; 2], "seed {seed}");
+
+        // A trial has no screening and no copy, so it gets the fresh rounds that confirmed a change.
+        if is_trial && expected.1 != TrialVerdict::Undecided {
+            let all = pairs_of(&window, CPU.metric.name(), "base", "head");
+            let mut stages = (10..=all.len() - pairs).step_by(10).map(|first| &all[first..first + pairs]);
+            let is_judged = |fresh: &&[(f64, f64)]| {
+                consensus_bench_paired::shift_of(fresh, 1).unwrap().relative
+                    == of_gate.shift.unwrap().relative
+            };
+            assert_eq!(
+                verdict_on(CPU.metric.name(), stages.find(is_judged).unwrap()),
+                expected.1,
+                "seed {seed}"
+            );
+        }
+        *seen.entry(verdict.name()).or_default() += 1;
+    }
+    assert!(seen.len() == 4 && seen.values().all(|&count| count >= 3), "{seen:?}");
+}
+
+#[test]
+fn the_flags_of_criterion_replace_the_tolerance_and_the_significance() {
+    let (rounds, policy) =
+        (recorded(1.1, 0.02, &mut ChaCha8Rng::seed_from_u64(1)), Policy::shipped().unwrap());
+    let verdict = |(tolerance, significance)| {
+        of_baseline(&rounds, &policy, RuleOverrides { tolerance, significance }).0
+    };
+    let flags = [(None, None), (Some(0.2), None), (None, Some(1e-15))];
+    assert_eq!(flags.map(verdict), [Verdict::Worse, Verdict::Same, Verdict::Unknown]);
+}
 
 /// The number of comparisons in the overview that have a closed loop.
 const CLOSED_LOOPS: usize = 12;
@@ -25,17 +136,8 @@ fn at_most_one_whole_comparison_in_a_hundred_raises_a_false_alarm() {
     let file = std::fs::read(std::env::var("BLOCKS").unwrap()).unwrap();
     let recorded: BTreeMap<String, Vec<NamedBlocks>> = serde_json::from_slice(&file).unwrap();
     let (recorded, policy) = (Vec::from_iter(recorded.into_values()), Policy::shipped().unwrap());
-    let setup = SideSetup { program: "".into(), protocol: "p".into(), settings: [].into() };
-    let load = BlockLoad::Closed { clients: 1, commits: 1 };
-    let spec = PairedComparison {
-        name: "p".into(),
-        cluster: Plans::of_profile("quick").unwrap().all.remove(0),
-        load: ComparisonLoad::Fixed(load, 0.0),
-        quantities: BlockQuantity::LOAD_QUANTITIES.map(|one| with_policy_tolerance(one, &policy, "p")).into(),
-        base: setup.clone(),
-        copy: "".into(),
-        head: setup,
-    };
+    let quantities =
+        BlockQuantity::LOAD_QUANTITIES.map(|one| RuleOverrides::default().quantity(one, &policy, "p"));
     let (plan, mut random) = (sampling_plan(&policy.paired, 1), ChaCha8Rng::seed_from_u64(1));
     let mut draw = |index: usize| -> Vec<RoundReadings> {
         let rounds = &recorded[index % recorded.len()];
@@ -46,7 +148,7 @@ fn at_most_one_whole_comparison_in_a_hundred_raises_a_false_alarm() {
         blocks.collect()
     };
     let raises_alarm = |_: &usize| {
-        let results = replay(&spec, load, (0..CLOSED_LOOPS).map(&mut draw).collect(), &plan);
+        let results = replay(&quantities, (0..CLOSED_LOOPS).map(&mut draw).collect(), &plan);
         let mut verdicts = results.iter().flat_map(|one| one.metrics.values());
         verdicts.any(|judged| judged.verdict == FindingVerdict::Regressed)
     };

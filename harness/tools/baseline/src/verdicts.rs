@@ -3,20 +3,24 @@
 use consensus_bench_compare::answer::{AnswerCell, VerdictBasis};
 use consensus_bench_compare::{RanMetric, RelativeChange, Verdict};
 use consensus_bench_gate::report::FindingVerdict;
-use consensus_bench_paired::PairedResult;
+use consensus_bench_paired::{BlockQuantity, PairedComparison, PairedResult};
 
 use super::questions::QuantityColumn;
 
-/// Returns a quantity's cell, and its verdict for the row if it has one. `result` is `None` if both sides are the same
+/// Returns a quantity's cell, and its verdict for the row if it has one. `compared` is `None` if both sides are the same
 /// program.
 pub(super) fn cell_and_metric(
     line: &str,
     asked: &QuantityColumn,
-    result: Option<&PairedResult>,
+    compared: Option<(&PairedComparison, &PairedResult)>,
 ) -> (AnswerCell, Option<RanMetric>) {
-    let (verdict, basis, pairs) = match result {
+    let (verdict, basis, pairs) = match compared {
         None => (Verdict::Same, VerdictBasis::SameProgram, 0),
-        Some(result) => verdict_and_basis(asked, result),
+        // The comparison has the tolerance that was applied, which is wider for a server.
+        Some((spec, result)) => {
+            let applied = spec.quantities.iter().find(|one| one.metric == asked.quantity.metric);
+            verdict_and_basis(applied.unwrap_or(&asked.quantity), result)
+        }
     };
     let (change, interval) = match basis {
         VerdictBasis::Blocks { change, interval, .. } => (change, interval),
@@ -33,8 +37,8 @@ pub(super) fn cell_and_metric(
     (AnswerCell::new(line, &asked.column, verdict, basis), metric)
 }
 
-fn verdict_and_basis(
-    QuantityColumn { quantity, .. }: &QuantityColumn,
+pub(super) fn verdict_and_basis(
+    quantity: &BlockQuantity,
     result: &PairedResult,
 ) -> (Verdict, VerdictBasis, usize) {
     let (Some(judged), Some(&(before, _))) =

@@ -148,6 +148,16 @@ pub fn name_of(row: &Row) -> String {
 
 /// Compares the rows that both sides have, in the order of the base.
 pub fn compare_rows(a: &NamedRuns, b: &NamedRuns) -> Comparison {
+    compare_rows_to_rerun(a, b, |_, _| false)
+}
+
+/// Compares like [`compare_rows`]. Two rows for which `can_rerun` holds keep their timings even if they come from
+/// different machines, because both programs will run on this one.
+pub fn compare_rows_to_rerun(
+    a: &NamedRuns,
+    b: &NamedRuns,
+    can_rerun: impl Fn(RowOfRun, RowOfRun) -> bool,
+) -> Comparison {
     let mut comparison = Comparison {
         a: a.name.clone(),
         b: b.name.clone(),
@@ -160,7 +170,7 @@ pub fn compare_rows(a: &NamedRuns, b: &NamedRuns) -> Comparison {
         match (in_base.as_slice(), in_head.as_slice()) {
             (_, []) => comparison.only_in_a.push(name),
             ([], _) => comparison.only_in_b.push(name),
-            ([a], [b]) => match compare_row(*a, *b) {
+            ([a], [b]) => match compare_row(*a, *b, &can_rerun) {
                 Ok(row) => comparison.rows.push(row),
                 Err(reason) => comparison.refused.push(RefusedRow { name, reason }),
             },
@@ -216,10 +226,14 @@ pub fn group_by_name<T>(
     named
 }
 
-fn compare_row(a: RowOfRun, b: RowOfRun) -> Result<ComparedRow, String> {
+fn compare_row(
+    a: RowOfRun,
+    b: RowOfRun,
+    can_rerun: impl Fn(RowOfRun, RowOfRun) -> bool,
+) -> Result<ComparedRow, String> {
     refusal::check(a, b)?;
     let machines = [a, b].map(|row| row.run.manifest.machine.fingerprint.as_str());
-    let same_machine = machines[0] == machines[1];
+    let same_machine = machines[0] == machines[1] || can_rerun(a, b);
     let comparable = |metric: &&Metric| same_machine || metric.class == Class::Exact;
 
     let mut notes = difference_notes(a, b);

@@ -1,5 +1,5 @@
-//! The file in which `calibrate noise` stores how a machine's noise affects paired verdicts. A benchmark that raised a
-//! false alarm there may not block.
+//! The file in which `calibrate noise` stores how a machine's noise affects paired verdicts. The gate quotes it
+//! beside a regression, which blocks in any case.
 
 mod error_rates;
 
@@ -11,7 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-pub use self::error_rates::{Study, StudyPlan, study_of};
+pub use self::error_rates::{RecordedSides, Study, StudyPlan, blocked_unmeasured, study_of};
 use crate::policy::PairedPolicy;
 
 /// The file's name in the folder of a machine's baselines.
@@ -19,7 +19,7 @@ pub const NOISE_FILE: &str = "noise.json";
 /// Version of the schema of [`Noise`].
 pub const NOISE_SCHEMA_VERSION: u32 = 2;
 const DOCUMENT: Document = Document { what: "noise of a machine", version: NOISE_SCHEMA_VERSION };
-/// The fewest windows without a false alarm that allow a benchmark to block.
+/// The fewest windows without a false alarm that show a quiet machine.
 const MIN_WINDOWS: usize = 300;
 /// The fewest rounds. With fewer, the windows are nearly identical.
 const MIN_ROUNDS: usize = 200;
@@ -74,8 +74,8 @@ pub struct DetectedEffect {
 }
 
 impl BenchNoise {
-    /// Returns the reason why the benchmark may not block under a tolerance. Returns `None` if enough windows were
-    /// judged, under no wider tolerance, and none raised a false alarm.
+    /// Returns the reason why an inconclusive value may not block under a tolerance. Returns `None` if enough windows
+    /// were judged, under no wider tolerance, and none raised a false alarm.
     pub fn reason_not_to_block(&self, tolerance: f64) -> Option<String> {
         let BenchNoise { rounds, windows, false_alarms, .. } = self;
         if *false_alarms > 0 {

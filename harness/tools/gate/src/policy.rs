@@ -5,9 +5,10 @@ mod paired;
 mod scenarios;
 mod workspace;
 
-pub use paired::{row, sampling_plan, with_policy_tolerance};
-pub(crate) use workspace::project_folder;
+pub(crate) use paired::with_tolerance_of_row;
+pub use paired::{row, sampling_plan, time_of, with_policy_tolerance};
 pub use workspace::workspace_policy;
+pub(crate) use workspace::{POLICY_PATH, project_folder};
 
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -58,6 +59,9 @@ pub struct Policy {
     /// The shard of the seeds that the command line selects.
     #[serde(skip)]
     pub(crate) shard: Option<Shard>,
+    /// The base's policy, if the change edits it. What blocks under that one blocks under this one too.
+    #[serde(skip)]
+    of_base: Option<Box<Policy>>,
 }
 
 /// One of several equal parts of the seeds, counted from 1.
@@ -315,6 +319,16 @@ impl Policy {
         })
     }
 
+    /// Returns the policy under which everything blocks that blocks under this one or the base's.
+    pub(crate) fn and_that_of(&self, base: &Policy) -> Policy {
+        let mut both = Policy { of_base: Some(Box::new(base.clone())), ..self.clone() };
+        if base.safety.effect == VerdictEffect::Block {
+            both.safety.effect = VerdictEffect::Block;
+        }
+        both.paired.tolerance = self.paired.tolerance.min(base.paired.tolerance);
+        both
+    }
+
     fn check(&self, path: &Path) -> Result<(), PolicyError> {
         let within = |key: &str, value: f64, allowed: RangeInclusive<f64>, text: &'static str| {
             if allowed.contains(&value) {
@@ -357,6 +371,12 @@ impl Policy {
             ruling.at_most = rule.at_most.or(ruling.at_most);
             ruling.at_least = rule.at_least.or(ruling.at_least);
             ruling.owner = rule.owner.clone().or(ruling.owner);
+        }
+        let of_base = self.of_base.as_ref().map(|base| base.ruling(tier, row, metric));
+        if let Some(base) = of_base.filter(|base| base.effect == VerdictEffect::Block) {
+            (ruling.effect, ruling.tolerance) = (base.effect, ruling.tolerance.min(base.tolerance));
+            ruling.at_most = ruling.at_most.into_iter().chain(base.at_most).reduce(f64::min);
+            ruling.at_least = ruling.at_least.into_iter().chain(base.at_least).reduce(f64::max);
         }
         ruling
     }
@@ -409,6 +429,10 @@ impl Policy {
     pub(crate) fn has_target(&self, row: &str) -> bool {
         let is_target = |rule: &&PolicyRule| rule.at_most.is_some() || rule.at_least.is_some();
         self.rules.iter().filter(is_target).any(|rule| rule.matches_row(row))
+            || self
+                .of_base
+                .as_ref()
+                .is_some_and(|base| base.has_target(row) && base.may_block(Tier::Targets, row))
     }
 
     /// Returns whether any metric of a row can block a change.
@@ -423,10 +447,15 @@ impl Policy {
         if tier == Tier::Safety {
             return self.safety.effect != VerdictEffect::Ignore;
         }
-        let for_tier = |rule: &&PolicyRule| rule.tier.is_none_or(|own| own == tier);
-        let of_rules = self.rules.iter().filter(for_tier).filter_map(|rule| rule.effect);
-        self.section_effect(tier) != VerdictEffect::Ignore
-            || of_rules.into_iter().any(|effect| effect != VerdictEffect::Ignore)
+        let blocks_in_base = |base: &Policy| base.effects(tier).any(|effect| effect == VerdictEffect::Block);
+        self.effects(tier).any(|effect| effect != VerdictEffect::Ignore)
+            || self.of_base.as_deref().is_some_and(blocks_in_base)
+    }
+
+    /// Returns the effects that a tier's section and rules set.
+    fn effects(&self, tier: Tier) -> impl Iterator<Item = VerdictEffect> {
+        let rules = self.rules.iter().filter(move |rule| rule.tier.is_none_or(|own| own == tier));
+        rules.filter_map(|rule| rule.effect).chain([self.section_effect(tier)])
     }
 
     fn section_effect(&self, tier: Tier) -> VerdictEffect {

@@ -18,6 +18,9 @@ pub const GATE_SCHEMA_VERSION: u32 = 1;
 /// The marker in a finding's reason after which the steps that led to the finding are listed.
 pub(crate) const STORY_MARKER: &str = "\n\nWhat happened:\n";
 
+/// The marker in a note after which an entry follows that users paste into a file.
+pub(crate) const ENTRY_MARKER: &str = ":\n\n";
+
 /// The gate's report on a change.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct GateReport {
@@ -106,7 +109,7 @@ pub struct TierReport {
     pub tier: Tier,
     /// Whether the tier ran.
     pub status: TierStatus,
-    /// The duration, in seconds.
+    /// The duration without builds, in seconds.
     pub seconds: f64,
     /// Metrics that were judged, including those that are not listed.
     pub judged: usize,
@@ -214,6 +217,13 @@ impl Finding {
             reason: None,
         }
     }
+
+    /// Returns the relative change, which is positive if the value got worse.
+    pub(crate) fn worsening(&self) -> Option<f64> {
+        let counted = self.base.zip(self.head).map(|(base, head)| head / base - 1.0);
+        let change = self.shift.map(|shift| shift.relative).or(counted)?;
+        Some(if self.better == Better::Higher { -change } else { change })
+    }
 }
 
 /// The effect of a finding on the overall verdict.
@@ -235,7 +245,7 @@ pub enum VerdictEffect {
 pub struct Control {
     /// The number of metrics compared.
     pub judged: usize,
-    /// The metrics that differ between identical programs. If there are any, no paired verdict is valid.
+    /// The metrics that differ between identical programs. They are inconclusive for the head.
     pub alarms: Vec<Finding>,
     /// The largest relative change among the compared metrics.
     pub largest_shift: f64,

@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use record::{CycleRecord, Demand, EpisodeRecord, Moment, Record, Strike, joined};
-pub use run::{Refused, RowOfRun, Run};
+pub use run::{Build, Refused, RowOfRun, Run};
 
 use crate::metric::Key;
 use crate::plan::Plan;

@@ -25,6 +25,25 @@ pub struct Run {
     pub analysis: Option<Analysis>,
     /// The requested jobs that were refused.
     pub refused: Vec<Refused>,
+    /// The way in which the program was built, or `None` in older results.
+    pub build: Option<Build>,
+}
+
+/// The way in which a program was built. The manifest has its commit and its compiler.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Build {
+    /// Cargo's profile, with its level of optimisation and the variables that override it.
+    pub profile: String,
+    /// The flags that cargo passed to the compiler.
+    pub flags: String,
+}
+
+impl Build {
+    /// Returns the build of this program.
+    pub fn of_this_program() -> Build {
+        use consensus_bench_load::machine::{COMPILER_FLAGS, PROFILE};
+        Build { profile: PROFILE.into(), flags: COMPILER_FLAGS.into() }
+    }
 }
 
 /// A protocol that was refused for a scenario before the start.

@@ -4,14 +4,20 @@
 use std::collections::BTreeMap;
 
 use consensus_bench_data::metric;
-use consensus_bench_data::results::{Better, Effect};
-use consensus_bench_paired::{BASE, HEAD, LogShift, MIN_PAIRS};
+use consensus_bench_data::results::Effect;
+use consensus_bench_paired::{
+    BASE, BlockQuantity, FindingVerdict, HEAD, LogShift, MIN_PAIRS, Readings, SamplingPlan, SamplingPolicy,
+    decide_fresh,
+};
 use consensus_bench_stats::median;
 
 use super::{P99Target, Sample, SideBySide, Trial, TrialVerdict};
 
 /// The metric that latency targets apply to.
 const P99: &str = metric::RESPONSE_NS_P99.name();
+
+/// The significance level of a trial. A trial asks whether there is any gain, so it has no tolerance.
+pub const SIGNIFICANCE: f64 = 0.05;
 
 /// A block of each side, or `None` where the cluster did not commit.
 type BlockPair = [Option<Sample>; 2];
@@ -68,7 +74,7 @@ impl Blocks {
         if let Some(reason) = refused.or_else(|| self.describe_extra_failures()) {
             found.verdict = TrialVerdict::Refused { reason };
         } else if decides {
-            found.verdict = verdict(trial, &found);
+            found.verdict = verdict(trial, &found, &counted);
         }
         found
     }
@@ -127,28 +133,45 @@ fn effect_on(metric: &str, rounds: &[&BlockPair], basis: impl Fn(usize) -> Strin
     })
 }
 
-fn verdict(trial: &Trial, found: &SideBySide) -> TrialVerdict {
+/// Returns the verdict on a metric, from its values without and with the change. The change was chosen before its trial,
+/// so all rounds are fresh.
+pub fn verdict_on(metric: &str, pairs: &[(f64, f64)]) -> TrialVerdict {
+    let policy = SamplingPolicy {
+        significance: SIGNIFICANCE,
+        screen_pairs: 0,
+        confirm_pairs: pairs.len(),
+        block_ms: 0.0,
+        run_delay: 0.0,
+    };
+    let judged = BlockQuantity::ALL.into_iter().find(|one| one.metric.name() == metric).and_then(|one| {
+        let round =
+            |&(base, head): &(f64, f64)| [base, head].map(|value| Readings::of([(one.metric, value)])).into();
+        // Disturbed rounds are left out already.
+        let quantity = BlockQuantity { tolerance: 0.0, needs_quiet: false, ..one };
+        decide_fresh(quantity, pairs.iter().map(round).collect(), &SamplingPlan::new(policy, 0))
+    });
+    match judged.map(|judged| judged.verdict) {
+        Some(FindingVerdict::Improved) => TrialVerdict::Better,
+        Some(FindingVerdict::Regressed) => TrialVerdict::Worse,
+        _ => TrialVerdict::Undecided,
+    }
+}
+
+fn verdict(trial: &Trial, found: &SideBySide, rounds: &[&BlockPair]) -> TrialVerdict {
     if let Some(reason) = describe_missed_target(trial, found) {
         return TrialVerdict::Refused { reason };
     }
-    let Some(effect) = &found.effect else {
+    if found.effect.is_none() {
         // Six failures in six rounds without the change, and none with it, are unlikely enough by chance for the
         // interval's confidence level.
         let only_changed_serves = found.failed == [found.rounds, 0];
         let enough = found.rounds >= MIN_PAIRS;
         return if only_changed_serves && enough { TrialVerdict::Better } else { TrialVerdict::Undecided };
-    };
+    }
     // Meeting the latency target takes precedence over the goal, provided that the p99 improved significantly.
     let missed = trial.target.is_some_and(|target| found.base_misses(target).is_some());
-    if missed && found.effects.iter().any(|effect| effect.metric == P99 && effect.upper < 1.0) {
-        return TrialVerdict::Better;
-    }
-    let (more, less) = (effect.lower > 1.0, effect.upper < 1.0);
-    match (trial.goal.better(), more, less) {
-        (Better::Higher, true, _) | (Better::Lower, _, true) => TrialVerdict::Better,
-        (Better::Higher, _, true) | (Better::Lower, true, _) => TrialVerdict::Worse,
-        _ => TrialVerdict::Undecided,
-    }
+    let on = |metric| verdict_on(metric, &metric_pairs(metric, rounds));
+    if missed && on(P99) == TrialVerdict::Better { TrialVerdict::Better } else { on(trial.goal.metric()) }
 }
 
 fn describe_missed_target(trial: &Trial, found: &SideBySide) -> Option<String> {

@@ -42,6 +42,7 @@ use consensus_bench_run::settle::resize::with_sweep_size;
 use consensus_bench_run::subject::single_load_refusal;
 
 pub use advised::{goal_of, job_of_row, try_out, verify};
+pub use blocks::{SIGNIFICANCE, verdict_on};
 pub use consensus_bench_data::results::{Goal, Sample, SettingValues};
 pub use consensus_bench_load::load_kind::LoadKind;
 pub use consensus_bench_paired::open_loop;

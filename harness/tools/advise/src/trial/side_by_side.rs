@@ -6,8 +6,7 @@ use std::time::Duration;
 use crate::measured::MedianShift;
 use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::results::{Better, Effect};
-use consensus_bench_paired::interleave::{Round, RoundPurpose, Sides, interleave};
-use consensus_bench_paired::{BASE, HEAD};
+use consensus_bench_paired::{BASE, HEAD, order};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::run::RunError;
@@ -149,62 +148,28 @@ pub fn side_by_side(
 ) -> Result<SideBySide, TrialError> {
     trial.check()?;
     trial.check_settings(base).map_err(TrialError::Base)?;
-    let refused = trial.check_settings(changed).err().map(|error| error.to_string());
-    let mut sides =
-        SettingsPair { trial, values: [base, changed], length, blocks: Blocks::default(), refused };
-    while sides.refused.is_none() && sides.blocks.wants_round(length.rounds) {
-        let number = sides.blocks.rounds.len() as u64;
-        if !interleave(&mut sides, length.seed, number..number + 1)?.interrupted.is_empty() {
-            return Err(TrialError::Interrupted);
-        }
-    }
-    Ok(sides.blocks.judge(trial, sides.refused))
-}
-
-/// Two settings as the sides of a comparison.
-struct SettingsPair<'a> {
-    trial: &'a Trial,
-    values: [&'a SettingValues; 2],
-    length: &'a TrialLength,
-    blocks: Blocks,
-    /// The reason why the change was refused, after which no more blocks run.
-    refused: Option<String>,
-}
-
-impl Sides for SettingsPair<'_> {
-    /// A sample, or `None` if the cluster did not commit.
-    type Block = Option<Sample>;
-    type Error = TrialError;
-
-    fn sides(&self, _: RoundPurpose) -> usize {
-        self.values.len()
-    }
-
-    fn measure(&mut self, round: Round, side: usize) -> Result<Option<Self::Block>, TrialError> {
-        match self.trial.block(
-            self.values[side],
-            self.length.block,
-            self.length.seed.wrapping_add(round.number),
-        ) {
-            Ok(sample) => Ok(Some(Some(sample))),
-            Err(TrialError::Run(RunError::Unsafe(how))) if side == HEAD => {
-                self.refused = Some(format!("SAFETY VIOLATION: {how}"));
-                Ok(None)
+    let mut refused = trial.check_settings(changed).err().map(|error| error.to_string());
+    let mut blocks = Blocks::default();
+    while refused.is_none() && blocks.wants_round(length.rounds) {
+        let (number, mut round) = (blocks.rounds.len() as u64, [None, None]);
+        for side in order(round.len(), number, length.seed) {
+            match trial.block([base, changed][side], length.block, length.seed.wrapping_add(number)) {
+                Ok(sample) => round[side] = Some(sample),
+                Err(TrialError::Run(RunError::Unsafe(how))) if side == HEAD => {
+                    return Ok(blocks.judge(trial, Some(format!("SAFETY VIOLATION: {how}"))));
+                }
+                Err(TrialError::Run(RunError::Unsafe(how))) => return Err(TrialError::UnsafeBase(how)),
+                Err(error) if error.is_the_settings_doing() => {
+                    blocks.failed[side] += 1;
+                    blocks.last_failure[side] = Some(error.to_string());
+                }
+                Err(error) => return Err(error),
             }
-            Err(TrialError::Run(RunError::Unsafe(how))) => Err(TrialError::UnsafeBase(how)),
-            Err(error) if error.is_the_settings_doing() => {
-                self.blocks.failed[side] += 1;
-                self.blocks.last_failure[side] = Some(error.to_string());
-                Ok(Some(None))
-            }
-            Err(error) => Err(error),
+        }
+        blocks.rounds.push(round);
+        if let (Some(how), 0) = (&blocks.last_failure[HEAD], blocks.failed[BASE]) {
+            refused = Some(format!("it does not commit: {how}"));
         }
     }
-
-    fn record(&mut self, _: Round, mut found: Vec<Self::Block>) {
-        self.blocks.rounds.push([found[BASE].take(), found[HEAD].take()]);
-        if let (Some(how), 0) = (&self.blocks.last_failure[HEAD], self.blocks.failed[BASE]) {
-            self.refused = Some(format!("it does not commit: {how}"));
-        }
-    }
+    Ok(blocks.judge(trial, refused))
 }

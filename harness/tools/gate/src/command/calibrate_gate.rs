@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
-use crate::gate::policy::{PairedPolicy, Policy};
-use crate::gate::report::Tier;
-use crate::gate::{CLIENTS, PAIRED_METRICS, blocked_unmeasured, false_verdicts, row};
-use crate::noise::{
-    BenchNoise, NOISE_FILE, NOISE_SCHEMA_VERSION, Noise, NoiseError, Study, StudyPlan, study_of,
-};
+use crate::gate::paired::judging::pair_error;
+use crate::gate::paired::rows::ProtocolSides;
+use crate::gate::policy::{PairedPolicy, Policy, sampling_plan};
+use crate::gate::{false_verdicts, row};
+use crate::noise::{BenchNoise, NOISE_FILE, NOISE_SCHEMA_VERSION, Noise, NoiseError, RecordedSides};
 use clap::Args;
 use clap::builder::StringValueParser;
 use consensus_bench_data::exit::EXIT_OK;
@@ -20,12 +19,8 @@ use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_data::store::Store;
 use consensus_bench_load::interrupt;
 use consensus_bench_model::calibration::{make_room, reason_to_replace};
-use consensus_bench_paired::{
-    BlockProgram, BlockPrograms, BlockSpec, NamedBlocks, Rules, burn_ns, calibrate_commits,
-    cpu_per_commit_ns, run_round,
-};
+use consensus_bench_paired::{NamedBlocks, PairError, record_rounds};
 use consensus_bench_run::suite::{Registration, Suite};
-use consensus_bench_stats::median;
 use consensus_bench_table::{Table, quantity};
 
 use crate::policy::workspace_policy;
@@ -34,6 +29,9 @@ use consensus_bench_command::lists::Trimmed;
 use consensus_bench_command::{Format, step_line, values};
 use consensus_bench_run::place::{is_program, is_server};
 use protocol_core::Order;
+
+/// The names of the base and its copy in recorded rounds.
+const UNCHANGED: [&str; 2] = ["base", "copy"];
 
 /// The arguments of `calibrate noise`.
 #[derive(Args)]
@@ -104,9 +102,9 @@ impl CalibrateGate {
         let line = step_line();
         let mut recorded: BTreeMap<String, Vec<NamedBlocks>> = BTreeMap::new();
         for protocol in &protocols {
-            let (arms, spec) = self.arms(suite.get(protocol)?, &policy)?;
-            let rounds = self.record_rounds((&arms, &spec), |what| line.set_message(what))?;
-            noise.benches.insert(row(protocol), self.study(protocol, &rounds, &policy));
+            let (rounds, found) =
+                self.study(suite.get(protocol)?, &policy, |what| line.set_message(what.to_string()))?;
+            noise.benches.insert(row(protocol), found);
             // Save after each protocol, so that a later failure does not lose minutes of measuring.
             noise.write(&path)?;
             recorded.insert(row(protocol), rounds);
@@ -118,33 +116,11 @@ impl CalibrateGate {
         match self.format {
             Format::Text => {
                 say!("{}", render_table(&noise, &protocols));
-                for protocol in &protocols {
-                    say!("{}", self.describe_uncalibrated_gate(protocol, &recorded[&row(protocol)], &policy));
-                }
                 say!("written: {}", path.display());
             }
             Format::Json => say!("{}", serde_json::to_string_pretty(&noise)?),
         }
         Ok(EXIT_OK)
-    }
-
-    /// Describes how often a gate would have blocked without the noise file, as on a CI service's machine.
-    fn describe_uncalibrated_gate(&self, protocol: &str, rounds: &[NamedBlocks], policy: &Policy) -> String {
-        let windows = self.windows as usize;
-        let blocked = |&effect: &f64| {
-            let arm = slower_arm_name(effect);
-            let blocked =
-                blocked_unmeasured(protocol, rounds, [BASE, COPY, &arm], policy, (windows, USUAL_SEED))?;
-            // Show the measured slowdown too: threads that never sleep do the extra work in time that they would have
-            // spent polling.
-            let cpu = |round: &NamedBlocks, arm: &str| round.get(arm)?.cpu_ns_per_commit;
-            let more = |round: &NamedBlocks| Some(100.0 * (cpu(round, &arm)? / cpu(round, BASE)? - 1.0));
-            let seen = median(&mut rounds.iter().filter_map(more).collect::<Vec<f64>>());
-            let seen = seen.map_or(String::new(), |seen| format!(" (measured: {seen:+.1} %)"));
-            Some(format!("+{:.0} %{seen}: {blocked} of {windows} windows", 100.0 * effect))
-        };
-        let found: Vec<String> = self.effects.iter().filter_map(blocked).collect();
-        format!("{protocol}: without this noise measurement, the gate would block at {}", found.join(", "))
     }
 
     fn protocols<'a>(&self, suite: &'a Suite) -> Result<Vec<&'a Registration>, Failure> {
@@ -162,8 +138,7 @@ impl CalibrateGate {
         Ok(found)
     }
 
-    /// Prints how often `compare` would find a difference between a server and itself. Nothing is stored, because
-    /// servers never block.
+    /// Prints how often `compare` would find a difference between a server and itself. Nothing is stored.
     fn print_server_false_alarms(&self, server: &Registration, policy: &Policy) -> Result<(), Failure> {
         let line = step_line();
         let (rounds, matches) = (self.rounds as usize, self.windows as usize);
@@ -180,13 +155,14 @@ impl CalibrateGate {
         Ok(())
     }
 
-    /// Returns the arms and the block that they all run. Each arm is this program: the base, its copy, and one slowed
-    /// version per effect.
-    fn arms(
+    /// Records rounds of this program, and returns them with their error rates. The sides are the base, its copy, and one
+    /// slowed version per effect.
+    fn study(
         &self,
         registration: &Registration,
         policy: &Policy,
-    ) -> Result<(BlockPrograms, BlockSpec), Failure> {
+        progress: impl Fn(&str),
+    ) -> Result<(Vec<NamedBlocks>, BTreeMap<String, BenchNoise>), Failure> {
         let (protocol, is_apart) = (registration.name.as_str(), is_program(&*registration.protocol));
         if is_apart && self.effects.iter().any(|&effect| effect > 0.0) {
             note!(
@@ -195,54 +171,24 @@ impl CalibrateGate {
         }
         let program = std::env::current_exe()
             .map_err(|error| Failure::tool(format!("can't find this program's path: {error}")))?;
-        let arm = |name: String, burn| BlockProgram { name, program: program.clone(), burn };
-        let base = arm(BASE.into(), 0);
-        let commits = calibrate_commits(&base, protocol, CLIENTS, policy.paired.block_ms)?;
-        let spec = BlockSpec { protocol: protocol.into(), clients: CLIENTS, commits, burn: 0 };
-        let (cost, per_iteration) = (cpu_per_commit_ns(&base, &spec)?, burn_ns());
-        let slower = self.effects.iter().filter(|&&effect| effect == 0.0 || !is_apart).map(|&effect| {
-            let iterations = (cost * effect / per_iteration).round() as u64;
-            arm(slower_arm_name(effect), iterations)
-        });
-        let arms = [base.clone(), arm(COPY.into(), 0)].into_iter().chain(slower).collect();
-        Ok((BlockPrograms { arms, seed: USUAL_SEED }, spec))
-    }
-
-    fn record_rounds(
-        &self,
-        (arms, spec): (&BlockPrograms, &BlockSpec),
-        progress: impl Fn(String),
-    ) -> Result<Vec<NamedBlocks>, Failure> {
-        let started = Instant::now();
-        let mut rounds = Vec::new();
-        for round in 0..self.rounds {
-            progress(format!(
-                "{}: round {} of {}, {:.0} s",
-                spec.protocol,
-                round + 1,
-                self.rounds,
-                started.elapsed().as_secs_f64()
-            ));
-            rounds.push(run_round(arms, round, spec)?);
-        }
-        Ok(rounds)
-    }
-
-    fn study(&self, protocol: &str, rounds: &[NamedBlocks], policy: &Policy) -> BTreeMap<String, BenchNoise> {
-        let slower: Vec<(String, f64)> = self.effects.iter().map(|&by| (slower_arm_name(by), by)).collect();
-        let of_metric = |(metric, _, better): (&str, &str, _)| {
-            let tolerance = policy.ruling(Tier::Paired, &row(protocol), metric).tolerance;
-            let plan = StudyPlan {
-                windows: self.windows as usize,
-                screen_pairs: policy.paired.screen_pairs,
-                confirm_pairs: policy.paired.confirm_pairs,
-                rules: Rules { tolerance, significance: policy.paired.significance, better },
-                seed: USUAL_SEED,
-            };
-            let study = Study { rounds, metric, base: BASE, copy: COPY, slower: &slower };
-            Some((metric.to_string(), study_of(&study, &plan)?))
+        let Some(spec) = ProtocolSides::within(&program, [registration; 2], policy).commit() else {
+            note!("{protocol}: not measured, because the policy ignores its timings");
+            return Ok(Default::default());
         };
-        PAIRED_METRICS.into_iter().filter_map(of_metric).collect()
+        let effects = self.effects.iter().filter(|&&effect| effect == 0.0 || !is_apart);
+        let slower = Vec::from_iter(effects.map(|&by| (format!("slower by {by}"), by)));
+        let (names, slowdowns): (Vec<String>, Vec<f64>) =
+            UNCHANGED.map(|name| (name.into(), 0.0)).into_iter().chain(slower.clone()).unzip();
+        let plan = &sampling_plan(&policy.paired, USUAL_SEED);
+        let recorded = record_rounds(&spec, plan, &slowdowns, self.rounds as usize, &progress)
+            .map_err(|failure| pair_error(protocol, &failure).unwrap_or(PairError::Interrupted))?;
+        let rounds =
+            Vec::from_iter(recorded.into_iter().map(|round| names.iter().cloned().zip(round).collect()));
+        progress(&format!("{protocol}: judging the windows"));
+        let (quantities, windows) = (&spec.quantities, self.windows as usize);
+        let found = RecordedSides { rounds: &rounds, unchanged: UNCHANGED, quantities, plan, windows }
+            .error_rates(&slower);
+        Ok((rounds, found))
     }
 }
 
@@ -269,23 +215,9 @@ fn read_reusable_noise(path: &Path, here: &str, policy: &PairedPolicy) -> Result
     Ok(None)
 }
 
-const BASE: &str = "base";
-const COPY: &str = "copy";
-
-fn slower_arm_name(by: f64) -> String {
-    format!("slower by {by}")
-}
-
 fn render_table(noise: &Noise, protocols: &[String]) -> String {
-    let mut table = Table::new(&[
-        "benchmark",
-        "metric",
-        "windows",
-        "false alarms",
-        "detectable",
-        "detected of",
-        "may block",
-    ]);
+    let mut table =
+        Table::new(&["benchmark", "metric", "windows", "false alarms", "detectable", "detected of"]);
     for protocol in protocols {
         for (metric, found) in noise.benches.get(&row(protocol)).into_iter().flatten() {
             let effects: Vec<String> = found
@@ -300,9 +232,6 @@ fn render_table(noise: &Noise, protocols: &[String]) -> String {
                 found.false_alarms.to_string(),
                 quantity::change(found.detectable),
                 effects.join(", "),
-                found
-                    .reason_not_to_block(found.tolerance)
-                    .map_or_else(|| "yes".into(), |reason| format!("no: {reason}")),
             ]);
         }
     }

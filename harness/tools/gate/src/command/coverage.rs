@@ -4,7 +4,7 @@ use clap::Args;
 use clap::builder::StringValueParser;
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
-use consensus_bench_command::{logged_step_line, store};
+use consensus_bench_command::{step_line, store};
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::named_manifests;
 use consensus_bench_data::output::{note, say};
@@ -39,7 +39,7 @@ impl Coverage {
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will leave temporary files behind: {error}");
         }
-        let line = logged_step_line();
+        let line = step_line();
         let report = measure_coverage(registration, &self.library, (&store, &policy), |what| {
             line.set_message(what.to_string())
         });

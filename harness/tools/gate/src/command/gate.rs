@@ -16,14 +16,14 @@ use consensus_bench_data::machine;
 use consensus_bench_data::output::{note, report_error, say, with_own_command};
 use consensus_bench_data::plan::{Plan, Plans};
 use consensus_bench_data::scenario::{self, ScenarioError, StorageConfig, TransportKind};
-use consensus_bench_data::store::Store;
+use consensus_bench_data::store::{Store, git_commit};
 use consensus_bench_load::interrupt;
 use consensus_bench_run::suite::{Registration, Suite};
 
 use crate::policy::{Shard, workspace_policy};
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
-use consensus_bench_command::{help, logged_step_line};
+use consensus_bench_command::{help, step_line};
 use consensus_bench_data::exit::record_violation;
 use consensus_bench_explore::with_watchdog;
 use consensus_bench_profile::stack_of_thread;
@@ -172,7 +172,8 @@ impl Gate {
             policy_path,
             reproduce: reproduce_command(),
         };
-        let report_hang = |hang| self.judging.show(&hang_report(&hang, &store, &options));
+        let commit = git_commit();
+        let report_hang = |hang| self.judging.show(&hang_report(&hang, &store, &options, commit.clone()));
         self.judging.judge_and_show(|progress| {
             let report =
                 with_watchdog(stack_of_thread, report_hang, || run_gate(suite, &store, &options, progress))?;
@@ -274,7 +275,7 @@ impl Judging {
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will leave worktrees behind: {error}");
         }
-        let line = logged_step_line();
+        let line = step_line();
         let report = judge(&|what| line.set_message(what.to_string()));
         line.finish_and_clear();
         // Ctrl-C also ends the running block, which must not count as a failure of its program.

@@ -16,7 +16,7 @@ use super::gate::{OutputFile, prepare_outputs};
 use crate::policy::workspace_policy;
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
-use consensus_bench_command::{logged_step_line, store};
+use consensus_bench_command::{step_line, store};
 
 /// The arguments of `prove`.
 #[derive(Args)]
@@ -66,7 +66,7 @@ impl Prove {
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will leave worktrees behind: {error}");
         }
-        let line = logged_step_line();
+        let line = step_line();
         let proof = prove(suite, &store, &options, |what| line.set_message(what.to_string()));
         line.finish_and_clear();
         let proof = proof?;

@@ -1,18 +1,20 @@
 //! The slow-downs and known findings that a project accepts in a committed file. Each entry excuses only the findings
 //! that it names.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use consensus_bench_data::metric;
-use consensus_bench_data::results::Better;
+use consensus_bench_data::output::printable;
 use consensus_bench_data::text;
 use serde::Deserialize;
 use toml::Spanned;
 
 use crate::policy::PolicyError;
-use crate::report::{Finding, FindingVerdict, STORY_MARKER, Tier, TierReport, TierStatus, VerdictEffect};
+use crate::report::{
+    ENTRY_MARKER, Finding, FindingVerdict, STORY_MARKER, Tier, TierReport, TierStatus, VerdictEffect,
+};
 
 /// The path of the file within a workspace.
 pub(super) const FILE: &str = "ci/accepted.toml";
@@ -28,6 +30,8 @@ const ACCEPTABLE_METRICS: [(&str, Tier); 9] = [
     (metric::AGED_NS_PER_COMMIT.name(), Tier::Paired),
     (metric::SETTLED_HEAP_BYTES.name(), Tier::Paired),
 ];
+/// The most violations for which an entry is printed.
+const MAX_PRINTED_FINDINGS: usize = 3;
 
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -89,8 +93,10 @@ impl Acceptances {
 
     fn parse(text: &str, of_base: &str, protocols: &[&str]) -> Result<Acceptances, String> {
         let tables: Tables = toml::from_str(text).map_err(|error| text::one_line(&error, text))?;
-        let spent = toml::from_str::<Tables>(of_base).unwrap_or_default().slowdown;
-        let spent = BTreeSet::from_iter(spent.iter().map(|earlier| earlier.get_ref().content()));
+        let mut spent = BTreeMap::<_, usize>::new();
+        for earlier in toml::from_str::<Tables>(of_base).unwrap_or_default().slowdown {
+            *spent.entry(earlier.get_ref().grant()).or_default() += 1;
+        }
         let lines = text::Lines::of(text);
         let line_of = |offset| lines.number_at(offset);
         let check = |line: usize, protocol: &str, reason: &str| match (
@@ -109,10 +115,11 @@ impl Acceptances {
         let mut accepted = Acceptances::default();
         for table in tables.slowdown {
             let (line, one) = (line_of(table.span().start), table.into_inner());
-            if spent.contains(&one.content()) {
+            if let Some(left @ 1..) = spent.get_mut(&one.grant()) {
+                *left -= 1;
                 accepted.notes.push(format!(
                     "{FILE}, line {line}: this slow-down was accepted for an earlier change \
-                    and no longer applies; remove it"
+                    and no longer applies; remove it, or add another entry after it"
                 ));
                 continue;
             }
@@ -173,6 +180,80 @@ impl Acceptances {
         }
     }
 
+    /// Returns notes on the findings that block and could be accepted: the entries that nearly match them, and the entries
+    /// to paste. `protocols` are all protocols of the suite.
+    pub(super) fn advice(&self, tiers: &[TierReport], protocols: &[&str]) -> Vec<String> {
+        let blocking = |of: &'static [Tier], verdict| {
+            let findings =
+                tiers.iter().filter(|tier| of.contains(&tier.tier)).flat_map(|tier| &tier.findings);
+            findings.filter(move |found| {
+                (found.verdict, found.effect) == (verdict, VerdictEffect::Block)
+                    && protocols.contains(&protocol_of(found))
+            })
+        };
+        let (mut near, mut entries) = (BTreeMap::new(), Vec::new());
+        let quoted = |text: &str| toml::Value::from(printable(text)).to_string();
+        for found in blocking(&[Tier::Safety], FindingVerdict::Unsafe).take(MAX_PRINTED_FINDINGS) {
+            let (protocol, schedule) =
+                (protocol_of(found), found.row.splitn(3, '/').nth(2).unwrap_or_default());
+            let is_unused = |line: &usize| {
+                let used = format!("{FILE}, line {line}:");
+                tiers
+                    .iter()
+                    .flat_map(|tier| &tier.findings)
+                    .all(|other| !other.reason.as_ref().is_some_and(|said| said.contains(&used)))
+            };
+            for (line, known) in
+                self.findings.iter().filter(|(line, known)| known.protocol == protocol && is_unused(line))
+            {
+                let key = (known.schedule == schedule)
+                    .then_some("violation")
+                    .or(known.has_violation_of(found).then_some("schedule"));
+                near.extend(
+                    key.map(|key| (*line, format!("its `{key}` differs from that of {}", found.row))),
+                );
+            }
+            let [protocol, schedule, violation] = [protocol, schedule, violation_of(found)].map(quoted);
+            entries.push(format!("[[finding]]\nprotocol = {protocol}\nschedule = {schedule}\nviolation = {violation}\nreason = \"\""));
+        }
+        let mut slower = BTreeMap::<&str, (BTreeSet<&str>, f64)>::new();
+        for found in blocking(&[Tier::Instructions, Tier::Paired], FindingVerdict::Regressed) {
+            let is_acceptable = ACCEPTABLE_METRICS.iter().any(|(name, _)| *name == found.metric);
+            let Some(by) = found.worsening().filter(|by| is_acceptable && by.is_finite()) else { continue };
+            for (line, one) in self.slowdowns.iter().filter(|(_, one)| one.protocol == protocol_of(found)) {
+                let why = match one.worsening(found) {
+                    Some(_) => format!(
+                        "it accepts {} %, but {} got worse by {:.1} %",
+                        one.up_to_percent,
+                        found.metric,
+                        100.0 * by
+                    ),
+                    None => format!("its `metrics` lack {}", found.metric),
+                };
+                near.insert(*line, why);
+            }
+            // A timing differs in the next run, by up to the width of its interval.
+            let margin = found.shift.map_or(0.0, |shift| shift.upper - shift.lower);
+            let (metrics, most) = slower.entry(protocol_of(found)).or_default();
+            metrics.insert(&found.metric);
+            *most = most.max((100.0 * (by + margin) + 0.5).ceil());
+        }
+        entries.extend(slower.into_iter().map(|(protocol, (metrics, most))| {
+            let (protocol, metrics) = (quoted(protocol), Vec::from_iter(metrics.into_iter().map(quoted)).join(", "));
+            format!("[[slowdown]]\nprotocol = {protocol}\nmetrics = [{metrics}]\nup_to_percent = {most}\nreason = \"\"")
+        }));
+        let to_paste = (!entries.is_empty()).then(|| {
+            format!(
+                "to accept this, add to {FILE}, and give the reason{ENTRY_MARKER}{}",
+                entries.join("\n\n")
+            )
+        });
+        near.into_iter()
+            .map(|(line, why)| format!("{FILE}, line {line} nearly matches: {why}"))
+            .chain(to_paste)
+            .collect()
+    }
+
     fn first_unmatched_line(&self, report: &TierReport, is_judged: impl Fn(&str) -> bool) -> Option<usize> {
         let findings = || report.findings.iter();
         if report.tier == Tier::Safety {
@@ -204,16 +285,14 @@ impl Acceptances {
 }
 
 impl Slowdown {
-    /// Returns all values of the entry, in a form that can be sorted.
-    fn content(&self) -> (&str, &[String], u64, &str) {
-        (&self.protocol, &self.metrics, self.up_to_percent.to_bits(), &self.reason)
+    /// Returns what the entry grants. Another reason or order of metrics does not make it a new entry.
+    fn grant(&self) -> (String, BTreeSet<String>, u64) {
+        (self.protocol.clone(), self.metrics.iter().cloned().collect(), self.up_to_percent.to_bits())
     }
 
     /// Returns the relative worsening of a finding, if this entry covers the finding and the value got worse.
     fn worsening(&self, finding: &Finding) -> Option<f64> {
-        let counted = finding.base.zip(finding.head).map(|(base, head)| head / base - 1.0);
-        let change = finding.shift.map(|shift| shift.relative).or(counted)?;
-        let by = if finding.better == Better::Higher { -change } else { change };
+        let by = finding.worsening()?;
         (protocol_of(finding) == self.protocol && self.metrics.contains(&finding.metric) && by > 0.0)
             .then_some(by)
     }
@@ -221,10 +300,20 @@ impl Slowdown {
 
 impl KnownFinding {
     fn matches(&self, finding: &Finding) -> bool {
-        let violation = finding.reason.as_deref().and_then(|reason| reason.split("; ").next());
-        finding.row == format!("safety/{}/{}", self.protocol, self.schedule)
-            && violation == Some(&self.violation)
+        finding.row == format!("safety/{}/{}", self.protocol, self.schedule) && self.has_violation_of(finding)
     }
+
+    /// Returns whether the violations are equal except for white space and the tier's name, which reports add.
+    fn has_violation_of(&self, finding: &Finding) -> bool {
+        let letters =
+            |text: &str| String::from_iter(printable(text.trim_start_matches("safety: ")).split_whitespace());
+        letters(violation_of(finding)) == letters(&self.violation)
+    }
+}
+
+fn violation_of(finding: &Finding) -> &str {
+    let reason = finding.reason.as_deref().unwrap_or_default();
+    reason.split(STORY_MARKER).next().and_then(|said| said.split("; ").next()).unwrap_or_default()
 }
 
 fn protocol_of(finding: &Finding) -> &str {
@@ -233,6 +322,8 @@ fn protocol_of(finding: &Finding) -> &str {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::results::Better;
+
     use super::super::tiers::empty_report;
     use super::*;
     use crate::report::GateVerdict;
@@ -240,6 +331,11 @@ mod tests {
     const SLOWER: &str = "\n[[slowdown]]\nprotocol = 'a'\nmetrics = ['instructions_per_commit']\nup_to_percent = 10\nreason = 'checksums'\n";
 
     fn verdict(text: &str, of_base: &str, changes: &[(&str, &str, f64)]) -> GateVerdict {
+        judged(text, of_base, changes).0
+    }
+
+    /// Returns the verdict and the advice.
+    fn judged(text: &str, of_base: &str, changes: &[(&str, &str, f64)]) -> (GateVerdict, Vec<String>) {
         let finding = |&(protocol, metric, head): &(&str, &str, f64)| Finding {
             metric: format!("{metric}_per_commit"),
             better: Better::Lower,
@@ -252,8 +348,23 @@ mod tests {
             findings: changes.iter().map(finding).collect(),
             ..empty_report(Tier::Instructions)
         };
-        Acceptances::parse(text, of_base, &["a", "b"]).unwrap().apply(&mut report, |_| true);
-        GateVerdict::of(&[report])
+        let accepted = Acceptances::parse(text, of_base, &["a", "b"]).unwrap();
+        accepted.apply(&mut report, |_| true);
+        let tiers = [report];
+        (GateVerdict::of(&tiers), accepted.advice(&tiers, &["a", "b"]))
+    }
+
+    #[test]
+    fn the_printed_entry_accepts_the_change_and_a_near_miss_is_named() {
+        let changes =
+            [("a", "instructions", 121.0), ("a", "allocations", 105.0), ("b", "instructions", 102.0)];
+        let advice = judged(SLOWER, "", &changes[..1]).1;
+        assert!(advice[0].contains(
+            "line 2 nearly matches: it accepts 10 %, but instructions_per_commit got worse by 21.0 %"
+        ));
+        let advice = judged("", "", &changes).1;
+        let pasted = advice[0].split_once(ENTRY_MARKER).unwrap().1.replace("\"\"", "'checksums'");
+        assert_eq!(judged(&pasted, "", &changes), (GateVerdict::Pass, Vec::new()));
     }
 
     #[test]
@@ -265,14 +376,20 @@ mod tests {
             assert_eq!(verdict(SLOWER, "", &[accepted, other]), GateVerdict::Regression, "{other:?}");
         }
         assert_eq!(verdict(SLOWER, SLOWER, &[accepted]), GateVerdict::Regression, "the base has it");
+        let reworded = SLOWER.replace("checksums", "Checksums.");
+        assert_eq!(
+            verdict(&reworded, SLOWER, &[accepted]),
+            GateVerdict::Regression,
+            "only its reason is new"
+        );
+        assert_eq!(verdict(&SLOWER.repeat(2), SLOWER, &[accepted]), GateVerdict::Pass, "a second entry");
         assert_eq!(verdict(SLOWER, SLOWER, &[]), GateVerdict::Pass);
         assert_eq!(verdict(SLOWER, "", &[]), GateVerdict::ToolFailure, "it matches nothing");
     }
 
     #[test]
     fn entries_are_not_compared_in_pairs() {
-        // Each comparison of two entries would read both reasons to their ends.
-        let entry = |number| SLOWER.replace("checksums", &format!("{}{number:05}", "x".repeat(400)));
+        let entry = |number| SLOWER.replace("= 10", &format!("= 1{number:05}"));
         let [text, of_base] = [0..10_000, 9_999..20_000].map(|numbers| String::from_iter(numbers.map(entry)));
         let accepted = Acceptances::parse(&text, &of_base, &["a"]).unwrap();
         assert_eq!((accepted.slowdowns.len(), accepted.notes.len()), (9_999, 1));

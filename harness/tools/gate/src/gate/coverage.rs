@@ -75,7 +75,7 @@ pub(crate) fn measure_coverage(
     }
     let batches = Batch::for_policy(registration, &policy.safety)?;
     let workspace = source::workspace(store);
-    let metadata = Metadata::read_for_host(&workspace).map_err(CoverageError::Tool)?;
+    let metadata = Metadata::of_build(&workspace, &[]).map_err(CoverageError::Tool)?;
     let described =
         registration.protocol.descriptor().implementation.split([' ', ',']).next().map(String::from);
     let names = if libraries.is_empty() { Vec::from_iter(described) } else { libraries.to_vec() };

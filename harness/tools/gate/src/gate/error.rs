@@ -87,11 +87,11 @@ impl GateError {
             GateError::Store(error) => exit_code_of(error),
             GateError::File(error) | GateError::Noise(NoiseError::File(error)) => exit_code_of_file(error),
             GateError::Noise(NoiseError::OtherMachine { .. }) | GateError::BaseCounts(_) => EXIT_BASELINE,
-            GateError::Pair(PairError::NoBlock { arm, .. } | PairError::Unsafe { arm, .. })
-                if arm != HEAD =>
-            {
-                EXIT_BASELINE
-            }
+            GateError::Pair(
+                PairError::NoBlock { arm, .. }
+                | PairError::Unsafe { arm, .. }
+                | PairError::Failed { arm, .. },
+            ) if arm != HEAD => EXIT_BASELINE,
             GateError::Pair(PairError::Interrupted) => EXIT_INTERRUPTED,
             _ => EXIT_TOOL,
         }

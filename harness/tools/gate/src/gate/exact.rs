@@ -3,6 +3,8 @@
 //! A changed count must be committed even if it improved, because an outdated count would hide the next change. So this
 //! tier needs no build of the base, and the reviewer decides whether the new count is acceptable.
 
+use std::collections::BTreeSet;
+
 use consensus_bench_compare::{ExactValues, row_of};
 use consensus_bench_data::files::FileError;
 use consensus_bench_data::metric::Key;
@@ -44,7 +46,7 @@ impl Gate<'_> {
         let reference = match self.options.counts_of_base {
             true => self.counts_of_base(&plans, progress)?,
             false => match self.store.exact_baseline() {
-                Err(StoreError::File(FileError::Missing { .. })) if self.sides.is_first_commit => {
+                Err(StoreError::File(FileError::Missing { .. })) if self.sides.commits.is_first => {
                     let reason = format!("no counts are committed yet: `{BASELINE_COMMAND}` writes them");
                     return Ok(not_run(Tier::Exact, reason, false));
                 }
@@ -110,9 +112,14 @@ impl Gate<'_> {
 
     /// Returns the base's committed counts, or `None` if there is no base or it has no counts.
     fn base_committed(&self) -> Option<ExactValues> {
-        let (path, text) = self.sides.file_of_base(EXACT_PATH)?;
+        let text = self
+            .sides
+            .commits
+            .base
+            .as_ref()
+            .and_then(|_| self.sides.commits.file_before_change(EXACT_PATH))?;
         // An older base may have another file format, and then no change counts as declared.
-        ExactValues::parse(&path, &text).ok()
+        ExactValues::parse(EXACT_PATH.as_ref(), &text).ok()
     }
 }
 
@@ -206,8 +213,14 @@ fn judge(
     let (judged, found) = judge_values(Tier::Exact, reference, &now, source, known, policy);
     findings.extend(found.into_iter().filter(|finding| !broken.contains(&finding.row)));
     if let Some(before) = base_committed {
-        let (_, declared) =
-            judge_values(Tier::Exact, before, reference, ReferenceSource::Base, known, policy);
+        let judge = |old| judge_values(Tier::Exact, old, reference, ReferenceSource::Base, known, policy).1;
+        // Counts of different scenarios get no verdict, but the reviewer needs both numbers.
+        let edited = before.rows().filter(|row| has_task_changed(before, reference, row));
+        let tasks = edited.filter_map(|row| Some((row.to_string(), reference.task(row)?.to_string())));
+        let with_new_tasks = before.clone().with_tasks(tasks);
+        let mut declared = judge(&with_new_tasks);
+        let with_values = BTreeSet::from_iter(declared.iter().map(|finding| finding.row.clone()));
+        declared.extend(judge(before).into_iter().filter(|finding| !with_values.contains(&finding.row)));
         findings.extend(declared.into_iter().map(|finding| {
             let what = match has_task_changed(before, reference, &finding.row) {
                 true => "the change edits both the scenario and its committed counts",

@@ -13,8 +13,10 @@
 //! [`prove`](prove()) uses some of these tiers to check that a change is faster and keeps its guarantees.
 
 mod accepted;
+mod commits;
 mod counting;
 mod coverage;
+mod declared;
 mod error;
 mod exact;
 pub mod instructions;
@@ -23,7 +25,7 @@ mod manifests;
 mod named;
 mod options;
 pub mod output;
-mod paired;
+pub(crate) mod paired;
 mod program_counts;
 mod prove;
 mod reach;
@@ -38,6 +40,7 @@ mod tiers;
 mod time;
 mod values;
 
+pub use crate::policy::row;
 pub use crate::{policy, report};
 pub use consensus_bench_data::output::as_typed;
 pub use consensus_bench_paired::PAIRED_METRICS;
@@ -49,7 +52,9 @@ pub(crate) use named::compare_programs_on;
 pub use named::{false_verdicts, run_named_pair};
 pub use options::{GateOptions, head_target};
 pub use paired::are_stripped_identical;
-pub use paired::{CLIENTS, ProgramComparison, blocked_unmeasured, judge_programs, row};
+pub use paired::judging::recorded_findings;
+pub use paired::rows::CLIENTS;
+pub use paired::{ProgramComparison, judge_programs};
 pub use prove::{
     Conformance, FailedTest, Library, PROOF_SCHEMA_VERSION, Patch, PatchError, Proof, ProofVerdict,
     ProveError, ProveOptions, SCHEDULES, prove,

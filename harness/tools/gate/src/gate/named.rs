@@ -4,27 +4,27 @@
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use consensus_bench_data::exit::{EXIT_TOOL, EXIT_UNSAFE};
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::scenario::USUAL_SEED;
-use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_paired::{
-    BlockQuantity, ComparisonLoad, PairError, PairedComparison, SamplingPlan, SideSetup, count_false_alarms,
-    run_comparisons,
+    COPY, PairError, PairedComparison, Readings, SideSetup, is_change, record_rounds, replay, run_comparisons,
 };
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::suite::{Registration, Suite};
+use rand::SeedableRng;
+use rand::seq::SliceRandom;
+use rand_chacha::ChaCha8Rng;
 
 use super::error::GateError;
-use super::options::{BASE, GateOptions, HEAD};
-use super::paired::{list_protocols, paired_finding};
+use super::options::{GateOptions, HEAD};
+use super::paired::Listings;
+use super::paired::judging::{first_failure, outcome_of};
+use super::paired::rows::ProtocolSides;
 use super::run::{Programs, gate_report};
-use super::sides::io_error;
-use super::tiers::{empty_report, mark_not_run_if_empty, unfinished, violation_report};
-use crate::policy::{PairedPolicy, row, sampling_plan, with_policy_tolerance};
-use crate::report::{GateReport, SideDescription, Tier, TierReport};
-
-const BUSY_NOTE: &str = "the machine was too busy for anything but CPU time";
+use super::sides::{BuiltPrograms, io_error};
+use super::tiers::{mark_not_run_if_empty, unfinished};
+use crate::policy::{PairedPolicy, Policy, sampling_plan, time_of};
+use crate::report::{GateReport, SideDescription, TierReport};
 
 /// Runs both protocols interleaved on the scenario's cluster, with a second run of the base as the control, and judges
 /// the difference.
@@ -35,13 +35,14 @@ pub fn run_named_pair(
     options: &GateOptions,
     progress: impl Fn(&str),
 ) -> Result<GateReport, GateError> {
-    let ruled = |quantity: BlockQuantity| with_policy_tolerance(quantity, &options.policy, &head.name);
-    let (one, plan) = comparison_and_plan([base, head], scenario, &options.policy.paired, ruled)?;
+    let itself = std::env::current_exe().map_err(|source| io_error("this program", source))?;
+    let comparison = closed_loop(&ProtocolSides::within(&itself, [base, head], &options.policy), scenario);
     let side = |one: &Registration| SideDescription {
         name: format!("{} ({})", one.name, one.protocol.descriptor().implementation),
         commit: None,
     };
-    run_and_report(&[one], &plan, options, [base, head].map(side), progress)
+    let is_server = |_: &str| is_server(&*base.protocol);
+    run_and_report(Vec::from_iter(comparison), is_server, options, [base, head].map(side), progress)
 }
 
 /// Judges one program against another, with each protocol of the suite on the scenario's cluster.
@@ -52,61 +53,45 @@ pub(crate) fn compare_programs_on(
     options: &GateOptions,
     progress: impl Fn(&str),
 ) -> Result<GateReport, GateError> {
-    let (mut comparisons, mut plan) = (Vec::new(), sampling_plan(&options.policy.paired, USUAL_SEED));
     let whole = |path: &Path| path.canonicalize().map_err(|source| io_error(path, source));
     let (base, head) = (whole(&programs.base)?, whole(&programs.head)?);
-    let known = [list_protocols(&base, BASE)?, list_protocols(&head, HEAD)?];
-    for one in
-        suite.all().iter().filter(|one| known.iter().all(|side| side.contains(&(one.name.clone(), true))))
-    {
-        let ruled = |quantity: BlockQuantity| with_policy_tolerance(quantity, &options.policy, &one.name);
-        let (mut found, own_plan) = comparison_and_plan([one, one], scenario, &options.policy.paired, ruled)?;
-        (found.base.program, found.copy, found.head.program) = (base.clone(), base.clone(), head.clone());
-        found.name.clone_from(&one.name);
-        comparisons.push(found);
-        plan = if is_server(&*one.protocol) { own_plan } else { plan };
-    }
+    let built = BuiltPrograms { copy: base.clone(), base, head };
+    let listings = Listings::of(&built)?;
+    let known = listings.with_closed_loops();
+    let shared = suite.all().iter().filter(|one| known.iter().all(|side| side.contains(&one.name)));
+    let comparisons = shared.filter_map(|one| {
+        closed_loop(&listings.sides(&one.name, Some(one), &built, &options.policy)?, scenario)
+    });
+    let is_server = |name: &str| suite.get(name).is_ok_and(|one| is_server(&*one.protocol));
     let side = |path: &PathBuf| SideDescription { name: path.display().to_string(), commit: None };
-    run_and_report(&comparisons, &plan, options, [&programs.base, &programs.head].map(side), progress)
+    run_and_report(
+        comparisons.collect(),
+        is_server,
+        options,
+        [&programs.base, &programs.head].map(side),
+        progress,
+    )
 }
 
 fn run_and_report(
-    comparisons: &[PairedComparison],
-    plan: &SamplingPlan,
+    mut comparisons: Vec<PairedComparison>,
+    is_server: impl Fn(&str) -> bool,
     options: &GateOptions,
     [base, head]: [SideDescription; 2],
     progress: impl Fn(&str),
 ) -> Result<GateReport, GateError> {
-    let (started, mut tier) = (Instant::now(), empty_report(Tier::Paired));
-    let results = run_comparisons(comparisons, plan, progress);
-    let has_violation = results.iter().any(|result| result.exit_code == EXIT_UNSAFE);
-    for (one, result) in comparisons.iter().zip(results) {
-        let protocol = &one.head.protocol;
-        let finding = |quantity: &BlockQuantity| {
-            let (judged, medians) =
-                (*result.metrics.get(quantity.metric)?, result.medians.get(quantity.metric));
-            Some(paired_finding(&options.policy, &row(protocol), quantity, Some(judged), medians.copied()))
-        };
-        match result.failure.as_ref().map(ToString::to_string) {
-            Some(reason) if result.exit_code == EXIT_UNSAFE => {
-                tier.findings
-                    .extend(violation_report(Tier::Paired, &row(protocol), reason, &options.policy).findings);
-            }
-            Some(reason) if result.exit_code == EXIT_TOOL => {
-                let error = PairError::Failed { arm: HEAD.into(), protocol: protocol.clone(), reason };
-                if !has_violation {
-                    return Err(error.into());
-                }
-                tier = unfinished(tier, error);
-            }
-            why_not => {
-                tier.findings.extend(one.quantities.iter().filter_map(finding));
-                tier.notes.extend(why_not.into_iter().chain(result.was_busy.then(|| BUSY_NOTE.into())));
-            }
-        }
-    }
-    tier.notes.dedup();
-    let tier = TierReport { judged: tier.findings.len(), seconds: started.elapsed().as_secs_f64(), ..tier };
+    let (started, policy) = (Instant::now(), &options.policy);
+    let plan = sampling_plan(&policy.paired, USUAL_SEED).adapted_to_servers(&mut comparisons, is_server);
+    let until = started + plan.time_limit(time_of(policy), &comparisons);
+    let results = run_comparisons(&comparisons, &plan.ending_at(until), progress);
+    let tier = outcome_of(&comparisons, &results, policy).report(policy);
+    let tier = match first_failure(&comparisons, &results) {
+        Some(PairError::Unsafe { arm, .. }) if arm == HEAD => TierReport { judged: tier.judged + 1, ..tier },
+        Some(error) if tier.judged == 0 => return Err(error.into()),
+        Some(error) => unfinished(tier, error),
+        None => tier,
+    };
+    let tier = TierReport { seconds: started.elapsed().as_secs_f64(), ..tier };
     Ok(gate_report(options, vec![mark_not_run_if_empty(tier)], Some(base), head, Vec::new()))
 }
 
@@ -119,35 +104,41 @@ pub fn false_verdicts(
     (rounds, comparisons): (usize, usize),
     progress: impl Fn(&str),
 ) -> Result<usize, String> {
-    let ruled = |quantity: BlockQuantity| quantity.with_min_tolerance(policy.tolerance);
-    let (one, plan) =
-        comparison_and_plan([server, server], scenario, policy, ruled).map_err(|error| error.to_string())?;
-    count_false_alarms(&one, &plan, (rounds, comparisons), progress).map_err(|error| error.to_string())
+    let mut whole = Policy::shipped().map_err(|error| error.to_string())?;
+    (whole.paired, whole.rules) = (policy.clone(), Vec::new());
+    let itself = std::env::current_exe().map_err(|error| error.to_string())?;
+    let mut specs =
+        Vec::from_iter(closed_loop(&ProtocolSides::within(&itself, [server; 2], &whole), scenario));
+    let plan =
+        sampling_plan(policy, USUAL_SEED).adapted_to_servers(&mut specs, |_| is_server(&*server.protocol));
+    let Some(spec) = specs.first() else { return Ok(0) };
+    let recorded =
+        record_rounds(spec, &plan, &[0.0; COPY + 1], rounds, progress).map_err(|error| error.to_string())?;
+    let mut drawn = Vec::from_iter(
+        recorded.into_iter().map(|round| Vec::from_iter(round.into_iter().map(Readings::from))),
+    );
+    let mut random = ChaCha8Rng::seed_from_u64(plan.seed);
+    // A server's rounds are few, so each comparison also shuffles the roles of its sides.
+    let differs = |_: &usize| {
+        drawn.iter_mut().for_each(|round| round.shuffle(&mut random));
+        drawn.shuffle(&mut random);
+        replay(&spec.quantities, vec![drawn.clone()], &plan)[0].metrics.values().any(is_change)
+    };
+    Ok((0..comparisons).filter(differs).count())
 }
 
-fn comparison_and_plan(
-    [base, head]: [&Registration; 2],
-    scenario: &Plan,
-    policy: &PairedPolicy,
-    ruled: impl Fn(BlockQuantity) -> BlockQuantity,
-) -> Result<(PairedComparison, SamplingPlan), GateError> {
-    let itself = std::env::current_exe().map_err(|source| io_error("this program", source))?;
-    let setup = |one: &Registration| SideSetup {
-        program: itself.clone(),
-        protocol: one.name.clone(),
-        settings: one.settings.clone(),
-    };
-    let are_servers = is_server(&*base.protocol);
-    let ruled = |quantity: BlockQuantity| ruled(if are_servers { quantity.for_servers() } else { quantity });
-    let one = PairedComparison {
-        name: format!("{} and {}", base.name, head.name),
-        cluster: scenario.cluster("pair"),
-        load: ComparisonLoad::Timed(LoadKind::Closed { clients: scenario.clients.max(1) }),
-        quantities: BlockQuantity::LOAD_QUANTITIES.map(ruled).into(),
-        base: setup(base),
-        copy: itself.clone(),
-        head: setup(head),
-    };
-    let plan = sampling_plan(policy, USUAL_SEED);
-    Ok((one, if are_servers { plan.for_servers() } else { plan }))
+fn closed_loop(sides: &ProtocolSides<'_>, scenario: &Plan) -> Option<PairedComparison> {
+    sides.closed_loop(scenario.cluster("pair"), scenario.clients.max(1))
+}
+
+impl<'a> ProtocolSides<'a> {
+    /// Creates the sides for two protocols of one program.
+    pub(crate) fn within(program: &'a Path, protocols: [&Registration; 2], policy: &'a Policy) -> Self {
+        let [base, head] = protocols.map(|one| SideSetup {
+            program: program.into(),
+            protocol: one.name.clone(),
+            settings: one.settings.clone(),
+        });
+        ProtocolSides { base, head, copy: program, policy }
+    }
 }

@@ -1,49 +1,45 @@
-//! Tier 2: compares the timings of base and head. Every benchmark is screened with a few pairs of processes. Suspicious
-//! ones get fresh pairs, and only these decide. A comparison of the base with its own copy shows whether the machine is
-//! quiet enough for any verdict.
+//! Tier 2: compares the timings of base and head. This module chooses the comparisons and reports their results, and the
+//! crate `paired` runs and judges them.
 
-pub(super) mod aged_and_durable;
-mod judging;
-mod unmeasured;
+pub(crate) mod judging;
+pub(crate) mod rows;
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
+use std::time::Instant;
 
 use consensus_bench_data::child::{QUICK, output_of};
 use consensus_bench_data::named_manifests;
 use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_data::store::write_stripped;
-use consensus_bench_paired::interleave::{
-    Round, RoundPurpose, RoundsDesign, Screening, ScreeningResult, Sides, screen_and_confirm,
-};
 use consensus_bench_paired::{
-    Block, BlockProgram, BlockPrograms, BlockSpec, PAIRED_METRICS, PairError, calibrate_commits, run_block,
+    PAIRED_METRICS, PairError, PairedComparison, PairedResult, SideSetup, run_comparisons,
 };
-use consensus_bench_run::run::{stoppable, time_limit};
+use consensus_bench_profile::find_causes;
+use consensus_bench_run::place::{is_program, is_server};
+use consensus_bench_run::suite::Registration;
+use serde::Deserialize;
 
-use self::judging::ProtocolRounds;
-pub(super) use self::judging::paired_finding;
-pub use self::unmeasured::blocked_unmeasured;
+use self::judging::{ComparisonOutcome, first_failure, outcome_of};
+use self::rows::ProtocolSides;
 use super::error::GateError;
+use super::options::{BASE, HEAD};
 use super::sides::BuiltPrograms;
 use super::tiers::{Gate, empty_report, status_after_skipping, violation_report};
 use crate::noise::{NOISE_FILE, Noise};
-use crate::policy::Policy;
-pub use crate::policy::row;
-use crate::report::{Control, Finding, FindingVerdict, Tier, TierReport, VerdictEffect};
+use crate::policy::{Policy, row, sampling_plan};
+use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect};
 
-const BASE: &str = "base";
-const HEAD: &str = "head";
-const COPY: &str = "copy";
 /// The bytes that precede the linker's build id, and the length of that id.
 const BUILD_ID_PREFIX: &[u8] = b"\x03\0\0\0GNU\0";
 const BUILD_ID_BYTES: usize = 20;
 /// The build folders of the two sides, as they appear in the programs.
 const BUILD_FOLDERS: [&[u8]; 2] = [b"/gate/base/", b"/gate/head/"];
-/// The reason given when there are fewer rounds than the policy requires.
-const OUT_OF_TIME_REASON: &str = "the time budget ran out (`minutes` in [budget] of the policy)";
-/// Clients of the closed loop.
-pub const CLIENTS: usize = 64;
+/// The most findings whose causes are profiled.
+const MAX_PROFILED: usize = 4;
+/// The share of the tier's time that is kept for those profiles.
+const PROFILES_SHARE: f64 = 0.1;
 
 /// A paired comparison: two programs, and the protocols to compare.
 #[derive(Clone, Debug)]
@@ -64,27 +60,17 @@ pub struct ProgramComparison<'a> {
     pub seed: u64,
 }
 
-impl<'a> ProgramComparison<'a> {
-    /// Creates a comparison for recorded rounds, without programs or noise data.
-    fn for_recorded_rounds(protocols: &'a [String], policy: &'a Policy, seed: u64) -> Self {
-        let none = Path::new("");
-        ProgramComparison { base: none, copy: none, head: none, protocols, noise: None, policy, seed }
-    }
-}
+/// The protocols that the programs of base and head list.
+pub(super) struct Listings([Vec<ListedProtocol>; 2]);
 
-/// The result of a comparison.
-#[derive(Clone, Debug, PartialEq)]
-pub struct ComparisonOutcome {
-    /// A finding per protocol and metric.
-    pub findings: Vec<Finding>,
-    /// The comparison of the base with its copy.
-    pub control: Control,
-    /// Additional notes for the report.
-    pub notes: Vec<String>,
-    /// The largest shift of CPU time between the base and its copy.
-    noise_of_cpu_time: f64,
-    /// The rows that there was no time to measure.
-    left_out: Vec<String>,
+/// A protocol as its program lists it.
+#[derive(Deserialize)]
+struct ListedProtocol {
+    name: String,
+    /// Whether it can be measured in a long closed loop. The earliest programs have only such protocols.
+    closed_loop: Option<bool>,
+    /// The settings that it is registered with. Earlier programs do not list them.
+    settings: Option<BTreeMap<String, f64>>,
 }
 
 impl Gate<'_> {
@@ -92,14 +78,14 @@ impl Gate<'_> {
         match self.build_programs(progress)? {
             // With manifests, identical copies of this program may start different replica programs.
             Some(built) if named_manifests::all().is_empty() && is_same_program(&built.base, &built.head) => {
-                let protocols = closed_loop_protocols(&built.head, HEAD)?;
+                let [_, protocols] = Listings::of(&built)?.with_closed_loops();
                 let judged =
                     protocols.iter().filter(|name| self.is_reached(name)).count() * PAIRED_METRICS.len();
                 let notes =
                     vec!["base and head are the same program, byte for byte: nothing was measured".into()];
                 Ok(TierReport { judged, notes, ..empty_report(Tier::Paired) })
             }
-            Some(built) => self.run_paired_tier(&built, progress),
+            Some(built) => Ok(self.compare_timings(&built, true, progress)?.0),
             None => {
                 let reason = "there is no base: give one with `--base`".into();
                 self.nothing_to_compare(Tier::Paired, reason, false)
@@ -107,87 +93,118 @@ impl Gate<'_> {
         }
     }
 
-    pub(super) fn run_paired_tier(
+    /// Runs the rows `commit`, and with `has_all_rows` the others too. Returns the report, and the largest shift of CPU
+    /// time between the base and its copy.
+    pub(super) fn compare_timings(
         &mut self,
         built: &BuiltPrograms,
-        progress: &impl Fn(&str),
-    ) -> Result<TierReport, GateError> {
-        let (policy, until) = (&self.options.policy, self.time.deadline_for(Tier::Paired));
-        let of_base = list_protocols(&built.base, BASE)?;
-        let mut protocols = Vec::from_iter(self.suite.all().iter().filter(|one| self.is_reached(&one.name)));
-        let of_head = list_protocols(&built.head, HEAD)?;
-        protocols.retain(|one| {
-            [&of_base, &of_head].iter().all(|side| side.iter().any(|(name, _)| *name == one.name))
-        });
-        let names =
-            Vec::from_iter(protocols.iter().flat_map(|one| aged_and_durable::metric_names(&one.name)));
-        self.record_names(Tier::Paired, names.iter().map(|(row, metric)| (row.as_str(), *metric)));
-        let mut report = self.run_closed_loops(built, progress)?.0;
-        if report.findings.iter().all(|finding| finding.verdict != FindingVerdict::Unsafe) {
-            let (findings, notes) = aged_and_durable::judge(&protocols, built, policy, until, progress);
-            report.judged += findings.iter().filter(|finding| finding.shift.is_some()).count();
-            report.findings.extend(findings);
-            report.notes.extend(notes);
-        }
-        Ok(report)
-    }
-
-    /// Runs the closed-loop comparisons. Returns the report, and the largest shift of CPU time between the base and its
-    /// copy.
-    pub(super) fn run_closed_loops(
-        &mut self,
-        built: &BuiltPrograms,
+        has_all_rows: bool,
         progress: &impl Fn(&str),
     ) -> Result<(TierReport, f64), GateError> {
-        let policy = &self.options.policy;
+        let (policy, until) = (&self.options.policy, self.time.deadline_for(Tier::Paired));
         let noise = Noise::read(&self.store.machine_file(NOISE_FILE), &self.store.fingerprint)?;
-        let (of_base, of_head) =
-            (closed_loop_protocols(&built.base, BASE)?, closed_loop_protocols(&built.head, HEAD)?);
-        let rows: Vec<String> = of_base.iter().chain(&of_head).map(|name| row(name)).collect();
-        let names = rows.iter().flat_map(|row| PAIRED_METRICS.map(|(metric, ..)| (row.as_str(), metric)));
-        self.record_names(Tier::Paired, names);
-        let measured = |name: &&String| self.is_reached(name);
-        let both: Vec<String> =
-            of_head.iter().filter(|name| of_base.contains(name)).filter(measured).cloned().collect();
-        let comparison = ProgramComparison {
-            base: &built.base,
-            copy: &built.copy,
-            head: &built.head,
-            protocols: &both,
-            noise: noise.as_ref(),
-            policy,
-            seed: USUAL_SEED,
+        let listings = Listings::of(built)?;
+        let names = Vec::from_iter(listings.0.iter().flatten().flat_map(|one| rows::metric_names(&one.name)));
+        self.record_names(Tier::Paired, names.iter().map(|(row, metric)| (row.as_str(), *metric)));
+        let [of_base, of_head] = listings.with_closed_loops().map(|mut names| {
+            names.retain(|name| self.is_reached(name));
+            names
+        });
+        let sides = |name: &str| listings.sides(name, self.suite.get(name).ok(), built, policy);
+        let commits =
+            of_head.iter().filter(|name| of_base.contains(name)).filter_map(|name| sides(name)?.commit());
+        let is_library = |one: &&Registration| !is_server(&*one.protocol) && !is_program(&*one.protocol);
+        let libraries = self
+            .suite
+            .all()
+            .iter()
+            .filter(is_library)
+            .filter(|one| has_all_rows && self.is_reached(&one.name));
+        let others =
+            libraries.filter_map(|one| Some(sides(&one.name)?.aged_and_durable(&one.protocol.descriptor())));
+        let (mut comparisons, others) = (Vec::from_iter(commits), Vec::from_iter(others.flatten()));
+
+        // The other rows are not started for a side that fails in `commit`.
+        let run = |comparisons: &mut [PairedComparison], share: f64| {
+            let time =
+                until.saturating_duration_since(Instant::now()).mul_f64(share * (1.0 - PROFILES_SHARE));
+            let plan = sampling_plan(&policy.paired, USUAL_SEED).fit_to_budget(time, comparisons);
+            let is_of_server = |name: &str| self.suite.get(name).is_ok_and(|one| is_server(&*one.protocol));
+            let plan = plan.adapted_to_servers(comparisons, is_of_server);
+            run_comparisons(comparisons, &plan.ending_at(Instant::now() + time), progress)
         };
-        // The limit does not cut the comparison off. The comparison only uses it to plan its rounds.
-        let limit = self.time.deadline_for(Tier::Paired);
-        let found = stoppable(Some(limit), || judge_programs(&comparison, progress));
-        let found = match found.unwrap_or(Err(PairError::Interrupted)) {
-            Err(PairError::Unsafe { arm, protocol, reason }) if arm == HEAD => {
+        let mut results = run(&mut comparisons, if others.is_empty() { 1.0 } else { 0.4 });
+        match first_failure(&comparisons, &results) {
+            Some(PairError::Unsafe { arm, protocol, reason }) if arm == HEAD => {
                 return Ok((violation_report(Tier::Paired, &row(&protocol), reason, policy), 0.0));
             }
-            found => found?,
-        };
-        let mut findings = found.findings;
+            Some(error) => return Err(error.into()),
+            None => comparisons.extend(others),
+        }
+        let first_other = results.len();
+        results.extend(run(&mut comparisons[first_other..], 1.0));
+
+        let mut found = outcome_of(&comparisons, &results, policy);
+        found.consider_noise(noise.as_ref(), policy);
+        add_causes(&mut found.findings, (&comparisons, &results), until, progress);
         let only = |these: &[String], others: &[String], verdict, reason: &str| -> Vec<Finding> {
-            let missing = these.iter().filter(|name| !others.contains(name)).filter(measured);
             let finding = |name: &String| {
                 let effect = policy.ruling(Tier::Paired, &row(name), "").effect;
-                let row = Finding::about(&row(name), effect);
-                Finding { verdict, reason: Some(reason.to_string()), ..row }
+                Finding { verdict, reason: Some(reason.to_string()), ..Finding::about(&row(name), effect) }
             };
-            missing.map(finding).collect()
+            let missing = these.iter().filter(|name| !others.contains(name));
+            missing.map(finding).filter(|finding| finding.effect != VerdictEffect::Ignore).collect()
         };
-        findings.extend(only(&of_base, &of_head, FindingVerdict::Missing, "this benchmark no longer exists"));
-        findings.extend(only(&of_head, &of_base, FindingVerdict::New, "the base has no such protocol"));
-        findings.retain(|finding| finding.effect != VerdictEffect::Ignore);
-        // A protocol that the base lacks was not compared with anything.
-        let judged = findings.iter().filter(|finding| finding.verdict != FindingVerdict::New).count();
-        let (control, notes) = (Some(found.control), found.notes);
-        let status = status_after_skipping(Tier::Paired, &found.left_out, policy);
-        Ok((
-            TierReport { status, judged, findings, control, notes, ..empty_report(Tier::Paired) },
-            found.noise_of_cpu_time,
-        ))
+        let gone = only(&of_base, &of_head, FindingVerdict::Missing, "this benchmark no longer exists");
+        let mut report = found.report(policy);
+        report.judged += gone.len();
+        report.findings.extend(gone);
+        report.findings.extend(only(
+            &of_head,
+            &of_base,
+            FindingVerdict::New,
+            "the base has no such protocol",
+        ));
+        Ok((report, found.noise_of_cpu_time))
+    }
+}
+
+impl ComparisonOutcome {
+    /// Returns the tier's report.
+    pub(super) fn report(&self, policy: &Policy) -> TierReport {
+        TierReport {
+            status: status_after_skipping(Tier::Paired, &self.left_out, policy),
+            judged: self.findings.iter().filter(|finding| finding.shift.is_some()).count(),
+            findings: self.findings.clone(),
+            control: Some(self.control.clone()),
+            notes: self.notes.clone(),
+            ..empty_report(Tier::Paired)
+        }
+    }
+}
+
+/// Names the functions behind the first regressions. No profile begins after `until`.
+fn add_causes(
+    findings: &mut [Finding],
+    (comparisons, results): (&[PairedComparison], &[PairedResult]),
+    until: Instant,
+    progress: &impl Fn(&str),
+) {
+    let mut profiled = 0;
+    for finding in findings.iter_mut().filter(|finding| finding.verdict == FindingVerdict::Regressed) {
+        let Some((spec, result)) = comparisons.iter().zip(results).find(|(spec, _)| spec.name == finding.row)
+        else {
+            continue;
+        };
+        // Throughput and latency follow from the CPU time.
+        let quantity =
+            spec.quantities.iter().find(|one| one.metric.name() == finding.metric && !one.needs_quiet);
+        if let Some(quantity) = quantity.filter(|_| profiled < MAX_PROFILED && Instant::now() < until) {
+            progress(&format!("paired/{}: profiles", spec.name));
+            let causes = find_causes(spec, quantity, result, &spec.head.program);
+            finding.reason = (!causes.is_empty()).then(|| causes.join("; "));
+            profiled += 1;
+        }
     }
 }
 
@@ -225,35 +242,65 @@ fn differ_only_in_build_ids(one: &[u8], other: &[u8]) -> bool {
     one.len() == other.len() && one.iter().zip(other).enumerate().filter_map(differs).all(is_name)
 }
 
-/// Returns the protocols that a program knows and that can be measured in a closed loop.
-fn closed_loop_protocols(program: &Path, side: &str) -> Result<Vec<String>, GateError> {
-    Ok(list_protocols(program, side)?
-        .into_iter()
-        .filter_map(|(name, has_closed_loop)| has_closed_loop.then_some(name))
-        .collect())
+impl Listings {
+    pub(super) fn of(built: &BuiltPrograms) -> Result<Listings, PairError> {
+        Ok(Listings([list_protocols(&built.base, BASE)?, list_protocols(&built.head, HEAD)?]))
+    }
+
+    /// Returns the names of the protocols of base and head that can be measured in a long closed loop.
+    pub(super) fn with_closed_loops(&self) -> [Vec<String>; 2] {
+        self.0.each_ref().map(|side| {
+            side.iter().filter(|one| one.closed_loop != Some(false)).map(|one| one.name.clone()).collect()
+        })
+    }
+
+    /// Returns a protocol that both programs have, each with its own settings. A program that does not list them gets
+    /// those of the head, or else those of `own`, the protocol in this program.
+    pub(super) fn sides<'a>(
+        &self,
+        name: &str,
+        own: Option<&Registration>,
+        built: &'a BuiltPrograms,
+        policy: &'a Policy,
+    ) -> Option<ProtocolSides<'a>> {
+        let [base, head] = self.0.each_ref().map(|side| side.iter().find(|one| one.name == name));
+        let (base, head) = base.zip(head)?;
+        let setup = |program: &Path, listed: &ListedProtocol| {
+            let settings =
+                listed.settings.as_ref().or(head.settings.as_ref()).or(own.map(|own| &own.settings));
+            SideSetup {
+                program: program.into(),
+                protocol: name.into(),
+                settings: settings.cloned().unwrap_or_default(),
+            }
+        };
+        Some(ProtocolSides {
+            base: setup(&built.base, base),
+            head: setup(&built.head, head),
+            copy: &built.copy,
+            policy,
+        })
+    }
 }
 
-/// Returns all protocols that a program knows, each with whether it can be measured in a long closed loop.
-pub(super) fn list_protocols(program: &Path, side: &str) -> Result<Vec<(String, bool)>, GateError> {
+fn list_protocols(program: &Path, side: &str) -> Result<Vec<ListedProtocol>, PairError> {
+    #[derive(Deserialize)]
+    struct Listing {
+        protocols: Vec<ListedProtocol>,
+    }
     let no_list = |reason: String| PairError::NoBlock { arm: side.into(), reason };
     let output = output_of(Command::new(program).args(["list", "--format", "json"]), QUICK)
         .map_err(|source| PairError::NotStarted { program: program.into(), source })?;
     if output.status.code().is_none() {
         let reason = format!("it crashed at startup ({}): build it again; {}", output.status, output.stderr);
-        return Err(
-            PairError::NotStarted { program: program.into(), source: std::io::Error::other(reason) }.into()
-        );
+        return Err(PairError::NotStarted { program: program.into(), source: std::io::Error::other(reason) });
     }
     if !output.status.success() {
-        return Err(no_list(output.reason()).into());
+        return Err(no_list(output.reason()));
     }
-    let listed: serde_json::Value =
+    let listing: Listing =
         serde_json::from_slice(&output.stdout).map_err(|error| no_list(error.to_string()))?;
-    let protocols = listed["protocols"].as_array().ok_or_else(|| no_list("it lists no protocols".into()))?;
-    let listed = |protocol: &serde_json::Value| {
-        Some((protocol["name"].as_str()?.to_string(), protocol["closed_loop"] != false))
-    };
-    Ok(protocols.iter().filter_map(listed).collect())
+    Ok(listing.protocols)
 }
 
 /// Measures and judges a comparison. `progress` is called with the current step.
@@ -261,92 +308,18 @@ pub fn judge_programs(
     comparison: &ProgramComparison<'_>,
     progress: impl Fn(&str),
 ) -> Result<ComparisonOutcome, PairError> {
-    let policy = &comparison.policy.paired;
-    let side =
-        |name: &str, program: &Path| BlockProgram { name: name.into(), program: program.into(), burn: 0 };
-    let base = side(BASE, comparison.base);
-    let arms = vec![base.clone(), side(HEAD, comparison.head), side(COPY, comparison.copy)];
-    let programs = BlockPrograms { arms, seed: comparison.seed };
-    let benches = ProtocolRounds::new(comparison);
-    let mut specs = Vec::new();
-    for &protocol in &benches.protocols {
-        progress(&format!("paired/{protocol}: measuring the time per commit"));
-        let commits = calibrate_commits(&base, protocol, CLIENTS, policy.block_ms)?;
-        specs.push(BlockSpec { protocol: protocol.into(), clients: CLIENTS, commits, burn: 0 });
+    let &ProgramComparison { base, copy, head, protocols, noise, policy, seed } = comparison;
+    let built = BuiltPrograms { base: base.into(), copy: copy.into(), head: head.into() };
+    let (listings, mut comparisons) = (Listings::of(&built)?, Vec::new());
+    for name in protocols {
+        let lacking =
+            || PairError::NoBlock { arm: BASE.into(), reason: format!("a side has no protocol `{name}`") };
+        comparisons.extend(listings.sides(name, None, &built, policy).ok_or_else(lacking)?.commit());
     }
-    let design = RoundsDesign {
-        comparisons: specs.len(),
-        seed: comparison.seed,
-        screen_rounds: policy.screen_pairs,
-        max_screen_rounds: policy.screen_pairs,
-        confirm_rounds: policy.confirm_pairs,
-        warms_up: true,
-        until: time_limit(),
-    };
-    let mut builds = ProgramRunner { benches, programs, specs, progress: &progress };
-    let schedule = screen_and_confirm(&mut builds, &design)?;
-    if !schedule.interrupted.is_empty() {
-        return Err(PairError::Interrupted);
-    }
-    let mut outcome = builds.benches.outcome();
-    outcome.left_out =
-        schedule.left_out.iter().map(|(index, _)| row(&builds.specs[*index].protocol)).collect();
-    outcome.notes.extend(schedule.left_out.iter().map(|(index, took)| {
-        let (row, seconds) = (row(&builds.specs[*index].protocol), took.as_secs_f64());
-        format!("{row}: not measured: a round takes {seconds:.0} s: {OUT_OF_TIME_REASON}")
-    }));
-    let usual = policy.confirm_pairs;
-    outcome.notes.extend(
-        schedule
-            .shortened_to
-            .map(|fewest| format!("{fewest} pairs instead of {usual}: {OUT_OF_TIME_REASON}")),
-    );
-    Ok(outcome)
-}
-
-/// Base, head and copy as the sides of one comparison for each protocol.
-struct ProgramRunner<'a> {
-    benches: ProtocolRounds<'a>,
-    programs: BlockPrograms,
-    specs: Vec<BlockSpec>,
-    progress: &'a dyn Fn(&str),
-}
-
-impl Sides for ProgramRunner<'_> {
-    type Block = Block;
-    type Error = PairError;
-
-    fn sides(&self, _: RoundPurpose) -> usize {
-        self.programs.arms.len()
-    }
-
-    fn announce(&self, Round { comparison, stage, index, count, .. }: Round) {
-        let stage = match stage {
-            RoundPurpose::WarmUp => "warm up",
-            RoundPurpose::Screen => "screen",
-            RoundPurpose::Confirm => "confirm",
-        };
-        let protocol = &self.specs[comparison].protocol;
-        (self.progress)(&format!("paired/{protocol}: {stage}, pair {} of {count}", index + 1));
-    }
-
-    fn measure(&mut self, round: Round, side: usize) -> Result<Option<Block>, PairError> {
-        run_block(&self.programs.arms[side], &self.specs[round.comparison]).map(Some)
-    }
-
-    fn record(&mut self, round: Round, blocks: Vec<Block>) {
-        self.benches.record(round.comparison, round.stage, blocks);
-    }
-}
-
-impl Screening for ProgramRunner<'_> {
-    fn look(&self, comparisons: &[usize]) -> Vec<ScreeningResult> {
-        comparisons.iter().map(|&index| self.benches.look(index)).collect()
-    }
-
-    fn rounds_to_confirm(&self, comparison: usize, _: usize) -> usize {
-        self.benches.confirm_rounds_needed(comparison)
-    }
+    let results = run_comparisons(&comparisons, &sampling_plan(&policy.paired, seed), progress);
+    let mut outcome = outcome_of(&comparisons, &results, policy);
+    outcome.consider_noise(noise, policy);
+    first_failure(&comparisons, &results).map_or(Ok(outcome), Err)
 }
 
 #[cfg(test)]

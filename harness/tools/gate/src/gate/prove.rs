@@ -176,8 +176,8 @@ fn empty_proof(
     gate: &Gate<'_>,
     options: &ProveOptions,
 ) -> Result<Proof, ProveError> {
-    // The sides are missing only if the base is the all-zero commit.
-    let (Some(base), Some(head)) = (gate.sides.base(), gate.sides.head()) else {
+    // The base is missing only if it is the all-zero commit.
+    let (Some(base), head) = (gate.sides.commits.describe_base(), gate.sides.commits.describe_head()) else {
         return Err(ProveError::NoBaseBranch);
     };
     if options.patches.is_empty() && base.commit == head.commit {
@@ -249,7 +249,7 @@ fn run_checks(
         assertions::run(proof, &gate.sides, registration, count, progress)?;
     }
     if !proof.has_violation() {
-        let (mut speed, noise_of_cpu_time) = gate.run_closed_loops(&built, progress)?;
+        let (mut speed, noise_of_cpu_time) = gate.compare_timings(&built, false, progress)?;
         // Report only the noise of CPU time, which alone decides. Latency varies more.
         speed.control.iter_mut().for_each(|control| control.largest_shift = noise_of_cpu_time);
         proof.speed = Some(speed);

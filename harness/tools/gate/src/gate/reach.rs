@@ -6,17 +6,24 @@ use std::path::{Path, PathBuf};
 
 use consensus_bench_run::suite::Suite;
 
+use super::commits::Commits;
 use super::source::metadata::{BuildUnit, Graph};
 
 /// The library that every suite runs on.
 const HARNESS_LIBRARY: &str = "consensus_bench";
 /// The files and folders of a workspace that are only reference data for the gate.
 const NOT_BUILT: [&str; 2] = ["baselines", super::accepted::FILE];
+/// The lines with which a package reads a file that may belong to another.
+const INCLUDES: &str = r"(#\[path|include(_str|_bytes)?!).*\.\./";
+/// The lines with which a package changes the whole program, for example by replacing a function of the C library.
+const PROGRAM_WIDE: &str = r"#\[(unsafe\()?(no_mangle|export_name|link_section|global_allocator|ctor)";
 
 /// The difference between the base and the head.
 pub(super) struct SourceChange {
     /// The files that differ in more than comments. All paths start at the top of the repository.
     pub(super) files: Vec<PathBuf>,
+    /// The files that affect the whole program.
+    pub(super) program_wide: Vec<PathBuf>,
     /// The workspace's folder.
     pub(super) workspace_path: PathBuf,
     /// The workspace's `Cargo.toml` in the base and in the head.
@@ -35,6 +42,30 @@ struct Adapter<'a> {
 }
 
 impl SourceChange {
+    /// Returns the changes without the graphs, or `None` if there is no base or there are uncommitted changes. A file
+    /// that includes a changed one counts as changed too.
+    pub(super) fn between(commits: &Commits) -> Option<SourceChange> {
+        let (changed, (base, head)) = (commits.changed_code()?, commits.both()?);
+        let (repository, sides) = (&head.repository, [&base.commit, &head.commit]);
+        let names = BTreeSet::from_iter(changed.iter().filter_map(|file| file.rsplit('/').next()));
+        let mut includers = repository.rust_lines(&head.commit, INCLUDES);
+        includers.retain(|(_, line)| line.split(['/', '"']).any(|part| names.contains(part)));
+        let program_wide = sides.iter().flat_map(|side| repository.rust_lines(side, PROGRAM_WIDE));
+        let is_test = |file: &PathBuf| file.iter().any(|part| part == "tests" || part == "examples");
+        let of_programs = |lines: Vec<(String, String)>| {
+            Vec::from_iter(
+                lines.into_iter().map(|(file, _)| PathBuf::from(file)).filter(|file| !is_test(file)),
+            )
+        };
+        Some(SourceChange {
+            files: changed.iter().map(PathBuf::from).chain(of_programs(includers)).collect(),
+            program_wide: of_programs(program_wide.collect()),
+            workspace_path: head.workspace_path.clone(),
+            manifests: sides.map(|side| repository.file_at(side, &head.path_of("Cargo.toml"))),
+            graphs: None,
+        })
+    }
+
     /// Returns the names of the protocols that the change reaches, and a sentence that names both groups. `program` is
     /// the name of the program that holds the suite.
     pub(super) fn reached(&self, suite: &Suite, program: &str) -> (Vec<String>, String) {
@@ -91,7 +122,14 @@ impl SourceChange {
         // A package of the program that belongs to no adapter lists or configures the protocols.
         let joins_them =
             |key: &str| !of_adapters.contains(key) && (of_program.is_empty() || of_program.contains(key));
-        if let Some(shared) = changed.iter().find(|key| harness.contains(*key) || joins_them(key)) {
+        let program_wide = BTreeSet::from_iter(
+            self.program_wide.iter().filter_map(|file| self.package_of(file, head).ok()?),
+        );
+        let affects_all =
+            |key: &str| program_wide.contains(key) && (of_program.is_empty() || of_program.contains(key));
+        if let Some(shared) =
+            changed.iter().find(|key| harness.contains(*key) || joins_them(key) || affects_all(key))
+        {
             return Err(format!("the package {}", shared.split(' ').next().unwrap_or_default()));
         }
         let is_changed = |adapter: &&Adapter<'_>| {
@@ -216,6 +254,7 @@ mod tests {
         .map(|(name, path, implementation)| Adapter { name, path, implementation });
         let change = SourceChange {
             files: files.iter().map(PathBuf::from).collect(),
+            program_wide: vec!["w/wrapper/src/clock.rs".into(), "w/raft/tool/main.rs".into()],
             workspace_path: "w".into(),
             manifests: ["[workspace.dependencies]\nlib = '1'", manifest].map(|text| Some(text.into())),
             graphs: Some((graph("lib 1"), graph(library))),
@@ -232,6 +271,7 @@ mod tests {
             assert_eq!(of(file).unwrap(), "", "{file}");
         }
         assert_eq!(of("w/contract/src/lib.rs").unwrap_err(), "the package contract");
+        assert_eq!(of("w/wrapper/src/lib.rs").unwrap_err(), "the package wrapper");
         assert_eq!(of("w/suite/src/main.rs").unwrap_err(), "the package suite");
         for file in ["w/ci/policy.toml", "w/.cargo/config.toml", "w/paxos/Cargo.toml", "elsewhere/data.bin"] {
             assert_eq!(of(file).unwrap_err(), file);

@@ -10,18 +10,18 @@ use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::store::Store;
 use consensus_bench_explore::{FINDINGS, Hang};
 use consensus_bench_load::interrupt;
-use consensus_bench_paired::PAIRED_METRICS;
 use consensus_bench_run::admission::jobs_of;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
 
 use super::accepted::{self, Acceptances};
 use super::counting::counted_plans;
+use super::declared;
 use super::error::GateError;
 use super::options::{BASE, GateOptions, HEAD};
-use super::paired::{aged_and_durable, row};
+use super::paired::rows;
 use super::schedule_files::hang_finding;
-use super::sides::{BuiltPrograms, io_error};
+use super::sides::{BuiltPrograms, Checkouts, io_error};
 use super::tiers::{Gate, empty_report, is_certain_violation, mark_not_run_if_empty, not_run, unfinished};
 use crate::policy::{PolicyError, project_folder};
 use crate::report::{
@@ -41,21 +41,25 @@ pub fn run_gate(
     check_policy(suite, store, options)?;
     let names = Vec::from_iter(suite.all().iter().map(|registration| registration.name.as_str()));
     let suite = &suite.select(&options.protocols)?;
-    let mut gate = Gate::new(suite, store, options)?;
-    let of_base = gate.sides.file_before_change(accepted::FILE);
+    let sides = Checkouts::find(store, options)?;
+    let (edits, strict) =
+        (declared::edits(&sides.commits, options), declared::under_both_policies(&sides.commits, options));
+    let mut gate = Gate::with_sides(suite, store, &strict, sides);
+    let of_base = gate.sides.commits.file_before_change(accepted::FILE);
     gate.accepted = Acceptances::read(&project_folder(store), of_base.as_deref(), &names)?;
     gate.sides.notes.append(&mut gate.accepted.notes);
     gate.restrict_to_reached();
     gate.sides.notes.extend(options.policy.ignored_placement_notes());
     let mut tiers = Vec::new();
-    let is_same_code = !options.tiers_named && gate.sides.differ_only_in_comments();
+    let is_same_code =
+        !options.tiers_named && gate.sides.commits.changed_code().is_some_and(|files| files.is_empty());
     for &tier in &options.tiers {
         if let Some(reason) = reason_to_skip(tier, &tiers, is_same_code).filter(|_| !options.tiers_named) {
             tiers.push(not_run(tier, reason, false));
             continue;
         }
         progress(tier.name());
-        let started = Instant::now();
+        let (started, built_for) = (Instant::now(), gate.time.building);
         let ended = gate.run_tier(tier, &progress);
         // A step that Ctrl-C interrupted must not be reported as a missing row or a failed build.
         if interrupt::requested() {
@@ -69,10 +73,21 @@ pub fn run_gate(
             }
         }
         let report = match ended {
-            Err(error) if options.tiers.len() > 1 => failure_report(tier, &error),
+            Err(error) if options.tiers.len() > 1 || !options.policy.runs(tier) => {
+                failure_report(tier, &error)
+            }
             ended => ended?,
         };
-        tiers.push(TierReport { seconds: started.elapsed().as_secs_f64(), ..report });
+        let seconds = started.elapsed().saturating_sub(gate.time.building - built_for).as_secs_f64();
+        tiers.push(TierReport { seconds, ..declared::excuse(report, &strict.policy, &options.policy) });
+    }
+    if let Some(first) = tiers.first_mut() {
+        first.findings.extend(edits);
+    }
+    if let seconds @ 1.. = gate.time.building.as_secs() {
+        gate.sides.notes.push(format!(
+            "the builds took {seconds} s, which count neither in the tiers' times nor in their limit"
+        ));
     }
     if is_same_code && GateVerdict::of(&tiers) == GateVerdict::Unsafe {
         gate.sides
@@ -81,22 +96,22 @@ pub fn run_gate(
     }
     gate.note_rules_without_effect(&tiers);
     gate.sides.note_folder();
-    let base = gate.sides.base();
-    Ok(gate_report(
-        options,
-        tiers,
-        base,
-        SideDescription { name: HEAD.into(), commit: consensus_bench_data::store::git_commit() },
-        gate.sides.notes,
-    ))
+    gate.sides.notes.extend(gate.accepted.advice(&tiers, &names));
+    let commits = &gate.sides.commits;
+    Ok(gate_report(options, tiers, commits.describe_base(), commits.describe_head(), gate.sides.notes))
 }
 
 /// Returns the report of a gate that ends because a replica hangs. It blocks regardless of the policy, because nothing
-/// else is judged.
-pub(crate) fn hang_report(hang: &Hang, store: &Store, options: &GateOptions) -> GateReport {
+/// else is judged. `commit` is the head's.
+pub(crate) fn hang_report(
+    hang: &Hang,
+    store: &Store,
+    options: &GateOptions,
+    commit: Option<String>,
+) -> GateReport {
     let findings = Vec::from_iter(hang_finding(hang, &store.home.join(FINDINGS), VerdictEffect::Block));
     let base = options.base.clone().map(|name| SideDescription { name, commit: None });
-    let head = SideDescription { name: HEAD.into(), commit: consensus_bench_data::store::git_commit() };
+    let head = SideDescription { name: HEAD.into(), commit };
     let notes =
         vec!["a hanging replica cannot be stopped, so the gate exited and has no other results".into()];
     gate_report(
@@ -147,12 +162,9 @@ pub fn run_pair(
     let side = |path: &Path| SideDescription { name: path.display().to_string(), commit: None };
     let mut gate = Gate::from_programs(suite, store, options, built.clone());
     let started = Instant::now();
-    let mut paired = mark_not_run_if_empty(gate.run_paired_tier(&built, &progress)?);
+    let mut paired = mark_not_run_if_empty(gate.compare_timings(&built, true, &progress)?.0);
     let flushes = Vec::from_iter(
-        suite
-            .all()
-            .iter()
-            .filter_map(|one| aged_and_durable::judge_flushes(&one.name, &built, &options.policy)),
+        suite.all().iter().filter_map(|one| rows::judge_flushes(&one.name, &built, &options.policy)),
     );
     paired.judged += flushes.len();
     paired.findings.extend(flushes);
@@ -235,11 +247,8 @@ pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
         }
     }
     if runs(Tier::Paired) {
-        let rows: Vec<String> = names.iter().map(|name| row(name)).collect();
-        let known = rows.iter().flat_map(|row| PAIRED_METRICS.map(|(metric, ..)| (row.as_str(), metric)));
-        let others = Vec::from_iter(names.iter().flat_map(|name| aged_and_durable::metric_names(name)));
-        let known = known.chain(others.iter().map(|(row, metric)| (row.as_str(), *metric)));
-        policy.check_names(path, Tier::Paired, known)?;
+        let known = Vec::from_iter(names.iter().flat_map(|name| rows::metric_names(name)));
+        policy.check_names(path, Tier::Paired, known.iter().map(|(row, metric)| (row.as_str(), *metric)))?;
     }
     Ok(())
 }

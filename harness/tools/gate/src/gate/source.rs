@@ -3,22 +3,36 @@
 pub(super) mod cargo;
 pub(super) mod comments;
 pub(super) mod dependencies;
+pub(super) mod environment;
+mod git;
 pub(super) mod metadata;
+pub(super) mod neighbours;
 mod submodules;
 mod times;
+mod toolchain;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use consensus_bench_data::child::{ChildExit, TOOL_TIMEOUT, output_of};
 use consensus_bench_data::store::Store;
 use thiserror::Error;
+
+use self::git::{entries, git, stdout_text};
 
 /// The flag that aligns every function to 64 bytes. Without it, code that a change did not touch moves, and runs up to
 /// a quarter faster or slower. All builds of a side use it, so that they can share artifacts.
 pub(super) const ALIGN_FUNCTIONS_FLAG: &str = "-C llvm-args=-align-all-functions=6";
 /// The usual names of base branches.
 const BASE_BRANCHES: [&str; 5] = ["origin/HEAD", "origin/main", "origin/master", "main", "master"];
+/// The files beside a `Cargo.toml` that cargo or the gate reads if they exist.
+const READ_UNASKED: [&str; 6] = [
+    "build.rs",
+    ".cargo/config",
+    ".cargo/config.toml",
+    "ci/policy.toml",
+    "ci/accepted.toml",
+    "baselines/exact.json",
+];
 /// The number of lines shown from the output of a failed build.
 const MAX_ERROR_LINES: usize = 12;
 
@@ -119,35 +133,57 @@ impl Repository {
 
     /// Returns the files that differ between two commits.
     pub(super) fn changed_files(&self, base: &str, head: &str) -> Result<Vec<String>, SourceError> {
-        let quote = ["-c", "core.quotePath=false"];
-        let listed =
-            git(&self.root, &[&quote[..], &["diff", "--name-only", "--no-renames", base, head]].concat())?;
-        Ok(stdout_text(&listed).lines().map(str::to_string).collect())
+        let options = ["diff-tree", "-r", "-z", "--name-only", "--no-renames", "--ignore-submodules=none"];
+        entries(&self.root, &[&options[..], &[base, head]].concat())
+    }
+
+    /// Returns the lines of a commit's Rust files that match an extended regular expression, each after its file.
+    pub(super) fn rust_lines(&self, commit: &str, pattern: &str) -> Vec<(String, String)> {
+        let options =
+            ["grep", "-z", "-I", "-E", "--no-line-number", "--no-column", "--no-color", "-e", pattern];
+        // Git fails if nothing matches.
+        let found = git(&self.root, &[&options[..], &[commit, "--", "*.rs"]].concat());
+        let found = found.map(|output| stdout_text(&output)).unwrap_or_default();
+        let lines = found.lines().filter_map(|line| line.split_once(':')?.1.split_once('\0'));
+        lines.map(|(file, line)| (file.into(), line.into())).collect()
     }
 
     /// Returns the first parent of `commit` if it is GitHub's merge of a pull request into its latest base, which
     /// GitHub checks out by default.
     pub fn merged_into(&self, commit: &str) -> Option<String> {
-        let shown = stdout_text(&git(&self.root, &["show", "--no-patch", "--format=%P%n%s", commit]).ok()?);
-        let (parents, subject) = shown.split_once('\n')?;
-        let (into, change) = parents.split_once(' ')?;
+        let object = stdout_text(&git(&self.root, &["cat-file", "commit", commit]).ok()?);
+        let (header, message) = object.split_once("\n\n")?;
+        let mut parents = header.lines().filter_map(|line| line.strip_prefix("parent "));
+        let (into, change, subject) = (parents.next()?, parents.next()?, message.lines().next()?);
         (subject == format!("Merge {change} into {into}")).then(|| into.into())
     }
 
-    /// Refuses a working tree with changes.
+    /// Refuses a working tree with changes. An untracked file counts only if cargo or the gate would read it without
+    /// being told to.
     pub fn check_clean(&self) -> Result<(), SourceError> {
-        let status = stdout_text(&git(&self.root, &["-c", "core.quotePath=false", "status", "--porcelain"])?);
-        match status.lines().next() {
+        let status = ["status", "--porcelain", "-z", "--untracked-files=no", "--ignore-submodules=untracked"];
+        // Each entry begins with two letters and a space.
+        let changed =
+            entries(&self.root, &status)?.first().and_then(|entry| Some(entry.get(3..)?.to_string()));
+        let untracked = entries(&self.root, &["ls-files", "--others", "--exclude-standard", "-z"])?;
+        let is_read = |file: &&String| {
+            let mut names = READ_UNASKED.iter().chain(&toolchain::FILES);
+            let Some(folder) = names.find_map(|name| file.strip_suffix(name)) else { return false };
+            let manifest = format!("{folder}Cargo.toml");
+            folder.is_empty()
+                || folder.ends_with('/')
+                    && self.root.join(&manifest).is_file()
+                    && !untracked.contains(&manifest)
+        };
+        match changed.or_else(|| untracked.iter().find(is_read).cloned()) {
             None => Ok(()),
-            Some(line) => Err(SourceError::Dirty {
-                file: line.trim_start_matches([' ', 'M', 'A', 'D', '?', 'R']).into(),
-            }),
+            Some(file) => Err(SourceError::Dirty { file }),
         }
     }
 
     /// Returns a file's content at a commit, or `None` if the commit has no such file.
     pub fn file_at(&self, commit: &str, path: &str) -> Option<Vec<u8>> {
-        let shown = git(&self.root, &["show", &format!("{commit}:{path}")]).ok()?;
+        let shown = git(&self.root, &["cat-file", "blob", &format!("{commit}:{path}")]).ok()?;
         Some(shown.stdout)
     }
 
@@ -164,7 +200,7 @@ impl Repository {
         let tree = Worktree { root: self.root.clone(), top: folder.into(), folder: workspace };
         tree.remove();
         let path = folder.to_string_lossy();
-        git(&self.root, &["worktree", "add", "--detach", "--force", &path, commit])?;
+        git::check_out(&self.root, &["worktree", "add", "--detach", "--force", &path, commit])?;
         submodules::check_out(&self.root, folder)?;
         let list = ["ls-files", "--stage", "-z", "--recurse-submodules"];
         // Before 2.36 git does not look into submodules here.
@@ -179,7 +215,7 @@ impl Repository {
 pub struct Worktree {
     root: PathBuf,
     /// The top folder of the checkout.
-    top: PathBuf,
+    pub(super) top: PathBuf,
     /// The folder of the workspace.
     pub folder: PathBuf,
 }
@@ -210,6 +246,15 @@ impl Worktree {
     pub fn has_lock_file_of(&self, other: &Worktree) -> bool {
         let lock = |tree: &Worktree| std::fs::read(tree.folder.join("Cargo.lock")).ok();
         lock(self) == lock(other)
+    }
+
+    /// Returns the name of the toolchain that builds this commit, or `None` without rustup, and the text of the file in
+    /// which the commit chooses one. `name` identifies the side in errors.
+    pub(super) fn toolchain(&self, name: &str) -> Result<(Option<String>, Option<Vec<u8>>), SourceError> {
+        let folder = std::path::absolute(&self.folder).unwrap_or_else(|_| self.folder.clone());
+        let toolchain = toolchain::of_commit(&folder, cargo::folder_outside(&folder))
+            .map_err(|output| SourceError::Build { name: name.into(), output })?;
+        Ok((toolchain, toolchain::file_of_commit(&folder).and_then(|file| std::fs::read(file).ok())))
     }
 
     /// Builds a program in the target directory `target`, optimised and with the lock file unchanged, and returns its
@@ -274,32 +319,6 @@ impl Drop for Worktree {
     fn drop(&mut self) {
         self.remove();
     }
-}
-
-fn git(folder: &Path, arguments: &[&str]) -> Result<ChildExit, SourceError> {
-    let mut git = Command::new("git");
-    // In other locales, git's errors begin with other words. An optional lock would remain if git were killed.
-    git.current_dir(folder).args(arguments).env("LC_ALL", "C").env("GIT_OPTIONAL_LOCKS", "0");
-    let output = output_of(&mut git, TOOL_TIMEOUT).map_err(|error| SourceError::Git(error.to_string()))?;
-    if output.status.success() {
-        return Ok(output);
-    }
-    Err(SourceError::Git(git_error_message(&output.stderr.text())))
-}
-
-/// Returns git's error message and any remedy after it, without the progress output before it.
-fn git_error_message(printed: &str) -> String {
-    let lines: Vec<&str> = printed.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
-    let is_error = |line: &&str| line.starts_with("fatal:") || line.starts_with("error:");
-    let begin = lines.iter().position(is_error).unwrap_or(0);
-    match &lines[begin..] {
-        [] => "it failed without output".into(),
-        lines => lines.join("\n"),
-    }
-}
-
-fn stdout_text(output: &ChildExit) -> String {
-    String::from_utf8_lossy(&output.stdout).trim_end().to_string()
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use super::error::GateError;
 use super::options::GateOptions;
 use super::sides::{BuiltPrograms, Checkouts};
 use super::time::TimeBudget;
-use crate::policy::Policy;
+use crate::policy::{Policy, time_of};
 use crate::report::{Finding, FindingVerdict, Tier, TierReport, TierStatus};
 
 /// The reason why a tier has no protocol to judge.
@@ -53,13 +53,13 @@ impl<'a> Gate<'a> {
         Gate::with_sides(suite, store, options, Checkouts::from_programs(store, options, built))
     }
 
-    fn with_sides(
+    pub(super) fn with_sides(
         suite: &'a Suite,
         store: &'a Store,
         options: &'a GateOptions,
         sides: Checkouts<'a>,
     ) -> Self {
-        let time = TimeBudget::new(options.policy.budget.minutes, &options.tiers);
+        let time = TimeBudget::new(time_of(&options.policy), &options.tiers);
         Gate {
             suite,
             store,
@@ -79,7 +79,10 @@ impl<'a> Gate<'a> {
         if !self.options.protocols.is_empty() || !self.options.tiers.iter().any(is_aimed) {
             return;
         }
-        let Some(change) = self.sides.change() else { return };
+        let started = Instant::now();
+        let change = self.sides.change();
+        self.time.excluded += started.elapsed();
+        let Some(change) = change else { return };
         let (reached, note) = change.reached(self.suite, &self.options.policy.build.program);
         // A gate that judged nothing does not pass.
         if !reached.is_empty() || !self.options.tiers_named && self.options.policy.runs(Tier::Exact) {
@@ -117,6 +120,11 @@ impl<'a> Gate<'a> {
             self.time.excluded = left_out + started.elapsed();
         }
         let mut report = mark_not_run_if_empty(report?);
+        // These tiers read files of the working tree, and the others only the checkouts.
+        if matches!(tier, Tier::Safety | Tier::Exact) && self.sides.commits.has_head_moved(self.store) {
+            report =
+                unfinished(report, "the working tree changed while this tier read it; run the gate again");
+        }
         let is_whole = tier != Tier::Safety || self.options.policy.shard.is_none();
         self.accepted.apply(&mut report, |protocol| is_whole && self.is_reached(protocol));
         Ok(report)
@@ -130,7 +138,7 @@ impl<'a> Gate<'a> {
     ) -> Result<Option<BuiltPrograms>, GateError> {
         let started = Instant::now();
         let built = self.sides.build(progress);
-        self.time.excluded += started.elapsed();
+        self.time.exclude_build(started);
         built
     }
 

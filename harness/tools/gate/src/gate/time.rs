@@ -20,14 +20,22 @@ pub(super) struct TimeBudget {
     started: Instant,
     /// The elapsed time that does not count against the budget.
     pub(super) excluded: Duration,
+    /// The part of that time that went into builds.
+    pub(super) building: Duration,
     tiers: Vec<Tier>,
 }
 
 impl TimeBudget {
     /// Creates a budget that starts now.
-    pub(super) fn new(minutes: f64, tiers: &[Tier]) -> TimeBudget {
-        let total = Duration::from_secs_f64(60.0 * minutes);
-        TimeBudget { total, started: Instant::now(), excluded: Duration::ZERO, tiers: tiers.to_vec() }
+    pub(super) fn new(total: Duration, tiers: &[Tier]) -> TimeBudget {
+        let (excluded, building) = (Duration::ZERO, Duration::ZERO);
+        TimeBudget { total, started: Instant::now(), excluded, building, tiers: tiers.to_vec() }
+    }
+
+    /// Records a build that began at `started` and has just ended.
+    pub(super) fn exclude_build(&mut self, started: Instant) {
+        let took = started.elapsed();
+        (self.excluded, self.building) = (self.excluded + took, self.building + took);
     }
 
     /// Returns the deadline for a tier that begins now, which leaves the later tiers their shares. A tier keeps its own
@@ -48,7 +56,7 @@ mod tests {
 
     #[test]
     fn tier_gets_leftover_time_and_at_least_its_share() {
-        let mut budget = TimeBudget::new(10.0, &Tier::ALL);
+        let mut budget = TimeBudget::new(Duration::from_secs(600), &Tier::ALL);
         budget.started = Instant::now().checked_sub(Duration::from_secs(300)).unwrap();
         let minutes =
             |budget: &TimeBudget, tier| (budget.deadline_for(tier) - Instant::now()).as_secs_f64() / 60.0;

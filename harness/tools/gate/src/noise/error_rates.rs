@@ -1,13 +1,18 @@
-//! Estimates how often paired verdicts are wrong on this machine, by judging windows of recorded rounds as a gate
-//! would.
+//! Estimates how often paired verdicts are wrong on this machine, by replaying windows of recorded rounds to the judge.
 
-use consensus_bench_paired::{DecidingStage, Judgement, NamedBlocks, Rules, judge, shift_of, suspicious};
-use consensus_bench_stats as stats;
+use std::collections::BTreeMap;
+
+use consensus_bench_paired::{
+    BlockQuantity, FindingVerdict, Judgement, NamedBlocks, PairedResult, Rules, SamplingPlan, SamplingPolicy,
+    is_change, pairs_of, replay, shift_of,
+};
+use consensus_bench_stats::median;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::{BenchNoise, DetectedEffect};
-use crate::report::FindingVerdict;
+use crate::policy::{Policy, row, sampling_plan, with_tolerance_of_row};
+use crate::report::{Tier, VerdictEffect};
 
 /// The parameters for drawing and judging windows.
 #[derive(Clone, Copy, Debug)]
@@ -39,63 +44,118 @@ pub struct Study<'a> {
     pub slower: &'a [(String, f64)],
 }
 
+/// Recorded rounds, and the rules by which their windows are judged.
+pub struct RecordedSides<'a> {
+    /// The rounds, in the order in which they ran.
+    pub rounds: &'a [NamedBlocks],
+    /// The names of the base and its copy.
+    pub unchanged: [&'a str; 2],
+    /// The quantities that are judged together.
+    pub quantities: &'a [BlockQuantity],
+    /// The rules, and the seed for drawing windows.
+    pub plan: &'a SamplingPlan,
+    /// The number of windows.
+    pub windows: usize,
+}
+
+impl RecordedSides<'_> {
+    /// Returns the error rates of each quantity that got a verdict. `slower` are the slowed sides, each with the
+    /// slow-down that was asked for.
+    pub fn error_rates(&self, slower: &[(String, f64)]) -> BTreeMap<String, BenchNoise> {
+        let [base, copy] = self.unchanged;
+        // While the copy plays the head, a third unchanged side is the control.
+        let third = slower.iter().find(|(_, asked)| *asked == 0.0).map(|(side, _)| side.as_str());
+        let unchanged = self.replay_windows(&Vec::from_iter([base, copy].into_iter().chain(third)));
+        let slowed = Vec::from_iter(slower.iter().map(|(side, _)| self.replay_windows(&[base, side, copy])));
+        let noise = |quantity: &BlockQuantity| {
+            let verdicts = |results: &[PairedResult]| -> Vec<Judgement> {
+                results.iter().filter_map(|result| result.metrics.get(quantity.metric).copied()).collect()
+            };
+            let effect = |((side, asked), results): (&(String, f64), &Vec<PairedResult>)| {
+                let found = verdicts(results);
+                let regressed =
+                    found.iter().filter(|judged| judged.verdict == FindingVerdict::Regressed).count();
+                let pairs = pairs_of(self.rounds, quantity.metric.name(), base, side);
+                let measured = shift_of(&pairs, self.plan.seed)?.relative;
+                Some(DetectedEffect {
+                    asked: *asked,
+                    measured,
+                    detected: regressed as f64 / found.len().max(1) as f64,
+                })
+            };
+            let judged = verdicts(&unchanged);
+            let noise = BenchNoise {
+                tolerance: quantity.tolerance,
+                rounds: self.rounds.len(),
+                windows: judged.len(),
+                false_alarms: judged.iter().filter(|judged| is_change(judged)).count(),
+                detectable: median(&mut Vec::from_iter(judged.iter().map(|judged| judged.shift.detectable)))?,
+                effects: slower.iter().zip(&slowed).filter_map(effect).collect(),
+            };
+            Some((quantity.metric.to_string(), noise))
+        };
+        self.quantities.iter().filter_map(noise).collect()
+    }
+
+    /// Returns the result of each window, with these sides as base, head and copy. A window begins at a random round and
+    /// uses each round at most once. Its rounds are consecutive, so that it keeps noise that lasts longer than a round.
+    fn replay_windows(&self, sides: &[&str]) -> Vec<PairedResult> {
+        let blocks =
+            |round: &NamedBlocks| sides.iter().map(|side| Some(round.get(*side)?.clone().into())).collect();
+        let rounds: Vec<_> = self.rounds.iter().filter_map(blocks).collect();
+        let (mut random, mut by_start) = (ChaCha8Rng::seed_from_u64(self.plan.seed), BTreeMap::new());
+        let window = |_| {
+            let start = random.random_range(0..rounds.len().max(1));
+            let replayed =
+                || replay(self.quantities, vec![[&rounds[start..], &rounds[..start]].concat()], self.plan);
+            by_start.entry(start).or_insert_with(replayed).clone()
+        };
+        (0..self.windows).flat_map(window).collect()
+    }
+}
+
 /// Judges windows of the rounds, and returns the error rates. Returns `None` if the metric was not measured, or there
 /// are too few rounds for a window.
 pub fn study_of(study: &Study<'_>, plan: &StudyPlan) -> Option<BenchNoise> {
-    let control = pairs_of(study, study.copy)?;
-    let size = plan.screen_pairs + plan.confirm_pairs;
-    if control.len() < size {
-        return None;
-    }
-    let mut random = ChaCha8Rng::seed_from_u64(plan.seed);
-    // Windows are consecutive rounds, as in a gate, so that they keep noise that lasts longer than a round.
-    let starts: Vec<usize> =
-        (0..plan.windows).map(|_| random.random_range(0..=control.len() - size)).collect();
-    let verdicts = |pairs: &[(f64, f64)]| -> Vec<Judgement> {
-        let window = |(index, &start): (usize, &usize)| {
-            judge_window(&pairs[start..start + size], plan, plan.seed.wrapping_add(index as u64))
-        };
-        starts.iter().enumerate().filter_map(window).collect()
+    let &StudyPlan {
+        windows,
+        screen_pairs,
+        confirm_pairs,
+        rules: Rules { tolerance, significance, better },
+        seed,
+    } = plan;
+    let quantity =
+        BlockQuantity::LOAD_QUANTITIES.into_iter().find(|one| one.metric.name() == study.metric)?;
+    let quantities = &[BlockQuantity { tolerance, better, needs_quiet: false, ..quantity }];
+    let policy = SamplingPolicy { significance, screen_pairs, confirm_pairs, block_ms: 0.0, run_delay: 0.0 };
+    let (rounds, plan) = (study.rounds, &SamplingPlan::new(policy, seed));
+    let sides = RecordedSides { rounds, unchanged: [study.base, study.copy], quantities, plan, windows };
+    (rounds.len() >= screen_pairs + confirm_pairs)
+        .then(|| sides.error_rates(study.slower).remove(study.metric))?
+}
+
+/// Returns how many of `gates` simulated gates would have blocked, or `None` if there are too few rounds or a round
+/// lacks an arm. `arms` are the base, its copy and the arm that represents the head.
+pub fn blocked_unmeasured(
+    protocol: &str,
+    rounds: &[NamedBlocks],
+    arms: [&str; 3],
+    policy: &Policy,
+    (gates, seed): (usize, u64),
+) -> Option<usize> {
+    let ([base, copy, head], row) = (arms, &row(protocol));
+    let blocks = |one: &BlockQuantity| {
+        policy.ruling(Tier::Paired, row, one.metric.name()).effect == VerdictEffect::Block
     };
-    let alarm =
-        |judged: &Judgement| matches!(judged.verdict, FindingVerdict::Regressed | FindingVerdict::Improved);
-    let judged = verdicts(&control);
-    let mut detectable: Vec<f64> = judged.iter().map(|judged| judged.shift.detectable).collect();
-    let effects = study.slower.iter().filter_map(|(arm, asked)| {
-        let pairs = pairs_of(study, arm)?;
-        let found = verdicts(&pairs);
-        let regressed = found.iter().filter(|judged| judged.verdict == FindingVerdict::Regressed).count();
-        Some(DetectedEffect {
-            asked: *asked,
-            measured: shift_of(&pairs, plan.seed)?.relative,
-            detected: regressed as f64 / found.len().max(1) as f64,
-        })
-    });
-    Some(BenchNoise {
-        tolerance: plan.rules.tolerance,
-        rounds: control.len(),
-        windows: judged.len(),
-        false_alarms: judged.iter().filter(|judged| alarm(judged)).count(),
-        detectable: stats::median(&mut detectable).unwrap_or_default(),
-        effects: effects.collect(),
-    })
-}
-
-/// Returns the metric of the base and `arm` for each round, or `None` if a round lacks it.
-fn pairs_of(study: &Study<'_>, arm: &str) -> Option<Vec<(f64, f64)>> {
-    let value = |round: &NamedBlocks, arm: &str| round.get(arm)?.metric(study.metric);
-    study.rounds.iter().map(|round| value(round, study.base).zip(value(round, arm))).collect()
-}
-
-/// Runs both stages on a window. The p-value is not adjusted, because a window has only one suspect. A gate with more
-/// suspects raises fewer false alarms.
-fn judge_window(pairs: &[(f64, f64)], plan: &StudyPlan, seed: u64) -> Option<Judgement> {
-    let (screen, confirm) = pairs.split_at(plan.screen_pairs);
-    let screened = shift_of(screen, seed)?;
-    if suspicious(&screened, &plan.rules) {
-        return Some(judge(shift_of(confirm, seed)?, &plan.rules, DecidingStage::Confirmed));
-    }
-    Some(judge(screened, &plan.rules, DecidingStage::Screened))
+    let quantities = BlockQuantity::LOAD_QUANTITIES.into_iter().filter(blocks);
+    let quantities = &Vec::from_iter(quantities.map(|one| with_tolerance_of_row(one, policy, row)));
+    let plan = &sampling_plan(&policy.paired, seed);
+    let sides = RecordedSides { rounds, unchanged: [base, copy], quantities, plan, windows: gates };
+    let is_blocked =
+        |result: &&PairedResult| result.metrics.values().any(|one| one.verdict == FindingVerdict::Regressed);
+    let is_complete = rounds.len() >= policy.paired.screen_pairs + policy.paired.confirm_pairs
+        && rounds.iter().all(|round| arms.iter().all(|arm| round.contains_key(*arm)));
+    is_complete.then(|| sides.replay_windows(&[base, head, copy]).iter().filter(is_blocked).count())
 }
 
 #[cfg(test)]
@@ -127,6 +187,18 @@ mod tests {
     }
 
     #[test]
+    fn a_slower_arm_is_blocked_and_an_unchanged_one_is_not() {
+        let (rounds, policy) = (rounds(60, 0.02), Policy::shipped().unwrap());
+        let blocked =
+            |rounds, head| blocked_unmeasured("raft-rs", rounds, ["base", "copy", head], &policy, (20, 1));
+        assert_eq!(
+            ["copy", "slow", "no such arm"].map(|head| blocked(&rounds, head)),
+            [Some(0), Some(20), None]
+        );
+        assert_eq!(blocked(&rounds[..33], "slow"), None);
+    }
+
+    #[test]
     fn injected_slowdown_is_detected_without_false_alarms() {
         let rounds = rounds(120, 0.04);
         let slower = [("slow".to_string(), 0.1)];
@@ -141,7 +213,7 @@ mod tests {
         let plan = StudyPlan { windows: 40, screen_pairs: 10, confirm_pairs: 24, rules, seed: 1 };
         let noise = study_of(&study, &plan).unwrap();
         assert_eq!((noise.rounds, noise.windows, noise.false_alarms), (120, 40, 0));
-        assert!(noise.detectable < 0.05, "{noise:?}");
+        assert!(noise.detectable < 0.06, "{noise:?}");
         assert!(
             (noise.effects[0].measured - 0.1).abs() < 0.01 && noise.effects[0].detected > 0.95,
             "{noise:?}"

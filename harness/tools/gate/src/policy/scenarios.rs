@@ -28,7 +28,7 @@ impl ScenariosPolicy {
         ScenariosPolicy { folder: folder.map(Path::to_path_buf).unwrap_or_default(), ..self }
     }
 
-    fn paths(&self) -> impl Iterator<Item = PathBuf> {
+    pub(crate) fn paths(&self) -> impl Iterator<Item = PathBuf> {
         self.files.iter().map(|file| self.folder.join(file))
     }
 }

@@ -8,7 +8,7 @@ use consensus_bench_data::store::Store;
 use super::{Policy, PolicyError};
 
 /// The path of a workspace's own policy.
-const POLICY_PATH: &str = "ci/policy.toml";
+pub(crate) const POLICY_PATH: &str = "ci/policy.toml";
 
 /// Returns the folder that contains `ci`: the parent of the committed baselines, or else the current folder.
 pub(crate) fn project_folder(store: &Store) -> PathBuf {

@@ -62,7 +62,7 @@ impl Gate<'_> {
                 // Nearly all of this time goes into builds, so it does not count against the budget.
                 let started = Instant::now();
                 let report = self.instructions_of_package(&workspace, progress);
-                self.time.excluded += started.elapsed();
+                self.time.exclude_build(started);
                 report
             }
             false => self.instructions_of_programs(progress),

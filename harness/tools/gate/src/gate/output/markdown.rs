@@ -62,7 +62,10 @@ fn render_within(report: &GateReport, longest: usize, max_rows: usize) -> String
         page.line(&format!("What happened in {}:\n\n{}", text(&name), fenced("text", &lines.join("\n"))));
     }
     add_tiers(&mut page, report);
-    page.list("", report.notes.iter().map(|note| format!("Note: {}", text(note))));
+    page.list("", wording::notes(report).map(|(note, _)| format!("Note: {}", text(&note))));
+    for entry in wording::notes(report).filter_map(|(_, entry)| entry) {
+        page.line(&fenced("toml", &entry));
+    }
     let is_folded = report.tiers.iter().any(|tier| !tier.findings.is_empty()) && page.line(DETAILS_OPEN);
     for tier in &report.tiers {
         add_changes(&mut page, tier);

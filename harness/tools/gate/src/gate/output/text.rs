@@ -26,11 +26,7 @@ pub(super) fn summary(report: &GateReport) -> String {
     parts.push(tiers(report));
     let controls =
         report.tiers.iter().filter_map(|tier| tier.control.as_ref().map(wording::describe_control));
-    parts.extend(
-        controls
-            .chain(report.notes.iter().map(|note| wording::sanitize(note)))
-            .map(|note| paragraph(&note, "")),
-    );
+    parts.extend(controls.map(|control| paragraph(&control, "")).chain(notes(report)));
     let has_values = report.tiers.iter().any(|tier| !tier.findings.is_empty());
     let details = if has_values { " (`--verbose` shows every value)" } else { "" };
     parts.push(format!("To reproduce{details}:\n  {}", wording::reproduce_command(report)));
@@ -49,11 +45,16 @@ pub(super) fn text(report: &GateReport) -> String {
     }
     parts.extend(stories(report));
     parts.extend(inconclusive(report));
-    let notes = report.notes.iter().map(|note| paragraph(&wording::sanitize(note), ""));
-    parts.extend(notes);
+    parts.extend(notes(report));
     // Unwrapped, so that it can be copied.
     parts.push(format!("To reproduce:\n  {}", wording::reproduce_command(report)));
     parts.join("\n\n")
+}
+
+/// Returns the paragraphs of the notes. An entry is not wrapped, so that it can be copied.
+fn notes(report: &GateReport) -> impl Iterator<Item = String> {
+    wording::notes(report)
+        .map(|(note, entry)| Vec::from_iter([paragraph(&note, "")].into_iter().chain(entry)).join("\n"))
 }
 
 fn stories(report: &GateReport) -> impl Iterator<Item = String> {

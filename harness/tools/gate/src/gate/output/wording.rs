@@ -5,8 +5,8 @@ use consensus_bench_explore::Promise;
 use consensus_bench_table::quantity::{self, NOTHING};
 
 use crate::report::{
-    Control, Finding, FindingVerdict, GateReport, GateVerdict, STORY_MARKER, Shift, SideDescription, Tier,
-    TierReport, TierStatus, VerdictEffect,
+    Control, ENTRY_MARKER, Finding, FindingVerdict, GateReport, GateVerdict, STORY_MARKER, Shift,
+    SideDescription, Tier, TierReport, TierStatus, VerdictEffect,
 };
 
 /// The most metrics that are named among those that differ between identical programs.
@@ -248,6 +248,16 @@ pub(super) fn stories(report: &GateReport) -> impl Iterator<Item = (String, Vec<
     })
 }
 
+/// Returns each note of the report, with the entry that it offers for pasting.
+pub(super) fn notes(report: &GateReport) -> impl Iterator<Item = (String, Option<String>)> {
+    report.notes.iter().map(|note| match note.split_once(ENTRY_MARKER) {
+        Some((said, entry)) => {
+            (sanitize(said) + ":", Some(Vec::from_iter(entry.lines().map(printable)).join("\n")))
+        }
+        None => (sanitize(note), None),
+    })
+}
+
 /// Describes a finding in one sentence.
 pub(super) fn sentence(tier: Tier, finding: &Finding) -> String {
     let mut parts = vec![verdict(finding)];
@@ -282,6 +292,9 @@ pub(super) fn format_change_details(finding: &Finding) -> Option<String> {
 
 /// Describes the result of comparing the base with itself.
 pub(super) fn describe_control(control: &Control) -> String {
+    if control.judged == 0 {
+        return "no timing looked different, so the base was not measured against itself (A/A)".into();
+    }
     let (judged, largest) = (control.judged, format_fraction(control.largest_shift));
     if control.alarms.is_empty() {
         return format!(
@@ -295,7 +308,7 @@ pub(super) fn describe_control(control: &Control) -> String {
     }
     format!(
         "base against itself (A/A): {} of {judged} metrics differ between identical programs, by up to \
-         {largest}, so no paired verdict is valid: {}",
+         {largest}, so these get no verdict: {}",
         control.alarms.len(),
         names.join(", ")
     )

@@ -5,10 +5,11 @@ use std::process::Command;
 use std::time::Duration;
 
 use consensus_bench_data::child::{TOOL_TIMEOUT, output_of, output_with_progress};
-use consensus_bench_data::named_manifests;
 use serde::Deserialize;
 
-use super::{ALIGN_FUNCTIONS_FLAG, stdout_text};
+use super::environment::{self, checkout_root, configuration_files};
+use super::git::stdout_text;
+use super::{ALIGN_FUNCTIONS_FLAG, toolchain};
 
 /// The time in which cargo must finish a build, which may start from nothing.
 pub(in crate::gate) const BUILD_TIMEOUT: Duration = Duration::from_secs(3 * 3_600);
@@ -17,39 +18,42 @@ const FLAG_SEPARATOR: char = '\x1f';
 
 /// Returns the workspace that the current folder belongs to.
 pub(super) fn current_workspace() -> Option<PathBuf> {
-    let mut command = Command::new("cargo");
+    let mut command = environment::command("cargo");
     command.args(["locate-project", "--workspace", "--message-format", "plain"]);
     let output = output_of(&mut command, TOOL_TIMEOUT).ok()?;
     // Without a workspace cargo prints nothing, and an empty path has no parent.
     Path::new(&stdout_text(&output)).parent().map(Path::to_path_buf)
 }
 
-/// Returns the top folder of the checkout that contains `folder`.
-pub(in crate::gate) fn checkout_root(folder: &Path) -> Option<&Path> {
-    folder.ancestors().find(|above| above.join(".git").exists())
+/// Returns the parent of the working tree if a commit's folder is inside that tree, and otherwise the folder itself.
+pub(super) fn folder_outside(folder: &Path) -> &Path {
+    checkout_root(folder).and_then(|top| checkout_root(top.parent()?)?.parent()).unwrap_or(folder)
 }
 
 /// Returns a cargo command with the configuration and the toolchain of a folder. Cargo also reads the configuration of
 /// all parent folders, and a commit's folder is inside the working tree. The command therefore runs outside the working
 /// tree, and gets the commit's own configuration files as arguments.
 pub(in crate::gate) fn configured_command(folder: &Path) -> Command {
-    let mut command = Command::new("cargo");
+    let mut command = with_toolchain("cargo", folder);
     // Disable colours, because cargo's errors go into reports.
     command.env("CARGO_TERM_COLOR", "never");
-    // A project's tests may name their own manifests, even if an assistant has started the gate.
-    command.env_remove(named_manifests::FORBIDDEN);
     let folder = std::path::absolute(folder).unwrap_or_else(|_| folder.into());
-    let top = checkout_root(&folder);
-    let Some((top, outside)) = top.zip(top.and_then(|top| checkout_root(top.parent()?)?.parent())) else {
-        command.current_dir(&folder);
-        return command;
-    };
-    command.current_dir(outside).envs(toolchain_of(&folder).map(|name| ("RUSTUP_TOOLCHAIN", name)));
-    let own = Vec::from_iter(folder.ancestors().take_while(|above| above.starts_with(top)));
-    for above in own.into_iter().rev() {
-        let files = ["config", "config.toml"].map(|name| above.join(".cargo").join(name));
-        files.into_iter().find(|file| file.is_file()).map(|file| command.arg("--config").arg(file));
+    if folder_outside(&folder) != folder {
+        for file in configuration_files(&folder).iter().rev() {
+            command.arg("--config").arg(file);
+        }
     }
+    command
+}
+
+/// Returns a command for a program of the toolchain that builds a folder.
+pub(super) fn with_toolchain(program: &str, folder: &Path) -> Command {
+    let (mut command, folder) =
+        (environment::command(program), std::path::absolute(folder).unwrap_or_else(|_| folder.into()));
+    let outside = folder_outside(&folder);
+    // The gate reports a toolchain that is missing when it checks out the commit.
+    let toolchain = toolchain::of_commit(&folder, outside).ok().flatten();
+    command.current_dir(outside).envs(toolchain.map(|name| ("RUSTUP_TOOLCHAIN", name)));
     command
 }
 
@@ -60,14 +64,6 @@ fn command_with_build_dir(folder: &Path, target: &Path) -> Command {
     let target = toml::Value::from(target.to_string_lossy().as_ref());
     command.arg("--config").arg(format!("build.build-dir={target}"));
     command
-}
-
-/// Returns the toolchain that rustup chooses in a folder, or `None` without rustup.
-fn toolchain_of(folder: &Path) -> Option<String> {
-    let mut command = Command::new("rustup");
-    let output =
-        output_of(command.current_dir(folder).args(["show", "active-toolchain"]), TOOL_TIMEOUT).ok()?;
-    stdout_text(&output).split_whitespace().next().filter(|_| output.status.success()).map(String::from)
 }
 
 /// Returns a cargo subcommand that builds the workspace in `folder`, optimised and with the lock file unchanged.

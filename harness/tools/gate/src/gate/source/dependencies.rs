@@ -6,7 +6,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::cargo::checkout_root;
+use super::environment::checkout_root;
 use super::metadata::Metadata;
 
 /// The folder of optimised builds, within a target directory or one of its platform folders.

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use consensus_bench_data::child::{TOOL_TIMEOUT, output_of};
 use serde::Deserialize;
 
-use super::cargo::configured_command;
+use super::cargo::{configured_command, with_toolchain};
+use super::git::stdout_text;
 
 /// The packages of a workspace and their dependencies, by name, version and source.
 pub(in crate::gate) type Graph = BTreeMap<String, BuildUnit>;
@@ -97,11 +97,12 @@ impl Metadata {
         Metadata::read_with_config(folder, folder, flags)
     }
 
-    /// Reads the metadata without the packages for other platforms, which a build has not downloaded.
-    pub(in crate::gate) fn read_for_host(folder: &Path) -> Result<Metadata, String> {
-        let host = output_of(Command::new("rustc").args(["--print", "host-tuple"]), TOOL_TIMEOUT);
-        let host = super::stdout_text(&host.map_err(|error| format!("rustc: {error}"))?);
-        Metadata::read(folder, &["--filter-platform", &host])
+    /// Reads the metadata of a build with these arguments, without the packages for other platforms, which a build has
+    /// not downloaded.
+    pub(in crate::gate) fn of_build(folder: &Path, arguments: &[String]) -> Result<Metadata, String> {
+        let host = output_of(with_toolchain("rustc", folder).args(["--print", "host-tuple"]), TOOL_TIMEOUT);
+        let host = stdout_text(&host.map_err(|error| format!("rustc: {error}"))?);
+        Metadata::read(folder, &[&["--filter-platform", &host], &graph_flags(arguments)[..]].concat())
     }
 
     /// Reads the metadata of `folder` with the toolchain and the configuration of `other`.
@@ -175,6 +176,25 @@ impl Metadata {
         }
         found
     }
+}
+
+/// Returns those arguments of a build that change its dependency graph, as flags of `cargo metadata`.
+fn graph_flags(arguments: &[String]) -> Vec<&str> {
+    let (mut flags, mut arguments) = (Vec::new(), arguments.iter().map(String::as_str));
+    while let Some(argument) = arguments.next() {
+        match argument {
+            "--features" | "-F" | "--config" => flags.extend([argument].into_iter().chain(arguments.next())),
+            "--target" => flags.extend(["--filter-platform"].into_iter().chain(arguments.next())),
+            "--all-features" | "--no-default-features" => flags.push(argument),
+            _ if ["--features=", "-F", "--config="].iter().any(|start| argument.starts_with(start)) => {
+                flags.push(argument)
+            }
+            _ => flags.extend(
+                argument.strip_prefix("--target=").into_iter().flat_map(|name| ["--filter-platform", name]),
+            ),
+        }
+    }
+    flags
 }
 
 impl Package {

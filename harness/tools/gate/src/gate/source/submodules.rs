@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use super::{SourceError, git};
+use super::SourceError;
+use super::git::{self, entries, git};
 
 /// The file mode with which git lists a submodule.
 const SUBMODULE_MODE: &str = "160000";
@@ -13,8 +14,7 @@ pub(super) fn check_out(working: &Path, tree: &Path) -> Result<(), SourceError> 
     if !tree.join(".gitmodules").is_file() {
         return Ok(());
     }
-    let listed = git(tree, &["ls-files", "--stage", "-z"])?;
-    for line in String::from_utf8_lossy(&listed.stdout).split('\0') {
+    for line in entries(tree, &["ls-files", "--stage", "-z"])? {
         let Some((about, path)) = line.split_once('\t') else { continue };
         let (Some(SUBMODULE_MODE), Some(commit)) = (about.split(' ').next(), about.split(' ').nth(1)) else {
             continue;
@@ -24,10 +24,13 @@ pub(super) fn check_out(working: &Path, tree: &Path) -> Result<(), SourceError> 
         if is_checked_out && git(&known, &["cat-file", "-e", &format!("{commit}^{{commit}}")]).is_ok() {
             let [from, to] = [&known, &folder].map(|path| path.to_string_lossy());
             git(tree, &["clone", "--quiet", "--shared", "--no-checkout", &from, &to])?;
-            git(&folder, &["checkout", "--quiet", "--detach", commit])?;
+            git::check_out(&folder, &["checkout", "--quiet", "--detach", commit])?;
             check_out(&known, &folder)?;
         } else if is_checked_out || !known.exists() {
-            git(tree, &["submodule", "update", "--init", "--recursive", "--", path])?;
+            git::check_out(
+                tree,
+                &["submodule", "update", "--init", "--checkout", "--recursive", "--", path],
+            )?;
         }
     }
     Ok(())

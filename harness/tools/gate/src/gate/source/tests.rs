@@ -1,5 +1,8 @@
 //! Tests on temporary repositories, with the installed git and cargo.
 
+use consensus_bench_data::child::{TOOL_TIMEOUT, output_of};
+
+use super::git::git_error_message;
 use super::*;
 
 fn repository(folder: &Path) -> Repository {
@@ -96,6 +99,54 @@ fn missing_files_unknown_commits_and_dirty_trees_are_reported() {
     std::fs::write(folder.path().join("a"), "3").unwrap();
     let error = repository.check_clean().unwrap_err().to_string();
     assert!(error.starts_with("the working tree has changes (a, …)"), "{error}");
+}
+
+#[test]
+fn only_untracked_files_that_are_read_unasked_count_as_changes() {
+    let folder = tempfile::tempdir().unwrap();
+    let repository = repository(folder.path());
+    commit(&repository, "README.md", "1");
+    commit(&repository, "suite/Cargo.toml", "");
+    let dirty_with = |file: &str| {
+        let path = folder.path().join(file);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(&path, "2").unwrap();
+        let refused = repository.check_clean().err().map(|error| error.to_string());
+        std::fs::remove_file(path).unwrap();
+        refused.is_some_and(|error| error.contains(&format!("({file}, …)")))
+    };
+    assert_eq!(
+        ["gate.log", "suite/notes.rs", "suite/rebuild.rs", "other/build.rs"].map(dirty_with),
+        [false; 4]
+    );
+    assert_eq!(
+        ["suite/build.rs", "suite/ci/accepted.toml", "rust-toolchain", "README.md"].map(dirty_with),
+        [true; 4]
+    );
+}
+
+#[test]
+fn settings_of_git_change_neither_a_checkout_nor_the_changed_files() {
+    let folder = tempfile::tempdir().unwrap();
+    let repository = repository(folder.path());
+    let base = commit(&repository, "kept/a", "1\n");
+    let head = commit(&repository, "hidden/tab\t\"ä\".rs", "#[path = \"../a.rs\"]\n");
+    let hook = folder.path().join(".git/hooks/post-checkout");
+    std::fs::create_dir_all(hook.parent().unwrap()).unwrap();
+    std::os::unix::fs::symlink("/bin/false", hook).unwrap();
+    git(folder.path(), &["sparse-checkout", "set", "kept"]).unwrap();
+    for (name, value) in [("core.autocrlf", "true"), ("color.grep", "always"), ("grep.lineNumber", "true")] {
+        git(folder.path(), &["config", name, value]).unwrap();
+    }
+    let files = repository.changed_files(&base, &head).unwrap();
+    assert_eq!(files, ["hidden/tab\t\"ä\".rs"]);
+    assert_eq!(
+        repository.rust_lines(&head, "path"),
+        [(files[0].clone(), "#[path = \"../a.rs\"]".to_string())]
+    );
+    let tree = repository.worktree(&head, &folder.path().join("target/head")).unwrap();
+    assert_eq!(std::fs::read_to_string(tree.folder.join("kept/a")).unwrap(), "1\n");
+    assert!(tree.folder.join(&files[0]).is_file());
 }
 
 #[test]
@@ -211,6 +262,8 @@ fn submodules_are_those_of_the_commit_and_come_from_the_working_tree() {
     commit(&library, "a", "2");
     git(&repository.root.join("lib"), &["pull", "--quiet"]).unwrap();
     let head = commit(&repository, "b", "2");
+    git(&repository.root, &["config", "--file", ".gitmodules", "submodule.lib.ignore", "all"]).unwrap();
+    assert_eq!(repository.changed_files(&base, &head).unwrap(), ["b", "lib"]);
     // Now only the working tree has the library.
     std::fs::remove_dir_all(&library.root).unwrap();
     let path = folder.path().join("target/base");

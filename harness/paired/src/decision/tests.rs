@@ -1,0 +1,147 @@
+use FindingVerdict::{Improved, Inconclusive, Passed, Regressed};
+
+use super::*;
+use crate::{BLOCK_VERSION, Block, SamplingPolicy, SideFailure};
+
+pub(crate) fn plan() -> SamplingPlan {
+    let policy = SamplingPolicy {
+        significance: 0.01,
+        screen_pairs: 10,
+        confirm_pairs: 24,
+        block_ms: 150.0,
+        run_delay: 0.02,
+    };
+    SamplingPlan::new(policy, 1)
+}
+
+fn quantities() -> [BlockQuantity; 3] {
+    BlockQuantity::LOAD_QUANTITIES.map(|one| one.with_min_tolerance(if is_cpu(&one) { 0.03 } else { 0.05 }))
+}
+
+/// Returns rounds in which the head and the copy take these multiples of the base's time, within half a per cent.
+fn rounds_with(count: u32, [head, copy]: [f64; 2], run_delay: f64) -> Vec<RoundReadings> {
+    let block = |ns: f64| Block {
+        version: BLOCK_VERSION,
+        cpu_ns_per_commit: Some(ns),
+        throughput_per_s: 1e9 / ns,
+        response_ns_p50: ns,
+        run_delay: Some(run_delay),
+    };
+    let round = |number: u32| {
+        let noise = f64::from(number * 7 % 11) - 5.0;
+        [1e3, 1e3 * head + noise, 1e3 * copy - noise].map(|ns| block(ns).into()).into()
+    };
+    (0..count).map(round).collect()
+}
+
+fn rounds(count: u32, head: f64) -> Vec<RoundReadings> {
+    rounds_with(count, [head, 1.0], 0.0)
+}
+
+fn verdicts(result: &PairedResult) -> [Option<FindingVerdict>; 3] {
+    quantities().map(|one| result.metrics.get(one.metric).map(|judged| judged.verdict))
+}
+
+fn replayed(recorded: &[Vec<RoundReadings>]) -> [Option<FindingVerdict>; 3] {
+    verdicts(&replay(&quantities(), vec![recorded.concat()], &plan())[0])
+}
+
+/// Returns the verdict on one quantity, and the number of pairs behind it.
+fn decided(quantity: BlockQuantity, recorded: &[Vec<RoundReadings>]) -> (FindingVerdict, usize) {
+    let judged = replay(&[quantity], vec![recorded.concat()], &plan())[0].metrics[quantity.metric];
+    (judged.verdict, judged.shift.pairs)
+}
+
+#[test]
+fn only_fresh_rounds_confirm_a_change() {
+    assert_eq!(replayed(&[rounds(10, 1.2)]), [Some(Inconclusive); 3]);
+    assert_eq!(replayed(&[rounds(10, 1.2), rounds(24, 1.0)]), [Some(Passed); 3]);
+    assert_eq!(replayed(&[rounds(24, 1.2)]), [Some(Regressed); 3]);
+    assert_eq!(replayed(&[rounds(24, 0.8)]), [Some(Improved); 3]);
+}
+
+#[test]
+fn each_stage_ends_once_it_is_certain() {
+    let cpu = quantities()[0];
+    assert_eq!(decided(cpu, &[rounds(99, 1.0)]), (Passed, 6));
+    assert_eq!(decided(cpu, &[rounds(10, 1.2), rounds(99, 1.0)]), (Passed, 8));
+    assert_eq!(decided(cpu, &[rounds(99, 1.2)]), (Regressed, 14));
+    let (verdict, pairs) = decided(cpu, &[rounds(20, 1.2), rounds(2, 0.7), rounds(99, 1.2)]);
+    assert!(verdict == Regressed && pairs > 24, "{verdict:?} after {pairs}");
+}
+
+#[test]
+fn noisy_cpu_time_gets_more_rounds_than_other_quantities() {
+    let times = [0.7, 1.4, 0.8, 1.25, 0.9, 1.1].iter().cycle().take(400);
+    let varying = Vec::from_iter(times.flat_map(|&by| rounds(1, by)));
+    let [cpu, _, p50] = quantities();
+    assert_eq!([p50, cpu].map(|one| decided(one, std::slice::from_ref(&varying)).1), [30, 70]);
+    let of_suspect = [rounds(10, 1.2), varying];
+    assert_eq!(decided(p50, &of_suspect), (Inconclusive, 24));
+    assert!(decided(cpu, &of_suspect).1 > 24);
+}
+
+#[test]
+fn an_estimate_just_beyond_the_tolerance_and_an_unproven_gain_get_more_rounds() {
+    let is_unsure = |(relative, arm, p): (f64, f64, f64)| {
+        let (lower, upper) = (relative - arm, relative + arm);
+        let shift = Shift { relative, lower, upper, p, pairs: 30, detectable: arm };
+        is_unsure(&shift, &plan().rules(&quantities()[0]), EARLY_STOP_FACTOR)
+    };
+    let shifts =
+        [(0.032, 0.01, 1e-6), (0.04, 0.01, 1e-6), (0.0, 0.02, 0.9), (-0.1, 0.1, 0.05), (-0.1, 0.03, 1e-6)];
+    assert_eq!(shifts.map(is_unsure), [true, false, false, true, false]);
+}
+
+#[test]
+fn a_change_counts_only_if_the_copy_equals_the_base_and_differs_from_the_head() {
+    let cpu = |times| replayed(&[rounds_with(34, times, 0.0)])[0].unwrap();
+    assert_eq!([[1.2, 1.1], [1.05, 1.029], [1.05, 1.0]].map(cpu), [Inconclusive, Inconclusive, Regressed]);
+}
+
+#[test]
+fn each_quantity_has_its_own_tolerance() {
+    let [cpu, _, p50] = replayed(&[rounds(34, 1.04)]);
+    assert_eq!((cpu, p50), (Some(Regressed), Some(Passed)));
+}
+
+#[test]
+fn all_suspects_share_one_chance_of_a_false_alarm() {
+    let first = |suspects| verdicts(&replay(&quantities(), vec![rounds(20, 1.2); suspects], &plan())[0])[0];
+    assert_eq!([1, 4].map(first), [Some(Regressed), Some(Inconclusive)]);
+}
+
+#[test]
+fn a_machine_that_is_busy_in_either_stage_leaves_only_cpu_time() {
+    for [first, second] in [[0.3, 0.0], [0.0, 0.3]] {
+        let recorded = [rounds_with(10, [1.2, 1.0], first), rounds_with(24, [1.2, 1.0], second)];
+        let result = &replay(&quantities(), vec![recorded.concat()], &plan())[0];
+        assert_eq!((verdicts(result), result.was_busy), ([Some(Regressed), None, None], true));
+    }
+}
+
+#[test]
+fn a_side_that_fails_after_some_rounds_does_not_pass() {
+    let failed = |why| {
+        let all = MeasuredRounds::new(quantities().into());
+        verdicts(
+            &decide(&[MeasuredRounds { screened: rounds(10, 1.0), failed: Some(why), ..all }], &plan())[0],
+        )[0]
+    };
+    assert_eq!(failed(ComparisonError::Head(SideFailure::Unsafe, "lost".into())), None);
+    assert_eq!(failed(ComparisonError::Interrupted), Some(Passed));
+}
+
+#[test]
+fn running_out_of_time_fails_only_if_a_regression_could_not_have_shown() {
+    let fails = |(screened, fresh): (u32, Option<u32>)| {
+        let (screened, confirmed) = (rounds(screened, 1.0), fresh.map(|count| rounds(count, 1.0)));
+        let mut all = MeasuredRounds { screened, confirmed, ..MeasuredRounds::default() };
+        all.run_out_of_time(&plan());
+        all.failed.is_some()
+    };
+    assert_eq!(
+        [(9, None), (10, None), (10, Some(13)), (10, Some(14))].map(fails),
+        [true, false, true, false]
+    );
+}

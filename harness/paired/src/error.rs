@@ -1,0 +1,105 @@
+//! The reasons why a comparison has no verdict.
+
+use std::path::PathBuf;
+
+use consensus_bench_data::child::ChildError;
+use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
+use thiserror::Error;
+
+use crate::comparison::HEAD;
+
+/// The reason why a comparison lacks some or all of its verdicts.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub enum ComparisonError {
+    /// The user interrupted the comparison.
+    #[error("interrupted")]
+    Interrupted,
+    /// The program of the base or its copy failed, for this reason.
+    #[error("the base can't be run: {1}")]
+    Base(SideFailure, String),
+    /// The program of the head failed, for this reason.
+    #[error("the head can't be run: {1}")]
+    Head(SideFailure, String),
+    /// A long life ended before the cluster had aged.
+    #[error("it commits too slowly to finish the long life within the time limit")]
+    TooSlow,
+    /// The time limit came before the rounds that a verdict needs.
+    #[error("the time ran out; raise `minutes` in [budget] of the policy")]
+    OutOfTime,
+}
+
+/// The way in which the program of a side failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SideFailure {
+    /// The program does not know the request, usually because it is older.
+    Unsupported,
+    /// The program or its cluster failed.
+    Failed,
+    /// The protocol violated a guarantee.
+    Unsafe,
+}
+
+impl ComparisonError {
+    /// Converts the error of a side's process.
+    pub(super) fn of_side(side: usize, error: ChildError) -> ComparisonError {
+        let (how, reason) = match error {
+            ChildError::Interrupted => return ComparisonError::Interrupted,
+            ChildError::NotUnderstood { .. } => (SideFailure::Unsupported, error.reason()),
+            ChildError::Unsafe { .. } => (SideFailure::Unsafe, error.reason()),
+            ChildError::Failed { .. } | ChildError::NotStarted { .. } => {
+                (SideFailure::Failed, error.reason())
+            }
+        };
+        if side == HEAD { ComparisonError::Head(how, reason) } else { ComparisonError::Base(how, reason) }
+    }
+
+    /// Returns the exit code that applies regardless of the verdicts. A program that is too old for one measurement
+    /// fails nothing.
+    pub fn exit_code(&self) -> u8 {
+        match self {
+            ComparisonError::Head(SideFailure::Unsafe, _) => EXIT_UNSAFE,
+            ComparisonError::Head(SideFailure::Failed, _) => EXIT_TOOL,
+            ComparisonError::Base(SideFailure::Failed | SideFailure::Unsafe, _) => EXIT_BASELINE,
+            _ => EXIT_OK,
+        }
+    }
+
+    /// Returns the most important error of a round. A violation of the head comes first, and any other failure counts
+    /// against the head only if the base runs.
+    pub(super) fn first_of(errors: impl IntoIterator<Item = ComparisonError>) -> Option<ComparisonError> {
+        errors.into_iter().min_by_key(|error| match error {
+            ComparisonError::Head(SideFailure::Unsafe, _) => 0,
+            ComparisonError::Head(..) => 2,
+            _ => 1,
+        })
+    }
+}
+
+/// The reason why a block could not be measured.
+#[derive(Debug, Error)]
+#[allow(missing_docs)]
+pub enum PairError {
+    /// The program can't be started.
+    #[error("{}: can't be started: {source}", program.display())]
+    NotStarted { program: PathBuf, source: std::io::Error },
+    #[error("{arm}: {protocol}: {reason}")]
+    Failed {
+        arm: String,
+        protocol: String,
+        /// The last line that the program printed.
+        reason: String,
+    },
+    /// The run violated a guarantee, so it has no numbers.
+    #[error("{arm}: {protocol}: SAFETY VIOLATION: {reason}")]
+    Unsafe {
+        arm: String,
+        protocol: String,
+        /// The last line that the program printed.
+        reason: String,
+    },
+    /// The program's commit does not support blocks, or supports another version of them.
+    #[error("{arm}: its program can't measure this kind of block ({reason}): compare with a later commit")]
+    NoBlock { arm: String, reason: String },
+    #[error("interrupted")]
+    Interrupted,
+}

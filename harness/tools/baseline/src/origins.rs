@@ -1,0 +1,89 @@
+//! Names what differs between the builds and the machines of two sides, because any of it may explain a change.
+
+use consensus_bench_data::row::Run;
+use consensus_bench_data::store::NamedRuns;
+
+/// The number of characters with which a commit is shown.
+const SHORT_HASH_LEN: usize = 10;
+
+/// Returns each property of a run's origin that the run records, with its name.
+fn origin_of(run: &Run) -> [(&'static str, Option<String>); 6] {
+    let (machine, build) = (&run.manifest.machine, run.build.as_ref());
+    let short = |commit: &String| {
+        String::from_iter(commit.chars().take(SHORT_HASH_LEN).chain(commit.ends_with('+').then_some('+')))
+    };
+    [
+        ("commit", run.manifest.commit.as_ref().map(short)),
+        ("compiler", Some(machine.rustc.clone())),
+        ("profile", build.map(|build| build.profile.clone())),
+        (
+            "flags",
+            build.map(|build| if build.flags.is_empty() { "none".into() } else { build.flags.clone() }),
+        ),
+        ("CPU", Some(format!("{} ({} cores)", machine.cpu_model, machine.cores))),
+        ("kernel", Some(machine.kernel.clone())),
+    ]
+}
+
+/// Returns a note on each side whose rows have several origins, and one on what differs between the sides.
+pub(super) fn notes(sides: [&NamedRuns; 2]) -> Vec<String> {
+    let origins = sides.map(|side| Vec::from_iter(side.runs.iter().map(origin_of)));
+    let (mut notes, mut differences) = (Vec::new(), Vec::new());
+    for (index, (what, _)) in origins[0].first().into_iter().flatten().enumerate() {
+        let values = origins.each_ref().map(|side| {
+            let mut values = Vec::from_iter(side.iter().filter_map(|origin| origin[index].1.as_deref()));
+            values.sort_unstable();
+            values.dedup();
+            values
+        });
+        let mixed = sides.iter().zip(&values).filter(|(_, values)| values.len() > 1);
+        notes.extend(mixed.map(|(side, values)| {
+            format!(
+                "The rows of `{}` were saved by runs that differ in their {what}: {}.",
+                side.name,
+                values.join("; ")
+            )
+        }));
+        let [before, now] = values.map(|values| values.join(" and "));
+        differences.extend(
+            (before != now && !before.is_empty() && !now.is_empty())
+                .then(|| format!("{what} {before} → {now}")),
+        );
+    }
+    notes.extend(
+        (!differences.is_empty()).then(|| format!("The sides differ in: {}.", differences.join("; "))),
+    );
+    notes
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench_data::files::{SAMPLE, parse_results};
+    use consensus_bench_data::row::Build;
+
+    use super::*;
+
+    #[test]
+    fn differences_and_mixed_origins_are_named() {
+        let run = |commit: &str, flags: Option<&str>| {
+            let mut run = parse_results("sample".as_ref(), SAMPLE).unwrap();
+            run.manifest.commit = Some(commit.into());
+            Run { build: flags.map(|flags| Build { profile: "release".into(), flags: flags.into() }), ..run }
+        };
+        let of = |base: Vec<Run>, head| {
+            notes([
+                &NamedRuns { name: "old".into(), runs: base },
+                &NamedRuns { name: "new".into(), runs: vec![head] },
+            ])
+        };
+        assert_eq!(of(vec![run("a", None)], run("a", Some("-g"))), [""; 0]);
+        assert_eq!(
+            of(vec![run("a", Some(""))], run("0123456789abcdef+", Some("-g"))),
+            ["The sides differ in: commit a → 0123456789+; flags none → -g."]
+        );
+        assert_eq!(
+            of(vec![run("a", None), run("b", None)], run("b", None))[0],
+            "The rows of `old` were saved by runs that differ in their commit: a; b."
+        );
+    }
+}

@@ -1,0 +1,80 @@
+//! Path dependencies that lie outside the repository. A commit names them relative to its own folder, so its checkout
+//! needs links to them.
+
+use std::path::{Path, PathBuf};
+
+use super::Worktree;
+use super::metadata::{Metadata, Package};
+
+/// Links beside the checkouts. They are removed on drop.
+#[derive(Default)]
+pub(in crate::gate) struct NeighbourLinks {
+    links: Vec<PathBuf>,
+    /// The names of the packages outside the repository.
+    packages: Vec<String>,
+}
+
+impl NeighbourLinks {
+    /// Links the outside packages of the working tree at `root`, for checkouts in `folder`. Links are made only in
+    /// `folder` and its parent, which belong to the harness. A package that is further away is named in `packages` too,
+    /// because its path may be absolute.
+    pub(in crate::gate) fn create(working: &Metadata, root: &Path, folder: &Path) -> NeighbourLinks {
+        let mut made = NeighbourLinks::default();
+        let is_outside = |package: &&Package| package.source.is_none() && !package.folder().starts_with(root);
+        for package in working.packages.iter().filter(is_outside) {
+            made.packages.push(package.name.clone());
+            let mut levels = root.ancestors().skip(1).zip(folder.ancestors().take(2));
+            let place = levels.find_map(|(real, own)| {
+                let name = package.folder().strip_prefix(real).ok()?.components().next()?;
+                Some((real.join(name), own.join(name)))
+            });
+            let Some((real, link)) = place.filter(|(_, link)| !made.links.contains(link)) else { continue };
+            // A run that was killed leaves its links behind.
+            if link.is_symlink() {
+                std::fs::remove_file(&link).ok();
+            }
+            // Without the link, the build fails and names the package.
+            made.links.extend(std::os::unix::fs::symlink(real, &link).is_ok().then_some(link));
+        }
+        made
+    }
+
+    /// Returns a note on the packages that belong to neither commit, if there are any.
+    pub(in crate::gate) fn note(&self) -> Option<String> {
+        let names = Some(self.packages.join(", ")).filter(|names| !names.is_empty())?;
+        Some(format!(
+            "both sides are built with the present files of these packages outside the repository: {names}"
+        ))
+    }
+
+    /// Returns the reason why a checkout can't be built as its commit says. The build reports all other errors.
+    pub(in crate::gate) fn check(&self, tree: &Worktree, arguments: &[String]) -> Result<(), String> {
+        let (Ok(root), Ok(top)) = (tree.root.canonicalize(), tree.top.canonicalize()) else { return Ok(()) };
+        let is_in_working_tree = |package: &&Package| {
+            let folder = package.folder().canonicalize();
+            package.source.is_none()
+                && folder.is_ok_and(|folder| folder.starts_with(&root) && !folder.starts_with(&top))
+        };
+        match Metadata::of_build(&tree.folder, arguments) {
+            Ok(metadata) => metadata.packages.iter().find(is_in_working_tree).map_or(Ok(()), |package| {
+                Err(format!(
+                    "it takes the package {} from the working tree, not from its commit; give that dependency a relative \
+                     path within the repository",
+                    package.name
+                ))
+            }),
+            Err(error) => self.packages.iter().find(|name| error.contains(&format!("`{name}`"))).map_or(Ok(()), |name| {
+                Err(format!(
+                    "its dependency {name} lies outside the repository, where a checkout can't reach it; use an absolute \
+                     path, a submodule or a git dependency"
+                ))
+            }),
+        }
+    }
+}
+
+impl Drop for NeighbourLinks {
+    fn drop(&mut self) {
+        self.links.iter().for_each(|link| drop(std::fs::remove_file(link)));
+    }
+}
