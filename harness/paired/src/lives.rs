@@ -1,7 +1,8 @@
 //! Compares base and head over a long life: pauses, the cost of a commit in an aged cluster, and settled memory.
 //!
 //! A life takes seconds, but repeats exactly and averages over many commands. So one round of both sides can clear a
-//! quantity. A change in two rounds makes it a suspect, which the judge decides from fresh rounds like any other.
+//! quantity. A changed timing in two rounds is a suspect, which the judge decides from fresh rounds like any other.
+//! Memory is counted and not timed, so those two rounds decide it.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -40,7 +41,8 @@ pub(super) struct ScreenedLives {
     rounds: usize,
     last: [Life; 2],
     suspects: Vec<BlockQuantity>,
-    cleared: Vec<BlockQuantity>,
+    /// The other quantities, with their verdicts.
+    decided: Vec<(BlockQuantity, FindingVerdict)>,
     /// The head's pause that has changed, and the base's pause that it replaces.
     changed: Option<(Pause, Option<Pause>)>,
 }
@@ -127,11 +129,17 @@ impl ScreenedLives {
         }
         let changed =
             quantities.iter().find(|one| is_pause(one)).and_then(|pause| changed_pause(pause, &screened));
-        let is_suspect =
-            |one: &&BlockQuantity| if is_pause(one) { changed.is_some() } else { is_open(one, &screened) };
-        let (suspects, cleared) = quantities.iter().partition(is_suspect);
-        let rounds = screened.len();
-        Ok(ScreenedLives { rounds, last: screened.remove(rounds - 1), suspects, cleared, changed })
+        let (mut suspects, mut decided, rounds) = (Vec::new(), Vec::new(), screened.len());
+        for &one in quantities {
+            let has_changed = if is_pause(&one) { changed.is_some() } else { is_open(&one, &screened) };
+            match values(&one, &screened[0], &[]).filter(|_| has_changed) {
+                None => decided.push((one, FindingVerdict::Passed)),
+                Some(_) if one.metric != BlockQuantity::SETTLED_HEAP.metric => suspects.push(one),
+                Some((before, after)) if after > before => decided.push((one, FindingVerdict::Regressed)),
+                Some(_) => decided.push((one, FindingVerdict::Improved)),
+            }
+        }
+        Ok(ScreenedLives { rounds, last: screened.remove(rounds - 1), suspects, decided, changed })
     }
 
     /// Returns whether fresh lives are needed.
@@ -141,19 +149,17 @@ impl ScreenedLives {
 
     /// Returns the verdicts. `round` runs both lives up to a number of commands.
     fn decide(&self, plan: &SamplingPlan, round: impl FnMut(u64) -> LivesOrError) -> PairedResult {
-        let ScreenedLives { rounds, last, suspects, cleared, changed } = self;
+        let ScreenedLives { rounds, last, suspects, decided, changed } = self;
         let places = Vec::from_iter(changed.iter().flat_map(|&(pause, gone)| [Some(pause), gone]).flatten());
         let mut result = confirm(suspects, &places, &last[HEAD], plan, round);
-        for quantity in cleared {
-            match values(quantity, last, &[]) {
+        for &(quantity, verdict) in decided {
+            match values(&quantity, last, &[]) {
                 Some((before, after)) => {
                     let relative = after.max(1.0) / before.max(1.0) - 1.0;
                     let (pairs, detectable) = (*rounds, quantity.tolerance);
                     let shift =
                         Shift { relative, lower: relative, upper: relative, p: 1.0, pairs, detectable };
-                    result
-                        .metrics
-                        .insert(quantity.metric, Judgement { verdict: FindingVerdict::Passed, shift });
+                    result.metrics.insert(quantity.metric, Judgement { verdict, shift });
                     result.medians.insert(quantity.metric, (before.max(1.0), after));
                 }
                 // Without a counting allocator there is no memory to compare.
@@ -349,9 +355,16 @@ mod tests {
     }
 
     #[test]
+    fn a_short_pause_that_recurs_is_confirmed_at_its_first_place() {
+        let often = Vec::from_iter((1..20).map(|index| (50 * index, 2.0 + 0.01 * index as f64)));
+        let (found, _, result) = verdicts(|_| [life(&[(700, 0.3)], 1.0), life(&often, 1.0)]);
+        assert_eq!((found[0], result.head_life.unwrap().1.unwrap().slice), (Regressed, 50));
+    }
+
+    #[test]
     fn a_pause_that_moved_passes_even_if_it_crosses_the_threshold() {
         assert_eq!(of_pauses(&[(100, 20.0)], &[(150, 20.0)]), (Passed, 2));
-        assert_eq!(of_pauses(&[(100, 1.9)], &[(150, 2.3)]), (Passed, 2));
+        assert_eq!(of_pauses(&[(100, 1.4)], &[(150, 2.3)]), (Passed, 2));
         assert_eq!(of_pauses(&[(100, 20.0)], &[(150, 90.0)]), (Regressed, 12));
         assert_eq!(of_pauses(&[(100, 90.0)], &[(150, 20.0)]), (Improved, 12));
     }

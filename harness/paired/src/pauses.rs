@@ -9,7 +9,11 @@ use consensus_bench_run::life::{Life, Pause};
 /// each life.
 const MAX_SLICE_DISTANCE: usize = 3;
 /// The amount by which a pause must grow in addition to its tolerance.
-pub(super) const MIN_GROWTH_NS: f64 = 2e6;
+pub(super) const MIN_GROWTH_NS: f64 = 1.5e6;
+/// Pauses within this share of the longest new one count as equally long.
+const SIMILAR_SHARE: f64 = 0.8;
+/// A vanished pause below this share of a new one can't be the same pause.
+const RELATED_SHARE: f64 = 0.25;
 
 /// The pauses that all lives of one side have had.
 #[derive(Clone, Debug)]
@@ -83,15 +87,22 @@ impl Pauses {
         other.by_slice[index].ns.max(near_ns - still_ns)
     }
 
-    /// Returns the longest new pause that has not merely moved, with the vanished pause that it is compared with. A
-    /// vanished pause counts however short it is, because one near the threshold would otherwise count on one side only.
+    /// Returns the longest new pause that has not merely moved, with the vanished pause that it may replace. Of equally
+    /// long ones it returns the earliest, which short lives can confirm.
     pub(super) fn longest_added(&self, other: &Pauses, tolerance: f64) -> Option<(Pause, Option<Pause>)> {
+        // A vanished pause counts however short it is, because one near the threshold would otherwise count on one side.
         let mut vanished = other.missing_from(self, tolerance, 0.0).into_iter().map(|(pause, _)| pause);
-        self.missing_from(other, tolerance, MIN_GROWTH_NS).into_iter().find_map(|(pause, there_ns)| {
+        let is_added = |(pause, there_ns): (Pause, f64)| {
             let gone = vanished.next();
             let before_ns = gone.map_or(there_ns, |gone| gone.ns.max(there_ns));
-            (pause.ns > (1.0 + tolerance) * before_ns + MIN_GROWTH_NS).then_some((pause, gone))
-        })
+            let related = gone.filter(|gone| gone.ns >= RELATED_SHARE * pause.ns);
+            (pause.ns > (1.0 + tolerance) * before_ns + MIN_GROWTH_NS).then_some((pause, related))
+        };
+        let added = Vec::from_iter(
+            self.missing_from(other, tolerance, MIN_GROWTH_NS).into_iter().filter_map(is_added),
+        );
+        let least_ns = SIMILAR_SHARE * added.first()?.0.ns;
+        added.into_iter().filter(|(pause, _)| pause.ns >= least_ns).min_by_key(|(pause, _)| pause.slice)
     }
 }
 
