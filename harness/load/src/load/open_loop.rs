@@ -499,7 +499,7 @@ mod tests {
         while !book.has_backlog() || book.submitted() < REQUESTS {
             run_phase(&pacer, &load, &phase);
         }
-        assert!(locked(&stuck.0).len() < book.open() as usize);
+        assert!(locked(&stuck.0).len() < book.open());
 
         while book.open() > 0 {
             let requests = std::mem::take(&mut *locked(&stuck.0));
