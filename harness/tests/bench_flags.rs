@@ -138,7 +138,7 @@ fn try_flag(flag: &str, at: &Workspace) {
         "--baseline" => at.says("cost --baseline a", 5, "no baseline `a`"),
         "--baseline-lenient" => at.says("cost --baseline-lenient a", 0, "nothing is compared"),
         "--list" | "--format" => {
-            at.says("cost --list --format terse", 0, "cost/primary-backup/virtual_time: benchmark")
+            at.says("cost --list --format terse", 0, "cost/primary-backup/exact: benchmark")
         }
         "--ignored" => assert_eq!(at.bench("--list --ignored", 0).trim(), ""),
         "--exact" => at.says("--exact cost", 5, "no benchmark matches"),
