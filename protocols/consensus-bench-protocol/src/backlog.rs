@@ -24,7 +24,7 @@ const PROBE_INTERVAL_NS: u64 = 10_000_000;
 /// The requests that wait for room in a cluster. Times are in nanoseconds, in either clock.
 ///
 /// Nothing waits until a cluster with 4,096 unanswered requests is *overloaded*. That happens when one of them times
-/// out, or when the cluster answers steadily and more requests are overdue than it answers in a quarter of the timeout. A
+/// out, or when just after an answer more requests are overdue than the cluster answers in a quarter of the timeout. A
 /// request is overdue after the shortest response time since the last silence. A silence is no overload: it is an outage,
 /// or the step to slower links or disks.
 ///
@@ -164,9 +164,10 @@ impl<T> Backlog<T> {
         }
         let older_than =
             |age: u64| self.window.partition_point(|&(_, submitted)| now.saturating_sub(submitted) >= age);
+        // Between two batches of answers, requests are overdue even in a cluster that keeps up.
+        let usual = self.recent_latency.filter(|_| self.last_answer >= self.last_submission);
         self.window.len() >= USUAL_WINDOW
-            && (older_than(timeout) > 0
-                || self.recent_latency.is_some_and(|usual| older_than(usual) >= answers))
+            && (older_than(timeout) > 0 || usual.is_some_and(|usual| older_than(usual) >= answers))
     }
 
     /// Returns the part of a response time that is no queueing. A recent one may include the queue after an outage, so

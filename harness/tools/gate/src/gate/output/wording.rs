@@ -370,7 +370,7 @@ mod tests {
         assert_eq!(
             reported,
             "base against itself (A/A): 10 of 32 metrics differ between identical programs, by up to 13 %, \
-             so no paired verdict is valid: commit/raft-rs cpu_ns_per_commit, commit/openraft \
+             so these get no verdict: commit/raft-rs cpu_ns_per_commit, commit/openraft \
              cpu_ns_per_commit, commit/pbft cpu_ns_per_commit, commit/abd cpu_ns_per_commit, commit/abd \
              response_ns_p99, 5 more"
         );
