@@ -13,7 +13,8 @@ use consensus_bench_gate::gate::run_schedules;
 use consensus_bench_paired::measure_row_block;
 use consensus_bench_paired::request::ChildRequest;
 use consensus_bench_paired::turns::run_as_child;
-use consensus_bench_profile::{run_life_here, sample_block};
+use consensus_bench_paired::workloads::WorkloadsError;
+use consensus_bench_profile::{run_life_here, sample_block, sample_workloads};
 use consensus_bench_run::block::count_flushes;
 use consensus_bench_run::run::{Limits, RunError};
 use consensus_bench_run::settle::job_of;
@@ -33,6 +34,8 @@ enum AnswerError {
     Run(#[from] RunError),
     #[error(transparent)]
     Explore(#[from] ExploreError),
+    #[error(transparent)]
+    Workloads(#[from] WorkloadsError),
     #[error("{0}")]
     Replica(String),
 }
@@ -40,9 +43,10 @@ enum AnswerError {
 impl AnswerError {
     fn exit_code(&self) -> u8 {
         match self {
-            AnswerError::Request(_) | AnswerError::Suite(_) | AnswerError::Run(RunError::Settings(_)) => {
-                EXIT_USAGE
-            }
+            AnswerError::Request(_)
+            | AnswerError::Suite(_)
+            | AnswerError::Workloads(_)
+            | AnswerError::Run(RunError::Settings(_)) => EXIT_USAGE,
             AnswerError::Run(RunError::Unsafe(_)) => EXIT_UNSAFE,
             AnswerError::Input(_)
             | AnswerError::Run(_)
@@ -91,6 +95,11 @@ fn handle_request(suite: &Suite) -> Result<String, AnswerError> {
             })?)?
         }
         ChildRequest::Count(asked) => serde_json::to_string(&count_work(suite, &asked)?)?,
+        ChildRequest::Workloads(asked) => serde_json::to_string(&asked.answer(suite)?)?,
+        ChildRequest::WorkloadProfile { asked, metric } => {
+            let (protocol, workloads) = asked.resolve(suite)?;
+            serde_json::to_string(&sample_workloads(&protocol, &workloads, &metric))?
+        }
         ChildRequest::Schedules(asked) => serde_json::to_string(&run_schedules(
             suite.get(&asked.protocol)?,
             &asked,

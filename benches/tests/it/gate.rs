@@ -428,6 +428,39 @@ at_least = 0.01
 }
 
 #[test]
+fn workloads_are_judged_once_their_counts_are_committed() {
+    let repository = Repository::new();
+    repository.write("ci/policy.toml", "[exact]\nscenarios = [\"paths\", \"cost\"]\nseeded_scenarios = []\n");
+    let gate = || {
+        let (code, reported) = repository.gate("--tier exact");
+        (code, reported.split_whitespace().collect::<Vec<_>>().join(" "))
+    };
+    let (code, reported) = gate();
+    assert!(code == Some(0) && reported.contains("the workloads are not counted, because"), "{reported}");
+
+    assert!(repository.run("baseline exact --protocol raft-rs").status.success());
+    let mut counts: serde_json::Value =
+        serde_json::from_str(&repository.read("baselines/exact.json")).unwrap();
+    let mut scale = |row: &str, metric: &str, factor: f64| {
+        let value = &mut counts["rows"][row][metric];
+        *value = (value.as_f64().unwrap() * factor).into();
+    };
+    scale("idle/raft-rs", "held_heap_bytes", 0.99);
+    scale("election/raft-rs", "total_allocations", 0.8);
+    scale("snapshot/raft-rs", "total_sent_bytes", 0.5);
+    repository.write("baselines/exact.json", &counts.to_string());
+    let (code, reported) = gate();
+    assert_eq!(code, Some(3), "{reported}");
+    assert!(
+        reported.contains("raft-rs regressed: bytes sent: ")
+            && reported.contains("+100 % (snapshot); 1 other value too"),
+        "{reported}"
+    );
+    assert!(reported.contains("raft-rs has no attack, rejoin"), "{reported}");
+    assert!(reported.ends_with("--bench paths -- --exact snapshot/raft-rs"), "{reported}");
+}
+
+#[test]
 fn a_base_that_lacks_a_scenario_is_compared_without_it() {
     let repository = Repository::new();
     // The base's program has no built-in scenarios.

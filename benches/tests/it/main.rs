@@ -57,3 +57,4 @@ mod tutorial;
 mod unwritable_streams;
 mod whose_numbers;
 mod workload;
+mod workloads;

@@ -88,6 +88,15 @@ pub enum ComparisonLoad {
     Life(Lifespan),
     /// A fixed amount of work, with its approximate duration in seconds.
     Fixed(BlockLoad, f64),
+    /// Several runs of a workload in virtual time, with all sides at once on one core.
+    Workload {
+        /// The name of the path, or `None` for the scenario of the comparison's cluster.
+        path: Option<&'static str>,
+        /// The number of timed runs in a block.
+        runs: u64,
+        /// The approximate duration of a block.
+        seconds: f64,
+    },
 }
 
 impl PairedComparison {
@@ -231,7 +240,9 @@ impl SamplingPlan {
     /// Shortens the blocks to fit the budget, down to a minimum below which they would be meaningless.
     pub fn fit_to_budget(mut self, budget: Duration, comparisons: &[PairedComparison]) -> SamplingPlan {
         const MIN_BLOCK_MS: f64 = 60.0;
-        let blocks = SCREEN_SIDES * comparisons.len() * self.policy.screen_pairs;
+        // Workloads have a fixed length.
+        let blocks = comparisons.iter().filter(|one| one.workload().is_none()).count();
+        let blocks = SCREEN_SIDES * blocks * self.policy.screen_pairs;
         let each = budget.div_f64(blocks.max(1) as f64).saturating_sub(START_TIME).as_secs_f64()
             / (1.0 + OVERHEAD_FRACTION);
         self.policy.block_ms =
@@ -264,7 +275,7 @@ impl SamplingPlan {
             }
             ComparisonLoad::Timed(LoadKind::Closed { .. }) | ComparisonLoad::Saturated(_) => usual,
             ComparisonLoad::Life(_) => LIFE_S / self.policy.screen_pairs as f64,
-            ComparisonLoad::Fixed(_, seconds) => seconds,
+            ComparisonLoad::Fixed(_, seconds) | ComparisonLoad::Workload { seconds, .. } => seconds,
         }
     }
 }

@@ -275,7 +275,7 @@ fn pairs(rounds: &[RoundReadings], quantity: &BlockQuantity, [from, to]: [usize;
 }
 
 fn is_cpu(quantity: &BlockQuantity) -> bool {
-    quantity.metric == BlockQuantity::CPU.metric
+    [BlockQuantity::CPU.metric, BlockQuantity::WORKLOAD_CPU.metric].contains(&quantity.metric)
 }
 
 #[cfg(test)]

@@ -24,6 +24,7 @@ mod row_block;
 mod runner;
 pub mod turns;
 mod verdicts;
+pub mod workloads;
 
 pub use block::{BLOCK_SCENARIO, BLOCK_VERSION, Block, BlockSpec, PAIRED_METRICS, measure_block};
 pub use comparison::{

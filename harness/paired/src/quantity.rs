@@ -22,6 +22,8 @@ pub struct BlockQuantity {
 impl BlockQuantity {
     /// The CPU time per commit.
     pub const CPU: BlockQuantity = BlockQuantity::lower_is_better(metric::CPU_NS_PER_COMMIT, "ns");
+    /// The CPU time of a workload.
+    pub const WORKLOAD_CPU: BlockQuantity = BlockQuantity::lower_is_better(metric::TOTAL_CPU_NS, "ns");
     /// The commits per second.
     pub const THROUGHPUT: BlockQuantity = BlockQuantity {
         better: Better::Higher,

@@ -32,6 +32,12 @@ pub enum ChildRequest {
     /// Runs commits in virtual time under a counting tool, and returns
     /// [`CountedCommits`](consensus_bench_run::run::CountedCommits).
     Count(CountRequest),
+    /// Runs workloads, and returns a [`WorkloadOutcome`](consensus_bench_run::workloads::WorkloadOutcome) for each.
+    /// Earlier versions refuse this.
+    Workloads(Box<WorkloadsRequest>),
+    /// Profiles a metric of a workload by function. Earlier versions refuse this.
+    #[allow(missing_docs)]
+    WorkloadProfile { asked: Box<WorkloadsRequest>, metric: String },
     /// Runs plain fault schedules, and returns their findings.
     Schedules(Schedules),
     /// Runs varied schedules. Earlier versions refuse this.
@@ -111,6 +117,26 @@ pub struct LifeRequest {
     pub span: Lifespan,
     /// The slices in which stacks are sampled.
     pub profiled: Option<Range<usize>>,
+}
+
+/// A request to run workloads.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct WorkloadsRequest {
+    /// The version of the parent's list. A program with another list refuses the request.
+    pub(crate) version: u32,
+    pub(crate) protocol: String,
+    pub(crate) settings: BTreeMap<String, f64>,
+    pub(crate) workloads: Vec<SentWorkload>,
+    /// The number of timed runs that follow each workload's first.
+    pub(crate) timed_runs: u64,
+}
+
+/// A workload as it is sent to programs.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum SentWorkload {
+    Path(String),
+    Scenario { scenario: Box<Plan>, work: StoredWork, read_percent: Option<f64> },
 }
 
 /// A request to run commits under a counting tool.

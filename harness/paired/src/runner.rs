@@ -21,7 +21,7 @@ use crate::judge::DecidingStage;
 use crate::released::ask_by_subcommand;
 use crate::request::{BlockLoad, ChildRequest, RowBlock};
 use crate::row_block::Readings;
-use crate::{burn_ns, lives};
+use crate::{burn_ns, lives, workloads};
 
 /// The commits of the pilot blocks that estimate the time per commit. The first is enough on slow links or disks, and
 /// the others are used while a pilot is too short.
@@ -139,6 +139,10 @@ impl<'a> CalibratedBlocks<'a> {
             ComparisonLoad::Timed(kind) => kind,
             ComparisonLoad::Saturated(clients) => LoadKind::Closed { clients },
             ComparisonLoad::Fixed(load, _) => return Ok(with(load)),
+            // A workload needs no calibration, and ignores this load.
+            ComparisonLoad::Workload { .. } => {
+                return Ok(with(BlockLoad::Saturated { clients: 0, commits: 0 }));
+            }
             ComparisonLoad::Life(_) => unreachable!("a long life is not measured in blocks"),
         };
         // Earlier versions can't share a core, so their sides take turns instead.
@@ -207,6 +211,9 @@ impl<'a> CalibratedBlocks<'a> {
         let (spec, burn) = (self.spec, self.burns[side]);
         let setup = if side == HEAD { &spec.head } else { &spec.base };
         let program = if side == COPY { &spec.copy } else { &setup.program };
+        if let (ComparisonLoad::Workload { runs, .. }, Some(workload)) = (spec.load, spec.workload()) {
+            return workloads::request_block(program, setup, workload, runs);
+        }
         let block = RowBlock { burn, ..spec.block_request(setup, self.load) };
         match (ask(program, &ChildRequest::Block(Box::new(block)), ROW_BLOCK_TIMEOUT), self.load) {
             (Err(ChildError::NotUnderstood { .. }), BlockLoad::Closed { clients, commits })

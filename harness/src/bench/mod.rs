@@ -10,6 +10,7 @@ mod environment;
 mod matching;
 mod overhead;
 mod overview;
+mod paths;
 mod profiler;
 mod samples;
 mod target;
@@ -98,6 +99,14 @@ pub fn reads(percent: f64, suite: &Suite) -> ExitCode {
         let plan = Plan { read_percent: Some(percent), ..configured_plans()?.take("latency")? };
         Ok(BenchTarget::new("reads", vec![TargetScenario::new(plan, suite, ClosedLoopMode::Off)?]))
     })
+}
+
+/// Runs the target `paths`, in which Criterion times each workload of these protocols, unless a filter or
+/// [`PROTOCOLS_VARIABLE`] selects others. An empty list means all protocols.
+pub fn paths_of(protocols: &[&str], suite: &Suite) -> ExitCode {
+    let selected = || select_protocols("paths", protocols, suite);
+    let measure = || selected().map_or_else(|error| usage_error(&error), |suite| paths::run(&suite));
+    take_over(suite).unwrap_or_else(|| with_final_code(measure))
 }
 
 /// Runs every scenario of the preset for every protocol, without Criterion.

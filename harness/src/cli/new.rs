@@ -19,12 +19,13 @@ use self::source::PackageSource;
 use super::failure::Failure;
 
 /// The files of a new package. The placeholders `NAME`, `CRATE` and `SOURCE` are replaced.
-const FILES: [(&str, &str); 9] = [
+const FILES: [(&str, &str); 10] = [
     (MANIFEST, include_str!("../../new/Cargo.toml.in")),
     (README, include_str!("../../new/README.md")),
     ("src/lib.rs", include_str!("../../new/lib.rs")),
     ("src/main.rs", include_str!("../../new/main.rs")),
     ("benches/overview.rs", include_str!("../../new/overview.rs")),
+    ("benches/paths.rs", include_str!("../../new/paths.rs")),
     (TESTS, include_str!("../../new/conformance.rs")),
     (".cargo/config.toml", include_str!("../../new/config.toml")),
     (POLICY, include_str!("../../new/policy.toml")),

@@ -284,6 +284,19 @@ declare! {
     INSTRUCTIONS_PER_OPERATION = lower("instructions_per_operation", "1");
     ALLOCATIONS_PER_OPERATION = lower("allocations_per_operation", "1");
     ALLOCATED_BYTES_PER_OPERATION = lower("allocated_bytes_per_operation", "bytes");
+    // The costs of a whole workload.
+    TOTAL_CPU_NS = lower("total_cpu_ns", "ns").cpu_class().head("CPU time");
+    TOTAL_INSTRUCTIONS = lower("total_instructions", "1").head("instructions");
+    TOTAL_MESSAGES = lower("total_messages", "1").head("messages");
+    TOTAL_SENT_BYTES = lower("total_sent_bytes", "bytes").head("bytes sent");
+    TOTAL_FLUSHES = lower("total_flushes", "1").head("flushes");
+    TOTAL_LOG_WRITES = lower("total_log_writes", "1").head("log writes");
+    TOTAL_LOGGED_BYTES = lower("total_logged_bytes", "bytes").head("bytes logged");
+    TOTAL_SIGNATURES = lower("total_signatures", "1").head("signatures");
+    TOTAL_SIGNATURE_CHECKS = lower("total_signature_checks", "1").head("signature checks");
+    TOTAL_ALLOCATIONS = lower("total_allocations", "1").head("allocations");
+    HELD_HEAP_BYTES = lower("held_heap_bytes", "bytes").head("held heap");
+    WAIT_NS_MEAN = lower("wait_ns_mean", "ns").head("mean response time");
 }
 
 /// The percentiles of response times that every phase has, with their quantiles.

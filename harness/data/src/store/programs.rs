@@ -144,9 +144,9 @@ impl Store {
     }
 
     /// Stores a copy of the program that measured a run, and removes the copies that have expired. Returns `None` for a
-    /// run in virtual time, whose counts are compared without a program.
+    /// run of built-in scenarios in virtual time, whose counts are compared without a program.
     pub(super) fn keep_copy(&self, run: &Run, program: &Path) -> Result<Option<KeptProgram>, ProgramError> {
-        if run.rows.iter().all(|row| row.plan.work.is_virtual()) {
+        if run.rows.iter().all(|row| row.plan.work.is_virtual() && !row.is_own_virtual_work()) {
             return Ok(None);
         }
         let age = age_limit(crate::caller::variable(KEEP_PROGRAMS_VARIABLE))?;

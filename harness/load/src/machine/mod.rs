@@ -105,6 +105,18 @@ pub(crate) fn thread_cpu_ns() -> Option<u64> {
     None
 }
 
+/// Returns the CPU time of this process, or `None` if the system does not report it. It is exact while no other thread
+/// runs.
+pub fn process_cpu_ns() -> Option<u64> {
+    #[cfg(target_os = "linux")]
+    {
+        let time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
+        Some(time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64)
+    }
+    #[cfg(not(target_os = "linux"))]
+    None
+}
+
 /// Returns how many of the cores that this thread may use are idle during the next 200 ms, or 0 if the system does not
 /// report it.
 pub(crate) fn idle_cores() -> f64 {

@@ -11,6 +11,7 @@ mod servers;
 mod summary;
 
 pub use consensus_bench_load::resources::{CountingAllocator, HeapCounts, HeapSpent, ThreadHeapCounts};
+pub use resident::keep_free_pages;
 pub(crate) use resident::resident_bytes_in_use;
 pub use sampler::Sampler;
 pub use summary::{MemoryGrowth, memory_growth, resource_metrics, within};

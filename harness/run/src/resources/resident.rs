@@ -28,3 +28,26 @@ fn release_free_pages() {
 /// Other allocators have no such call.
 #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
 fn release_free_pages() {}
+
+/// Makes the allocator keep its free pages for the rest of this process. Work that is repeated then has no page faults
+/// after its first run, whose cost varies more than that of the work.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[expect(
+    unsafe_code,
+    reason = "declares a function of glibc that takes no pointer and may be called at any time"
+)]
+pub fn keep_free_pages() {
+    use std::ffi::c_int;
+    const M_TRIM_THRESHOLD: c_int = -1;
+    const M_MMAP_THRESHOLD: c_int = -3;
+    unsafe extern "C" {
+        safe fn mallopt(parameter: c_int, value: c_int) -> c_int;
+    }
+    mallopt(M_TRIM_THRESHOLD, c_int::MAX);
+    // This is the largest threshold that glibc takes.
+    mallopt(M_MMAP_THRESHOLD, 32 << 20);
+}
+
+/// Does nothing, because other allocators have no such call.
+#[cfg(not(all(target_os = "linux", target_env = "gnu")))]
+pub fn keep_free_pages() {}

@@ -11,6 +11,7 @@ mod live;
 pub(crate) mod needs;
 mod real_time;
 mod virtual_time;
+pub(crate) mod workloads;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

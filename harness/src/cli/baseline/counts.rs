@@ -10,6 +10,7 @@ use consensus_bench_data::output::{note, say};
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::store::{Store, StoreError};
 use consensus_bench_gate::gate::{Counts, counted_plans, reason_not_countable};
+use consensus_bench_gate::report::FindingVerdict;
 use consensus_bench_load::interrupt;
 use consensus_bench_run::suite::Suite;
 
@@ -121,6 +122,15 @@ fn report_uncounted(counted: &Counts, refused: &Refusals) -> u8 {
             Outcome::Interrupted => note!("{row} is not counted: it was interrupted"),
         }
     }
+    // The gate blocks a workload that has counts and fails, so a failure needs no exit code here.
+    for (one, (verdict, reason)) in counted.workloads.iter().filter_map(|one| Some((one, one.failure()?))) {
+        if verdict == FindingVerdict::Unsafe {
+            print_violations(&one.row(), &[reason]);
+            code = EXIT_UNSAFE;
+        } else {
+            note!("{} is not counted: {reason}", one.row());
+        }
+    }
     counted.not_simulated().iter().for_each(|why| say!("not counted: {why}"));
     code
 }
@@ -130,6 +140,7 @@ fn has_failed(row: &str, counted: &Counts, refused: &Refusals) -> bool {
     let protocol = row.split('/').nth(1);
     refused.iter().any(|(name, _)| Some(name.as_str()) == protocol)
         || counted.had_no_time_for(row)
+        || counted.workloads.iter().any(|one| one.failure().is_some() && one.row() == row)
         || counted.rows.iter().any(|result| result.outcome != Outcome::Completed && row_of(result) == row)
 }
 

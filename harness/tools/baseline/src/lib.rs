@@ -11,6 +11,7 @@ mod questions;
 mod rerun;
 mod subjects;
 mod verdicts;
+mod workloads;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -128,10 +129,20 @@ pub fn answer(
         notes: origins::notes([base.recorded, head.recorded]),
         min_exit_code,
     };
+    let is_older = |side: RecordedSide<'_>| side.recorded.rows().any(|one| one.row.has_unrecorded_timeline());
+    if is_older(base) != is_older(head) {
+        answer.notes.push(format!("Timelines may differ because {}.", TaskDifference::Rules));
+    }
     let (policy, _) = workspace_policy(options.store, None)?;
     let mut rerun = Rerun::new(options, &policy);
+    let of_workloads =
+        subjects::with_workloads([base, head], &subjects, &answer.judged.comparison, options, &policy);
     for subject in subjects {
         rerun.add(subject).unwrap_or_else(|not_run| answer.judged.enter(not_run));
+    }
+    for (line, sides, workloads) in of_workloads {
+        progress(&format!("workloads of {line}"));
+        rerun.add_workloads(&line, &sides, &workloads);
     }
     rerun.run(&mut answer, is_overview, say, progress);
     // Insert the simulated outages after the real-time outages, or else after the memory column.
@@ -144,10 +155,6 @@ pub fn answer(
     answer.cells.extend(counts);
     if lacks_program && answer.cells.is_empty() {
         answer.min_exit_code = answer.min_exit_code.max(EXIT_BASELINE);
-    }
-    let is_older = |side: RecordedSide<'_>| side.recorded.rows().any(|one| one.row.has_unrecorded_timeline());
-    if is_older(base) != is_older(head) {
-        answer.notes.push(format!("Timelines may differ because {}.", TaskDifference::Rules));
     }
     Ok(answer)
 }

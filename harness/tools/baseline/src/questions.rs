@@ -125,8 +125,8 @@ fn for_summary_columns(row: &Row, has_simulated_outage: bool) -> Vec<Question> {
         }
         Work::LongLife(span) if is_in_one_process(row) => vec![life_question(row, *span)],
         Work::Events { .. } if !has_simulated_outage => Vec::from_iter(outage_question(row)),
-        // The throughput already represents the smallest size.
-        Work::Scalability(_) => size_questions(row).into_iter().skip(1).collect(),
+        // The throughput already represents the smallest size, and the largest stands for the others.
+        Work::Scalability(_) => Vec::from_iter(size_questions(row).into_iter().skip(1).next_back()),
         _ => Vec::new(),
     }
 }
@@ -141,7 +141,7 @@ pub(super) fn grid_position(row: &Row) -> usize {
     }
 }
 
-fn is_in_one_process(row: &Row) -> bool {
+pub(super) fn is_in_one_process(row: &Row) -> bool {
     row.plan.placement.place.is_none() && row.metric(metric::THROUGH_PIPE).is_none()
 }
 

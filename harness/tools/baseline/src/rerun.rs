@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use consensus_bench_compare::answer::Answer;
+use consensus_bench_compare::answer::{Answer, AnswerCell};
 use consensus_bench_compare::{RanRow, Verdict};
 use consensus_bench_data::quantity::counted;
 use consensus_bench_data::scenario::USUAL_SEED;
@@ -16,10 +16,12 @@ use consensus_bench_paired::{
 };
 use consensus_bench_profile::find_causes;
 use consensus_bench_run::place::are_servers;
+use consensus_bench_run::workloads::Workload;
 
 use super::programs::PreparedPrograms;
 use super::questions::Question;
 use super::subjects::RerunRow;
+use super::workloads::{LineWorkloads, add_to_answer};
 use super::{RerunOptions, RuleOverrides, curves, verdicts};
 
 /// The most cells whose causes are profiled.
@@ -39,6 +41,9 @@ pub(super) struct Rerun<'a> {
     /// comparison.
     comparison_indices: BTreeMap<String, usize>,
     asked: Vec<(RerunRow<'a>, Vec<IndexedQuestion>)>,
+    workloads: Vec<LineWorkloads>,
+    /// The cells of lines whose workloads need not run, because both sides are the same program.
+    unchanged: Vec<AnswerCell>,
 }
 
 /// A question with the index of its comparison, or `None` if both sides are the same program.
@@ -47,7 +52,16 @@ type IndexedQuestion = (Question, Option<usize>);
 impl<'a> Rerun<'a> {
     pub(super) fn new(options: &'a RerunOptions<'a>, policy: &'a Policy) -> Self {
         let (programs, comparison_indices) = (PreparedPrograms::new(options.store), BTreeMap::new());
-        Rerun { options, policy, programs, comparisons: Vec::new(), comparison_indices, asked: Vec::new() }
+        Rerun {
+            options,
+            policy,
+            programs,
+            comparisons: Vec::new(),
+            comparison_indices,
+            asked: Vec::new(),
+            workloads: Vec::new(),
+            unchanged: Vec::new(),
+        }
     }
 
     /// Adds a row, or returns the reason why it can't be run.
@@ -76,18 +90,44 @@ impl<'a> Rerun<'a> {
         Ok(())
     }
 
-    fn add_comparison(
-        &mut self,
-        question: &mut Question,
-        [base, head]: &[SideSetup; 2],
-    ) -> Result<Option<usize>, ProgramError> {
-        let are_servers = (self.options.known)(&base.protocol).is_some_and(|known| are_servers(&known));
+    /// Surveys the workloads of a line. A program that can't be prepared is reported with the line's other rows.
+    pub(super) fn add_workloads(&mut self, line: &str, sides: &[SideSetup; 2], workloads: &[Workload]) {
+        if (self.options.known)(&sides[0].protocol).is_some_and(|known| are_servers(&known)) {
+            return;
+        }
+        let Ok((sides, is_same)) = self.prepare(sides) else { return };
+        if is_same {
+            return self.unchanged.extend(LineWorkloads::same_program(line, workloads));
+        }
+        let Ok(copy) = self.programs.copy_of(&sides[0].program) else { return };
+        let rules = (self.policy, self.options.overrides);
+        self.workloads.push(LineWorkloads::survey(
+            line,
+            (sides, &copy),
+            workloads,
+            rules,
+            &mut self.comparisons,
+        ));
+    }
+
+    /// Returns the sides with programs that are ready to run, and whether they are the same.
+    fn prepare(&mut self, [base, head]: &[SideSetup; 2]) -> Result<([SideSetup; 2], bool), ProgramError> {
         let mut ready = |one: &SideSetup| {
             Ok::<_, ProgramError>(SideSetup { program: self.programs.prepare(&one.program)?, ..one.clone() })
         };
         let (base, head) = (ready(base)?, ready(head)?);
         let is_same =
             base.settings == head.settings && self.programs.are_identical(&base.program, &head.program);
+        Ok(([base, head], is_same))
+    }
+
+    fn add_comparison(
+        &mut self,
+        question: &mut Question,
+        sides: &[SideSetup; 2],
+    ) -> Result<Option<usize>, ProgramError> {
+        let ([base, head], is_same) = self.prepare(sides)?;
+        let are_servers = (self.options.known)(&base.protocol).is_some_and(|known| are_servers(&known));
         // A server is not part of the program, so it may differ even if the programs are the same.
         if is_same && !are_servers && self.options.planted.is_none() {
             return Ok(None);
@@ -128,7 +168,7 @@ impl<'a> Rerun<'a> {
         plan.injected_slowdown = self.options.planted.unwrap_or_default();
         let (started, limit) = (Instant::now(), plan.time_limit(time_of(self.policy), &self.comparisons));
         if !self.comparisons.is_empty() {
-            let count = counted(self.comparisons.len(), "cluster");
+            let count = counted(self.comparisons.len(), "load");
             let [time, limit] = [plan.estimated_duration(&self.comparisons), limit].map(format_time);
             say(&format!(
                 "running both programs on {count}: about {time} on an idle machine if nothing has changed, and at most {limit}"
@@ -174,6 +214,11 @@ impl<'a> Rerun<'a> {
             }
             answer.judged.enter(ran);
         }
+        answer.cells.append(&mut self.unchanged);
+        add_to_answer(answer, &self.workloads, (&self.comparisons, &results), |line| {
+            progress(&format!("profiles of {line}"));
+            !plan.is_over()
+        });
     }
 }
 
@@ -190,7 +235,7 @@ fn add_cells(
     let load = match question.load {
         ComparisonLoad::Timed(load) => Some(load),
         ComparisonLoad::Saturated(clients) => Some(LoadKind::Closed { clients }),
-        ComparisonLoad::Life(_) | ComparisonLoad::Fixed(..) => None,
+        ComparisonLoad::Life(_) | ComparisonLoad::Fixed(..) | ComparisonLoad::Workload { .. } => None,
     };
     if let Some((row, load)) = row.zip(load) {
         row.notes.push(format!("judged: {}", describe_load(load)));

@@ -8,9 +8,11 @@ use consensus_bench_data::plan::Work;
 use consensus_bench_data::row::{Row, RowOfRun};
 use consensus_bench_data::store::{ProgramError, Store};
 use consensus_bench_data::summary::is_durable;
+use consensus_bench_gate::policy::Policy;
 use consensus_bench_paired::SideSetup;
+use consensus_bench_run::workloads::Workload;
 
-use super::questions::{self, Question, grid_position};
+use super::questions::{self, Question, grid_position, is_in_one_process};
 use super::{RecordedSide, RerunOptions};
 
 /// The overview's scenarios of fixed work, each with the scenario of the same cluster that older baselines have instead.
@@ -103,6 +105,54 @@ pub(super) fn from_deferred<'a>(
     }
     subjects.sort_by_key(|subject| grid_position(subject.row));
     (subjects, lacking)
+}
+
+/// Returns the lines of the grid that get workloads, each with its sides. A protocol's fixed work stands for all its
+/// paths, and a user's own scenario in virtual time is a workload itself.
+pub(super) fn with_workloads(
+    [base, head]: [RecordedSide<'_>; 2],
+    subjects: &[RerunRow<'_>],
+    comparison: &Comparison,
+    options: &RerunOptions<'_>,
+    policy: &Policy,
+) -> Vec<(String, [SideSetup; 2], Vec<Workload>)> {
+    // A study can't inject its slow-down into a workload.
+    if options.budget.is_zero() || options.planted.is_some() {
+        return Vec::new();
+    }
+    let mut paths = policy.workloads().unwrap_or_default();
+    paths.retain(|workload| matches!(workload, Workload::Path(_)));
+    let stands_for_paths = |one: &&RerunRow<'_>| {
+        let is_of_overview = one.line == one.row.protocol && matches!(one.row.plan.work, Work::Throughput(_));
+        (is_of_overview || matches!(one.row.plan.work, Work::FixedWork(_)))
+            && !is_durable(one.row)
+            && is_in_one_process(one.row)
+    };
+    let of_paths = subjects.iter().filter(stands_for_paths).filter(|_| !paths.is_empty());
+    let mut lines = Vec::from_iter(
+        of_paths.filter_map(|one| Some((one.line.clone(), one.sides.as_ref().ok()?.clone(), paths.clone()))),
+    );
+    let mut protocols = BTreeSet::new();
+    lines.retain(|(_, [base, _], _)| protocols.insert(base.protocol.clone()));
+    for (name, base_row, head_row) in common_rows(base.recorded, head.recorded) {
+        if base_row.row.is_own_virtual_work()
+            && is_in_one_process(base_row.row)
+            && comparison.rows.iter().any(|row| row.name == name)
+        {
+            let sides = [
+                side_setup(options.store, "base", base, base_row),
+                side_setup(options.store, "head", head, head_row),
+            ];
+            if let [Ok(base), Ok(head)] = sides {
+                lines.push((
+                    name,
+                    [base, head],
+                    vec![Workload::Scenario(Box::new(head_row.row.plan.clone()))],
+                ));
+            }
+        }
+    }
+    lines
 }
 
 impl RerunRow<'_> {

@@ -1,6 +1,7 @@
 //! Shows on one screen whether the head (B) is worse than the base (A): a grid of verdicts, followed by the changes and
 //! their causes.
 
+use std::cmp::Ordering;
 use std::fmt::Write;
 
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION};
@@ -38,6 +39,8 @@ pub struct AnswerCell {
     pub line: String,
     /// The column heading of the quantity.
     pub column: String,
+    /// The name of the quantity, if several share the column. The grid then shows the worst of them.
+    pub subject: Option<String>,
     /// The verdict.
     pub verdict: Verdict,
     /// The evidence for the verdict.
@@ -86,11 +89,36 @@ pub struct PairedCurvePoint {
 impl AnswerCell {
     /// Creates a cell without causes.
     pub fn new(line: &str, column: &str, verdict: Verdict, basis: VerdictBasis) -> AnswerCell {
-        AnswerCell { line: line.into(), column: column.into(), verdict, basis, causes: Vec::new() }
+        AnswerCell {
+            line: line.into(),
+            column: column.into(),
+            subject: None,
+            verdict,
+            basis,
+            causes: Vec::new(),
+        }
     }
 
     fn has_changed(&self) -> bool {
         !matches!(self.verdict, Verdict::Same | Verdict::Unknown)
+    }
+
+    /// Returns the logarithm of the factor by which the quantity has changed, or 0 if there is none.
+    fn size_of_change(&self) -> f64 {
+        let ratio = match self.basis {
+            VerdictBasis::Blocks { change, .. } => 1.0 + change,
+            VerdictBasis::Simulated { before, after, .. } if before > 0.0 => after / before,
+            _ => 1.0,
+        };
+        ratio.ln().abs()
+    }
+
+    /// Orders cells from the largest regression to those without a change.
+    pub fn by_importance(&self, other: &AnswerCell) -> Ordering {
+        const ORDER: [Verdict; 5] =
+            [Verdict::Worse, Verdict::Unknown, Verdict::Differs, Verdict::Better, Verdict::Same];
+        let rank = |cell: &AnswerCell| ORDER.iter().position(|&verdict| verdict == cell.verdict);
+        rank(self).cmp(&rank(other)).then(other.size_of_change().total_cmp(&self.size_of_change()))
     }
 
     fn verdict_label(&self) -> &'static str {
@@ -126,7 +154,12 @@ impl AnswerCell {
     pub fn describe_change(&self) -> String {
         let values = |before, after, unit| {
             let [before, after] = [before, after].map(|value| quantity::in_unit(value, unit));
-            format!("{}: {} {} {before} → {after}", self.verdict_label(), self.line, self.column)
+            format!(
+                "{}: {} {} {before} → {after}",
+                self.verdict_label(),
+                self.line,
+                self.subject.as_ref().unwrap_or(&self.column)
+            )
         };
         match &self.basis {
             VerdictBasis::Blocks { unit, before, change, .. } if *change > MAX_RELATIVE_CHANGE => {
@@ -138,7 +171,8 @@ impl AnswerCell {
                 format!("{}, {by} [{lower}, {upper}]", values(*before, before * (1.0 + change), *unit))
             }
             VerdictBasis::Simulated { unit, before, after } => {
-                values(*before, *after, *unit) + ", in virtual time"
+                let by = (*before > 0.0).then(|| format!(", {}", quantity::change(after / before - 1.0)));
+                format!("{}{}, in virtual time", values(*before, *after, *unit), by.unwrap_or_default())
             }
             VerdictBasis::Counts { cause, .. } => {
                 format!("counts: {}", cause.as_deref().unwrap_or(&self.line))
@@ -182,8 +216,8 @@ impl Answer {
         let mut table = Table::new(&[&[corner], &columns[..]].concat());
         for line in distinct(self.cells.iter().map(|cell| cell.line.as_str())) {
             let cells = columns.iter().map(|&column| {
-                let cell = self.cells.iter().find(|cell| cell.line == line && cell.column == column);
-                cell.map(&render).unwrap_or_default()
+                let cells = self.cells.iter().filter(|cell| cell.line == line && cell.column == column);
+                cells.min_by(|a, b| a.by_importance(b)).map(&render).unwrap_or_default()
             });
             table.add_row_of(Some(line), [Cell::from(line)].into_iter().chain(cells));
         }
@@ -201,12 +235,12 @@ impl Answer {
                 None => tolerances.push((share, vec![&cell.column])),
             }
         }
+        tolerances.iter_mut().for_each(|(_, columns)| *columns = distinct(columns.iter().copied()));
         tolerances.sort_by_key(|(_, columns)| std::cmp::Reverse(columns.len()));
         let mut lines = Vec::new();
         if let [(usual, _), others @ ..] = &tolerances[..] {
-            let other = |(share, columns): &(String, Vec<&str>)| {
-                format!(", {share} in {}", distinct(columns.iter().copied()).join(" and "))
-            };
+            let other =
+                |(share, columns): &(String, Vec<&str>)| format!(", {share} in {}", columns.join(" and "));
             lines.push(format!(
                 "ok: not worse by more than {usual}{}",
                 String::from_iter(others.iter().map(other))
@@ -217,7 +251,17 @@ impl Answer {
             .iter()
             .any(|cell| cell.verdict == Verdict::Unknown && matches!(cell.basis, VerdictBasis::Blocks { .. }))
         {
-            lines.push("?: the blocks varied too much to confirm or to exclude such a change".into());
+            let open = self.cells.iter().filter(|cell| cell.verdict == Verdict::Unknown);
+            let open = Vec::from_iter(
+                open.filter_map(|cell| Some(format!("{} {}", cell.line, cell.subject.as_ref()?))),
+            );
+            let named = if open.is_empty() {
+                String::new()
+            } else {
+                format!(", as in {}", open[..open.len().min(3)].join(", "))
+            };
+            lines
+                .push(format!("?: the blocks varied too much to confirm or to exclude such a change{named}"));
         }
         if self.cells.iter().any(|cell| cell.basis == VerdictBasis::SameProgram) {
             lines.push("Where both sides are the same program, nothing was timed.".into());
@@ -225,10 +269,10 @@ impl Answer {
         lines
     }
 
-    /// Returns the cells that changed, regressions first.
+    /// Returns the cells that changed, the largest regression first.
     pub fn changed_cells(&self) -> Vec<&AnswerCell> {
         let mut changed = Vec::from_iter(self.cells.iter().filter(|cell| cell.has_changed()));
-        changed.sort_by_key(|cell| cell.verdict != Verdict::Worse);
+        changed.sort_by(|a, b| a.by_importance(b));
         changed
     }
 

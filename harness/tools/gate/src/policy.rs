@@ -5,7 +5,7 @@ mod paired;
 mod scenarios;
 mod workspace;
 
-pub(crate) use paired::with_tolerance_of_row;
+pub use paired::with_tolerance_of_row;
 pub use paired::{row, sampling_plan, time_of, with_policy_tolerance};
 pub use workspace::workspace_policy;
 pub(crate) use workspace::{POLICY_PATH, project_folder};
@@ -13,14 +13,17 @@ pub(crate) use workspace::{POLICY_PATH, project_folder};
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
+use consensus_bench_data::metric::HELD_HEAP_BYTES;
 use consensus_bench_data::metric::{self, Form, Key, Quantity};
 use consensus_bench_data::output::printable;
 use consensus_bench_data::text;
+use consensus_bench_run::workloads::HELD_HEAP_TOLERANCE;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use toml::{Table, Value};
 
+pub(crate) use self::scenarios::PATHS_NAME;
 use self::scenarios::ScenariosPolicy;
 use crate::report::{Tier, VerdictEffect};
 
@@ -360,6 +363,7 @@ impl Policy {
     pub fn ruling(&self, tier: Tier, row: &str, metric: &str) -> Ruling {
         let tolerance = match tier {
             Tier::Safety | Tier::Targets => 0.0,
+            Tier::Exact if metric == HELD_HEAP_BYTES.name() => self.exact.tolerance.max(HELD_HEAP_TOLERANCE),
             Tier::Exact => self.exact.tolerance,
             Tier::Instructions => self.instructions.tolerance,
             Tier::Paired => self.paired.tolerance,

@@ -17,6 +17,7 @@ mod exit_code;
 mod files;
 mod flame_graph;
 mod floors;
+mod grown;
 mod growth;
 mod life;
 mod lines;
@@ -35,6 +36,7 @@ mod take;
 mod text;
 mod waits;
 mod work;
+mod workloads;
 
 pub use allocations::{AllocationSite, AllocationSites, HeapProfile, HeapProfileError, SeenHeap};
 pub use attribution::{
@@ -51,6 +53,7 @@ pub use growth::Size;
 pub use life::run_life_here;
 pub use lines::SampledLines;
 pub use load::{LoadRecord, WatchedLoad, run_load, watch_load};
+pub use names::{function_symbols, implementing_type, short_name};
 pub use of_run::{FoundAllocations, FoundProfile, allocations_of, profiles_of};
 pub use origin::Origin;
 pub use places::{CodePlace, CpuCost, FunctionCosts, MeasuredLoad};
@@ -67,3 +70,4 @@ pub use take::{TakenProfile, stacks_of, take_profile};
 pub use text::{allocations_text, attribution_text, difference_text, profile_text};
 pub use waits::{PhaseWait, RuntimeUse, Waits};
 pub use work::FunctionWork;
+pub use workloads::{causes_in_workload, has_causes, sample_workloads};

@@ -1,9 +1,26 @@
-//! Shortens function names for display.
+//! Reads the names of functions, and shortens them for display.
+
+use std::path::Path;
+
+use object::{Object, ObjectSymbol, SymbolKind};
+
+/// Returns the demangled names of a program's functions, or `None` if it is no ELF file. Functions that share their
+/// code with another are left out.
+pub fn function_symbols(program: &Path) -> Option<Vec<String>> {
+    let bytes = std::fs::read(program).ok()?;
+    let file = object::read::elf::ElfFile64::<object::Endianness>::parse(&*bytes).ok()?;
+    let functions = file.symbols().filter(|symbol| symbol.kind() == SymbolKind::Text);
+    let mut all =
+        Vec::from_iter(functions.filter_map(|symbol| Some((symbol.address(), symbol.name_bytes().ok()?))));
+    all.sort_unstable();
+    let alone = all.chunk_by(|a, b| a.0 == b.0).filter(|same| same.len() == 1);
+    Some(alone.map(|same| format!("{:#}", backtrace::SymbolName::new(same[0].1))).collect())
+}
 
 /// Returns a function's name without its module path and generics.
 /// `<raft::raft::Raft<T> as raft::Step>::step::{{closure}}` becomes `Raft::step`, and the inlined
 /// `step<protocol_raft_rs::LogStore>` becomes `step`.
-pub(super) fn short_name(name: &str) -> String {
+pub fn short_name(name: &str) -> String {
     let bare = strip_generics(name.trim_start_matches('_'));
     let mut parts: Vec<&str> = bare.split("::").filter(|part| !part.starts_with("{{")).collect();
     // Keep the type, but not the crate and modules, which are shown separately.
@@ -17,7 +34,7 @@ pub(super) fn short_name(name: &str) -> String {
 
 /// Returns the type that the head of an `impl` block names, or the name of a trait that is being declared. Returns
 /// `None` for any other block.
-pub(super) fn implementing_type(head: &str) -> Option<String> {
+pub fn implementing_type(head: &str) -> Option<String> {
     let is_qualifier = |word: &&str| word.starts_with("pub") || *word == "unsafe";
     let head = Vec::from_iter(head.split_whitespace().skip_while(is_qualifier)).join(" ");
     let rest = match head.strip_prefix("impl<") {

@@ -2,7 +2,6 @@
 //! functions that grew by more than the sampling error are named. For a pause, the head profiles that moment of its
 //! life. Stored programs have no debug sections, so their inlined functions are attributed to the callers.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
@@ -18,31 +17,15 @@ use consensus_bench_paired::{
 use consensus_bench_run::life::{Life, Pause};
 use consensus_bench_run::run::RunError;
 use consensus_bench_run::suite::Suite;
-use serde::{Deserialize, Serialize};
 
 use crate::culprits::inclusive_samples;
+use crate::grown::{FunctionSamples, grown_functions};
 use crate::sampling::ThreadSampling;
 use crate::take::{stacks_of, take_profile};
+use crate::workloads::causes_in_workload;
 
 /// The seconds for which each side samples. The kernel often allows only 250 samples a second.
 const PROFILE_S: f64 = 4.0;
-/// The number of standard errors by which a function's cost has to grow.
-const MIN_Z_SCORE: f64 = 3.0;
-const MAX_NAMED_FUNCTIONS: usize = 3;
-/// A function is named only if its certainty is at least this fraction of the highest. This excludes callers, which
-/// grow with the function but less certainly.
-const MIN_RELATIVE_Z_SCORE: f64 = 0.8;
-
-/// The samples of a profile.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct FunctionSamples {
-    all: u64,
-    /// The samples of the most frequently sampled functions.
-    functions: BTreeMap<String, u64>,
-    /// The samples within each function of the code under test, including its callees. Earlier versions report none.
-    #[serde(default)]
-    within: BTreeMap<String, u64>,
-}
 
 /// Profiles the load of a block in this process.
 pub fn sample_block(suite: &Suite, block: &RowBlock, seconds: f64) -> Result<FunctionSamples, RunError> {
@@ -69,6 +52,12 @@ pub fn find_causes(
     result: &PairedResult,
     debug_program: &Path,
 ) -> Vec<String> {
+    if let (Some(workload), Some(judged), Some(&(base, _))) =
+        (spec.workload(), result.metrics.get(quantity.metric), result.medians.get(quantity.metric))
+    {
+        let values = [base, base * (1.0 + judged.shift.relative)];
+        return causes_in_workload([&spec.base, &spec.head], &workload, quantity.metric, values);
+    }
     let grown = match (spec.load, &result.head_life) {
         (ComparisonLoad::Life(span), Some((life, Some(pause))))
             if quantity.metric == BlockQuantity::PAUSE.metric =>
@@ -139,7 +128,7 @@ fn grown_in_blocks(spec: &PairedComparison, result: &PairedResult) -> Option<Vec
         ComparisonLoad::Saturated(clients) => {
             vec![BlockLoad::Saturated { clients, commits: 0 }, BlockLoad::Closed { clients, commits: 0 }]
         }
-        ComparisonLoad::Life(_) | ComparisonLoad::Fixed(..) => return None,
+        ComparisonLoad::Life(_) | ComparisonLoad::Fixed(..) | ComparisonLoad::Workload { .. } => return None,
     };
     let sample = |side| {
         let setup = if side == HEAD { &spec.head } else { &spec.base };
@@ -152,63 +141,4 @@ fn grown_in_blocks(spec: &PairedComparison, result: &PairedResult) -> Option<Vec
             .find_map(|load| ask::<FunctionSamples>(&setup.program, &part(load), ROW_BLOCK_TIMEOUT).ok())
     };
     Some(grown_functions([&sample(BASE)?, &sample(HEAD)?], cpu_ns))
-}
-
-/// Returns the functions that grew, with the added nanoseconds per commit. Functions of the code under test are
-/// preferred over all others.
-fn grown_functions([base, head]: [&FunctionSamples; 2], cpu_ns: [f64; 2]) -> Vec<(String, f64)> {
-    let among = |functions_of: fn(&FunctionSamples) -> &BTreeMap<String, u64>, is_complete: bool| {
-        // The cost and its variance. An unlisted function may have as many samples as the least sampled function in the
-        // list.
-        let cost = |samples: &FunctionSamples, function: &str, cpu_ns: f64| {
-            let seen = functions_of(samples)
-                .get(function)
-                .or(functions_of(samples).values().min().filter(|_| !is_complete));
-            let (seen, per_sample) = (seen.copied().unwrap_or(0) as f64, cpu_ns / samples.all.max(1) as f64);
-            (per_sample * seen, per_sample.powi(2) * seen.max(1.0))
-        };
-        let growth = |function: &String| {
-            let (base, head) = (cost(base, function, cpu_ns[0]), cost(head, function, cpu_ns[1]));
-            (function.clone(), head.0 - base.0, (head.0 - base.0) / (base.1 + head.1).sqrt())
-        };
-        let mut grown = Vec::from_iter(functions_of(head).keys().map(growth));
-        grown.sort_by(|a, b| b.2.total_cmp(&a.2));
-        let least = MIN_Z_SCORE.max(MIN_RELATIVE_Z_SCORE * grown.first().map_or(0.0, |best| best.2));
-        let certain =
-            grown.into_iter().take(MAX_NAMED_FUNCTIONS).filter(|(.., certainty)| *certainty > least);
-        Vec::from_iter(certain.map(|(function, ns, _)| (function, ns)))
-    };
-    let of_author = if base.within.is_empty() { Vec::new() } else { among(|samples| &samples.within, true) };
-    if of_author.is_empty() { among(|samples| &samples.functions, false) } else { of_author }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn samples(functions: &[(&str, u64)]) -> FunctionSamples {
-        FunctionSamples {
-            all: 1_000,
-            functions: functions.iter().map(|&(name, count)| (name.into(), count)).collect(),
-            within: BTreeMap::new(),
-        }
-    }
-
-    #[test]
-    fn a_function_whose_callees_grew_is_named_and_its_callers_are_not() {
-        let within = |functions| FunctionSamples { within: samples(functions).functions, ..samples(&[]) };
-        let (base, head) =
-            (within(&[("receive", 500), ("decode", 60)]), within(&[("receive", 545), ("decode", 145)]));
-        let [(name, ns)] = &grown_functions([&base, &head], [1_000.0, 1_100.0])[..] else { panic!() };
-        assert_eq!((name.as_str(), ns.round()), ("decode", 100.0));
-    }
-
-    #[test]
-    fn only_growth_beyond_the_sampling_error_is_named() {
-        let base = samples(&[("step", 600), ("send", 398), ("tick", 2)]);
-        let head = samples(&[("step", 560), ("send", 350), ("audit", 90)]);
-        let [(name, ns)] = &grown_functions([&base, &head], [1_000.0, 1_100.0])[..] else { panic!() };
-        assert_eq!((name.as_str(), ns.round()), ("audit", 97.0));
-        assert_eq!(grown_functions([&base, &base], [1_000.0, 1_010.0]), []);
-    }
 }

@@ -129,7 +129,7 @@ pub struct SimulatedCluster<R: Replica> {
     /// The events of the replicas' start, for a trace that is attached after the launch.
     pub(super) starts: Trace,
     pub(super) witness: Option<Witness>,
-    /// The real times of the replicas' steps, or `None` unless costs are calibrated.
+    /// The real times of the replicas' steps, or `None` unless costs are calibrated or messages are encoded.
     pub(super) stopwatch: Option<Box<Stopwatch>>,
 }
 
@@ -380,6 +380,15 @@ impl<R: Replica> Simulation for SimulatedCluster<R> {
 
     fn take_timed_steps(&mut self) -> Vec<TimedStep> {
         self.stopwatch.as_mut().map(|stopwatch| std::mem::take(&mut stopwatch.steps)).unwrap_or_default()
+    }
+
+    fn encode_all(&mut self) -> bool {
+        self.stopwatch = Some(Box::new(Stopwatch::only_encoding()));
+        true
+    }
+
+    fn encoded_records(&self) -> u64 {
+        self.stopwatch.as_ref().and_then(|stopwatch| stopwatch.encoded_records).unwrap_or(0)
     }
 
     fn inject(&mut self, fault: Fault) -> Result<(), FaultError> {

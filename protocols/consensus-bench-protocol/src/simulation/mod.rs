@@ -234,6 +234,19 @@ pub trait Simulation: Send {
         Vec::new()
     }
 
+    /// Makes every later message pass through its codec, and encodes every record that is written to a log. Returns
+    /// `false` if the simulation cannot do this.
+    #[doc(hidden)]
+    fn encode_all(&mut self) -> bool {
+        false
+    }
+
+    /// Returns the number of records that were written to logs since [`encode_all`](Simulation::encode_all).
+    #[doc(hidden)]
+    fn encoded_records(&self) -> u64 {
+        0
+    }
+
     /// Injects a fault at the current time.
     fn inject(&mut self, fault: Fault) -> Result<(), FaultError>;
 

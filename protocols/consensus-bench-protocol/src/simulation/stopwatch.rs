@@ -1,4 +1,5 @@
-//! Measures the real time of simulated replicas' steps, from which the costs of their work are calibrated.
+//! Measures the real time of simulated replicas' steps, from which the costs of their work are calibrated. The steps
+//! include the encoding that a real network and a real log would need.
 
 use bytes::Bytes;
 
@@ -33,6 +34,8 @@ pub(super) struct Stopwatch {
     pub(super) steps: Vec<TimedStep>,
     /// The buffer for encoding, which is reused like that of a connection.
     buffer: Vec<u8>,
+    /// The number of records that were encoded. It is `None` if steps are timed, because a log has its own costs then.
+    pub(super) encoded_records: Option<u64>,
 }
 
 // The functions that a round calls are not inlined, so that they do not enlarge the event loop.
@@ -43,7 +46,19 @@ impl Stopwatch {
             clock().saturating_sub(started)
         };
         let reading_ns = (0..CLOCK_PROBES).map(empty_step).min().unwrap_or(0);
-        Stopwatch { clock, reading_ns, running: None, steps: Vec::new(), buffer: Vec::new() }
+        Stopwatch {
+            clock,
+            reading_ns,
+            running: None,
+            steps: Vec::new(),
+            buffer: Vec::new(),
+            encoded_records: None,
+        }
+    }
+
+    /// Creates a stopwatch that encodes messages and records, and keeps no steps.
+    pub(super) fn only_encoding() -> Self {
+        Stopwatch { encoded_records: Some(0), ..Stopwatch::new(|| 0) }
     }
 
     /// Ends the running step, and starts the given one.
@@ -54,14 +69,16 @@ impl Stopwatch {
 
     /// Ends the running step, and continues with a step of this replica.
     fn switch_to(&mut self, id: ReplicaId) {
-        self.start(TimedStep { replica: id.index(), ..TimedStep::default() });
+        if self.encoded_records.is_none() {
+            self.start(TimedStep { replica: id.index(), ..TimedStep::default() });
+        }
     }
 
     /// Ends the running step.
     #[cold]
     #[inline(never)]
     pub(super) fn stop(&mut self) {
-        if let Some((step, started)) = self.running.take() {
+        if let Some((step, started)) = self.running.take().filter(|_| self.encoded_records.is_none()) {
             let ns = (self.clock)().saturating_sub(started + self.reading_ns);
             self.steps.push(TimedStep { ns, ..step });
         }
@@ -87,10 +104,18 @@ impl Stopwatch {
     }
 
     /// Replaces each message that a running round has queued with the result of encoding and decoding it. The sender is
-    /// charged for the encoding, and the receiver for copying the bytes and decoding them.
+    /// charged for the encoding, and the receiver for copying the bytes and decoding them. The queued records are
+    /// encoded too, if they are counted.
     #[cold]
     #[inline(never)]
     pub(super) fn pass_through_codec<R: Replica>(&mut self, from: ReplicaId, node: &mut SimNode<R>) {
+        if let Some(count) = self.encoded_records.as_mut().filter(|_| node.disk.is_some()) {
+            for record in node.effects.checkpoint.iter().flatten().chain(&node.effects.records) {
+                self.buffer.clear();
+                record.encode(&mut self.buffer);
+                *count += 1;
+            }
+        }
         if self.running.is_none() {
             return;
         }

@@ -4,6 +4,7 @@ mod record;
 mod run;
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -12,7 +13,7 @@ pub use record::{CycleRecord, Demand, EpisodeRecord, Moment, Record, Strike, joi
 pub use run::{Build, Refused, RowOfRun, Run};
 
 use crate::metric::Key;
-use crate::plan::Plan;
+use crate::plan::{Plan, Plans};
 use crate::results::{
     ClusterConduct, ClusterQuorums, ExactResult, FaultResult, FsyncCalibration, Knob, Metric, Outcome,
     PhaseResult, ResourceUse, Safety, Scalability, ThroughputSummary, TimingUsed,
@@ -89,6 +90,18 @@ pub struct Row {
 }
 
 impl Row {
+    /// Returns whether the row is of a user's own scenario in virtual time. Comparisons time such a scenario too.
+    pub fn is_own_virtual_work(&self) -> bool {
+        static BUILT_IN: LazyLock<Vec<Plan>> = LazyLock::new(|| {
+            ["quick", "full", "calibrated"]
+                .iter()
+                .flat_map(|name| Plans::of_profile(name))
+                .flat_map(|plans| plans.all)
+                .collect()
+        });
+        self.plan.work.is_virtual() && BUILT_IN.iter().all(|plan| plan.name != self.plan.name)
+    }
+
     /// Returns the shortest and the longest election timeout in force. A library may derive its own from the scenario's.
     pub fn election_window_ms(&self) -> [f64; 2] {
         let own = |key| self.metric(key).map(|metric| metric.value / 1e6);

@@ -4,7 +4,8 @@
 use consensus_bench_data::results::Safety;
 use consensus_bench_load::workload::Workload;
 use protocol_core::{
-    Answered, CommandId, CommandSource, IdSet, LaunchError, Order, Protocol, Simulation, SimulationSpec, Time,
+    Answered, Command, CommandId, CommandSource, IdSet, LaunchError, Order, Protocol, ReplicaId, Simulation,
+    SimulationSpec, Time,
 };
 
 use super::super::RunError;
@@ -109,13 +110,24 @@ impl VirtualClients {
 
     /// Sends a request at `at`, which may be in the future.
     pub(crate) fn send(&mut self, at: Time, deadline: Time) {
+        let command = self.next_command(at);
+        self.count_allocations(|simulation| simulation.submit(at, command, deadline));
+    }
+
+    /// Sends a request to this replica first. Returns `false` if clients cannot choose their replica.
+    pub(crate) fn send_to(&mut self, to: ReplicaId, at: Time, deadline: Time) -> bool {
+        let command = self.next_command(at);
+        self.count_allocations(|simulation| simulation.submit_to(to, at, command, deadline))
+    }
+
+    fn next_command(&mut self, at: Time) -> Command {
         let command = self.workload.command_from(&mut self.commands, CommandId(self.submitted));
         if let Some(registers) = &mut self.registers {
             registers.invoke(command.id(), at.0);
         }
         self.submitted += 1;
         self.open += 1;
-        self.count_allocations(|simulation| simulation.submit(at, command, deadline));
+        command
     }
 
     /// Sends the next read, skipping the writes before it.

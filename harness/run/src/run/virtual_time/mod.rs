@@ -7,6 +7,7 @@ mod counted;
 pub(crate) mod exact;
 mod exact_open;
 pub(crate) mod flushes;
+pub(crate) mod meter;
 mod reads;
 pub(crate) mod simulated;
 mod stoppable;

@@ -16,6 +16,7 @@ use protocol_core::{
     SimulationSpec, Standing, Time,
 };
 
+use super::meter::{self, metered};
 use crate::place::is_program;
 
 /// The approximate real time between two checks of whether to stop.
@@ -106,7 +107,10 @@ pub(crate) fn try_launch(protocol: &dyn Protocol, spec: &SimulationSpec) -> Resu
 
 /// Starts a stoppable simulation of a protocol's cluster.
 pub fn simulate(protocol: &dyn Protocol, spec: &SimulationSpec) -> Result<Box<dyn Simulation>, LaunchError> {
-    let simulation = protocol.simulate(spec)?;
+    let mut simulation = metered(|| protocol.simulate(spec))?;
+    if meter::is_installed() {
+        simulation.encode_all();
+    }
     let standstill = StandstillDetector {
         allowed: STANDSTILL_EVENTS + 10 * (spec.replicas as u64).pow(2),
         ..StandstillDetector::default()
@@ -179,7 +183,7 @@ impl StoppableSimulation {
                 self.events.min(STANDSTILL_CHECK_EVENTS - self.simulation.events() % STANDSTILL_CHECK_EVENTS);
             let until = self.simulation.events().saturating_add(piece).min(self.max_events);
             self.simulation.limit_events(until);
-            let done = run(&mut *self.simulation);
+            let done = metered(|| run(&mut *self.simulation));
             if done {
                 // If links have no delay, answers are the only sign of progress.
                 self.standstill.at = Time(u64::MAX);
@@ -202,6 +206,14 @@ impl StoppableSimulation {
     }
 }
 
+impl Drop for StoppableSimulation {
+    fn drop(&mut self) {
+        if !std::thread::panicking() {
+            meter::add_counts(&*self.simulation);
+        }
+    }
+}
+
 impl Simulation for StoppableSimulation {
     fn now(&self) -> Time {
         self.simulation.now()
@@ -213,7 +225,7 @@ impl Simulation for StoppableSimulation {
     }
 
     fn inject(&mut self, fault: Fault) -> Result<(), FaultError> {
-        self.simulation.inject(fault)
+        metered(|| self.simulation.inject(fault))
     }
 
     fn submit_to(&mut self, to: ReplicaId, at: Time, command: Command, deadline: Time) -> bool {
@@ -226,7 +238,7 @@ impl Simulation for StoppableSimulation {
     }
 
     fn act(&mut self, action: Action) -> Result<(), ActionError> {
-        self.simulation.act(action)
+        metered(|| self.simulation.act(action))
     }
 
     fn disk_seen(&self, id: ReplicaId) -> DiskSeen {
@@ -259,6 +271,10 @@ impl Simulation for StoppableSimulation {
 
     fn take_timed_steps(&mut self) -> Vec<TimedStep> {
         self.simulation.take_timed_steps()
+    }
+
+    fn encoded_records(&self) -> u64 {
+        self.simulation.encoded_records()
     }
 
     fn sent(&self) -> Sent {

@@ -4,6 +4,7 @@ use std::num::NonZero;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
+use std::time::Instant;
 
 use consensus_bench_command::failure::Failure;
 use consensus_bench_compare::{ExactValues, row_of};
@@ -21,10 +22,12 @@ use consensus_bench_run::job::Job;
 use consensus_bench_run::reading::read_modes;
 use consensus_bench_run::run::{Limits, stoppable, time_limit};
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
+use consensus_bench_run::workloads::{Workload, WorkloadOutcome};
 use protocol_core::{LaunchError, locked};
 
 use super::error::GateError;
-use crate::policy::{ExactPolicy, Policy};
+use super::workloads::{CountedWorkload, values_of};
+use crate::policy::{ExactPolicy, PATHS_NAME, Policy};
 
 /// The reason given for a row that was not counted because the caller's time limit had passed.
 const OUT_OF_TIME_REASON: &str =
@@ -37,11 +40,13 @@ pub struct Counts {
     pub rows: Vec<Row>,
     /// The digests of the tasks, by row. Built-in scenarios have none, because they change only with the harness.
     tasks: Vec<(String, String)>,
+    /// The workloads, in the order of protocols.
+    pub workloads: Vec<CountedWorkload>,
 }
 
 impl From<Vec<Row>> for Counts {
     fn from(rows: Vec<Row>) -> Counts {
-        Counts { rows, tasks: Vec::new() }
+        Counts { rows, ..Counts::default() }
     }
 }
 
@@ -49,17 +54,17 @@ impl Counts {
     /// Counts every row of the suite under a policy, as stored in `baselines/exact.json`.
     pub fn all(suite: &Suite, policy: &Policy, progress: impl Fn(&str) + Sync) -> Result<Counts, GateError> {
         let (plans, _) = runnable_plans(suite, counted_plans(policy)?);
-        Counts::count_plans(suite, &plans, policy, progress)
+        Counts::count_plans(suite, (&plans, &policy.workloads()?), policy, progress)
     }
 
     pub(super) fn count_plans(
         suite: &Suite,
-        plans: &[Plan],
+        (plans, workloads): (&[Plan], &[Workload]),
         policy: &Policy,
         progress: impl Fn(&str) + Sync,
     ) -> Result<Counts, GateError> {
         let files = policy.files_of_scenarios()?;
-        let rows = count_rows(suite, plans, progress)?;
+        let rows = count_rows(suite, plans, &progress)?;
         let mut tasks = Vec::new();
         for of_scenario in rows.chunk_by(|a, b| a.plan.name == b.plan.name) {
             if files.contains_key(&of_scenario[0].plan.name) {
@@ -67,13 +72,15 @@ impl Counts {
                 tasks.extend(of_scenario.iter().map(task));
             }
         }
-        Ok(Counts { rows, tasks })
+        Ok(Counts { rows, tasks, workloads: count_workloads(suite, workloads, progress) })
     }
 
     /// Returns the values of all complete and safe rows, including zeros, with their tasks.
     pub fn values(&self) -> ExactValues {
-        ExactValues::with_zeros(self.rows.iter().filter(|result| reason_not_to_compare(result).is_none()))
-            .with_tasks(self.tasks.clone())
+        let of_rows = ExactValues::with_zeros(
+            self.rows.iter().filter(|result| reason_not_to_compare(result).is_none()),
+        );
+        values_of(&of_rows, &self.workloads).with_tasks(self.tasks.clone())
     }
 
     /// Returns a line for each row without counts, with the reason.
@@ -97,7 +104,9 @@ impl Counts {
 /// Returns the built-in scenarios that the policy counts, some of them again under other seeds.
 pub fn built_in_plans(policy: &ExactPolicy) -> Result<Vec<Plan>, ScenarioError> {
     let all = Plans::of_profile("quick")?;
-    with_seeds(policy, |names| names.iter().map(|name| all.take(name)).collect())
+    with_seeds(policy, |names| {
+        names.iter().filter(|name| *name != PATHS_NAME).map(|name| all.take(name)).collect()
+    })
 }
 
 /// Returns the plans that the policy counts, from its own files and the built-in scenarios.
@@ -141,18 +150,44 @@ pub fn count_rows(
     // report says so.
     let simulates = |job: &Job| suite.get(&job.name).is_ok_and(|one| reason_not_simulated(one).is_none());
     jobs.retain(|job| !simulates(job) || job.refusal().is_none());
-    let (next, done) = (AtomicUsize::new(0), Mutex::new(Vec::with_capacity(jobs.len())));
+    Ok(on_all_cores(&jobs, |job, limit| {
+        let run = || job.run(Path::new("."), &Progress::default());
+        let row = stoppable(limit, run).unwrap_or_else(|_| out_of_time_row(job));
+        progress(&job.id());
+        row
+    }))
+}
+
+/// Counts every workload of every protocol on all cores.
+fn count_workloads(
+    suite: &Suite,
+    workloads: &[Workload],
+    progress: impl Fn(&str) + Sync,
+) -> Vec<CountedWorkload> {
+    let all = Vec::from_iter(
+        suite.all().iter().flat_map(|one| workloads.iter().map(move |workload| (one, workload))),
+    );
+    on_all_cores(&all, |&(protocol, workload), limit| {
+        let outcome = stoppable(limit, || workload.measure(protocol));
+        progress(&workload.row(&protocol.name));
+        let outcome = outcome.unwrap_or_else(|_| WorkloadOutcome::Failed("it was stopped".into()));
+        CountedWorkload { workload: workload.clone(), protocol: protocol.name.clone(), outcome }
+    })
+}
+
+/// Returns the results of `run` in the order of `items`. It is also passed the caller's time limit. No item begins after
+/// an interrupt.
+fn on_all_cores<T: Sync, R: Send>(items: &[T], run: impl Fn(&T, Option<Instant>) -> R + Sync) -> Vec<R> {
+    let (next, done) = (AtomicUsize::new(0), Mutex::new(Vec::with_capacity(items.len())));
     let limit = time_limit();
     let take = || {
         let index = next.fetch_add(1, Relaxed);
-        Some((index, jobs.get(index).filter(|_| !interrupt::requested())?))
+        Some((index, items.get(index).filter(|_| !interrupt::requested())?))
     };
     let work = || {
-        while let Some((index, job)) = take() {
-            let run = || job.run(Path::new("."), &Progress::default());
-            let row = stoppable(limit, run).unwrap_or_else(|_| out_of_time_row(job));
-            progress(&job.id());
-            locked(&done).push((index, row));
+        while let Some((index, item)) = take() {
+            let result = run(item, limit);
+            locked(&done).push((index, result));
         }
     };
     let threads = std::thread::available_parallelism().map_or(1, NonZero::get);
@@ -162,7 +197,7 @@ pub fn count_rows(
     });
     let mut done = done.into_inner().unwrap_or_else(PoisonError::into_inner);
     done.sort_by_key(|(index, _)| *index);
-    Ok(done.into_iter().map(|(_, row)| row).collect())
+    done.into_iter().map(|(_, result)| result).collect()
 }
 
 /// Returns a row without counts, which says that time ran out.

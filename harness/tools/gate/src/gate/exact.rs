@@ -11,12 +11,16 @@ use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::{Metric, Outcome};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::store::StoreError;
+use consensus_bench_profile::{causes_in_workload, has_causes};
 use consensus_bench_run::suite::Suite;
 
 use super::counting::{Counts, counted_plans, reason_not_countable, reason_not_simulated, runnable_plans};
 use super::error::GateError;
+use super::output::size_of_change;
+use super::paired::Listings;
 use super::tiers::{Gate, empty_report, not_run};
 use super::values::{ReferenceSource, UnitAndDirection, has_task_changed, judge_values};
+use super::workloads::{CountedWorkload, count_named, describe_unsupported, unit_of_count};
 use crate::policy::Policy;
 use crate::report::{Finding, FindingVerdict, Tier, TierReport, TierStatus, VerdictEffect};
 
@@ -24,12 +28,14 @@ use crate::report::{Finding, FindingVerdict, Tier, TierReport, TierStatus, Verdi
 const BASELINE_COMMAND: &str = "cargo consensus-bench baseline exact";
 /// The path of the committed counts within a repository.
 const EXACT_PATH: &str = "baselines/exact.json";
+/// The most protocols whose counts are profiled.
+const MAX_EXPLAINED: usize = 4;
 
 impl Gate<'_> {
     pub(super) fn exact(&mut self, progress: &(impl Fn(&str) + Sync)) -> Result<TierReport, GateError> {
         let policy = &self.options.policy;
-        let plans = counted_plans(policy)?;
-        if plans.is_empty() {
+        let (plans, mut workloads) = (counted_plans(policy)?, policy.workloads()?);
+        if plans.is_empty() && workloads.is_empty() {
             let reason = "the policy names no scenario: `[exact]` has an empty `scenarios`";
             return Ok(not_run(Tier::Exact, reason.into(), false));
         }
@@ -44,7 +50,7 @@ impl Gate<'_> {
         }
         let (plans, mut notes) = runnable_plans(self.suite, plans);
         let reference = match self.options.counts_of_base {
-            true => self.counts_of_base(&plans, progress)?,
+            true => self.counts_of_base(&plans, &workloads, progress)?,
             false => match self.store.exact_baseline() {
                 Err(StoreError::File(FileError::Missing { .. })) if self.sides.commits.is_first => {
                     let reason = format!("no counts are committed yet: `{BASELINE_COMMAND}` writes them");
@@ -60,6 +66,13 @@ impl Gate<'_> {
         };
         let committed = !self.options.counts_of_base;
         let base_committed = self.base_committed().filter(|_| committed);
+        if !workloads.is_empty() && reference.metrics().all(|(_, metric)| count_named(metric).is_none()) {
+            workloads.clear();
+            notes.push(match committed {
+                true => format!("the workloads are not counted, because {EXACT_PATH} has none of their counts: `{BASELINE_COMMAND}` adds them"),
+                false => "the workloads are not counted, because the base's program does not have them".into(),
+            });
+        }
         let left_out = self.unreached_with_same_counts(&reference, base_committed.as_ref());
         let names = self.suite.all().iter().map(|one| one.name.clone());
         let suite = self.suite.select(&Vec::from_iter(names.filter(|name| !left_out.contains(name))))?;
@@ -70,21 +83,61 @@ impl Gate<'_> {
                 format!("not counted, because the change cannot reach them: {}", left_out.join(", "))
             }),
         );
-        let counts = Counts::count_plans(&suite, &plans, policy, progress)?;
+        let counts = Counts::count_plans(&suite, (&plans, &workloads), policy, progress)?;
         let counted = &counts;
         // A rule may name a metric that this change adds.
         let named = self.check_names(Tier::Exact, reference.metrics().chain(counted.values().metrics()));
         // A row with a violation has no metrics, and a rule that names one must not hide the violation.
-        if counted.rows.iter().all(|result| result.outcome != Outcome::Unsafe) {
+        if failure_findings(counted, policy).iter().all(|found| found.verdict != FindingVerdict::Unsafe) {
             named?;
         }
         let was_counted = |row: &str| !left_out.iter().any(|name| is_row_of(row, name));
         let compared = |values| self.only_requested(values, counted).only(was_counted);
         let (reference, base_committed) = (compared(reference), base_committed.map(compared));
-        let (judged, findings) =
+        let (judged, mut findings) =
             judge(counted, counts.values(), &reference, committed, base_committed.as_ref(), policy);
         notes.extend(counted.not_simulated());
+        let simulated = counted
+            .workloads
+            .iter()
+            .filter(|one| suite.get(&one.protocol).is_ok_and(|one| reason_not_simulated(one).is_none()));
+        notes.extend(describe_unsupported(
+            simulated.map(|one| (one.protocol.as_str(), &one.workload, &one.outcome)),
+        ));
+        self.explain_counts(&mut findings, counted, progress);
         Ok(fail_if_uncountable(TierReport { judged, findings, notes, ..empty_report(Tier::Exact) }, &suite))
+    }
+
+    /// Names the functions behind the largest regressions of workloads. That needs both programs, so it happens only if
+    /// a later tier would have built them.
+    fn explain_counts(&mut self, findings: &mut [Finding], counted: &Counts, progress: &impl Fn(&str)) {
+        let builds = |tier: &Tier| self.options.tiers.contains(tier) && self.options.policy.runs(*tier);
+        let workload_of = |finding: &Finding| counted.workloads.iter().find(|one| one.row() == finding.row);
+        let mut grown = Vec::from_iter(findings.iter_mut().filter(|finding| {
+            finding.verdict == FindingVerdict::Regressed
+                && count_named(&finding.metric).is_some_and(has_causes)
+        }));
+        if grown.is_empty() || ![Tier::Instructions, Tier::Paired].iter().any(builds) {
+            return;
+        }
+        // The counts stand without their causes, so a side that can't be built is no error here.
+        let Ok(Some(built)) = self.build_programs(progress) else { return };
+        let Ok(listings) = Listings::of(&built) else { return };
+        grown.sort_by(|a, b| size_of_change(b).total_cmp(&size_of_change(a)));
+        let mut explained = Vec::new();
+        for finding in grown {
+            let Some((one, key)) = workload_of(finding).zip(count_named(&finding.metric)) else { continue };
+            let sides = listings.sides(&one.protocol, None, &built, &self.options.policy);
+            if let Some(sides) =
+                sides.filter(|_| !explained.contains(&&one.protocol) && explained.len() < MAX_EXPLAINED)
+            {
+                progress(&format!("profiles of {}", finding.row));
+                let values = [finding.base, finding.head].map(Option::unwrap_or_default);
+                let causes = causes_in_workload([&sides.base, &sides.head], &one.workload, key, values);
+                finding.reason = (!causes.is_empty()).then(|| causes.join("; "));
+                explained.push(&one.protocol);
+            }
+        }
     }
 
     /// Returns the protocols that need not be counted, because the change reaches only others and does not edit their
@@ -168,7 +221,21 @@ fn failure_findings(counted: &Counts, policy: &Policy) -> Vec<Finding> {
         Outcome::Completed => None,
     };
     let ran = |row: &&Row| row.exact.as_ref().is_none_or(|exact| exact.not_simulated.is_none());
-    counted.rows.iter().filter(ran).filter_map(of).collect()
+    let of_workload = |one: &CountedWorkload| {
+        let (verdict, reason) = one.failure()?;
+        let effect = match verdict {
+            FindingVerdict::Unsafe => policy.safety.effect,
+            _ => policy.ruling(Tier::Exact, &one.row(), "").effect,
+        };
+        Some(Finding { verdict, reason: Some(reason), ..Finding::about(&one.row(), effect) })
+    };
+    counted
+        .rows
+        .iter()
+        .filter(ran)
+        .filter_map(of)
+        .chain(counted.workloads.iter().filter_map(of_workload))
+        .collect()
 }
 
 fn unit_and_direction(counted: &Counts, row: &str, metric: &str) -> Option<UnitAndDirection> {
@@ -199,7 +266,8 @@ fn judge(
     policy: &Policy,
 ) -> (usize, Vec<Finding>) {
     let source = if committed { ReferenceSource::Committed(BASELINE_COMMAND) } else { ReferenceSource::Base };
-    let known = |row: &str, metric: &str| unit_and_direction(counted, row, metric);
+    let known =
+        |row: &str, metric: &str| unit_of_count(metric).or_else(|| unit_and_direction(counted, row, metric));
     let mut findings = failure_findings(counted, policy);
     for finding in &mut findings {
         let is_failure = finding.verdict == FindingVerdict::Missing;

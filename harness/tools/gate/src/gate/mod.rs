@@ -39,6 +39,7 @@ mod targets;
 mod tiers;
 mod time;
 mod values;
+mod workloads;
 
 pub use crate::policy::row;
 pub use crate::{policy, report};
@@ -65,3 +66,4 @@ pub use safety::judge_safety;
 pub use safety::run_schedules;
 pub use targets::judge_targets;
 pub use values::{ReferenceSource, UnitAndDirection, judge_values};
+pub use workloads::{CountedWorkload, count_named, describe_unsupported, judge_surveyed_counts};

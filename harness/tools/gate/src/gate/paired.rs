@@ -3,6 +3,7 @@
 
 pub(crate) mod judging;
 pub(crate) mod rows;
+mod workloads;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -23,8 +24,10 @@ use serde::Deserialize;
 
 use self::judging::{ComparisonOutcome, first_failure, outcome_of};
 use self::rows::ProtocolSides;
+use self::workloads::TimedWorkloads;
 use super::error::GateError;
 use super::options::{BASE, HEAD};
+use super::output::size_of_change;
 use super::sides::BuiltPrograms;
 use super::tiers::{Gate, empty_report, status_after_skipping, violation_report};
 use crate::noise::{NOISE_FILE, Noise};
@@ -37,7 +40,7 @@ const BUILD_ID_BYTES: usize = 20;
 /// The build folders of the two sides, as they appear in the programs.
 const BUILD_FOLDERS: [&[u8]; 2] = [b"/gate/base/", b"/gate/head/"];
 /// The most findings whose causes are profiled.
-const MAX_PROFILED: usize = 4;
+const MAX_PROFILED: usize = 8;
 /// The share of the tier's time that is kept for those profiles.
 const PROFILES_SHARE: f64 = 0.1;
 
@@ -104,7 +107,10 @@ impl Gate<'_> {
         let (policy, until) = (&self.options.policy, self.time.deadline_for(Tier::Paired));
         let noise = Noise::read(&self.store.machine_file(NOISE_FILE), &self.store.fingerprint)?;
         let listings = Listings::of(built)?;
-        let names = Vec::from_iter(listings.0.iter().flatten().flat_map(|one| rows::metric_names(&one.name)));
+        let workloads = policy.workloads()?;
+        let names = Vec::from_iter(
+            listings.0.iter().flatten().flat_map(|one| rows::metric_names(&one.name, &workloads)),
+        );
         self.record_names(Tier::Paired, names.iter().map(|(row, metric)| (row.as_str(), *metric)));
         let [of_base, of_head] = listings.with_closed_loops().map(|mut names| {
             names.retain(|name| self.is_reached(name));
@@ -120,9 +126,10 @@ impl Gate<'_> {
             .iter()
             .filter(is_library)
             .filter(|one| has_all_rows && self.is_reached(&one.name));
-        let others =
-            libraries.filter_map(|one| Some(sides(&one.name)?.aged_and_durable(&one.protocol.descriptor())));
-        let (mut comparisons, others) = (Vec::from_iter(commits), Vec::from_iter(others.flatten()));
+        let libraries =
+            Vec::from_iter(libraries.filter_map(|one| Some((sides(&one.name)?, one.protocol.descriptor()))));
+        let others = libraries.iter().flat_map(|(sides, descriptor)| sides.aged_and_durable(descriptor));
+        let (mut comparisons, others) = (Vec::from_iter(commits), Vec::from_iter(others));
 
         // The other rows are not started for a side that fails in `commit`.
         let run = |comparisons: &mut [PairedComparison], share: f64| {
@@ -133,7 +140,7 @@ impl Gate<'_> {
             let plan = plan.adapted_to_servers(comparisons, is_of_server);
             run_comparisons(comparisons, &plan.ending_at(Instant::now() + time), progress)
         };
-        let mut results = run(&mut comparisons, if others.is_empty() { 1.0 } else { 0.4 });
+        let mut results = run(&mut comparisons, if others.is_empty() { 1.0 } else { 0.3 });
         match first_failure(&comparisons, &results) {
             Some(PairError::Unsafe { arm, protocol, reason }) if arm == HEAD => {
                 return Ok((violation_report(Tier::Paired, &row(&protocol), reason, policy), 0.0));
@@ -142,6 +149,10 @@ impl Gate<'_> {
             None => comparisons.extend(others),
         }
         let first_other = results.len();
+        // Without commits there is no exact tier, so the counts are judged here.
+        let mut timed = TimedWorkloads::new(self.sides.commits.base.is_none());
+        libraries.iter().for_each(|(sides, _)| timed.add(sides, &workloads, progress));
+        comparisons.append(&mut timed.comparisons);
         results.extend(run(&mut comparisons[first_other..], 1.0));
 
         let mut found = outcome_of(&comparisons, &results, policy);
@@ -157,6 +168,7 @@ impl Gate<'_> {
         };
         let gone = only(&of_base, &of_head, FindingVerdict::Missing, "this benchmark no longer exists");
         let mut report = found.report(policy);
+        timed.add_to(&mut report);
         report.judged += gone.len();
         report.findings.extend(gone);
         report.findings.extend(only(
@@ -183,7 +195,7 @@ impl ComparisonOutcome {
     }
 }
 
-/// Names the functions behind the first regressions. No profile begins after `until`.
+/// Names the functions behind the largest regressions. No profile begins after `until`.
 fn add_causes(
     findings: &mut [Finding],
     (comparisons, results): (&[PairedComparison], &[PairedResult]),
@@ -191,7 +203,10 @@ fn add_causes(
     progress: &impl Fn(&str),
 ) {
     let mut profiled = 0;
-    for finding in findings.iter_mut().filter(|finding| finding.verdict == FindingVerdict::Regressed) {
+    let mut regressed =
+        Vec::from_iter(findings.iter_mut().filter(|finding| finding.verdict == FindingVerdict::Regressed));
+    regressed.sort_by(|a, b| size_of_change(b).total_cmp(&size_of_change(a)));
+    for finding in regressed {
         let Some((spec, result)) = comparisons.iter().zip(results).find(|(spec, _)| spec.name == finding.row)
         else {
             continue;

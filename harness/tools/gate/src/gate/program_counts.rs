@@ -11,11 +11,15 @@ use consensus_bench_data::files;
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::Row;
+use consensus_bench_paired::workloads::outcomes_of;
+use consensus_bench_run::workloads::Workload;
 
 use super::error::GateError;
 use super::options::BASE;
+use super::paired::Listings;
 use super::sides::io_error;
 use super::tiers::Gate;
+use super::workloads::{CountedWorkload, values_of};
 
 /// The time in which another commit's program must have run all scenarios.
 const RUN_TIMEOUT: Duration = Duration::from_secs(3 * 3_600);
@@ -25,6 +29,7 @@ impl Gate<'_> {
     pub(super) fn counts_of_base(
         &mut self,
         plans: &[Plan],
+        workloads: &[Workload],
         progress: &impl Fn(&str),
     ) -> Result<ExactValues, GateError> {
         let Some(built) = self.build_programs(progress)? else {
@@ -34,7 +39,20 @@ impl Gate<'_> {
         if let Some(broken) = results.iter().find(|result| result.outcome == Outcome::Unsafe) {
             return Err(GateError::BaseCounts(format!("it violated safety in {}", row_of(broken))));
         }
-        Ok(ExactValues::with_zeros(&results))
+        let mut counted = Vec::new();
+        for one in self.suite.all().iter().filter(|_| !workloads.is_empty()) {
+            let sides = Listings::of(&built)?.sides(&one.name, Some(one), &built, &self.options.policy);
+            // An older program has no workloads.
+            let outcomes =
+                sides.and_then(|sides| outcomes_of(&sides.base, workloads).ok()).unwrap_or_default();
+            let named = |(workload, outcome): (&Workload, _)| CountedWorkload {
+                workload: workload.clone(),
+                protocol: one.name.clone(),
+                outcome,
+            };
+            counted.extend(workloads.iter().zip(outcomes).map(named));
+        }
+        Ok(values_of(&ExactValues::with_zeros(&results), &counted))
     }
 
     /// Returns the results of one side's program. Scenarios that it lacks, such as one that the change adds, are left

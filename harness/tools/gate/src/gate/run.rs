@@ -247,7 +247,8 @@ pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
         }
     }
     if runs(Tier::Paired) {
-        let known = Vec::from_iter(names.iter().flat_map(|name| rows::metric_names(name)));
+        let workloads = policy.workloads()?;
+        let known = Vec::from_iter(names.iter().flat_map(|name| rows::metric_names(name, &workloads)));
         policy.check_names(path, Tier::Paired, known.iter().map(|(row, metric)| (row.as_str(), *metric)))?;
     }
     Ok(())

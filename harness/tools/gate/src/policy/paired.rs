@@ -14,7 +14,7 @@ pub fn with_policy_tolerance(quantity: BlockQuantity, policy: &Policy, protocol:
 
 /// Returns the quantity with the policy's tolerance for a row. The tier's default is meant for timings, so it does not
 /// loosen the tolerance of a quantity that has its own.
-pub(crate) fn with_tolerance_of_row(quantity: BlockQuantity, policy: &Policy, row: &str) -> BlockQuantity {
+pub fn with_tolerance_of_row(quantity: BlockQuantity, policy: &Policy, row: &str) -> BlockQuantity {
     let tolerance = policy.ruling(Tier::Paired, row, quantity.metric.name()).tolerance;
     let keeps_own = quantity.tolerance > 0.0 && tolerance == policy.paired.tolerance;
     if keeps_own { quantity } else { quantity.with_min_tolerance(tolerance) }

@@ -5,10 +5,14 @@ use std::path::{Path, PathBuf};
 
 use consensus_bench_data::plan::{Placement, Plan, Plans};
 use consensus_bench_data::scenario::ScenarioError;
+use consensus_bench_run::workloads::Workload;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Policy;
+
+/// The name that stands for all paths among the scenarios of `[exact]`.
+pub(crate) const PATHS_NAME: &str = "paths";
 
 /// The project's own scenarios.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -44,7 +48,18 @@ impl Policy {
         known.hints.clear();
         let named =
             |name: &String| own.get(name).map_or_else(|| known.take(name), |(_, plan)| Ok(plan.clone()));
-        names.iter().map(named).collect()
+        names.iter().filter(|name| *name != PATHS_NAME || own.contains_key(*name)).map(named).collect()
+    }
+
+    /// Returns the workloads that all tiers judge: the paths and the policy's own scenarios, as far as `[exact]` lists
+    /// them. An own scenario replaces a path of the same name.
+    pub fn workloads(&self) -> Result<Vec<Workload>, ScenarioError> {
+        let (own, listed) = (self.own_plans()?, &self.exact.scenarios);
+        let has_paths = listed.iter().any(|name| name == PATHS_NAME) && !own.contains_key(PATHS_NAME);
+        let paths = Workload::paths().filter(|path| has_paths && !own.contains_key(path.name()));
+        let scenarios =
+            listed.iter().filter_map(|name| own.get(name)).filter(|(_, plan)| plan.work.is_virtual());
+        Ok(paths.chain(scenarios.map(|(_, plan)| Workload::Scenario(Box::new(plan.clone())))).collect())
     }
 
     /// Returns the file of each of the policy's own scenarios, by the scenario's name.

@@ -1,12 +1,16 @@
 //! Tier 1, instructions: counts the instructions (under callgrind) and allocations of a commit and of the harness's hot
 //! paths. The counted program is deterministic, so the counts reveal changes of 1 % that a clock cannot.
 //!
-//! In this repository the tier counts the package `consensus-bench-instructions`, which includes the hot paths. For any
-//! other suite, it runs that suite's own program under callgrind.
+//! The tier runs the programs of both sides under callgrind. In this repository it counts the package
+//! `consensus-bench-instructions` for the commits instead, which includes the hot paths, unless the change reaches only
+//! some protocols.
 
+mod callgrind;
 mod layout;
 mod program;
 mod summary;
+mod unmeasured;
+mod workloads;
 
 use std::path::Path;
 use std::process::Command;
@@ -18,7 +22,7 @@ pub use summary::{Per, WorkloadCounts};
 use consensus_bench_compare::ExactValues;
 use consensus_bench_data::child::{ChildError, QUICK, output_of};
 use consensus_bench_data::exit::EXIT_UNSAFE;
-use consensus_bench_data::metric::Key;
+use consensus_bench_data::metric::{Key, TOTAL_INSTRUCTIONS};
 use consensus_bench_data::results::Better;
 use consensus_bench_explore::check_determinism_of;
 use consensus_bench_run::place::is_program;
@@ -57,7 +61,8 @@ impl Gate<'_> {
             return Ok(TierReport { status: not_run(policy), ..empty_report(Tier::Instructions) });
         }
         let workspace = workspace(self.store);
-        match workspace.join(MANIFEST).is_file() {
+        let is_of_libraries = self.reached.as_ref().is_some_and(|reached| !reached.is_empty());
+        let report = match workspace.join(MANIFEST).is_file() && !is_of_libraries {
             true => {
                 // Nearly all of this time goes into builds, so it does not count against the budget.
                 let started = Instant::now();
@@ -66,7 +71,8 @@ impl Gate<'_> {
                 report
             }
             false => self.instructions_of_programs(progress),
-        }
+        };
+        self.add_workloads(report?, progress)
     }
 
     /// Judges the workloads of this repository, built from the sources of both sides.
@@ -108,7 +114,8 @@ impl Gate<'_> {
         let head = built.as_ref().map_or(&own, |built| &built.head);
         progress("instructions: measuring the time per commit");
         check_determinism(self.suite)?;
-        let protocols = countable_protocols(self.suite);
+        let mut protocols = countable_protocols(self.suite);
+        protocols.retain(|name| self.is_reached(name) || self.reached.as_ref().is_some_and(Vec::is_empty));
         let left = self.time.deadline_for(Tier::Instructions).saturating_duration_since(Instant::now());
         // Each protocol is counted on both sides.
         let each = left / (2 * protocols.len().max(1) as u32);
@@ -173,7 +180,14 @@ impl Gate<'_> {
             }
             counted => counted?,
         };
-        self.check_names(Tier::Instructions, old.metrics().chain(new.metrics()))?;
+        // A rule may name a row that this change does not reach.
+        if self.reached.is_none() {
+            let (workloads, protocols) = (policy.workloads()?, countable_protocols(self.suite));
+            let rows =
+                Vec::from_iter(protocols.iter().flat_map(|name| workloads.iter().map(|one| one.row(name))));
+            let of_workloads = rows.iter().map(|row| (row.as_str(), TOTAL_INSTRUCTIONS.name()));
+            self.check_names(Tier::Instructions, old.metrics().chain(new.metrics()).chain(of_workloads))?;
+        }
         let (old, new) = (self.only_selected(old), self.only_selected(new));
         let (judged, findings) = judge(&old, &new, reference, policy);
         notes.extend(layout::note());

@@ -1,9 +1,7 @@
 //! Counts the instructions of any suite's protocols. The suite's own program commits in virtual time, and callgrind
 //! counts only the work of its clusters.
 
-use std::env::consts::ARCH;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use consensus_bench_compare::ExactValues;
@@ -15,7 +13,8 @@ use consensus_bench_run::suite::{Suite, SuiteError};
 use protocol_core::{LaunchError, Settings};
 use serde::{Deserialize, Serialize};
 
-use super::{InstructionsError, ROW_PREFIX, has_valgrind, layout};
+use super::callgrind::{self, Executed};
+use super::{InstructionsError, ROW_PREFIX, has_valgrind};
 
 /// The number of commits that are counted, and the minimum for a protocol with slow commits.
 const MAX_COMMITS: u64 = 1_024;
@@ -27,6 +26,10 @@ pub(super) const TARGET_COUNT_TIME: Duration = Duration::from_secs(30);
 const COUNT_TIMEOUT: Duration = Duration::from_secs(600);
 /// The relative difference that two counts of one program may have. It is below the default tolerance of the tier.
 const MAX_SPREAD: f64 = 0.005;
+
+/// The reason why callgrind counts nothing.
+pub(super) const NO_SYMBOLS: &str =
+    "its program has no symbols: build it without `strip` in [profile.release]";
 
 /// The program's answer to a counting request.
 #[derive(Debug, Serialize, Deserialize)]
@@ -174,19 +177,7 @@ fn count_once(
     };
     let folder = tempfile::tempdir().map_err(|error| failed(error.to_string()))?;
     let file = folder.path().join("counts");
-    let mut command = match layout::can_disable_aslr() {
-        true => {
-            let mut command = Command::new("setarch");
-            command.args([ARCH, "-R", "valgrind"]);
-            command
-        }
-        false => Command::new("valgrind"),
-    };
-    command
-        .args(["--tool=callgrind", "--quiet", "--cache-sim=no"])
-        .arg(format!("--toggle-collect=*{COUNTED_FUNCTION}*"))
-        .arg(format!("--callgrind-out-file={}", file.display()))
-        .arg(program);
+    let command = callgrind::command(program, COUNTED_FUNCTION, &file, &[]);
     let answer =
         ask_within(command, program, &ChildRequest::Count(work.clone()), COUNT_TIMEOUT).map_err(|error| {
             match error {
@@ -196,28 +187,8 @@ fn count_once(
         })?;
     let CountResponse::Counted(counted) = answer else { return Ok(None) };
     let text = std::fs::read_to_string(&file).map_err(|error| failed(error.to_string()))?;
-    match parse_total(&text) {
-        Some(0) => {
-            Err(failed("its program has no symbols: build it without `strip` in [profile.release]".into()))
-        }
-        Some(instructions) => Ok(Some((instructions, counted))),
-        None => Err(failed("callgrind wrote no total".into())),
-    }
-}
-
-/// Returns the instructions of all threads from a callgrind output file.
-fn parse_total(text: &str) -> Option<u64> {
-    let line = text.lines().rev().find_map(|line| line.strip_prefix("totals:"))?;
-    line.split_whitespace().next()?.parse().ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_total_of_a_file_is_its_last_one() {
-        assert_eq!(parse_total("events: Ir\nsummary: 12\n\ntotals: 1234567\n"), Some(1_234_567));
-        assert_eq!(parse_total("events: Ir\n"), None);
+    match Executed::parse(&text).total {
+        0 => Err(failed(NO_SYMBOLS.into())),
+        instructions => Ok(Some((instructions, counted))),
     }
 }

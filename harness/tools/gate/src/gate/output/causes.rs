@@ -1,12 +1,19 @@
-//! Summarises findings in one line per cause. One change to a protocol affects hundreds of values, and the most basic
-//! of them identifies the change.
+//! Summarises findings in one line per protocol and tier. One change affects hundreds of values, so a line has the
+//! largest change, and then the one that best explains it.
+
+use std::cmp::Ordering;
 
 use consensus_bench_data::metric::{self, Key};
+use consensus_bench_data::output::as_typed;
+use consensus_bench_data::results::Better;
+use consensus_bench_run::workloads::{COUNTS, CodePath};
 use consensus_bench_table::quantity;
 
 use super::wording;
 use crate::report::{Finding, FindingVerdict, GateReport, Tier};
 
+/// The words before the command of a path.
+pub const ALONE: &str = "To measure that workload alone:";
 /// The most causes that are shown. The rest are only counted.
 const MAX_CAUSES: usize = 8;
 /// A smaller relative change is more often an effect than a cause.
@@ -52,8 +59,8 @@ pub(super) fn causes(report: &GateReport) -> Vec<String> {
             }
         }
     }
-    causes.iter_mut().for_each(|cause| cause.findings.sort_by_key(|finding| sort_key(finding)));
-    causes.sort_by_key(|cause| wording::severity_key(cause.findings[0]));
+    causes.iter_mut().for_each(|cause| cause.findings.sort_by(|a, b| by_importance(a, b)));
+    causes.sort_by(|a, b| by_importance(a.findings[0], b.findings[0]));
     let left = causes.len().saturating_sub(MAX_CAUSES);
     let more =
         (left > 0).then(|| format!("and {} of other protocols or tiers", quantity::counted(left, "finding")));
@@ -63,17 +70,55 @@ pub(super) fn causes(report: &GateReport) -> Vec<String> {
 /// Returns the line for a protocol's changed counts, or `None` if none has changed.
 pub fn describe_count_changes(protocol: &str, findings: &[Finding]) -> Option<String> {
     let mut findings = Vec::from_iter(findings);
-    findings.sort_by_key(|finding| sort_key(finding));
+    findings.sort_by(|a, b| by_importance(a, b));
     (!findings.is_empty()).then(|| Cause { tier: Tier::Exact, protocol, findings }.line())
 }
 
-/// Returns a sort key that puts the finding that explains the others first.
-fn sort_key(finding: &Finding) -> impl Ord + use<> {
+/// Returns the command that measures only the path with the largest regression, or `None` if no path has regressed.
+pub(super) fn command_of_worst_path(report: &GateReport) -> Option<String> {
+    let findings = report.tiers.iter().flat_map(|tier| &tier.findings);
+    let is_path = |finding: &&Finding| {
+        finding.row.split_once('/').is_some_and(|(name, _)| CodePath::named(name).is_some())
+    };
+    let regressed = findings.filter(is_path).filter(|finding| finding.verdict == FindingVerdict::Regressed);
+    Some(command_of_path(&wording::sanitize(&regressed.min_by(|a, b| by_importance(a, b))?.row)))
+}
+
+/// Returns the command that measures only the path of this row.
+pub fn command_of_path(row: &str) -> String {
+    format!("cargo bench --bench paths -- --exact {}", as_typed(row))
+}
+
+/// Returns the logarithm of the factor by which a value got worse or better, or 0 if there is no such factor.
+pub fn size_of_change(finding: &Finding) -> f64 {
+    let ratio = finding.base.zip(finding.head).map(|(base, head)| head / base);
+    let size = finding.shift.map(|shift| 1.0 + shift.relative).or(ratio).map(|ratio| ratio.ln().abs());
+    size.filter(|size| size.is_finite() && finding.better != Better::Neither).unwrap_or(0.0)
+}
+
+/// Orders findings by their severity, and then by their size.
+fn by_importance(a: &Finding, b: &Finding) -> Ordering {
+    let by_size = size_of_change(b).total_cmp(&size_of_change(a));
+    wording::severity_key(a)
+        .cmp(&wording::severity_key(b))
+        .then(by_size)
+        .then(explains_key(a).cmp(&explains_key(b)))
+}
+
+/// Returns a sort key that puts the finding that explains the others first: one that names functions, or else the most
+/// basic.
+fn explains_key(finding: &Finding) -> ((bool, u8), bool, bool, usize) {
+    let names_functions = finding.verdict == FindingVerdict::Regressed && finding.reason.is_some();
     let is_small = finding
         .base
         .zip(finding.head)
         .is_some_and(|(base, head)| (head - base).abs() < MIN_NOTABLE_CHANGE * base.abs());
-    (wording::severity_key(finding), is_small, cause_rank(&finding.metric).unwrap_or(CAUSE_METRICS.len()))
+    (
+        wording::severity_key(finding),
+        !names_functions,
+        is_small,
+        cause_rank(&finding.metric).unwrap_or(CAUSE_METRICS.len()),
+    )
 }
 
 fn cause_rank(metric: &str) -> Option<usize> {
@@ -85,12 +130,16 @@ impl Cause<'_> {
     fn line(&self) -> String {
         let first = self.findings[0];
         let what = if self.tier == Tier::Safety { "schedule" } else { "value" };
-        let others = match self.findings.len() - 1 {
+        let cause = self.findings.iter().copied().min_by_key(|finding| explains_key(finding));
+        let cause = cause.filter(|cause| explains_key(cause) < explains_key(first));
+        let others = match self.findings.len() - 1 - usize::from(cause.is_some()) {
             0 => String::new(),
             count => format!("; {} too", quantity::counted(count, &format!("other {what}"))),
         };
+        let cause =
+            cause.map_or_else(String::new, |cause| format!("; {}", describe_finding(self.tier, cause)));
         wording::sanitize(&format!(
-            "{} {}: {}{others}",
+            "{} {}: {}{cause}{others}",
             self.protocol,
             wording::verdict(first),
             describe_finding(self.tier, first)
@@ -117,19 +166,28 @@ pub(super) fn describe_finding(tier: Tier, finding: &Finding) -> String {
         // A message type is shown under its own name.
         Some((_, "", per)) => (key.part().in_words(), subject, per),
         Some((_, name, per)) => (format!("{} {subject}", key.part().in_words()), name, per),
-        None => (String::new(), finding.metric.as_str(), ""),
+        None => (String::new(), name_of_total(&key).unwrap_or(&finding.metric), ""),
     };
     let head = wording::format_head(tier, finding);
     let values = match wording::has_base(tier) {
         true => format!("{} → {head}", wording::format_value(tier, finding, finding.base)),
         false => head,
     };
+    let change = Some(wording::format_change(finding))
+        .filter(|change| wording::has_base(tier) && change != quantity::NOTHING);
+    let change = change.map_or_else(String::new, |change| format!(", {change}"));
     let interval = finding.shift.as_ref().map(wording::format_interval).unwrap_or_default();
     let about = Vec::from_iter(
         [scenario, place.trim(), &interval, &remark].into_iter().filter(|part| !part.is_empty()),
     );
-    let values = finding.base.or(finding.head).map_or(String::new(), |_| format!(": {values}{per}"));
+    let values = finding.base.or(finding.head).map_or(String::new(), |_| format!(": {values}{per}{change}"));
     format!("{name}{values} ({})", about.join("; "))
+}
+
+/// Returns the words for a cost of a whole workload, or `None` for other metrics.
+fn name_of_total(key: &Key) -> Option<&'static str> {
+    let mut totals = COUNTS.into_iter().chain([metric::TOTAL_CPU_NS, metric::TOTAL_INSTRUCTIONS]);
+    totals.find(|total| *total == key).map(|total| total.quantity().head)
 }
 
 #[cfg(test)]
@@ -143,6 +201,7 @@ mod tests {
         let finding = |&(row, metric, base, head): &(&str, &str, f64, f64)| Finding {
             metric: format!("lan_replicas_3_clients_1_{metric}"),
             verdict: FindingVerdict::Regressed,
+            better: Better::Lower,
             base: Some(base),
             head: Some(head),
             ..Finding::about(row, VerdictEffect::Block)
@@ -153,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn extra_message_type_is_named_before_its_effects() {
+    fn largest_change_comes_first_and_then_the_extra_message_type() {
         let lines = lines(&[
             ("cost/a", "bytes_per_commit", 300.0, 900.0),
             ("cost/a", "messages_per_commit", 4.0, 6.0),
@@ -162,9 +221,32 @@ mod tests {
             ("wan/a/seed=2", "client_latency_ns_p99", 1.0, 2.0),
             ("cost/b", "syncs_per_commit", 9.0 / 11.0, 0.8183),
         ]);
-        insta::assert_snapshot!(lines.join("\n"), @r"
-        a regressed: AppendEntriesReply: 2 → 4 per commit (cost; lan replicas 3 clients 1); 4 other values too
-        b regressed: fsyncs: 0.8182 → 0.8183 per commit (cost; lan replicas 3 clients 1)
-        ");
+        assert_eq!(lines.len(), 2);
+        let (largest, basic) = lines[0].split_once("; AppendEntriesReply: ").unwrap();
+        assert!(largest.starts_with("a regressed: ") && largest.contains("300 → 900, +200 %"), "{largest}");
+        assert_eq!(basic, "2 → 4 per commit, +100 % (cost; lan replicas 3 clients 1); 3 other values too");
+        assert!(lines[1].starts_with("b regressed: fsyncs: 0.8182 → 0.8183 per commit"), "{}", lines[1]);
+    }
+
+    #[test]
+    fn the_report_ends_with_the_command_of_the_path_that_regressed_most() {
+        let finding = |(row, head): (&str, f64)| Finding {
+            metric: metric::TOTAL_ALLOCATIONS.to_string(),
+            verdict: FindingVerdict::Regressed,
+            better: Better::Lower,
+            base: Some(10.0),
+            head: Some(head),
+            ..Finding::about(row, VerdictEffect::Block)
+        };
+        let findings = [("idle/a", 11.0), ("snapshot/a", 20.0), ("own/a", 90.0)].map(finding).into();
+        let report = GateReport {
+            tiers: vec![TierReport { findings, ..empty_report(Tier::Exact) }],
+            ..samples::pass()
+        };
+        assert!(causes(&report)[0].starts_with("a regressed: allocations: 10 → 90, +800 % (own)"));
+        assert!(
+            super::super::text::summary(&report)
+                .ends_with("\n  cargo bench --bench paths -- --exact snapshot/a")
+        );
     }
 }

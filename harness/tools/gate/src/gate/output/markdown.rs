@@ -3,7 +3,7 @@
 
 use consensus_bench_table::{Cell, Table, markdown_text};
 
-use super::causes::causes;
+use super::causes::{ALONE, causes, command_of_worst_path};
 use super::wording;
 use crate::report::{Finding, GateReport, TierReport};
 
@@ -230,7 +230,9 @@ fn reproduce_section(report: &GateReport) -> String {
     if command.len() > MAX_COMMAND_BYTES {
         return "The command to reproduce this is too long for a comment; the JSON report has it.\n".into();
     }
-    format!("To reproduce:\n\n{}", fenced("sh", &command))
+    let alone = command_of_worst_path(report).filter(|command| command.len() <= MAX_COMMAND_BYTES);
+    let alone = alone.map(|command| format!("\n{ALONE}\n\n{}", fenced("sh", &command)));
+    format!("To reproduce:\n\n{}{}", fenced("sh", &command), alone.unwrap_or_default())
 }
 
 /// Wraps text in a code fence that is longer than any run of backticks in the text.

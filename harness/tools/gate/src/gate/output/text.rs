@@ -3,7 +3,7 @@
 
 use consensus_bench_table::{NO_BREAK, Table, wrapped};
 
-use super::causes::causes;
+use super::causes::{ALONE, causes, command_of_worst_path};
 use super::wording;
 use crate::report::{Finding, GateReport, TierReport};
 
@@ -30,6 +30,7 @@ pub(super) fn summary(report: &GateReport) -> String {
     let has_values = report.tiers.iter().any(|tier| !tier.findings.is_empty());
     let details = if has_values { " (`--verbose` shows every value)" } else { "" };
     parts.push(format!("To reproduce{details}:\n  {}", wording::reproduce_command(report)));
+    parts.extend(path_command(report));
     parts.join("\n\n")
 }
 
@@ -48,7 +49,12 @@ pub(super) fn text(report: &GateReport) -> String {
     parts.extend(notes(report));
     // Unwrapped, so that it can be copied.
     parts.push(format!("To reproduce:\n  {}", wording::reproduce_command(report)));
+    parts.extend(path_command(report));
     parts.join("\n\n")
+}
+
+fn path_command(report: &GateReport) -> Option<String> {
+    command_of_worst_path(report).map(|command| format!("{ALONE}\n  {command}"))
 }
 
 /// Returns the paragraphs of the notes. An entry is not wrapped, so that it can be copied.

@@ -165,7 +165,7 @@ fn paired_finding(policy: &Policy, row: &str, quantity: &BlockQuantity, judged: 
 }
 
 /// Returns the finding for a comparison that did not finish. It blocks if the head caused the failure.
-fn unfinished_finding(row: &str, failure: &ComparisonError, policy: &Policy) -> Finding {
+pub(super) fn unfinished_finding(row: &str, failure: &ComparisonError, policy: &Policy) -> Finding {
     let (verdict, effect) = match failure {
         ComparisonError::Head(SideFailure::Unsafe, _) => (FindingVerdict::Unsafe, policy.safety.effect),
         ComparisonError::Head(SideFailure::Failed, _) => {

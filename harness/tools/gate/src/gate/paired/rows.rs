@@ -13,6 +13,7 @@ use consensus_bench_paired::{
     BLOCK_SCENARIO, BlockQuantity, ComparisonLoad, GOSSIP_TIMING, PairedComparison, SATURATING_CLIENTS,
     SideSetup, tcp_and_log_variants,
 };
+use consensus_bench_run::workloads::Workload;
 use protocol_core::{Descriptor, Order};
 
 use crate::gate::sides::BuiltPrograms;
@@ -39,13 +40,14 @@ pub(crate) struct ProtocolSides<'a> {
 }
 
 /// Returns the rows and metrics of a protocol, as rules of the policy name them.
-pub(in crate::gate) fn metric_names(protocol: &str) -> Vec<(String, &'static str)> {
+pub(in crate::gate) fn metric_names(protocol: &str, workloads: &[Workload]) -> Vec<(String, &'static str)> {
     let of_commits = BlockQuantity::LOAD_QUANTITIES.map(|quantity| (BLOCK_SCENARIO, quantity));
     let of_lives = BlockQuantity::LIFE_QUANTITIES.map(|quantity| (LONG_LIFE, quantity));
     let all = of_commits
         .into_iter()
         .chain([(OVER_TCP, BlockQuantity::CPU), (WITH_LOG, BlockQuantity::CPU)])
-        .chain(of_lives);
+        .chain(of_lives)
+        .chain(workloads.iter().map(|workload| (workload.name(), BlockQuantity::WORKLOAD_CPU)));
     all.map(|(scenario, quantity)| (format!("{scenario}/{protocol}"), quantity.metric.name())).collect()
 }
 

@@ -1,0 +1,52 @@
+//! Counts the instructions of every path with callgrind: `cargo bench -p consensus-bench-instructions --bench paths`.
+//! `CONSENSUS_BENCH_PROTOCOLS` names the protocols. docs/reference/workloads.md describes the paths.
+
+#![expect(
+    missing_docs,
+    unused_qualifications,
+    reason = "gungraun's macros write whole paths and no documents"
+)]
+
+use consensus_bench::bench::PROTOCOLS_VARIABLE;
+use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_run::workloads::{METERED_FUNCTION, PATHS, Workload, WorkloadOutcome};
+// The macros refer to the crate by this name.
+use iai_callgrind as gungraun;
+use iai_callgrind::{
+    Callgrind, EntryPoint, LibraryBenchmarkConfig, library_benchmark, library_benchmark_group, main,
+};
+
+const USUAL_PROTOCOL: &str = "raft-rs";
+
+/// Returns each path of each chosen protocol, as far as the protocol has it.
+fn rows() -> Vec<(Workload, Registration)> {
+    let names = std::env::var(PROTOCOLS_VARIABLE).unwrap_or_else(|_| USUAL_PROTOCOL.into());
+    let names = Vec::from_iter(names.split(',').filter(|name| *name != "all").map(String::from));
+    let suite = Suite::of(consensus_bench_protocols::all()).and_then(|suite| suite.select(&names));
+    let suite = suite.unwrap_or_else(|error| panic!("{error}"));
+    let all = suite.all().iter().flat_map(|protocol| PATHS.iter().map(move |path| (path, protocol)));
+    all.filter(|(path, protocol)| path.is_taken_by(protocol))
+        .map(|(path, protocol)| (Workload::Path(path), protocol.clone()))
+        .collect()
+}
+
+// gungraun numbers the elements of an iterator, so each benchmark prints its name.
+#[library_benchmark]
+#[benches::path(iter = rows())]
+fn workload((workload, protocol): (Workload, Registration)) {
+    println!("{}", workload.row(&protocol.name));
+    let outcome = workload.measure(&protocol);
+    assert!(
+        matches!(outcome, WorkloadOutcome::Measured(_) | WorkloadOutcome::Unsupported),
+        "counts are withheld: {outcome:?}"
+    );
+}
+
+library_benchmark_group!(name = paths, benchmarks = workload);
+
+main!(
+    config = LibraryBenchmarkConfig::default()
+        .pass_through_env(PROTOCOLS_VARIABLE)
+        .tool(Callgrind::with_args(["--cache-sim=no"]).entry_point(EntryPoint::Custom(format!("*{METERED_FUNCTION}*"))));
+    library_benchmark_groups = paths
+);

@@ -1,0 +1,48 @@
+//! Tests that each family takes its paths with the committed counts, in every build.
+
+use std::path::Path;
+
+use consensus_bench_data::store::ExactValues;
+use consensus_bench_run::workloads::{HELD_HEAP_TOLERANCE, Workload, WorkloadOutcome};
+use consensus_bench_suite::suite;
+
+const COMMITTED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../baselines/exact.json");
+
+/// Returns the paths that a protocol lacks, after comparing the counts of the others with the committed ones.
+fn lacking(protocol: &str) -> String {
+    let (suite, committed) = (suite(), ExactValues::read(Path::new(COMMITTED)).unwrap());
+    let mut lacking = Vec::new();
+    for workload in Workload::paths() {
+        let row = workload.row(protocol);
+        match workload.measure(suite.get(protocol).unwrap()) {
+            WorkloadOutcome::Unsupported => lacking.push(workload.name().to_string()),
+            WorkloadOutcome::Measured(costs) => {
+                for (metric, value) in costs.counts {
+                    let known = committed.get(&row, &metric).unwrap_or(0.0);
+                    let tolerance = if metric == "held_heap_bytes" { HELD_HEAP_TOLERANCE } else { 0.0 };
+                    assert!((value - known).abs() <= tolerance * known, "{row} {metric}: {known} → {value}");
+                }
+            }
+            other => panic!("{row}: {other:?}"),
+        }
+    }
+    lacking.join(" ")
+}
+
+#[test]
+fn raft_takes_every_path_of_a_log() {
+    assert_eq!(lacking("raft-rs"), "attack rejoin");
+}
+
+#[test]
+fn pbft_takes_the_path_of_an_attack() {
+    assert_eq!(lacking("pbft"), "quorum_reads lease_reads follower_reads snapshot member_change rejoin");
+}
+
+#[test]
+fn gossip_and_registers_take_no_path_that_needs_a_leader() {
+    let with_leader = "follower_reads election";
+    assert!(lacking("abd").contains(with_leader));
+    let of_gossip = lacking("plumtree");
+    assert!(of_gossip.contains(with_leader) && !of_gossip.contains("rejoin"), "{of_gossip}");
+}

@@ -1,0 +1,102 @@
+//! Adds up what the simulations of one thread cost. Only the cluster's own work counts, and not that of the clients or
+//! the checks around it.
+
+use std::cell::Cell;
+use std::sync::LazyLock;
+use std::time::Instant;
+
+use consensus_bench_load::machine::process_cpu_ns;
+use consensus_bench_load::resources::{ThreadHeapCounts, thread_live_bytes};
+use protocol_core::{Counters, Simulation};
+
+/// The name of the only function in which a metered cluster works, for tools that need it.
+pub const METERED_FUNCTION: &str = "metered_work_of_a_cluster";
+
+thread_local! {
+    static METER: Cell<Option<Meter>> = const { Cell::new(None) };
+}
+
+/// The costs so far.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Spent {
+    pub(crate) cpu_ns: u64,
+    pub(crate) allocations: u64,
+    /// The most heap that was held at the end of a metered period.
+    pub(crate) held_bytes: u64,
+    pub(crate) counters: Counters,
+    pub(crate) log_writes: u64,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Meter {
+    is_on: bool,
+    /// The thread's heap before any cluster existed.
+    heap_before: i64,
+    /// The counters and log writes of the cluster when the meter was switched on.
+    counted_before: (Counters, u64),
+    spent: Spent,
+}
+
+/// Runs `work` with a meter on this thread, which is on from the start if `is_on` is set. Simulations that `work`
+/// starts encode their messages and records.
+pub(crate) fn with_meter<T>(is_on: bool, work: impl FnOnce() -> T) -> (T, Spent) {
+    /// Removes the meter, also if `work` panics.
+    struct Installed;
+    impl Drop for Installed {
+        fn drop(&mut self) {
+            METER.set(None);
+        }
+    }
+    let _installed = Installed;
+    METER.set(Some(Meter { is_on, heap_before: thread_live_bytes().unwrap_or(0), ..Meter::default() }));
+    (work(), METER.get().unwrap_or_default().spent)
+}
+
+pub(super) fn is_installed() -> bool {
+    METER.get().is_some()
+}
+
+/// Switches the meter on for a cluster that is already running.
+pub(crate) fn switch_on(simulation: &dyn Simulation) {
+    let counted_before = (simulation.observe().total(), simulation.encoded_records());
+    METER.set(METER.get().map(|meter| Meter { is_on: true, counted_before, ..meter }));
+}
+
+/// Adds the counts of the cluster, and switches the meter off.
+pub(crate) fn switch_off(simulation: &dyn Simulation) {
+    add_counts(simulation);
+    METER.set(METER.get().map(|meter| Meter { is_on: false, ..meter }));
+}
+
+/// Adds the counts of a cluster whose metered period ends, if the meter is on.
+pub(super) fn add_counts(simulation: &dyn Simulation) {
+    let Some(mut meter) = METER.get().filter(|meter| meter.is_on) else { return };
+    let held = thread_live_bytes().map_or(0, |live| (live - meter.heap_before).max(0) as u64);
+    meter.spent.held_bytes = meter.spent.held_bytes.max(held);
+    meter.spent.counters += simulation.observe().total() - meter.counted_before.0;
+    meter.spent.log_writes += simulation.encoded_records() - meter.counted_before.1;
+    METER.set(Some(meter));
+}
+
+/// Runs a piece of a cluster's work, and adds its time and allocations if the meter is on.
+pub(super) fn metered<T>(work: impl FnOnce() -> T) -> T {
+    let Some(mut meter) = METER.get().filter(|meter| meter.is_on) else { return work() };
+    let (heap_before, started_ns) = (ThreadHeapCounts::now().unwrap_or_default(), clock_ns());
+    let done = metered_work_of_a_cluster(work);
+    meter.spent.cpu_ns += clock_ns().saturating_sub(started_ns);
+    meter.spent.allocations += (ThreadHeapCounts::now().unwrap_or_default() - heap_before).allocations;
+    METER.set(Some(meter));
+    done
+}
+
+/// Returns the CPU time, or the wall time on a system that reports none.
+pub(crate) fn clock_ns() -> u64 {
+    static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+    process_cpu_ns().unwrap_or_else(|| START.elapsed().as_nanos() as u64)
+}
+
+/// Runs `work`. The function is never inlined, so that tools can find it by name.
+#[inline(never)]
+fn metered_work_of_a_cluster<T>(work: impl FnOnce() -> T) -> T {
+    std::hint::black_box(work())
+}

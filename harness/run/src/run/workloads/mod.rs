@@ -1,0 +1,197 @@
+//! The one list of workloads, and their costs. A workload is short and deterministic, runs in virtual time with its
+//! messages and records encoded, and spends most of its time on one path through a library.
+//!
+//! The exact tier, callgrind, paired comparisons and Criterion all run workloads through [`Workload::measure`].
+
+mod paths;
+mod script;
+
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::path::Path;
+
+use consensus_bench_data::metric::{self, Key};
+use consensus_bench_data::plan::Plan;
+use consensus_bench_data::results::Outcome;
+use consensus_bench_load::progress::Progress;
+use protocol_core::LaunchError;
+use serde::{Deserialize, Serialize};
+
+use self::script::Script;
+use super::block::require_safe;
+use super::job::panic_message;
+pub use super::virtual_time::meter::METERED_FUNCTION;
+use super::virtual_time::meter::{Spent, clock_ns, with_meter};
+use super::{Limits, RunError, StopReason, isolated};
+use crate::job::Job;
+use crate::place::is_server;
+use crate::reading::read_modes;
+use crate::resources::ThreadHeapCounts;
+use crate::settle::job_of;
+use crate::suite::Registration;
+pub use paths::{CodePath, PATHS};
+
+/// The version of the list. It must rise with every change to a path's script, because only programs of the same
+/// version do the same work.
+pub const WORKLOADS_VERSION: u32 = 1;
+/// The counts of a workload, from causes to effects.
+pub const COUNTS: [&Key; 10] = [
+    metric::TOTAL_MESSAGES,
+    metric::TOTAL_SENT_BYTES,
+    metric::TOTAL_FLUSHES,
+    metric::TOTAL_LOG_WRITES,
+    metric::TOTAL_LOGGED_BYTES,
+    metric::TOTAL_SIGNATURES,
+    metric::TOTAL_SIGNATURE_CHECKS,
+    metric::TOTAL_ALLOCATIONS,
+    metric::HELD_HEAP_BYTES,
+    metric::WAIT_NS_MEAN,
+];
+/// The relative change of the held heap that is tolerated. The sizes of types vary with compilers and harmless edits.
+pub const HELD_HEAP_TOLERANCE: f64 = 0.02;
+
+/// Deterministic work in virtual time.
+#[derive(Clone, Debug)]
+pub enum Workload {
+    /// One of [`PATHS`].
+    Path(&'static CodePath),
+    /// A user's scenario in virtual time, from its launch to its safety check.
+    Scenario(Box<Plan>),
+}
+
+/// The result of a workload.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum WorkloadOutcome {
+    /// The situation occurred, and the cluster was safe.
+    Measured(Costs),
+    /// The protocol has no such path.
+    Unsupported,
+    /// The workload failed for this reason, for example because its situation did not occur.
+    Failed(String),
+    /// The protocol violated this guarantee.
+    Unsafe(String),
+}
+
+/// The costs of a workload.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Costs {
+    /// The CPU time of the cluster, in nanoseconds.
+    pub cpu_ns: u64,
+    /// The CPU time of the whole run, with its preparation and its checks.
+    pub whole_ns: u64,
+    /// The values of [`COUNTS`] by name. Those of the heap are absent if they would vary from run to run.
+    pub counts: BTreeMap<String, f64>,
+}
+
+impl Workload {
+    /// Returns the workloads of all paths.
+    pub fn paths() -> impl Iterator<Item = Workload> {
+        PATHS.iter().map(Workload::Path)
+    }
+
+    /// Returns the name, which is the first part of the workload's rows.
+    pub fn name(&self) -> &str {
+        match self {
+            Workload::Path(path) => path.name,
+            Workload::Scenario(plan) => &plan.name,
+        }
+    }
+
+    /// Returns the name of the workload's row for a protocol.
+    pub fn row(&self, protocol: &str) -> String {
+        format!("{}/{protocol}", self.name())
+    }
+
+    /// Runs the workload once on a fresh thread, and checks its situation and its safety.
+    pub fn measure(&self, protocol: &Registration) -> WorkloadOutcome {
+        isolated(&*protocol.protocol, || self.measure_on_this_thread(protocol))
+    }
+
+    fn measure_on_this_thread(&self, protocol: &Registration) -> WorkloadOutcome {
+        if is_server(&*protocol.protocol) || protocol.place().is_some() {
+            return WorkloadOutcome::Unsupported;
+        }
+        let started_ns = clock_ns();
+        let measured = catch_unwind(AssertUnwindSafe(|| match self {
+            Workload::Path(path) => measure_path(path, protocol),
+            Workload::Scenario(plan) => measure_scenario(plan, protocol),
+        }));
+        match measured {
+            Ok(Ok(Some(costs))) => {
+                WorkloadOutcome::Measured(Costs { whole_ns: clock_ns() - started_ns, ..costs })
+            }
+            Ok(Ok(None) | Err(RunError::Settings(LaunchError::NotSimulated { .. }))) => {
+                WorkloadOutcome::Unsupported
+            }
+            Ok(Err(RunError::Unsafe(violations))) => WorkloadOutcome::Unsafe(violations),
+            Ok(Err(error)) => WorkloadOutcome::Failed(error.to_string()),
+            Err(panic) if StopReason::of(&*panic).is_some() => resume_unwind(panic),
+            Err(panic) => WorkloadOutcome::Failed(panic_message(&*panic)),
+        }
+    }
+}
+
+impl WorkloadOutcome {
+    /// Returns the costs, if there are any.
+    pub fn costs(&self) -> Option<&Costs> {
+        if let WorkloadOutcome::Measured(costs) = self { Some(costs) } else { None }
+    }
+}
+
+fn measure_path(path: &CodePath, protocol: &Registration) -> Result<Option<Costs>, RunError> {
+    let Some(job) = path.job_for(protocol) else { return Ok(None) };
+    let (ran, spent) = with_meter(false, || {
+        let mut script = Script::start(&job)?;
+        let played = (path.script)(&mut script);
+        let wait_ns = script.mean_wait_ns();
+        // A violation explains a failure, and so comes first.
+        match (script.check(), played) {
+            (Ok(safety), played) => require_safe(&safety).and(played),
+            (Err(error), played) => played.and(Err(error)),
+        }
+        .map(|()| wait_ns)
+    });
+    match ran {
+        // Some paths need a leader, and only a running cluster shows whether it has one.
+        Err(RunError::NoLeader(_)) => Ok(None),
+        ran => Ok(Some(costs_of(spent, ran?, &job))),
+    }
+}
+
+fn measure_scenario(plan: &Plan, protocol: &Registration) -> Result<Option<Costs>, RunError> {
+    let mut job = job_of(protocol, plan, Limits::default());
+    if let Some(percent) = plan.read_percent {
+        let Some(mode) = read_modes(&job.protocol.descriptor()).into_iter().next() else { return Ok(None) };
+        job.settings.extend(mode.with_reads(percent));
+    }
+    if job.refusal().is_some() {
+        return Ok(None);
+    }
+    let (row, spent) = with_meter(true, || job.run_on_this_thread(Path::new("."), &Progress::default()));
+    require_safe(&row.safety)?;
+    match row.outcome {
+        Outcome::Failed { reason } => Err(RunError::Failed(reason)),
+        Outcome::Interrupted => resume_unwind(Box::new(StopReason::Interrupted)),
+        Outcome::Completed | Outcome::Unsafe => Ok(Some(costs_of(spent, None, &job))),
+    }
+}
+
+fn costs_of(spent: Spent, wait_ns: Option<u64>, job: &Job) -> Costs {
+    let Spent { cpu_ns, allocations, held_bytes, counters, log_writes } = spent;
+    let counts_heap = ThreadHeapCounts::now().is_some() && !job.protocol.descriptor().particulars.heap_varies;
+    let values = [
+        Some(counters.traffic.iter().map(|sent| sent.messages).sum()),
+        Some(counters.traffic.iter().map(|sent| sent.bytes).sum()),
+        Some(counters.syncs),
+        Some(log_writes),
+        Some(counters.log_bytes),
+        Some(counters.signatures),
+        Some(counters.verifications + counters.macs),
+        counts_heap.then_some(allocations),
+        counts_heap.then_some(held_bytes),
+        wait_ns,
+    ];
+    let counts = COUNTS.iter().zip(values).filter_map(|(key, value)| Some((key.to_string(), value? as f64)));
+    Costs { cpu_ns, whole_ns: cpu_ns, counts: counts.collect() }
+}

@@ -1,0 +1,338 @@
+//! The paths through a library, each with its script. A script prepares its situation, measures it, and fails if the
+//! situation did not occur.
+
+use std::time::Duration;
+
+use consensus_bench_data::plan::Plan;
+use consensus_bench_data::scenario::StorageConfig;
+use protocol_core::{Behaviour, Change, Descriptor, Fault, Members, Order, ReplicaId};
+
+use super::super::RunError;
+use super::script::{Played, Script, require};
+use crate::control::{can_change_members, live_leader};
+use crate::job::{Job, Limits};
+use crate::reading::read_modes;
+use crate::settle::job_of;
+use crate::suite::Registration;
+
+const SMALL_BYTES: usize = 128;
+const LARGE_BYTES: usize = 64 << 10;
+const STATE_BYTES: u64 = 2_000_000;
+/// The number of requests that are sent at once.
+const BURST: usize = 64;
+const READ_PERCENT: f64 = 90.0;
+/// The tunable with which an adapter lets followers serve reads.
+const FOLLOWER_READS: &str = "follower_reads_flag";
+/// The time after which a follower has accepted a burst, and does not know yet that it is decided.
+const UNTIL_ACCEPTED: Duration = Duration::from_micros(700);
+
+/// A path through a library, with the script that takes it.
+#[derive(Debug)]
+pub struct CodePath {
+    /// The name of its workload.
+    pub name: &'static str,
+    pub(super) replicas: usize,
+    pub(super) payload_bytes: usize,
+    /// Adapts a job's settings to the path, and returns whether its protocol has the path.
+    pub(super) fit: fn(&mut Job) -> bool,
+    pub(super) script: fn(&mut Script) -> Played,
+}
+
+const fn path(name: &'static str, fit: fn(&mut Job) -> bool, script: fn(&mut Script) -> Played) -> CodePath {
+    CodePath { name, replicas: 3, payload_bytes: SMALL_BYTES, fit, script }
+}
+
+/// All paths. docs/reference/workloads.md describes them.
+pub static PATHS: [CodePath; 17] = [
+    path("small_writes", writes_only, |script| steady(script, 32, BURST)),
+    CodePath {
+        payload_bytes: LARGE_BYTES,
+        ..path(
+            "large_commands",
+            |job| job.plan.payload_bytes > SMALL_BYTES && writes_only(job),
+            |script| steady(script, 8, 8),
+        )
+    },
+    path("quorum_reads", |job| reads_in_mode(job, "quorum"), |script| steady(script, 128, 16)),
+    path("lease_reads", |job| reads_in_mode(job, "lease"), |script| steady(script, 128, 16)),
+    path("log_reads", |job| reads_in_mode(job, "log"), |script| steady(script, 64, 16)),
+    path("follower_reads", reads_at_followers, follower_reads),
+    CodePath { replicas: 5, ..path("idle", |_| true, idle) },
+    CodePath {
+        replicas: 13,
+        ..path("many_replicas", |job| job.plan.replicas > 4, |script| steady(script, 8, 16))
+    },
+    path("election", |job| survives_a_crash(job) && has_log(job), election),
+    path("restart", survives_a_crash, restart),
+    path("catch_up", |job| survives_a_crash(job) && has_log(job), catch_up),
+    path("snapshot", |job| survives_a_crash(job) && takes_snapshots(job), snapshot),
+    CodePath {
+        replicas: 5,
+        ..path("member_change", |job| can_change_members(&*job.protocol), member_change)
+    },
+    path("loss", |_| true, loss),
+    path("refused", survives_a_crash, refused),
+    path("attack", |job| survives_a_crash(job) && attack_of(&job.protocol.descriptor()).is_some(), attack),
+    CodePath { replicas: 8, ..path("rejoin", |job| job.protocol.descriptor().order == Order::Set, rejoin) },
+];
+
+impl CodePath {
+    /// Returns the path with this name.
+    pub fn named(name: &str) -> Option<&'static CodePath> {
+        PATHS.iter().find(|path| path.name == name)
+    }
+
+    /// Returns whether a protocol's description says that it has this path.
+    pub fn is_taken_by(&self, protocol: &Registration) -> bool {
+        self.job_for(protocol).is_some()
+    }
+
+    /// Returns the cluster and the settings with which a protocol takes this path, or `None` if it has no such path.
+    pub(super) fn job_for(&self, protocol: &Registration) -> Option<Job> {
+        let descriptor = protocol.protocol.descriptor();
+        let plan = Plan {
+            replicas: self.replicas.min(descriptor.cluster_sizes.1),
+            payload_bytes: self
+                .payload_bytes
+                .min(descriptor.particulars.largest_payload_bytes.unwrap_or(usize::MAX)),
+            storage: StorageConfig::Wal,
+            ..Plan::named(self.name)
+        };
+        let mut job = job_of(protocol, &plan, Limits::default());
+        // A quorum that the settings fix may not suit a cluster of this size.
+        ((self.fit)(&mut job) && job.check_settings().is_ok()).then_some(job)
+    }
+}
+
+fn writes_only(job: &mut Job) -> bool {
+    let modes = read_modes(&job.protocol.descriptor());
+    job.settings.extend(modes.first().into_iter().flat_map(|mode| mode.with_reads(0.0)));
+    true
+}
+
+fn reads_in_mode(job: &mut Job, name: &str) -> bool {
+    let mode = read_modes(&job.protocol.descriptor()).into_iter().find(|mode| mode.name == name);
+    mode.map(|mode| job.settings.extend(mode.with_reads(READ_PERCENT))).is_some()
+}
+
+fn reads_at_followers(job: &mut Job) -> bool {
+    job.settings.insert(FOLLOWER_READS.into(), 1.0);
+    job.protocol.descriptor().tunables.iter().any(|one| one.name == FOLLOWER_READS)
+        && reads_in_mode(job, "quorum")
+}
+
+fn has_log(job: &Job) -> bool {
+    job.protocol.descriptor().order == Order::Total
+}
+
+fn survives_a_crash(job: &mut Job) -> bool {
+    let descriptor = job.protocol.descriptor();
+    let tolerates = |settings| (descriptor.tolerates)(job.plan.replicas, &settings) > 0;
+    descriptor.order != Order::Set && job.checked_settings().is_ok_and(tolerates)
+}
+
+fn takes_snapshots(job: &Job) -> bool {
+    job.protocol.supports(&Change::Compact { state_bytes: STATE_BYTES })
+}
+
+/// Returns the attack that is measured: equivocation, or else the protocol's first.
+fn attack_of(descriptor: &Descriptor) -> Option<Behaviour> {
+    let mut lies = descriptor.particulars.behaviours.iter().copied().filter(|&one| one != Behaviour::Honest);
+    lies.clone().find(|&one| one == Behaviour::Equivocate).or_else(|| lies.next())
+}
+
+fn steady(script: &mut Script, rounds: usize, burst: usize) -> Played {
+    script.commit(2, burst)?;
+    script.measure(|script| script.commit(rounds, burst))
+}
+
+/// Sends requests one by one, so that reads arrive while writes are being decided.
+fn follower_reads(script: &mut Script) -> Played {
+    let (follower, before) = (script.follower(), script.observe().resubmissions);
+    script.measure(|script| {
+        for _ in 0..512 {
+            script.send_reading_at(follower)?;
+            script.pass(Duration::from_micros(150));
+        }
+        script.drain()
+    })?;
+    require(script.observe().resubmissions == before, "the follower sent its readers to another replica")
+}
+
+fn idle(script: &mut Script) -> Played {
+    script.measure(|script| {
+        script.pass(Duration::from_secs(20));
+        Ok(())
+    })?;
+    // Idle replicas must stay ready.
+    require(script.observe().replicas.iter().all(|replica| replica.live), "an idle replica stopped")
+}
+
+/// Cuts off the leader with a burst of requests that it cannot commit, until another replica leads.
+fn election(script: &mut Script) -> Played {
+    script.commit(2, BURST)?;
+    script.measure(|script| {
+        for _ in 0..8 {
+            let deposed = script.leader()?;
+            for peer in script.replicas().into_iter().filter(|&peer| peer != deposed) {
+                script.inject(Fault::Cut { from: deposed, to: peer })?;
+                script.inject(Fault::Cut { from: peer, to: deposed })?;
+            }
+            script.send(BURST / 2);
+            // Where leaders rotate, the deposed one may have its next turn by the time that the requests are answered.
+            let before = script.acknowledged;
+            let is_replaced = |script: &mut Script| {
+                Ok(script.acknowledged > before
+                    || live_leader(&script.observe()).is_some_and(|new| new != deposed))
+            };
+            script.wait("no other replica became leader", is_replaced)?;
+            script.inject(Fault::Heal)?;
+            script.drain()?;
+            script.catch_up(deposed)?;
+        }
+        Ok(())
+    })
+}
+
+fn restart(script: &mut Script) -> Played {
+    script.commit(32, BURST)?;
+    let follower = script.follower();
+    script.measure(|script| {
+        for _ in 0..4 {
+            script.inject(Fault::Crash(follower))?;
+            script.inject(Fault::Restart(follower))?;
+            script.catch_up(follower)?;
+        }
+        Ok(())
+    })?;
+    require(script.observe().replicas[follower.index()].counters.log_bytes > 0, "the replica wrote no log")
+}
+
+/// Crashes a follower that holds undecided entries, and returns it.
+fn crash_follower(script: &mut Script) -> Result<ReplicaId, RunError> {
+    script.commit(1, BURST)?;
+    let follower = script.follower();
+    script.send(BURST);
+    script.pass(UNTIL_ACCEPTED);
+    script.inject(Fault::Crash(follower))?;
+    script.drain().map(|()| follower)
+}
+
+fn catch_up(script: &mut Script) -> Played {
+    let follower = crash_follower(script)?;
+    script.commit(32, BURST)?;
+    script.measure(|script| {
+        script.inject(Fault::Restart(follower))?;
+        script.catch_up(follower)
+    })
+}
+
+/// Has the running replicas take a snapshot of a large state, which a returning follower then needs.
+fn snapshot(script: &mut Script) -> Played {
+    let follower = crash_follower(script)?;
+    script.commit(4, BURST)?;
+    script.measure(|script| {
+        for id in script.replicas().into_iter().filter(|&id| id != follower) {
+            let before = script.standing(id).compactions;
+            script.change(id, Change::Compact { state_bytes: STATE_BYTES })?;
+            script.wait_under_load("no snapshot was taken", |script| {
+                script.standing(id).compactions > before
+            })?;
+            script.commit(3, 1)?;
+        }
+        script.inject(Fault::Restart(follower))?;
+        script.wait_under_load("no snapshot arrived", |script| {
+            script.standing(follower).state_bytes == STATE_BYTES
+        })?;
+        script.catch_up(follower)
+    })
+}
+
+/// Removes a follower and adds it again, several times.
+fn member_change(script: &mut Script) -> Played {
+    script.commit(1, BURST)?;
+    script.measure(|script| {
+        for _ in 0..8 {
+            let (all, follower) = (script.replicas(), script.follower());
+            set_members(script, &all.iter().copied().filter(|&id| id != follower).collect())?;
+            script.inject(Fault::Crash(follower))?;
+            script.commit(1, 1)?;
+            script.inject(Fault::Restart(follower))?;
+            set_members(script, &all)?;
+            script.catch_up(follower)?;
+        }
+        Ok(())
+    })
+}
+
+/// Asks the leader for these members until it has them.
+fn set_members(script: &mut Script, wanted: &Members) -> Played {
+    let replicas = script.replicas().len();
+    script.wait("the members did not change", |script| {
+        let Ok(leader) = script.leader() else { return Ok(false) };
+        if wanted.contains(&leader) && script.standing(leader).has_members(wanted, replicas) {
+            return Ok(true);
+        }
+        script.change(leader, Change::Members(wanted.clone())).map(|()| false)
+    })
+}
+
+fn loss(script: &mut Script) -> Played {
+    const ROUNDS: usize = 64;
+    let (healthy_ns, all) = (script.usual_wait_ns(8)?, script.replicas());
+    for (&from, &to) in all.iter().flat_map(|from| all.iter().map(move |to| (from, to))) {
+        if from != to {
+            script.inject(Fault::Degrade { from, to, extra_delay: Duration::ZERO, loss: 0.1 })?;
+        }
+    }
+    script.measure(|script| script.commit(ROUNDS, 8))?;
+    let has_effect = script.mean_wait_ns() != healthy_ns || script.acknowledged < 8 * ROUNDS as u64;
+    script.inject(Fault::Heal)?;
+    require(has_effect, "the losses had no effect on any request")
+}
+
+/// Serves requests while a follower is down, so that its peers hear at once that their links to it are closed.
+fn refused(script: &mut Script) -> Played {
+    script.commit(1, BURST)?;
+    let follower = script.follower();
+    script.measure(|script| {
+        script.inject(Fault::Crash(follower))?;
+        for _ in 0..64 {
+            script.commit(1, 4)?;
+            script.pass(Duration::from_millis(50));
+        }
+        Ok(())
+    })
+}
+
+/// Makes the leader Byzantine.
+fn attack(script: &mut Script) -> Played {
+    let (healthy_ns, liar, before) = (script.usual_wait_ns(8)?, script.leader()?, script.observe().view);
+    let behaviour = attack_of(&script.descriptor).unwrap_or_default();
+    script.measure(|script| {
+        script.inject(Fault::Corrupt(liar, behaviour))?;
+        script.commit(16, 8)
+    })?;
+    let now = script.observe();
+    let is_accused = now.replicas.iter().any(|replica| !replica.misbehaviour.is_empty());
+    require(
+        is_accused || now.view != before || script.mean_wait_ns() != healthy_ns,
+        "the attack had no effect",
+    )
+}
+
+/// Lets a member of a gossip cluster fail for long enough to be noticed, and return.
+fn rejoin(script: &mut Script) -> Played {
+    let member = script.follower();
+    script.measure(|script| {
+        for _ in 0..2 {
+            script.inject(Fault::Crash(member))?;
+            script.pass(Duration::from_secs(5));
+            script.inject(Fault::Restart(member))?;
+            let has_update = |script: &Script| script.observe().replicas[member.index()].delivered > 0;
+            script.wait_under_load("no update reached the member that returned", has_update)?;
+            script.drain()?;
+        }
+        Ok(())
+    })
+}

@@ -1,0 +1,192 @@
+//! The steps from which the script of a path is made.
+
+use std::time::Duration;
+
+use consensus_bench_data::results::Safety;
+use protocol_core::{
+    Change, Costs, Descriptor, Fault, Members, Observation, Order, ReplicaId, SimulationSpec, Standing,
+};
+
+use super::super::RunError;
+use super::super::virtual_time::simulated::{NEVER, spec};
+use super::super::virtual_time::{VirtualClients, meter};
+use crate::control::{live_leader, max_delivered};
+use crate::job::Job;
+
+/// The duration of a flush. With it, replicas hold entries that are not durable yet, as they do on a real disk.
+const FLUSH_NS: f64 = 100_000.0;
+/// The first and the longest interval at which a wait checks its condition.
+const FIRST_POLL: Duration = Duration::from_millis(1);
+const LONGEST_POLL: Duration = Duration::from_millis(64);
+/// The virtual time after which a wait fails.
+const WAIT_LIMIT: Duration = Duration::from_secs(120);
+/// The clients' timeout for gossip, which may miss a replica and then never answers.
+const GOSSIP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The result of a step.
+pub(super) type Played = Result<(), RunError>;
+
+/// A cluster on a local network with its clients.
+pub(super) struct Script {
+    clients: VirtualClients,
+    pub(super) descriptor: Descriptor,
+    /// The requests that were acknowledged since `forget_answers`, and their total time.
+    pub(super) acknowledged: u64,
+    waited_ns: u64,
+}
+
+impl Script {
+    /// Launches the job's cluster, and waits until it serves.
+    pub(super) fn start(job: &Job) -> Result<Script, RunError> {
+        let costs = Costs { fsync_ns: FLUSH_NS, ..Costs::default() };
+        let spec = SimulationSpec { costs, ..spec(job, "lan", job.plan.replicas, job.plan.seed)? };
+        let clients = VirtualClients::start(&*job.protocol, &spec, job.plan.payload_bytes)?;
+        let mut script =
+            Script { clients, descriptor: job.protocol.descriptor(), acknowledged: 0, waited_ns: 0 };
+        script.pass(spec.timing.election_max);
+        script.wait_under_load("no request was acknowledged", |script| script.acknowledged > 0)?;
+        script.drain()?;
+        Ok(script)
+    }
+
+    /// Runs the part of the script whose costs count.
+    pub(super) fn measure(&mut self, part: impl FnOnce(&mut Script) -> Played) -> Played {
+        self.forget_answers();
+        meter::switch_on(&*self.clients.simulation);
+        let played = part(self);
+        meter::switch_off(&*self.clients.simulation);
+        played
+    }
+
+    /// Returns the mean response time of some bursts of this size.
+    pub(super) fn usual_wait_ns(&mut self, burst: usize) -> Result<Option<u64>, RunError> {
+        self.forget_answers();
+        self.commit(4, burst).map(|()| self.mean_wait_ns())
+    }
+
+    fn forget_answers(&mut self) {
+        (self.acknowledged, self.waited_ns) = (0, 0);
+    }
+
+    /// Returns the mean response time of the answers that are not forgotten, or `None` if there are none.
+    pub(super) fn mean_wait_ns(&self) -> Option<u64> {
+        self.waited_ns.checked_div(self.acknowledged)
+    }
+
+    /// Checks the replicas' logs and the clients' reads. This must be the last call.
+    pub(super) fn check(&mut self) -> Result<Safety, RunError> {
+        self.clients.check()
+    }
+
+    pub(super) fn observe(&self) -> Observation {
+        self.clients.simulation.observe()
+    }
+
+    pub(super) fn standing(&self, id: ReplicaId) -> Standing {
+        self.clients.simulation.standing(id)
+    }
+
+    pub(super) fn replicas(&self) -> Members {
+        ReplicaId::all(self.observe().replicas.len()).collect()
+    }
+
+    pub(super) fn leader(&self) -> Result<ReplicaId, RunError> {
+        live_leader(&self.observe()).ok_or(RunError::NoLeader(Duration::ZERO))
+    }
+
+    /// Returns the last replica that does not lead.
+    pub(super) fn follower(&self) -> ReplicaId {
+        let leader = self.observe().leader;
+        self.replicas().into_iter().rfind(|&id| Some(id) != leader).unwrap_or(ReplicaId(0))
+    }
+
+    pub(super) fn inject(&mut self, fault: Fault) -> Played {
+        Ok(self.clients.simulation.inject(fault)?)
+    }
+
+    pub(super) fn change(&mut self, at: ReplicaId, change: Change) -> Played {
+        self.clients.simulation.change(at, change).map_err(|error| RunError::Failed(error.to_string()))
+    }
+
+    /// Sends `count` requests at once.
+    pub(super) fn send(&mut self, count: usize) {
+        let now = self.clients.now();
+        let deadline = if self.descriptor.order == Order::Set { now + GOSSIP_TIMEOUT } else { NEVER };
+        (0..count).for_each(|_| self.clients.send(now, deadline));
+    }
+
+    /// Sends one request, to `reader` if it is a read.
+    pub(super) fn send_reading_at(&mut self, reader: ReplicaId) -> Played {
+        if !self.clients.next_is_read() {
+            self.send(1);
+            return Ok(());
+        }
+        require(self.clients.send_to(reader, self.clients.now(), NEVER), "clients cannot ask a follower")
+    }
+
+    /// Lets virtual time pass.
+    pub(super) fn pass(&mut self, time: Duration) {
+        self.clients.simulation.run_until(self.clients.now() + time);
+        for answered in self.clients.take_answers().iter().filter(|answered| answered.outcome.is_ok()) {
+            self.acknowledged += 1;
+            self.waited_ns += answered.answered.0 - answered.submitted.0;
+        }
+    }
+
+    /// Sends `rounds` bursts of requests, each after the previous one was answered.
+    pub(super) fn commit(&mut self, rounds: usize, burst: usize) -> Played {
+        let before = self.acknowledged;
+        for _ in 0..rounds {
+            self.send(burst);
+            self.drain()?;
+        }
+        require(self.acknowledged > before, "no request was acknowledged")
+    }
+
+    /// Waits until no request is open.
+    pub(super) fn drain(&mut self) -> Played {
+        self.wait("a request got no answer", |script| Ok(script.clients.open() == 0))
+    }
+
+    /// Waits until a replica has applied as much as the most advanced one has now. Registers have no order, so for them
+    /// it only serves some requests.
+    pub(super) fn catch_up(&mut self, id: ReplicaId) -> Played {
+        if self.descriptor.order != Order::Total {
+            return self.commit(1, 16);
+        }
+        let most = max_delivered(&self.observe());
+        let has_all = |script: &Script| script.observe().replicas[id.index()].delivered >= most;
+        self.wait_under_load("a replica did not catch up", has_all)
+    }
+
+    /// Waits like `wait`, and keeps one request open. Many protocols repair a replica only when there is new work.
+    pub(super) fn wait_under_load(&mut self, failure: &str, is_done: impl Fn(&Script) -> bool) -> Played {
+        self.wait(failure, |script| {
+            let is_done = is_done(script);
+            script.send(usize::from(!is_done && script.clients.open() == 0));
+            Ok(is_done)
+        })
+    }
+
+    /// Lets time pass until `is_done`, or fails with `failure`.
+    pub(super) fn wait(
+        &mut self,
+        failure: &str,
+        mut is_done: impl FnMut(&mut Script) -> Result<bool, RunError>,
+    ) -> Played {
+        let (limit, mut poll) = (self.clients.now() + WAIT_LIMIT, FIRST_POLL);
+        while !is_done(self)? {
+            if self.clients.now() >= limit {
+                return Err(RunError::Failed(format!("{failure} within {WAIT_LIMIT:?} of virtual time")));
+            }
+            self.pass(poll);
+            poll = LONGEST_POLL.min(2 * poll);
+        }
+        Ok(())
+    }
+}
+
+/// Fails unless a path's situation has occurred.
+pub(super) fn require(has_occurred: bool, otherwise: &str) -> Played {
+    if has_occurred { Ok(()) } else { Err(RunError::Failed(otherwise.into())) }
+}

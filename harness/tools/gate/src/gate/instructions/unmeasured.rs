@@ -1,0 +1,167 @@
+//! Finds the changed functions that no workload has measured.
+//!
+//! An inlined function can run without leaving an instruction on any of its lines. So a function is named only if the
+//! program has a symbol for it, and neither that symbol nor any of its lines has run.
+
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+use std::path::Path;
+
+use consensus_bench_profile::{function_symbols, implementing_type, short_name};
+use proc_macro2::{Delimiter, TokenStream, TokenTree};
+
+use super::callgrind::Executed;
+use crate::gate::commits::Commits;
+
+/// The most functions that are named.
+const MAX_NAMED: usize = 8;
+/// The crates of the harness and the contract, whose functions are not under test.
+const OWN_CRATES: [&str; 2] = ["consensus_bench", "protocol_core"];
+
+/// A function of a source file.
+#[derive(Debug, PartialEq)]
+struct Function {
+    /// The name, after that of its type if it is a method.
+    name: String,
+    lines: RangeInclusive<usize>,
+    body: String,
+}
+
+/// Returns the note for the report, or `None` if no function is certainly unmeasured.
+pub(super) fn note(commits: &Commits, program: &Path, executed: &[Executed]) -> Option<String> {
+    let ((base, head), files) = (commits.both()?, commits.changed_code()?);
+    let symbols = function_symbols(program)?;
+    let mut named = Vec::new();
+    for file in
+        files.into_iter().filter(|file| Path::new(file).extension().is_some_and(|ending| ending == "rs"))
+    {
+        let [before, after] = [&base.commit, &head.commit].map(|commit| {
+            String::from_utf8_lossy(&head.repository.file_at(commit, file).unwrap_or_default()).into_owned()
+        });
+        // The compiler names a file by its path in the workspace, or by its whole path.
+        let path = Path::new(file).strip_prefix(&head.workspace_path).unwrap_or(Path::new(file));
+        let found = unmeasured(path, [&before, &after], &symbols, executed);
+        named.extend(found.iter().map(|one| format!("{} ({file}:{})", one.name, one.lines.start())));
+    }
+    let more = named.split_off(named.len().min(MAX_NAMED)).len();
+    let more = if more > 0 { format!(", and {more} more") } else { String::new() };
+    (!named.is_empty())
+        .then(|| format!("no workload has measured these changed functions: {}{more}", named.join(", ")))
+}
+
+/// Returns the functions that differ between two versions of the file at `path`, and certainly did not run.
+fn unmeasured(
+    path: &Path,
+    [before, after]: [&str; 2],
+    symbols: &[String],
+    executed: &[Executed],
+) -> Vec<Function> {
+    let files = || executed.iter().flat_map(|one| &one.lines).map(|(file, lines)| (Path::new(file), lines));
+    // Without line tables, inlined code would seem not to run.
+    let sources = path.ancestors().find(|folder| folder.ends_with("src")).unwrap_or(path);
+    if !files().any(|(file, _)| file.ancestors().any(|folder| folder.ends_with(sources))) {
+        return Vec::new();
+    }
+    let lines =
+        BTreeSet::from_iter(files().filter(|(file, _)| file.ends_with(path)).flat_map(|(_, lines)| lines));
+    let (before, mut changed) = (functions_of(before), functions_of(after));
+    changed.retain(|one| {
+        let last = one.name.rsplit("::").next().unwrap_or_default();
+        let is_it = |symbol: &String| {
+            symbol.contains(last) && short_name(symbol) == one.name && is_in(path, one, symbol)
+        };
+        before.iter().all(|old| (&old.name, &old.body) != (&one.name, &one.body))
+            && lines.iter().all(|line| !one.lines.contains(line))
+            && symbols.iter().any(is_it)
+            && !executed.iter().any(|workload| workload.functions.keys().any(is_it))
+    });
+    changed
+}
+
+/// Returns whether a symbol with the function's name can belong to the code under test in this file. A method is
+/// identified by its type, and any other function by its module.
+fn is_in(path: &Path, function: &Function, symbol: &str) -> bool {
+    let module = match path.file_stem().and_then(|stem| stem.to_str()) {
+        Some("mod") => path.parent().and_then(Path::file_name).and_then(|folder| folder.to_str()),
+        Some("lib") => symbol.split("::").next(),
+        stem => stem,
+    };
+    let is_own = OWN_CRATES.iter().any(|name| symbol.trim_start_matches('<').starts_with(name));
+    !is_own
+        && (function.name.contains("::")
+            || module.is_some_and(|module| symbol.contains(&format!("{module}::{}", function.name))))
+}
+
+fn functions_of(text: &str) -> Vec<Function> {
+    let mut found = Vec::new();
+    text.parse().into_iter().for_each(|tokens| collect_functions(tokens, None, &mut found));
+    found
+}
+
+/// Adds the functions among these items, which belong to the type `owner` if there is one.
+fn collect_functions(items: TokenStream, owner: Option<&str>, found: &mut Vec<Function>) {
+    let mut head: Vec<TokenTree> = Vec::new();
+    for token in items {
+        match token {
+            TokenTree::Group(body) if body.delimiter() == Delimiter::Brace => {
+                let at = |word: &str| {
+                    head.iter().position(|token| matches!(token, TokenTree::Ident(ident) if ident == word))
+                };
+                if let Some(name) = at("fn")
+                    .and_then(|index| head.get(index + 1))
+                    .filter(|name| matches!(name, TokenTree::Ident(_)))
+                {
+                    found.push(Function {
+                        name: owner.map_or_else(|| name.to_string(), |owner| format!("{owner}::{name}")),
+                        lines: name.span().start().line..=body.span().end().line,
+                        body: body.to_string(),
+                    });
+                } else if let Some(index) = at("impl") {
+                    let text = TokenStream::from_iter(head.drain(index..)).to_string();
+                    let owner = implementing_type(&text.replace(" <", "<").replace(" :: ", "::"));
+                    collect_functions(body.stream(), owner.as_deref(), found);
+                } else if at("mod").is_some() {
+                    collect_functions(body.stream(), None, found);
+                }
+                head.clear();
+            }
+            TokenTree::Punct(end) if end.as_char() == ';' => head.clear(),
+            token => head.push(token),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BEFORE: &str = "struct Log<T>(T);
+impl<T: Clone> Store for Log<T> {
+    fn compact(&self) { one() }
+    fn append(&self) { one() }
+    fn inlined(&self) { one() }
+    fn also_inlined(&self) { one() }
+}
+fn repair() -> impl Sized { one() }
+fn untouched() { /* a comment */ }
+";
+
+    #[test]
+    fn only_a_changed_function_with_a_symbol_that_never_ran_is_named() {
+        let after = BEFORE.replace("one()", "two()").replace("a comment", "another");
+        let method = |name: &str| format!("<mine::log::Log<T> as mine::Store>::{name}");
+        let mut symbols = Vec::from(["compact", "append", "also_inlined"].map(method));
+        symbols.extend(["mine::log::repair", "mine::log::untouched", "other::inlined"].map(String::from));
+        let named = |file: &str| {
+            let ran = Executed {
+                total: 9,
+                functions: [(method("append"), 9)].into(),
+                lines: [(file.into(), [6].into())].into(),
+            };
+            let found = unmeasured("mine/src/log.rs".as_ref(), [BEFORE, &after], &symbols, &[ran]);
+            Vec::from_iter(found.into_iter().map(|one| (one.name, *one.lines.start())))
+        };
+        assert_eq!(named("/gate/head/mine/src/log.rs"), [("Log::compact".into(), 3), ("repair".into(), 8)]);
+        assert_eq!(named("???"), [], "there are no line tables");
+    }
+}

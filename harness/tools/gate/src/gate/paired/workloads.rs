@@ -1,0 +1,81 @@
+//! The workloads in the paired tier.
+
+use consensus_bench_paired::workloads::{Surveyed, survey};
+use consensus_bench_paired::{BlockQuantity, ComparisonError, PairedComparison, SideFailure};
+use consensus_bench_run::workloads::Workload;
+
+use super::judging::unfinished_finding;
+use super::rows::{ProtocolSides, judged_quantities};
+use crate::gate::workloads::{describe_unsupported, judge_surveyed_counts};
+use crate::report::{Finding, TierReport};
+
+/// The comparisons of workloads, and what their surveys have found.
+#[derive(Default)]
+pub(super) struct TimedWorkloads {
+    pub(super) comparisons: Vec<PairedComparison>,
+    judges_counts: bool,
+    surveys: Vec<(String, Vec<Surveyed>)>,
+    judged: usize,
+    findings: Vec<Finding>,
+    notes: Vec<String>,
+}
+
+impl TimedWorkloads {
+    pub(super) fn new(judges_counts: bool) -> TimedWorkloads {
+        TimedWorkloads { judges_counts, ..TimedWorkloads::default() }
+    }
+
+    /// Surveys the workloads of a protocol that the policy does not ignore, and adds their comparisons.
+    pub(super) fn add(
+        &mut self,
+        sides: &ProtocolSides<'_>,
+        workloads: &[Workload],
+        progress: &impl Fn(&str),
+    ) {
+        let (protocol, both) = (&sides.head.protocol, [&sides.base, &sides.head]);
+        let quantity = |one: &Workload| {
+            judged_quantities(sides.policy, &one.row(protocol), &[BlockQuantity::WORKLOAD_CPU]).pop()
+        };
+        let workloads = Vec::from_iter(workloads.iter().filter(|one| quantity(one).is_some()).cloned());
+        let Some(first) = workloads.first() else { return };
+        progress(&format!("workloads of {protocol}"));
+        let surveyed = match survey(both, &workloads) {
+            Ok(surveyed) => surveyed,
+            Err(
+                ComparisonError::Base(SideFailure::Unsupported, _)
+                | ComparisonError::Head(SideFailure::Unsupported, _),
+            ) => {
+                let note = "the workloads are not timed, because one of the programs has none or other ones";
+                return self
+                    .notes
+                    .extend((!self.notes.iter().any(|known| known == note)).then(|| note.into()));
+            }
+            Err(failure) => {
+                return self.findings.push(unfinished_finding(&first.row(protocol), &failure, sides.policy));
+            }
+        };
+        for one in &surveyed {
+            let row = one.workload.row(protocol);
+            self.findings
+                .extend(one.failure().map(|failure| unfinished_finding(&row, &failure, sides.policy)));
+            self.notes.extend(one.reason_not_timed().map(|reason| format!("{row} is not timed: {reason}")));
+            self.comparisons
+                .extend(quantity(&one.workload).and_then(|cpu| one.comparison(both, sides.copy, cpu)));
+        }
+        if self.judges_counts {
+            let (judged, findings) = judge_surveyed_counts(protocol, &surveyed, sides.policy);
+            self.judged += judged;
+            self.findings.extend(findings);
+            self.surveys.push((protocol.clone(), surveyed));
+        }
+    }
+
+    pub(super) fn add_to(self, report: &mut TierReport) {
+        let all = self.surveys.iter().flat_map(|(protocol, surveyed)| {
+            surveyed.iter().map(|one| (protocol.as_str(), &one.workload, &one.outcomes[1]))
+        });
+        report.notes.extend(self.notes.into_iter().chain(describe_unsupported(all)));
+        report.judged += self.judged;
+        report.findings.extend(self.findings);
+    }
+}

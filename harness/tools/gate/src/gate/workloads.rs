@@ -1,0 +1,133 @@
+//! The counts of workloads as values and findings, which the exact tier and comparisons of two programs share.
+
+use consensus_bench_compare::ExactValues;
+use consensus_bench_data::metric::Key;
+use consensus_bench_paired::workloads::Surveyed;
+use consensus_bench_run::workloads::{COUNTS, Costs, Workload, WorkloadOutcome};
+use consensus_bench_table::distinct;
+
+use super::values::{ReferenceSource, UnitAndDirection, judge_values};
+use crate::policy::Policy;
+use crate::report::{Finding, FindingVerdict, Tier};
+
+/// A protocol's workload with its outcome.
+#[derive(Clone, Debug)]
+pub struct CountedWorkload {
+    /// The workload.
+    pub workload: Workload,
+    /// The name of the protocol.
+    pub protocol: String,
+    /// The outcome.
+    pub outcome: WorkloadOutcome,
+}
+
+impl CountedWorkload {
+    /// Returns the name of its row.
+    pub fn row(&self) -> String {
+        self.workload.row(&self.protocol)
+    }
+
+    /// Returns the verdict and its reason if a path failed or was unsafe. A scenario has a row that says so.
+    pub fn failure(&self) -> Option<(FindingVerdict, String)> {
+        match (&self.workload, &self.outcome) {
+            (Workload::Path(_), WorkloadOutcome::Unsafe(violations)) => {
+                Some((FindingVerdict::Unsafe, violations.clone()))
+            }
+            (Workload::Path(_), WorkloadOutcome::Failed(reason)) => {
+                Some((FindingVerdict::Missing, format!("it failed: {reason}")))
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Returns `others` together with the counts of the workloads.
+pub(super) fn values_of(others: &ExactValues, counted: &[CountedWorkload]) -> ExactValues {
+    let known = others
+        .metrics()
+        .filter_map(|(row, metric)| Some((row.into(), metric.into(), others.get(row, metric)?)));
+    let costs = counted.iter().filter_map(|one| Some((one.row(), one.outcome.costs()?)));
+    known.chain(costs.flat_map(|(row, costs)| named_counts(row, costs))).collect()
+}
+
+fn named_counts(row: String, costs: &Costs) -> impl Iterator<Item = (String, String, f64)> {
+    costs.counts.iter().map(move |(metric, value)| (row.clone(), metric.clone(), *value))
+}
+
+/// Returns the key of a workload's count with this name.
+pub fn count_named(metric: &str) -> Option<&'static Key> {
+    COUNTS.into_iter().find(|key| key.name() == metric)
+}
+
+/// Returns the unit and direction of a workload's count.
+pub(super) fn unit_of_count(metric: &str) -> Option<UnitAndDirection> {
+    let quantity = count_named(metric)?.quantity();
+    Some(UnitAndDirection { unit: quantity.unit.into(), better: quantity.better })
+}
+
+/// Judges the counts that both sides of a protocol's survey have. Returns their number, and the findings.
+pub fn judge_surveyed_counts(
+    protocol: &str,
+    surveyed: &[Surveyed],
+    policy: &Policy,
+) -> (usize, Vec<Finding>) {
+    let [base, head] = [0, 1].map(|side| {
+        let both = surveyed.iter().filter_map(|one| Some((one.workload.row(protocol), one.costs()?[side])));
+        ExactValues::from_iter(both.flat_map(|(row, costs)| named_counts(row, costs)))
+    });
+    let known = |_: &str, metric: &str| unit_of_count(metric);
+    let (judged, mut findings) =
+        judge_values(Tier::Exact, &base, &head, ReferenceSource::Base, known, policy);
+    findings.retain(|finding| finding.base.and(finding.head).is_some());
+    (judged, findings)
+}
+
+/// Returns one line that names the paths that protocols do not have, or `None` if they have all.
+pub fn describe_unsupported<'a>(
+    all: impl Iterator<Item = (&'a str, &'a Workload, &'a WorkloadOutcome)>,
+) -> Option<String> {
+    let lacking = all.filter(|(_, workload, outcome)| {
+        matches!(workload, Workload::Path(_)) && **outcome == WorkloadOutcome::Unsupported
+    });
+    let lacking = Vec::from_iter(lacking.map(|(protocol, workload, _)| (protocol, workload.name())));
+    let of_protocol = |protocol: &str| {
+        let names = lacking.iter().filter(|(other, _)| *other == protocol).map(|(_, name)| *name);
+        format!("{protocol} has no {}", Vec::from_iter(names).join(", "))
+    };
+    let lines =
+        Vec::from_iter(distinct(lacking.iter().map(|(protocol, _)| *protocol)).into_iter().map(of_protocol));
+    (!lines.is_empty()).then(|| format!("Of the workloads, {}.", lines.join("; ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench_data::metric::{HELD_HEAP_BYTES, TOTAL_ALLOCATIONS};
+
+    use super::*;
+
+    #[test]
+    fn only_the_held_heap_has_a_tolerance() {
+        let regressed = |allocations: f64, held: f64| {
+            let side = |values: [f64; 2]| {
+                let counts = [TOTAL_ALLOCATIONS, HELD_HEAP_BYTES]
+                    .map(Key::to_string)
+                    .into_iter()
+                    .zip(values)
+                    .collect();
+                WorkloadOutcome::Measured(Costs { counts, ..Costs::default() })
+            };
+            let workload = Workload::paths().next().unwrap();
+            let surveyed = Surveyed { workload, outcomes: [side([1e3, 1e3]), side([allocations, held])] };
+            let (judged, findings) = judge_surveyed_counts("a", &[surveyed], &Policy::shipped().unwrap());
+            assert_eq!(judged, 2);
+            assert!(
+                findings
+                    .iter()
+                    .all(|one| one.verdict == FindingVerdict::Regressed && one.row == "small_writes/a")
+            );
+            Vec::from_iter(findings.into_iter().map(|finding| finding.metric))
+        };
+        assert_eq!(regressed(1_001.0, 1_019.0), ["total_allocations"]);
+        assert_eq!(regressed(1_000.0, 1_021.0), ["held_heap_bytes"]);
+    }
+}

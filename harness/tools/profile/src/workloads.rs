@@ -1,0 +1,120 @@
+//! Finds the functions behind a cost of a workload that has grown. Both programs sample themselves while they repeat the
+//! workload.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use consensus_bench_data::child::ask;
+use consensus_bench_data::metric::{self, Key};
+use consensus_bench_load::quantity::{count, in_unit};
+use consensus_bench_paired::SideSetup;
+use consensus_bench_paired::request::{ChildRequest, WorkloadsRequest};
+use consensus_bench_paired::workloads::SURVEY_TIMEOUT;
+use consensus_bench_run::resources::keep_free_pages;
+use consensus_bench_run::suite::Registration;
+use consensus_bench_run::workloads::{METERED_FUNCTION, Workload};
+
+use crate::Stack;
+use crate::attribution::attribute_stack;
+use crate::culprits::inclusive_samples;
+use crate::grown::{FunctionSamples, grown_functions};
+use crate::sampling::{Causes, CountedEvent, Sampling};
+
+/// The workload is repeated until its metered part has had this much CPU time, or `LONGEST` has passed.
+const SAMPLED_CPU: Duration = Duration::from_millis(1_500);
+const LONGEST: Duration = Duration::from_secs(8);
+/// The time for which the workload is repeated while counted events are sampled.
+const SAMPLED_EVENTS: Duration = Duration::from_millis(300);
+/// The counts whose events can be sampled.
+const EVENTS: [(&Key, CountedEvent); 5] = [
+    (metric::TOTAL_ALLOCATIONS, CountedEvent::Allocations),
+    (metric::HELD_HEAP_BYTES, CountedEvent::AllocatedBytes),
+    (metric::TOTAL_MESSAGES, CountedEvent::Messages),
+    (metric::TOTAL_FLUSHES, CountedEvent::Flushes),
+    (metric::TOTAL_SIGNATURE_CHECKS, CountedEvent::Signatures),
+];
+
+/// Returns the functions in which a workload's metric grew from the base's value to the head's, one per line. The
+/// list is empty if the metric has no events to sample, or a side can't profile itself.
+pub fn causes_in_workload(
+    sides: [&SideSetup; 2],
+    workload: &Workload,
+    key: &Key,
+    values: [f64; 2],
+) -> Vec<String> {
+    if !has_causes(key) {
+        return Vec::new();
+    }
+    let sample = |side: &SideSetup| {
+        let asked = Box::new(WorkloadsRequest::new(side, std::slice::from_ref(workload)));
+        let request = ChildRequest::WorkloadProfile { asked, metric: key.to_string() };
+        ask::<FunctionSamples>(&side.program, &request, SURVEY_TIMEOUT).ok()
+    };
+    let (base, head) = std::thread::scope(|scope| {
+        let base = scope.spawn(|| sample(sides[0]));
+        let head = sample(sides[1]);
+        (base.join().ok().flatten(), head)
+    });
+    let grown = base.zip(head).map(|(base, head)| grown_functions([&base, &head], values));
+    let line = |(function, added): (String, f64)| match key.quantity().unit {
+        "1" => format!("+{} in {function}", count(added)),
+        // What a function allocates is known, but not how much of that it keeps.
+        "bytes" => format!("more is allocated in {function}"),
+        unit => format!("+{} in {function}", in_unit(added, unit)),
+    };
+    grown.into_iter().flatten().map(line).collect()
+}
+
+/// Returns whether functions can be named for a workload's metric.
+pub fn has_causes(key: &Key) -> bool {
+    key == metric::TOTAL_CPU_NS || event_of(key.name()).is_some()
+}
+
+fn event_of(metric: &str) -> Option<CountedEvent> {
+    EVENTS.iter().find(|(key, _)| key.name() == metric).map(|(_, event)| *event)
+}
+
+/// Repeats the workloads in this process, and samples the CPU time or the events that `metric` counts. The result is
+/// empty if this system cannot sample.
+pub fn sample_workloads(protocol: &Registration, workloads: &[Workload], metric: &str) -> FunctionSamples {
+    keep_free_pages();
+    let repeat = |longest: Duration| {
+        let (started, mut cpu_ns) = (Instant::now(), 0);
+        for workload in workloads.iter().cycle() {
+            let Some(spent_ns) = workload.measure(protocol).costs().map(|costs| costs.cpu_ns) else { return };
+            cpu_ns += spent_ns;
+            if Duration::from_nanos(cpu_ns) >= SAMPLED_CPU || started.elapsed() >= longest {
+                return;
+            }
+        }
+    };
+    let of_cpu = || {
+        let sampling = Sampling::start().ok()?;
+        repeat(LONGEST);
+        Some((sampling.stop().ok()?.stacks, 1.0))
+    };
+    let of_events = |event| {
+        let causes = Causes::start()?;
+        repeat(SAMPLED_EVENTS);
+        let seen = causes.stop().into_iter().find(|seen| seen.of == event)?;
+        let weight: u64 = seen.stacks.iter().map(|stack| stack.samples).sum();
+        Some((seen.stacks, seen.looks as f64 / weight.max(1) as f64))
+    };
+    let (mut stacks, samples_per_weight) =
+        event_of(metric).map_or_else(of_cpu, of_events).unwrap_or_default();
+    // The heap that is held may have been allocated at the launch.
+    stacks.retain(|stack| metric == metric::HELD_HEAP_BYTES.name() || is_metered(stack));
+    // The sampling error depends on the number of samples, and not on the events that each represents.
+    let scaled = |weight: u64| (weight as f64 * samples_per_weight).round() as u64;
+    let mut functions = BTreeMap::new();
+    stacks
+        .iter()
+        .for_each(|stack| *functions.entry(attribute_stack(stack).function).or_default() += stack.samples);
+    let [functions, within] = [functions, inclusive_samples(&stacks)]
+        .map(|all| all.into_iter().map(|(name, weight)| (name, scaled(weight))).collect());
+    FunctionSamples { all: scaled(stacks.iter().map(|stack| stack.samples).sum()), functions, within }
+}
+
+fn is_metered(stack: &Stack) -> bool {
+    stack.frames.iter().any(|frame| frame.function.contains(METERED_FUNCTION))
+}
