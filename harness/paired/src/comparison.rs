@@ -94,6 +94,8 @@ pub enum ComparisonLoad {
         path: Option<&'static str>,
         /// The number of timed runs in a block.
         runs: u64,
+        /// Whether an earlier run has made the change a suspect, so that all rounds are fresh.
+        is_suspect: bool,
         /// The approximate duration of a block.
         seconds: f64,
     },

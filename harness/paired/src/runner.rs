@@ -86,7 +86,12 @@ fn run_until_decided(
 ) -> Vec<PairedResult> {
     // Screening is repeated only in the first half of the time, so that a late suspect still gets its fresh rounds.
     let (started, for_screening) = (Instant::now(), plan.first_half());
-    let mut all = Vec::from_iter(comparisons.iter().map(|spec| MeasuredRounds::new(spec.quantities.clone())));
+    let mut all = Vec::from_iter(comparisons.iter().map(|spec| match spec.load {
+        ComparisonLoad::Workload { is_suspect: true, .. } => {
+            MeasuredRounds::of_suspect(spec.quantities.clone())
+        }
+        _ => MeasuredRounds::new(spec.quantities.clone()),
+    }));
     let mut calibrated = Vec::from_iter(comparisons.iter().map(|_| None));
     let mut open = Vec::from_iter(0..comparisons.len());
     let mut advance = |index: usize, number: u64| {

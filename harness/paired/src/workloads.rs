@@ -27,6 +27,8 @@ pub const SURVEY_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// A block repeats its workload for about this long, and at most `MAX_RUNS` times.
 const BLOCK_TIME: Duration = Duration::from_millis(50);
 const MAX_RUNS: u64 = 8;
+/// A head whose survey took this many times the CPU time of the base is a suspect.
+const SUSPECT_FACTOR: u64 = 3;
 /// A cluster that does less, as some do when idle, has no time worth a verdict.
 const SHORTEST_TIMED: Duration = Duration::from_millis(1);
 /// A workload that takes longer is only counted, because a verdict on its time needs dozens of runs.
@@ -190,7 +192,10 @@ impl Surveyed {
             return None;
         }
         let whole_ns = base.whole_ns.midpoint(head.whole_ns).max(1);
-        let runs = (BLOCK_TIME.as_nanos() as u64).div_ceil(whole_ns).min(MAX_RUNS);
+        // So large a change needs neither screening nor a warm-up, which would take long with the slower side.
+        let is_suspect = head.cpu_ns > SUSPECT_FACTOR * base.cpu_ns;
+        let runs =
+            if is_suspect { 0 } else { (BLOCK_TIME.as_nanos() as u64).div_ceil(whole_ns).min(MAX_RUNS) };
         let (path, cluster) = match &self.workload {
             Workload::Path(path) => (Some(path.name), Plan::named(path.name)),
             Workload::Scenario(plan) => (None, (**plan).clone()),
@@ -198,7 +203,12 @@ impl Surveyed {
         Some(PairedComparison {
             name: self.workload.row(&sides[HEAD].protocol),
             cluster,
-            load: ComparisonLoad::Workload { path, runs, seconds: ((1 + runs) * whole_ns) as f64 / 1e9 },
+            load: ComparisonLoad::Workload {
+                path,
+                runs,
+                is_suspect,
+                seconds: ((1 + runs) * whole_ns) as f64 / 1e9,
+            },
             quantities: vec![quantity],
             base: sides[BASE].clone(),
             copy: copy.into(),

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use consensus_bench_compare::answer::{Answer, AnswerCell, VerdictBasis};
+use consensus_bench_compare::answer::{Answer, AnswerCell, VerdictBasis, sort_by_importance};
 use consensus_bench_compare::{RanMetric, RanRow, RelativeChange, Verdict};
 use consensus_bench_data::metric::Key;
 use consensus_bench_gate::gate::output::{ALONE, command_of_path, size_of_change};
@@ -231,7 +231,7 @@ pub(super) fn add_to_answer(
         shown.extend(line.counts(answer));
     }
     let mut worse = Vec::from_iter(shown.iter_mut().filter(|one| one.cell.verdict == Verdict::Worse));
-    worse.sort_by(|a, b| a.cell.by_importance(&b.cell));
+    sort_by_importance(&mut worse, |one| &one.cell);
     let worst_path = worse.iter().find(|one| matches!(one.workload, Workload::Path(_)));
     let command = worst_path.map(|one| command_of_path(&one.workload.row(&one.of.sides[1].protocol)));
     for one in worse.into_iter().take(MAX_PROFILED).filter(|one| may_profile(&one.cell.line)) {

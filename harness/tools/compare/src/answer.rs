@@ -2,6 +2,7 @@
 //! their causes.
 
 use std::cmp::Ordering;
+use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION};
@@ -113,8 +114,13 @@ impl AnswerCell {
         ratio.ln().abs()
     }
 
+    /// Returns whether a change is too large for a percentage. A workload always had some cost to compare with.
+    fn is_shown_whole(&self, change: f64) -> bool {
+        change > MAX_RELATIVE_CHANGE && self.subject.is_none()
+    }
+
     /// Orders cells from the largest regression to those without a change.
-    pub fn by_importance(&self, other: &AnswerCell) -> Ordering {
+    fn by_importance(&self, other: &AnswerCell) -> Ordering {
         const ORDER: [Verdict; 5] =
             [Verdict::Worse, Verdict::Unknown, Verdict::Differs, Verdict::Better, Verdict::Same];
         let rank = |cell: &AnswerCell| ORDER.iter().position(|&verdict| verdict == cell.verdict);
@@ -137,7 +143,7 @@ impl AnswerCell {
             (VerdictBasis::Busy | VerdictBasis::LeftOut, _) => NOTHING.into(),
             (VerdictBasis::Blocks { .. }, Verdict::Same) => self.verdict_label().into(),
             (_, Verdict::Same) => "equal".into(),
-            (VerdictBasis::Blocks { unit, before, change, .. }, _) if *change > MAX_RELATIVE_CHANGE => {
+            (VerdictBasis::Blocks { unit, before, change, .. }, _) if self.is_shown_whole(*change) => {
                 format!("+{} {}", quantity::in_unit(before * change, unit), self.verdict_label())
             }
             (VerdictBasis::Blocks { change, .. }, _) => {
@@ -162,7 +168,7 @@ impl AnswerCell {
             )
         };
         match &self.basis {
-            VerdictBasis::Blocks { unit, before, change, .. } if *change > MAX_RELATIVE_CHANGE => {
+            VerdictBasis::Blocks { unit, before, change, .. } if self.is_shown_whole(*change) => {
                 // A side with a value of zero is stored as 1, so that the change is finite.
                 values(if *before > 1.0 { *before } else { 0.0 }, before * (1.0 + change), *unit)
             }
@@ -272,7 +278,7 @@ impl Answer {
     /// Returns the cells that changed, the largest regression first.
     pub fn changed_cells(&self) -> Vec<&AnswerCell> {
         let mut changed = Vec::from_iter(self.cells.iter().filter(|cell| cell.has_changed()));
-        changed.sort_by(|a, b| a.by_importance(b));
+        sort_by_importance(&mut changed, |cell| cell);
         changed
     }
 
@@ -327,6 +333,19 @@ impl Answer {
     }
 }
 
+/// Sorts items by their cells, the largest regression first. A cell that the grid hides behind a worse one comes after all
+/// that it shows, so that one protocol's many workloads do not displace the other protocols.
+pub fn sort_by_importance<T>(items: &mut Vec<T>, cell_of: impl Fn(&T) -> &AnswerCell) {
+    items.sort_by(|a, b| cell_of(a).by_importance(cell_of(b)));
+    let mut seen = BTreeSet::new();
+    let hidden = Vec::from_iter(items.extract_if(.., |item| {
+        let cell = cell_of(item);
+        !seen.insert((cell.line.clone(), cell.column.clone()))
+    }));
+    items.extend(hidden);
+    items.sort_by_key(|item| cell_of(item).verdict != Verdict::Worse);
+}
+
 fn truncate_lines(mut lines: Vec<String>) -> Vec<String> {
     if lines.len() > MAX_LINES {
         let more = lines.split_off(MAX_LINES).len();
@@ -339,6 +358,28 @@ fn truncate_lines(mut lines: Vec<String>) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::{Comparison, RanMetric, RanRow};
+
+    #[test]
+    fn a_shared_column_shows_its_worst_cell_and_every_protocol_is_named_early() {
+        let cell = |(line, subject, verdict, after): (&str, &str, Verdict, f64)| {
+            let basis = VerdictBasis::Simulated { unit: "1", before: 10.0, after };
+            AnswerCell {
+                subject: Some(subject.into()),
+                ..AnswerCell::new(line, "other paths", verdict, basis)
+            }
+        };
+        let cells = [
+            ("a", "idle", Verdict::Better, 1.0),
+            ("a", "loss", Verdict::Worse, 30.0),
+            ("a", "snapshot", Verdict::Worse, 50.0),
+            ("b", "restart", Verdict::Worse, 11.0),
+        ];
+        let mut cells = Vec::from(cells.map(cell));
+        sort_by_importance(&mut cells, |cell| cell);
+        let order = Vec::from_iter(cells.iter().filter_map(|cell| cell.subject.as_deref()));
+        assert_eq!(order, ["snapshot", "restart", "loss", "idle"]);
+        assert_eq!(cells[0].describe_change(), "worse: a snapshot 10.0 → 50.0, +400 %, in virtual time");
+    }
 
     #[test]
     fn one_screen_has_the_grid_the_changes_with_their_causes_and_what_was_left_out() {
