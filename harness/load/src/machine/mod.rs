@@ -110,8 +110,9 @@ pub(crate) fn thread_cpu_ns() -> Option<u64> {
 pub fn process_cpu_ns() -> Option<u64> {
     #[cfg(target_os = "linux")]
     {
-        let time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
-        Some(time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64)
+        // rustix would look for the kernel's vDSO, which crashes under valgrind.
+        let time = nix::time::ClockId::CLOCK_PROCESS_CPUTIME_ID.now().ok()?;
+        Some(std::time::Duration::from(time).as_nanos() as u64)
     }
     #[cfg(not(target_os = "linux"))]
     None
