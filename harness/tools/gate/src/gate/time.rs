@@ -10,7 +10,8 @@ fn weight(tier: Tier) -> f64 {
     match tier {
         Tier::Safety | Tier::Exact => 0.0,
         Tier::Paired => 3.0,
-        Tier::Instructions | Tier::Targets => 1.0,
+        Tier::Instructions => 2.0,
+        Tier::Targets => 1.0,
     }
 }
 
@@ -60,8 +61,8 @@ mod tests {
         budget.started = Instant::now().checked_sub(Duration::from_secs(300)).unwrap();
         let minutes =
             |budget: &TimeBudget, tier| (budget.deadline_for(tier) - Instant::now()).as_secs_f64() / 60.0;
-        // Five minutes are left, which is less than this tier's own share of the ten.
-        assert!((minutes(&budget, Tier::Paired) - 6.0).abs() < 0.1);
+        // Five minutes are left, and the tier keeps its own half of the ten.
+        assert!((minutes(&budget, Tier::Paired) - 5.0).abs() < 0.1);
         assert!((minutes(&budget, Tier::Targets) - 5.0).abs() < 0.1);
         budget.excluded += Duration::from_secs(180);
         assert!((minutes(&budget, Tier::Targets) - 8.0).abs() < 0.1);
