@@ -132,6 +132,8 @@ pub struct Session {
     details: bool,
     /// Whether a regression against the baseline sets the exit code.
     fails_on_regression: bool,
+    /// Whether the comparison with a baseline found anything worse.
+    has_regressed: bool,
     /// Whether a comparison without any verdict is a failure.
     needs_a_verdict: bool,
     /// The knobs to double. Every row is run again for each knob.
@@ -197,6 +199,7 @@ impl Session {
             descriptors: BTreeMap::new(),
             details: false,
             fails_on_regression: false,
+            has_regressed: false,
             needs_a_verdict: false,
             knobs: Vec::new(),
             overview: None,

@@ -32,6 +32,9 @@ const POLICY: &str = "[paired]\nblock_ms = 30\nscreen_pairs = 5\nconfirm_pairs =
 const LOOP: &str = "--exact commit/primary-backup/clients=1 --warm-up-time 0.02 --measurement-time 0.05";
 const SAMPLES: &str = "criterion/commit/primary-backup/clients=1";
 
+/// The file whose presence lets a regression exit with 0.
+const LENIENT: &str = "lenient";
+
 /// A folder in which the overview runs.
 struct Workspace(tempfile::TempDir);
 
@@ -53,7 +56,8 @@ impl Workspace {
         let mut program = std::process::Command::new(std::env::current_exe().unwrap());
         program.args(arguments.split(' ')).current_dir(&self.0).env_clear();
         program.env("CONSENSUS_BENCH_HOME", self.path("home")).env("CRITERION_HOME", self.path("criterion"));
-        program.env(bench::FILE_VARIABLE, "s.toml").env("CONSENSUS_BENCH_FAIL_ON_REGRESSION", "1");
+        let fails = if self.path(LENIENT).exists() { "0" } else { "1" };
+        program.env(bench::FILE_VARIABLE, "s.toml").env("CONSENSUS_BENCH_FAIL_ON_REGRESSION", fails);
         let output = program.output().unwrap();
         let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         assert!(code.is_none() || output.status.code() == code, "{arguments}: {}:\n{printed}", output.status);
@@ -198,6 +202,9 @@ fn only_a_real_run_that_passes_replaces_a_baseline() {
         at.says("cost --baseline main --save-baseline main", 3, "is not saved, because the run failed");
     }
     at.says("cost --baseline main --save-baseline new", 3, "baseline `new`: 1 row saved");
+    fs::write(at.path(LENIENT), "").unwrap();
+    at.says("cost --baseline main --save-baseline main", 0, "is worse than that baseline");
+    at.refuses("cost --load-baseline main --save-baseline copy", "measures nothing that could be saved");
     at.says("brief --save-baseline main", 0, "and 1 of earlier runs kept");
 }
 

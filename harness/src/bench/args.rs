@@ -244,7 +244,11 @@ fn split_baseline_flag(arguments: impl IntoIterator<Item = String>) -> Option<(S
 fn pair_flags(arguments: impl IntoIterator<Item = String>) -> Vec<(String, Option<String>)> {
     let mut arguments = arguments.into_iter();
     let mut flags = Vec::new();
-    while let Some(argument) = arguments.next() {
+    while let Some(mut argument) = arguments.next() {
+        // Short flags may be combined, as in `-vb main`.
+        while argument.len() > 2 && ["-v", "-n"].iter().any(|flag| argument.starts_with(flag)) {
+            flags.push((format!("-{}", argument.remove(1)), None));
+        }
         let (flag, mut value) = match argument.split_once('=') {
             Some((flag, value)) if flag.starts_with("--") => (flag.to_string(), Some(value.to_string())),
             _ => match argument.split_at_checked(2) {
@@ -301,7 +305,9 @@ mod tests {
 
     #[test]
     fn a_short_flag_may_have_its_value_attached() {
-        for line in ["--bench -sold", "--bench -s=old", "--bench -s old"] {
+        for line in
+            ["--bench -sold", "--bench -s=old", "--bench -s old", "--bench -vns old", "--bench -nsold"]
+        {
             assert_eq!(parse(line).save_baseline.as_deref(), Some("old"), "{line}");
         }
     }

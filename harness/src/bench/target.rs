@@ -52,6 +52,11 @@ impl BenchTarget {
         if let Some(Err(error)) = args.save_baseline.as_deref().map(check_name) {
             return report_error(&error, exit_code_of(&error));
         }
+        if args.save_baseline.is_some() && criterion_flags.load_baseline.is_some() {
+            return usage_error(
+                &"`--load-baseline` measures nothing that could be saved; copy a baseline with `cargo consensus-bench baseline save NEW OLD`",
+            );
+        }
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will lose results: {error}");
         }

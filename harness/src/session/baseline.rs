@@ -136,6 +136,7 @@ impl Session {
         if let Some(line) = answer.judged.not_compared().filter(|_| self.fails_on_regression) {
             note!("{line}");
         }
+        self.has_regressed = answer.cells.iter().any(|cell| cell.verdict == Verdict::Worse);
         // An incomplete comparison fails the overview, even if regressions do not.
         let has_none =
             self.needs_a_verdict && answer.cells.iter().all(|cell| cell.verdict == Verdict::Unknown);
@@ -184,6 +185,9 @@ impl Session {
             () if has_failed && self.store.baseline_folder(name).is_some() => {
                 Some("the run failed; to accept a change, save the baseline without comparing")
             }
+            () if self.has_regressed && self.options.baselines.compare.as_deref() == Some(name) => Some(
+                "the run is worse than that baseline; to accept a change, save the baseline without comparing",
+            ),
             () => None,
         };
         if let Some(reason) = refusal {

@@ -50,7 +50,12 @@ pub(super) fn write_counts(suite: &Suite, store: &Store, protocols: &[String]) -
     }
     let code = report_uncounted(counted, &refused);
     // Counting all protocols drops the rows of removed protocols. A protocol that failed keeps its old row.
-    let keeps = |row: &str| !protocols.is_empty() || has_failed(row, counted, &refused);
+    let is_of_another = |row: &str| {
+        let protocol = row.split('/').nth(1).unwrap_or_default();
+        let is_it = |name: &String| name == protocol || protocol.split(':').next() == Some(name);
+        !protocols.is_empty() && !protocols.iter().any(is_it)
+    };
+    let keeps = |row: &str| is_of_another(row) || has_failed(row, counted, &refused);
     let values = before.only(keeps).with(counts.values().without_zeros());
     let has_new_counts = code == EXIT_OK || counted.values().rows().next().is_some();
     if has_new_counts && values.rows().next().is_some() {

@@ -135,8 +135,13 @@ pub fn answer(
     }
     let (policy, _) = workspace_policy(options.store, None)?;
     let mut rerun = Rerun::new(options, &policy);
-    let of_workloads =
-        subjects::with_workloads([base, head], &subjects, &answer.judged.comparison, options, &policy);
+    let of_workloads = subjects::with_workloads(
+        [base, head],
+        &subjects,
+        &answer.judged.comparison,
+        options,
+        (&policy, &mut answer.notes),
+    );
     for subject in subjects {
         rerun.add(subject).unwrap_or_else(|not_run| answer.judged.enter(not_run));
     }

@@ -114,7 +114,7 @@ pub(super) fn with_workloads(
     subjects: &[RerunRow<'_>],
     comparison: &Comparison,
     options: &RerunOptions<'_>,
-    policy: &Policy,
+    (policy, notes): (&Policy, &mut Vec<String>),
 ) -> Vec<(String, [SideSetup; 2], Vec<Workload>)> {
     // A study can't inject its slow-down into a workload.
     if options.budget.is_zero() || options.planted.is_some() {
@@ -143,12 +143,17 @@ pub(super) fn with_workloads(
                 side_setup(options.store, "base", base, base_row),
                 side_setup(options.store, "head", head, head_row),
             ];
-            if let [Ok(base), Ok(head)] = sides {
-                lines.push((
-                    name,
-                    [base, head],
-                    vec![Workload::Scenario(Box::new(head_row.row.plan.clone()))],
-                ));
+            match sides {
+                [Ok(base), Ok(head)] => {
+                    lines.push((
+                        name,
+                        [base, head],
+                        vec![Workload::Scenario(Box::new(head_row.row.plan.clone()))],
+                    ));
+                }
+                [Err((side, error)), _] | [_, Err((side, error))] => {
+                    notes.push(format!("The CPU time of {name} is not compared: {side}: {error}."));
+                }
             }
         }
     }

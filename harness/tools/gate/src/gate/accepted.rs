@@ -19,11 +19,13 @@ use crate::report::{
 /// The path of the file within a workspace.
 pub(super) const FILE: &str = "ci/accepted.toml";
 /// The metrics that can be accepted, with their tiers. A changed count is accepted by committing it.
-const ACCEPTABLE_METRICS: [(&str, Tier); 9] = [
+const ACCEPTABLE_METRICS: [(&str, Tier); 11] = [
+    (metric::TOTAL_INSTRUCTIONS.name(), Tier::Instructions),
     (metric::INSTRUCTIONS_PER_COMMIT.name(), Tier::Instructions),
     (metric::ALLOCATIONS_PER_COMMIT.name(), Tier::Instructions),
     (metric::ALLOCATED_BYTES_PER_COMMIT.name(), Tier::Instructions),
     (metric::CPU_NS_PER_COMMIT.name(), Tier::Paired),
+    (metric::TOTAL_CPU_NS.name(), Tier::Paired),
     (metric::THROUGHPUT_PER_S.name(), Tier::Paired),
     (metric::RESPONSE_NS_P50.name(), Tier::Paired),
     (metric::LONGEST_PAUSE_NS.name(), Tier::Paired),

@@ -1,5 +1,6 @@
 //! The two commits of a change. They are resolved once, and everything else about the change is read from them.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use consensus_bench_data::store::Store;
@@ -13,6 +14,8 @@ use crate::report::{SideDescription, Tier};
 
 /// The length of a commit hash in messages.
 const SHORT_HASH_LEN: usize = 10;
+/// The lines with which Rust builds another file into a program, even a picture or a document.
+const INCLUDE_LINES: &str = r"#\[path|include(_str|_bytes)?!";
 
 /// The head, and the base if there is one.
 #[derive(Default)]
@@ -181,20 +184,43 @@ impl Commits {
         let (base, head) = self.both_if_clean().filter(|(base, _)| !base.changed_files.is_empty())?;
         let versions =
             |file: &str| [&base.commit, &head.commit].map(|side| head.repository.file_at(side, file));
-        Some(
-            base.changed_files
-                .iter()
-                .filter(|file| !comments::is_same_code(file, || versions(file)))
-                .collect(),
-        )
+        let included = included_files(head.repository.rust_lines(&head.commit, INCLUDE_LINES));
+        let is_code = |file: &&String| {
+            let is_built_in =
+                included.contains(Path::new(file)) && comments::is_same_code(file, || [None, None]);
+            is_built_in || !comments::is_same_code(file, || versions(file))
+        };
+        Some(base.changed_files.iter().filter(is_code).collect())
     }
 
     /// Returns a workspace file as it was before the change: in the base or, without a base, in the latest commit.
     pub(super) fn file_before_change(&self, path: &str) -> Option<Vec<u8>> {
         let head = self.head.as_ref()?;
-        head.repository
-            .file_at(self.base.as_ref().map_or(&head.commit, |base| &base.commit), &head.path_of(path))
+        let (repository, path) = (&head.repository, head.path_of(path));
+        let commit = self.base.as_ref().map_or(&head.commit, |base| &base.commit);
+        // Git follows no symbolic link in a path.
+        let real = repository.place_of(&repository.root.join(&path));
+        repository.file_at(commit, &real.to_string_lossy()).or_else(|| repository.file_at(commit, &path))
     }
+}
+
+/// Returns the files that these lines of Rust files include in a program, as paths from the top of the repository.
+fn included_files(lines: Vec<(String, String)>) -> BTreeSet<PathBuf> {
+    let resolve = |file: &str, literal: &str| {
+        let mut path = PathBuf::from(file).with_file_name("");
+        for part in literal.split('/').filter(|part| *part != ".") {
+            if part == ".." {
+                path.pop();
+            } else {
+                path.push(part);
+            }
+        }
+        path
+    };
+    let of_code = lines.iter().filter(|(_, line)| !line.contains("doc = "));
+    of_code
+        .flat_map(|(file, line)| line.split('"').skip(1).step_by(2).map(|literal| resolve(file, literal)))
+        .collect()
 }
 
 /// Returns whether `name` is the all-zero hash, which git and GitHub use for the commit before the first.
@@ -252,6 +278,14 @@ mod tests {
         assert!(!commits.has_head_moved(&store));
         git(folder.path(), &["commit", "--quiet", "--allow-empty", "--message", "y"]);
         assert!(commits.has_head_moved(&store) && commits.describe_head() == described);
+    }
+
+    #[test]
+    fn a_picture_in_a_program_is_included_and_its_documentation_is_not() {
+        let lines =
+            [r#"const A: &str = include_str!("../art/a.svg");"#, r#"#![doc = include_str!("../README.md")]"#];
+        let included = included_files(lines.map(|line| ("own/src/lib.rs".into(), line.into())).into());
+        assert_eq!(included, [PathBuf::from("own/art/a.svg")].into());
     }
 
     #[test]

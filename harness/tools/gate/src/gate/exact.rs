@@ -66,7 +66,17 @@ impl Gate<'_> {
         };
         let committed = !self.options.counts_of_base;
         let base_committed = self.base_committed().filter(|_| committed);
-        if !workloads.is_empty() && reference.metrics().all(|(_, metric)| count_named(metric).is_none()) {
+        let has_workloads =
+            |values: &ExactValues| values.metrics().any(|(_, metric)| count_named(metric).is_some());
+        if committed && self.sides.commits.base.is_some() && base_committed.is_none() {
+            notes.push(format!(
+                "the base has no {EXACT_PATH} that can be read, so no edit of the counts is declared"
+            ));
+        }
+        if !workloads.is_empty()
+            && !has_workloads(&reference)
+            && !base_committed.as_ref().is_some_and(has_workloads)
+        {
             workloads.clear();
             notes.push(match committed {
                 true => format!("the workloads are not counted, because {EXACT_PATH} has none of their counts: `{BASELINE_COMMAND}` adds them"),
@@ -292,6 +302,9 @@ fn judge(
         findings.extend(declared.into_iter().map(|finding| {
             let what = match has_task_changed(before, reference, &finding.row) {
                 true => "the change edits both the scenario and its committed counts",
+                false if finding.verdict == FindingVerdict::Missing => {
+                    "the change removes it from the committed counts"
+                }
                 false => "the committed count changes too",
             };
             let reason = Some(format!("{what}: the reviewer decides"));

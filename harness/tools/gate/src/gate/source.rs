@@ -175,6 +175,14 @@ impl Repository {
                     && self.root.join(&manifest).is_file()
                     && !untracked.contains(&manifest)
         };
+        // The status omits files that are marked as `skip-worktree` or `assume-unchanged`.
+        let tagged = entries(&self.root, &["ls-files", "-v", "-z"])?;
+        let mut hidden =
+            tagged.iter().filter(|entry| !entry.starts_with('H')).filter_map(|entry| entry.get(2..));
+        let differs = |file: &&str| {
+            std::fs::read(self.root.join(file)).is_ok_and(|now| Some(now) != self.file_at("HEAD", file))
+        };
+        let changed = changed.or_else(|| hidden.find(differs).map(String::from));
         match changed.or_else(|| untracked.iter().find(is_read).cloned()) {
             None => Ok(()),
             Some(file) => Err(SourceError::Dirty { file }),
@@ -227,9 +235,9 @@ impl Worktree {
         }
         let path = self.top.to_string_lossy();
         if git(&self.root, &["worktree", "remove", "--force", &path]).is_err() {
-            // The folder is an incomplete worktree that git does not know.
+            // The folder is an incomplete worktree that git does not know. `git worktree prune` would also drop the
+            // user's worktrees on disks that are not mounted, and the next checkout replaces a stale entry anyway.
             std::fs::remove_dir_all(&self.top).ok();
-            git(&self.root, &["worktree", "prune"]).ok();
         }
     }
 

@@ -10,7 +10,8 @@ use super::{SourceError, environment};
 const OPTIONS: &str = "--no-optional-locks --no-replace-objects -c color.ui=never -c core.fsmonitor=false \
                        -c core.hooksPath=/dev/null -c submodule.recurse=false";
 /// The options that give a checkout all files of its commit, as they were committed.
-const CHECKOUT_OPTIONS: &str = "-c core.autocrlf=false -c core.eol=lf -c core.sparseCheckout=false";
+const CHECKOUT_OPTIONS: &str =
+    "-c core.autocrlf=false -c core.eol=lf -c core.attributesFile=/dev/null -c core.sparseCheckout=false";
 
 pub(super) fn git(folder: &Path, arguments: &[&str]) -> Result<ChildExit, SourceError> {
     let mut git = environment::command("git");

@@ -15,6 +15,9 @@ struct StoredTimes {
     schema_version: u32,
     /// The files, by path.
     files: BTreeMap<String, FileStamp>,
+    /// The blob hashes of the symbolic links, by path.
+    #[serde(default)]
+    links: BTreeMap<String, String>,
 }
 
 const VERSION: u32 = 1;
@@ -31,14 +34,19 @@ struct FileStamp {
 /// build. A failure only causes unnecessary rebuilds.
 pub(super) fn restore(tree: &Path, listed: &str) {
     let path = record_path(tree);
-    let before = std::fs::read(&path).ok().and_then(|bytes| parse_record(&bytes)).unwrap_or_default();
-    let mut now = BTreeMap::new();
-    for (name, blob) in listed.split('\0').filter_map(parse_entry) {
+    let is_link = |name: &str| tree.join(name).is_symlink();
+    let (links, files): (Vec<_>, Vec<_>) =
+        listed.split('\0').filter_map(parse_entry).partition(|(name, _)| is_link(name));
+    let links =
+        BTreeMap::from_iter(links.into_iter().map(|(name, blob)| (name.to_string(), blob.to_string())));
+    // Cargo looks only at the time of a link's target, so it would miss a link that now leads to another old file.
+    let before = std::fs::read(&path)
+        .ok()
+        .and_then(|bytes| parse_record(&bytes))
+        .filter(|before| before.links == links);
+    let (before, mut now) = (before.map(|before| before.files).unwrap_or_default(), BTreeMap::new());
+    for (name, blob) in files.into_iter().filter(|(name, _)| tree.join(name).is_file()) {
         let file = tree.join(name);
-        // Builds ignore the time of a symbolic link itself.
-        if !file.symlink_metadata().is_ok_and(|metadata| metadata.is_file()) {
-            continue;
-        }
         if let Some(known) = before.get(name).filter(|known| known.blob == blob) {
             let opened = File::options().write(true).open(&file);
             opened.and_then(|opened| opened.set_modified(known.modified)).ok();
@@ -47,15 +55,15 @@ pub(super) fn restore(tree: &Path, listed: &str) {
             now.insert(name.to_string(), FileStamp { blob: blob.into(), modified });
         }
     }
-    if let Ok(bytes) = serde_json::to_vec(&StoredTimes { schema_version: VERSION, files: now }) {
+    if let Ok(bytes) = serde_json::to_vec(&StoredTimes { schema_version: VERSION, files: now, links }) {
         write_atomically(&path, &bytes).ok();
     }
 }
 
 /// Parses a record. The earliest format had only the map of files.
-fn parse_record(record: &[u8]) -> Option<BTreeMap<String, FileStamp>> {
-    let files = serde_json::from_slice(record).map(|times: StoredTimes| times.files);
-    files.or_else(|_| serde_json::from_slice(record)).ok()
+fn parse_record(record: &[u8]) -> Option<StoredTimes> {
+    let of_files = |files| StoredTimes { schema_version: VERSION, files, links: BTreeMap::new() };
+    serde_json::from_slice(record).or_else(|_| serde_json::from_slice(record).map(of_files)).ok()
 }
 
 /// Returns the path of the record. It is beside the worktree like the target directory, so that a clean-up removes
@@ -70,4 +78,28 @@ fn record_path(tree: &Path) -> PathBuf {
 fn parse_entry(line: &str) -> Option<(&str, &str)> {
     let (about, name) = line.split_once('\t')?;
     Some((name, about.split(' ').nth(1)?))
+}
+
+#[cfg(test)]
+#[cfg(unix)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_file_keeps_its_time_once_a_link_has_another_target() {
+        let folder = tempfile::tempdir().unwrap();
+        let tree = folder.path().join("head");
+        std::fs::create_dir(&tree).unwrap();
+        std::os::unix::fs::symlink("slow.rs", tree.join("main.rs")).unwrap();
+        let checked_out_at = |seconds, link: &str| {
+            let time = SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(seconds);
+            File::create(tree.join("slow.rs")).unwrap().set_modified(time).unwrap();
+            restore(&tree, &format!("120000 {link} 0\tmain.rs\x00100644 same 0\tslow.rs\0"));
+            tree.join("slow.rs").metadata().unwrap().modified().unwrap() == time
+        };
+        assert_eq!(
+            [checked_out_at(1, "a"), checked_out_at(2, "a"), checked_out_at(3, "b")],
+            [true, false, true]
+        );
+    }
 }
