@@ -175,7 +175,7 @@ fn try_flag(flag: &str, at: &Workspace) {
         "--noise-threshold" => {
             at.bench("brief --save-baseline a", 0);
             // Equal programs are timed only if their settings differ.
-            at.edit("a", "brief", |stored| stored["results"][0]["settings"]["heartbeat_ms"] = 51.into());
+            at.edit("a", "brief", |stored| stored["results"][0]["settings"]["payload_sizes_flag"] = 0.into());
             let printed = at.call("--bench brief --baseline a --noise-threshold 7", None);
             assert!(printed.contains("not worse by more than 700 %"), "{printed}");
         }

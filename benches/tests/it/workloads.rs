@@ -14,7 +14,7 @@ fn lacking(protocol: &str) -> String {
     let mut lacking = Vec::new();
     for workload in Workload::paths() {
         let row = workload.row(protocol);
-        match workload.measure(suite.get(protocol).unwrap()) {
+        match workload.count(suite.get(protocol).unwrap()) {
             WorkloadOutcome::Unsupported => lacking.push(workload.name().to_string()),
             WorkloadOutcome::Measured(costs) => {
                 for (metric, value) in costs.counts {

@@ -1,5 +1,4 @@
-//! Runs workloads in the programs of both sides. A survey runs each once, which gives its counts and shows how to time
-//! it.
+//! Runs workloads in the programs of both sides. A survey gives the counts of each, and shows how to time it.
 
 use std::path::Path;
 use std::time::Duration;
@@ -114,9 +113,9 @@ fn end_of_a_workload(outcome: WorkloadOutcome) -> WorkloadOutcome {
     std::hint::black_box(outcome)
 }
 
-/// Runs each workload once in a side's program.
+/// Runs each workload in a side's program, after a warm-up.
 pub fn outcomes_of(side: &SideSetup, workloads: &[Workload]) -> Result<Vec<WorkloadOutcome>, ChildError> {
-    let asked = WorkloadsRequest::new(side, workloads);
+    let asked = WorkloadsRequest { timed_runs: 1, ..WorkloadsRequest::new(side, workloads) };
     ask(&side.program, &ChildRequest::Workloads(Box::new(asked)), SURVEY_TIMEOUT)
 }
 
@@ -129,7 +128,7 @@ pub struct Surveyed {
     pub outcomes: [WorkloadOutcome; 2],
 }
 
-/// Runs each workload once on both sides.
+/// Runs each workload on both sides.
 pub fn survey(sides: [&SideSetup; 2], workloads: &[Workload]) -> Result<Vec<Surveyed>, ComparisonError> {
     let of_side =
         |side| outcomes_of(sides[side], workloads).map_err(|error| ComparisonError::of_side(side, error));

@@ -15,6 +15,7 @@ use consensus_bench_data::results::Better;
 use consensus_bench_data::row::{Row, RowOfRun};
 use consensus_bench_data::store::{EXACT_BASELINE, ExactValues, Store, StoreError};
 use consensus_bench_gate::gate::Programs;
+use consensus_bench_gate::gate::count_named;
 use consensus_bench_gate::gate::output::OutputFormat;
 use consensus_bench_load::interrupt;
 use consensus_bench_run::run::Limits;
@@ -236,7 +237,11 @@ impl Compare {
         let rows = recorded
             .rows()
             .map(|one| (one.row, difference_from_committed(one, &committed, &built_in, suite)));
-        let comparison = compare_rows_exact(&committed, rows);
+        // Runs have no counts of workloads.
+        let of_runs = committed.metrics().filter(|(_, metric)| count_named(metric).is_none());
+        let of_runs = of_runs
+            .filter_map(|(row, metric)| Some((row.into(), metric.into(), committed.get(row, metric)?)));
+        let comparison = compare_rows_exact(&of_runs.collect(), rows);
         match self.format() {
             Format::Text => say!("{comparison}"),
             Format::Json => say!("{}", serde_json::to_string_pretty(&comparison)?),

@@ -70,6 +70,7 @@ fn only_the_protocols_that_a_change_reaches_get_seeds() {
         repository.write(&format!("{name}/src/lib.rs"), "");
     }
     repository.write("Cargo.toml", "[workspace]\nmembers = ['protocol-*']\n");
+    repository.write(".gitignore", "target\nCargo.lock\n");
     repository.commit();
     repository.write("protocol-raft-rs/src/lib.rs", "fn changed() {}");
     repository.commit();

@@ -480,7 +480,7 @@ mod tests {
 
     #[test]
     fn an_overload_waits_in_front_of_the_cluster_even_after_its_phase() {
-        const REQUESTS: u64 = 20_000;
+        const MAX_REQUESTS: u64 = 2_000_000;
         let (pacer, stuck, timeout) =
             (Pacer::start(), Arc::new(Holding::default()), Duration::from_secs(3600));
         let cluster: Arc<dyn Cluster> = stuck.clone();
@@ -491,13 +491,11 @@ mod tests {
         let phase =
             Phase { kind: PhaseKind::Stress, duration_s: 0.1, rate_per_s: 1e6, ramp: None, requests: None };
         let committed = Committed { slot: Slot(0), output: 0, phases: Phases::default() };
-        // A cluster that has never answered gets all requests until the first one times out.
-        run_phase(&pacer, &load, &Phase { rate_per_s: 100.0, ..phase.clone() });
-        std::mem::take(&mut *locked(&stuck.0))
-            .into_iter()
-            .for_each(|request| request.reply.answer(Ok(committed)));
-        while !book.has_backlog() || book.submitted() < REQUESTS {
+        // A silent cluster is not overloaded, so this one answers a single request after each phase.
+        while !book.has_backlog() && book.submitted() < MAX_REQUESTS {
             run_phase(&pacer, &load, &phase);
+            let oldest = locked(&stuck.0).remove(0);
+            oldest.reply.answer(Ok(committed));
         }
         assert!(locked(&stuck.0).len() < book.open());
 

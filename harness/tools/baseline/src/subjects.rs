@@ -8,7 +8,7 @@ use consensus_bench_data::plan::Work;
 use consensus_bench_data::row::{Row, RowOfRun};
 use consensus_bench_data::store::{ProgramError, Store};
 use consensus_bench_data::summary::is_durable;
-use consensus_bench_gate::policy::Policy;
+use consensus_bench_gate::policy::{Policy, paths_of};
 use consensus_bench_paired::SideSetup;
 use consensus_bench_run::workloads::Workload;
 
@@ -120,8 +120,7 @@ pub(super) fn with_workloads(
     if options.budget.is_zero() || options.planted.is_some() {
         return Vec::new();
     }
-    let mut paths = policy.workloads().unwrap_or_default();
-    paths.retain(|workload| matches!(workload, Workload::Path(_)));
+    let paths = paths_of(policy);
     let stands_for_paths = |one: &&RerunRow<'_>| {
         let is_of_overview = one.line == one.row.protocol && matches!(one.row.plan.work, Work::Throughput(_));
         (is_of_overview || matches!(one.row.plan.work, Work::FixedWork(_)))

@@ -25,6 +25,7 @@ use toml::{Table, Value};
 
 pub(crate) use self::scenarios::PATHS_NAME;
 use self::scenarios::ScenariosPolicy;
+pub use self::scenarios::paths_of;
 use crate::report::{Tier, VerdictEffect};
 
 /// The policy that ships with the harness, for workspaces without one of their own.

@@ -108,6 +108,15 @@ impl Workload {
         isolated(&*protocol.protocol, || self.measure_on_this_thread(protocol))
     }
 
+    /// Runs the workload twice, and returns the second outcome. Its counts lack what a process allocates only once, so
+    /// they do not depend on what has run before.
+    pub fn count(&self, protocol: &Registration) -> WorkloadOutcome {
+        match self.measure(protocol) {
+            WorkloadOutcome::Measured(_) => self.measure(protocol),
+            other => other,
+        }
+    }
+
     fn measure_on_this_thread(&self, protocol: &Registration) -> WorkloadOutcome {
         if is_server(&*protocol.protocol) || protocol.place().is_some() {
             return WorkloadOutcome::Unsupported;

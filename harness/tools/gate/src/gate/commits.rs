@@ -200,7 +200,7 @@ impl Commits {
         let commit = self.base.as_ref().map_or(&head.commit, |base| &base.commit);
         // Git follows no symbolic link in a path.
         let real = repository.place_of(&repository.root.join(&path));
-        repository.file_at(commit, &real.to_string_lossy()).or_else(|| repository.file_at(commit, &path))
+        repository.file_at(commit, &path).or_else(|| repository.file_at(commit, &real.to_string_lossy()))
     }
 }
 

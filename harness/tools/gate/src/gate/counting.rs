@@ -168,7 +168,7 @@ fn count_workloads(
         suite.all().iter().flat_map(|one| workloads.iter().map(move |workload| (one, workload))),
     );
     on_all_cores(&all, |&(protocol, workload), limit| {
-        let outcome = stoppable(limit, || workload.measure(protocol));
+        let outcome = stoppable(limit, || workload.count(protocol));
         progress(&workload.row(&protocol.name));
         let outcome = outcome.unwrap_or_else(|_| WorkloadOutcome::Failed("it was stopped".into()));
         CountedWorkload { workload: workload.clone(), protocol: protocol.name.clone(), outcome }

@@ -40,8 +40,11 @@ impl Gate<'_> {
             return Err(GateError::BaseCounts(format!("it violated safety in {}", row_of(broken))));
         }
         let mut counted = Vec::new();
-        for one in self.suite.all().iter().filter(|_| !workloads.is_empty()) {
-            let sides = Listings::of(&built)?.sides(&one.name, Some(one), &built, &self.options.policy);
+        let listings = Listings::of(&built).ok().filter(|_| !workloads.is_empty());
+        for one in self.suite.all() {
+            let sides = listings
+                .as_ref()
+                .and_then(|listed| listed.sides(&one.name, Some(one), &built, &self.options.policy));
             // An older program has no workloads.
             let outcomes =
                 sides.and_then(|sides| outcomes_of(&sides.base, workloads).ok()).unwrap_or_default();

@@ -53,7 +53,7 @@ impl Policy {
 
     /// Returns the workloads that all tiers judge: the paths and the policy's own scenarios, as far as `[exact]` lists
     /// them. An own scenario replaces a path of the same name.
-    pub fn workloads(&self) -> Result<Vec<Workload>, ScenarioError> {
+    pub(crate) fn workloads(&self) -> Result<Vec<Workload>, ScenarioError> {
         let (own, listed) = (self.own_plans()?, &self.exact.scenarios);
         let has_paths = listed.iter().any(|name| name == PATHS_NAME) && !own.contains_key(PATHS_NAME);
         let paths = Workload::paths().filter(|path| has_paths && !own.contains_key(path.name()));
@@ -94,6 +94,12 @@ impl Policy {
         }
         Ok(all)
     }
+}
+
+/// Returns the paths that a policy has judged.
+pub fn paths_of(policy: &Policy) -> Vec<Workload> {
+    let all = policy.workloads().unwrap_or_default();
+    all.into_iter().filter(|workload| matches!(workload, Workload::Path(_))).collect()
 }
 
 #[cfg(test)]

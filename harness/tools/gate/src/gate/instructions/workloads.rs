@@ -184,7 +184,7 @@ mod tests {
             explain(&mut finding, [&executed(900, 100), &executed(again, 100), &executed(905, 195)]);
             (finding.verdict, finding.effect, finding.reason.unwrap())
         };
-        assert_eq!(explained(901), (FindingVerdict::Regressed, VerdictEffect::Block, "+95 in scan".into()));
+        assert_eq!(explained(901), (FindingVerdict::Regressed, VerdictEffect::Block, "+95.0 in scan".into()));
         let (verdict, effect, _) = explained(850);
         assert_eq!((verdict, effect), (FindingVerdict::Inconclusive, VerdictEffect::Warn));
     }
