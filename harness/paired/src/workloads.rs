@@ -17,7 +17,6 @@ use crate::error::{ComparisonError, SideFailure};
 use crate::quantity::BlockQuantity;
 use crate::request::{ChildRequest, SentWorkload, WorkloadsRequest};
 use crate::row_block::Readings;
-use crate::runner::ROW_BLOCK_TIMEOUT;
 
 /// The name of the function that a program calls after each workload, for tools that need it.
 pub const END_OF_WORKLOAD: &str = "end_of_a_workload";
@@ -238,7 +237,7 @@ pub(super) fn request_block(
 ) -> Result<Readings, ChildError> {
     let asked = WorkloadsRequest { timed_runs, ..WorkloadsRequest::new(side, &[workload]) };
     let outcomes: Vec<WorkloadOutcome> =
-        ask(program, &ChildRequest::Workloads(Box::new(asked)), 10 * ROW_BLOCK_TIMEOUT)?;
+        ask(program, &ChildRequest::Workloads(Box::new(asked)), SURVEY_TIMEOUT)?;
     let failed = |reason: String| ChildError::Failed { program: program.into(), reason };
     match outcomes.into_iter().next().unwrap_or(WorkloadOutcome::Unsupported) {
         WorkloadOutcome::Measured(costs) => {

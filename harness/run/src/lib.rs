@@ -34,7 +34,4 @@ pub mod serve;
 pub mod settle;
 pub mod subject;
 pub mod suite;
-/// The workloads in virtual time, and their costs. They are for the crates of the harness, and not exported to programs.
-pub mod workloads {
-    pub use crate::run::workloads::*;
-}
+pub mod workloads;

@@ -37,7 +37,7 @@ impl Job {
         }
     }
 
-    pub(super) fn run_on_this_thread(&self, folder: &Path, progress: &Progress) -> Row {
+    pub(crate) fn run_on_this_thread(&self, folder: &Path, progress: &Progress) -> Row {
         self.run_guarded(folder, |result, record| match &self.plan.work {
             Work::Groups { counts } => groups::run(self, counts, progress, result),
             Work::Events { .. } => events::run(
@@ -309,7 +309,7 @@ fn withhold_all_but_faults(row: &mut Row) {
     row.faults = faults;
 }
 
-pub(super) fn panic_message(panic: &(dyn Any + Send)) -> String {
+pub(crate) fn panic_message(panic: &(dyn Any + Send)) -> String {
     if let Some(error) = panic.downcast_ref::<LaunchError>() {
         return error.to_string();
     }

@@ -5,13 +5,12 @@ pub(crate) mod core_use;
 mod cpu_share;
 mod events;
 mod groups;
-mod job;
+pub(crate) mod job;
 pub(crate) mod life;
 mod live;
 pub(crate) mod needs;
 mod real_time;
-mod virtual_time;
-pub(crate) mod workloads;
+pub(crate) mod virtual_time;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -193,7 +192,7 @@ impl Job {
         times.map(metric).into()
     }
 
-    fn checked_settings(&self) -> Result<Settings, RunError> {
+    pub(crate) fn checked_settings(&self) -> Result<Settings, RunError> {
         Ok(Settings::checked(self.settings.clone(), &self.protocol.descriptor())?)
     }
 

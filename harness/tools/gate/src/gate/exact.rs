@@ -16,10 +16,9 @@ use consensus_bench_run::suite::Suite;
 
 use super::counting::{Counts, counted_plans, reason_not_countable, reason_not_simulated, runnable_plans};
 use super::error::GateError;
-use super::output::size_of_change;
 use super::paired::Listings;
 use super::tiers::{Gate, empty_report, not_run};
-use super::values::{ReferenceSource, UnitAndDirection, has_task_changed, judge_values};
+use super::values::{ReferenceSource, UnitAndDirection, has_task_changed, judge_values, size_of_change};
 use super::workloads::{CountedWorkload, count_named, describe_unsupported, unit_of_count};
 use crate::policy::Policy;
 use crate::report::{Finding, FindingVerdict, Tier, TierReport, TierStatus, VerdictEffect};

@@ -65,5 +65,5 @@ pub use run::{Programs, run_gate, run_pair};
 pub use safety::judge_safety;
 pub use safety::run_schedules;
 pub use targets::judge_targets;
-pub use values::{ReferenceSource, UnitAndDirection, judge_values};
+pub use values::{ReferenceSource, UnitAndDirection, judge_values, size_of_change};
 pub use workloads::{CountedWorkload, count_named, describe_unsupported, judge_surveyed_counts};

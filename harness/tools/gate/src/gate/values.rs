@@ -79,6 +79,13 @@ pub fn judge_values(
     (judged, findings)
 }
 
+/// Returns the logarithm of the factor by which a value got worse or better, or 0 if there is no such factor.
+pub fn size_of_change(finding: &Finding) -> f64 {
+    let ratio = finding.base.zip(finding.head).map(|(base, head)| head / base);
+    let size = finding.shift.map(|shift| 1.0 + shift.relative).or(ratio).map(|ratio| ratio.ln().abs());
+    size.filter(|size| size.is_finite() && finding.better != Better::Neither).unwrap_or(0.0)
+}
+
 /// Returns whether both sides record a row's task, and the tasks differ.
 pub(super) fn has_task_changed(old: &ExactValues, new: &ExactValues, row: &str) -> bool {
     old.task(row).zip(new.task(row)).is_some_and(|(old, new)| old != new)

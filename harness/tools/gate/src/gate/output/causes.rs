@@ -5,11 +5,11 @@ use std::cmp::Ordering;
 
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::output::as_typed;
-use consensus_bench_data::results::Better;
 use consensus_bench_run::workloads::{COUNTS, CodePath};
 use consensus_bench_table::quantity;
 
 use super::wording;
+use crate::gate::values::size_of_change;
 use crate::report::{Finding, FindingVerdict, GateReport, Tier};
 
 /// The words before the command of a path.
@@ -87,13 +87,6 @@ pub(super) fn command_of_worst_path(report: &GateReport) -> Option<String> {
 /// Returns the command that measures only the path of this row.
 pub fn command_of_path(row: &str) -> String {
     format!("cargo bench --bench paths -- --exact {}", as_typed(row))
-}
-
-/// Returns the logarithm of the factor by which a value got worse or better, or 0 if there is no such factor.
-pub fn size_of_change(finding: &Finding) -> f64 {
-    let ratio = finding.base.zip(finding.head).map(|(base, head)| head / base);
-    let size = finding.shift.map(|shift| 1.0 + shift.relative).or(ratio).map(|ratio| ratio.ln().abs());
-    size.filter(|size| size.is_finite() && finding.better != Better::Neither).unwrap_or(0.0)
 }
 
 /// Orders findings by their severity, and then by their size.
@@ -192,6 +185,8 @@ fn name_of_total(key: &Key) -> Option<&'static str> {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::results::Better;
+
     use super::*;
     use crate::gate::output::samples;
     use crate::gate::tiers::empty_report;

@@ -7,11 +7,11 @@ use protocol_core::{
     Change, Costs, Descriptor, Fault, Members, Observation, Order, ReplicaId, SimulationSpec, Standing,
 };
 
-use super::super::RunError;
-use super::super::virtual_time::simulated::{NEVER, spec};
-use super::super::virtual_time::{VirtualClients, meter};
 use crate::control::{live_leader, max_delivered};
 use crate::job::Job;
+use crate::run::RunError;
+use crate::run::virtual_time::simulated::{NEVER, spec};
+use crate::run::virtual_time::{VirtualClients, meter};
 
 /// The duration of a flush. With it, replicas hold entries that are not durable yet, as they do on a real disk.
 const FLUSH_NS: f64 = 100_000.0;

@@ -7,11 +7,11 @@ use consensus_bench_data::plan::Plan;
 use consensus_bench_data::scenario::StorageConfig;
 use protocol_core::{Behaviour, Change, Descriptor, Fault, Members, Order, ReplicaId};
 
-use super::super::RunError;
 use super::script::{Played, Script, require};
 use crate::control::{can_change_members, live_leader};
 use crate::job::{Job, Limits};
 use crate::reading::read_modes;
+use crate::run::RunError;
 use crate::settle::job_of;
 use crate::suite::Registration;
 
