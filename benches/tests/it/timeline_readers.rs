@@ -149,7 +149,8 @@ fn what_run_accepts_the_gate_compare_and_history_accept_and_keep_apart() {
     let tier = &project.json(GATE, 5)["tiers"][0];
     let is_of_scenario = |finding: &Value| finding["verdict"] == "changed" && finding["metric"] == "";
     assert!(tier["judged"] == 0 && list(&tier["findings"]).iter().all(is_of_scenario), "{tier}");
-    assert_eq!(list(&tier["findings"]).len(), rows);
+    // The workload of a timeline with reads has a row beside those of the read modes.
+    assert_eq!(list(&tier["findings"]).len(), rows + first.iter().filter(|one| one.reads).count());
 
     // The first two runs form one series, and the third run forms another.
     let mut lengths: BTreeMap<String, BTreeSet<usize>> = BTreeMap::new();

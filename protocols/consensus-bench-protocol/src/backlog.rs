@@ -148,6 +148,10 @@ impl<T> Backlog<T> {
             let periods = 1.0 + self.base_latency(timeout) as f64 / period as f64;
             self.window.len() >= OVERLOADED_WINDOW.max((periods * answers as f64) as usize)
         };
+        // An overload begins even if its first request is a probe.
+        if is_full && now >= self.overloaded_until {
+            self.overloaded_until = now.saturating_add(timeout);
+        }
         if is_full && now.saturating_sub(self.last_submission) < PROBE_INTERVAL_NS {
             return false;
         }
@@ -244,6 +248,14 @@ mod tests {
             let (waited, longest) = modelled(|ms| if ms < 2_000 { 20 } else { 200 }, |_| delay_ms);
             assert!(waited > 1_000_000 && longest <= most_ms, "{waited} waited, {longest} ms");
         }
+    }
+
+    #[test]
+    fn an_overload_is_noticed_after_a_pause_of_the_clients() {
+        let mut backlog = Backlog::default();
+        offer(&mut backlog, 0..2 * FULL, 0);
+        backlog.record(CommandId(0), PROBE_INTERVAL_NS, None);
+        assert_eq!(offer(&mut backlog, 2 * FULL..3 * FULL, 2 * PROBE_INTERVAL_NS), 1);
     }
 
     fn ready(backlog: &mut Backlog<u64>, now: u64) -> Vec<u64> {

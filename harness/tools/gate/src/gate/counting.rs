@@ -72,7 +72,14 @@ impl Counts {
                 tasks.extend(of_scenario.iter().map(task));
             }
         }
-        Ok(Counts { rows, tasks, workloads: count_workloads(suite, workloads, progress) })
+        let workloads = count_workloads(suite, workloads, progress);
+        // With reads, a scenario's rows are named after their modes. Its workload does the task of the first.
+        let of_first_mode = |row: String| {
+            let (_, task) = tasks.iter().find(|(other, _)| other.starts_with(&format!("{row}:")))?;
+            Some((row, task.clone()))
+        };
+        tasks.extend(Vec::from_iter(workloads.iter().map(CountedWorkload::row).filter_map(of_first_mode)));
+        Ok(Counts { rows, tasks, workloads })
     }
 
     /// Returns the values of all complete and safe rows, including zeros, with their tasks.
