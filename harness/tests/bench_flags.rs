@@ -218,7 +218,7 @@ fn a_baseline_keeps_its_program_whatever_its_name_and_compiler() {
     for run in fs::read_dir(at.path("home")).unwrap().flatten() {
         fs::remove_file(run.path().join("made-by.json")).ok();
     }
-    at.says("brief/primary --baseline ci", 0, "compiler rustc 1.0 → ");
+    at.says("brief/primary --baseline ci", 0, "The sides differ in: compiler rustc 1.0 ");
 }
 
 fn main() -> ExitCode {
