@@ -23,6 +23,8 @@ const BURST: usize = 64;
 const READ_PERCENT: f64 = 90.0;
 /// The tunable with which an adapter lets followers serve reads.
 const FOLLOWER_READS: &str = "follower_reads_flag";
+/// The added delay of the links of a follower that serves reads.
+const FOLLOWER_DELAY: Duration = Duration::from_millis(1);
 /// The time after which a follower has accepted a burst, and does not know yet that it is decided.
 const UNTIL_ACCEPTED: Duration = Duration::from_micros(700);
 
@@ -146,16 +148,16 @@ fn steady(script: &mut Script, rounds: usize, burst: usize) -> Played {
     script.measure(|script| script.commit(rounds, burst))
 }
 
-/// Sends requests one by one, so that reads arrive while writes are being decided.
+/// Reads at a distant follower. A read after a write arrives when the others have decided the write without it.
 fn follower_reads(script: &mut Script) -> Played {
     let (follower, before) = (script.follower(), script.observe().resubmissions);
-    script.measure(|script| {
-        for _ in 0..512 {
-            script.send_reading_at(follower)?;
-            script.pass(Duration::from_micros(150));
+    for other in script.replicas().into_iter().filter(|&id| id != follower) {
+        for (from, to) in [(other, follower), (follower, other)] {
+            script.inject(Fault::Degrade { from, to, extra_delay: FOLLOWER_DELAY, loss: 0.0 })?;
         }
-        script.drain()
-    })?;
+    }
+    script.measure(|script| (0..512).try_for_each(|_| script.write_or_read_at(follower)))?;
+    script.drain()?;
     require(script.observe().resubmissions == before, "the follower sent its readers to another replica")
 }
 

@@ -115,13 +115,14 @@ impl Script {
         (0..count).for_each(|_| self.clients.send(now, deadline));
     }
 
-    /// Sends one request, to `reader` if it is a read.
-    pub(super) fn send_reading_at(&mut self, reader: ReplicaId) -> Played {
+    /// Sends the next request. A read goes to `reader`, and its answer is awaited.
+    pub(super) fn write_or_read_at(&mut self, reader: ReplicaId) -> Played {
         if !self.clients.next_is_read() {
             self.send(1);
             return Ok(());
         }
-        require(self.clients.send_to(reader, self.clients.now(), NEVER), "clients cannot ask a follower")
+        require(self.clients.send_to(reader, self.clients.now(), NEVER), "clients cannot ask a follower")?;
+        self.drain()
     }
 
     /// Lets virtual time pass.

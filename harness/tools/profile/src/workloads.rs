@@ -55,6 +55,8 @@ pub fn causes_in_workload(
         let head = sample(sides[1]);
         (base.join().ok().flatten(), head)
     });
+    // The samples are of allocated bytes, which need not grow with the held ones. So only their shares are compared.
+    let values = if key == metric::HELD_HEAP_BYTES { [1.0; 2] } else { values };
     let grown = base.zip(head).map(|(base, head)| grown_functions([&base, &head], values));
     let line = |(function, added): (String, f64)| match key.quantity().unit {
         "1" => format!("+{} in {function}", count(added)),

@@ -27,8 +27,8 @@ use crate::report::{Finding, FindingVerdict, Tier, TierReport, TierStatus, Verdi
 const BASELINE_COMMAND: &str = "cargo consensus-bench baseline exact";
 /// The path of the committed counts within a repository.
 const EXACT_PATH: &str = "baselines/exact.json";
-/// The most protocols whose counts are profiled.
-const MAX_EXPLAINED: usize = 4;
+/// The most counts that are profiled.
+const MAX_PROFILED: usize = 6;
 
 impl Gate<'_> {
     pub(super) fn exact(&mut self, progress: &(impl Fn(&str) + Sync)) -> Result<TierReport, GateError> {
@@ -133,18 +133,19 @@ impl Gate<'_> {
         let Ok(Some(built)) = self.build_programs(progress) else { return };
         let Ok(listings) = Listings::of(&built) else { return };
         grown.sort_by(|a, b| size_of_change(b).total_cmp(&size_of_change(a)));
-        let mut explained = Vec::new();
+        let (mut profiled, mut explained) = (BTreeSet::new(), BTreeSet::new());
         for finding in grown {
             let Some((one, key)) = workload_of(finding).zip(count_named(&finding.metric)) else { continue };
-            let sides = listings.sides(&one.protocol, None, &built, &self.options.policy);
-            if let Some(sides) =
-                sides.filter(|_| !explained.contains(&&one.protocol) && explained.len() < MAX_EXPLAINED)
-            {
+            let Some(sides) = listings.sides(&one.protocol, None, &built, &self.options.policy) else {
+                continue;
+            };
+            let is_open = !explained.contains(&one.protocol) && profiled.len() < MAX_PROFILED;
+            if is_open && profiled.insert((&one.protocol, key.name())) {
                 progress(&format!("profiles of {}", finding.row));
                 let values = [finding.base, finding.head].map(Option::unwrap_or_default);
                 let causes = causes_in_workload([&sides.base, &sides.head], &one.workload, key, values);
                 finding.reason = (!causes.is_empty()).then(|| causes.join("; "));
-                explained.push(&one.protocol);
+                explained.extend(finding.reason.is_some().then_some(&one.protocol));
             }
         }
     }
