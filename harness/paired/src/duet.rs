@@ -2,7 +2,28 @@
 //! milliseconds, so a change of the core's speed affects all of them equally (Bulej et al., "Duet Benchmarking", ICPE
 //! 2020).
 
-use consensus_bench_load::machine::pin_to_core;
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+use consensus_bench_load::machine::{allowed_cores, pin_to_core};
+use protocol_core::locked;
+
+/// Long lives may hold gigabytes, so at most this many comparisons run at once.
+const MAX_CONCURRENT_COMPARISONS: usize = 4;
+
+/// Calls `work` with each index below `count` and a core of its own, and returns the results in order.
+pub(super) fn on_all_cores<T: Send>(count: usize, work: impl Fn(usize, Option<usize>) -> T + Sync) -> Vec<T> {
+    let mut cores =
+        Vec::from_iter(allowed_cores().into_iter().rev().take(MAX_CONCURRENT_COMPARISONS).map(Some));
+    cores.resize(cores.len().max(1), None);
+    let waiting = Mutex::new(0..count);
+    let of_workers = run_concurrently(None, &Vec::from_iter(0..cores.len()), |worker| {
+        Vec::from_iter(
+            std::iter::from_fn(|| locked(&waiting).next()).map(|index| (index, work(index, cores[worker]))),
+        )
+    });
+    BTreeMap::from_iter(of_workers.into_iter().flatten()).into_values().collect()
+}
 
 /// Calls `measure` for all sides concurrently, and returns the results in order. Any processes that it starts are
 /// pinned to `core`.

@@ -4,19 +4,14 @@
 //! quantity. A changed timing in two rounds is a suspect, which the judge decides from fresh rounds like any other.
 //! Memory is counted and not timed, so those two rounds decide it.
 
-use std::collections::BTreeMap;
-use std::sync::Mutex;
-
 use consensus_bench_data::child::ChildError;
 use consensus_bench_data::plan::Lifespan;
-use consensus_bench_load::machine::allowed_cores;
 use consensus_bench_load::quantity::count;
 use consensus_bench_run::life::{Life, Pause};
-use protocol_core::locked;
 
 use crate::comparison::{BASE, HEAD, PairedComparison, SamplingPlan};
 use crate::decision::{MeasuredRounds, PairedResult, decide};
-use crate::duet::run_concurrently;
+use crate::duet::{on_all_cores, run_concurrently};
 use crate::error::ComparisonError;
 use crate::fresh_life::request_life;
 use crate::judge::{FindingVerdict, Judgement, Shift};
@@ -29,8 +24,6 @@ const SCREEN_ROUNDS: usize = 2;
 const MIN_GROWTH_BYTES: f64 = 16_384.0;
 /// A fresh life that only confirms a pause ends this many slices after it.
 const SLICES_AFTER_PAUSE: u64 = 20;
-/// Lives may hold gigabytes, so at most this many comparisons run at once.
-const MAX_CONCURRENT_COMPARISONS: usize = 4;
 
 /// The lives of base and head in one round, or the reason why there are none.
 type LivesOrError = Result<[Life; 2], ComparisonError>;
@@ -70,20 +63,6 @@ pub(super) fn decide_all(
         }),
         (Err(error), _) => PairedResult { failure: Some(error.clone()), ..PairedResult::default() },
     })
-}
-
-/// Calls `work` with each index below `count` and a core of its own, and returns the results in order.
-fn on_all_cores<T: Send>(count: usize, work: impl Fn(usize, Option<usize>) -> T + Sync) -> Vec<T> {
-    let mut cores =
-        Vec::from_iter(allowed_cores().into_iter().rev().take(MAX_CONCURRENT_COMPARISONS).map(Some));
-    cores.resize(cores.len().max(1), None);
-    let waiting = Mutex::new(0..count);
-    let of_workers = run_concurrently(None, &Vec::from_iter(0..cores.len()), |worker| {
-        Vec::from_iter(
-            std::iter::from_fn(|| locked(&waiting).next()).map(|index| (index, work(index, cores[worker]))),
-        )
-    });
-    BTreeMap::from_iter(of_workers.into_iter().flatten()).into_values().collect()
 }
 
 fn run_both_lives(spec: &PairedComparison, span: Lifespan, core: Option<usize>) -> LivesOrError {

@@ -1,6 +1,7 @@
 //! The one runner of comparisons. A round measures one block of every side, in a random order that the next round
 //! reverses. Comparisons alternate round by round, so drift affects all sides and all comparisons equally.
 
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use consensus_bench_data::child::{ChildError, ask};
@@ -9,13 +10,14 @@ use consensus_bench_load::interrupt;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::machine::allowed_cores;
 use consensus_bench_stats::{median, order};
+use protocol_core::locked;
 
 use crate::block::{BLOCK_SCENARIO, Block, BlockSpec};
 use crate::comparison::{
     BASE, CONFIRM_SIDES, COPY, ComparisonLoad, HEAD, PairedComparison, SCREEN_SIDES, SamplingPlan,
 };
 use crate::decision::{MeasuredRounds, PairedResult, RoundReadings, decide};
-use crate::duet::run_concurrently;
+use crate::duet::{on_all_cores, run_concurrently};
 use crate::error::ComparisonError;
 use crate::judge::DecidingStage;
 use crate::released::ask_by_subcommand;
@@ -86,16 +88,8 @@ fn run_until_decided(
 ) -> Vec<PairedResult> {
     // Screening is repeated only in the first half of the time, so that a late suspect still gets its fresh rounds.
     let (started, for_screening) = (Instant::now(), plan.first_half());
-    let mut all = Vec::from_iter(comparisons.iter().map(|spec| match spec.load {
-        ComparisonLoad::Workload { is_suspect: true, .. } => {
-            MeasuredRounds::of_suspect(spec.quantities.clone())
-        }
-        _ => MeasuredRounds::new(spec.quantities.clone()),
-    }));
-    let mut calibrated = Vec::from_iter(comparisons.iter().map(|_| None));
-    let mut open = Vec::from_iter(0..comparisons.len());
-    let mut advance = |index: usize, number: u64| {
-        let (spec, rounds) = (comparisons[index], &mut all[index]);
+    let advance = |one: &mut Running<'_>, number: u64, core: Option<usize>, progress: &dyn Fn(&str)| {
+        let (spec, rounds) = (one.spec, &mut one.rounds);
         let stage = rounds.next_stage(plan, started.elapsed() < plan.rescreen_budget)?;
         let is_repeated = stage == DecidingStage::Screened && rounds.count() >= plan.policy.screen_pairs;
         if plan.is_over() || is_repeated && for_screening.is_over() {
@@ -108,20 +102,59 @@ fn run_until_decided(
         };
         progress(&format!("side by side: {}, {step}, pair {}", spec.name, rounds.count() + 1));
         let calibrate = || CalibratedBlocks::new(spec, plan, &[0.0, plan.injected_slowdown, 0.0]);
-        let blocks = calibrated[index].get_or_insert_with(calibrate).as_ref().map_err(Clone::clone);
-        match blocks.and_then(|blocks| blocks.round(&order(sides, number, plan.seed))) {
+        let blocks = one.blocks.get_or_insert_with(calibrate).as_ref().map_err(Clone::clone);
+        match blocks.and_then(|blocks| blocks.round_on(core, &order(sides, number, plan.seed))) {
             Ok(round) => rounds.record(round),
             Err(error) => rounds.failed = Some(error),
         }
         Some(())
     };
+    let all = Vec::from_iter(comparisons.iter().map(|spec| Mutex::new(Running::new(spec))));
+    let mut open = Vec::from_iter(&all);
     for number in 0.. {
-        open.retain(|&index| advance(index, number).is_some());
+        // Sides that take turns need the machine to themselves. Each duet needs only a core.
+        let (duets, mut in_turns): (Vec<_>, Vec<_>) = open.into_iter().partition(|one| locked(one).is_duet());
+        in_turns.retain(|one| advance(&mut locked(one), number, last_core(), progress).is_some());
+        if !duets.is_empty() {
+            progress(&format!("side by side: round {}, {} still open", number + 1, duets.len()));
+        }
+        let advanced = on_all_cores(duets.len(), |index, core| {
+            advance(&mut locked(duets[index]), number, core, &|_| ()).map(|()| duets[index])
+        });
+        open = in_turns.into_iter().chain(advanced.into_iter().flatten()).collect();
         if open.is_empty() {
             break;
         }
     }
-    decide(&all, plan)
+    let rounds = all.into_iter().map(|one| one.into_inner().unwrap_or_else(PoisonError::into_inner).rounds);
+    decide(&Vec::from_iter(rounds), plan)
+}
+
+fn last_core() -> Option<usize> {
+    allowed_cores().last().copied()
+}
+
+/// A comparison with its rounds so far.
+struct Running<'a> {
+    spec: &'a PairedComparison,
+    rounds: MeasuredRounds,
+    /// The blocks, which are calibrated before the first round.
+    blocks: Option<Result<CalibratedBlocks<'a>, ComparisonError>>,
+}
+
+impl<'a> Running<'a> {
+    fn new(spec: &'a PairedComparison) -> Self {
+        let rounds = match spec.load {
+            ComparisonLoad::Workload { is_suspect: true, .. } => MeasuredRounds::of_suspect,
+            _ => MeasuredRounds::new,
+        };
+        Running { spec, rounds: rounds(spec.quantities.clone()), blocks: None }
+    }
+
+    fn is_duet(&self) -> bool {
+        matches!(self.spec.load, ComparisonLoad::Workload { .. })
+            || self.blocks.iter().flatten().any(CalibratedBlocks::is_duet)
+    }
 }
 
 /// The blocks of a comparison. All sides have the same load, so that they do the same work.
@@ -190,10 +223,18 @@ impl<'a> CalibratedBlocks<'a> {
         Ok(self.round(&[BASE])?.remove(0).block)
     }
 
-    /// Measures these sides in this order, or at once in a duet. Returns their blocks in the order of the sides' indices.
+    fn is_duet(&self) -> bool {
+        matches!(self.load, BlockLoad::Saturated { .. })
+    }
+
     fn round(&self, sides: &[usize]) -> Result<RoundReadings, ComparisonError> {
-        let is_duet = matches!(self.load, BlockLoad::Saturated { .. });
-        let core = allowed_cores().last().copied().filter(|_| is_duet);
+        self.round_on(last_core(), sides)
+    }
+
+    /// Measures these sides in this order, or at once on `core` in a duet. Returns their blocks in the order of the sides'
+    /// indices.
+    fn round_on(&self, core: Option<usize>, sides: &[usize]) -> Result<RoundReadings, ComparisonError> {
+        let (is_duet, core) = (self.is_duet(), core.filter(|_| self.is_duet()));
         let mut blocks = Vec::new();
         for at_once in sides.chunks(if is_duet { sides.len() } else { 1 }) {
             let measure = |side| self.request(side).map_err(|error| ComparisonError::of_side(side, error));
