@@ -39,7 +39,11 @@ pub(super) fn grown_functions([base, head]: [&FunctionSamples; 2], cpu_ns: [f64;
             let (base, head) = (cost(base, function, cpu_ns[0]), cost(head, function, cpu_ns[1]));
             (function.clone(), head.0 - base.0, (head.0 - base.0) / (base.1 + head.1).sqrt())
         };
-        let mut grown = Vec::from_iter(functions_of(head).keys().map(growth));
+        // The base lists no function of a package that only the head takes from a folder instead of a registry.
+        let is_comparable = |function: &&String| {
+            !is_complete || functions_of(base).keys().any(|other| package_of(other) == package_of(function))
+        };
+        let mut grown = Vec::from_iter(functions_of(head).keys().filter(is_comparable).map(growth));
         grown.sort_by(|a, b| b.2.total_cmp(&a.2));
         let least = MIN_Z_SCORE.max(MIN_RELATIVE_Z_SCORE * grown.first().map_or(0.0, |best| best.2));
         let certain =
@@ -48,6 +52,11 @@ pub(super) fn grown_functions([base, head]: [&FunctionSamples; 2], cpu_ns: [f64;
     };
     let of_author = if base.within.is_empty() { Vec::new() } else { among(|samples| &samples.within, true) };
     if of_author.is_empty() { among(|samples| &samples.functions, false) } else { of_author }
+}
+
+/// Returns the end of a name such as `Raft::step (raft)`, which names the package.
+fn package_of(function: &str) -> Option<&str> {
+    Some(function.rsplit_once(" (")?.1)
 }
 
 #[cfg(test)]
@@ -69,6 +78,14 @@ mod tests {
             (within(&[("receive", 500), ("decode", 60)]), within(&[("receive", 545), ("decode", 145)]));
         let [(name, ns)] = &grown_functions([&base, &head], [1_000.0, 1_100.0])[..] else { panic!() };
         assert_eq!((name.as_str(), ns.round()), ("decode", 100.0));
+    }
+
+    #[test]
+    fn a_library_that_only_the_head_can_edit_has_not_grown_from_nothing() {
+        let within = |functions| FunctionSamples { within: samples(functions).functions, ..samples(&[]) };
+        let (base, head) =
+            (within(&[("step (adapter)", 500)]), within(&[("step (adapter)", 500), ("step (raft)", 400)]));
+        assert_eq!(grown_functions([&base, &head], [1_000.0, 1_010.0]), []);
     }
 
     #[test]
