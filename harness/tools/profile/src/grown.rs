@@ -39,11 +39,12 @@ pub(super) fn grown_functions([base, head]: [&FunctionSamples; 2], cpu_ns: [f64;
             let (base, head) = (cost(base, function, cpu_ns[0]), cost(head, function, cpu_ns[1]));
             (function.clone(), head.0 - base.0, (head.0 - base.0) / (base.1 + head.1).sqrt())
         };
-        // The base lists no function of a package that only the head takes from a folder instead of a registry.
-        let is_comparable = |function: &&String| {
-            !is_complete || functions_of(base).keys().any(|other| package_of(other) == package_of(function))
+        // The type of an inlined function is read from its source file, which only one side may still match.
+        let is_renamed = |function: &&String| {
+            let mut lost = functions_of(base).keys().filter(|other| !functions_of(head).contains_key(*other));
+            lost.any(|other| other == without_type(function) || without_type(other) == *function)
         };
-        let mut grown = Vec::from_iter(functions_of(head).keys().filter(is_comparable).map(growth));
+        let mut grown = Vec::from_iter(functions_of(head).keys().filter(|one| !is_renamed(one)).map(growth));
         grown.sort_by(|a, b| b.2.total_cmp(&a.2));
         let least = MIN_Z_SCORE.max(MIN_RELATIVE_Z_SCORE * grown.first().map_or(0.0, |best| best.2));
         let certain =
@@ -54,9 +55,9 @@ pub(super) fn grown_functions([base, head]: [&FunctionSamples; 2], cpu_ns: [f64;
     if of_author.is_empty() { among(|samples| &samples.functions, false) } else { of_author }
 }
 
-/// Returns the end of a name such as `Raft::step (raft)`, which names the package.
-fn package_of(function: &str) -> Option<&str> {
-    Some(function.rsplit_once(" (")?.1)
+/// Returns `step (raft)` for `Raft::step (raft)`.
+fn without_type(function: &str) -> &str {
+    function.rsplit("::").next().unwrap_or(function)
 }
 
 #[cfg(test)]
@@ -81,11 +82,11 @@ mod tests {
     }
 
     #[test]
-    fn a_library_that_only_the_head_can_edit_has_not_grown_from_nothing() {
+    fn a_function_whose_type_only_one_side_knows_has_not_grown_from_nothing() {
         let within = |functions| FunctionSamples { within: samples(functions).functions, ..samples(&[]) };
-        let (base, head) =
-            (within(&[("step (adapter)", 500)]), within(&[("step (adapter)", 500), ("step (raft)", 400)]));
-        assert_eq!(grown_functions([&base, &head], [1_000.0, 1_010.0]), []);
+        let (typed, bare) = (within(&[("Raft::step (raft)", 400)]), within(&[("step (raft)", 400)]));
+        assert_eq!(grown_functions([&typed, &bare], [1_000.0, 1_010.0]), []);
+        assert_eq!(grown_functions([&bare, &typed], [1_000.0, 1_010.0]), []);
     }
 
     #[test]

@@ -26,9 +26,8 @@ const LONGEST: Duration = Duration::from_secs(8);
 /// The time for which the workload is repeated while counted events are sampled.
 const SAMPLED_EVENTS: Duration = Duration::from_millis(300);
 /// The counts whose events can be sampled.
-const EVENTS: [(&Key, CountedEvent); 5] = [
+const EVENTS: [(&Key, CountedEvent); 4] = [
     (metric::TOTAL_ALLOCATIONS, CountedEvent::Allocations),
-    (metric::HELD_HEAP_BYTES, CountedEvent::AllocatedBytes),
     (metric::TOTAL_MESSAGES, CountedEvent::Messages),
     (metric::TOTAL_FLUSHES, CountedEvent::Flushes),
     (metric::TOTAL_SIGNATURE_CHECKS, CountedEvent::Signatures),
@@ -55,13 +54,9 @@ pub fn causes_in_workload(
         let head = sample(sides[1]);
         (base.join().ok().flatten(), head)
     });
-    // The samples are of allocated bytes, which need not grow with the held ones. So only their shares are compared.
-    let values = if key == metric::HELD_HEAP_BYTES { [1.0; 2] } else { values };
     let grown = base.zip(head).map(|(base, head)| grown_functions([&base, &head], values));
     let line = |(function, added): (String, f64)| match key.quantity().unit {
         "1" => format!("+{} in {function}", count(added)),
-        // What a function allocates is known, but not how much of that it keeps.
-        "bytes" => format!("more is allocated in {function}"),
         unit => format!("+{} in {function}", in_unit(added, unit)),
     };
     grown.into_iter().flatten().map(line).collect()
@@ -104,8 +99,7 @@ pub fn sample_workloads(protocol: &Registration, workloads: &[Workload], metric:
     };
     let (mut stacks, samples_per_weight) =
         event_of(metric).map_or_else(of_cpu, of_events).unwrap_or_default();
-    // The heap that is held may have been allocated at the launch.
-    stacks.retain(|stack| metric == metric::HELD_HEAP_BYTES.name() || is_metered(stack));
+    stacks.retain(is_metered);
     // The sampling error depends on the number of samples, and not on the events that each represents.
     let scaled = |weight: u64| (weight as f64 * samples_per_weight).round() as u64;
     let mut functions = BTreeMap::new();
