@@ -28,23 +28,23 @@ pub(super) fn grown_functions([base, head]: [&FunctionSamples; 2], cpu_ns: [f64;
     let among = |functions_of: fn(&FunctionSamples) -> &BTreeMap<String, u64>, is_complete: bool| {
         // The cost and its variance. An unlisted function may have as many samples as the least sampled function in the
         // list.
-        let cost = |samples: &FunctionSamples, function: &str, cpu_ns: f64| {
-            let seen = functions_of(samples)
-                .get(function)
-                .or(functions_of(samples).values().min().filter(|_| !is_complete));
-            let (seen, per_sample) = (seen.copied().unwrap_or(0) as f64, cpu_ns / samples.all.max(1) as f64);
+        let cost = |samples: &FunctionSamples, seen: Option<u64>, cpu_ns: f64| {
+            let seen = seen.or(functions_of(samples).values().min().copied().filter(|_| !is_complete));
+            let (seen, per_sample) = (seen.unwrap_or(0) as f64, cpu_ns / samples.all.max(1) as f64);
             (per_sample * seen, per_sample.powi(2) * seen.max(1.0))
         };
-        let growth = |function: &String| {
-            let (base, head) = (cost(base, function, cpu_ns[0]), cost(head, function, cpu_ns[1]));
+        // The type of an inlined function is read from its source file, which only one side may still match.
+        let is_same = |in_base: &str, function: &str| {
+            let is_namesake = in_base == without_type(function) || without_type(in_base) == function;
+            in_base == function || is_namesake && !functions_of(head).contains_key(in_base)
+        };
+        let growth = |(function, &seen): (&String, &u64)| {
+            let before = functions_of(base).iter().filter(|(name, _)| is_same(name, function));
+            let before = before.map(|(_, seen)| *seen).reduce(|a, b| a + b);
+            let (base, head) = (cost(base, before, cpu_ns[0]), cost(head, Some(seen), cpu_ns[1]));
             (function.clone(), head.0 - base.0, (head.0 - base.0) / (base.1 + head.1).sqrt())
         };
-        // The type of an inlined function is read from its source file, which only one side may still match.
-        let is_renamed = |function: &&String| {
-            let mut lost = functions_of(base).keys().filter(|other| !functions_of(head).contains_key(*other));
-            lost.any(|other| other == without_type(function) || without_type(other) == *function)
-        };
-        let mut grown = Vec::from_iter(functions_of(head).keys().filter(|one| !is_renamed(one)).map(growth));
+        let mut grown = Vec::from_iter(functions_of(head).iter().map(growth));
         grown.sort_by(|a, b| b.2.total_cmp(&a.2));
         let least = MIN_Z_SCORE.max(MIN_RELATIVE_Z_SCORE * grown.first().map_or(0.0, |best| best.2));
         let certain =
@@ -87,6 +87,10 @@ mod tests {
         let (typed, bare) = (within(&[("Raft::step (raft)", 400)]), within(&[("step (raft)", 400)]));
         assert_eq!(grown_functions([&typed, &bare], [1_000.0, 1_010.0]), []);
         assert_eq!(grown_functions([&bare, &typed], [1_000.0, 1_010.0]), []);
+        assert_eq!(
+            grown_functions([&bare, &typed], [1_000.0, 2_000.0]),
+            [("Raft::step (raft)".into(), 400.0)]
+        );
     }
 
     #[test]
