@@ -14,7 +14,7 @@ use consensus_bench_paired::{
     BlockQuantity, ComparisonError, PairedComparison, PairedResult, SideFailure, SideSetup,
 };
 use consensus_bench_profile::{causes_in_workload, find_causes, has_causes};
-use consensus_bench_run::workloads::Workload;
+use consensus_bench_run::workloads::{Workload, WorkloadOutcome};
 
 use super::RuleOverrides;
 use super::questions::QuantityColumn;
@@ -89,6 +89,11 @@ impl LineWorkloads {
                 format!("{} {protocol}", one.workload.name()),
                 index.map(|index| (&all.0[index], &all.1[index])),
             );
+            if let [WorkloadOutcome::Measured(_), WorkloadOutcome::Unsupported] = one.outcomes {
+                let why_not = Some("the head no longer supports this workload".into());
+                answer.judged.enter(RanRow { name, metrics: Vec::new(), why_not, lost_program: false });
+                continue;
+            }
             answer
                 .notes
                 .extend(one.reason_not_timed().map(|reason| format!("{name} is not timed: {reason}.")));
