@@ -6,7 +6,7 @@ use std::time::Instant;
 use consensus_bench_compare::ExactValues;
 use consensus_bench_data::child::{ChildError, ask_within};
 use consensus_bench_data::metric::TOTAL_INSTRUCTIONS;
-use consensus_bench_load::quantity::count;
+use consensus_bench_load::quantity::{count, in_unit};
 use consensus_bench_paired::SideSetup;
 use consensus_bench_paired::request::{ChildRequest, WorkloadsRequest};
 use consensus_bench_paired::workloads::{END_OF_WORKLOAD, SURVEY_TIMEOUT, survey};
@@ -59,13 +59,18 @@ impl Gate<'_> {
                 continue;
             };
             let mut counted = Vec::new();
-            for (one, [base, _]) in surveyed.iter().filter_map(|one| Some((one, one.costs()?))) {
-                match base.whole_ns <= LONGEST_COUNTED_NS {
-                    true => counted.push(one.workload.clone()),
-                    false => report
-                        .notes
-                        .push(format!("{} takes too long under callgrind", one.workload.row(protocol))),
+            // A head that has become very slow is left to the paired tier, if that runs.
+            let is_timed = self.options.tiers.contains(&Tier::Paired) && policy.runs(Tier::Paired);
+            for (one, [base, head]) in surveyed.iter().filter_map(|one| Some((one, one.costs()?))) {
+                if base.whole_ns <= LONGEST_COUNTED_NS && (head.whole_ns <= LONGEST_COUNTED_NS || !is_timed) {
+                    counted.push(one.workload.clone());
+                    continue;
                 }
+                let [before, after] = [base, head].map(|costs| in_unit(costs.whole_ns as f64, "ns"));
+                let row = one.workload.row(protocol);
+                report
+                    .notes
+                    .push(format!("{row} is too long for callgrind: one run takes {before} → {after}"));
             }
             let (judged, findings, executed) = judge_workloads(sides, &counted, policy)?;
             report.judged += judged;
