@@ -10,8 +10,8 @@ description: Judges a pull request against its base; fails when it regresses.
 #   - uses: dtolnay/rust-toolchain@stable
 #   - uses: OWNER/consensus-bench/ci@main
 #     with: { package: my-suite }
-# in a workflow that runs on pull requests, merge groups and pushes to the main branch: builds that a pull request leaves in the
-# cache serve itself alone, those of the main branch serve all. `consensus-bench new` writes a workflow that does the same
+# in a workflow that runs on pull requests, merge groups and pushes to the main branch. Only those pushes save their builds, which
+# then serve all pull requests. `consensus-bench new` writes a workflow that does the same
 # without this action. docs/guides/gate.md, "In another repository", says what a package needs that was not made by it.
 
 inputs:
@@ -69,6 +69,13 @@ runs:
       shell: bash
       run: command -v valgrind >/dev/null || { sudo apt-get update && sudo apt-get install -y valgrind; }
 
+    - name: Compiler
+      id: compiler
+      shell: bash
+      working-directory: ${{ inputs.folder }}
+      run: echo "key=$(rustc -vV | git hash-object --stdin | cut -c 1-12)" >> "$GITHUB_OUTPUT"
+
+    # After a change of the lock file the main branch starts afresh, so that its cache does not keep growing.
     - name: Builds of earlier runs
       id: cache
       uses: actions/cache/restore@v6
@@ -79,10 +86,10 @@ runs:
           ${{ inputs.folder }}/target/consensus-bench/gate/base-target
           ${{ inputs.folder }}/target/consensus-bench/gate/head-target
           ${{ inputs.folder }}/target/consensus-bench/gate/*-files.json
-        key: consensus-bench-${{ runner.os }}-${{ hashFiles(format('{0}/Cargo.lock', inputs.folder), format('{0}/rust-toolchain*', inputs.folder)) }}-${{ github.sha }}
+        key: consensus-bench-${{ steps.compiler.outputs.key }}-${{ hashFiles(format('{0}/Cargo.lock', inputs.folder)) }}-${{ github.sha }}
         restore-keys: |
-          consensus-bench-${{ runner.os }}-${{ hashFiles(format('{0}/Cargo.lock', inputs.folder), format('{0}/rust-toolchain*', inputs.folder)) }}-
-          consensus-bench-${{ runner.os }}-
+          consensus-bench-${{ steps.compiler.outputs.key }}-${{ hashFiles(format('{0}/Cargo.lock', inputs.folder)) }}-
+          consensus-bench-${{ steps.compiler.outputs.key }}-${{ github.event_name == 'push' && 'none' || '' }}
 
     - name: Gate
       id: gate
@@ -114,7 +121,7 @@ runs:
 
     # Whatever came of the gate: a regression, or a limit of time that was reached, makes the next build no shorter.
     - name: Builds for later runs
-      if: always() && steps.cache.outputs.cache-hit != 'true'
+      if: always() && github.event_name == 'push' && steps.cache.outputs.cache-hit != 'true'
       uses: actions/cache/save@v6
       with:
         path: |

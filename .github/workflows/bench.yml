@@ -3,7 +3,7 @@ name: bench
 on:
   pull_request:
   merge_group:
-  # What the main branch builds is in the cache for every pull request; what one of them builds, only for itself.
+  # What the main branch builds is in the cache for every pull request.
   push:
     branches: [main]
 

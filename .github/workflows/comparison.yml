@@ -3,7 +3,13 @@
 name: comparison
 
 on:
+  # The environment `github-pages` accepts only runs of the default branch, so a release passes its tag as an input.
   workflow_dispatch:
+    inputs:
+      ref:
+        description: The tag or commit to measure; by default that of the branch
+        type: string
+        default: ""
 
 permissions:
   contents: read
@@ -21,6 +27,8 @@ jobs:
       url: ${{ steps.page.outputs.page_url }}
     steps:
       - uses: actions/checkout@v7
+        with:
+          ref: ${{ inputs.ref }}
       - uses: dtolnay/rust-toolchain@stable
       - name: Servers, without starting them as services
         run: |

@@ -38,6 +38,6 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
       # What this workflow's token does starts no other workflow, unless it is asked for by name.
-      - run: gh workflow run comparison.yml --ref "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY"
+      - run: gh workflow run comparison.yml --raw-field "ref=$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY"
         env:
           GH_TOKEN: ${{ github.token }}

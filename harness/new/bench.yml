@@ -33,9 +33,10 @@ jobs:
             ~/.cargo/git
             PLACE/target
           key: bench-${{ steps.rust.outputs.cachekey }}-${{ hashFiles('PLACE/Cargo.lock') }}-${{ github.sha }}
+          # After a change of the lock file the main branch starts afresh, so that its cache does not keep growing.
           restore-keys: |
             bench-${{ steps.rust.outputs.cachekey }}-${{ hashFiles('PLACE/Cargo.lock') }}-
-            bench-${{ steps.rust.outputs.cachekey }}-
+            bench-${{ steps.rust.outputs.cachekey }}-${{ github.event_name == 'push' && 'none' || '' }}
       - name: Gate
         working-directory: PLACE
         env:
@@ -50,9 +51,12 @@ jobs:
             [[ $GITHUB_EVENT_NAME != push ]] || BASE=0000000000000000000000000000000000000000
           cargo consensus-bench gate --base "$BASE" \
             --write "markdown=$REPORT/comment.md" --write "markdown=$GITHUB_STEP_SUMMARY"
-      # Also after a blocked change, whose next push needs the same builds.
+      - name: Build this commit as the base of later pull requests
+        if: ${{ !cancelled() && github.event_name == 'push' }}
+        working-directory: PLACE
+        run: cargo consensus-bench gate --base HEAD --tier exact --counts-of-base || true
       - uses: actions/cache/save@v6
-        if: always() && steps.cache.outputs.cache-hit != 'true'
+        if: always() && github.event_name == 'push' && steps.cache.outputs.cache-hit != 'true'
         with:
           path: |
             ~/.cargo/registry

@@ -1,6 +1,11 @@
-//! The tests that every adapter must pass. Checks that a protocol's descriptor rules out are skipped.
-//! If a leader steps down when it hears no majority, add `leader_steps_down` behind the protocol.
+//! The checks that every adapter must pass. Those that do not apply to a protocol are reported as ignored.
+//! If a leader steps down when it hears no majority, add `.leader_steps_down()` to its checks.
 
-mod primary_backup {
-    protocol_conformance::crash_tolerant_log!(CRATE::primary_backup::PrimaryBackup);
+use protocol_conformance::Checks;
+
+fn main() -> std::process::ExitCode {
+    protocol_conformance::run([
+        Checks::of(CRATE::primary_backup::PrimaryBackup),
+        // `consensus-bench new --protocol NAME` adds protocols above this line.
+    ])
 }

@@ -4,9 +4,10 @@
 use std::process::ExitCode;
 
 use consensus_bench_data::child::VARIABLE;
-use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE};
+use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, refuse_aborting_panics};
 use consensus_bench_data::output::{note, say};
 use consensus_bench_data::plan::Plan;
+use consensus_bench_data::printed;
 use consensus_bench_explore::{ExploreError, ScheduleSeries, TraceRequest};
 use consensus_bench_gate::gate::instructions::count_work;
 use consensus_bench_gate::gate::run_schedules;
@@ -60,6 +61,10 @@ impl AnswerError {
 /// child. Every entry point calls this with all its protocols before it parses its arguments.
 pub(crate) fn take_over(suite: &Suite) -> Option<ExitCode> {
     std::env::var_os(VARIABLE)?;
+    if let Some(code) = refuse_aborting_panics() {
+        return Some(code.into());
+    }
+    printed::divert_to_parent();
     Some(match handle_request(suite) {
         Ok(answer) => {
             say!("{answer}");

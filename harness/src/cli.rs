@@ -314,6 +314,10 @@ fn run_command(suite: &Suite, mut command: Subcommands, definition: clap::Comman
     let suite = &manifests::extend_suite(suite)?;
     names::normalize(&mut command, suite);
     manifests::refuse_folders(names::protocol_arguments(&mut command), suite)?;
+    // The server takes over this process with its streams.
+    if !matches!(command, Subcommands::Mcp) {
+        consensus_bench_data::printed::divert(|| store().home);
+    }
     let run = || match command {
         Subcommands::List { protocols, source, format } => list::list(suite, &protocols, &source, format),
         Subcommands::Run(run) => run.run(suite),

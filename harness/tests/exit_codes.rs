@@ -1,5 +1,5 @@
 //! Tests that output which can't be written is an error, and that a violation keeps its exit code and its story whatever
-//! else fails.
+//! else fails. What a library prints changes neither, and a violation that the base has too does not block.
 //!
 //! The exit code belongs to a process, so this test is also a suite's program and a bench target.
 #![allow(clippy::unwrap_used)]
@@ -21,6 +21,10 @@ const FULL: &str = "/dev/full";
 const NO_SPACE: &str = "error: standard output: can't be written: No space left on device";
 /// The part of a story in which a backup applies the wrong command.
 const STORY: &str = "\n> ";
+
+const PRINTED: &str = "the role has changed";
+/// With this variable, `forks` does not fork.
+const REPAIRED: &str = "FORKS_IS_REPAIRED";
 
 const SCENARIOS: &str = r#"
 [[scenario]]
@@ -44,6 +48,8 @@ enum Flawed {
     Interrupts,
     /// A request never ends.
     Hangs,
+    /// Every request is printed on both streams.
+    Prints,
 }
 
 struct FlawedReplica(Flawed, Backup);
@@ -55,7 +61,13 @@ impl Replica for FlawedReplica {
 
     fn step(&mut self, now: Time, mut input: Input<Packet>, effects: &mut Effects<Self>) {
         match (self.0, &mut input) {
-            (Flawed::Forks, Input::Message { message: Packet::Accept(slot, command), .. }) => {
+            (Flawed::Prints, Input::Requests(_)) => {
+                println!("{PRINTED}");
+                eprintln!("{PRINTED}");
+            }
+            (Flawed::Forks, Input::Message { message: Packet::Accept(slot, command), .. })
+                if std::env::var_os(REPAIRED).is_none() =>
+            {
                 *command = Command::new(CommandId(u64::MAX / 2 + *slot), &[]);
             }
             (Flawed::Interrupts, Input::Requests(_)) => interrupt::request(),
@@ -70,7 +82,7 @@ impl Replica for FlawedReplica {
 
 impl Protocol for Flawed {
     fn descriptor(&self) -> Descriptor {
-        let name = ["forks", "fails", "interrupts", "hangs"][*self as usize];
+        let name = ["forks", "fails", "interrupts", "hangs", "prints"][*self as usize];
         Descriptor { name, ..PrimaryBackup.descriptor() }
     }
 
@@ -242,9 +254,67 @@ fn a_violation_outlasts_a_hang() {
     expect(arguments, Trouble::Nothing, 6, &["SAFETY VIOLATION in forks", "hangs at"]);
 }
 
+fn what_a_library_prints_goes_to_a_file_and_accompanies_a_failure() {
+    for arguments in [
+        "explore --protocol prints --seeds 1 --format json",
+        "gate --tier safety --protocol prints",
+        "run --file s.toml --scenario cost --protocol prints",
+        "--bench cost/prints",
+    ] {
+        let (code, printed) = call(arguments, Trouble::Nothing);
+        let is_diverted = printed.contains("home/printed.log") && !printed.contains(PRINTED);
+        assert!(code == Some(0) && is_diverted, "{arguments}: {code:?}: {printed}");
+    }
+    expect("explore --protocol prints,forks --seeds 1", Trouble::Nothing, 6, &["its last lines", PRINTED]);
+}
+
+fn only_a_violation_that_the_base_lacks_blocks() {
+    let (folder, this) = (tempfile::tempdir().unwrap(), std::env::current_exe().unwrap());
+    let write = |name: &str, text: &str| fs::write(folder.path().join(name), text).unwrap();
+    let run = |program: &Path, arguments: &str| {
+        let mut command = std::process::Command::new(program);
+        command.args(arguments.split(' ')).current_dir(&folder).env_remove(SET_BY_CARGO);
+        command
+            .env_remove("CARGO_MANIFEST_DIR")
+            .env("CONSENSUS_BENCH_HOME", folder.path().join("target/home"));
+        let output = command.output().unwrap();
+        let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        (output.status.code(), Vec::from_iter(printed.split_whitespace()).join(" "))
+    };
+    let git = |arguments: &str| assert_eq!(run(Path::new("git"), arguments).0, Some(0), "{arguments}");
+    // The base's program passes its arguments on to this one.
+    let gate = |variable: &str, known: &str| {
+        let policy = "[safety]\nschedules = 2\n[build]\narguments = []\nprogram = 'own'\n";
+        write("ci/policy.toml", &format!("{policy}[known]\neffect = '{known}'\n"));
+        let call =
+            format!("Command::new({this:?}).env({variable:?}, \"\").args(std::env::args().skip(1)).exec()");
+        for rest in ["", "fn changed() {}"] {
+            let imports = "use std::{os::unix::process::CommandExt, process::Command};";
+            write("main.rs", &format!("{imports} fn main() {{ drop({call}) }} {rest}"));
+            git("add --all");
+            git("-c user.name=a -c user.email=a@example.org commit --quiet --message x");
+        }
+        run(&this, "gate --base HEAD^ --tier safety --protocol forks")
+    };
+    ["baselines", "ci"].iter().for_each(|name| fs::create_dir(folder.path().join(name)).unwrap());
+    let package = "[package]\nname = 'own'\nedition = '2024'\n";
+    write("Cargo.toml", &format!("{package}[[bin]]\nname = 'own'\npath = 'main.rs'\n[workspace]\n"));
+    write("Cargo.lock", "version = 4\n[[package]]\nname = \"own\"\nversion = \"0.0.0\"\n");
+    write(".gitignore", "target");
+    git("init --quiet");
+    for (variable, known, code, part) in [
+        ("UNUSED", "warn", 0, "known: "),
+        ("UNUSED", "block", 6, "safety violation"),
+        (REPAIRED, "warn", 6, "the base shows nothing of this kind"),
+    ] {
+        let (ended, printed) = gate(variable, known);
+        assert!(ended == Some(code) && printed.contains(part), "{variable}, {known}: {ended:?}: {printed}");
+    }
+}
+
 fn main() -> ExitCode {
     if std::env::var_os(SET_BY_CARGO).is_none() {
-        let flawed = [Flawed::Forks, Flawed::Fails, Flawed::Interrupts, Flawed::Hangs];
+        let flawed = [Flawed::Forks, Flawed::Fails, Flawed::Interrupts, Flawed::Hangs, Flawed::Prints];
         let flawed = flawed.map(|one| Arc::new(one) as Arc<dyn Protocol>);
         let suite =
             Suite::of([Arc::new(PrimaryBackup) as Arc<dyn Protocol>].into_iter().chain(flawed)).unwrap();
@@ -262,6 +332,8 @@ fn main() -> ExitCode {
         a_violation_outlasts_unwritable_streams();
         a_violation_outlasts_unwritable_files();
         a_violation_outlasts_later_failures_and_interrupts();
+        what_a_library_prints_goes_to_a_file_and_accompanies_a_failure();
+        only_a_violation_that_the_base_lacks_blocks();
     });
     ExitCode::SUCCESS
 }

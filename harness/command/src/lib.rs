@@ -11,17 +11,17 @@ pub mod overrides;
 pub mod settings;
 pub mod values;
 
-use std::io::IsTerminal;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ValueEnum;
 use consensus_bench_data::machine;
-use consensus_bench_data::output::note;
+use consensus_bench_data::output::{Stream, note};
 use consensus_bench_data::plan::Plans;
 use consensus_bench_data::scenario::{self, ScenarioError};
 use consensus_bench_data::store::Store;
 use consensus_bench_data::text::parse_age;
+use consensus_bench_load::progress::spinner;
 use indicatif::ProgressBar;
 
 pub use exit_code::ExitCode;
@@ -68,8 +68,8 @@ impl Source {
 /// instead.
 pub fn step_line() -> ProgressBar {
     const LOG_INTERVAL: Duration = Duration::from_secs(60);
-    if std::io::stderr().is_terminal() {
-        let line = ProgressBar::new_spinner();
+    if Stream::Errors.is_terminal() {
+        let line = spinner();
         line.enable_steady_tick(Duration::from_millis(200));
         return line;
     }

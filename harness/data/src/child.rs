@@ -26,6 +26,7 @@ use self::waiting::Running;
 pub use self::waiting::{ChildExit, output_of, output_with_progress};
 use crate::codes::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE};
 use crate::machine::file_system::in_memory;
+use crate::printed;
 
 /// The prefix of the environment variables that name server programs. They are passed to other hosts too.
 pub const PROGRAMS: &str = "CONSENSUS_BENCH_PROGRAM_";
@@ -125,6 +126,9 @@ pub fn answer_of(
     program: &Path,
 ) -> Result<String, ChildError> {
     let ended = run_for_answer(command, input, limit, program)?;
+    if ended.status.success() {
+        printed::add(&ended.stderr.text());
+    }
     let (program, reason) = (program.into(), ended.reason());
     match ended.status.code().and_then(|code| u8::try_from(code).ok()) {
         Some(EXIT_OK) => Ok(ended.answer()),

@@ -9,6 +9,7 @@ use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
 pub use crate::codes::*;
 use crate::files::FileError;
 use crate::output::{self, note};
+use crate::printed;
 use crate::store::StoreError;
 
 static HAS_VIOLATION: AtomicBool = AtomicBool::new(false);
@@ -22,8 +23,10 @@ pub fn record_violation() {
 }
 
 /// Returns the code with which the process exits after work that ended with `code`. A violation takes precedence over
-/// everything else, and output that could not be written turns success into `EXIT_TOOL`.
+/// everything else, and output that could not be written turns success into `EXIT_TOOL`. Also reports what a library has
+/// printed.
 pub fn final_code(code: u8) -> u8 {
+    printed::finish(![EXIT_OK, EXIT_INTERRUPTED].contains(&code) || HAS_VIOLATION.load(Relaxed));
     if code == EXIT_UNSAFE || HAS_VIOLATION.load(Relaxed) {
         record_violation();
         return EXIT_UNSAFE;
@@ -34,9 +37,21 @@ pub fn final_code(code: u8) -> u8 {
 /// Runs all the work of a command or bench target, and returns its [`final_code`]. A panic after a violation does not
 /// change the code.
 pub fn with_final_code(work: impl FnOnce() -> u8) -> ExitCode {
-    let code = catch_unwind(AssertUnwindSafe(work))
-        .unwrap_or_else(|panic| if HAS_VIOLATION.load(Relaxed) { EXIT_UNSAFE } else { resume_unwind(panic) });
-    final_code(code).into()
+    let after_panic =
+        |panic| if final_code(EXIT_TOOL) == EXIT_UNSAFE { EXIT_UNSAFE } else { resume_unwind(panic) };
+    let work = || refuse_aborting_panics().unwrap_or_else(work);
+    catch_unwind(AssertUnwindSafe(work)).map_or_else(after_panic, final_code).into()
+}
+
+/// Prints an error and returns its exit code if this program can't catch panics.
+pub fn refuse_aborting_panics() -> Option<u8> {
+    cfg!(panic = "abort").then(|| {
+        note!(
+            "error: this program was built with `panic = \"abort\"`, so it can't report a replica that fails; set \
+             `panic = \"unwind\"` in [profile.release] of its workspace"
+        );
+        EXIT_USAGE
+    })
 }
 
 /// Returns `EXIT_INTERRUPTED` after an interrupt, unless `code` reports a violation. Otherwise returns `code`.

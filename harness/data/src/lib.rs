@@ -22,6 +22,7 @@ pub mod metric {
 }
 pub mod named_manifests;
 pub mod output;
+pub mod printed;
 /// Plans, which describe a run as files and flags specify it. They are internal to the harness and not exported to
 /// programs.
 pub mod plan {

@@ -10,6 +10,7 @@ use serde::{Deserialize, Deserializer};
 
 use crate::named_manifests;
 
+pub use protocol_core::notices::Stream;
 pub use streams::{check_stdout, has_failed, line, report_error, write_stderr, write_stdout};
 pub(crate) use streams::{divert_unwritten, reserve_stdout};
 

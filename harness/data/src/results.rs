@@ -53,7 +53,9 @@ pub use resources::{Bottleneck, MemoryLevel, Resource, ResourceSample, ResourceU
 pub use scalability::{Estimate, NotFitted, Scalability, ScalabilityCell, UslFit};
 pub use throughput::{CurvePoint, Knee, KneeLimit, ThroughputSummary};
 pub use trial::{Goal, Sample, SettingValues};
-pub use verdict::{Verdict, Writes, allows_loss, is_only_loss, may_lose_writes, verdict_of};
+pub use verdict::{
+    Verdict, Writes, allows_loss, excludes_power_failures, is_only_loss, may_lose_writes, verdict_of,
+};
 
 use crate::metric::{Key, Quantity};
 use crate::scenario::PhaseKind;

@@ -26,7 +26,7 @@ pub fn listen() -> Result<(), ctrlc::Error> {
         request();
         // Ctrl-C also ends a program that reads standard error, and `eprintln!` would then panic.
         writeln!(
-            std::io::stderr(),
+            protocol_core::notices::Stream::Errors,
             "interrupted: keeping what was measured; press Ctrl-C again to stop at once"
         )
         .ok();

@@ -48,7 +48,10 @@ impl Pacer {
         if offset_ns <= self.now_ns() {
             return;
         }
+        #[cfg(target_os = "linux")]
         self.sleep(offset_ns);
+        #[cfg(not(target_os = "linux"))]
+        self.sleep_relatively(offset_ns);
     }
 
     #[cfg(target_os = "linux")]
@@ -62,8 +65,9 @@ impl Pacer {
         {}
     }
 
-    #[cfg(not(target_os = "linux"))]
-    fn sleep(&self, offset_ns: u64) {
+    /// Sleeps for the remaining time, which is all that other systems offer.
+    #[cfg(any(test, not(target_os = "linux")))]
+    fn sleep_relatively(&self, offset_ns: u64) {
         let due = self.epoch + Duration::from_nanos(offset_ns);
         std::thread::sleep(due.saturating_duration_since(Instant::now()));
     }
@@ -99,6 +103,13 @@ fn minimise_timer_slack() {
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_sleep_of_other_systems_never_ends_early() {
+        let pacer = Pacer::start();
+        pacer.sleep_relatively(2_000_000);
+        assert!(pacer.now_ns() >= 2_000_000);
+    }
 
     #[test]
     fn epoch_uses_the_least_interrupted_clock_reading() {

@@ -3,13 +3,15 @@
 //! The generator thread only stores its numbers here. A separate thread draws them, so that a slow terminal delays no
 //! request.
 
-use std::io::{IsTerminal, Write};
+use std::io::Write;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use indicatif::{ProgressBar, ProgressStyle};
+use console::Term;
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use protocol_core::notices::Stream;
 
 use protocol_core::{ReplicaId, locked};
 use serde::{Deserialize, Serialize};
@@ -180,12 +182,12 @@ impl ProgressLine {
     /// Shows the progress of `id` on standard error.
     pub fn show(id: &str, progress: &Progress, verbosity: Verbosity) -> ProgressLine {
         let done = Arc::new(AtomicBool::new(false));
-        let live = std::io::stderr().is_terminal();
+        let live = Stream::Errors.is_terminal();
         let thread = match verbosity {
             Verbosity::Quiet => None,
             Verbosity::Normal if !live => {
                 // Progress that can't be shown must not end the run.
-                writeln!(std::io::stderr(), "{id}: running").ok();
+                writeln!(Stream::Errors, "{id}: running").ok();
                 None
             }
             Verbosity::Normal => {
@@ -211,8 +213,16 @@ impl Drop for ProgressLine {
     }
 }
 
+/// Returns a spinner on standard error, which is hidden unless that is a terminal.
+pub fn spinner() -> ProgressBar {
+    const REDRAWS_PER_S: u8 = 20;
+    let terminal = Term::read_write_pair(std::io::stdin(), Stream::Errors);
+    let target = ProgressDrawTarget::term(terminal, REDRAWS_PER_S);
+    ProgressBar::with_draw_target(None, target).with_style(ProgressStyle::default_spinner())
+}
+
 fn draw(id: String, progress: &Progress, done: &AtomicBool) {
-    let bar = ProgressBar::new_spinner();
+    let bar = spinner();
     if let Ok(style) = ProgressStyle::with_template("{spinner} {prefix} [{elapsed}] {wide_msg}") {
         bar.set_style(style);
     }

@@ -5,7 +5,9 @@ use std::any::Any;
 use std::sync::Arc;
 use std::time::Duration;
 
+use consensus_bench_data::plan::Plans;
 use consensus_bench_data::plan::{Deployment, Plan};
+use consensus_bench_data::scenario::usual_profile;
 use consensus_bench_data::topology::{self, Topology};
 use consensus_bench_load::workload::Workload;
 use protocol_core::simulation::Machines;
@@ -22,10 +24,17 @@ pub(crate) fn deployed(protocol: Arc<dyn Protocol>, plan: &Plan) -> Arc<dyn Prot
 
 /// Returns a hint to append to the reason for a failure. Timeouts are not lengthened for faults or for a topology's
 /// links, so a backlog may outlast them.
-pub(crate) fn hint_after_failure(Plan { deployment, work, .. }: &Plan) -> &'static str {
+/// A built-in scenario gets no hint, because users can't change it.
+pub(crate) fn hint_after_failure(plan @ Plan { deployment, work, .. }: &Plan) -> &'static str {
+    let is_built_in = |preset: &str| {
+        Plans::of_profile(preset)
+            .is_ok_and(|plans| plans.all.iter().any(|one| one.name == plan.name && one.about == plan.about))
+    };
     let has_limited_links =
         |name: &str| topology::resolve(name).is_ok_and(|topology| topology.bandwidth_bytes_per_s.is_some());
-    if deployment.as_ref().and_then(Deployment::card).and(work.event_load()).is_some() {
+    if is_built_in(usual_profile()) {
+        ""
+    } else if deployment.as_ref().and_then(Deployment::card).and(work.event_load()).is_some() {
         "; catching up may have filled a network card for longer than the time-outs: try a lower rate or a longer \
          `[scenario.timing]`"
     } else if work.topologies().iter().any(|name| has_limited_links(name)) {
@@ -88,6 +97,10 @@ impl Protocol for DeployedProtocol {
 
     fn promise(&self) -> &'static str {
         self.protocol.promise()
+    }
+
+    fn survives_power_failure(&self) -> bool {
+        self.protocol.survives_power_failure()
     }
 
     fn timing(&self, scenario: Timing, settings: &Settings) -> Timing {

@@ -5,31 +5,42 @@
 //! a pipe is closed or a disk is full.
 
 use std::fs::File;
-use std::io::{self, IsTerminal, Read, Seek, Write};
-use std::os::fd::OwnedFd;
+use std::io::{self, Read, Seek, Write};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
-use consensus_bench_data::output::{write_stderr, write_stdout};
-use rustix::io::dup;
+use consensus_bench_data::output::{Stream, write_stderr, write_stdout};
 use rustix::stdio::{dup2_stderr, dup2_stdout};
 
-/// A guard that redirects standard output and standard error to files until it is dropped.
+/// A guard that redirects standard output and standard error until it is dropped.
 pub(super) struct OutputCapture {
-    /// The redirection of each stream, or `None` for a stream that stays as it is.
-    output: Option<Redirection>,
-    errors: Option<Redirection>,
-    /// Whether the captured text is passed on to the original streams.
+    output: Redirection,
+    errors: Redirection,
+    /// Whether the captured text is passed on to the user.
     is_shown: bool,
 }
 
 struct Redirection {
-    file: File,
+    /// The file that captures the stream, or `None` if the stream leads directly to the user.
+    file: Option<File>,
+    user: OwnedFd,
+    /// The destination before the redirection, where a library's own output belongs.
     original: OwnedFd,
 }
 
 impl Redirection {
+    fn new(file: Option<File>, user: Stream, original: impl AsFd) -> io::Result<Redirection> {
+        let copy = |stream: BorrowedFd<'_>| stream.try_clone_to_owned();
+        Ok(Redirection { file, user: copy(user.as_fd())?, original: copy(original.as_fd())? })
+    }
+
+    fn destination(&self) -> BorrowedFd<'_> {
+        self.file.as_ref().map_or(self.user.as_fd(), File::as_fd)
+    }
+
     /// Removes and returns the captured text.
     fn take_text(&self) -> io::Result<Vec<u8>> {
-        let (mut file, mut text) = (&self.file, Vec::new());
+        let mut text = Vec::new();
+        let Some(mut file) = self.file.as_ref() else { return Ok(text) };
         file.rewind()?;
         if file.read_to_end(&mut text)? > 0 {
             file.set_len(0)?;
@@ -40,12 +51,12 @@ impl Redirection {
 }
 
 impl OutputCapture {
-    /// Starts redirecting. Output that is shown on a terminal is not redirected, and neither is the progress line that
+    /// Starts redirecting. Output that is shown on a terminal is not captured, and neither is the progress line that
     /// Criterion shows and erases there.
     pub(super) fn begin(is_shown: bool) -> io::Result<OutputCapture> {
-        let is_terminal = io::stdout().is_terminal();
+        let is_terminal = Stream::Output.is_terminal();
         match is_shown {
-            true => OutputCapture::new([!is_terminal, !io::stderr().is_terminal()], true),
+            true => OutputCapture::new([!is_terminal, !Stream::Errors.is_terminal()], true),
             false => OutputCapture::new([true, !is_terminal], false),
         }
     }
@@ -60,8 +71,8 @@ impl OutputCapture {
         // Hidden streams share a file, which keeps the order of their lines.
         let of_errors = if is_shown { tempfile::tempfile()? } else { file.try_clone()? };
         let capture = OutputCapture {
-            output: with_output.then_some(Redirection { file, original: dup(io::stdout())? }),
-            errors: with_errors.then_some(Redirection { file: of_errors, original: dup(io::stderr())? }),
+            output: Redirection::new(with_output.then_some(file), Stream::Output, io::stdout())?,
+            errors: Redirection::new(with_errors.then_some(of_errors), Stream::Errors, io::stderr())?,
             is_shown,
         };
         capture.redirect()?;
@@ -71,24 +82,22 @@ impl OutputCapture {
     fn redirect(&self) -> io::Result<()> {
         // A failed flush must not prevent a switch of the streams. The next write fails too, and is reported.
         io::stdout().flush().ok();
-        self.output.iter().try_for_each(|output| dup2_stdout(&output.file))?;
-        Ok(self.errors.iter().try_for_each(|errors| dup2_stderr(&errors.file))?)
+        dup2_stdout(self.output.destination())?;
+        Ok(dup2_stderr(self.errors.destination())?)
     }
 
     fn restore(&self) -> io::Result<()> {
         io::stdout().flush().ok();
-        self.output.iter().try_for_each(|output| dup2_stdout(&output.original))?;
-        self.errors.iter().try_for_each(|errors| dup2_stderr(&errors.original))?;
-        if let Some(errors) = self.errors.as_ref().filter(|_| self.is_shown) {
-            write_stderr(&errors.take_text()?);
-        }
-        if let Some(output) = self.output.as_ref().filter(|_| self.is_shown) {
-            write_stdout(&output.take_text()?);
+        dup2_stdout(&self.output.original)?;
+        dup2_stderr(&self.errors.original)?;
+        if self.is_shown {
+            write_stderr(&self.errors.take_text()?);
+            write_stdout(&self.output.take_text()?);
         }
         Ok(())
     }
 
-    /// Runs `work` without the redirection, so that a benchmark's own messages are shown. After a panic, the
+    /// Runs `work` without the redirection, so that a library's output does not mix with Criterion's. After a panic, the
     /// redirection stays off.
     pub(super) fn suspend<T>(&self, work: impl FnOnce() -> T) -> T {
         // A failed redirection affects only Criterion's output, so the error is ignored.
@@ -101,7 +110,7 @@ impl OutputCapture {
     /// Ends the redirection and returns the hidden output.
     pub(super) fn end(self) -> Vec<u8> {
         self.restore().ok();
-        self.output.as_ref().and_then(|output| output.take_text().ok()).unwrap_or_default()
+        self.output.take_text().unwrap_or_default()
     }
 }
 

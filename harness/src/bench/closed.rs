@@ -22,7 +22,7 @@ use protocol_core::{Family, Operation, Order};
 use super::args::{BenchArgs, CriterionFlags, hide_baseline_from_criterion};
 use super::aside::OutputCapture;
 use super::profiler::{PprofProfiler, count_commits};
-use super::samples::SampleStore;
+use super::samples::{SampleStore, is_under_cargo_criterion};
 use super::times::{LoopTiming, times_table};
 use crate::session::Session;
 
@@ -113,7 +113,7 @@ impl ClosedLoops<'_> {
                         continue;
                     }
                 }
-                if !(is_measuring && self.args.wants(&id.join("/"))) {
+                if !(is_measuring && self.args.wants(&id.join("/"))) || is_under_cargo_criterion() {
                     continue;
                 }
                 let Some(time) = self.samples.measured_time(id, started) else {
@@ -199,7 +199,7 @@ pub(super) fn checked_round(
     let safety = closed.check().map_err(|error| error.to_string())?;
     if !safety.violations.is_empty() {
         print_violations("closed loop", &safety.violations);
-        exit(i32::from(EXIT_UNSAFE));
+        exit(final_code(EXIT_UNSAFE).into());
     }
     Ok(took)
 }

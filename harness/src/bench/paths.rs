@@ -3,8 +3,10 @@
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::Duration;
 
+use consensus_bench_command::store;
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, print_violations};
 use consensus_bench_data::output::note;
+use consensus_bench_data::printed;
 use consensus_bench_run::resources::keep_free_pages;
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_run::workloads::{PATHS, Workload, WorkloadOutcome};
@@ -12,7 +14,8 @@ use criterion::measurement::WallTime;
 use criterion::{BenchmarkGroup, SamplingMode};
 
 use super::args::BenchArgs;
-use super::closed::with_criterion;
+use super::aside::OutputCapture;
+use super::closed::{criterion, run_captured};
 use super::matching::required_filter;
 use super::target::report_error;
 
@@ -20,34 +23,35 @@ use super::target::report_error;
 pub(super) fn run(suite: &Suite) -> u8 {
     let (args, mut code, mut has_matched) = (BenchArgs::from_env(), EXIT_OK, false);
     keep_free_pages();
-    with_criterion(|criterion| {
-        for workload in Workload::paths() {
-            let mut group = criterion.benchmark_group(workload.name());
-            group.sampling_mode(SamplingMode::Flat);
-            for protocol in suite.all().iter().filter(|one| args.wants(&workload.row(&one.name))) {
-                let row = workload.row(&protocol.name);
-                // Criterion has no way for a benchmark to fail, so a first run decides whether there is one.
-                match workload.measure(protocol) {
-                    WorkloadOutcome::Unsupported if args.list => continue,
-                    WorkloadOutcome::Unsupported => {
-                        note!("{row}: the protocol has no such path");
-                        continue;
-                    }
-                    WorkloadOutcome::Measured(_) if time(&mut group, &workload, protocol) => {}
-                    WorkloadOutcome::Measured(_) => code = code.max(EXIT_BASELINE),
-                    WorkloadOutcome::Failed(reason) => {
-                        code = code.max(report_error(&format!("{row}: {reason}"), EXIT_TOOL))
-                    }
-                    WorkloadOutcome::Unsafe(violations) => {
-                        print_violations(&row, &[violations]);
-                        code = EXIT_UNSAFE;
-                    }
+    let mut criterion = criterion();
+    printed::divert(|| store().home);
+    for workload in Workload::paths() {
+        let mut group = criterion.benchmark_group(workload.name());
+        group.sampling_mode(SamplingMode::Flat);
+        for protocol in suite.all().iter().filter(|one| args.wants(&workload.row(&one.name))) {
+            let row = workload.row(&protocol.name);
+            // Criterion has no way for a benchmark to fail, so a first run decides whether there is one.
+            match workload.measure(protocol) {
+                WorkloadOutcome::Unsupported if args.list => continue,
+                WorkloadOutcome::Unsupported => {
+                    note!("{row}: the protocol has no such path");
+                    continue;
                 }
-                has_matched = true;
+                WorkloadOutcome::Measured(_) if time(&mut group, &workload, protocol) => {}
+                WorkloadOutcome::Measured(_) => code = code.max(EXIT_BASELINE),
+                WorkloadOutcome::Failed(reason) => {
+                    code = code.max(report_error(&format!("{row}: {reason}"), EXIT_TOOL))
+                }
+                WorkloadOutcome::Unsafe(violations) => {
+                    print_violations(&row, &[violations]);
+                    code = EXIT_UNSAFE;
+                }
             }
-            group.finish();
+            has_matched = true;
         }
-    });
+        run_captured(true, || group.finish());
+    }
+    run_captured(true, || criterion.final_summary());
     match required_filter(&args).filter(|_| !has_matched) {
         Some(pattern) => {
             let names = Vec::from_iter(PATHS.iter().map(|path| path.name)).join(", ");
@@ -72,9 +76,14 @@ fn time(group: &mut BenchmarkGroup<'_, WallTime>, workload: &Workload, protocol:
             resume_unwind(Box::new(()))
         }
     };
+    let capture = OutputCapture::begin(true).ok();
+    let time_of = |runs: u64| {
+        let work = || Duration::from_nanos((0..runs).map(|_| cpu_ns()).sum());
+        capture.as_ref().map_or_else(work, |capture| capture.suspend(work))
+    };
     catch_unwind(AssertUnwindSafe(|| {
         group.bench_function(&protocol.name, |bencher| {
-            bencher.iter_custom(|runs| Duration::from_nanos((0..runs).map(|_| cpu_ns()).sum()));
+            bencher.iter_custom(time_of);
         });
     }))
     .is_ok()

@@ -21,7 +21,7 @@ pub(super) fn count_commits(commands: u64) {
     COMMITTED.fetch_add(commands, Relaxed);
 }
 
-/// A profiler that samples the whole process by CPU time. It does not record time spent waiting.
+/// A profiler that samples the whole process by CPU time, with pprof. It does not record time spent waiting.
 #[derive(Default)]
 pub struct PprofProfiler {
     running: Option<(Sampling, u64)>,
@@ -29,7 +29,7 @@ pub struct PprofProfiler {
 
 impl Profiler for PprofProfiler {
     fn start_profiling(&mut self, id: &str, _folder: &Path) {
-        match Sampling::start() {
+        match Sampling::start_pprof() {
             Ok(sampling) => self.running = Some((sampling, COMMITTED.load(Relaxed))),
             Err(error) => note!("{id}: {error}"),
         }

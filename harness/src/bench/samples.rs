@@ -162,6 +162,18 @@ impl SampleStore {
     }
 }
 
+/// Returns whether cargo-criterion has started this program. Criterion then sends it the samples, and writes no files.
+pub(super) fn is_under_cargo_criterion() -> bool {
+    std::env::var_os("CARGO_CRITERION_PORT").is_some()
+}
+
+/// Returns whether another tool may read this run's samples: cargo-criterion, or an installed critcmp, which would otherwise
+/// take the samples of an earlier run for the new ones.
+pub(super) fn have_a_reader() -> bool {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    is_under_cargo_criterion() || std::env::split_paths(&path).any(|folder| folder.join("critcmp").is_file())
+}
+
 /// Returns `CRITERION_HOME`, or else the folder `criterion` in cargo's target directory, regardless of where the
 /// harness stores its runs.
 fn criterion_home() -> PathBuf {

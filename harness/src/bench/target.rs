@@ -1,10 +1,9 @@
 //! Runs the scenarios of a target in one session.
 
-use std::io::IsTerminal;
-
-use consensus_bench_command::step_line;
+use consensus_bench_command::{step_line, store};
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, EXIT_USAGE, exit_code_of};
-use consensus_bench_data::output::{note, say};
+use consensus_bench_data::output::{Stream, note, say};
+use consensus_bench_data::printed;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::store::check_name;
 use consensus_bench_history::{HistoryError, Retention};
@@ -21,7 +20,7 @@ use super::args::{BenchArgs, CriterionFlags};
 use super::closed::{ClosedLoops, criterion, is_measuring};
 use super::environment::has_quick_loads;
 use super::matching::{self, Unmatched};
-use super::samples::SampleStore;
+use super::samples::{SampleStore, have_a_reader};
 use super::target_scenario::{ClosedLoopMode, TargetScenario};
 use crate::call::Call;
 use crate::session::{Baselines, Session, SessionError, SessionOptions};
@@ -48,6 +47,7 @@ impl BenchTarget {
         let criterion = criterion();
         fit_terminal();
         let (args, criterion_flags) = (BenchArgs::from_env(), CriterionFlags::from_env());
+        printed::divert(|| store().home);
         // Criterion's samples are stored under this name too.
         if let Some(Err(error)) = args.save_baseline.as_deref().map(check_name) {
             return report_error(&error, exit_code_of(&error));
@@ -116,15 +116,16 @@ impl BenchTarget {
         if let Some(Err(error)) = loaded.as_ref().map(|name| session.load_instead(name, is_wanted)) {
             return report_error(&error, exit_code_of(&error));
         }
-        // The comparison replaces Criterion's closed loops, unless a flag is meant for them.
-        let needs_loops = !session.only_compares() || criterion_flags.for_closed_loops.is_some();
+        // The comparison replaces Criterion's closed loops, unless a flag or a program asks for them.
+        let needs_loops =
+            !session.only_compares() || criterion_flags.for_closed_loops.is_some() || have_a_reader();
         scenarios.retain(|scenario| scenario.has_rows() || needs_loops);
         let samples = SampleStore::new(&args, &criterion_flags);
         if let Some(missing) = samples.missing_baseline_error(&args, "commit").filter(|_| !has_rows) {
             return report_error(&missing, EXIT_BASELINE);
         }
         // On a terminal, each measurement has a line of its own.
-        let line = (!criterion_flags.quiet && !std::io::stderr().is_terminal()).then(step_line);
+        let line = (!criterion_flags.quiet && !Stream::Errors.is_terminal()).then(step_line);
         let (criterion, measured) = (samples.configure(criterion), Vec::new());
         let mut loops = ClosedLoops { criterion, samples, args: &args, criterion_flags, measured };
         for scenario in &scenarios {
@@ -167,7 +168,7 @@ fn session_options(
     has_rows: bool,
 ) -> Result<SessionOptions, HistoryError> {
     // Without a terminal, each start would print a line, and cargo already names every target that it runs.
-    let quiet = criterion_flags.quiet || !criterion_flags.verbose && !std::io::stderr().is_terminal();
+    let quiet = criterion_flags.quiet || !criterion_flags.verbose && !Stream::Errors.is_terminal();
     Ok(SessionOptions {
         baselines: if has_rows { Baselines::from(args) } else { Baselines::default() },
         verbosity: if quiet { Verbosity::Quiet } else { Verbosity::Normal },

@@ -154,9 +154,8 @@ fn make_package(asked: &Path, source: Option<&str>, template: Template) -> Resul
         say!("  cd {}", shell_quote(asked));
     }
     say!("  cargo bench                                # the overview; the first build takes minutes");
-    say!("  cargo consensus-bench baseline exact       # writes baselines/exact.json; commit it");
     say!("  cargo test --release                       # conformance, without a second build");
-    say!("  cargo consensus-bench gate --tier safety,exact");
+    say!("  cargo consensus-bench gate --base main     # judges your commits, as the workflow does");
     Ok(())
 }
 
@@ -333,10 +332,7 @@ mod tests {
         assert!(list.contains("Arc::new(two_words::TwoWords)"), "{list}");
         assert!(read(package.join("src/two_words.rs")).contains("Descriptor::new(\"two-words\""));
         let tests = read(package.join(TESTS));
-        assert!(
-            tests.contains("mod two_words {\n") && tests.contains("my_suite::two_words::TwoWords"),
-            "{tests}"
-        );
+        assert!(tests.contains("Checks::of(my_suite::two_words::TwoWords),\n"), "{tests}");
         let refused = |made: Result<(), Failure>| made.unwrap_err().message;
         assert!(
             refused(add_protocol(&package, "two-words", Template::StateMachine)).contains("is there already")

@@ -59,7 +59,7 @@ pub use {
     grouping::{NAME_CLASH_WARNING, by_table, distinct, share_a_table},
     layout::{Headline, Layout, is_rising},
     machines::machines_note,
-    notes::read_notes,
+    notes::{note_on_power_failures, read_notes},
     series::{render_sheet, sheet_note, sheets_for_topic},
     sheet::{FilledLine, filled},
     throughput::limit_of_search,

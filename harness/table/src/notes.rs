@@ -1,6 +1,7 @@
 //! The notes below a scenario's table, which list whatever disturbed, invalidated or changed its rows.
 
 use consensus_bench_data::metric::{self, Key};
+use consensus_bench_data::results::excludes_power_failures;
 use consensus_bench_data::results::{
     NO_OP, OF_PROGRAMS, Outcome, RegisterCheck, guarantee_in_words, quorums_in_words, verdict_of,
 };
@@ -93,6 +94,15 @@ pub(super) fn notes(rows: &[&Row]) -> String {
     notes
 }
 
+/// Returns a note on the protocols whose guarantee excludes crashes of machines, if there are any.
+pub fn note_on_power_failures(rows: &[&Row]) -> Option<String> {
+    let weaker = rows.iter().filter(|row| excludes_power_failures(&row.promise));
+    let names =
+        Vec::from_iter(std::collections::BTreeSet::from_iter(weaker.map(|row| row.protocol.as_str())));
+    (!names.is_empty())
+        .then(|| format!("{}: survives crashes of processes, but not of machines", names.join(", ")))
+}
+
 /// Returns notes on the rows' guarantees and on their definitions of a commit, where these differ. Adapters describe a
 /// commit in their own words, so only the guarantee determines whether rows can be ranked together.
 pub(super) fn guarantee_notes(rows: &[&Row]) -> Vec<String> {
@@ -104,7 +114,7 @@ pub(super) fn guarantee_notes(rows: &[&Row]) -> Vec<String> {
         ("These rows have different guarantees", group_by_text(rows, promise)),
         ("A commit means", group_by_text(rows, commit)),
     ];
-    let mut notes = Vec::new();
+    let mut notes = Vec::from_iter(note_on_power_failures(rows));
     for (heading, said) in lists.into_iter().filter(|(_, said)| said.len() > 1) {
         notes.push(heading.into());
         notes.extend(said.into_iter().map(|(words, names)| format!("  - {names}: {words}")));

@@ -240,6 +240,24 @@ impl Descriptor {
             (Order::Eventual, _) => "registers whose reads may be stale",
         }
     }
+
+    /// The guarantees of protocols that survive crashes of processes, but not of machines.
+    #[doc(hidden)]
+    pub const WITHOUT_POWER_FAILURES: [&str; 3] = [
+        "one order of all commands, though processes crash, but not machines",
+        "one order of all commands, though replicas lie, unless machines crash",
+        "registers whose reads see the latest write, unless machines crash",
+    ];
+
+    pub(crate) fn promise_without_power_failures(&self) -> &'static str {
+        let [crashes, byzantine, registers] = Descriptor::WITHOUT_POWER_FAILURES;
+        match (self.order, self.fault_model) {
+            (Order::Total, FaultModel::Crash) => crashes,
+            (Order::Total, FaultModel::Byzantine) => byzantine,
+            (Order::Reads, _) => registers,
+            (Order::Set | Order::Eventual, _) => self.promise(),
+        }
+    }
 }
 
 impl Settings {

@@ -37,6 +37,10 @@ impl Protocol for OnStore {
         self.protocol.promise()
     }
 
+    fn survives_power_failure(&self) -> bool {
+        self.protocol.survives_power_failure()
+    }
+
     fn timing(&self, scenario: Timing, settings: &Settings) -> Timing {
         self.protocol.timing(scenario, settings)
     }

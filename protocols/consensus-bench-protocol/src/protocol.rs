@@ -29,7 +29,21 @@ pub trait Protocol: Send + Sync {
     /// Returns the guarantee that clients get. The default is the descriptor's guarantee; override it if an
     /// acknowledgement guarantees less.
     fn promise(&self) -> &'static str {
-        self.descriptor().promise()
+        let descriptor = self.descriptor();
+        if self.survives_power_failure() {
+            descriptor.promise()
+        } else {
+            descriptor.promise_without_power_failures()
+        }
+    }
+
+    /// Returns whether the guarantee holds when a replica's machine crashes, and not only its process. Return `false` for
+    /// a library that writes its log but does not wait for the disk.
+    ///
+    /// A simulated crash then keeps all that was written, scenarios inject no faults of disks, and the protocol is ranked
+    /// only with others of its kind.
+    fn survives_power_failure(&self) -> bool {
+        true
     }
 
     /// Returns the failure-detection times that apply, given the scenario's times and these settings. A system that has
@@ -105,7 +119,8 @@ pub trait Protocol: Send + Sync {
     /// Starts a cluster in virtual time.
     fn simulate(&self, spec: &SimulationSpec) -> Result<Box<dyn Simulation>, LaunchError> {
         check_size(&self.descriptor(), spec.replicas)?;
-        self.replicas(ClusterSpec::from(spec))?.simulate(spec)
+        let replicas = self.replicas(ClusterSpec::from(spec))?;
+        if self.survives_power_failure() { replicas } else { replicas.with_lasting_writes() }.simulate(spec)
     }
 }
 

@@ -11,7 +11,7 @@ use crate::launch_spec::LaunchSpec;
 use crate::replica::Replica;
 use crate::replica_cluster::{Boot, DriverOptions, ReplicaCluster};
 use crate::settings::Settings;
-use crate::simulation::{Disk, SimulatedCluster, Simulation, SimulationSpec};
+use crate::simulation::{Crash, SimulatedCluster, Simulation, SimulationSpec};
 use crate::storage::{StorageSpec, Store};
 use crate::timing::Timing;
 
@@ -63,7 +63,7 @@ impl Replicas {
             options,
             make: Box::new(make),
             is_fifo: R::FIFO,
-            unchecked_logs: false,
+            crash: Crash::LosesUnflushed,
             store: None,
         }))
     }
@@ -71,7 +71,13 @@ impl Replicas {
     /// Disables the checksums of simulated logs. A record torn by a power failure is then recovered as if it were
     /// whole, which tests whether the damage is detected.
     pub fn with_unchecked_logs(mut self) -> Self {
-        self.0.leave_logs_unchecked();
+        self.0.set_crash(Crash::TearsRecord);
+        self
+    }
+
+    /// Makes simulated crashes keep the writes that were not flushed, as the operating system does.
+    pub(crate) fn with_lasting_writes(mut self) -> Self {
+        self.0.set_crash(Crash::KeepsWrites);
         self
     }
 
@@ -109,7 +115,7 @@ impl Replicas {
 #[async_trait]
 trait ErasedFactory: Send {
     fn set_fifo(&mut self, is_fifo: bool);
-    fn leave_logs_unchecked(&mut self);
+    fn set_crash(&mut self, crash: Crash);
     fn keep_logs_in(&mut self, store: Arc<dyn Store>);
     /// Makes the seals of the chosen commands invalid, and returns whether clients use a seal.
     fn forge_seals(&mut self, forged: fn(CommandId) -> bool) -> bool;
@@ -121,7 +127,7 @@ struct TypedFactory<R: Replica> {
     options: DriverOptions,
     make: Box<Factory<R>>,
     is_fifo: bool,
-    unchecked_logs: bool,
+    crash: Crash,
     store: Option<Arc<dyn Store>>,
 }
 
@@ -131,8 +137,8 @@ impl<R: Replica> ErasedFactory for TypedFactory<R> {
         self.is_fifo = is_fifo;
     }
 
-    fn leave_logs_unchecked(&mut self) {
-        self.unchecked_logs = true;
+    fn set_crash(&mut self, crash: Crash) {
+        self.crash = crash;
     }
 
     fn keep_logs_in(&mut self, store: Arc<dyn Store>) {
@@ -149,7 +155,6 @@ impl<R: Replica> ErasedFactory for TypedFactory<R> {
     }
 
     fn simulate(self: Box<Self>, spec: &SimulationSpec) -> Result<Box<dyn Simulation>, LaunchError> {
-        let alter = if self.unchecked_logs { Disk::unchecked } else { |disk| disk };
-        SimulatedCluster::launch_on(spec, self.options, self.make, self.is_fifo, alter)
+        SimulatedCluster::launch_on(spec, self.options, self.make, self.is_fifo, self.crash)
     }
 }

@@ -34,7 +34,8 @@ pub fn die_with_parent(command: &mut Command) {
 
 /// Works like [`die_with_parent`], but the process stays in this process's group, so that it gets Ctrl-C and can ask
 /// for a password.
-#[expect(unsafe_code, reason = "the only way to do something between fork and exec")]
+#[cfg_attr(target_os = "linux", expect(unsafe_code, reason = "the only way to act between fork and exec"))]
+#[cfg_attr(not(target_os = "linux"), expect(unused_variables, reason = "only Linux offers this"))]
 pub fn die_with_parent_in_foreground(command: &mut Command) {
     #[cfg(target_os = "linux")]
     {
@@ -67,7 +68,8 @@ pub(crate) fn reaches_other_users() -> bool {
 }
 
 /// Keeps a command's process and its descendants from becoming another user through a program such as `sudo`.
-#[expect(unsafe_code, reason = "the only way to do something between fork and exec")]
+#[cfg_attr(target_os = "linux", expect(unsafe_code, reason = "the only way to act between fork and exec"))]
+#[cfg_attr(not(target_os = "linux"), expect(unused_variables, reason = "only Linux offers this"))]
 pub(crate) fn forbid_new_privileges(command: &mut Command) {
     // SAFETY: this is one system call that allocates nothing.
     #[cfg(target_os = "linux")]

@@ -15,6 +15,8 @@ pub(crate) const WRITE_CALLS: [&str; 5] = ["write", "pwrite64", "writev", "pwrit
 const ASYNC_CALLS: [(&str, &str); 2] = [("io_uring_enter", "io_uring"), ("io_submit", "asynchronous I/O")];
 /// The bit that `O_SYNC` and `O_DSYNC` share, on all processors that Rust's Linux targets usually have.
 const O_DSYNC: u32 = 0o10000;
+/// The flag with which Linux marks a file system whose writes are all synchronous.
+const ST_SYNCHRONOUS: u64 = 16;
 
 /// The durable writes that one node made while it was traced.
 #[derive(Debug, Default)]
@@ -39,10 +41,8 @@ pub(crate) fn open_sync_files(processes: &[u32]) -> BTreeSet<String> {
             let flags =
                 u32::from_str_radix(info.split_once("flags:")?.1.split_ascii_whitespace().next()?, 8).ok()?;
             let path = descriptor.path();
-            let is_mounted_so = || {
-                rustix::fs::statvfs(&path)
-                    .is_ok_and(|mount| mount.f_flag.contains(rustix::fs::StatVfsMountFlags::SYNCHRONOUS))
-            };
+            let is_mounted_so =
+                || rustix::fs::statvfs(&path).is_ok_and(|mount| mount.f_flag.bits() & ST_SYNCHRONOUS != 0);
             let is_synchronous = path.is_file() && (flags & O_DSYNC != 0 || is_mounted_so());
             let target = fs::read_link(&path).ok().filter(|_| is_synchronous)?;
             Some(format!("{number}<{}>", hex_escape(target.as_os_str().as_encoded_bytes())))

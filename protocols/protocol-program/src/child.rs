@@ -13,8 +13,6 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use bytes::Bytes;
-use nix::time::clock_getcpuclockid;
-use nix::unistd::Pid;
 use protocol_core::patient;
 use protocol_live::{Capture, ChildOutput, die_with_parent, end_group, shortened_in_tests};
 
@@ -69,6 +67,7 @@ pub(crate) struct Child {
 
 /// All parts of a child except its standard input, so that one thread can read while another writes.
 struct Answers {
+    #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux reports its CPU time"))]
     pid: u32,
     frames: BufReader<ChildStdout>,
     watch: Arc<WatchState>,
@@ -139,10 +138,15 @@ impl Child {
         })
     }
 
-    /// Returns the CPU time that all of the child's threads have used so far.
+    /// Returns the CPU time that all of the child's threads have used so far. Only Linux reports it.
     pub(crate) fn cpu_ns(&self) -> Option<u64> {
-        let clock = clock_getcpuclockid(Pid::from_raw(self.output.pid as i32)).ok()?;
-        u64::try_from(Duration::from(clock.now().ok()?).as_nanos()).ok()
+        #[cfg(target_os = "linux")]
+        let used = nix::time::clock_getcpuclockid(nix::unistd::Pid::from_raw(self.output.pid as i32))
+            .and_then(|clock| clock.now())
+            .ok();
+        #[cfg(not(target_os = "linux"))]
+        let used: Option<Duration> = None;
+        u64::try_from(used.map(Into::<Duration>::into)?.as_nanos()).ok()
     }
 
     /// Kills the child, and returns the reason together with the child's last output.

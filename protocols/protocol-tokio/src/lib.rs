@@ -11,15 +11,17 @@
 //!
 //! # A complete adapter
 //!
-//! A primary saves each batch of commands, calls its backups, and delivers the batch once all of them have answered.
+//! The replicas elect a primary, which copies its log to the others and delivers an entry once a majority has saved it. A
+//! replica that has crashed recovers from its records.
 //!
 //! ```
 #![doc = include_str!("../example.rs")]
 //!
-//! let mut simulation = PrimaryBackup.simulate(&SimulationSpec::uniform(3, Duration::from_millis(10), 1))?;
-//! simulation.submit(Time(0), Command::new(CommandId(0), b"hello"), Time(1_000_000_000));
-//! assert!(simulation.run_until_answer(Time(1_000_000_000)));
-//! assert_eq!(simulation.now(), Time(20_000_000));
+//! let spec = SimulationSpec::uniform(3, std::time::Duration::from_millis(10), 1);
+//! let mut simulation = PrimaryBackup.simulate(&spec)?;
+//! simulation.submit(Time(0), Command::new(CommandId(0), b"hello"), Time(5_000_000_000));
+//! assert!(simulation.run_until_answer(Time(5_000_000_000)));
+//! assert!(simulation.take_answers()[0].outcome.is_ok());
 //! # Ok::<(), LaunchError>(())
 //! ```
 

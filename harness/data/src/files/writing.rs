@@ -1,25 +1,26 @@
 //! Writes output to a path: atomically for regular files, and directly for pipes and devices.
 
 use std::fs::{File, OpenOptions, Permissions};
-use std::io::{ErrorKind, Result as IoResult, Stdout, Write};
+use std::io::{ErrorKind, Result as IoResult, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use tempfile::NamedTempFile;
 
 use super::FileError;
 use super::leftovers::hold;
-use crate::output::reserve_stdout;
+use crate::output::{Stream, reserve_stdout};
 
-/// The paths that mean standard output. `/dev/stdout` would otherwise be replaced if it points to a regular file.
-const STANDARD_OUTPUT: [&str; 2] = ["-", "/dev/stdout"];
+/// The most symbolic links that are followed, as in Linux.
+const MAX_LINKS: usize = 40;
 
 /// Writes a file atomically, so that its name never refers to a partial file.
 ///
 /// The bytes are written to a temporary file in the same folder, which is synced and renamed. The folder is then
 /// synced, so that the name also survives a power failure. The folder must exist.
 ///
-/// Special files such as pipes, terminals and `/dev/null` are written directly. A symbolic link is kept, and its target
-/// is written. `-` means standard output, and `./-` is a file of that name.
+/// Special files such as pipes, terminals and `/dev/null` are written directly, and so are open files such as
+/// `/dev/stderr`. A symbolic link is kept, and its target is written. `-` means standard output, and `./-` is a file of that name.
 pub fn write_atomically(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
     let mut writing = Writing::start(path)?;
     match writing.add(bytes).and_then(|()| writing.finish()) {
@@ -31,12 +32,28 @@ pub fn write_atomically(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
 /// Returns whether a path is written directly instead of being replaced. Such a path accepts only one file's content,
 /// and its name is not the name of that file.
 pub fn is_written_into(path: &Path) -> bool {
-    is_standard_output(path) || path.metadata().is_ok_and(|there| !there.is_file() && !there.is_dir())
+    descriptor_of(path).is_some() || path.metadata().is_ok_and(|there| !there.is_file() && !there.is_dir())
 }
 
 /// Returns whether a path means standard output.
 pub fn is_standard_output(path: &Path) -> bool {
-    STANDARD_OUTPUT.iter().any(|name| path.as_os_str() == *name)
+    descriptor_of(path) == Some(1)
+}
+
+/// Returns the path itself, and then each path to which its symbolic links lead. The last one need not exist.
+fn link_chain(path: &Path) -> impl Iterator<Item = PathBuf> {
+    let target = |link: &PathBuf| Some(parent_folder(link).join(link.read_link().ok()?));
+    std::iter::successors(Some(path.to_path_buf()), target).take(MAX_LINKS)
+}
+
+/// Returns the number of this process's open file that a path such as `/dev/stderr` or `/dev/fd/3` stands for.
+fn descriptor_of(path: &Path) -> Option<u32> {
+    let own_folder = Path::new("/dev/fd").canonicalize().ok();
+    let number = |link: PathBuf| {
+        let number = link.file_name()?.to_str()?.parse().ok()?;
+        (Some(parent_folder(&link).canonicalize().ok()?) == own_folder).then_some(number)
+    };
+    if path.as_os_str() == "-" { Some(1) } else { link_chain(path).find_map(number) }
 }
 
 /// Returns whether a write failed because the reader closed the pipe, as `head` does. This does not count as a failure.
@@ -60,7 +77,7 @@ enum Destination {
     },
     /// An existing special file that is written directly.
     Special(File),
-    Stdout(Stdout),
+    Standard(Stream),
 }
 
 impl Writing {
@@ -76,7 +93,7 @@ impl Writing {
         let written = match &mut self.to {
             Destination::Temporary { file, .. } => file.write_all(bytes),
             Destination::Special(file) => file.write_all(bytes),
-            Destination::Stdout(output) => output.write_all(bytes),
+            Destination::Standard(output) => output.write_all(bytes),
         };
         written.map_err(|source| FileError::Unwritable { path: self.path.clone(), source })
     }
@@ -90,21 +107,22 @@ impl Writing {
 
 impl Destination {
     fn open(path: &Path) -> IoResult<Destination> {
-        if is_standard_output(path) {
-            return reserve_stdout().map(Destination::Stdout);
+        match descriptor_of(path) {
+            Some(1) => return reserve_stdout().map(Destination::Standard),
+            Some(2) => return Ok(Destination::Standard(Stream::Errors)),
+            Some(_) => return OpenOptions::new().append(true).open(path).map(Destination::Special),
+            None if is_written_into(path) => {
+                return OpenOptions::new().write(true).open(path).map(Destination::Special);
+            }
+            None => {}
         }
-        if is_written_into(path) {
-            return OpenOptions::new().write(true).open(path).map(Destination::Special);
-        }
-        // A dangling link has no target to write, so the link itself is replaced.
-        let name =
-            if path.is_symlink() { path.canonicalize().unwrap_or_else(|_| path.into()) } else { path.into() };
+        let name = link_chain(path).last().filter(|name| !name.is_symlink());
+        let name = name.ok_or_else(|| std::io::Error::other("its symbolic links form a loop"))?;
         let folder = parent_folder(&name);
         let held = hold(folder);
         let mut builder = tempfile::Builder::new();
-        if let Some(permissions) = default_permissions() {
-            builder.permissions(permissions);
-        }
+        // Temporary files are private, but results get the permissions of any new file, which the umask restricts.
+        builder.permissions(Permissions::from_mode(0o666));
         Ok(Destination::Temporary { file: builder.tempfile_in(folder)?, name, _held: held })
     }
 
@@ -116,7 +134,7 @@ impl Destination {
                 sync_folder(parent_folder(&name))
             }
             Destination::Special(mut file) => file.flush(),
-            Destination::Stdout(mut output) => output.flush(),
+            Destination::Standard(mut output) => output.flush(),
         }
     }
 }
@@ -128,23 +146,8 @@ fn parent_folder(path: &Path) -> &Path {
     }
 }
 
-/// Returns the permissions of an ordinary new file, which the umask restricts. Temporary files are private by default,
-/// but results are meant to be shared.
-#[cfg(unix)]
-fn default_permissions() -> Option<Permissions> {
-    Some(std::os::unix::fs::PermissionsExt::from_mode(0o666))
-}
-
-#[cfg(not(unix))]
-fn default_permissions() -> Option<Permissions> {
-    None
-}
-
-/// Makes a rename durable. It does nothing on systems that can't open or sync folders.
+/// Makes a rename durable. It does nothing on systems that can't sync folders.
 fn sync_folder(folder: &Path) -> IoResult<()> {
-    if cfg!(not(unix)) {
-        return Ok(());
-    }
     match File::open(folder)?.sync_all() {
         Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => Ok(()),
         outcome => outcome,
@@ -181,7 +184,6 @@ mod tests {
     #[cfg(unix)]
     #[test]
     fn others_may_read_what_was_written() {
-        use std::os::unix::fs::PermissionsExt;
         let folder = tempfile::tempdir().unwrap();
         let (ours, plain) = (folder.path().join("ours"), folder.path().join("plain"));
         write_atomically(&ours, b"x").unwrap();
@@ -210,5 +212,22 @@ mod tests {
         write_atomically(&link, b"new").unwrap();
         assert!(link.is_symlink());
         assert_eq!(std::fs::read(&file).unwrap(), b"new");
+
+        std::fs::remove_file(&file).unwrap();
+        write_atomically(&link, b"again").unwrap();
+        assert!(link.is_symlink() && std::fs::read(&file).unwrap() == b"again");
+    }
+
+    #[test]
+    fn an_open_file_is_continued_and_not_replaced() {
+        let mut log = NamedTempFile::new().unwrap();
+        log.write_all(b"old ").unwrap();
+        let open = format!("/dev/fd/{}", std::os::fd::AsRawFd::as_raw_fd(log.as_file()));
+        write_atomically(open.as_ref(), b"new").unwrap();
+        assert_eq!(std::fs::read(log.path()).unwrap(), b"old new");
+        assert_eq!(
+            ["/dev/stderr", "/dev/../dev/stdout", "1"].map(|path| descriptor_of(path.as_ref())),
+            [Some(2), Some(1), None]
+        );
     }
 }

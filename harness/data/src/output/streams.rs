@@ -4,12 +4,13 @@
 //! is ignored, and any other failure is recorded for [`final_code`](crate::exit::final_code).
 
 use std::fmt::{Arguments, Display};
-use std::io::{self, ErrorKind, Stdout, Write};
+use std::io::{self, ErrorKind, Write};
 use std::os::fd::AsFd;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-use protocol_core::{locked, notices};
+use protocol_core::locked;
+use protocol_core::notices::{self, Stream};
 use rustix::fs::{OFlags, fcntl_getfl};
 
 use super::printable;
@@ -48,7 +49,7 @@ pub fn write_stdout(bytes: &[u8]) {
         return write_stderr(bytes);
     }
     let mut unwritten = locked(&UNWRITTEN);
-    if unwritten.text.is_none() && check_stdout(io::stdout().write_all(bytes)) {
+    if unwritten.text.is_none() && check_stdout(Stream::Output.write_all(bytes)) {
         return;
     }
     unwritten.text.get_or_insert_default().extend(bytes);
@@ -57,15 +58,16 @@ pub fn write_stdout(bytes: &[u8]) {
 
 /// Flushes standard output after a write, and reports a failure of either. Returns `false` after such a failure.
 pub fn check_stdout(written: io::Result<()>) -> bool {
-    let error =
-        failure_of(written.and_then(|()| io::stdout().flush()).and_then(|()| check_writable(io::stdout())));
+    let error = failure_of(
+        written.and_then(|()| Stream::Output.flush()).and_then(|()| check_writable(Stream::Output)),
+    );
     error.inspect(|error| report_error(format_args!("standard output: can't be written: {error}"))).is_none()
 }
 
 /// Writes bytes to standard error. They are dropped if the reader has closed the pipe.
 pub fn write_stderr(bytes: &[u8]) {
     if !bytes.is_empty()
-        && failure_of(check_writable(io::stderr()).and_then(|()| io::stderr().write_all(bytes))).is_some()
+        && failure_of(check_writable(Stream::Errors).and_then(|()| Stream::Errors.write_all(bytes))).is_some()
     {
         HAS_FAILED.store(true, Relaxed);
     }
@@ -101,7 +103,7 @@ pub(crate) fn divert_unwritten() {
 }
 
 /// Reserves standard output for a file, so that all later messages go to standard error.
-pub(crate) fn reserve_stdout() -> io::Result<Stdout> {
+pub(crate) fn reserve_stdout() -> io::Result<Stream> {
     STDOUT_RESERVED.store(true, Relaxed);
-    check_writable(io::stdout()).map(|()| io::stdout())
+    check_writable(Stream::Output).map(|()| Stream::Output)
 }

@@ -125,6 +125,11 @@ pub fn allows_loss(promise: &str, fault: &str) -> bool {
     ONE_NODE_GUARANTEES.contains(&promise) && !fault.starts_with(DiskTrouble::Control.name())
 }
 
+/// Returns whether a guarantee covers crashes of processes, but not of machines.
+pub fn excludes_power_failures(promise: &str) -> bool {
+    protocol_core::Descriptor::WITHOUT_POWER_FAILURES.contains(&promise)
+}
+
 /// Returns whether the documentation of a built-in server, named as in results, allows this fault to lose acknowledged
 /// writes. Verdicts do not use this function, because a server defined by a manifest may have any name.
 pub fn may_lose_writes(implementation: &str, fault: &str) -> bool {

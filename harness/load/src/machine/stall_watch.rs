@@ -26,6 +26,7 @@ const CATCH_UP_TIMEOUT_NS: u64 = 100_000_000;
 static WATCH_CPU_NS: AtomicU64 = AtomicU64::new(0);
 
 /// Returns the CPU time that the control threads of this process have used.
+#[cfg(target_os = "linux")]
 pub(super) fn watch_cpu_ns() -> u64 {
     WATCH_CPU_NS.load(Relaxed)
 }
@@ -224,7 +225,7 @@ mod tests {
             wake_ups += watch.stalls().take_delays().len();
         }
         drop(watch);
-        assert!(watch_cpu_ns() > 0);
+        assert!(WATCH_CPU_NS.load(Relaxed) > 0);
     }
 
     #[test]

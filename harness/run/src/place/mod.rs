@@ -56,6 +56,7 @@ pub fn typed_arguments() -> Vec<String> {
 /// Re-executes this program in place of this process. Returns only on failure, with the reason.
 #[doc(hidden)]
 pub fn start_again(arguments: Vec<OsString>, variables: BTreeMap<String, OsString>) -> String {
+    consensus_bench_data::printed::restore();
     let error = match std::env::current_exe() {
         // Keep `argv[0]`, because hints name the program as it was invoked.
         Ok(itself) => Command::new(&itself)
@@ -95,7 +96,9 @@ pub(crate) fn disk_fault_refusal(
     trouble: DiskTrouble,
 ) -> Option<&'static str> {
     if !is_server(protocol) {
-        return None;
+        let is_excluded = !protocol.survives_power_failure() && trouble != DiskTrouble::Control;
+        return is_excluded
+            .then_some("its guarantee covers crashes of processes, but not of machines or disks");
     }
     // The local `PATH` does not apply to other hosts.
     let path = std::env::var_os("PATH").filter(|_| place.is_none_or(|place| place == Place::Processes));

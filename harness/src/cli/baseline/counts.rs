@@ -58,8 +58,14 @@ pub(super) fn write_counts(suite: &Suite, store: &Store, protocols: &[String]) -
     let keeps = |row: &str| is_of_another(row) || has_failed(row, counted, &refused);
     let values = before.only(keeps).with(counts.values().without_zeros());
     let has_new_counts = code == EXIT_OK || counted.values().rows().next().is_some();
-    if has_new_counts && values.rows().next().is_some() {
+    let is_written = has_new_counts && values.rows().next().is_some();
+    if is_written {
         say!("{}", store.write_exact_baseline(&values)?.display());
+    }
+    match (code, is_written) {
+        (EXIT_OK, _) => {}
+        (_, true) => note!("the file was written without new counts for the rows above"),
+        (_, false) => note!("no file was written"),
     }
     Ok(code)
 }

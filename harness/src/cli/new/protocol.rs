@@ -47,7 +47,9 @@ pub(super) fn add_protocol(package: &Path, name: &str, template: Template) -> Re
     if named.is_some_and(|names| !names.is_empty()) {
         say!("to check it in the gate's tier `targets`, add it to `protocols` in {}", policy.display());
     }
-    say!("\nNext: cargo consensus-bench baseline exact --protocol {name}");
+    if package.join("baselines/exact.json").exists() {
+        say!("\nNext: cargo consensus-bench baseline exact --protocol {name}");
+    }
     Ok(())
 }
 
@@ -85,14 +87,22 @@ fn add_tests(package: &Path, name: &str) -> Result<(), Failure> {
     let manifest = manifest.parse::<toml::Table>().unwrap_or_default();
     let called = |table: &str| manifest.get(table)?.get("name")?.as_str().map(|name| name.replace('-', "_"));
     let library = called("lib").or_else(|| called("package")).unwrap_or_else(|| "my_suite".into());
-    let test = format!(
-        "mod {module} {{\n    protocol_conformance::crash_tolerant_log!({library}::{module}::{});\n}}\n",
-        type_name_for(name)
-    );
+    let protocol = format!("{library}::{module}::{}", type_name_for(name));
+    let test = format!("mod {module} {{\n    protocol_conformance::crash_tolerant_log!({protocol});\n}}\n");
     let file = package.join(TESTS);
     match std::fs::read_to_string(&file) {
         Ok(others) => {
-            write(&file, &format!("{}\n\n{test}", others.trim_end()))?;
+            let entry = format!("Checks::of({protocol}),");
+            let text = match others.split_once(LIST_END_MARKER) {
+                Some((before, after)) => format!("{before}{entry}\n        {LIST_END_MARKER}{after}"),
+                None if others.contains("fn main(") => {
+                    say!("now add to the list in {}:\n\n  {entry}\n", file.display());
+                    return Ok(());
+                }
+                // Packages of earlier versions have a module of ordinary tests for each protocol.
+                None => format!("{}\n\n{test}", others.trim_end()),
+            };
+            write(&file, &text)?;
             say!("added its tests to {}", file.display());
         }
         Err(_) => say!("now add to your tests:\n\n{test}"),
@@ -136,10 +146,18 @@ impl Template {
 
     /// Returns the example under another name.
     pub(super) fn source(self, name: &str) -> String {
-        let explained_by = if self == Template::Tokio { HOST_CRATE } else { CONTRACT_CRATE };
+        let (what, explained_by) = match self {
+            Template::StateMachine => (
+                "a primary numbers commands, sends them to its backups, and delivers once all have them. It tolerates no fault",
+                CONTRACT_CRATE,
+            ),
+            Template::Tokio => (
+                "an elected primary copies its log to its backups, and delivers what a majority has saved. It tolerates crashes",
+                HOST_CRATE,
+            ),
+        };
         let about = format!(
-            "//! `{name}`: a primary numbers commands, sends them to its backups, and delivers once all have them. It tolerates \
-             no fault.\n//! An example to start from; `cargo doc -p {explained_by} --open` explains what it uses.\n\n"
+            "//! `{name}`: {what}.\n//! An example to start from; `cargo doc -p {explained_by} --open` explains what it uses.\n\n"
         );
         let example =
             self.example().replace("struct PrimaryBackup", "/// The protocol.\npub struct PrimaryBackup");

@@ -3,7 +3,6 @@
 mod findings;
 
 use std::collections::BTreeMap;
-use std::io::IsTerminal;
 use std::path::PathBuf;
 use std::sync::Mutex;
 use std::time::Duration;
@@ -21,6 +20,7 @@ use consensus_bench_data::exit::{
 };
 use consensus_bench_data::output::{note, report_error, say, with_own_command};
 use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
+use consensus_bench_load::progress::spinner;
 use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_table::quantity;
@@ -442,11 +442,9 @@ fn byzantine_refusal(
 }
 
 fn progress_bar(name: &str, seeds: u64) -> ProgressBar {
-    if !std::io::stderr().is_terminal() {
-        return ProgressBar::hidden();
-    }
     let style = ProgressStyle::with_template("{prefix} {wide_bar} {pos}/{len} seeds, {eta} left");
-    let bar = ProgressBar::new(seeds).with_prefix(name.to_string());
+    let bar = spinner().with_prefix(name.to_string());
+    bar.set_length(seeds);
     match style {
         Ok(style) => bar.with_style(style),
         Err(_) => bar,

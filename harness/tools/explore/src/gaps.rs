@@ -37,7 +37,9 @@ pub fn out_of_reach(protocol: &dyn Protocol) -> Vec<String> {
     );
     let faults =
         (!has_faults).then(|| "crashes, power failures and cut links, because it tolerates no fault".into());
-    faults.into_iter().chain(lacking.map(|(_, what)| what.into())).chain(memory).collect()
+    let power = (has_faults && !protocol.survives_power_failure())
+        .then(|| "power failures, because it guarantees nothing about them".into());
+    faults.into_iter().chain(power).chain(lacking.map(|(_, what)| what.into())).chain(memory).collect()
 }
 
 /// Returns whether the replicas show their inner state, or are of a family that has no inner invariants.

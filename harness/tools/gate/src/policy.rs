@@ -44,6 +44,9 @@ pub struct Policy {
     pub(crate) scenarios: ScenariosPolicy,
     /// The time budget.
     pub(crate) budget: BudgetPolicy,
+    /// The violations that the base has too.
+    #[serde(default)]
+    pub(crate) known: KnownPolicy,
     /// Tier 0.
     pub safety: SafetyPolicy,
     /// Tier 1, counts.
@@ -91,6 +94,14 @@ pub struct BuildPolicy {
 pub(crate) struct BudgetPolicy {
     /// The minutes available to the tiers that measure, excluding builds.
     pub(crate) minutes: f64,
+}
+
+/// The violations that the base has too.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct KnownPolicy {
+    /// Their effect.
+    pub(crate) effect: VerdictEffect,
 }
 
 /// Tier 0: safety.
@@ -318,6 +329,7 @@ impl Policy {
             exact: ExactPolicy { effect: VerdictEffect::Block, tolerance: 0.0, ..self.exact.clone() },
             safety: SafetyPolicy { effect: VerdictEffect::Block, schedules },
             budget: BudgetPolicy { minutes: UNLIMITED_MINUTES },
+            known: KnownPolicy { effect: VerdictEffect::Block },
             rules: vec![any_cpu_time],
             ..shipped
         })

@@ -3,9 +3,6 @@
 //! A timer on the process's CPU time interrupts one of its threads. The kernel checks this timer only at its own clock
 //! tick, often 250 times a second, whatever rate is requested. Each sample therefore represents an equal part of the
 //! CPU time that the kernel counted.
-//!
-//! On Linux the signal handler is our own. pprof's handler keeps one address for each function on a stack, so all code
-//! inlined into a function would be attributed to the first address seen.
 
 mod causes;
 mod encoding;
@@ -78,14 +75,18 @@ pub struct LocatableSamples {
 impl Sampling {
     /// Starts sampling.
     pub fn start() -> Result<Sampling, SamplingError> {
-        let ticks = Ticks::start(REQUESTED_SAMPLES_PER_S)?;
-        Ok(Sampling {
-            ticks,
-            started: Instant::now(),
-            started_at: SystemTime::now(),
-            cpu: CpuTimes::now(),
-            run_delay_ns: run_delay_ns(),
-        })
+        Ok(Sampling::with(Ticks::start(REQUESTED_SAMPLES_PER_S)?))
+    }
+
+    /// Starts sampling with pprof, as `start` does on systems other than Linux.
+    #[doc(hidden)]
+    pub fn start_pprof() -> Result<Sampling, SamplingError> {
+        Ok(Sampling::with(Ticks::start_pprof(REQUESTED_SAMPLES_PER_S)?))
+    }
+
+    fn with(ticks: Ticks) -> Sampling {
+        let (started, started_at) = (Instant::now(), SystemTime::now());
+        Sampling { ticks, started, started_at, cpu: CpuTimes::now(), run_delay_ns: run_delay_ns() }
     }
 
     /// Stops sampling and resolves the function names.
@@ -100,9 +101,13 @@ impl Sampling {
         let wall_s = length.as_secs_f64();
         let waited =
             run_delay_ns().zip(self.run_delay_ns).map(|(after, before)| after.saturating_sub(before));
+        // pprof does not keep the order of its samples.
+        let is_ordered = !matches!(self.ticks, Ticks::Pprof(_));
         let ticks: Vec<(Tick, u64)> = self.ticks.stop()?.into_iter().map(|tick| (tick, 1)).collect();
         let mut symbolizer = Symbolizer::default();
-        let (of_second_half, _) = symbolizer.stacks(ticks[ticks.len() / 2..].iter().cloned());
+        let is_late = |index: usize| if is_ordered { index >= ticks.len() / 2 } else { index % 2 == 1 };
+        let late = ticks.iter().enumerate().filter(|(index, _)| is_late(*index));
+        let (of_second_half, _) = symbolizer.stacks(late.map(|(_, tick)| tick.clone()));
         let (by_lines, their_lines): (Vec<_>, _) =
             symbolizer.stacks_by_line(ticks.clone()).into_iter().unzip();
         let (stacks, lines) = symbolizer.stacks(ticks);
@@ -255,7 +260,8 @@ fn strip_profiler_frames(calls: &mut Vec<Vec<FrameLine>>) {
     }
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use std::hint::black_box;
     use std::process::Command;
@@ -291,8 +297,12 @@ mod tests {
             assert!(output.status.success() && reported.contains("1 passed"), "{reported}");
             return;
         }
-        let sampling = Sampling::start().unwrap();
-        assert!(Sampling::start().is_err(), "two samplings at once");
+        [Sampling::start, Sampling::start_pprof].into_iter().for_each(finds_the_busy_function);
+    }
+
+    fn finds_the_busy_function(start: fn() -> Result<Sampling, SamplingError>) {
+        let sampling = start().unwrap();
+        assert!(start().is_err(), "two samplings at once");
         let busy = std::thread::Builder::new().name("busy".into());
         black_box(busy.spawn(|| spin_for_the_profiler(400_000_000)).unwrap().join().unwrap());
         let samples = sampling.stop().unwrap();
@@ -319,7 +329,7 @@ mod tests {
         let ratio = time_ns as f64 / 1e9 / samples.cpu_s.unwrap();
         assert!((ratio - 1.0).abs() < 1e-6, "{ratio}: other tools show the CPU time that was counted");
         // A later sampling starts without the earlier samples.
-        let none = Sampling::start().unwrap().stop().unwrap();
+        let none = start().unwrap().stop().unwrap();
         assert!(none.stacks.iter().all(|stack| stack.thread != "busy"));
     }
 }

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use self::cores::Cores;
 use self::trace::Trace;
 use super::client::{Clients, Pending, Route};
-use super::disk::{Disk, Flushes};
+use super::disk::{Crash, Disk, Flushes};
 use super::events::Events;
 use super::links::Links;
 use super::node::{InboxItem, SimNode};
@@ -144,23 +144,23 @@ impl<R: Replica> SimulatedCluster<R> {
         options: DriverOptions,
         factory: impl Fn(Boot<R::Record>) -> Result<R, LaunchError> + Send + Sync + 'static,
     ) -> Result<Box<dyn Simulation>, LaunchError> {
-        SimulatedCluster::launch_on(spec, options, Box::new(factory), R::FIFO, |disk| disk)
+        SimulatedCluster::launch_on(spec, options, Box::new(factory), R::FIFO, Crash::LosesUnflushed)
     }
 
-    /// Launches a cluster whose disks are first modified by `alter`.
+    /// Launches a cluster whose disks react to a crash as `crash` says.
     #[cold]
     pub(crate) fn launch_on(
         spec: &SimulationSpec,
         options: DriverOptions,
         factory: Box<Factory<R>>,
         is_fifo: bool,
-        alter: fn(Disk<R::Record>) -> Disk<R::Record>,
+        crash: Crash,
     ) -> Result<Box<dyn Simulation>, LaunchError> {
         spec.assert_tables();
         let DriverOptions { largest_proposal, clients, seal, order, tunables, behaviours, forgets_safely } =
             options;
         let group = spec.settings.get(&StorageSpec::GROUP_COMMIT) != 0.0;
-        let disk = || spec.durable.then(|| alter(Disk::grouped(group)));
+        let disk = || spec.durable.then(|| Disk::grouped(group).with_crash(crash));
         let mut cluster = SimulatedCluster {
             factory,
             is_fifo,

@@ -69,6 +69,15 @@ pub enum Flushed {
     Nothing,
 }
 
+/// What a crash does to the writes that were not flushed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Crash {
+    LosesUnflushed,
+    /// They are lost, except for a torn record that recovery accepts as if it were whole.
+    TearsRecord,
+    KeepsWrites,
+}
+
 /// One replica's simulated log. One flush runs at a time, and syncs that arrive meanwhile share the next one.
 #[derive(Debug)]
 pub struct Disk<Record> {
@@ -86,8 +95,7 @@ pub struct Disk<Record> {
     was_held: bool,
     /// Whether a flush has failed. Recovery reads a log only up to its first gap, so later appends are lost too.
     has_gap: bool,
-    /// Whether recovery accepts a torn record as if it were whole.
-    unchecked: bool,
+    crash: Crash,
     /// The record that was being written when the power failed, if it cannot be decoded.
     torn: Option<Bytes>,
 }
@@ -104,7 +112,7 @@ impl<Record> Default for Disk<Record> {
             seen: DiskSeen::default(),
             was_held: false,
             has_gap: false,
-            unchecked: false,
+            crash: Crash::LosesUnflushed,
             torn: None,
         }
     }
@@ -144,7 +152,11 @@ impl<Record: Wire> Disk<Record> {
 
     /// Disables checksums, so that a record torn by a power failure is recovered as if it were whole.
     pub fn unchecked(self) -> Self {
-        Disk { unchecked: true, ..self }
+        self.with_crash(Crash::TearsRecord)
+    }
+
+    pub(crate) fn with_crash(self, crash: Crash) -> Self {
+        Disk { crash, ..self }
     }
 
     /// Completes the running flush, and returns its last token and whether another flush begins. Use
@@ -155,6 +167,13 @@ impl<Record: Wire> Disk<Record> {
 
     fn complete_flush(&mut self, failed: bool) -> Option<(SyncToken, bool)> {
         let (token, writes) = self.flushing.take()?;
+        self.save(writes, failed && self.crash != Crash::KeepsWrites);
+        self.waiting.iter_mut().for_each(|(_, before)| *before -= writes);
+        Some((token, self.begin_flush()))
+    }
+
+    /// Makes the oldest writes durable, or drops them if their flush has failed.
+    fn save(&mut self, writes: usize, failed: bool) {
         self.has_gap |= failed;
         for write in self.written.drain(..writes) {
             match write {
@@ -164,8 +183,6 @@ impl<Record: Wire> Disk<Record> {
                 PendingWrite::Replace(records) => (self.durable, self.has_gap) = (records, false),
             }
         }
-        self.waiting.iter_mut().for_each(|(_, before)| *before -= writes);
-        Some((token, self.begin_flush()))
     }
 
     /// Handles the end of the running flush's duration, taking the disk's fault into account.
@@ -242,8 +259,10 @@ impl<Record: Wire> Disk<Record> {
 
     /// Simulates a power failure, which loses all unflushed writes.
     pub fn crash(&mut self) {
-        if self.unchecked {
-            self.tear_record();
+        match self.crash {
+            Crash::LosesUnflushed => {}
+            Crash::TearsRecord => self.tear_record(),
+            Crash::KeepsWrites => self.save(self.written.len(), false),
         }
         self.written.clear();
         self.waiting.clear();
@@ -321,6 +340,14 @@ mod tests {
         assert_eq!(ids(&disk), [0, 1, 2]);
         disk.crash();
         assert_eq!((ids(&disk), disk.flushed()), (vec![0, 1, 2], None));
+    }
+
+    #[test]
+    fn a_crash_of_the_process_alone_keeps_what_was_written() {
+        let mut disk = Disk::new().with_crash(Crash::KeepsWrites);
+        disk.append(command(0));
+        disk.crash();
+        assert_eq!(ids(&disk), [0]);
     }
 
     #[test]

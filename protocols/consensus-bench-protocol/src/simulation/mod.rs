@@ -34,6 +34,7 @@ pub use client::{Clients, Pending, Route};
 pub use cluster::SimulatedCluster;
 pub use cluster::cores::{SharedCores, USUAL_SLEEP_NS, waking_ns};
 pub use cluster::trace::Trace;
+pub(crate) use disk::Crash;
 pub use disk::{Disk, Flushed, Flushes};
 pub use events::Events;
 pub use fresh_thread::{is_on_fresh_thread, mark_thread_as_fresh, on_fresh_thread};

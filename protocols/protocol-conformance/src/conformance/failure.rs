@@ -35,6 +35,8 @@ struct RunningCheck {
     caught: Option<String>,
     /// The reason why the check, or a part of it, was skipped.
     not_tried: Option<String>,
+    /// Whether the whole check was skipped.
+    is_skipped: bool,
     /// The shortest time for which the check waited for something that must not happen.
     waited: Option<(Duration, Clock)>,
 }
@@ -74,7 +76,7 @@ pub(crate) fn on_check_thread<T: Send>(part: impl FnOnce() -> T + Send) -> T {
 pub enum Verdict {
     /// The check passed for everything that the protocol supports.
     Passed,
-    /// The check launched no cluster, for this reason.
+    /// The check was not tried, for this reason.
     Skipped(String),
     /// The check failed. The text has the requirement, the observed result and the cluster.
     Failed(String),
@@ -90,7 +92,8 @@ pub(super) fn run_for_verdict(
     let _guard = begin_check(protocol, check);
     RUNNING.with_borrow_mut(|running| running.iter_mut().for_each(|one| one.caught = Some(String::new())));
     let ended = catch_unwind(AssertUnwindSafe(|| run(&LaunchRecorder(protocol))));
-    let RunningCheck { caught, cluster, not_tried, waited, .. } = RUNNING.take().unwrap_or_default();
+    let RunningCheck { caught, cluster, not_tried, is_skipped, waited, .. } =
+        RUNNING.take().unwrap_or_default();
     let waited = waited.map(|(time, clock)| {
         format!(
             "{:.1} s{}",
@@ -99,7 +102,9 @@ pub(super) fn run_for_verdict(
         )
     });
     let verdict = match ended {
-        Ok(()) => not_tried.filter(|_| cluster.is_empty()).map_or(Verdict::Passed, Verdict::Skipped),
+        Ok(()) => {
+            not_tried.filter(|_| is_skipped || cluster.is_empty()).map_or(Verdict::Passed, Verdict::Skipped)
+        }
         Err(panic) => {
             let cause =
                 panic.downcast_ref::<LaunchError>().map(ToString::to_string).or(caught).unwrap_or_default();
@@ -123,12 +128,14 @@ pub(super) fn record_wait(time: Duration, clock: Clock) {
 }
 
 /// Stores the reason for a skip for the caller of [`run_for_verdict`]. Returns `false` if there is no such caller.
-pub(super) fn record_skip(why: &str) -> bool {
+pub(super) fn record_skip(what: &str, why: &str) -> bool {
     RUNNING.with_borrow_mut(|running| {
         running
             .as_mut()
             .filter(|one| one.caught.is_some())
-            .map(|one| one.not_tried = Some(why.into()))
+            .map(|one| {
+                (one.not_tried, one.is_skipped) = (Some(why.into()), one.is_skipped || one.check == what)
+            })
             .is_some()
     })
 }
@@ -159,6 +166,7 @@ fn begin_check(protocol: &dyn Protocol, check: &str) -> ClearOnDrop {
         cluster: String::new(),
         caught: None,
         not_tried: None,
+        is_skipped: false,
         waited: None,
     };
     RUNNING.set(Some(running));
@@ -228,6 +236,10 @@ impl Protocol for LaunchRecorder<'_> {
 
     fn promise(&self) -> &'static str {
         self.0.promise()
+    }
+
+    fn survives_power_failure(&self) -> bool {
+        self.0.survives_power_failure()
     }
 
     fn timing(&self, scenario: Timing, settings: &Settings) -> Timing {

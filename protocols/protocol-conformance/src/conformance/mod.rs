@@ -113,6 +113,8 @@ const MODULES_WITH_FAULTS: [&str; 10] = [
     "soak",
     "tolerance",
 ];
+/// The modules whose checks require that answers wait for disks.
+const MODULES_WITH_DISKS: [&str; 3] = ["disks", "flushes", "power"];
 const OTHER_CHECKS_WITH_FAULTS: [&str; 3] = [
     "a_log_on_disk_is_waited_for",
     "a_leader_that_was_replaced_answers_no_read",
@@ -122,11 +124,13 @@ const OTHER_CHECKS_WITH_FAULTS: [&str; 3] = [
 /// Returns whether a check applies to this protocol, and reports it as skipped if not.
 pub fn is_tried(protocol: &dyn Protocol, file: &str, check: &str) -> bool {
     let injects_faults = MODULES_WITH_FAULTS.contains(&file) || OTHER_CHECKS_WITH_FAULTS.contains(&check);
-    let tried = !injects_faults || bears_faults(protocol);
-    if !tried {
-        not_tried(protocol, check, "it tolerates no fault in a cluster of any size");
-    }
-    tried
+    let needs_disks = MODULES_WITH_DISKS.contains(&file) || check == "a_log_on_disk_is_waited_for";
+    let reasons = [
+        (injects_faults && !bears_faults(protocol), "it tolerates no fault in a cluster of any size"),
+        (needs_disks && !protocol.survives_power_failure(), "it guarantees nothing about power failures"),
+    ];
+    let reason = reasons.iter().find(|(applies, _)| *applies);
+    reason.inspect(|(_, why)| not_tried(protocol, check, why)).is_none()
 }
 
 /// Returns whether a check in virtual time applies. In addition to [`is_tried`], the protocol must support
@@ -150,7 +154,7 @@ pub fn has_virtual_time(protocol: &dyn Protocol, check: &str) -> bool {
 
 /// Reports a skipped check with the reason. It avoids `eprintln!`, whose output is hidden for a passing test.
 pub fn not_tried(protocol: &dyn Protocol, what: &str, why: &str) {
-    if failure::record_skip(why) {
+    if failure::record_skip(what, why) {
         return;
     }
     let line = format!("{}: not tried: {what}: {why}\n", protocol.descriptor().name);
@@ -267,6 +271,35 @@ macro_rules! checks {
             }
         }
     };
+    (proofs, $each:ident, $protocol:expr) => {
+        $crate::conformance::$each! {
+            $protocol;
+            real {}
+            virtually { proofs::{votes_without_valid_proofs_do_not_count, forged_commands_are_never_applied} }
+        }
+    };
+    (registers, $each:ident, $protocol:expr) => {
+        $crate::conformance::$each! {
+            $protocol;
+            real {
+                phases::{
+                    without_a_disk_nothing_is_flushed, the_smallest_cluster_has_phases_too,
+                    a_quorum_takes_a_round_trip,
+                }
+                faults::{
+                    degraded_links_of_a_follower_hold_no_one_up, a_paused_leader_is_replaced_and_rejoins,
+                    requests_that_became_late_at_a_paused_replica_end,
+                    a_paused_replica_crashes_and_stops_like_any_other, pauses_that_make_no_sense_say_so,
+                    without_a_majority_nothing_is_acknowledged,
+                }
+                refusals::{what_can_not_be_done_is_said}
+                soak::{leaders_crash_and_restart_under_load}
+            }
+            virtually {
+                replay::{the_same_seed_gives_the_same_run_and_another_seed_another}
+            }
+        }
+    };
     (crashes, $each:ident, $protocol:expr) => {
         $crate::conformance::$each! {
             $protocol;
@@ -307,7 +340,7 @@ macro_rules! list {
     ) => {
         vec![
             $($(Check::new(stringify!($file), stringify!($check), $crate::conformance::blocking::$file::$check),)+)*
-            $($(Check::new(stringify!($virtual_file), stringify!($virtual_check), $crate::conformance::$virtual_file::$virtual_check),)+)*
+            $($(Check::virtually(stringify!($virtual_file), stringify!($virtual_check), $crate::conformance::$virtual_file::$virtual_check),)+)*
         ]
     };
 }
@@ -400,13 +433,7 @@ macro_rules! byzantine_log {
             $protocol, quiet_settings: [], values_tried: $crate::conformance::tunables::TRIED,
             busy_leader_gives_way: true
         );
-        $crate::conformance::tests! {
-            $protocol;
-            real {}
-            virtually {
-                proofs::{votes_without_valid_proofs_do_not_count, forged_commands_are_never_applied}
-            }
-        }
+        $crate::conformance::checks!(proofs, tests, $protocol);
     };
 }
 pub use byzantine_log;
@@ -462,26 +489,7 @@ macro_rules! broadcast {
 #[macro_export]
 macro_rules! registers {
     ($protocol:expr) => {
-        $crate::conformance::tests! {
-            $protocol;
-            real {
-                phases::{
-                    without_a_disk_nothing_is_flushed, the_smallest_cluster_has_phases_too,
-                    a_quorum_takes_a_round_trip,
-                }
-                faults::{
-                    degraded_links_of_a_follower_hold_no_one_up, a_paused_leader_is_replaced_and_rejoins,
-                    requests_that_became_late_at_a_paused_replica_end,
-                    a_paused_replica_crashes_and_stops_like_any_other, pauses_that_make_no_sense_say_so,
-                    without_a_majority_nothing_is_acknowledged,
-                }
-                refusals::{what_can_not_be_done_is_said}
-                soak::{leaders_crash_and_restart_under_load}
-            }
-            virtually {
-                replay::{the_same_seed_gives_the_same_run_and_another_seed_another}
-            }
-        }
+        $crate::conformance::checks!(registers, tests, $protocol);
 
         #[test]
         fn every_setting_takes_effect() {

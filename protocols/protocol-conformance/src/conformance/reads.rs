@@ -114,7 +114,7 @@ impl RegisterCluster {
 pub fn a_read_sees_the_last_write(protocol: &dyn Protocol) {
     for flag in [None, Some(Operation::LOG_READS), Some(Operation::LEASE_READS)] {
         let Some(mut cluster) = RegisterCluster::launch(protocol, flag.as_ref()) else {
-            not_tried(protocol, "a_read_sees_the_last_write", "its tunables do not offer this read mode");
+            not_tried(protocol, "a read mode", "its tunables do not offer this read mode");
             continue;
         };
         cluster.read_first();

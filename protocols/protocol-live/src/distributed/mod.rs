@@ -58,6 +58,10 @@ impl Protocol for Distributed {
         self.protocol.promise()
     }
 
+    fn survives_power_failure(&self) -> bool {
+        self.protocol.survives_power_failure()
+    }
+
     fn election_window(&self, timing: Timing, settings: &Settings) -> (Duration, Duration) {
         self.protocol.election_window(timing, settings)
     }

@@ -262,7 +262,7 @@ pub(crate) fn serve_servers(installed: InstalledProduct) -> io::Result<()> {
 
 fn serve(node_kind: NodeKind) -> io::Result<()> {
     let host = LocalHost::new(node_kind, None)?;
-    let mut output = io::stdout().lock();
+    let mut output = protocol_core::notices::Stream::Output;
     for line in said_to_us() {
         let answer = host.request(serde_json::from_str(&line)?);
         let answer = answer.unwrap_or_else(|error| HostAnswer::Failed(error.to_string()));

@@ -56,7 +56,7 @@ pub(super) fn set_mark(mark: u64) {
 }
 
 /// Lets a command that cleans up after this process survive it, even if another benchmark supervises this process.
-#[expect(unsafe_code, reason = "the only way to do something between fork and exec")]
+#[cfg_attr(target_os = "linux", expect(unsafe_code, reason = "the only way to act between fork and exec"))]
 pub(crate) fn spare(command: &mut Command) {
     command.process_group(0);
     // SAFETY: this is one system call that allocates nothing.

@@ -1,7 +1,6 @@
 //! All tests of the host, in one executable.
 #![allow(clippy::unwrap_used)]
 
-mod example;
 mod probe;
 mod real_time;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]

@@ -18,8 +18,11 @@ use crate::report::{
 
 /// The path of the file within a workspace.
 pub(super) const FILE: &str = "ci/accepted.toml";
-/// The metrics that can be accepted, with their tiers. A changed count is accepted by committing it.
-const ACCEPTABLE_METRICS: [(&str, Tier); 11] = [
+/// The name that stands for all counts of the exact tier. A project that commits its counts accepts them in that way.
+const COUNTS: &str = "counts";
+/// The metrics that can be accepted, with their tiers.
+const ACCEPTABLE_METRICS: [(&str, Tier); 12] = [
+    (COUNTS, Tier::Exact),
     (metric::TOTAL_INSTRUCTIONS.name(), Tier::Instructions),
     (metric::INSTRUCTIONS_PER_COMMIT.name(), Tier::Instructions),
     (metric::ALLOCATIONS_PER_COMMIT.name(), Tier::Instructions),
@@ -71,6 +74,8 @@ struct KnownFinding {
 pub(super) struct Acceptances {
     slowdowns: Vec<(usize, Slowdown)>,
     findings: Vec<(usize, KnownFinding)>,
+    /// Whether counts can be accepted, which is so if they are compared with a run of the base.
+    pub(super) covers_counts: bool,
     /// Notes on the entries that are no longer in force.
     pub(super) notes: Vec<String>,
 }
@@ -130,7 +135,7 @@ impl Acceptances {
             if one.metrics.is_empty() || one.metrics.iter().any(|metric| !names.contains(&metric.as_str())) {
                 return Err(format!("line {line}: `metrics` must list some of {}", names.join(", ")));
             }
-            if !(one.up_to_percent > 0.0 && one.up_to_percent.is_finite()) {
+            if !(one.up_to_percent > 0.0 && (one.up_to_percent.is_finite() || one.metrics == [COUNTS])) {
                 return Err(format!(
                     "line {line}: up_to_percent = {}; expected a number above 0",
                     one.up_to_percent
@@ -153,13 +158,25 @@ impl Acceptances {
                 let known = self.findings.iter().find(|(_, known)| known.matches(finding));
                 known.map(|(line, known)| (*line, known.reason.as_str()))
             }
-            (Tier::Instructions | Tier::Paired, FindingVerdict::Regressed) => {
-                let covers =
-                    |one: &Slowdown| one.worsening(finding).is_some_and(|by| 100.0 * by <= one.up_to_percent);
+            _ if self.is_slowdown(tier, finding) => {
+                let covers = |one: &Slowdown| {
+                    one.worsening(tier, finding).is_some_and(|by| 100.0 * by <= one.up_to_percent)
+                };
                 let found = self.slowdowns.iter().find(|(_, one)| covers(one));
                 found.map(|(line, one)| (*line, one.reason.as_str()))
             }
             _ => None,
+        }
+    }
+
+    /// Returns whether a finding is of a kind that a `[[slowdown]]` can accept.
+    fn is_slowdown(&self, tier: Tier, finding: &Finding) -> bool {
+        match (tier, finding.verdict) {
+            (Tier::Instructions | Tier::Paired, FindingVerdict::Regressed) => true,
+            (Tier::Exact, FindingVerdict::Regressed | FindingVerdict::Missing) => {
+                self.covers_counts && !finding.metric.is_empty()
+            }
+            _ => false,
         }
     }
 
@@ -185,17 +202,16 @@ impl Acceptances {
     /// Returns notes on the findings that block and could be accepted: the entries that nearly match them, and the entries
     /// to paste. `protocols` are all protocols of the suite.
     pub(super) fn advice(&self, tiers: &[TierReport], protocols: &[&str]) -> Vec<String> {
-        let blocking = |of: &'static [Tier], verdict| {
-            let findings =
-                tiers.iter().filter(|tier| of.contains(&tier.tier)).flat_map(|tier| &tier.findings);
-            findings.filter(move |found| {
-                (found.verdict, found.effect) == (verdict, VerdictEffect::Block)
-                    && protocols.contains(&protocol_of(found))
-            })
-        };
+        let findings = tiers.iter().flat_map(|tier| tier.findings.iter().map(|found| (tier.tier, found)));
+        let blocking = findings.filter(|(_, found)| {
+            found.effect == VerdictEffect::Block && protocols.contains(&protocol_of(found))
+        });
+        let violations = blocking
+            .clone()
+            .filter(|(tier, found)| (*tier, found.verdict) == (Tier::Safety, FindingVerdict::Unsafe));
         let (mut near, mut entries) = (BTreeMap::new(), Vec::new());
         let quoted = |text: &str| toml::Value::from(printable(text)).to_string();
-        for found in blocking(&[Tier::Safety], FindingVerdict::Unsafe).take(MAX_PRINTED_FINDINGS) {
+        for (_, found) in violations.take(MAX_PRINTED_FINDINGS) {
             let (protocol, schedule) =
                 (protocol_of(found), found.row.splitn(3, '/').nth(2).unwrap_or_default());
             let is_unused = |line: &usize| {
@@ -219,25 +235,29 @@ impl Acceptances {
             entries.push(format!("[[finding]]\nprotocol = {protocol}\nschedule = {schedule}\nviolation = {violation}\nreason = \"\""));
         }
         let mut slower = BTreeMap::<&str, (BTreeSet<&str>, f64)>::new();
-        for found in blocking(&[Tier::Instructions, Tier::Paired], FindingVerdict::Regressed) {
-            let is_acceptable = ACCEPTABLE_METRICS.iter().any(|(name, _)| *name == found.metric);
-            let Some(by) = found.worsening().filter(|by| is_acceptable && by.is_finite()) else { continue };
+        for (tier, found) in blocking.filter(|(tier, found)| self.is_slowdown(*tier, found)) {
+            let Some((metric, by)) = change_of(tier, found) else { continue };
+            if ACCEPTABLE_METRICS.iter().all(|(name, _)| *name != metric)
+                || !by.is_finite() && metric != COUNTS
+            {
+                continue;
+            }
             for (line, one) in self.slowdowns.iter().filter(|(_, one)| one.protocol == protocol_of(found)) {
-                let why = match one.worsening(found) {
+                let why = match one.worsening(tier, found) {
                     Some(_) => format!(
                         "it accepts {} %, but {} got worse by {:.1} %",
                         one.up_to_percent,
                         found.metric,
                         100.0 * by
                     ),
-                    None => format!("its `metrics` lack {}", found.metric),
+                    None => format!("its `metrics` lack {metric}"),
                 };
                 near.insert(*line, why);
             }
             // A timing differs in the next run, by up to the width of its interval.
             let margin = found.shift.map_or(0.0, |shift| shift.upper - shift.lower);
             let (metrics, most) = slower.entry(protocol_of(found)).or_default();
-            metrics.insert(&found.metric);
+            metrics.insert(metric);
             *most = most.max((100.0 * (by + margin) + 0.5).ceil());
         }
         entries.extend(slower.into_iter().map(|(protocol, (metrics, most))| {
@@ -277,7 +297,7 @@ impl Acceptances {
             named.is_some_and(|(_, tier)| *tier == report.tier)
         };
         // A timing near its tolerance regresses in one run and passes in the next, so any worsening is a match.
-        let is_missed = |one: &Slowdown| !findings().any(|found| one.worsening(found).is_some());
+        let is_missed = |one: &Slowdown| !findings().any(|found| one.worsening(report.tier, found).is_some());
         let missed = self
             .slowdowns
             .iter()
@@ -293,10 +313,23 @@ impl Slowdown {
     }
 
     /// Returns the relative worsening of a finding, if this entry covers the finding and the value got worse.
-    fn worsening(&self, finding: &Finding) -> Option<f64> {
-        let by = finding.worsening()?;
-        (protocol_of(finding) == self.protocol && self.metrics.contains(&finding.metric) && by > 0.0)
+    fn worsening(&self, tier: Tier, finding: &Finding) -> Option<f64> {
+        let (metric, by) = change_of(tier, finding)?;
+        (protocol_of(finding) == self.protocol
+            && self.metrics.iter().any(|named| named == metric)
+            && by > 0.0)
             .then_some(by)
+    }
+}
+
+/// Returns the name under which a finding is accepted, and its relative worsening. A count that is gone has worsened
+/// without limit, and one without a better direction by its distance.
+fn change_of(tier: Tier, finding: &Finding) -> Option<(&str, f64)> {
+    match (tier, finding.verdict) {
+        (Tier::Exact, FindingVerdict::Regressed | FindingVerdict::Missing) => {
+            Some((COUNTS, finding.worsening().map_or(f64::INFINITY, f64::abs)))
+        }
+        _ => Some((&finding.metric, finding.worsening()?)),
     }
 }
 
@@ -319,7 +352,8 @@ fn violation_of(finding: &Finding) -> &str {
 }
 
 fn protocol_of(finding: &Finding) -> &str {
-    finding.row.split('/').nth(1).unwrap_or_default()
+    // With reads, the name is followed by the read mode.
+    finding.row.split('/').nth(1).and_then(|name| name.split(':').next()).unwrap_or_default()
 }
 
 #[cfg(test)]

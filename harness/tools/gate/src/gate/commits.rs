@@ -25,6 +25,8 @@ pub(super) struct Commits {
     pub(super) base: Option<BaseCommit>,
     /// Whether there is no earlier commit to compare with. If so, committed baselines are not required.
     pub(super) is_first: bool,
+    /// Whether that is so because the change adds the workspace.
+    pub(super) adds_workspace: bool,
 }
 
 /// The working tree as it was when the gate started.
@@ -100,12 +102,17 @@ impl Commits {
         let head = CheckedOut::find(store);
         let Some(name) = options.base.as_ref().filter(|name| !is_null_hash(name)) else {
             notes.extend(options.base.is_some().then(|| "there is no earlier commit to compare with".into()));
-            return Ok(Commits { head: head.ok(), base: None, is_first: options.base.is_some() });
+            return Ok(Commits {
+                head: head.ok(),
+                base: None,
+                is_first: options.base.is_some(),
+                adds_workspace: false,
+            });
         };
         let head = head?;
         let (repository, tip) = (&head.repository, head.repository.commit(name)?);
         let runs = |tier: &Tier| options.tiers.contains(tier) && options.policy.runs(*tier);
-        let builds = [Tier::Instructions, Tier::Paired].iter().any(runs) || options.counts_of_base;
+        let builds = [Tier::Instructions, Tier::Paired].iter().any(runs);
         if let Some(file) = head.changed_file.clone().filter(|_| builds) {
             return Err(SourceError::Dirty { file }.into());
         }
@@ -137,7 +144,7 @@ impl Commits {
             || changed_files.iter().any(|file| file.ends_with("Cargo.toml") && !has(&head.commit, file));
         if has(&head.commit, &manifest) && !has(&commit, &manifest) && !is_moved() {
             notes.push(format!("this change adds {manifest}, so `{name}` has no program to compare with"));
-            return Ok(Commits { head: Some(head), base: None, is_first: true });
+            return Ok(Commits { head: Some(head), base: None, is_first: true, adds_workspace: true });
         }
         let policy = head.policy_in(&commit, &options.policy_path, &options.policy).unwrap_or_else(|error| {
             notes.push(format!(
@@ -146,7 +153,7 @@ impl Commits {
             None
         });
         let base = BaseCommit { name: name.clone(), commit, changed_files, policy };
-        Ok(Commits { head: Some(head), base: Some(base), is_first: false })
+        Ok(Commits { head: Some(head), base: Some(base), is_first: false, adds_workspace: false })
     }
 
     /// Returns the base and the head, or `None` without a base.

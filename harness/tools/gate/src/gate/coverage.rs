@@ -16,8 +16,8 @@ use thiserror::Error;
 
 use self::instrumented::{Instrumented, LlvmTools};
 use self::lines::LineCoverage;
+use super::batch::Batch;
 use super::options::{FOLDER, target_dir};
-use super::safety::Batch;
 use super::source::metadata::{Metadata, Package};
 use super::source::{self, SourceError};
 use crate::policy::Policy;

@@ -10,14 +10,14 @@ use consensus_bench_data::files::FileError;
 use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::{Metric, Outcome};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::store::StoreError;
+use consensus_bench_data::store::{Store, StoreError};
 use consensus_bench_profile::{causes_in_workload, has_causes};
 use consensus_bench_run::suite::Suite;
 
 use super::counting::{Counts, counted_plans, reason_not_countable, reason_not_simulated, runnable_plans};
 use super::error::GateError;
 use super::paired::Listings;
-use super::tiers::{Gate, empty_report, not_run};
+use super::tiers::{Gate, as_known, empty_report, not_run};
 use super::values::{ReferenceSource, UnitAndDirection, has_task_changed, judge_values, size_of_change};
 use super::workloads::{CountedWorkload, count_named, describe_unsupported, unit_of_count};
 use crate::policy::Policy;
@@ -26,7 +26,7 @@ use crate::report::{Finding, FindingVerdict, Tier, TierReport, TierStatus, Verdi
 /// The command that writes the committed counts.
 const BASELINE_COMMAND: &str = "cargo consensus-bench baseline exact";
 /// The path of the committed counts within a repository.
-const EXACT_PATH: &str = "baselines/exact.json";
+pub(super) const EXACT_PATH: &str = "baselines/exact.json";
 /// The most counts that are profiled.
 const MAX_PROFILED: usize = 6;
 
@@ -39,25 +39,29 @@ impl Gate<'_> {
             return Ok(not_run(Tier::Exact, reason.into(), false));
         }
         let reasons: Vec<String> = self.suite.all().iter().filter_map(reason_not_simulated).collect();
-        let none_committed = || {
-            let missing = self.store.exact_baseline();
-            matches!(missing, Err(StoreError::NoExactBaseline | StoreError::File(FileError::Missing { .. })))
-        };
         // Skip the tier only if no counts are committed. Otherwise committed counts could disappear unreported.
-        if reasons.len() == self.suite.all().len() && none_committed() {
+        if reasons.len() == self.suite.all().len() && has_no_counts(self.store) {
             return Ok(not_run(Tier::Exact, reasons.join("; "), false));
         }
         let (plans, mut notes) = runnable_plans(self.suite, plans);
-        let reference = match self.options.counts_of_base {
-            true => self.counts_of_base(&plans, &workloads, progress)?,
-            false => match self.store.exact_baseline() {
+        let of_base = self
+            .options
+            .counts_of_base
+            .then(|| self.counts_of_base(&plans, &workloads, progress))
+            .transpose()?;
+        let reference = match &of_base {
+            Some(of_base) => of_base.values(),
+            None => match self.store.exact_baseline() {
                 Err(StoreError::File(FileError::Missing { .. })) if self.sides.commits.is_first => {
-                    let reason = format!("no counts are committed yet: `{BASELINE_COMMAND}` writes them");
-                    return Ok(not_run(Tier::Exact, reason, false));
+                    return Ok(not_run(
+                        Tier::Exact,
+                        "there are no earlier counts to compare with".into(),
+                        false,
+                    ));
                 }
                 Err(missing @ StoreError::File(FileError::Missing { .. })) => {
                     return Err(GateError::NothingToCompare(format!(
-                        "{missing}: `{BASELINE_COMMAND}` writes it"
+                        "{missing}: `{BASELINE_COMMAND}` writes it, and `--base` counts a commit that has none"
                     )));
                 }
                 reference => reference?,
@@ -105,6 +109,16 @@ impl Gate<'_> {
         let (reference, base_committed) = (compared(reference), base_committed.map(compared));
         let (judged, mut findings) =
             judge(counted, counts.values(), &reference, committed, base_committed.as_ref(), policy);
+        if self.tolerates_known() && findings.iter().any(|found| found.verdict == FindingVerdict::Unsafe) {
+            let of_base = of_base.or_else(|| self.counts_of_base(&plans, &workloads, progress).ok());
+            let known = of_base.map(|of_base| unsafe_rows(&of_base, policy)).unwrap_or_default();
+            let is_known =
+                |found: &Finding| found.verdict == FindingVerdict::Unsafe && known.contains(&found.row);
+            findings = findings
+                .into_iter()
+                .map(|found| if is_known(&found) { as_known(found) } else { found })
+                .collect();
+        }
         notes.extend(counted.not_simulated());
         let simulated = counted
             .workloads
@@ -184,6 +198,21 @@ impl Gate<'_> {
         // An older base may have another file format, and then no change counts as declared.
         ExactValues::parse(EXACT_PATH.as_ref(), &text).ok()
     }
+}
+
+/// Returns whether the working tree has no committed counts.
+pub(super) fn has_no_counts(store: &Store) -> bool {
+    matches!(
+        store.exact_baseline(),
+        Err(StoreError::NoExactBaseline | StoreError::File(FileError::Missing { .. }))
+    )
+}
+
+/// Returns the rows that violated a guarantee.
+fn unsafe_rows(counted: &Counts, policy: &Policy) -> BTreeSet<String> {
+    let violations =
+        failure_findings(counted, policy).into_iter().filter(|found| found.verdict == FindingVerdict::Unsafe);
+    violations.map(|found| found.row).collect()
 }
 
 /// Fails the tier if a protocol's counts differ and are meaningless, and drops these differences. Counts that equal the

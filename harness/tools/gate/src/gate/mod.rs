@@ -13,6 +13,8 @@
 //! [`prove`](prove()) uses some of these tiers to check that a change is faster and keeps its guarantees.
 
 mod accepted;
+mod base_schedules;
+mod batch;
 mod commits;
 mod counting;
 mod coverage;
@@ -21,6 +23,7 @@ mod error;
 mod exact;
 pub mod instructions;
 mod instructions_error;
+mod known;
 mod manifests;
 mod named;
 mod options;
@@ -43,6 +46,7 @@ mod workloads;
 
 pub use crate::policy::row;
 pub use crate::{policy, report};
+pub use batch::run_schedules;
 pub use consensus_bench_data::output::as_typed;
 pub use consensus_bench_paired::PAIRED_METRICS;
 pub use counting::{Counts, built_in_plans, count_rows, counted_plans, reason_not_countable};
@@ -63,7 +67,6 @@ pub use prove::{
 pub(crate) use run::hang_report;
 pub use run::{Programs, run_gate, run_pair};
 pub use safety::judge_safety;
-pub use safety::run_schedules;
 pub use targets::judge_targets;
 pub use values::{ReferenceSource, UnitAndDirection, judge_values, size_of_change};
 pub use workloads::{CountedWorkload, count_named, describe_unsupported, judge_surveyed_counts};

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use consensus_bench_compare::{ExactValues, row_of};
+use consensus_bench_compare::row_of;
 use consensus_bench_data::child::{QUICK, output_of};
 use consensus_bench_data::files;
 use consensus_bench_data::plan::Plan;
@@ -14,12 +14,13 @@ use consensus_bench_data::row::Row;
 use consensus_bench_paired::workloads::outcomes_of;
 use consensus_bench_run::workloads::Workload;
 
+use super::counting::Counts;
 use super::error::GateError;
 use super::options::BASE;
 use super::paired::Listings;
-use super::sides::io_error;
+use super::sides::{BuiltPrograms, io_error};
 use super::tiers::Gate;
-use super::workloads::{CountedWorkload, values_of};
+use super::workloads::CountedWorkload;
 
 /// The time in which another commit's program must have run all scenarios.
 const RUN_TIMEOUT: Duration = Duration::from_secs(3 * 3_600);
@@ -31,12 +32,20 @@ impl Gate<'_> {
         plans: &[Plan],
         workloads: &[Workload],
         progress: &impl Fn(&str),
-    ) -> Result<ExactValues, GateError> {
-        let Some(built) = self.build_programs(progress)? else {
+    ) -> Result<Counts, GateError> {
+        let started = Instant::now();
+        let base = self.sides.build_base(progress);
+        self.time.exclude_build(started);
+        let Some(base) = base? else {
             return Err(GateError::BaseCounts("there is no base: give one with `--base`".into()));
         };
-        let results = self.run_plans(&built.base, BASE, plans, progress)?;
-        if let Some(broken) = results.iter().find(|result| result.outcome == Outcome::Unsafe) {
+        let results = self.run_plans(&base, BASE, plans, progress)?;
+        let built = BuiltPrograms { copy: base.clone(), head: base.clone(), base };
+        if let Some(broken) = results
+            .iter()
+            .find(|result| result.outcome == Outcome::Unsafe)
+            .filter(|_| !self.tolerates_known())
+        {
             return Err(GateError::BaseCounts(format!("it violated safety in {}", row_of(broken))));
         }
         let mut counted = Vec::new();
@@ -55,7 +64,9 @@ impl Gate<'_> {
             };
             counted.extend(workloads.iter().zip(outcomes).map(named));
         }
-        Ok(values_of(&ExactValues::with_zeros(&results), &counted))
+        let mut counts = Counts::from(results);
+        counts.workloads = counted;
+        Ok(counts)
     }
 
     /// Returns the results of one side's program. Scenarios that it lacks, such as one that the change adds, are left

@@ -18,6 +18,7 @@ use super::accepted::{self, Acceptances};
 use super::counting::counted_plans;
 use super::declared;
 use super::error::GateError;
+use super::exact::{EXACT_PATH, has_no_counts};
 use super::options::{BASE, GateOptions, HEAD};
 use super::paired::rows;
 use super::schedule_files::hang_finding;
@@ -41,12 +42,17 @@ pub fn run_gate(
     check_policy(suite, store, options)?;
     let names = Vec::from_iter(suite.all().iter().map(|registration| registration.name.as_str()));
     let suite = &suite.select(&options.protocols)?;
-    let sides = Checkouts::find(store, options)?;
-    let (edits, strict) =
+    let sides = Checkouts::find(store, options)?.with_running_program();
+    let (edits, mut strict) =
         (declared::edits(&sides.commits, options), declared::under_both_policies(&sides.commits, options));
+    strict.counts_of_base |= sides.commits.base.is_some()
+        && has_no_counts(store)
+        && sides.commits.file_before_change(EXACT_PATH).is_none();
     let mut gate = Gate::with_sides(suite, store, &strict, sides);
     let of_base = gate.sides.commits.file_before_change(accepted::FILE);
     gate.accepted = Acceptances::read(&project_folder(store), of_base.as_deref(), &names)?;
+    gate.accepted.covers_counts = strict.counts_of_base;
+    gate.all_protocols = names.iter().map(ToString::to_string).collect();
     gate.sides.notes.append(&mut gate.accepted.notes);
     gate.restrict_to_reached();
     gate.sides.notes.extend(options.policy.ignored_placement_notes());

@@ -1,56 +1,28 @@
 //! Tier 0: runs seeded fault schedules for every protocol: plain ones with and without a Byzantine replica, varied ones
 //! and wide ones. The seeds are fixed, so a change that violates a guarantee under one of them is always reported.
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
-use consensus_bench_data::child::{ChildError, ask_within};
-use consensus_bench_explore::{
-    self as explore, ExploreError, FINDINGS, ScheduleParameters, ScheduleSeries, Search, Survey,
-    SweepOptions, check_determinism_of, out_of_reach,
-};
-use consensus_bench_paired::request::{ChildRequest, Schedules};
+use consensus_bench_explore::{ExploreError, FINDINGS, check_determinism_of, out_of_reach};
+use consensus_bench_load::interrupt;
+use consensus_bench_paired::request::Schedules;
 use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::{Registration, Suite};
-use protocol_core::{LaunchError, Settings};
-use serde::{Deserialize, Serialize};
+use protocol_core::LaunchError;
 
 use super::accepted::Acceptances;
+use super::base_schedules::{Base, Comparison};
+use super::batch::{Batch, BatchResult, run_schedules};
 use super::error::GateError;
-use super::schedule_files::{SafetyResults, explain_finding, replay_committed, violation_finding};
+use super::known::{Kind, KnownFailures};
+use super::schedule_files::{SafetyResults, replay_committed};
 use super::tiers::{Gate, UNREACHED_REASON, empty_report, is_certain_violation, not_run, unfinished};
 use crate::policy::{SafetyPolicy, Shard};
-use crate::report::{Finding, FindingVerdict, Tier, TierReport, TierStatus, VerdictEffect};
-
-/// Sweeps shrink nothing. Only a protocol's first finding is shrunk, later, when it is explained.
-const SHRINK_BUDGET: usize = 0;
-/// The number of schedules that are run at once: enough to keep all cores busy, and few enough to stop soon after a
-/// violation.
-const SCHEDULES_PER_GROUP: u64 = 100;
-/// The number of varied schedules per plain one. More are needed because each tries only one size and one set of
-/// settings.
-const VARIED_PER_PLAIN: u64 = 10;
-/// Drawn settings sometimes overload a healthy protocol. One in this many varied schedules may therefore be cut off,
-/// and is replaced by the next seed.
-const SCHEDULES_PER_CUT_OFF: u64 = 20;
-/// The timeout for one group of schedules, which normally takes seconds.
-const GROUP_TIMEOUT: Duration = Duration::from_secs(3_600);
-
-/// The results of the schedules of one plan.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct BatchResult {
-    /// The number of schedules that reached a verdict.
-    pub(super) schedules: u64,
-    pub(super) findings: Vec<explore::FailingSeed>,
-    /// The seeds that were cut off at the event limit.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) undecided: Vec<u64>,
-}
+use crate::report::{Finding, FindingVerdict, STORY_MARKER, Tier, TierReport, TierStatus, VerdictEffect};
 
 impl Gate<'_> {
-    pub(super) fn safety(&self, progress: &impl Fn(&str)) -> Result<TierReport, GateError> {
+    pub(super) fn safety(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, GateError> {
         let policy = &self.options.policy.safety;
         if policy.schedules == 0 {
             let reason = "the policy requests no fault schedules: `[safety]` has `schedules = 0`";
@@ -72,26 +44,44 @@ impl Gate<'_> {
     /// Runs the committed schedules and the seeds. Results are added to `found` at once, so that they outlast an error
     /// or an interrupt. Returns the tier's status if it did not run to its end.
     fn run_files_and_seeds(
-        &self,
+        &mut self,
         found: &mut SafetyResults,
         progress: &impl Fn(&str),
     ) -> Result<Option<TierStatus>, ExploreError> {
         let (policy, shard) = (&self.options.policy.safety, self.options.policy.shard);
-        let is_asked_for = |name: &str| self.is_selected(name);
-        if let Err(reason) = replay_committed(self.suite, self.store, is_asked_for, policy.effect, found) {
+        let reached = Vec::from_iter(self.suite.all().iter().filter(|one| self.is_reached(&one.name)));
+        let (tolerates_known, asked) = (self.tolerates_known(), &self.options.protocols);
+        let mut base = tolerates_known.then_some(Base {
+            sides: &mut self.sides,
+            time: &mut self.time,
+            protocols: &self.all_protocols,
+        });
+        let is_asked_for = |name: &str| asked.is_empty() || asked.iter().any(|asked| asked == name);
+        let is_known = |file: (&Path, &str), violations: &[_]| {
+            base.as_mut().map_or(Ok(false), |base| base.fails_too(file, violations, progress))
+        };
+        if let Err(reason) =
+            replay_committed((self.suite, self.store), is_asked_for, is_known, policy.effect, found)
+        {
             return Ok(Some(TierStatus::Failed { reason, of_baseline: false }));
         }
-        let reached = Vec::from_iter(self.suite.all().iter().filter(|one| self.is_reached(&one.name)));
         if reached.is_empty() && found.judged == 0 {
             return Ok(Some(TierStatus::NotRun { reason: UNREACHED_REASON.into(), forbidden: false }));
         }
         let folder = self.store.home.join(FINDINGS);
-        let seeds = SeedRunner { policy, shard, accepted: &self.accepted, folder: Some(&folder) };
+        let mut seeds = SeedRunner { policy, shard, accepted: &self.accepted, folder: Some(&folder), base };
         seeds.judge(&reached, found, progress)?;
         found.notes.extend(shard.map(|Shard { number, of }| {
             format!("this is shard {number} of {of}, and covers only its part of the seeds")
         }));
-        found.notes.extend(found.findings.is_empty().then(|| describe_coverage_gaps(&reached)).flatten());
+        found.notes.extend(
+            found
+                .findings
+                .iter()
+                .all(|found| found.effect != VerdictEffect::Block)
+                .then(|| describe_coverage_gaps(&reached))
+                .flatten(),
+        );
         Ok(None)
     }
 }
@@ -123,222 +113,41 @@ fn safety_report(judged: usize, findings: Vec<Finding>, notes: Vec<String>) -> T
     TierReport { status, judged, findings, notes, ..empty_report(Tier::Safety) }
 }
 
-/// A number of schedules of one kind.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Batch {
-    pub(super) series: ScheduleSeries,
-    /// The number of Byzantine replicas in plain schedules.
-    pub(super) byzantine: usize,
-    pub(super) first_seed: u64,
-    pub(super) count: u64,
-}
-
-impl Batch {
-    /// Returns all batches: plain schedules, as many with a Byzantine replica if the protocol tolerates one, varied and
-    /// wide schedules. The number of wide schedules is `varied` if the protocol has rare settings, and otherwise
-    /// `plain`.
-    pub(super) fn all(
-        registration: &Registration,
-        plain: u64,
-        varied: u64,
-    ) -> Result<Vec<Batch>, LaunchError> {
-        let protocol = registration.protocol.descriptor();
-        let settings = Settings::checked(registration.settings.clone(), &protocol)?;
-        let tolerates_one = !protocol.particulars.behaviours.is_empty()
-            && (protocol.tolerates)(default_plan(registration).replicas, &settings) > 0;
-        let wide = if registration.protocol.rare_settings().is_empty() { plain } else { varied };
-        let plain = (0..=usize::from(tolerates_one)).map(|byzantine| Batch {
-            series: ScheduleSeries::Plain,
-            byzantine,
-            first_seed: 0,
-            count: plain,
-        });
-        let drawn = [(ScheduleSeries::Varied(None), varied), (ScheduleSeries::Wide(None), wide)];
-        Ok(plain
-            .chain(drawn.map(|(series, count)| Batch { series, byzantine: 0, first_seed: 0, count }))
-            .collect())
-    }
-
-    /// Returns the batches of the safety tier.
-    pub(super) fn for_policy(
-        registration: &Registration,
-        policy: &SafetyPolicy,
-    ) -> Result<Vec<Batch>, LaunchError> {
-        Batch::all(registration, policy.schedules, policy.schedules.saturating_mul(VARIED_PER_PLAIN))
-    }
-
-    /// Returns a shard's part of the seeds.
-    fn for_shard(self, Shard { number, of }: Shard) -> Batch {
-        let [first, end] = [number - 1, number]
-            .map(|shards| (u128::from(self.count) * u128::from(shards) / u128::from(of)) as u64);
-        Batch { first_seed: self.first_seed + first, count: end - first, ..self }
-    }
-
-    fn name(self) -> &'static str {
-        match (self.series, self.byzantine) {
-            (ScheduleSeries::Wide(_), _) => "wide schedules",
-            (ScheduleSeries::Varied(_), _) => "varied schedules",
-            (ScheduleSeries::Plain, 0) => "plain schedules",
-            (ScheduleSeries::Plain, _) => "schedules with a Byzantine replica",
-        }
-    }
-
-    /// Runs the schedules in groups with `explore`, until one violates a guarantee or a group is incomplete.
-    fn run<E>(
-        self,
-        protocol: &str,
-        progress: impl Fn(&str),
-        mut explore: impl FnMut(Schedules) -> Result<BatchResult, E>,
-    ) -> Result<BatchResult, E> {
-        let (mut all, mut tried) = (BatchResult::default(), 0);
-        while all.schedules < self.count && all.findings.is_empty() {
-            progress(&format!("safety/{protocol}: {} of {} {}", all.schedules, self.count, self.name()));
-            let count = SCHEDULES_PER_GROUP.min(self.count - all.schedules);
-            let BatchResult { schedules, findings, undecided } = explore(Schedules {
-                protocol: protocol.into(),
-                byzantine: self.byzantine,
-                first_seed: self.first_seed + tried,
-                count,
-            })?;
-            (tried, all.schedules, all.findings) = (tried + count, all.schedules + schedules, findings);
-            let is_rare = self.series != ScheduleSeries::Plain
-                && tried - all.schedules <= tried.div_ceil(SCHEDULES_PER_CUT_OFF);
-            let was_stopped = schedules + (undecided.len() as u64) < count;
-            if was_stopped || !(undecided.is_empty() || is_rare) {
-                all.undecided = if is_rare { Vec::new() } else { undecided };
-                break;
-            }
-        }
-        Ok(all)
-    }
-
-    /// Runs the batch in another program, which may be built from a different commit.
-    pub(super) fn run_in(
-        self,
-        program: &Path,
-        protocol: &str,
-        progress: impl Fn(&str),
-    ) -> Result<BatchResult, ChildError> {
-        self.run_with_command(|| Command::new(program), protocol, progress)
-    }
-
-    /// Runs the batch in another program. Only the first finding for which `counts` returns true is kept, and it ends
-    /// the batch.
-    pub(super) fn run_filtered<E: From<ChildError>>(
-        self,
-        program: &Path,
-        protocol: &str,
-        progress: impl Fn(&str),
-        mut counts: impl FnMut(&explore::FailingSeed) -> Result<bool, E>,
-    ) -> Result<BatchResult, E> {
-        self.run(protocol, progress, |asked| {
-            let mut explored = self.request(Command::new(program), asked)?;
-            for found in std::mem::take(&mut explored.findings) {
-                if explored.findings.is_empty() && counts(&found)? {
-                    explored.findings.push(found);
-                }
-            }
-            Ok(explored)
-        })
-    }
-
-    /// Runs the batch in the program that `command` starts.
-    pub(super) fn run_with_command(
-        self,
-        command: impl Fn() -> Command,
-        protocol: &str,
-        progress: impl Fn(&str),
-    ) -> Result<BatchResult, ChildError> {
-        self.run(protocol, progress, |asked| self.request(command(), asked))
-    }
-
-    fn request(self, command: Command, asked: Schedules) -> Result<BatchResult, ChildError> {
-        let program = PathBuf::from(command.get_program());
-        let part = match self.series {
-            ScheduleSeries::Plain => ChildRequest::Schedules,
-            ScheduleSeries::Varied(_) => ChildRequest::VariedSchedules,
-            ScheduleSeries::Wide(_) => ChildRequest::WideSchedules,
-        };
-        ask_within(command, &program, &part(asked), GROUP_TIMEOUT)
-    }
-
-    /// Returns the row of a seed, and the command that repeats it.
-    fn row_and_command(self, protocol: &str, seed: u64) -> (String, String) {
-        let (kind, flag) = match (self.series, self.byzantine) {
-            (ScheduleSeries::Wide(_), _) => ("wide_", " --wide".into()),
-            (ScheduleSeries::Varied(_), _) => ("varied_", " --varied".into()),
-            (ScheduleSeries::Plain, 0) => ("", String::new()),
-            (ScheduleSeries::Plain, byzantine) => ("", format!(" --byzantine {byzantine}")),
-        };
-        (
-            format!("safety/{protocol}/{kind}seed={seed}"),
-            format!("explore --protocol {protocol} --first-seed {seed} --seeds 1{flag}"),
-        )
-    }
-
-    fn finding(self, protocol: &str, found: &explore::FailingSeed, effect: VerdictEffect) -> Option<Finding> {
-        let (row, command) = self.row_and_command(protocol, found.seed);
-        violation_finding(&row, &found.violations, &command, effect)
-    }
-
-    /// Returns a finding for each seed that violated a guarantee or was cut off, with the command that repeats it.
-    pub(super) fn findings(
-        self,
-        protocol: &str,
-        explored: &BatchResult,
-        effect: VerdictEffect,
-    ) -> Vec<Finding> {
-        let broken = explored.findings.iter().filter_map(|found| self.finding(protocol, found, effect));
-        let open = |&seed: &u64| {
-            let (row, command) = self.row_and_command(protocol, seed);
-            let reason =
-                Some(format!("no verdict: {}; `cargo consensus-bench {command}`", Survey::why_undecided()));
-            Finding { verdict: FindingVerdict::Inconclusive, reason, ..Finding::about(&row, effect) }
-        };
-        broken.chain(explored.undecided.iter().map(open)).collect()
-    }
-
-    /// Adds the story to a seed's finding, and writes its files to `folder`.
-    fn explain(self, finding: Finding, registration: &Registration, seed: u64, folder: &Path) -> Finding {
-        let (name, protocol) = (&registration.name, &*registration.protocol);
-        let Ok(settings) = Settings::checked(registration.settings.clone(), &protocol.descriptor()) else {
-            return finding;
-        };
-        let plan = ScheduleParameters { seed, liars: self.byzantine, ..default_plan(registration) };
-        explain_finding(
-            finding,
-            &Search { name, protocol, settings: &settings, plan, series: self.series },
-            registration,
-            folder,
-        )
-    }
-}
-
 /// Runs the schedules. Returns the number that were run, the findings, and notes on protocols that could not be run.
 pub fn judge_safety(
     suite: &Suite,
     policy: &SafetyPolicy,
     progress: impl Fn(&str),
 ) -> Result<(usize, Vec<Finding>, Vec<String>), ExploreError> {
-    let seeds = SeedRunner { policy, shard: None, accepted: &Acceptances::default(), folder: None };
+    let mut seeds =
+        SeedRunner { policy, shard: None, accepted: &Acceptances::default(), folder: None, base: None };
     let mut found = SafetyResults::default();
     seeds.judge(&Vec::from_iter(suite.all()), &mut found, &progress)?;
     Ok((found.judged, found.findings, found.notes))
 }
 
 /// The seeds of one run of the tier.
-struct SeedRunner<'a> {
+struct SeedRunner<'a, 'c> {
     policy: &'a SafetyPolicy,
     shard: Option<Shard>,
     /// The accepted findings, which do not stop a protocol's seeds.
     accepted: &'a Acceptances,
     /// The folder for the files of findings. If it is given, each protocol's first new finding is explained.
     folder: Option<&'a Path>,
+    /// The base, if its own violations do not block.
+    base: Option<Base<'a, 'c>>,
 }
 
-impl SeedRunner<'_> {
+/// What is known of one protocol from its earlier batches.
+#[derive(Default)]
+struct Knowledge {
+    failures: KnownFailures,
+    kinds_of_base: BTreeSet<Kind>,
+}
+
+impl SeedRunner<'_, '_> {
     fn judge(
-        &self,
+        &mut self,
         protocols: &[&Registration],
         SafetyResults { judged, findings, notes }: &mut SafetyResults,
         progress: &impl Fn(&str),
@@ -358,7 +167,7 @@ impl SeedRunner<'_> {
 
     /// Runs the batches of a protocol up to the first new finding, and returns how many schedules had a verdict.
     fn run_all(
-        &self,
+        &mut self,
         registration: &Registration,
         findings: &mut Vec<Finding>,
         progress: &impl Fn(&str),
@@ -370,41 +179,82 @@ impl SeedRunner<'_> {
             findings.push(Finding { verdict: FindingVerdict::Inconclusive, reason, ..about });
             return Ok(0);
         }
-        let mut schedules = 0;
+        let (mut schedules, mut known) = (0, Knowledge::default());
         for batch in Batch::for_policy(registration, self.policy)? {
             let batch = self.shard.map_or(batch, |shard| batch.for_shard(shard));
-            let explored = self.run(batch, registration, findings, progress)?;
+            let explored = self.run(batch, registration, &mut known, findings, progress)?;
             schedules += explored.schedules;
             if !explored.findings.is_empty() {
                 break;
             }
         }
+        findings.extend(known.failures.describe(schedules).map(|reason| Finding {
+            verdict: FindingVerdict::Unsafe,
+            reason: Some(reason),
+            ..Finding::about(&format!("safety/{}", registration.name), VerdictEffect::Warn)
+        }));
         Ok(schedules)
     }
 
-    /// Runs a batch and adds its findings to `findings`. The returned findings exclude the accepted ones.
+    /// Runs a batch and adds its findings to `findings`. The returned findings exclude the accepted and the known ones.
     fn run(
-        &self,
+        &mut self,
         batch: Batch,
         registration: &Registration,
+        known: &mut Knowledge,
         findings: &mut Vec<Finding>,
         progress: &impl Fn(&str),
     ) -> Result<BatchResult, ExploreError> {
-        let (name, effect) = (&registration.name, self.policy.effect);
-        let explore = |asked| {
+        let (name, effect, accepted) = (&registration.name, self.policy.effect, self.accepted);
+        // A group may be asked for twice: up to the first finding, and then for the comparison with the base.
+        let mut done = BTreeMap::<_, BatchResult>::new();
+        let mut explore = |asked: Schedules| {
+            if let Some(explored) = done.get(&(asked.first_seed, asked.count)) {
+                return Ok(explored.clone());
+            }
             let mut explored = run_schedules(registration, &asked, batch.series)?;
             explored.findings.retain(|found| {
                 let finding = batch.finding(name, found, effect);
-                let known = finding.filter(|one| self.accepted.excuse_for(Tier::Safety, one).is_some());
-                known.map(|known| findings.push(known)).is_none()
+                let excused = finding.filter(|one| accepted.excuse_for(Tier::Safety, one).is_some());
+                excused.map(|excused| findings.push(excused)).is_none()
             });
+            done.insert((asked.first_seed, asked.count), explored.clone());
             Ok::<_, ExploreError>(explored)
         };
-        let explored = batch.run(name, progress, explore)?;
+        let (mut explored, mut why_new) = (batch.run(name, progress, &mut explore)?, None);
+        let has_failed =
+            !(explored.findings.is_empty() && explored.undecided.is_empty() || interrupt::requested());
+        if let Some(base) = self.base.as_mut().filter(|_| has_failed) {
+            let mut all = batch.run_whole(name, progress, &mut explore)?;
+            let failures = batch.failures(&all);
+            match base.compare((batch, name), &failures, &mut known.kinds_of_base, progress) {
+                Ok(Comparison::Known(before)) => {
+                    known
+                        .failures
+                        .add(&failures, before.as_ref(), |seed| batch.row_and_command(name, seed).1);
+                    explored = BatchResult {
+                        schedules: all.schedules + all.undecided.len() as u64,
+                        ..BatchResult::default()
+                    };
+                }
+                Ok(Comparison::New(blame)) => {
+                    all.findings.retain(|found| blame.seeds.contains(&found.seed));
+                    all.undecided.retain(|seed| blame.seeds.contains(seed));
+                    (explored, why_new) = (all, Some(blame.reason));
+                }
+                Err(why) => {
+                    why_new = Some(format!(
+                        "the base could not be compared: {}",
+                        why.lines().next().unwrap_or_default()
+                    ))
+                }
+            }
+        }
         let mut found = batch.findings(name, &explored, effect).into_iter();
         if let Some((first, folder)) = explored.findings.first().zip(self.folder) {
             progress(&format!("safety/{name}: shrinking seed {}", first.seed));
-            findings.extend(found.next().map(|one| batch.explain(one, registration, first.seed, folder)));
+            let explained = found.next().map(|one| batch.explain(one, registration, first.seed, folder));
+            findings.extend(explained.map(|one| with_remark(one, why_new)));
         }
         findings.extend(found);
         if explored.findings.is_empty() && explored.undecided.is_empty() && explored.schedules < batch.count {
@@ -417,71 +267,18 @@ impl SeedRunner<'_> {
     }
 }
 
-fn default_plan(registration: &Registration) -> ScheduleParameters {
-    let protocol = registration.protocol.descriptor();
-    let replicas = ScheduleParameters::default().replicas.max(protocol.cluster_sizes.0);
-    ScheduleParameters {
-        replicas,
-        behaviours: protocol.particulars.behaviours,
-        ..ScheduleParameters::default()
+/// Adds a remark to a finding's reason, before its story.
+fn with_remark(mut finding: Finding, remark: Option<String>) -> Finding {
+    if let Some((reason, remark)) = finding.reason.as_mut().zip(remark) {
+        reason.insert_str(reason.find(STORY_MARKER).unwrap_or(reason.len()), &format!("; {remark}"));
     }
-}
-
-/// Runs schedules in this program.
-pub fn run_schedules(
-    registration: &Registration,
-    asked: &Schedules,
-    series: ScheduleSeries,
-) -> Result<BatchResult, ExploreError> {
-    let protocol = &*registration.protocol;
-    let settings = Settings::checked(registration.settings.clone(), &protocol.descriptor())?;
-    let plan =
-        ScheduleParameters { seed: asked.first_seed, liars: asked.byzantine, ..default_plan(registration) };
-    let sweep = SweepOptions { plan, seeds: asked.count, shrink_budget: SHRINK_BUDGET };
-    let search = Search { name: &registration.name, protocol, settings: &settings, plan, series };
-    let Survey { report, undecided, .. } = search.survey(&sweep, &|| ())?;
-    Ok(BatchResult { schedules: report.seeds - undecided.len() as u64, findings: report.findings, undecided })
+    finding
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::report::GateVerdict;
-
-    #[test]
-    fn rare_cut_offs_are_replaced_and_frequent_ones_reported() {
-        let run = |series, one_in: u64| {
-            let explore = |Schedules { first_seed, count, .. }| {
-                let undecided =
-                    Vec::from_iter((first_seed..first_seed + count).filter(|seed| seed % one_in == 1));
-                Ok::<_, ()>(BatchResult {
-                    schedules: count - undecided.len() as u64,
-                    findings: Vec::new(),
-                    undecided,
-                })
-            };
-            let explored = Batch { series, byzantine: 0, first_seed: 0, count: 1_000 }
-                .run("a", |_| {}, explore)
-                .unwrap();
-            (explored.schedules, explored.undecided.len())
-        };
-        let (plain, varied) = (ScheduleSeries::Plain, ScheduleSeries::Varied(None));
-        assert_eq!([run(varied, 100), run(varied, 10), run(plain, 100)], [(1_000, 0), (90, 10), (99, 1)]);
-    }
-
-    #[test]
-    fn shards_have_every_seed_once() {
-        let all = Batch { series: ScheduleSeries::Plain, byzantine: 0, first_seed: 0, count: 250 };
-        let mut seeds = Vec::new();
-        for number in 1..=3 {
-            let explore = |Schedules { first_seed, count, .. }| {
-                seeds.extend(first_seed..first_seed + count);
-                Ok::<_, ()>(BatchResult { schedules: count, ..BatchResult::default() })
-            };
-            all.for_shard(Shard { number, of: 3 }).run("a", |_| {}, explore).unwrap();
-        }
-        assert_eq!(seeds, Vec::from_iter(0..250));
-    }
 
     #[test]
     fn a_schedule_that_was_cut_off_is_neither_a_pass_nor_a_violation() {

@@ -12,7 +12,7 @@ use consensus_bench_load::interrupt;
 use consensus_bench_run::run::{stoppable, uninterrupted};
 use consensus_bench_run::suite::{Registration, Suite};
 
-use super::tiers::is_certain_violation;
+use super::tiers::{as_known, is_certain_violation};
 use crate::policy::project_folder;
 use crate::report::{Finding, FindingVerdict, STORY_MARKER, VerdictEffect};
 
@@ -29,12 +29,12 @@ pub(super) struct SafetyResults {
     pub(super) notes: Vec<String>,
 }
 
-/// Runs every committed schedule of the suite's protocols, and adds the results to `replayed`. An error names the file
-/// that can't be read or run.
+/// Runs every committed schedule of the suite's protocols, and adds the results to `replayed`. `is_known` says whether
+/// the base has the violations of a file and its protocol too. An error names the file that can't be read or run.
 pub(super) fn replay_committed(
-    suite: &Suite,
-    store: &Store,
+    (suite, store): (&Suite, &Store),
     is_asked_for: impl Fn(&str) -> bool,
+    mut is_known: impl FnMut((&Path, &str), &[Violation]) -> Result<bool, String>,
     effect: VerdictEffect,
     replayed: &mut SafetyResults,
 ) -> Result<(), String> {
@@ -65,8 +65,18 @@ pub(super) fn replay_committed(
                 "{shown} passes, but no longer reaches its situation: {difference}; `cargo consensus-bench {command}` says what to do"
             ))
         }));
-        let found = violation_finding(&row, &explained.violations, &command, effect);
-        replayed.findings.extend(found.map(|found| with_story(found, story_lines(&explained))));
+        let Some(found) = violation_finding(&row, &explained.violations, &command, effect) else { continue };
+        let is_known = is_known((path, name), &explained.violations).unwrap_or_else(|why| {
+            replayed
+                .notes
+                .push(format!("the base could not run {shown}: {}", why.lines().next().unwrap_or_default()));
+            false
+        });
+        replayed.findings.push(if is_known {
+            as_known(found)
+        } else {
+            with_story(found, story_lines(&explained))
+        });
     }
     if !others.is_empty() {
         let others = Vec::from_iter(others).join(", ");

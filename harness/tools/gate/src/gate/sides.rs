@@ -20,7 +20,7 @@ use super::options::{BASE, FOLDER, GateOptions, HEAD, target_dir};
 use super::reach::{self, SourceChange};
 use super::source::metadata::Metadata;
 use super::source::neighbours::NeighbourLinks;
-use super::source::{self, SourceError, Worktree, dependencies};
+use super::source::{self, SourceError, Worktree, dependencies, running};
 use crate::policy::BuildPolicy;
 
 const LOCK_RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -33,6 +33,16 @@ pub(super) struct BuiltPrograms {
     pub(super) head: PathBuf,
 }
 
+/// The program of one commit.
+#[derive(Clone)]
+struct BuiltSide {
+    /// The file that cargo made.
+    made: PathBuf,
+    /// The copy of it that is run.
+    program: PathBuf,
+    manifests: Vec<NamedManifest>,
+}
+
 /// Both sides, each checked out and built when a tier first needs it.
 pub(super) struct Checkouts<'a> {
     store: &'a Store,
@@ -43,6 +53,9 @@ pub(super) struct Checkouts<'a> {
     /// What the worktrees need around them, which is released after them.
     surroundings: Option<(NeighbourLinks, File)>,
     built: Option<BuiltPrograms>,
+    base: Option<BuiltSide>,
+    /// Whether the running program may serve as the head's.
+    uses_running_program: bool,
     /// Notes for the report, one sentence each.
     pub(super) notes: Vec<String>,
 }
@@ -52,13 +65,31 @@ impl<'a> Checkouts<'a> {
     pub(super) fn find(store: &'a Store, options: &'a GateOptions) -> Result<Self, GateError> {
         let mut notes = Vec::new();
         let commits = Commits::resolve(store, options, &mut notes)?;
-        Ok(Checkouts { store, options, commits, trees: None, surroundings: None, built: None, notes })
+        Ok(Checkouts { notes, ..Checkouts::of(store, options, commits) })
+    }
+
+    fn of(store: &'a Store, options: &'a GateOptions, commits: Commits) -> Self {
+        Checkouts {
+            store,
+            options,
+            commits,
+            trees: None,
+            surroundings: None,
+            built: None,
+            base: None,
+            uses_running_program: false,
+            notes: Vec::new(),
+        }
+    }
+
+    /// Saves the build of the head if the running program is what that build would make.
+    pub(super) fn with_running_program(self) -> Self {
+        Checkouts { uses_running_program: true, ..self }
     }
 
     /// Creates the sides from programs that are already built.
     pub(super) fn from_programs(store: &'a Store, options: &'a GateOptions, built: BuiltPrograms) -> Self {
-        let (commits, built) = (Commits::default(), Some(built));
-        Checkouts { store, options, commits, trees: None, surroundings: None, built, notes: Vec::new() }
+        Checkouts { built: Some(built), ..Checkouts::of(store, options, Commits::default()) }
     }
 
     /// Returns the changed files as paths from the top of the repository, and the top folder of the head's worktree.
@@ -189,60 +220,73 @@ impl<'a> Checkouts<'a> {
         )?))
     }
 
-    /// Builds the programs of both commits, each in its own target directory. Returns `None` without a base.
+    /// Builds the program of a side in its own target directory. Returns `None` without a base.
+    fn build_side(&mut self, side: &str, progress: &impl Fn(&str)) -> Result<Option<BuiltSide>, GateError> {
+        self.check_out()?;
+        let (Some((base, head)), Some(trees)) = (self.commits.both(), &self.trees) else { return Ok(None) };
+        let (tree, name) = if side == BASE {
+            (&trees[0], format!("{BASE} {}", base.name))
+        } else {
+            (&trees[1], HEAD.into())
+        };
+        progress(&format!("building {name}"));
+        let (build, manifests) = (self.build_of(side), manifests::build(&head.repository, &tree.top, &name)?);
+        let running =
+            || running::if_built_from(tree, &head.repository.root, build, &target_dir(self.store, HEAD));
+        let built_one = |package: &str| progress(&format!("building {name}: {package}"));
+        let made = if manifests::cover_all(&self.options.protocols) {
+            std::env::current_exe().map_err(|source| io_error("this program", source))?
+        } else if let Some(running) = (side == HEAD && self.uses_running_program).then(running).flatten() {
+            running
+        } else {
+            tree.build_with_progress(&name, &build.arguments, &build.program, &self.target(side), &built_one)?
+        };
+        let programs = self.store.home.join(FOLDER).join("programs");
+        let program = programs.join(side);
+        std::fs::create_dir_all(&programs)
+            .and_then(|()| std::fs::copy(&made, &program))
+            .map_err(|source| io_error(&program, source))?;
+        manifests::write_beside(&program, &manifests)?;
+        Ok(Some(BuiltSide { made, program, manifests }))
+    }
+
+    /// Builds the base's program. Returns `None` without a base.
+    pub(super) fn build_base(&mut self, progress: &impl Fn(&str)) -> Result<Option<PathBuf>, GateError> {
+        if self.base.is_none() {
+            self.base = self.build_side(BASE, progress)?;
+        }
+        Ok(self.base.as_ref().map(|base| base.program.clone()))
+    }
+
+    /// Builds the programs of both commits. Returns `None` without a base.
     pub(super) fn build(&mut self, progress: &impl Fn(&str)) -> Result<Option<BuiltPrograms>, GateError> {
         if self.built.is_some() {
             return Ok(self.built.clone());
         }
-        self.check_out()?;
-        let (Some((base, head)), Some(trees)) = (self.commits.both(), &self.trees) else { return Ok(None) };
-        let programs = self.store.home.join(FOLDER).join("programs");
-        std::fs::create_dir_all(&programs).map_err(|source| io_error(&programs, source))?;
-        let names = [format!("{BASE} {}", base.name), HEAD.to_string()];
-        let (mut built, mut manifests, mut made) = (Vec::new(), Vec::new(), Vec::new());
-        for ((tree, name), side) in trees.iter().zip(&names).zip([BASE, HEAD]) {
-            progress(&format!("building {name}"));
-            let build = self.build_of(side);
-            manifests.push(manifests::build(&head.repository, &tree.top, name)?);
-            let built_one = |package: &str| progress(&format!("building {name}: {package}"));
-            let program = match manifests::cover_all(&self.options.protocols) {
-                true => std::env::current_exe().map_err(|source| io_error("this program", source))?,
-                false => tree.build_with_progress(
-                    name,
-                    &build.arguments,
-                    &build.program,
-                    &self.target(side),
-                    &built_one,
-                )?,
-            };
-            made.push(program.clone());
-            let copy = programs.join(side);
-            std::fs::copy(&program, &copy).map_err(|source| io_error(&copy, source))?;
-            built.push(copy);
-        }
-        if !manifests::cover_all(&self.options.protocols) && is_same_file(&made[0], &made[1]) {
+        self.build_base(progress)?;
+        let Some((base, head)) = self.base.clone().zip(self.build_side(HEAD, progress)?) else {
+            return Ok(None);
+        };
+        if !manifests::cover_all(&self.options.protocols) && is_same_file(&base.made, &head.made) {
             let output = format!(
                 "its program is the same file as the base's, {}, so the two were built in a shared folder; remove the links \
                  to that folder from {}",
-                made[0].display(),
+                base.made.display(),
                 self.store.home.join(FOLDER).display()
             );
             return Err(SourceError::Build { name: HEAD.into(), output }.into());
         }
-        let is_new = |head: &&NamedManifest| manifests[0].iter().all(|base| base.name != head.name);
-        self.notes.extend(manifests[1].iter().filter(is_new).map(|new| {
+        let is_new = |head: &&NamedManifest| base.manifests.iter().all(|base| base.name != head.name);
+        self.notes.extend(head.manifests.iter().filter(is_new).map(|new| {
             format!(
                 "the base has no {}, so its times are not compared: rename manifests in a separate change",
                 new.typed
             )
         }));
-        let copy = programs.join("copy");
-        std::fs::copy(&built[0], &copy).map_err(|source| io_error(&copy, source))?;
-        let [base, head] = [built[0].clone(), built[1].clone()];
-        for (program, side) in [(&base, 0), (&copy, 0), (&head, 1)] {
-            manifests::write_beside(program, &manifests[side])?;
-        }
-        self.built = Some(BuiltPrograms { base, copy, head });
+        let copy = base.program.with_file_name("copy");
+        std::fs::copy(&base.program, &copy).map_err(|source| io_error(&copy, source))?;
+        manifests::write_beside(&copy, &base.manifests)?;
+        self.built = Some(BuiltPrograms { base: base.program, copy, head: head.program });
         Ok(self.built.clone())
     }
 }

@@ -7,6 +7,7 @@ pub(super) mod environment;
 mod git;
 pub(super) mod metadata;
 pub(super) mod neighbours;
+pub(super) mod running;
 mod submodules;
 mod times;
 mod toolchain;

@@ -16,7 +16,7 @@ use super::options::GateOptions;
 use super::sides::{BuiltPrograms, Checkouts};
 use super::time::TimeBudget;
 use crate::policy::{Policy, time_of};
-use crate::report::{Finding, FindingVerdict, Tier, TierReport, TierStatus};
+use crate::report::{Finding, FindingVerdict, Tier, TierReport, TierStatus, VerdictEffect};
 
 /// The reason why a tier has no protocol to judge.
 pub(super) const UNREACHED_REASON: &str = "the change reaches no protocol";
@@ -30,6 +30,8 @@ pub(super) struct Gate<'a> {
     /// The protocols that the change can reach, or `None` for all.
     pub(super) reached: Option<Vec<String>>,
     pub(super) accepted: Acceptances,
+    /// The names of all protocols of the program, including those that are not selected.
+    pub(super) all_protocols: Vec<String>,
     /// The rows and metrics that each tier has seen.
     known: BTreeMap<Tier, BTreeSet<(String, String)>>,
 }
@@ -68,6 +70,7 @@ impl<'a> Gate<'a> {
             time,
             reached: None,
             accepted: Acceptances::default(),
+            all_protocols: Vec::new(),
             known: BTreeMap::new(),
         }
     }
@@ -89,6 +92,13 @@ impl<'a> Gate<'a> {
             self.sides.notes.push(note);
             self.reached = Some(reached).filter(|reached| reached.len() < self.suite.all().len());
         }
+    }
+
+    /// Returns whether only the violations block that the change causes.
+    pub(super) fn tolerates_known(&self) -> bool {
+        let commits = &self.sides.commits;
+        self.options.policy.known.effect != VerdictEffect::Block
+            && (commits.base.is_some() || commits.adds_workspace)
     }
 
     /// Returns whether a protocol gets seeds and timings.
@@ -260,6 +270,12 @@ pub(super) fn status_after_skipping(tier: Tier, rows: &[String], policy: &Policy
 /// replica, which then seems to have crashed.
 pub(super) fn is_certain_violation(finding: &Finding) -> bool {
     finding.verdict == FindingVerdict::Unsafe && finding.metric != Promise::Health.name()
+}
+
+/// Returns a violation as one that the change has not caused.
+pub(super) fn as_known(finding: Finding) -> Finding {
+    let reason = Some(format!("known: {}", finding.reason.as_deref().unwrap_or_default()));
+    Finding { effect: VerdictEffect::Warn, reason, ..finding }
 }
 
 /// Returns the report of a tier that ended early, with the findings that it had by then.

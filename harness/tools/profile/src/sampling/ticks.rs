@@ -1,7 +1,12 @@
 //! Captures the stack of the running thread at each tick of a timer on the process's CPU time.
 //!
-//! On Linux, pprof keeps only one address for each function on a stack, and so attributes all code inlined there to the
-//! first address that it saw. This module keeps all addresses instead. On other systems pprof does so too, and is used.
+//! pprof samples on every system. On Linux it keeps only one address for each function on a stack, and so attributes all
+//! code inlined there to the first address that it saw. The sampler for Linux in this module keeps all addresses.
+
+use pprof::{Error, ProfilerGuard, ProfilerGuardBuilder};
+
+/// The libraries in which pprof takes no sample, because unwinding there could wait for a lock forever.
+const NOT_UNWOUND: [&str; 4] = ["libc", "libgcc", "pthread", "vdso"];
 
 /// A stack captured at a tick.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -14,7 +19,57 @@ pub(super) struct Tick {
     pub(super) starts_at_interrupt: bool,
 }
 
-pub(super) use system::Ticks;
+/// Sampling that runs until it is stopped or dropped.
+pub(super) enum Ticks {
+    Pprof(ProfilerGuard<'static>),
+    #[cfg(target_os = "linux")]
+    Own(system::Ticks),
+}
+
+impl Ticks {
+    /// Starts pprof with at most this many ticks per second of CPU time.
+    pub(super) fn start_pprof(per_s: i32) -> Result<Ticks, Error> {
+        ProfilerGuardBuilder::default().frequency(per_s).blocklist(&NOT_UNWOUND).build().map(Ticks::Pprof)
+    }
+
+    /// Starts this system's best sampler with at most this many ticks per second of CPU time.
+    pub(super) fn start(per_s: i32) -> Result<Ticks, Error> {
+        #[cfg(target_os = "linux")]
+        return system::Ticks::start(per_s).map(Ticks::Own);
+        #[cfg(not(target_os = "linux"))]
+        Ticks::start_pprof(per_s)
+    }
+
+    /// Starts sampling the calling thread by wall time. Only Linux has a timer for that, so elsewhere sleeps are not
+    /// sampled.
+    pub(super) fn start_on_this_thread(per_s: i32) -> Result<Ticks, Error> {
+        #[cfg(target_os = "linux")]
+        return system::Ticks::start_on_this_thread(per_s).map(Ticks::Own);
+        #[cfg(not(target_os = "linux"))]
+        Ticks::start_pprof(per_s)
+    }
+
+    /// Stops sampling and returns the captured stacks.
+    pub(super) fn stop(self) -> Result<Vec<Tick>, Error> {
+        match self {
+            Ticks::Pprof(guard) => ticks_of_pprof(&guard),
+            #[cfg(target_os = "linux")]
+            Ticks::Own(ticks) => ticks.stop(),
+        }
+    }
+}
+
+fn ticks_of_pprof(guard: &ProfilerGuard<'_>) -> Result<Vec<Tick>, Error> {
+    let ticks = guard.report().build_unresolved()?.data.into_iter().flat_map(|(stack, count)| {
+        let tick = Tick {
+            thread: String::from_utf8_lossy(&stack.thread_name[..stack.thread_name_length]).into_owned(),
+            addresses: stack.frames.iter().map(|frame| frame.ip() as usize).collect(),
+            starts_at_interrupt: false,
+        };
+        std::iter::repeat_n(tick, usize::try_from(count).unwrap_or(0))
+    });
+    Ok(ticks.collect())
+}
 
 #[cfg(target_os = "linux")]
 #[expect(
@@ -449,42 +504,5 @@ mod system {
                 Some([usize::from_str_radix(from, 16).ok()?, usize::from_str_radix(to, 16).ok()?])
             });
         parts.reduce(|[from, to], part| [from.min(part[0]), to.max(part[1])]).unwrap_or_default()
-    }
-}
-
-#[cfg(not(target_os = "linux"))]
-mod system {
-    use pprof::{Error, ProfilerGuard, ProfilerGuardBuilder};
-
-    use super::Tick;
-
-    /// Sampling that runs until it is stopped or dropped.
-    pub(in super::super) struct Ticks(ProfilerGuard<'static>);
-
-    impl Ticks {
-        /// Starts sampling with at most this many ticks per second of CPU time.
-        pub(in super::super) fn start(per_s: i32) -> Result<Ticks, Error> {
-            Ok(Ticks(ProfilerGuardBuilder::default().frequency(per_s).build()?))
-        }
-
-        /// Falls back to `start`. This system has no timer for a single thread, so sleeps are not sampled.
-        pub(in super::super) fn start_on_this_thread(per_s: i32) -> Result<Ticks, Error> {
-            Ticks::start(per_s)
-        }
-
-        /// Stops sampling and returns the captured stacks.
-        pub(in super::super) fn stop(self) -> Result<Vec<Tick>, Error> {
-            let seen = self.0.report().build_unresolved()?.data;
-            let ticks = seen.into_iter().flat_map(|(stack, count)| {
-                let name = &stack.thread_name[..stack.thread_name_length];
-                let tick = Tick {
-                    thread: String::from_utf8_lossy(name).into_owned(),
-                    addresses: stack.frames.iter().map(|frame| frame.ip() as usize).collect(),
-                    starts_at_interrupt: false,
-                };
-                std::iter::repeat_n(tick, usize::try_from(count).unwrap_or(0))
-            });
-            Ok(ticks.collect())
-        }
     }
 }

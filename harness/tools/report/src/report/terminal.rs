@@ -1,7 +1,5 @@
 //! The terminal summary at the end of a run: the winners, their margins, the uncertainty, and the next steps.
 
-use std::io::IsTerminal;
-
 use consensus_bench_advise::measured::{change_in_words, describe_trade_off, is_measured, is_own_setting};
 use consensus_bench_data::output::{printable, with_own_command};
 use consensus_bench_data::plan::Work;
@@ -37,7 +35,7 @@ const SPARKLINE_CHARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '�
 /// (<https://no-color.org>).
 pub fn colours() -> bool {
     let unwanted = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-    std::io::stdout().is_terminal() && !unwanted
+    consensus_bench_data::output::Stream::Output.is_terminal() && !unwanted
 }
 
 /// Colours text if colours are enabled. The words and symbols carry the same information without them.

@@ -8,9 +8,9 @@ use consensus_bench_explore::{ExploreError, FailingSeed, Violation, are_alike};
 use consensus_bench_run::suite::Registration;
 
 use super::{Proof, ProveError, shorten_build_error};
+use crate::gate::batch::Batch;
 use crate::gate::error::GateError;
 use crate::gate::options::{BASE, HEAD};
-use crate::gate::safety::Batch;
 use crate::gate::sides::Checkouts;
 use crate::report::{FindingVerdict, VerdictEffect};
 

@@ -5,8 +5,8 @@ use consensus_bench_explore::ExploreError;
 use consensus_bench_run::suite::Registration;
 
 use super::{Proof, ProveError, unsafe_base_error};
+use crate::gate::batch::Batch;
 use crate::gate::error::GateError;
-use crate::gate::safety::Batch;
 use crate::gate::sides::BuiltPrograms;
 use crate::gate::tiers::empty_report;
 use crate::report::{FindingVerdict, Tier, TierReport, VerdictEffect};

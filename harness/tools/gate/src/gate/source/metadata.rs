@@ -31,7 +31,7 @@ pub(in crate::gate) struct Metadata {
     pub(in crate::gate) packages: Vec<Package>,
     pub(in crate::gate) workspace_root: PathBuf,
     #[serde(default)]
-    target_directory: PathBuf,
+    pub(super) target_directory: PathBuf,
     /// The build directory. Older versions of cargo report none, and build in the target directory.
     build_directory: Option<PathBuf>,
     workspace_members: Vec<String>,

@@ -7,7 +7,9 @@ use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_data::summary::{OUTAGE, fixed_commands, is_durable, was_cut_short};
 use consensus_bench_table::quantity::{self, NOTHING};
-use consensus_bench_table::{Table, distinct, read_notes, shows_numbers, sustained_text};
+use consensus_bench_table::{
+    Table, distinct, note_on_power_failures, read_notes, shows_numbers, sustained_text,
+};
 
 use super::steps::next_steps;
 use crate::report::material::Material;
@@ -265,5 +267,9 @@ fn describe_exceptions(families: &[Family]) -> Vec<String> {
         all().any(Entry::is_disturbed).then(|| "*: other programs delayed it".into()),
     ];
     let rows = Vec::from_iter(families.iter().filter_map(|family| Some(family.entries.first()?.row)));
-    read_notes(&rows).into_iter().chain(others.into_iter().flatten()).collect()
+    read_notes(&rows)
+        .into_iter()
+        .chain(note_on_power_failures(&rows))
+        .chain(others.into_iter().flatten())
+        .collect()
 }

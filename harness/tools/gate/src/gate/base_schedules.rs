@@ -1,0 +1,119 @@
+//! Runs fault schedules with the base's program, to find out which violations are [known](super::known).
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use consensus_bench_data::child::{ChildError, QUICK, ask, run_for_answer};
+use consensus_bench_explore::Violation;
+use consensus_bench_paired::request::ChildRequest;
+use serde::Deserialize;
+
+use super::batch::Batch;
+use super::known::{Blame, Failures, Kind};
+use super::sides::{Checkouts, io_error};
+use super::time::TimeBudget;
+
+/// The base is searched for a kind of violation in this many times as many further seeds as the head ran.
+const FURTHER_SEEDS_FACTOR: u64 = 2;
+const MIN_FURTHER_SEEDS: u64 = 1_000;
+const REPLAY_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// The base of a change. Its program is built when the first violation needs it.
+pub(super) struct Base<'g, 'a> {
+    pub(super) sides: &'g mut Checkouts<'a>,
+    pub(super) time: &'g mut TimeBudget,
+    /// The names of all the head's protocols.
+    pub(super) protocols: &'g [String],
+}
+
+/// The result of comparing the failures of a batch.
+pub(super) enum Comparison {
+    /// The change is not to blame. These are the base's failures, unless the change adds the protocol.
+    Known(Option<Failures>),
+    New(Blame),
+}
+
+impl Base<'_, '_> {
+    /// Returns the base's program, or `None` if the change adds the protocol or its whole workspace.
+    fn program(&mut self, protocol: &str, progress: &impl Fn(&str)) -> Result<Option<PathBuf>, String> {
+        let started = Instant::now();
+        let built = self.sides.build_base(progress);
+        self.time.exclude_build(started);
+        let Some(program) = built.map_err(|error| error.to_string())? else { return Ok(None) };
+        let before: Vec<String> =
+            ask(&program, &ChildRequest::Protocols, QUICK).map_err(|error| error.reason())?;
+        match before.iter().find(|name| !self.protocols.contains(name)) {
+            _ if before.iter().any(|name| name == protocol) => Ok(Some(program)),
+            // A new name must not excuse a new bug.
+            Some(gone) => {
+                Err(format!("it has {gone} instead of {protocol}; rename a protocol in a separate change"))
+            }
+            None => Ok(None),
+        }
+    }
+
+    /// Compares the head's failures in a batch with the base's. `shown` collects the kinds that the base has shown.
+    pub(super) fn compare(
+        &mut self,
+        (batch, protocol): (Batch, &str),
+        head: &Failures,
+        shown: &mut BTreeSet<Kind>,
+        progress: &impl Fn(&str),
+    ) -> Result<Comparison, String> {
+        let Some(program) = self.program(protocol, progress)? else { return Ok(Comparison::Known(None)) };
+        let run = |batch: Batch| -> Result<Failures, String> {
+            let progress = |what: &str| progress(&format!("base: {what}"));
+            let ran =
+                batch.run_whole(protocol, progress, |asked| batch.request(Command::new(&program), asked));
+            Ok(batch.failures(&ran.map_err(|error: ChildError| error.reason())?))
+        };
+        let before = run(batch)?;
+        if let Some(blame) = head.rise_from(&before, batch.count) {
+            return Ok(Comparison::New(blame));
+        }
+        shown.extend(before.clone().into_kinds());
+        let further = Batch {
+            first_seed: batch.first_seed + batch.count,
+            count: (FURTHER_SEEDS_FACTOR * batch.count).max(MIN_FURTHER_SEEDS),
+            ..batch
+        };
+        let (mut groups, kinds) = (further.groups(), head.distinct_kinds());
+        while let Some((_, seeds)) = kinds.iter().find(|(kind, _)| !shown.contains(kind)) {
+            let Some(group) = groups.next() else {
+                let reason = format!(
+                    "the base shows nothing of this kind in {} such schedules",
+                    batch.count + further.count
+                );
+                return Ok(Comparison::New(Blame { seeds: seeds.clone(), reason }));
+            };
+            shown.extend(run(group)?.into_kinds());
+        }
+        Ok(Comparison::Known(Some(before)))
+    }
+
+    /// Returns whether the base violates all the same guarantees under the schedule in a file, or lacks the protocol.
+    pub(super) fn fails_too(
+        &mut self,
+        (path, protocol): (&Path, &str),
+        violations: &[Violation],
+        progress: &impl Fn(&str),
+    ) -> Result<bool, String> {
+        #[derive(Deserialize)]
+        struct Replayed {
+            violations: Vec<Violation>,
+        }
+        let Some(program) = self.program(protocol, progress)? else { return Ok(true) };
+        let home =
+            tempfile::tempdir().map_err(|source| io_error("folder for findings", source).to_string())?;
+        let mut command = Command::new(&program);
+        command
+            .args(["explore", "--format", "json", "--protocol", protocol, "--replay"])
+            .arg(path)
+            .env("CONSENSUS_BENCH_HOME", home.path());
+        let ended = run_for_answer(command, &[], REPLAY_TIMEOUT, &program).map_err(|error| error.reason())?;
+        let [before]: [Replayed; 1] = serde_json::from_slice(&ended.stdout).map_err(|_| ended.reason())?;
+        Ok(violations.iter().all(|now| before.violations.iter().any(|before| before.promise == now.promise)))
+    }
+}

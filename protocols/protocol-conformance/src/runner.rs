@@ -1,0 +1,209 @@
+//! A test runner that reports a check which was not tried as ignored. The standard runner can't do so, because it must know
+//! its ignored tests when it is compiled. Arguments and output are those of the standard runner.
+//!
+//! Each check runs in a process of its own, which captures what the library prints.
+
+use std::io::Write;
+use std::num::NonZero;
+use std::process::{Command, ExitCode};
+use std::sync::Mutex;
+
+use protocol_core::{Protocol, locked};
+
+use crate::conformance::listed::{Check, Verdict, of_guarantee};
+
+/// The variable that tells a process which check to run.
+const CHECK_VARIABLE: &str = "CONSENSUS_BENCH_CHECK";
+/// The text between what a check's process has printed and its verdict.
+const VERDICT_MARKER: &str = "\n\0verdict ";
+/// The number of lines that a failure shows of the library's output.
+const LAST_LINES: usize = 10;
+/// The exit code of the standard runner after a failure.
+const EXIT_FAILED: u8 = 101;
+/// The flags of the standard runner that take a value.
+const FLAGS_WITH_VALUE: [&str; 6] = ["--skip", "--test-threads", "--format", "--color", "--logfile", "-Z"];
+
+/// The checks for one protocol, which follow from the guarantee in its descriptor.
+pub struct Checks {
+    protocol: Box<dyn Protocol>,
+    leader_steps_down: bool,
+    quiet_settings: &'static [&'static str],
+}
+
+impl Checks {
+    /// Returns the checks for a protocol.
+    pub fn of(protocol: impl Protocol + 'static) -> Checks {
+        Checks { protocol: Box::new(protocol), leader_steps_down: false, quiet_settings: &[] }
+    }
+
+    /// Adds the checks for a leader that steps down when it loses contact with a majority.
+    pub fn leader_steps_down(self) -> Checks {
+        Checks { leader_steps_down: true, ..self }
+    }
+
+    /// Names the tunables that need not show an effect.
+    pub fn quiet_settings(self, names: &'static [&'static str]) -> Checks {
+        Checks { quiet_settings: names, ..self }
+    }
+
+    fn list(&self) -> impl Iterator<Item = (String, &dyn Protocol, Check<'static>)> {
+        let (protocol, module) = (&*self.protocol, self.protocol.descriptor().name.replace('-', "_"));
+        let checks = of_guarantee(protocol, self.leader_steps_down, self.quiet_settings);
+        checks.into_iter().map(move |check| (format!("{module}::{}", check.name), protocol, check))
+    }
+}
+
+/// The arguments of the standard runner that have an effect here.
+#[derive(Default)]
+struct Arguments {
+    filters: Vec<String>,
+    skipped: Vec<String>,
+    threads: Option<String>,
+    flags: Vec<String>,
+}
+
+impl Arguments {
+    fn parse(mut words: impl Iterator<Item = String>) -> Arguments {
+        let mut parsed = Arguments::default();
+        while let Some(word) = words.next() {
+            let (flag, value) =
+                word.split_once('=').map_or((&*word, None), |(flag, value)| (flag, Some(value.into())));
+            let value = value.or_else(|| FLAGS_WITH_VALUE.contains(&flag).then(|| words.next()).flatten());
+            match flag {
+                "--skip" => parsed.skipped.extend(value),
+                "--test-threads" => parsed.threads = value,
+                _ if flag.starts_with('-') => parsed.flags.push(flag.into()),
+                _ => parsed.filters.push(word),
+            }
+        }
+        parsed
+    }
+
+    fn has(&self, flag: &str) -> bool {
+        self.flags.iter().any(|given| given == flag)
+    }
+
+    fn wants(&self, name: &str) -> bool {
+        let matches = |text: &String| if self.has("--exact") { name == text } else { name.contains(text) };
+        let is_named = self.filters.is_empty() || self.filters.iter().any(matches);
+        is_named && !self.skipped.iter().any(matches) && !self.has("--ignored") && !self.has("--bench")
+    }
+
+    fn threads(&self) -> usize {
+        let asked = self.threads.clone().or_else(|| std::env::var("RUST_TEST_THREADS").ok());
+        let threads =
+            asked.and_then(|text| text.parse().ok()).or_else(|| std::thread::available_parallelism().ok());
+        threads.map_or(1, NonZero::get)
+    }
+}
+
+/// Runs the checks of these protocols, as the `main` function of a test target with `harness = false`.
+pub fn run(protocols: impl IntoIterator<Item = Checks>) -> ExitCode {
+    let protocols = Vec::from_iter(protocols);
+    let all = Vec::from_iter(protocols.iter().flat_map(Checks::list));
+    if let Some((_, protocol, check)) =
+        std::env::var(CHECK_VARIABLE).ok().and_then(|index| all.get(index.parse::<usize>().ok()?))
+    {
+        match check.run(*protocol) {
+            Verdict::Passed => print(&format!("{VERDICT_MARKER}passed ")),
+            Verdict::Skipped(why) => print(&format!("{VERDICT_MARKER}skipped {why}\0")),
+            Verdict::Failed(why) => print(&format!("{VERDICT_MARKER}failed {why}\0")),
+        }
+        return ExitCode::SUCCESS;
+    }
+    let arguments = Arguments::parse(std::env::args().skip(1));
+    let names = all.iter().map(|(name, ..)| name.as_str()).enumerate();
+    let wanted = Vec::from_iter(names.filter(|(_, name)| arguments.wants(name)));
+    if arguments.has("--list") {
+        wanted.iter().for_each(|(_, name)| print(&format!("{name}: test")));
+        return ExitCode::SUCCESS;
+    }
+    print(&format!("\nrunning {} tests", wanted.len()));
+    report(&run_all(&wanted, &arguments), all.len() - wanted.len())
+}
+
+/// Runs the checks with these indices and names, and prints a line for each.
+fn run_all<'a>(wanted: &[(usize, &'a str)], arguments: &Arguments) -> Vec<(&'a str, Verdict)> {
+    let (left, verdicts) = (Mutex::new(wanted.iter()), Mutex::new(Vec::new()));
+    let work = || {
+        for &(index, name) in std::iter::from_fn(|| locked(&left).next()) {
+            let (verdict, printed) = run_in_child(index);
+            if arguments.has("--nocapture") || arguments.has("--no-capture") {
+                print(printed.trim_end());
+            }
+            print(&match &verdict {
+                Verdict::Passed => format!("test {name} ... ok"),
+                Verdict::Skipped(why) => format!("test {name} ... ignored, not tried: {why}"),
+                Verdict::Failed(_) => format!("test {name} ... FAILED"),
+            });
+            locked(&verdicts).push((name, verdict));
+        }
+    };
+    std::thread::scope(|scope| {
+        (0..arguments.threads().min(wanted.len())).for_each(|_| drop(scope.spawn(work)))
+    });
+    std::mem::take(&mut *locked(&verdicts))
+}
+
+/// Returns the verdict of a check, and what the library printed.
+fn run_in_child(index: usize) -> (Verdict, String) {
+    let run = || -> std::io::Result<_> {
+        let (file, mut child) = (tempfile::NamedTempFile::new()?, Command::new(std::env::current_exe()?));
+        child
+            .env(CHECK_VARIABLE, index.to_string())
+            .stdout(file.as_file().try_clone()?)
+            .stderr(file.as_file().try_clone()?);
+        Ok((child.status()?, std::fs::read(file.path())?))
+    };
+    let (status, output) = match run() {
+        Ok((status, output)) => (status, String::from_utf8_lossy(&output).into_owned()),
+        Err(error) => {
+            return (Verdict::Failed(format!("its process can't be started: {error}")), String::new());
+        }
+    };
+    let (printed, answer) = output.rsplit_once(VERDICT_MARKER).unwrap_or((&output, ""));
+    let failed = |why: &str| {
+        let lines = Vec::from_iter(printed.lines());
+        let last = String::from_iter(
+            lines[lines.len().saturating_sub(LAST_LINES)..].iter().flat_map(|line| ["\n  ", line]),
+        );
+        Verdict::Failed(if last.is_empty() {
+            why.into()
+        } else {
+            format!("{why}\nThe last lines that it printed:{last}")
+        })
+    };
+    let verdict = match answer.split('\0').next().unwrap_or_default().split_once(' ') {
+        Some(("passed", _)) => Verdict::Passed,
+        Some(("skipped", why)) => Verdict::Skipped(why.into()),
+        Some((_, why)) => failed(why),
+        None => failed(&format!("its process ended without a verdict ({status})")),
+    };
+    (verdict, printed.into())
+}
+
+/// Prints the failures and the totals, and returns the exit code.
+fn report(verdicts: &[(&str, Verdict)], filtered: usize) -> ExitCode {
+    let (mut passed, mut failed, mut ignored) = (0, 0, 0);
+    for (name, verdict) in verdicts {
+        match verdict {
+            Verdict::Passed => passed += 1,
+            Verdict::Skipped(_) => ignored += 1,
+            Verdict::Failed(why) => {
+                failed += 1;
+                let flag = if cfg!(debug_assertions) { "" } else { "--release " };
+                print(&format!("\n---- {name} stdout ----\n{why}\nTo repeat it: cargo test {flag}{name}"));
+            }
+        }
+    }
+    let (word, code) = if failed == 0 { ("ok", 0) } else { ("FAILED", EXIT_FAILED) };
+    print(&format!(
+        "\ntest result: {word}. {passed} passed; {failed} failed; {ignored} ignored; 0 measured; {filtered} filtered out\n"
+    ));
+    code.into()
+}
+
+/// Prints a line, and tolerates a closed pipe.
+fn print(line: &str) {
+    writeln!(std::io::stdout(), "{line}").ok();
+}
