@@ -22,6 +22,7 @@ const NO_SPACE: &str = "error: standard output: can't be written: No space left 
 /// The part of a story in which a backup applies the wrong command.
 const STORY: &str = "\n> ";
 
+const RESTART: &str = "after the recovery, all replicas restart as soon as a write is answered";
 const PRINTED: &str = "the role has changed";
 /// With this variable, `forks` does not fork.
 const REPAIRED: &str = "FORKS_IS_REPAIRED";
@@ -130,6 +131,7 @@ fn call(arguments: &str, trouble: Trouble) -> (Option<i32>, String) {
         ("ci/policy.toml", policy.as_bytes()),
         ("s.toml", SCENARIOS.as_bytes()),
         ("one.schedule", schedule.as_bytes()),
+        ("restart.schedule", format!("{schedule}{RESTART}").as_bytes()),
         ("results.json", files::SAMPLE),
         ("stale.edn", include_bytes!("it/imports/stale.edn")),
     ] {
@@ -268,6 +270,11 @@ fn what_a_library_prints_goes_to_a_file_and_accompanies_a_failure() {
     expect("explore --protocol prints,forks --seeds 1", Trouble::Nothing, 6, &["its last lines", PRINTED]);
 }
 
+fn a_restart_of_all_replicas_reveals_a_log_that_is_not_restored() {
+    expect("explore --protocol primary-backup --replay one.schedule", Trouble::Nothing, 0, &[]);
+    expect("explore --protocol primary-backup --replay restart.schedule", Trouble::Nothing, 6, &["crash 2"]);
+}
+
 fn only_a_violation_that_the_base_lacks_blocks() {
     let (folder, this) = (tempfile::tempdir().unwrap(), std::env::current_exe().unwrap());
     let write = |name: &str, text: &str| fs::write(folder.path().join(name), text).unwrap();
@@ -333,6 +340,7 @@ fn main() -> ExitCode {
         a_violation_outlasts_unwritable_files();
         a_violation_outlasts_later_failures_and_interrupts();
         what_a_library_prints_goes_to_a_file_and_accompanies_a_failure();
+        a_restart_of_all_replicas_reveals_a_log_that_is_not_restored();
         only_a_violation_that_the_base_lacks_blocks();
     });
     ExitCode::SUCCESS

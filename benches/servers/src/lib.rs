@@ -136,8 +136,18 @@ fn server(service: Arc<dyn Service>, source: Option<&Source>) -> Result<Server, 
     }
 }
 
-/// Builds the suite of all servers that are found, and prints a line for each missing one.
+/// Returns whether a command line is about a server: it names that server, or it chooses no protocols.
+fn is_wanted(server: &str, arguments: &str) -> bool {
+    let names_any = products().iter().any(|(service, _)| arguments.contains(service.product().name));
+    let chooses = names_any
+        || arguments.contains("--protocol") && !arguments.split([' ', '=']).any(|word| word == "all");
+    arguments.contains(server) || !chooses
+}
+
+/// Builds the suite of all servers that are found, and prints a line for each missing one that is wanted.
 fn suite(choice: &ServerChoice) -> Result<Suite, SuiteError> {
+    let arguments = std::env::args_os().skip(1).chain(std::env::var_os("CONSENSUS_BENCH_PROTOCOLS"));
+    let arguments = Vec::from_iter(arguments.map(|word| word.to_string_lossy().into_owned())).join(" ");
     let mut suite =
         Suite::default().with_clients(products().into_iter().map(|(service, _)| service).collect());
     for (service, registers) in products() {
@@ -150,7 +160,8 @@ fn suite(choice: &ServerChoice) -> Result<Suite, SuiteError> {
                     suite.register(name, Arc::new(server), BTreeMap::new())?;
                 }
             }
-            Err(missing) => eprintln!("{missing}"),
+            Err(missing) if is_wanted(name, &arguments) => eprintln!("{missing}"),
+            Err(_) => {}
         }
         for (name, source) in choice.variants_of(name) {
             match server(service.clone(), Some(source)) {
@@ -171,6 +182,18 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
+
+    #[test]
+    fn a_missing_server_matters_only_if_it_would_run() {
+        let wanted = [
+            "run",
+            "run --protocol all",
+            "run --protocol etcd,nats",
+            "run --protocol etcd",
+            "run --protocol a.toml",
+        ];
+        assert_eq!(wanted.map(|arguments| is_wanted("nats", arguments)), [true, true, true, false, false]);
+    }
 
     #[test]
     fn another_program_of_a_server_is_a_row_of_its_own() {

@@ -105,6 +105,25 @@ fn server_that_acknowledges_while_cut_off_breaks_only_a_promise_of_a_majority() 
 }
 
 #[test]
+fn server_that_acknowledges_sooner_than_its_links_or_disks_allow_breaks_its_promise() {
+    let has_strace = std::process::Command::new("strace").arg("-V").output().is_ok();
+    let second = "{ kind = 'disk_stall', replica = 'follower_2', for_s = 1.5 }";
+    let stalls =
+        scenario(REAL, "disk_stall", "follower_1").replace("event = [", &format!("event = [{second}, "));
+    let slow = ("alone", scenario(REAL, "slow", "leader"), "because the faults added");
+    let stalled = has_strace.then_some(("hasty", stalls, "no quorum could take part"));
+    for (mode, scenario, why) in [slow].into_iter().chain(stalled).filter(|_| has_python()) {
+        let place = Place::with("server.py", include_str!("../../servers/tests/it/log_server.py"));
+        let manifest = SERVER.replace("MODE", mode).replace("PROMISE", "disks-of-majority");
+        std::fs::write(place.path().join("protocol.toml"), manifest).unwrap();
+        std::fs::write(place.path().join("s.toml"), scenario).unwrap();
+        let output = place.run("run --file s.toml --protocol ./protocol.toml --no-history --format json");
+        let said = text(&output.stdout) + &text(&output.stderr);
+        assert!(output.status.code() == Some(6) && said.contains(why), "{mode}: {said}");
+    }
+}
+
+#[test]
 fn conformance_of_a_built_in_server_names_the_program_that_has_it() {
     let said = Place::new().refuses("conformance etcd", 2);
     assert!(said.contains("consensus-bench-servers conformance") && !said.contains("cargo test"), "{said}");

@@ -222,6 +222,17 @@ fn the_background_process_of_a_hook_lives_as_long_as_the_run() {
 }
 
 #[test]
+fn a_daemon_that_has_lost_its_mark_ends_with_the_run() {
+    // This is what `su` does: a new session, and the default limits.
+    let place =
+        with_hooks("pre = ['''setsid bash -c 'ulimit -x unlimited; sleep 6000 & echo $! >id' ''']", 0.1);
+    place.says("run --file hooks.toml --protocol raft-rs");
+    let id = fs::read_to_string(place.path().join("id")).unwrap();
+    let command_line = || fs::read(format!("/proc/{}/cmdline", id.trim())).unwrap_or_default();
+    wait_until("the daemon still runs", || command_line().is_empty());
+}
+
+#[test]
 fn a_post_hook_runs_to_its_end_after_an_interrupt() {
     let pre = "(while kill -0 $$; do sleep 0.01; done; kill -TERM $PPID) &";
     let post = "sleep 0.1; echo $CONSENSUS_BENCH_OUTCOME >outcome";

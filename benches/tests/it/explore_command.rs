@@ -51,6 +51,24 @@ fn a_bare_majority_keeps_the_only_replica_that_knows_the_members() {
 }
 
 #[test]
+fn a_leader_of_openraft_finishes_the_change_that_removes_it_before_another() {
+    let schedule = "format 1\nprotocol openraft\nreplicas 5\nthe clock of 1 is off by 400000 ppm\n500 ms command\n\
+                    1000 ms remove member 1\n1006.5 ms crash 0\n1010 ms remove member 0\n2000 ms all faults end";
+    assert!(
+        Place::with("a.schedule", schedule).says("explore --replay a.schedule").contains("no violations")
+    );
+}
+
+/// PBFT's README explains this stall, which a new command would hide.
+#[test]
+fn a_command_that_stays_unanswered_in_an_idle_cluster_is_a_stall() {
+    let found =
+        Place::new().run("explore --protocol pbft --varied --first-seed 89 --seeds 1 --set tentative_flag=1");
+    let said = text(&found.stdout);
+    assert!(found.status.code() == Some(6) && said.contains("neither answered nor refused"), "{said}");
+}
+
+#[test]
 fn finding_replays_from_its_file_and_passes_without_its_setting() {
     let place = Place::new();
     let settings = "--set batch_append_flag=1 --set skip_bcast_commit_flag=0";

@@ -1,4 +1,4 @@
-//! Tests that a row fails if one of its faults had no effect. `protocol-live` tests the checks themselves.
+//! Tests that a row fails if a fault had no effect or no healthy period before it. `protocol-live` tests the checks themselves.
 
 use crate::languages::has_python;
 use crate::place::{Place, text};
@@ -20,18 +20,16 @@ cycles = 1
 fault = [{ kind = "pause", target = "follower" }, { kind = "cut", target = "follower" }]
 "#;
 
-#[test]
-#[cfg(target_os = "linux")]
-fn a_fault_without_effect_fails_the_row_although_another_was_measured() {
-    if !has_python() {
-        return;
-    }
-    let place = Place::with("scenario.toml", SCENARIO);
-    let manifest = "format = 1\nname = 'direct'\nfamily = 'raft'\n[server]\nclient = 'lines'\n\
-                    acknowledged = 'one-node'\nheartbeat_ms = 100\nelection_ms = 1000\n\
-                    command = ['python3', '-B', 'server.py', 'direct', '{id}', '{folder}', '{host}:{client_port}', \
-                    '{host}:{peer_port}', '{peers}']";
-    for (name, content) in [("server.py", SERVER), ("direct.toml", manifest)] {
+/// Runs a scenario on the server in one of its ways. Returns the outcome of the row, which must not pass.
+fn failure(way: &str, promise: &str, scenario: &str) -> String {
+    let place = Place::with("scenario.toml", scenario);
+    let manifest = format!(
+        "format = 1\nname = 'direct'\nfamily = 'raft'\n[server]\nclient = 'lines'\n\
+         acknowledged = '{promise}'\nheartbeat_ms = 100\nelection_ms = 3000\n\
+         command = ['python3', '-B', 'server.py', '{way}', '{{id}}', '{{folder}}', '{{host}}:{{client_port}}', \
+         '{{host}}:{{peer_port}}', '{{peers}}']"
+    );
+    for (name, content) in [("server.py", SERVER), ("direct.toml", &manifest)] {
         std::fs::write(place.path().join(name), content).unwrap();
     }
     let output =
@@ -39,6 +37,41 @@ fn a_fault_without_effect_fails_the_row_although_another_was_measured() {
     let results: serde_json::Value = serde_json::from_slice(&output.stdout)
         .unwrap_or_else(|error| panic!("{error}: {}", text(&output.stderr)));
     let outcome = results["results"][0]["outcome"].to_string();
-    assert!(outcome.contains("cut_follower: network faults have no effect: nodes"), "{outcome}");
-    assert!(!output.status.success() && !outcome.contains("pause"), "{outcome}");
+    assert_eq!(output.status.code(), Some(1), "{outcome}");
+    outcome
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_fault_without_effect_fails_the_row_although_another_was_measured() {
+    if has_python() {
+        let outcome = failure("direct", "one-node", SCENARIO);
+        assert!(outcome.contains("cut_follower: network faults have no effect: nodes"), "{outcome}");
+        assert!(!outcome.contains("pause"), "{outcome}");
+    }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_delay_that_commands_avoid_is_neither_a_pass_nor_a_violation() {
+    if has_python() {
+        let (load, _) = SCENARIO.split_once("fault = ").unwrap();
+        let scenario = format!("{load}fault = [{{ kind = 'slow', target = 'leader' }}]");
+        let outcome = failure("mixed", "disks-of-majority", &scenario);
+        assert!(outcome.contains("slow_leader: the cut had no effect"), "{outcome}");
+    }
+}
+
+#[test]
+fn an_overloaded_cluster_has_no_outage() {
+    let scenario = "[[scenario]]\nname = 'a'\nstorage = 'wal'\nmeasure = { kind = 'virtual_fault_tolerance', seeds = 1, \
+                    rate_per_s = 5000, topology = 'metro', fault = [{ kind = 'crash', target = 'follower' }] }";
+    let settings = "--set max_size_per_msg_bytes=0 --set max_inflight_messages=1";
+    let output = Place::with("s.toml", scenario)
+        .run(&format!("run --file s.toml --protocol raft-rs {settings} --format json"));
+    let said = text(&output.stdout);
+    assert!(
+        output.status.code() == Some(1) && said.contains("less than half of its load even before"),
+        "{said}"
+    );
 }

@@ -209,3 +209,14 @@ fn failure_detection_is_set_and_checked_in_the_simulator() {
     let error = cost(&[("heartbeat_ms", 900.0), ("election_min_ms", 300.0)]).unwrap_err().to_string();
     assert!(error.contains("election_min_ms = 300 has to be longer than heartbeat_ms = 900"), "{error}");
 }
+
+#[test]
+fn a_rate_is_not_predicted_from_evenly_spaced_requests() {
+    let scenario = "[[scenario]]\nname = 'a'\narrivals = 'constant'\nmeasure = { kind = 'exact', replicas = [3], \
+                    clients = [1], rates_per_s = [500, 1000], commits = 500, recovery = false }";
+    let place = crate::place::Place::with("s.toml", scenario);
+    place.says("run --file s.toml --protocol raft-rs --save-baseline even");
+    let refused = place.run("model raft-rs even --simulate --predict rate=2000");
+    let said = crate::place::text(&refused.stderr);
+    assert!(!refused.status.success() && said.contains("arrivals = \"poisson\""), "{said}");
+}

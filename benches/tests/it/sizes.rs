@@ -178,3 +178,13 @@ fn cpu_time_grows_linearly_with_the_data() {
     }
     assert!(too_much.is_empty(), "more than ten times the work for ten times as many: {too_much:?}");
 }
+
+#[test]
+fn a_payload_that_one_protocol_refuses_stops_no_other() {
+    let scenario = "[[scenario]]\nname = 'a'\npayload_bytes = 9000\n\
+                    measure = { kind = 'exact', replicas = [3], clients = [1], commits = 12, recovery = false }";
+    let place = crate::place::Place::with("s.toml", scenario);
+    let results = place.json("run --file s.toml --protocol plumtree,raft-rs --format json");
+    assert_eq!(results["results"].as_array().map(Vec::len), Some(1));
+    assert_eq!(place.run("run --file s.toml --protocol plumtree").status.code(), Some(2));
+}

@@ -10,17 +10,23 @@ use consensus_bench_data::row::Refused;
 use crate::job::{Job, Limits};
 use crate::place::{is_program, is_server};
 pub use crate::run::needs::Needs;
-use crate::settle::checked_job;
+use crate::settle::job_of;
 use crate::suite::{Registration, Suite, SuiteError};
 
 /// Returns a job for every protocol under every plan, ordered by plan. Jobs use the plan's place, and a plan with reads
-/// gets a job for each read mode. A size, payload or setting that a protocol does not support is an error.
+/// gets a job for each read mode. A size, payload or setting is an error if no protocol supports it. Otherwise
+/// the [`Admission`] refuses the jobs that lack it.
 pub fn jobs_of(suite: &Suite, plans: &[Plan], limits: Limits) -> Result<Vec<Job>, SuiteError> {
     let mut jobs = Vec::new();
     for plan in plans {
-        for registration in suite_for(suite, plan)?.all() {
-            jobs.push(checked_job(registration, plan, limits)?);
-        }
+        let of_plan =
+            Vec::from_iter(suite_for(suite, plan)?.all().iter().map(|one| job_of(one, plan, limits)));
+        of_plan
+            .iter()
+            .map(Job::check_support)
+            .reduce(|first, next| first.or_else(|error| next.or(Err(error))))
+            .transpose()?;
+        jobs.extend(of_plan);
     }
     Ok(jobs)
 }
@@ -72,7 +78,7 @@ impl Admission {
     pub fn of(jobs: impl IntoIterator<Item = (String, Job)>, folder: &Path) -> Admission {
         let mut admission = Admission::default();
         for (id, job) in jobs {
-            let refusal = job.refusal();
+            let refusal = job.check_support().err().map(|error| error.to_string()).or_else(|| job.refusal());
             let is_possible = refusal.is_none();
             match refusal.map_or_else(|| job.needs(folder), Err) {
                 Ok(needs) => {

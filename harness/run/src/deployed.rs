@@ -99,6 +99,10 @@ impl Protocol for DeployedProtocol {
         self.protocol.promise()
     }
 
+    fn recovers_when_idle(&self) -> bool {
+        self.protocol.recovers_when_idle()
+    }
+
     fn survives_power_failure(&self) -> bool {
         self.protocol.survives_power_failure()
     }

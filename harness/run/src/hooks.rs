@@ -14,6 +14,10 @@ use thiserror::Error;
 
 use crate::job::Job;
 
+/// Runs the hook `$1`, and then lives as long as the file `$2` that it creates. A daemon of another user can only be recognised
+/// while this shell is its parent.
+const WRAPPER: &str = r#"(hook=$1; set --; eval "$hook"); code=$?; : >"$2"; while [ -e "$2" ]; do sleep 0.01; done; exit $code"#;
+
 /// The reason why a hook failed. The message summarises the hook's output, which is not shown anywhere else.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
@@ -92,9 +96,14 @@ fn run(
 ) -> Result<(), HookError> {
     let io = |source| HookError::Io { when, command: command.into(), source };
     let mut process = Command::new("sh");
-    prepare(process.arg("-c").arg(command));
+    let folder = tempfile::tempdir().map_err(io)?;
+    let (has_ended, limit) = (folder.path().join("ended"), Duration::from_secs_f64(hooks.timeout_s));
+    prepare(process.args(["-c", WRAPPER, "sh", command]).arg(&has_ended));
     let mut child = Supervised::start(process).map_err(io)?;
-    let ending = child.wait(Duration::from_secs_f64(hooks.timeout_s), is_interrupted).map_err(io)?;
+    let mut ending = child.wait(limit, &|| has_ended.exists() || is_interrupted()).map_err(io)?;
+    if std::fs::remove_file(&has_ended).is_ok() {
+        ending = child.wait(Duration::MAX, is_interrupted).map_err(io)?;
+    }
     let command = command.to_string();
     match ending {
         Ending::Exited(status) if status.success() => {

@@ -37,6 +37,10 @@ impl Protocol for OnStore {
         self.protocol.promise()
     }
 
+    fn recovers_when_idle(&self) -> bool {
+        self.protocol.recovers_when_idle()
+    }
+
     fn survives_power_failure(&self) -> bool {
         self.protocol.survives_power_failure()
     }

@@ -46,6 +46,12 @@ pub trait Protocol: Send + Sync {
         true
     }
 
+    /// Returns whether replicas finish their work and catch up after faults without a new command. Return `false` for a
+    /// library whose new leader appends no empty entry. Schedules then send commands before they check the recovery.
+    fn recovers_when_idle(&self) -> bool {
+        true
+    }
+
     /// Returns the failure-detection times that apply, given the scenario's times and these settings. A system that has
     /// its own times ignores the scenario's.
     fn timing(&self, scenario: Timing, settings: &Settings) -> Timing {

@@ -109,7 +109,10 @@ impl Supervised {
             }
             match self.child.try_wait()? {
                 Some(status) => return Ok(Ending::Exited(status)),
-                None if is_interrupted() => return Ok(Ending::Interrupted),
+                None if is_interrupted() => {
+                    remember_descendants(self.child.id());
+                    return Ok(Ending::Interrupted);
+                }
                 None if start.elapsed() >= limit => return Ok(Ending::TimedOut(limit)),
                 None => std::thread::sleep(POLL_INTERVAL),
             }

@@ -160,6 +160,12 @@ impl Server {
         matches!(self.origin, Origin::Running(_))
     }
 
+    /// Returns whether an acknowledged write must be on the disks of a majority.
+    #[doc(hidden)]
+    pub fn promises_disks(&self) -> bool {
+        self.service.product().worth == Worth::DisksOfMajority
+    }
+
     /// Returns the limit on requests per second under these settings, or `None` if the cluster is not externally
     /// managed.
     pub fn most_per_s(&self, settings: &Settings) -> Option<f64> {

@@ -1,5 +1,6 @@
 //! A manifest together with its folder. It runs the manifest's commands there, and builds the protocol.
 
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,18 +39,21 @@ impl Located {
     pub fn build_until(&self, is_interrupted: &dyn Fn() -> bool) -> Result<(), String> {
         self.manifest.build.iter().try_for_each(|words| self.run_build(words, is_interrupted))?;
         let Some(words) = self.manifest.command() else { return Ok(()) };
+        let missing = || format!("the program `{}` of `command` was not found", words[0]);
+        let file =
+            self.find_program(words).ok_or_else(|| self.explain_start_failure(&words[0], missing()))?;
+        check_script(&words[0], &file)
+    }
+
+    /// Returns the file of a command's program.
+    fn find_program(&self, words: &[String]) -> Option<PathBuf> {
         let (program, path) = (self.invocation(words).program, std::env::var_os("PATH").unwrap_or_default());
         // Joined to a folder, an absolute path stays as it is.
-        match std::env::split_paths(&path).any(|folder| folder.join(&program).is_file()) {
-            true => Ok(()),
-            false => Err(self.explain_start_failure(
-                &words[0],
-                format!("the program `{}` of `command` was not found", words[0]),
-            )),
-        }
+        std::env::split_paths(&path).map(|folder| folder.join(&program)).find(|file| file.is_file())
     }
 
     fn run_build(&self, words: &[String], is_interrupted: &dyn Fn() -> bool) -> Result<(), String> {
+        self.find_program(words).map_or(Ok(()), |file| check_script(&words[0], &file))?;
         let not_started = |error| {
             self.explain_start_failure(&words[0], format!("`{}` can't be started: {error}", words[0]))
         };
@@ -156,6 +160,26 @@ impl Located {
     }
 }
 
+/// Fails if a script's first line keeps it from starting. The system would report that the script itself is missing.
+fn check_script(name: &str, file: &Path) -> Result<(), String> {
+    let mut start = Vec::new();
+    std::fs::File::open(file).and_then(|file| file.take(256).read_to_end(&mut start)).ok();
+    let start = String::from_utf8_lossy(&start);
+    let line = start.split('\n').next().unwrap_or_default();
+    let interpreter = line.strip_prefix("#!").and_then(|rest| rest.split_whitespace().next());
+    let why = match interpreter {
+        None if line.starts_with("\u{feff}#!") => "begins with a byte order mark: save it without one".into(),
+        Some(_) if line.ends_with('\r') => "has Windows line endings (CRLF): save it with LF".into(),
+        Some(program) if program.starts_with('/') && !Path::new(program).exists() => {
+            format!(
+                "needs the interpreter {program:?}, which is missing: install it, or change the first line"
+            )
+        }
+        _ => return Ok(()),
+    };
+    Err(format!("the script `{name}` {why}"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -174,6 +198,19 @@ mod tests {
 
     fn tunable(name: &str, range: &str, default: &str) -> String {
         format!("[[tunable]]\nname = \"{name}\"\nabout = \"\"\nrange = {range}\ndefault = {default}\n")
+    }
+
+    #[test]
+    fn a_script_that_cannot_start_gets_its_cause() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let cause = |text: &str| {
+            std::fs::write(&file, text).unwrap();
+            check_script("./a", file.path()).err().unwrap_or_default()
+        };
+        assert_eq!(cause("#!/bin/sh -e\ntrue\r\n"), "");
+        assert!(cause("#!/bin/sh\r\ntrue\r\n").contains("CRLF"));
+        assert!(cause("\u{feff}#!/bin/sh\n").contains("byte order mark"));
+        assert!(cause("#! /no/such/shell\n").contains("\"/no/such/shell\", which is missing"));
     }
 
     #[test]

@@ -143,6 +143,11 @@ impl Program {
 
 #[async_trait]
 impl Protocol for Program {
+    // A manifest promises nothing about an empty entry of a new leader.
+    fn recovers_when_idle(&self) -> bool {
+        false
+    }
+
     fn descriptor(&self) -> Descriptor {
         let Description { name, implementation, family, cluster_sizes, tolerates_minority, .. } =
             self.description;

@@ -10,7 +10,7 @@ import sys
 MODE, ID, FOLDER, CLIENTS, LISTEN, PEERS = sys.argv[1:]
 FILE = os.open(f"{FOLDER}/lóg", os.O_WRONLY | os.O_CREAT | os.O_APPEND | (os.O_DSYNC if MODE == "dsync" else 0))
 # The time after which the leader acknowledges without a follower, in the modes that do so.
-PATIENCE_S = {"alone": 0, "gives-up": 3}
+PATIENCE_S = {"alone": 0, "hasty": 0, "gives-up": 3}
 commands: list[bytes] = []
 followers: list[asyncio.StreamWriter] = []
 copied: dict[int, asyncio.Event] = {}
@@ -30,7 +30,7 @@ def append(command: bytes) -> None:
     os.write(FILE, command)
     if MODE == "late":
         asyncio.get_running_loop().call_later(0.05, os.fsync, FILE)
-    elif MODE == "fsync" or (MODE == "leader" and ID == "0"):
+    elif MODE in ("fsync", "hasty") or (MODE == "leader" and ID == "0"):
         os.fsync(FILE)
         os.fsync(FILE)
 

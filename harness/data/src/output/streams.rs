@@ -58,9 +58,7 @@ pub fn write_stdout(bytes: &[u8]) {
 
 /// Flushes standard output after a write, and reports a failure of either. Returns `false` after such a failure.
 pub fn check_stdout(written: io::Result<()>) -> bool {
-    let error = failure_of(
-        written.and_then(|()| Stream::Output.flush()).and_then(|()| check_writable(Stream::Output)),
-    );
+    let error = failure_of(check_writable(Stream::Output).and(written).and_then(|()| Stream::Output.flush()));
     error.inspect(|error| report_error(format_args!("standard output: can't be written: {error}"))).is_none()
 }
 

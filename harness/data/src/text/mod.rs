@@ -12,7 +12,7 @@ mod toml_file;
 
 pub use lines::Lines;
 pub(crate) use toml_file::explain_error;
-pub use toml_file::{at_key, one_line, parse, remedy};
+pub use toml_file::{at_key, parse, parse_over};
 
 /// The size limit of a file that users write, enough for a million lines.
 const MAX_FILE_BYTES: u64 = 32 << 20;

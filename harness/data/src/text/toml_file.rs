@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use toml::Spanned;
-use toml::de::{DeTable, DeValue, Error};
+use toml::de::{DeTable, DeValue, Deserializer, Error};
 
 use super::Lines;
 use crate::output::printable;
@@ -15,10 +15,64 @@ use crate::output::printable;
 const MAX_LINE_CHARACTERS: usize = 60;
 /// The keys of a table with a longer name are not located, because each of them holds a copy of the name.
 const MAX_TABLE_NAME_BYTES: usize = 100;
+/// The most keys of a table among which a wrong value is searched. Each costs one pass over the file.
+const MAX_SEARCHED_KEYS: usize = 40;
 
 /// Parses the text of a file. An error is one line without the file's name.
 pub fn parse<T: DeserializeOwned + JsonSchema>(text: &str) -> Result<T, String> {
-    toml::from_str(text).map_err(|error| explain_error::<T>(&error, text))
+    parse_over(text, "")
+}
+
+/// Works like [`parse`], but takes the keys that the file or one of its top-level tables lacks from `defaults`.
+pub fn parse_over<T: DeserializeOwned + JsonSchema>(text: &str, defaults: &str) -> Result<T, String> {
+    let with_defaults = || {
+        let mut file = DeTable::parse(text)?;
+        for (name, usual) in DeTable::parse(defaults)?.into_inner() {
+            let own = file.get_mut().entry(name).or_insert(usual.clone());
+            if let (DeValue::Table(own), DeValue::Table(usual)) = (own.get_mut(), usual.into_inner()) {
+                usual.into_iter().for_each(|(key, value)| _ = own.entry(key).or_insert(value));
+            }
+        }
+        Ok(file)
+    };
+    let file = || with_defaults().map_err(|error: Error| explain_error::<T>(&error, text));
+    T::deserialize(Deserializer::from(file()?)).or_else(|error| {
+        let Some(key) = find_wrong_value::<T>(&error, text, file()?) else {
+            return Err(explain_error::<T>(&error, text));
+        };
+        let message = format!("`{}`: {}", key.name, error.message().trim());
+        Err(format_at_offset(text, Some(key.offset), &message) + &remedy::<T>(&error, text))
+    })
+}
+
+/// Finds the key with a wrong value if the parser points at its table, as it does in a table tagged with `kind`. The table's
+/// keys are removed one after the other until the error is gone.
+fn find_wrong_value<T: DeserializeOwned>(
+    error: &Error,
+    text: &str,
+    mut file: Spanned<DeTable>,
+) -> Option<FileKey> {
+    fn remove(table: &mut DeTable, offset: usize) {
+        *table = std::mem::take(table).into_iter().filter(|(key, _)| key.span().start != offset).collect();
+        table.iter_mut().for_each(|(_, value)| remove_below(value.get_mut(), offset));
+    }
+    fn remove_below(value: &mut DeValue, offset: usize) {
+        match value {
+            DeValue::Table(table) => remove(table, offset),
+            DeValue::Array(items) => items.iter_mut().for_each(|item| remove_below(item.get_mut(), offset)),
+            _ => {}
+        }
+    }
+    let is_of_value = ["invalid ", "unknown variant"].iter().any(|words| error.message().starts_with(words));
+    let start = error.span().filter(|_| is_of_value)?.start;
+    let keys = FileKey::all(text)
+        .into_iter()
+        .filter(|key| key.table_offset == start && !key.path.is_empty() && key.name != "kind");
+    keys.take(MAX_SEARCHED_KEYS).find(|key| {
+        remove(file.get_mut(), key.offset);
+        let left = T::deserialize(Deserializer::from(file.clone())).err();
+        left.is_none_or(|left| (left.message(), left.span()) != (error.message(), error.span()))
+    })
 }
 
 /// Formats a parse error for a file of type `T`, with its line and a suggested fix.
@@ -31,7 +85,7 @@ fn line_at(text: &str, offset: usize) -> usize {
 }
 
 /// Formats the parser's message with the line's number and text, but without the parser's multi-line excerpt.
-pub fn one_line(error: &Error, text: &str) -> String {
+fn one_line(error: &Error, text: &str) -> String {
     let message = error.message().trim().replace('\n', "; ");
     let of_key = FileKey::find_unknown(error, &FileKey::all(text)).map(|key| key.offset);
     format_at_offset(text, of_key.or(error.span().map(|span| span.start)), &message)
@@ -66,13 +120,14 @@ fn format_at_offset(text: &str, offset: Option<usize>, message: &str) -> String 
 }
 
 /// Returns a suggested fix to append to the parser's message, or an empty string if there is none.
-pub fn remedy<T: JsonSchema>(error: &Error, text: &str) -> String {
+fn remedy<T: JsonSchema>(error: &Error, text: &str) -> String {
     let schema = schemars::schema_for!(T).to_value();
     let mut tables = SchemaIndex { schema: &schema, keys: Vec::new() };
     tables.collect_keys(&schema, &Table::default());
     let file = FileKey::all(text);
     let written = FileKey::find_unknown(error, &file);
     let remedy = suggest_ascii(error, text).or_else(|| tables.suggest_brackets(text));
+    let remedy = remedy.or_else(|| suggest_same_unit(error));
     let remedy = remedy.or_else(|| tables.suggest_table(unknown_key(error)?, written, &file));
     let remedy = remedy.or_else(|| suggest_parent_table(error, text));
     let remedy = remedy.or_else(|| tables.suggest_similar_key(written?, error));
@@ -130,6 +185,16 @@ fn suggest_spelling(error: &Error) -> Option<String> {
     };
     let near = Vec::from_iter(expected.split('`').skip(1).step_by(2).filter(is_near));
     near.first().filter(|_| near.len() == 1).map(|name| format!("write `{name}` instead"))
+}
+
+/// Suggests the only expected key with the same unit of three words, such as `bytes_per_s`. It fits better than a key of
+/// another table that has the written name.
+fn suggest_same_unit(error: &Error) -> Option<String> {
+    let unit = |name: &str| name.rmatch_indices('_').nth(2).map(|(start, _)| name[start..].to_string());
+    let (written, (_, expected)) = (unit(unknown_key(error)?)?, error.message().split_once(", expected ")?);
+    let alike =
+        Vec::from_iter(expected.split('`').skip(1).step_by(2).filter(|name| name.ends_with(&written)));
+    alike.first().filter(|_| alike.len() == 1).map(|name| format!("write `{name}` instead"))
 }
 
 /// Suggests quoting a key with a dot, such as a file name, which TOML otherwise reads as a table and a key.
@@ -383,6 +448,19 @@ mod tests {
     #[serde(deny_unknown_fields, default)]
     struct Inner {
         width: f64,
+    }
+
+    #[test]
+    fn a_tagged_table_gets_the_line_of_its_key_and_the_hint_that_fits() {
+        let error = |text: &str| {
+            crate::plan::Plans::parse("a", &format!("[[scenario]]\nname = 'a'\n{text}"))
+                .unwrap_err()
+                .to_string()
+        };
+        let quoted = error("[scenario.measure]\nkind = 'exact'\nclients = [1]\ncommits = '10'");
+        assert!(quoted.contains("line 6 (`commits = '10'`): `commits`: invalid type"), "{quoted}");
+        let misnamed = error("[scenario.deployment]\nbandwidth_bytes_per_s = 1e6");
+        assert!(misnamed.ends_with("write `card_bytes_per_s` instead"), "{misnamed}");
     }
 
     #[test]

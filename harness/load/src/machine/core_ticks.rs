@@ -33,6 +33,17 @@ impl CoreTicks {
     }
 }
 
+/// Returns the seconds of CPU time of the whole machine, without those of this process and its ended children, and the number
+/// of its cores. Returns `None` if the system does not report them.
+pub fn foreign_cpu_s() -> Option<(f64, usize)> {
+    let [machine, own] =
+        ["/proc/stat", "/proc/self/stat"].map(|file| std::fs::read_to_string(file).unwrap_or_default());
+    // The fields utime, stime, cutime and cstime.
+    let own = own.rsplit_once(") ")?.1.split(' ').skip(11).take(4).map(|ticks| ticks.parse::<f64>().ok());
+    let ticks = CoreTicks::of_machine(&machine)?.working as f64 - own.sum::<Option<f64>>()?;
+    Some((ticks * TICK_S, machine.lines().skip(1).take_while(|line| line.starts_with("cpu")).count()))
+}
+
 /// A reading of the times of some cores.
 pub struct CoresReading(Vec<CoreTicks>);
 

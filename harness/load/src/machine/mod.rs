@@ -15,7 +15,7 @@ use std::ops::Sub;
 
 use protocol_core::ProcessUse;
 
-pub use core_ticks::{CoreTicks, CoresReading};
+pub use core_ticks::{CoreTicks, CoresReading, foreign_cpu_s};
 pub use own_clock::{OwnClock, fixed_computation_ns};
 pub use threads::{ThreadTimes, Threads, parse_schedstat};
 

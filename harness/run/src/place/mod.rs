@@ -79,6 +79,11 @@ pub fn is_server(protocol: &dyn Protocol) -> bool {
     Server::behind(protocol).is_some()
 }
 
+/// Returns whether a protocol promises to flush a write before it acknowledges it.
+pub(crate) fn promises_disks(protocol: &dyn Protocol) -> bool {
+    Server::behind(protocol).is_none_or(Server::promises_disks)
+}
+
 /// Returns whether a protocol's replicas are another program, which this process drives through pipes.
 pub fn is_program(protocol: &dyn Protocol) -> bool {
     Program::behind(protocol).is_some()

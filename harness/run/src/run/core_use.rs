@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use consensus_bench_load::machine::{CpuTimes, Threads};
+use consensus_bench_load::machine::{CpuTimes, Threads, foreign_cpu_s};
 use consensus_bench_load::quantity;
 use protocol_core::Cluster;
 
@@ -11,7 +11,10 @@ use crate::resources::{CLUSTER_THREAD, GENERATOR_THREAD};
 /// The largest share of the time in which a saturated cluster may wait for its core without being marked. Less changes a
 /// rate no more than the machine's own speed does. The kernel threads that write a log look like other programs, and take
 /// a few per cent.
-pub(super) const MAX_WAIT_SHARE: f64 = 0.12;
+pub(crate) const MAX_WAIT_SHARE: f64 = 0.12;
+
+/// The error of the kernel's counts of ticks, in seconds for each core.
+const TICK_ERROR_S: f64 = 0.03;
 
 /// A reading of the threads' times. The kernel forgets a thread that has ended, so the cluster must be running at both
 /// readings of a measurement.
@@ -22,6 +25,8 @@ pub struct CoreUse {
     run_delay_ns: u64,
     /// The CPU time of the threads that share the cluster's cores, such as the log threads.
     neighbours_ns: u64,
+    /// The CPU seconds of other programs for each core, if the replicas are processes, which may use any core.
+    foreign_s: Option<f64>,
 }
 
 impl CoreUse {
@@ -38,11 +43,17 @@ impl CoreUse {
             }
         }
         let cpu = CpuTimes::now().map(|cpu| cpu.with_processes(&processes));
-        CoreUse { cpu, at: Instant::now(), run_delay_ns, neighbours_ns }
+        let replicas_s = processes.iter().map(|one| one.cpu_ns as f64 / 1e9).reduce(|sum, one| sum + one);
+        let foreign_s = replicas_s
+            .and_then(|own_s| foreign_cpu_s().map(|(all_s, cores)| (all_s - own_s) / cores.max(1) as f64));
+        CoreUse { cpu, at: Instant::now(), run_delay_ns, neighbours_ns, foreign_s }
     }
 
     /// Returns the nanoseconds for which other programs kept the cluster's thread from its core.
     pub(super) fn waited_since(&self, before: &CoreUse) -> u64 {
+        if let Some((now_s, before_s)) = self.foreign_s.zip(before.foreign_s) {
+            return ((now_s - before_s - TICK_ERROR_S) * 1e9) as u64;
+        }
         let waited_ns = self.run_delay_ns.saturating_sub(before.run_delay_ns);
         waited_ns.saturating_sub(self.neighbours_ns.saturating_sub(before.neighbours_ns))
     }

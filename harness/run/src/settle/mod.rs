@@ -29,12 +29,19 @@ pub fn job_of(one: &Registration, plan: &Plan, limits: Limits) -> Job {
 
 /// Creates the job, or fails if the protocol does not support the plan's sizes, payloads or settings.
 pub(crate) fn checked_job(one: &Registration, plan: &Plan, limits: Limits) -> Result<Job, SuiteError> {
-    let (protocol, job) = (one.protocol.descriptor(), job_of(one, plan, limits));
-    job.plan.sizes().into_iter().try_for_each(|replicas| check_size(&protocol, replicas))?;
-    check_payload(&protocol, job.plan.payload_bytes)
-        .map_err(|source| SuiteError::Payload { scenario: plan.name.clone(), source })?;
-    job.check_settings()?;
-    Ok(job)
+    let job = job_of(one, plan, limits);
+    job.check_support().map(|()| job)
+}
+
+impl Job {
+    /// Fails if the protocol does not support the plan's sizes, payloads or settings.
+    pub fn check_support(&self) -> Result<(), SuiteError> {
+        let protocol = self.protocol.descriptor();
+        self.plan.sizes().into_iter().try_for_each(|replicas| check_size(&protocol, replicas))?;
+        check_payload(&protocol, self.plan.payload_bytes)
+            .map_err(|source| SuiteError::Payload { scenario: self.plan.name.clone(), source })?;
+        Ok(self.check_settings()?)
+    }
 }
 
 /// Creates the job with a load that suits the protocol, whose capacity is probed with logs in `folder`. A job that will

@@ -156,9 +156,29 @@ fn follower_reads(script: &mut Script) -> Played {
             script.inject(Fault::Degrade { from, to, extra_delay: FOLLOWER_DELAY, loss: 0.0 })?;
         }
     }
-    script.measure(|script| (0..512).try_for_each(|_| script.write_or_read_at(follower)))?;
-    script.drain()?;
-    require(script.observe().resubmissions == before, "the follower sent its readers to another replica")
+    script.measure(|script| {
+        for _ in 0..512 {
+            if script.write_or_read_at(follower)? {
+                script.drain()?;
+            }
+        }
+        script.drain()?;
+        require(
+            script.observe().resubmissions == before,
+            "the follower sent its readers to another replica",
+        )?;
+        // The leader's messages are lost for a moment, so that one later round has to confirm several reads.
+        let from = script.leader()?;
+        for to in script.replicas().into_iter().filter(|&to| to != from) {
+            script.inject(Fault::Degrade { from, to, extra_delay: Duration::ZERO, loss: 1.0 })?;
+        }
+        for _ in 0..16 {
+            script.write_or_read_at(follower)?;
+            script.pass(FOLLOWER_DELAY);
+        }
+        script.inject(Fault::Heal)?;
+        script.drain()
+    })
 }
 
 fn idle(script: &mut Script) -> Played {

@@ -115,14 +115,14 @@ impl Script {
         (0..count).for_each(|_| self.clients.send(now, deadline));
     }
 
-    /// Sends the next request. A read goes to `reader`, and its answer is awaited.
-    pub(super) fn write_or_read_at(&mut self, reader: ReplicaId) -> Played {
+    /// Sends the next request. A read goes to `reader`. Returns whether it was a read.
+    pub(super) fn write_or_read_at(&mut self, reader: ReplicaId) -> Result<bool, RunError> {
         if !self.clients.next_is_read() {
             self.send(1);
-            return Ok(());
+            return Ok(false);
         }
         require(self.clients.send_to(reader, self.clients.now(), NEVER), "clients cannot ask a follower")?;
-        self.drain()
+        Ok(true)
     }
 
     /// Lets virtual time pass.

@@ -14,14 +14,15 @@ use super::case::Case;
 use super::event::{DiskCondition, ScheduleEvent, TimedEvent};
 use super::operator::OperatorTask;
 use super::schedule::{
-    ANY_REPLICA_SENTENCE, Conditions, DURABILITY_TEST_SENTENCE, Ending, FaultSchedule, Variation,
+    ANY_REPLICA_SENTENCE, Conditions, DURABILITY_TEST_SENTENCE, Ending, FaultSchedule, RESTART_SENTENCE,
+    Variation,
 };
 use super::situation::{LEADER_SENTENCE, MAX_SITUATIONS, NO_LEADER_SENTENCE, Situation};
 use super::strike::{Strike, StrikeFault, Trigger};
 
-/// The latest format. Format 2 adds situations. A file without any is written as format 1, which earlier programs can
-/// read too.
-const LATEST_FORMAT: u64 = 2;
+/// The latest format. Format 2 adds situations, and format 3 the restart of all replicas. A file is written in the first
+/// format that can express it, so that earlier programs read as many files as possible.
+const LATEST_FORMAT: u64 = 3;
 const VARIED_SENTENCE: &str = "clients are beside the replicas";
 const MAX_REPLICAS: f64 = 1_000.0;
 /// A day, as for `--horizon`.
@@ -36,7 +37,11 @@ impl Case {
         let FaultSchedule { seed, replicas, fsync_us, horizon_us, .. } = self.schedule;
         let Conditions { delay_us, jitter_us, loss, duplication, fifo } = self.schedule.conditions;
         let ms = |us: u64| format!("{:.3} ms", us as f64 / 1e3);
-        let format = if self.situations.is_empty() { 1 } else { LATEST_FORMAT };
+        let format = if self.schedule.restarts_all() {
+            LATEST_FORMAT
+        } else {
+            1 + u64::from(!self.situations.is_empty())
+        };
         let mut lines = vec![format!("format {format}"), format!("protocol {}", self.protocol)];
         lines.extend(self.settings.iter().map(|(name, value)| format!("setting {name}={value}")));
         lines.extend([
@@ -216,6 +221,7 @@ impl Parser {
             }
             (VARIED_SENTENCE, _) => drop(self.variation_mut()),
             (DURABILITY_TEST_SENTENCE, _) => self.variation_mut().tests_durability = true,
+            (RESTART_SENTENCE, _) => self.variation_mut().restarts_all = true,
             (ANY_REPLICA_SENTENCE, _) => self.variation_mut().is_wide = true,
             (LEADER_SENTENCE | NO_LEADER_SENTENCE, [leader @ .., acknowledged]) => {
                 let count = |number| check_integer(number, 0.0, u64::MAX as f64).map(|number| number as u64);
@@ -395,7 +401,8 @@ mod tests {
         schedule.strikes.extend(at_once.map(|fault| Strike { wait_us: 0, trigger, fault, lasts_us: None }));
         let ending = [Ending::Recovery, Ending::BareMajority, Ending::LongRun][seed as usize % 3];
         let (tests_durability, is_wide) = (seed.is_multiple_of(2), seed > 20);
-        schedule.variation = Some(Variation { settings: BTreeMap::new(), tests_durability, is_wide, ending });
+        let (settings, restarts_all) = (BTreeMap::new(), seed.is_multiple_of(5));
+        schedule.variation = Some(Variation { settings, tests_durability, is_wide, restarts_all, ending });
         let leaders = [None, Some((ReplicaId(2), View(seed)))];
         let situations =
             leaders.map(|leader| Situation { leader, acknowledged: seed })[..seed as usize % 3].into();
@@ -454,8 +461,8 @@ mod tests {
             ("5 ms", "-5 ms", "write a number from 0"),
             ("5 ms", "5 s", "unknown sentence"),
             ("5 ms", "50 ms", "its step at 50 ms comes after `all faults end`"),
-            ("format 1", "format 3", "this program reads the formats 1 to 2"),
-            ("format 1", "{}", "a schedule begins with `format 2`"),
+            ("format 1", "format 4", "this program reads the formats 1 to 3"),
+            ("format 1", "{}", "a schedule begins with `format 3`"),
             (
                 "replicas 3",
                 "replicas 3\nreplicas 5",

@@ -25,6 +25,7 @@ pub fn out_of_reach(protocol: &dyn Protocol) -> Vec<String> {
         (OperatorTask::MoveLeader.is_supported(protocol), "transfers of the leadership"),
         (OperatorTask::Compact.is_supported(protocol), "compaction on request"),
         (descriptor.lists(&Operation::READ_PERCENT_OF_LOG), "reads"),
+        (protocol.recovers_when_idle(), "recovery without new commands, which the adapter does not promise"),
         (shows_state(protocol), "inner invariants, because the adapter exposes no inner state"),
         (descriptor.family != Family::Paxos, "two leaders in one term, which only the Raft family forbids"),
     ];

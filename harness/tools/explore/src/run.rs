@@ -109,7 +109,8 @@ fn run_on_this_thread(
         let tolerates = |members| (protocol.descriptor().tolerates)(members, &settings);
         let is_overloaded =
             schedule.ending() == Ending::BareMajority && !run.check_bare_majority(schedule, tolerates)?;
-        let is_cut_off = is_overloaded || run.is_at_limit() || !run.recover(schedule)?;
+        let is_cut_off =
+            is_overloaded || run.is_at_limit() || !run.recover(schedule)? || !run.restart_all(schedule)?;
         // Disable the watchdog: the history checks and the long run take a long time without any step.
         run.watch.running = None;
         Ok(ScheduleResult { outcome: run.judge(schedule, is_cut_off), is_cut_off })
@@ -172,6 +173,12 @@ struct ScheduleRun<'a> {
     may_stop: Vec<bool>,
     submitted: u64,
     acknowledged: IdSet,
+    /// The commands that were acknowledged or have failed.
+    ended: IdSet,
+    /// Whether the cluster must recover without new commands.
+    recovers_when_idle: bool,
+    /// The description of a stall that lasted until new commands came.
+    idle_stall: Option<String>,
     /// The history of client operations, if reads must be linearizable.
     registers: Option<Registers>,
     /// The command that was acknowledged in each slot.
@@ -228,6 +235,10 @@ impl<'a> ScheduleRun<'a> {
             may_stop: vec![false; schedule.replicas],
             submitted: 0,
             acknowledged: IdSet::default(),
+            ended: IdSet::default(),
+            // Gossip repairs a lost update only if a later one reveals the gap.
+            recovers_when_idle: protocol.recovers_when_idle() && descriptor.order != Order::Set,
+            idle_stall: None,
             registers: workload.registers().filter(|_| promised),
             workload,
             answered: BTreeMap::new(),
@@ -410,6 +421,7 @@ impl<'a> ScheduleRun<'a> {
                 let output = answer.outcome.is_ok().then_some(answer.output);
                 registers.answer(answer.id, answer.answered.0, output);
             }
+            self.ended.insert(answer.id);
             let Ok(slot) = answer.outcome else { continue };
             self.acknowledged.insert(answer.id);
             let operation = self.mix.map_or(Operation::Append, |mix| mix.operation(answer.id));

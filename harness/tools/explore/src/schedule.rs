@@ -23,6 +23,9 @@ pub(super) const TIMING: Timing = Timing {
 
 /// The sentence for [`Variation::tests_durability`] in a schedule file.
 pub(super) const DURABILITY_TEST_SENTENCE: &str = "when an acknowledged write is on too few disks: crash all replicas, and restart the ones that have it last";
+/// The sentence for [`Variation::restarts_all`] in a schedule file.
+pub(super) const RESTART_SENTENCE: &str =
+    "after the recovery, all replicas restart as soon as a write is answered";
 /// The sentence for [`Variation::is_wide`] in a schedule file.
 pub(super) const ANY_REPLICA_SENTENCE: &str = "clients ask any replica";
 
@@ -108,6 +111,8 @@ pub(super) struct Variation {
     pub(super) tests_durability: bool,
     /// Whether the schedule is a wide one, whose clients also send writes to followers.
     pub(super) is_wide: bool,
+    /// Whether all replicas restart at once after the recovery, and must then recover without a command.
+    pub(super) restarts_all: bool,
     pub(super) ending: Ending,
 }
 
@@ -136,7 +141,8 @@ impl Variation {
         let endings = Ending::SENTENCES.map(|(ending, sentence)| (ending == self.ending, sentence));
         let all = [(self.tests_durability, DURABILITY_TEST_SENTENCE), (self.is_wide, ANY_REPLICA_SENTENCE)]
             .into_iter()
-            .chain(endings);
+            .chain(endings)
+            .chain([(self.restarts_all, RESTART_SENTENCE)]);
         all.filter_map(|(holds, sentence)| holds.then_some(sentence))
     }
 }
@@ -144,6 +150,10 @@ impl Variation {
 impl FaultSchedule {
     pub(super) fn is_wide(&self) -> bool {
         self.variation.as_ref().is_some_and(|variation| variation.is_wide)
+    }
+
+    pub(super) fn restarts_all(&self) -> bool {
+        self.variation.as_ref().is_some_and(|variation| variation.restarts_all)
     }
 
     pub(super) fn ending(&self) -> Ending {

@@ -84,7 +84,8 @@ impl<F: FnMut(&FaultSchedule) -> bool> Shrinker<F> {
             candidate.variation.as_mut().map(|variation| variation.settings.remove(name));
             self.attempt(candidate);
         }
-        let calmer: [fn(&mut FaultSchedule); 7] = [
+        let calmer: [fn(&mut FaultSchedule); 8] = [
+            |schedule| schedule.variation.iter_mut().for_each(|variation| variation.restarts_all = false),
             |schedule| {
                 schedule.variation.iter_mut().for_each(|variation| variation.ending = Ending::Recovery)
             },

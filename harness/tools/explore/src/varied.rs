@@ -84,7 +84,10 @@ impl FaultSchedule {
             // ahead of the others.
             drawn.remove(StorageSpec::COMPACTION.name);
         }
-        schedule.variation = Some(Variation { tests_durability, ..Variation::default() });
+        // This comes last, so that it changes nothing else that a seed draws.
+        let has_log = descriptor.order == Order::Total;
+        let restarts_all = has_log && can_fail && byzantine == 0 && random.random_bool(0.5);
+        schedule.variation = Some(Variation { tests_durability, restarts_all, ..Variation::default() });
         schedule.try_settings(protocol, settings, drawn);
         schedule
     }

@@ -15,13 +15,13 @@ use std::path::{Path, PathBuf};
 
 use consensus_bench_data::metric::HELD_HEAP_BYTES;
 use consensus_bench_data::metric::{self, Form, Key, Quantity};
-use consensus_bench_data::output::printable;
 use consensus_bench_data::text;
 use consensus_bench_run::workloads::HELD_HEAP_TOLERANCE;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
-use toml::{Table, Value};
+use toml::Spanned;
+use toml::de::DeTable;
 
 pub(crate) use self::scenarios::PATHS_NAME;
 use self::scenarios::ScenariosPolicy;
@@ -275,34 +275,20 @@ impl Policy {
     /// Parses a policy. Omitted keys take their values from the shipped policy.
     pub fn parse(path: &Path, text: &str) -> Result<Policy, PolicyError> {
         let not_understood = |reason| PolicyError::NotUnderstood { path: path.into(), reason };
-        let table = |text: &str| text.parse().map_err(|error| not_understood(text::one_line(&error, text)));
-        let own: Table = table(text)?;
-        let mut whole: Table = table(SHIPPED)?;
-        let shipped = whole.clone();
+        let mut policy: Policy = text::parse_over(text, SHIPPED).map_err(not_understood)?;
+        let (own, shipped) = (
+            DeTable::parse(text).map(Spanned::into_inner).unwrap_or_default(),
+            text::parse::<Policy>(SHIPPED).map_err(not_understood)?.rules,
+        );
         // A tolerance that the user sets for the whole tier also replaces the shipped tolerances of single metrics.
-        if own.get("paired").is_some_and(|paired| paired.get("tolerance").is_some())
-            && let Some(Value::Array(rules)) = whole.get_mut("rule")
-        {
-            rules.retain(|rule| rule.get("tolerance").is_none());
+        let mut in_force = shipped.clone();
+        if own.get("paired").is_some_and(|paired| paired.get_ref().get("tolerance").is_some()) {
+            in_force.retain(|rule| rule.tolerance.is_none());
         }
-        let in_force = whole.clone();
-        for (key, value) in own {
-            match (whole.get_mut(&key), value) {
-                (Some(Value::Table(section)), Value::Table(changed)) => section.extend(changed),
-                (_, value) => {
-                    whole.insert(key, value);
-                }
-            }
+        let own_rules = policy.rules != shipped && policy.rules != in_force;
+        if !own.contains_key("rule") {
+            policy.rules = in_force;
         }
-        let read = |table: Table| -> Result<Policy, PolicyError> {
-            table.try_into().map_err(|error: toml::de::Error| {
-                // The merged table has no positions in the text, so the error names the key instead.
-                let reason = printable(&error.to_string()).split_whitespace().collect::<Vec<_>>().join(" ");
-                not_understood(reason + &text::remedy::<Policy>(&error, text))
-            })
-        };
-        let policy = read(whole)?;
-        let own_rules = policy.rules != read(shipped)?.rules && policy.rules != read(in_force)?.rules;
         let policy = Policy { own_rules, scenarios: policy.scenarios.clone().relative_to(path), ..policy };
         policy.check(path)?;
         Ok(policy)

@@ -127,6 +127,11 @@ pub(super) fn record_wait(time: Duration, clock: Clock) {
     });
 }
 
+/// Forgets the cluster that was launched last, because it was no part of the check.
+pub(super) fn forget_launch() {
+    RUNNING.with_borrow_mut(|running| running.iter_mut().for_each(|one| one.cluster.clear()));
+}
+
 /// Stores the reason for a skip for the caller of [`run_for_verdict`]. Returns `false` if there is no such caller.
 pub(super) fn record_skip(what: &str, why: &str) -> bool {
     RUNNING.with_borrow_mut(|running| {

@@ -27,6 +27,7 @@ impl<'a> Check<'a> {
     fn virtually(file: &'static str, name: &'static str, run: impl Fn(&dyn Protocol) + Sync + 'a) -> Self {
         Check::new(file, name, move |protocol| {
             if has_virtual_time(protocol, name) {
+                failure::forget_launch();
                 run(protocol);
             }
         })

@@ -118,8 +118,16 @@ impl CycleSpec {
         compare_logs(timeline)?;
         timeline.stop_non_members()?;
         let over = &timeline.faults.over;
-        // On a timeline, the record marks such a fault instead, so that the other events keep their numbers.
-        if !episode.is_timeline() && over.iter().any(InjectedFault::affected_no_flush) {
+        // An earlier event of a timeline may have left nothing to flush, and some servers need not flush. The record then
+        // marks the fault instead, so that the other events keep their numbers.
+        let is_explained = |idle: &InjectedFault| {
+            let may_stop_writes = |other: &Strike| {
+                other.silenced() || other.event.severs() || other.event.procedure().is_some()
+            };
+            let mut earlier = record.strikes.iter().filter(|other| zero_ns + other.began_ns < idle.end_ns);
+            episode.is_timeline() && !tolerance.promises_disks || earlier.any(may_stop_writes)
+        };
+        if over.iter().any(|injected| injected.affected_no_flush() && !is_explained(injected)) {
             return Err(EventError::NoFlushAffected);
         }
         let of_all =

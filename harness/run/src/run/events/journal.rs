@@ -1,13 +1,14 @@
-//! Records which links were certainly cut and which replicas certainly stopped at each time. The record follows the
+//! Records which links were certainly cut or slow, which disks were slow, and which replicas certainly stopped at each time. The record follows the
 //! actions that the cluster was given, whether they came from a fault or from the operator.
 //!
 //! In real time an action takes a while. A fault counts from the end of the action that injects it until the start of
 //! the action that lifts it, so a slow machine only shortens the recorded faults.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::time::Duration;
 
-use protocol_core::{Action, Fault, Members, ReplicaId};
+use protocol_core::{Action, DiskFault, Fault, Members, ReplicaId};
 
 use crate::control::{RunState, update_run_states};
 
@@ -32,6 +33,10 @@ pub(super) struct FaultState {
     cut: BTreeSet<(ReplicaId, ReplicaId)>,
     /// The links that lose every message.
     dead: BTreeSet<(ReplicaId, ReplicaId)>,
+    /// The extra delay of each slow link.
+    pub(super) delays: BTreeMap<(ReplicaId, ReplicaId), Duration>,
+    /// The extra time of each slow disk's flushes.
+    pub(super) flush_delays: BTreeMap<ReplicaId, Duration>,
     pub(super) run_states: Vec<RunState>,
     /// The numbers of members that the cluster may have had so far. A replica that is behind may still use any of them.
     pub(super) sizes: BTreeSet<usize>,
@@ -62,6 +67,7 @@ impl Journal {
                 actions.iter().for_each(|&action| meanwhile.lift(action));
                 meanwhile.cut.retain(|&(from, _)| !forgets(from));
                 meanwhile.dead.retain(|&(from, _)| !forgets(from));
+                meanwhile.delays.retain(|&(from, _), _| !forgets(from));
             });
         }
         for &action in actions {
@@ -113,10 +119,12 @@ impl FaultState {
     /// Removes the faults that an action ends.
     fn lift(&mut self, action: Action) {
         match action {
-            Action::Fault(Fault::Heal) => (self.cut, self.dead) = Default::default(),
-            Action::Fault(Fault::Degrade { from, to, loss, .. }) if loss < 1.0 => {
-                self.dead.remove(&(from, to));
+            Action::Fault(Fault::Heal) => (self.cut, self.dead, self.delays) = Default::default(),
+            Action::Fault(Fault::Degrade { from, to, loss, .. }) => {
+                self.delays.remove(&(from, to));
+                self.dead.retain(|&link| link != (from, to) || loss >= 1.0);
             }
+            Action::Disk(id, _) | Action::Fault(Fault::Crash(id)) => _ = self.flush_delays.remove(&id),
             Action::Fault(Fault::Restart(_) | Fault::Resume(_)) => {
                 update_run_states(&mut self.run_states, action)
             }
@@ -135,6 +143,10 @@ impl FaultState {
             Action::Fault(Fault::Degrade { from, to, loss, .. }) if loss >= 1.0 => {
                 self.dead.insert((from, to));
             }
+            Action::Fault(Fault::Degrade { from, to, extra_delay, .. }) => {
+                _ = self.delays.insert((from, to), extra_delay);
+            }
+            Action::Disk(id, DiskFault::Slow(delay)) => _ = self.flush_delays.insert(id, delay),
             _ => update_run_states(&mut self.run_states, action),
         }
     }

@@ -10,6 +10,7 @@ use protocol_core::{Counters, Traffic};
 use super::availability::{Served, availability_metrics, served, virtual_availability_metrics};
 use super::cause::unrecovered_ns;
 use super::cycle::ObservedCycle;
+use super::error::{EventError, failed};
 use super::tolerance::Tolerance;
 use crate::measure::{
     FaultMarks, disk_metrics, fault_cycle_with_periods, fault_metrics, longest_gap_before, longest_outage,
@@ -33,6 +34,8 @@ pub(super) struct EvaluatedCycles {
     p99_after_ns: Vec<u64>,
     /// The length of each timeline outage when its fault was lifted, for outages that only this lifting ended.
     unrecovered_ns: Vec<u64>,
+    /// The number of cycles in which the cluster could not keep up even without the events.
+    overloaded: usize,
     /// The counters of each simulated cluster, from its start to the end of its cycle.
     pub(super) work: Vec<Counters>,
     /// The part of each cluster's traffic that went to replicas that were down.
@@ -80,6 +83,7 @@ impl EvaluatedCycles {
             seen.iter().filter(|_| tolerance.episode.is_timeline()).filter_map(unrecovered).collect();
         EvaluatedCycles {
             cycles: cycles_of(&evaluated),
+            overloaded: seen.iter().filter(|one| is_overloaded(&evaluated, &one.marks)).count(),
             seen,
             of_reads,
             gaps_before_ns,
@@ -100,6 +104,7 @@ impl EvaluatedCycles {
         self.availability.extend(other.availability);
         self.p99_after_ns.extend(other.p99_after_ns);
         self.unrecovered_ns.extend(other.unrecovered_ns);
+        self.overloaded += other.overloaded;
         self.work.extend(other.work);
         self.to_down.extend(other.to_down);
         if !self.is_tolerated() {
@@ -107,6 +112,16 @@ impl EvaluatedCycles {
             let tolerated = self.cycles.iter_mut().zip(&self.seen).filter(|(_, seen)| seen.marks.tolerated);
             tolerated.for_each(|(cycle, _)| cycle.acknowledged_during = 0);
         }
+    }
+
+    /// Fails if no cycle had a healthy period, because the events would be blamed for the overload.
+    pub(super) fn check_health(&self) -> Result<(), EventError> {
+        if self.overloaded == 0 || self.overloaded < self.seen.len() {
+            return Ok(());
+        }
+        Err(failed(
+            "the cluster served less than half of its load even before the events, so no outage can be measured: lower `rate_per_s`",
+        ))
     }
 
     /// Returns whether the cluster had to keep serving at every moment of every cycle.
@@ -185,6 +200,15 @@ impl EvaluatedCycles {
         ];
         worst.into_iter().filter_map(|(key, value)| Some(Metric::exact(key, value? as f64)))
     }
+}
+
+/// Returns whether less than half of the load was served before the events. The same must hold after them, because a short
+/// period may merely fall into a stall of the machine, or between two commits on slow links.
+fn is_overloaded(ends: &[RequestEnd], marks: &FaultMarks) -> bool {
+    [marks.calm_ns..marks.fault_ns, marks.ended_ns..marks.watched_ns].iter().all(|period| {
+        let served = ends.iter().filter(|one| one.acknowledged && period.contains(&one.ended_ns)).count();
+        2 * served < ends.iter().filter(|one| period.contains(&one.intended_ns)).count()
+    })
 }
 
 /// Returns the 99th percentile of the requests that began and ended before the first event. Requests still in flight

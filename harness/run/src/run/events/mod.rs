@@ -40,7 +40,7 @@ use super::RunError;
 use super::core_use::CoreUse;
 use crate::job::Job;
 use crate::measure::{fault_metrics_of_scenario, keep_one_timeline};
-use crate::place::{Place, disk_fault_refusal, is_server};
+use crate::place::{Place, disk_fault_refusal, is_server, promises_disks};
 use error::EventError;
 use feasible::find_infeasible_fault;
 use judged::{ClusterRun, EvaluatedCycles};
@@ -73,10 +73,12 @@ pub(super) fn refusal(
 }
 
 fn tolerance<'a>(job: &Job, episode: &'a Episode) -> Result<Tolerance<'a>, RunError> {
-    // A server may guarantee only that a write is in its nodes' memory, and flush periodically. A single fault of a
-    // majority's disks tests exactly that. On a timeline, a stalled disk beside another fault does not.
-    let waits_for_disks = !(is_server(&*job.protocol) && episode.is_timeline());
-    Ok(Tolerance::new(episode, job.protocol.descriptor(), job.checked_settings()?, waits_for_disks))
+    Ok(Tolerance::new(
+        episode,
+        job.protocol.descriptor(),
+        job.checked_settings()?,
+        promises_disks(&*job.protocol),
+    ))
 }
 
 /// Runs every episode that the protocol supports, and stores the measurements in `result`.
@@ -129,9 +131,10 @@ pub(super) fn run(
                 Ok(()) => {}
                 // An unsupported event is only reported, but a cluster that fails makes the pair fail.
                 Err(error) => {
-                    failed.extend(
-                        matches!(error, EventError::Run(_)).then(|| format!("{}: {error}", found.fault)),
-                    );
+                    let had_no_effect =
+                        matches!(error, EventError::NoFlushAffected) && tolerance.promises_disks;
+                    let fails = had_no_effect || matches!(error, EventError::Run(_));
+                    failed.extend(fails.then(|| format!("{}: {error}", found.fault)));
                     found.not_measured = Some(error.to_string());
                 }
             }
@@ -197,6 +200,7 @@ impl EpisodeRun<'_> {
             }
         };
         if self.is_safe {
+            self.evaluated.check_health()?;
             self.found.metrics = self.evaluated.metrics(tolerance, job.plan.seed, bandwidth);
             self.found.metrics.extend(costs);
         }

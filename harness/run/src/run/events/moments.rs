@@ -123,7 +123,7 @@ fn removes_ability(tolerance: &Tolerance, strike: &Strike, ability: Ability) -> 
         EventKind::Fault(FaultKind::CutIncoming) => ability == Ability::Receive,
         EventKind::Fault(FaultKind::CutOutgoing) => ability == Ability::Send,
         EventKind::Disk(DiskTrouble::Stall | DiskTrouble::Fail | DiskTrouble::Full) => {
-            ability == Ability::Persist && tolerance.waits_for_disks
+            ability == Ability::Persist && tolerance.waits_for_disks()
         }
         _ => false,
     }

@@ -1,10 +1,11 @@
 //! Judges each acknowledgement by the replica that gave it.
 //!
 //! A replica needs a quorum of replicas that got the command and answered it between the request and the
-//! acknowledgement. Messages may be forwarded by any replica, take no time, and wait for a link or a receiver as long as
-//! needed. If there was no quorum even so, the acknowledgement is false, whatever happened to the command later.
+//! acknowledgement. Messages may be forwarded by any replica, take only the delays that faults add, and wait for a link
+//! or a receiver as long as needed. If there was no quorum even so, the acknowledgement is false, whatever happened to the command later.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use consensus_bench_data::plan::ExclusiveFault;
 use consensus_bench_data::row::Demand;
@@ -16,6 +17,9 @@ use super::cycle::ObservedCycle;
 use super::journal::{FaultState, Journal};
 use super::tolerance::Tolerance;
 use crate::control::RunState;
+
+/// The share of the added delays that an acknowledgement must have taken. The rest allows for coarse timers.
+const MIN_SHARE_OF_DELAYS: f64 = 0.9;
 
 /// Returns a violation for each replica that acknowledged without a quorum. `cycles` are those that completed, and
 /// `seed` is given in virtual time.
@@ -30,6 +34,9 @@ pub(super) fn false_acknowledgements(
         return Vec::new();
     }
     let stops = Stops::of(tolerance, cycles);
+    // The flushes of a server may escape its tracer.
+    let has_met_flushes = |cycle: &ObservedCycle| cycle.record.strikes.iter().all(|one| !one.met_no_flush);
+    let holds_flushes = tolerance.promises_disks && !cycles.is_empty() && cycles.iter().all(has_met_flushes);
     // Most requests meet the same states as their neighbours.
     let mut reasons = BTreeMap::new();
     let mut found: BTreeMap<Option<ReplicaId>, (usize, String)> = BTreeMap::new();
@@ -37,10 +44,19 @@ pub(super) fn false_acknowledgements(
         let (Some(at_ns), by) = (request.acknowledged_ns, request.route.acknowledged_by) else { continue };
         let (first, last) = (journal.index_at(request.sent_ns.min(at_ns)), journal.index_at(at_ns));
         let key = (first, last, by, request.route.was_resubmitted, request.is_read);
-        let of_replica = reasons.entry(key).or_insert_with(|| {
-            missing_quorum(tolerance, journal.replicas, &journal.states(first, last), request)
+        let (of_replica, least) = reasons.entry(key).or_insert_with(|| {
+            let states = journal.states(first, last);
+            let least = least_time(tolerance, &states, request, holds_flushes && !request.is_read);
+            let least = least.map(|time| time.as_nanos() as f64).filter(|&ns| ns > 0.0);
+            let explained =
+                |ns| (ns, format!("no quorum could answer, because the faults added {}", in_unit(ns, "ns")));
+            (missing_quorum(tolerance, journal.replicas, &states, request), least.map(explained))
         });
-        let Some(why) = of_replica.as_deref().or_else(|| stops.reason(request, at_ns)) else { continue };
+        let too_soon = least
+            .as_ref()
+            .filter(|(ns, _)| (at_ns.saturating_sub(request.sent_ns) as f64) < MIN_SHARE_OF_DELAYS * ns);
+        let why = of_replica.as_deref().or(too_soon.map(|(_, why)| why.as_str()));
+        let Some(why) = why.or_else(|| stops.reason(request, at_ns)) else { continue };
         let describe = || {
             let (at, took) =
                 (describe_time(journal, at_ns, seed), in_unit((at_ns - request.sent_ns) as f64, "ns"));
@@ -103,6 +119,48 @@ fn missing_quorum(
             "it could reach only {reached} of the {quorum} replicas that it needs, including itself ({why})"
         )
     })
+}
+
+/// Returns the least time that the slow links of these consecutive states add to the round trips to a quorum, with the slow
+/// disks if it `needs_flush`. Returns `None` if that is not known, as for a command that other replicas may have had first.
+fn least_time(
+    tolerance: &Tolerance,
+    states: &[&FaultState],
+    request: &SentRequest,
+    needs_flush: bool,
+) -> Option<Duration> {
+    let (by, last) =
+        (request.route.acknowledged_by.filter(|_| !request.route.was_resubmitted)?, states.last()?);
+    if last.delays.is_empty() && last.flush_delays.is_empty() {
+        return None;
+    }
+    let quorum = last.sizes.iter().map(|&size| tolerance.quorum(size, request.is_read)).min()??;
+    let all = || ReplicaId::all(last.run_states.len());
+    let least = |delay: &dyn Fn(&FaultState) -> Option<Duration>| {
+        states.iter().map(|state| delay(state)).min().flatten().unwrap_or_default()
+    };
+    let link = |from, to| least(&|state| state.delays.get(&(from, to)).copied());
+    let (out, back) = (shortest_paths(all(), by, link), shortest_paths(all(), by, |from, to| link(to, from)));
+    let flush = |id| least(&|state| state.flush_delays.get(&id).copied().filter(|_| needs_flush));
+    let mut times = Vec::from_iter(all().map(|id| out[&id] + flush(id) + back[&id]));
+    times.sort_unstable();
+    times.get(quorum.checked_sub(1)?).copied()
+}
+
+/// Returns the time of the fastest path from `source` to each replica, by Dijkstra's algorithm.
+fn shortest_paths(
+    replicas: impl Iterator<Item = ReplicaId>,
+    source: ReplicaId,
+    delay: impl Fn(ReplicaId, ReplicaId) -> Duration,
+) -> BTreeMap<ReplicaId, Duration> {
+    let (mut open, mut found) =
+        (BTreeMap::from_iter(replicas.map(|id| (id, delay(source, id)))), BTreeMap::new());
+    while let Some((&next, &time)) = open.iter().min_by_key(|(_, time)| **time) {
+        open.remove(&next);
+        open.iter_mut().for_each(|(&id, best)| *best = (*best).min(time + delay(next, id)));
+        found.insert(next, time);
+    }
+    found
 }
 
 /// Returns for each replica the position of the first state in which it can act on a message that the `sources` have.

@@ -14,7 +14,7 @@ use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{RequestEnd, RequestTracker};
 use consensus_bench_load::progress::Progress;
 use protocol_core::{
-    Action, ActionError, AppliedLog, Change, ChangeError, DiskSeen, Fault, FaultError, Observation,
+    Action, ActionError, AppliedLog, Change, ChangeError, DiskSeen, Fault, FaultError, Observation, Order,
     ReplicaId, Standing, patient,
 };
 
@@ -95,6 +95,9 @@ pub(super) fn run(
     let (seen, load) = under_load(job, planned, &stage, progress, |epoch, tracker| {
         let (stage, states, journal) = (&stage, &states, &mut journal);
         let mut cluster = RealTimeCluster { stage, epoch, tracker, states, journal, config, is_server };
+        if needs_trial_cut(job, episode) {
+            cluster.try_cut(episode.replicas(), job.timing().election_min / 3)?;
+        }
         cluster.cycles(tolerance, &specs, progress)
     })?;
     let waited_share = CoreUse::of(&**stage.cluster()).share_waited_since(&before);
@@ -129,6 +132,16 @@ pub(super) fn run(
         return Err(EventError::from(error).or_violations(&safety));
     }
     Ok((ClusterRun { evaluated, safety }, cluster_trace))
+}
+
+/// Returns whether the episode has link faults that a server's nodes could evade by talking past the proxy.
+fn needs_trial_cut(job: &Job, episode: &Episode) -> bool {
+    let is_here = job.plan.placement.hosts.is_none() && job.protocol.descriptor().order != Order::Set;
+    is_server(&*job.protocol)
+        && is_here
+        && episode.faults().any(|event| {
+            !event.on_links(episode.replicas(), Some(ReplicaId(0)), &[ReplicaId(0), ReplicaId(1)]).is_empty()
+        })
 }
 
 /// Checks that the replicas have applied what was acknowledged.
@@ -269,6 +282,20 @@ struct RealTimeCluster<'a> {
 }
 
 impl RealTimeCluster<'_> {
+    /// Cuts all links for a `time` that causes no election. The cluster fails if a command crosses this cut. A delay, a
+    /// partial loss or a cut of one direction would not reveal that commands avoid the links.
+    fn try_cut(&mut self, replicas: usize, time: Duration) -> Result<(), EventError> {
+        let links =
+            ReplicaId::all(replicas).flat_map(|from| ReplicaId::all(replicas).map(move |to| (from, to)));
+        let cut = |(from, to)| Action::Fault(self.config.heal_mode.adapt_fault(Fault::Cut { from, to }));
+        let cuts = Vec::from_iter(links.filter(|(from, to)| from != to).map(cut));
+        for actions in [cuts, vec![Action::Fault(Fault::Heal)]] {
+            self.pass(time)?;
+            self.perform(&actions)?;
+        }
+        Ok(self.pass(time)?)
+    }
+
     fn cycles(
         &mut self,
         tolerance: &Tolerance,

@@ -16,7 +16,7 @@ pub(super) struct Tolerance<'a> {
     /// Whether any request is a write.
     pub(super) writes: bool,
     /// Whether an acknowledgement guarantees that a write is on disk.
-    pub(super) waits_for_disks: bool,
+    pub(super) promises_disks: bool,
     protocol: Descriptor,
     settings: Settings,
 }
@@ -39,16 +39,23 @@ impl<'a> Tolerance<'a> {
         episode: &'a Episode,
         protocol: Descriptor,
         settings: Settings,
-        waits_for_disks: bool,
+        promises_disks: bool,
     ) -> Self {
         Tolerance {
             episode,
             leaderless: !protocol.has_leader(episode.members, &settings),
             writes: !is_read_only(&protocol, &settings),
-            waits_for_disks,
+            promises_disks,
             protocol,
             settings,
         }
+    }
+
+    /// Returns whether a replica without a working disk can't be part of a quorum. A server may guarantee only that a write
+    /// is in its nodes' memory, and flush periodically. A single fault of a majority's disks tests exactly that. On a
+    /// timeline, a stalled disk beside another fault does not.
+    pub(super) fn waits_for_disks(&self) -> bool {
+        self.promises_disks || !self.episode.is_timeline()
     }
 
     /// Returns how many of `members` members may fail at once.

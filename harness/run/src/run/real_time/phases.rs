@@ -16,6 +16,7 @@ use consensus_bench_data::scenario::{Phase, PhaseKind};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{Pacer, PhaseRecord, Recorder, RequestTracker, Turns, drain};
 use consensus_bench_load::progress::Progress;
+use consensus_bench_load::quantity;
 use consensus_bench_load::spin::{MAX_SPIN_RATE_PER_S, Spin};
 use hdrhistogram::Histogram;
 use protocol_core::{Cluster, Floors};
@@ -36,9 +37,11 @@ use crate::measure::{
     GeneratorRecord, conduct_of_phase, derived_metrics, disturbances, disturbances_outside_stalls, interval,
     latency_metrics, metrics_outside_stalls, phase_metrics, read_write_metrics, remove_floor_ratios,
 };
+use crate::place::is_server;
 use crate::place::{is_program, rate_limit_per_s};
 use crate::reading::reads_bypass_log;
 use crate::resources::{Sampler, memory_growth, resource_metrics, within};
+use crate::run::core_use::MAX_WAIT_SHARE;
 use crate::safety::Claims;
 use consensus_bench_load::machine::CpuTimes;
 use consensus_bench_load::machine::stall_watch::StallWatch;
@@ -357,6 +360,9 @@ fn report(job: &Job, load: LoadRecord, folder: &Path, row: &mut Row) -> Result<(
                 Some(_) => disturbances_outside_stalls(record, &metrics),
                 None => disturbances(&metrics),
             };
+            if row.disturbed.is_empty() && is_server(&*job.protocol) {
+                row.disturbed.extend(stalls_of_server(&metrics));
+            }
             row.metrics.extend(metrics);
             row.metrics.extend(latency_metrics(record, scenario.seed));
             // Each generator knows only its own reads.
@@ -430,5 +436,27 @@ fn phase_result(kind: PhaseKind, record: &PhaseRecord, floors: Floors, plan: &Pl
         intervals: record.intervals.iter().map(|block| interval(block, start_ns)).collect(),
         metrics: phase_metrics(record, floors, plan.seed),
         histograms: BTreeMap::new(),
+    }
+}
+
+/// Returns the reason to mark a server's row for the machine's stalls. They can't simply be left out as for a library, because
+/// the server's own processes may have caused them.
+fn stalls_of_server(metrics: &[Metric]) -> Option<String> {
+    let stalled =
+        metrics.iter().find(|one| one.key == metric::STALLED_SHARE && one.value > MAX_WAIT_SHARE)?;
+    Some(format!("{} of the requests met a stall of the machine", quantity::share(stalled.value)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_is_disturbed_by_frequent_stalls() {
+        let reason = |share| stalls_of_server(&[Metric::measured(metric::STALLED_SHARE, share, None, 100)]);
+        assert_eq!(
+            [reason(0.05), reason(0.44)],
+            [None, Some("44 % of the requests met a stall of the machine".into())]
+        );
     }
 }

@@ -212,6 +212,8 @@ impl YcsbRun {
                 success: (counts.answered > 0.0)
                     .then(|| counts.succeeded / counts.answered.max(counts.operations.unwrap_or_default()))
                     .or(row.requests.to_ascii_uppercase().ends_with("-FAILED").then_some(0.0)),
+                // YCSB prints zeros for the percentiles of no requests.
+                ns: if counts.operations == Some(0.0) { Vec::new() } else { row.ns },
                 ..row
             }
         }));
@@ -248,4 +250,20 @@ fn parse_percentile_name(what: &str) -> Option<(f64, f64)> {
     }
     let percent = name.strip_suffix("percentilelatency")?.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     Some((percent.parse().ok().filter(|percent| (0.0..=100.0).contains(percent))?, ns))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_requests_have_no_percentiles() {
+        let mut run = YcsbRun::default();
+        for (section, count) in [("READ", 1.0), ("UPDATE", 0.0)] {
+            run.add(section, "operations", count);
+            run.add(section, "99thpercentilelatency(us)", count);
+        }
+        let rows = concat_runs(Vec::from_iter(run.finish()));
+        assert_eq!(Vec::from_iter(ParsedFile::from(rows).rows.iter().map(|row| row.ns.len())), [1, 0]);
+    }
 }

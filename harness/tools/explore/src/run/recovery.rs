@@ -1,8 +1,9 @@
-//! The liveness checks after the faults end: progress with a bare majority, and then the recovery of all replicas.
+//! The liveness checks after the faults end: progress with a bare majority, the recovery of all replicas, and their
+//! restart. New commands can wake a stalled cluster, so it first gets none.
 
 use std::time::Duration;
 
-use protocol_core::{CommandId, Fault, IdSet, Order, ReplicaId};
+use protocol_core::{CommandId, Fault, IdSet, Observation, Order, ReplicaId};
 
 use super::{BUDGET_PERIOD, OBSERVE_INTERVAL, ScheduleRun};
 use crate::outcome::{ExploreError, Promise};
@@ -96,8 +97,61 @@ impl ScheduleRun<'_> {
         self.acknowledged.difference(before).any(is_unapplied)
     }
 
-    /// Ends all faults, and waits until commands are answered and all replicas have caught up. Returns whether the
-    /// check reached a verdict within the event limit.
+    /// Waits at least `least` without sending commands, until all commands have ended and all replicas have caught up.
+    /// Records a stall if nothing moves for `RECOVERY_TIMEOUT`.
+    fn wait_idle(&mut self, schedule: &FaultSchedule, least: Duration) -> Result<(), ExploreError> {
+        let began = self.simulation.now();
+        self.run_until(began + least)?;
+        let (mut moved_at, mut progress) = (began, None);
+        while self.recovers_when_idle && !self.is_at_limit() && self.watch.violations.is_empty() {
+            // Restart replicas that learn only now that a flush had failed.
+            ReplicaId::all(schedule.replicas).try_for_each(|id| self.apply_fault(Fault::Restart(id)))?;
+            let (observation, now) = (self.observe(), self.simulation.now());
+            let are_members = self.operator.request_members(&observation, &mut *self.simulation);
+            let is_settled = self.ended.len() == self.submitted && self.is_level(&observation) && are_members;
+            if is_settled && !self.has_unapplied_answers(&IdSet::default()) {
+                break;
+            }
+            let counts = Vec::from_iter(observation.replicas.iter().map(|replica| replica.delivered));
+            let state = (self.ended.len(), counts.clone());
+            if progress.replace(state.clone()).is_some_and(|before| before != state) {
+                moved_at = now;
+            } else if now >= moved_at + RECOVERY_TIMEOUT {
+                self.idle_stall = Some(self.describe_idle_stall(&counts));
+                break;
+            }
+            let interval = if now < began + PROBE_DELAY { 4 } else { 40 };
+            self.simulation.run_until(now + interval * OBSERVE_INTERVAL);
+        }
+        Ok(())
+    }
+
+    fn describe_idle_stall(&self, applied: &[u64]) -> String {
+        let mut open = (0..self.submitted).map(CommandId).filter(|&id| !self.ended.contains(id));
+        let what = match open.next() {
+            Some(id) => {
+                let is_read = self.registers.as_ref().is_some_and(|registers| registers.is_read(id));
+                let kind = if is_read { "read" } else { "write" };
+                format!(
+                    "a {kind} was neither answered nor refused: command {}, and {} more",
+                    id.0,
+                    open.count()
+                )
+            }
+            None => format!("replicas did not catch up: they applied {applied:?} commands"),
+        };
+        format!("in {RECOVERY_TIMEOUT:?} without faults and new commands, {what}")
+    }
+
+    /// Returns whether all honest replicas of a log have applied equally many commands.
+    fn is_level(&self, now: &Observation) -> bool {
+        let mut counts = now.replicas.iter().filter(|replica| !replica.corrupted).map(|one| one.delivered);
+        let first = counts.next();
+        self.order != Order::Total || counts.all(|count| Some(count) == first)
+    }
+
+    /// Ends all faults, and waits until the cluster has recovered, first without and then with new commands. Returns
+    /// whether the check reached a verdict within the event limit.
     pub(super) fn recover(&mut self, schedule: &FaultSchedule) -> Result<bool, ExploreError> {
         self.apply_fault(Fault::Heal)?;
         self.operator.add_all();
@@ -105,8 +159,46 @@ impl ScheduleRun<'_> {
             self.apply_fault(Fault::Resume(replica))?;
             self.apply_fault(Fault::Restart(replica))?;
         }
-        let (mut end, mut progress) = (self.simulation.now() + RECOVERY_TIMEOUT, None);
-        self.run_until(self.simulation.now() + PROBE_DELAY)?;
+        self.wait_idle(schedule, PROBE_DELAY)?;
+        self.probe(schedule)
+    }
+
+    /// Restarts all replicas at the moment at which a write is answered, if the schedule says so and nothing is wrong
+    /// yet. They must then restore their logs. Returns whether the check reached a verdict.
+    pub(super) fn restart_all(&mut self, schedule: &FaultSchedule) -> Result<bool, ExploreError> {
+        if !schedule.restarts_all() || self.idle_stall.is_some() {
+            return Ok(true);
+        }
+        // The restart erases what the replicas have applied.
+        let observation = self.observe();
+        self.check_logs(&self.simulation.audit(), &observation, false);
+        if !self.watch.violations.is_empty() {
+            return Ok(true);
+        }
+        let is_read =
+            |id: &CommandId| self.registers.as_ref().is_some_and(|registers| registers.is_read(*id));
+        let mut next = (self.submitted..self.submitted + REGISTER_PROBES).map(CommandId);
+        let write = next.find(|id| !is_read(id)).unwrap_or(CommandId(self.submitted));
+        (self.submitted..=write.0).for_each(|_| self.submit(self.simulation.now()));
+        let end = self.simulation.now() + RECOVERY_TIMEOUT;
+        while !self.ended.contains(write) && self.simulation.now() < end && !self.is_at_limit() {
+            self.simulation.run_until_answer(end);
+            self.observe();
+        }
+        for fault in [Fault::Crash, Fault::Restart] {
+            ReplicaId::all(schedule.replicas).try_for_each(|id| self.apply_fault(fault(id)))?;
+        }
+        self.wait_idle(schedule, Duration::ZERO)?;
+        // New commands tell a stall from a loss.
+        let is_restored =
+            self.recovers_when_idle && self.idle_stall.is_none() && self.watch.violations.is_empty();
+        if is_restored { Ok(!self.is_at_limit()) } else { self.probe(schedule) }
+    }
+
+    /// Sends new commands, and waits until they are answered and all replicas have caught up. Returns whether the check
+    /// reached a verdict within the event limit.
+    fn probe(&mut self, schedule: &FaultSchedule) -> Result<bool, ExploreError> {
+        let (mut end, mut progress) = (self.simulation.now() + (RECOVERY_TIMEOUT - PROBE_DELAY), None);
         let (mut first_probe, acknowledged_before) = (self.submitted, self.acknowledged.clone());
         let probes = if self.order.shows_in_logs() { PROBES } else { REGISTER_PROBES };
         (0..probes).for_each(|_| self.submit(self.simulation.now()));
@@ -119,11 +211,9 @@ impl ScheduleRun<'_> {
                 self.apply_fault(Fault::Restart(replica))?;
             }
             let observation = self.observe();
-            let mut replicas = observation.replicas.iter().filter(|replica| !replica.corrupted);
-            let delivered = replicas.clone().next().map_or(0, |replica| replica.delivered);
             let probes = first_probe..self.submitted;
             let missing = probes.clone().filter(|&id| !self.acknowledged.contains(CommandId(id))).count();
-            let level = self.order != Order::Total || replicas.all(|replica| replica.delivered == delivered);
+            let level = self.is_level(&observation);
             let are_members = self.operator.request_members(&observation, &mut *self.simulation);
             if missing == 0 && level && are_members {
                 let may_wait = self.simulation.now() < end && !self.is_at_limit();

@@ -17,6 +17,10 @@ impl ScheduleRun<'_> {
         let byzantine = schedule.byzantine();
         logs.retain(|(id, log)| !(byzantine.contains(id) && has_violations(log)));
         self.check_end(&logs, &observation, is_cut_off);
+        // Any other violation may be the cause of this stall.
+        if let Some(what) = self.idle_stall.take().filter(|_| self.watch.violations.is_empty()) {
+            self.watch.add_violation(Promise::Liveness, what);
+        }
         let digest =
             |digest: u64, replica: &ReplicaStatus| digest.rotate_left(7) ^ replica.digest ^ replica.delivered;
         Outcome {
@@ -37,6 +41,16 @@ impl ScheduleRun<'_> {
                 self.watch.add_violation(Promise::Linearizability, what);
             }
         }
+        self.check_logs(logs, observation, is_cut_off);
+    }
+
+    /// Checks the logs against each other, and against what clients sent and were told.
+    pub(super) fn check_logs(
+        &mut self,
+        logs: &[(ReplicaId, AppliedLog)],
+        observation: &Observation,
+        is_cut_off: bool,
+    ) {
         let acknowledged = if is_cut_off { IdSet::default() } else { self.acknowledged.clone() };
         let claims = Claims { submitted: self.submitted, acknowledged };
         // Replicas that only lack the end of the log have lost nothing. That is a stall, which is already reported.

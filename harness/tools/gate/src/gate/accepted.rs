@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use consensus_bench_data::metric;
 use consensus_bench_data::output::printable;
 use consensus_bench_data::text;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use toml::Spanned;
 
@@ -38,17 +39,19 @@ const ACCEPTABLE_METRICS: [(&str, Tier); 12] = [
 /// The most violations for which an entry is printed.
 const MAX_PRINTED_FINDINGS: usize = 3;
 
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct Tables {
     #[serde(default)]
+    #[schemars(with = "Vec<Slowdown>")]
     slowdown: Vec<Spanned<Slowdown>>,
     #[serde(default)]
+    #[schemars(with = "Vec<KnownFinding>")]
     finding: Vec<Spanned<KnownFinding>>,
 }
 
 /// An accepted slow-down of one protocol. It applies only to the change that adds it to the file.
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct Slowdown {
     protocol: String,
@@ -58,7 +61,7 @@ struct Slowdown {
 }
 
 /// An accepted violation. It applies until it is removed from the file.
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct KnownFinding {
     protocol: String,
@@ -99,7 +102,7 @@ impl Acceptances {
     }
 
     fn parse(text: &str, of_base: &str, protocols: &[&str]) -> Result<Acceptances, String> {
-        let tables: Tables = toml::from_str(text).map_err(|error| text::one_line(&error, text))?;
+        let tables: Tables = text::parse(text)?;
         let mut spent = BTreeMap::<_, usize>::new();
         for earlier in toml::from_str::<Tables>(of_base).unwrap_or_default().slowdown {
             *spent.entry(earlier.get_ref().grant()).or_default() += 1;

@@ -156,7 +156,7 @@ pub fn count_rows(
     // Drop the jobs that a protocol refuses. Keep those of a protocol that can't be simulated at all, so that the
     // report says so.
     let simulates = |job: &Job| suite.get(&job.name).is_ok_and(|one| reason_not_simulated(one).is_none());
-    jobs.retain(|job| !simulates(job) || job.refusal().is_none());
+    jobs.retain(|job| !simulates(job) || job.check_support().is_ok() && job.refusal().is_none());
     Ok(on_all_cores(&jobs, |job, limit| {
         let run = || job.run(Path::new("."), &Progress::default());
         let row = stoppable(limit, run).unwrap_or_else(|_| out_of_time_row(job));

@@ -6,6 +6,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use crate::model::by_simulation::{self, Simulator, spec_at};
+use crate::model::cells::has_even_arrivals;
 use crate::model::quorum_latency::{Pattern, Sites};
 use crate::model::{
     CommitCost, DeployedModel, ModelledLoad, Move, PlaceModel, PredictError, Prediction, Setting,
@@ -167,7 +168,7 @@ impl ModelCommand {
                 .map_err(|source| FileError::Unwritable { path: folder.into(), source })?;
         }
         file::write_deployed(&path, &fitted)?;
-        let found = self.predictions(registration, &fitted)?;
+        let found = self.predictions(registration, &fitted, &runs)?;
         match self.format {
             Format::Text => {
                 say!("{}", deployed_text(&fitted));
@@ -199,6 +200,7 @@ impl ModelCommand {
         &self,
         registration: &Registration,
         fitted: &DeployedModel,
+        runs: &[Run],
     ) -> Result<Vec<(String, Prediction)>, Failure> {
         let line = step_line();
         let here = machine::describe().fingerprint;
@@ -209,6 +211,15 @@ impl ModelCommand {
             let mut first_error = None;
             for (place, deployment) in fitted.places() {
                 line.set_message(place.surroundings.name_on(deployment));
+                let is_even = |cell| runs.iter().any(|run| has_even_arrivals(cell, &run.rows));
+                if matches!(request.load, ModelledLoad::Rate(_)) && place.cells.iter().any(is_even) {
+                    first_error.get_or_insert(PredictError::NoLaw {
+                        place: place.surroundings.name_on(deployment),
+                        loads: "random arrivals",
+                        missing: "predictions assume them, so measure with `arrivals = \"poisson\"`".into(),
+                    });
+                    continue;
+                }
                 match self.predict_in(registration, (place, deployment), request, other_machine)? {
                     Ok(prediction) => found.push(prediction),
                     Err(error) => {

@@ -7,7 +7,7 @@ use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::plan::{Deployment, Work};
 use consensus_bench_data::results::{ExactCell, Outcome};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::{CostsConfig, NetworkConfig, StorageConfig};
+use consensus_bench_data::scenario::{Arrivals, CostsConfig, NetworkConfig, StorageConfig};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::measure::ACHIEVED_AT_LEAST;
 use consensus_bench_table::describe_machine;
@@ -210,10 +210,21 @@ pub(super) fn cells_with_deployments(
             }
         }
     }
+    for (place, _) in &mut places {
+        // Evenly spaced requests queue less than random ones, so the two can't share a law.
+        let is_even = |cell: &MeasuredCell| has_even_arrivals(cell, rows);
+        if place.cells.iter().any(|cell| matches!(cell.load, ModelledLoad::Rate(_)) && !is_even(cell)) {
+            place.cells.retain(|cell| !is_even(cell));
+        }
+        place.cells = merge_equal_cells(std::mem::take(&mut place.cells));
+    }
     places
-        .iter_mut()
-        .for_each(|(place, _)| place.cells = merge_equal_cells(std::mem::take(&mut place.cells)));
-    places
+}
+
+/// Returns whether a cell of these rows is an open loop whose requests were evenly spaced.
+pub(crate) fn has_even_arrivals(cell: &MeasuredCell, rows: &[Row]) -> bool {
+    let is_even = |row: &Row| row.plan.name == cell.scenario && row.plan.arrivals == Arrivals::Constant;
+    matches!(cell.load, ModelledLoad::Rate(_)) && rows.iter().any(is_even)
 }
 
 fn cells_from_result(row: &Row) -> Vec<(Surroundings, MeasuredCell)> {

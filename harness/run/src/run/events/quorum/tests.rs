@@ -160,3 +160,32 @@ fn uncertain_faults_are_not_judged() {
         assert_ne!(judge(MAJORITY, &journal(3, false, &steps), &[write(3, 9)]), "");
     }
 }
+
+#[test]
+fn an_acknowledgement_needs_the_time_of_the_added_delays() {
+    let slow = |links: &[(u32, u32)]| {
+        let extra_delay = Duration::from_millis(50);
+        let fault =
+            |&(from, to)| Fault::Degrade { from: ReplicaId(from), to: ReplicaId(to), extra_delay, loss: 0.0 };
+        journal(3, false, &[(0..0, links.iter().map(fault).collect()), (900..900, vec![Fault::Heal])])
+    };
+    let leader = slow(&[(0, 1), (0, 2), (1, 0), (2, 0)]);
+    let said = judge(MAJORITY, &leader, &[write(100, 160)]);
+    assert!(said.ends_with("no quorum could answer, because the faults added 100 ms"), "{said}");
+    assert_eq!(judge(MAJORITY, &leader, &[write(100, 200), write(890, 901)]), "");
+    assert_eq!(judge(MAJORITY, &slow(&[(0, 1), (2, 0)]), &[write(100, 101)]), "", "messages can go round");
+}
+
+#[test]
+fn a_write_needs_the_time_of_a_quorums_slow_flushes() {
+    let episode = episode("fault", "{ kind = 'cut', target = 'leader' }");
+    let mut journal = Journal::new(3, false);
+    let delays = [(0, 30), (1, 70)].map(|(id, ms)| {
+        Action::Disk(ReplicaId(id), protocol_core::DiskFault::Slow(Duration::from_millis(ms)))
+    });
+    journal.record(0..0, &delays);
+    let least = |needs_flush| {
+        least_time(&tolerance(&episode, MAJORITY), &journal.states(1, 1), &write(1, 2), needs_flush)
+    };
+    assert_eq!([least(true), least(false)], [30, 0].map(|ms| Some(Duration::from_millis(ms))));
+}

@@ -71,7 +71,8 @@ fn a_read_that_misses_an_element_is_stale_or_shows_a_loss() {
 #[test]
 fn a_counter_stays_between_what_is_acknowledged_and_what_is_attempted() {
     let with = |read: &str| sequence(&["0 add 5", "info 1 add 3", "info 2 add -1", "fail 0 add 100", read]);
-    for value in [4, 5, 8] {
+    assert_verdict(&with("0 read 6"), Unchecked("is within its bounds, but it was not checked"));
+    for value in [4, 8] {
         assert_verdict(&with(&format!("0 read {value}")), Safe("to 2 operations on 1 counter"));
     }
     for value in [3, 9] {
@@ -90,6 +91,13 @@ fn a_counter_stays_between_what_is_acknowledged_and_what_is_attempted() {
         "0 :invoke :add [x 2]\n1 :invoke :read [x nil]\n1 :ok :read [x 2]\n0 :ok :add [x 2]",
         Safe("1 counter"),
     );
+}
+
+#[test]
+fn a_counter_falls_only_by_a_negative_addition() {
+    let with = |other| sequence(&["info 0 add 1", other, "final 2 read 1", "final 3 read 0"]);
+    assert_verdict(&with("fail 1 add -1"), Unsafe("and later 0 to that in line 7, but no additions explain"));
+    assert_verdict(&sequence(&["info 0 add 1", "1 read 0", "1 read 1"]), Safe("1 counter"));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 //! A read takes effect at one moment between its invocation and its response. It includes every addition that was
 //! acknowledged before that moment, and may include any other that had begun. If a history marks some reads as final,
 //! the counter converges only eventually, so the other reads may also miss acknowledged additions, until a final read
-//! has followed these.
+//! has followed these. Between two reads that may not lag, the counter moves only as far as additions can move it.
 
 use super::{
     HistoryChecker, NIL, Operation, OperationKind, OperationOutcome, UnexplainedResult,
@@ -66,6 +66,35 @@ fn least_sums(mut changes: Vec<(usize, i128)>, reads: &[Numbered]) -> Vec<i128> 
     reads.iter().map(least).collect()
 }
 
+/// Returns two reads, one after the other, between which the counter has fallen or risen further than all additions can explain
+/// that may have taken effect meanwhile. `reads` must be ordered by their ends.
+fn unexplained_move<'a>(adds: &[Numbered], reads: &[Numbered<'a>]) -> Option<[Numbered<'a>; 2]> {
+    [1, -1].into_iter().find_map(|sign: i128| {
+        // With the sign -1, a rise counts as a fall.
+        let falls_before = |moment_of: fn(&Operation) -> Option<usize>| {
+            let falls =
+                adds.iter().filter_map(|(add, by)| Some((moment_of(add)?, (sign * i128::from(*by)).min(0))));
+            let mut sums = Vec::from_iter(falls.chain([(0, 0)]));
+            sums.sort_unstable();
+            (1..sums.len()).for_each(|index| sums[index].1 += sums[index - 1].1);
+            move |end: usize| {
+                sums[..sums.partition_point(|(moment, _)| *moment < end)].last().map_or(0, |(_, sum)| *sum)
+            }
+        };
+        let (begun, acknowledged) = (falls_before(|add| Some(add.began)), falls_before(|add| add.ended));
+        // For each read, the highest value up to it without the falls that were certain by then.
+        let mut highest: Vec<(i128, Numbered)> = Vec::new();
+        reads.iter().find_map(|&(read, value)| {
+            let earlier =
+                highest[..reads.partition_point(|(other, _)| other.ended < Some(read.began))].last().copied();
+            let own = (sign * i128::from(value) - acknowledged(read.began), (read, value));
+            highest.push(highest.last().copied().filter(|high| high.0 >= own.0).unwrap_or(own));
+            let most = sign * i128::from(value) - begun(read.ended?);
+            earlier.filter(|(high, _)| *high > most).map(|(_, first)| [first, (read, value)])
+        })
+    })
+}
+
 pub(super) fn check(checker: &mut HistoryChecker, name: &str, operations: &[Operation]) {
     let counts = |one: &&Operation| {
         if one.action == OperationKind::Add {
@@ -98,24 +127,44 @@ pub(super) fn check(checker: &mut HistoryChecker, name: &str, operations: &[Oper
     let converges_later = operations.iter().any(|one| one.action == OperationKind::Read && one.is_final);
     checker.has_compared |= !reads.is_empty();
     let (mut wrong, mut last, mut lagging) = (Vec::new(), None, None);
+    let may_lag = |read: &Operation| converges_later && !read.is_final;
+    // Only additions of one, or only of minus one, certainly reach every value between the bounds.
+    let reach_all = [1, -1].iter().any(|unit| adds.iter().all(|(_, amount)| amount == unit));
+    let mut between = None;
     let allowed = bounds(&adds, &reads, Some).into_iter().zip(bounds(&adds, &reads, convergence(&reads)));
     for (&(read, value), ((least, most), (may_fall, may_rise))) in reads.iter().zip(allowed) {
         let sum = i128::from(value) - initial;
         if !(least..=most).contains(&sum) {
-            if converges_later && !read.is_final && (may_fall..=may_rise).contains(&sum) {
+            if may_lag(read) && (may_fall..=may_rise).contains(&sum) {
                 checker.remarks.stale.push(read.location);
                 lagging = Some(read);
                 continue;
             }
             wrong.push((read, value, initial + least, initial + most));
         }
+        between = between.or((least < sum && sum < most && !reach_all && !may_lag(read)).then_some(read));
         (last, lagging) = (Some(read), None);
     }
     checker.note_unread(name, operations, count_additions_after(operations, last), last);
     if let (Some(read), Some(failed)) = (lagging, failed_final_read(operations, last)) {
         checker.note_unconfirmed_lag(name, read, failed);
     }
-    let Some(&(read, value, least, most)) = wrong.first() else { return };
+    let Some(&(read, value, least, most)) = wrong.first() else {
+        reads.retain(|(read, _)| !may_lag(read));
+        if let Some([(first, before), (second, after)]) = unexplained_move(&adds, &reads) {
+            let reason = format!(
+                "{name} returned {before} to the read invoked in {}, and later {after} to that in {}, but no additions explain the difference",
+                first.location, second.location
+            );
+            let named = vec![first.location, second.location];
+            checker.record_violation(UnexplainedResult { reason, named, context: Vec::new() }, operations);
+        } else if let Some(Operation { location, .. }) = between {
+            checker.mark_unchecked(format!(
+                "{name}: the read invoked in {location} is within its bounds, but it was not checked whether some of the additions give exactly its value"
+            ));
+        }
+        return;
+    };
     let allowed = if least == most { format!("only {least}") } else { format!("only {least} to {most}") };
     let others = match wrong.len() {
         1 => String::new(),

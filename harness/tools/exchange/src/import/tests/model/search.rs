@@ -167,7 +167,7 @@ impl Object<'_> {
 
     /// For each read of a counter, there is an order in which the sum is at most its answer, and one in which it is at
     /// least that. If some reads are final, the others may miss any addition that no final read before them has
-    /// followed.
+    /// followed. Two reads that may not lag differ by no more than the additions that may fall between them.
     fn judge_counter(&self) -> Judgement {
         let explains = |may_lag: bool| {
             self.successful(Call::Read).all(|read| {
@@ -195,9 +195,28 @@ impl Object<'_> {
             })
         };
         let is_stale = !explains(false);
+        let has_finals = self.operations.iter().any(|one| one.is_final);
+        let strict = || self.successful(Call::Read).filter(|read| read.is_final || !has_finals);
+        let adds = || {
+            let possible = self.operations.iter().filter(|one| one.is_ok() || one.fate == Fate::Unknown);
+            possible
+                .filter_map(|&one| if let Call::Add(amount) = one.call { Some((one, amount)) } else { None })
+        };
+        let fit = |first: &Operation, second: &Operation| {
+            let between = || {
+                adds().filter(|(add, _)| {
+                    !self.history.precedes(add, first) && !self.history.precedes(second, add)
+                })
+            };
+            let [fall, rise] =
+                [i64::min, i64::max].map(|part| between().map(|(_, amount)| part(amount, 0)).sum::<i64>());
+            !self.history.precedes(first, second)
+                || (fall..=rise).contains(&(second.answer[0] - first.answer[0]))
+        };
+        let has_units = [1, -1].iter().any(|unit| adds().all(|(_, amount)| amount == *unit));
         Judgement {
-            holds: explains(self.operations.iter().any(|one| one.is_final)),
-            has_gap: is_stale || self.has_unconfirmed_additions(Call::Read),
+            holds: explains(has_finals) && strict().all(|first| strict().all(|second| fit(first, second))),
+            has_gap: !has_units || is_stale || self.has_unconfirmed_additions(Call::Read),
             remarks: vec![(&["stale"], is_stale)],
         }
     }
