@@ -13,7 +13,7 @@ use protocol_core::{
     Timing,
 };
 
-use crate::languages::has_python;
+use crate::languages::{has, has_python};
 use crate::place::{Place, text};
 
 const VIRTUAL: &str = "'virtual_fault_tolerance', seeds";
@@ -60,6 +60,21 @@ fn scenario(clock: &str, kind: &str, replica: &str) -> String {
     )
 }
 
+/// Runs a scenario on the server in one of its modes. Returns the exit code, and what was printed without its line breaks.
+fn run_server(mode: &str, promise: &str, scenario: &str) -> (Option<i32>, String) {
+    let place = Place::with("server.py", include_str!("../../servers/tests/it/log_server.py"));
+    let manifest = SERVER.replace("MODE", mode).replace("PROMISE", promise);
+    std::fs::write(place.path().join("protocol.toml"), manifest).unwrap();
+    std::fs::write(place.path().join("s.toml"), scenario).unwrap();
+    let output = place.run("run --file s.toml --protocol ./protocol.toml --no-history");
+    let said = text(&output.stdout) + &text(&output.stderr);
+    (output.status.code(), Vec::from_iter(said.split_whitespace()).join(" "))
+}
+
+fn has_strace() -> bool {
+    has(&["strace", "-V"], "strace")
+}
+
 #[test]
 fn library_is_held_to_its_own_quorum_in_either_clock() {
     for (name, clock, kind, reason) in [
@@ -93,34 +108,36 @@ fn server_that_acknowledges_while_cut_off_breaks_only_a_promise_of_a_majority() 
     for (mode, promise, code) in
         [("alone", "disks-of-majority", 6), ("alone", "one-node", 0), ("late", "disks-of-majority", 0)]
     {
-        let place = Place::with("server.py", include_str!("../../servers/tests/it/log_server.py"));
-        let manifest = SERVER.replace("MODE", mode).replace("PROMISE", promise);
-        std::fs::write(place.path().join("protocol.toml"), manifest).unwrap();
-        std::fs::write(place.path().join("s.toml"), scenario(REAL, "cut", "leader")).unwrap();
-        let output = place.run("run --file s.toml --protocol ./protocol.toml --no-history");
-        let said = text(&output.stdout) + &text(&output.stderr);
-        assert_eq!(output.status.code(), Some(code), "{mode}, {promise}: {said}");
+        let (ended, said) = run_server(mode, promise, &scenario(REAL, "cut", "leader"));
+        assert_eq!(ended, Some(code), "{mode}, {promise}: {said}");
         assert_eq!(said.contains("replica 0 acknowledged "), code == 6, "{said}");
     }
 }
 
 #[test]
 fn server_that_acknowledges_sooner_than_its_links_or_disks_allow_breaks_its_promise() {
-    let has_strace = std::process::Command::new("strace").arg("-V").output().is_ok();
     let second = "{ kind = 'disk_stall', replica = 'follower_2', for_s = 1.5 }";
     let stalls =
         scenario(REAL, "disk_stall", "follower_1").replace("event = [", &format!("event = [{second}, "));
     let slow = ("alone", scenario(REAL, "slow", "leader"), "because the faults added");
-    let stalled = has_strace.then_some(("hasty", stalls, "no quorum could take part"));
+    let stalled = has_strace().then_some(("hasty", stalls, "no quorum could take part"));
     for (mode, scenario, why) in [slow].into_iter().chain(stalled).filter(|_| has_python()) {
-        let place = Place::with("server.py", include_str!("../../servers/tests/it/log_server.py"));
-        let manifest = SERVER.replace("MODE", mode).replace("PROMISE", "disks-of-majority");
-        std::fs::write(place.path().join("protocol.toml"), manifest).unwrap();
-        std::fs::write(place.path().join("s.toml"), scenario).unwrap();
-        let output = place.run("run --file s.toml --protocol ./protocol.toml --no-history --format json");
-        let said = text(&output.stdout) + &text(&output.stderr);
-        assert!(output.status.code() == Some(6) && said.contains(why), "{mode}: {said}");
+        let (ended, said) = run_server(mode, "disks-of-majority", &scenario);
+        assert!(ended == Some(6) && said.contains(why), "{mode}: {said}");
     }
+}
+
+#[test]
+fn a_disk_fault_that_meets_no_flush_fails_the_row_of_a_server_that_promises_disks() {
+    if !has_python() || !has_strace() {
+        return;
+    }
+    // Only the leader flushes, and its pause comes too late to explain that.
+    let pause = "{ kind = 'pause', replica = 'leader', at_s = 2, for_s = 0.1 }";
+    let scenario =
+        scenario(REAL, "disk_stall", "follower_1").replace("event = [", &format!("event = [{pause}, "));
+    let (code, said) = run_server("leader", "disks-of-majority", &scenario);
+    assert!(code == Some(1) && said.contains("nothing was flushed"), "{said}");
 }
 
 #[test]

@@ -25,7 +25,7 @@ fn failure(way: &str, promise: &str, scenario: &str) -> String {
     let place = Place::with("scenario.toml", scenario);
     let manifest = format!(
         "format = 1\nname = 'direct'\nfamily = 'raft'\n[server]\nclient = 'lines'\n\
-         acknowledged = '{promise}'\nheartbeat_ms = 100\nelection_ms = 3000\n\
+         acknowledged = '{promise}'\nheartbeat_ms = 15\nelection_ms = 150\n\
          command = ['python3', '-B', 'server.py', '{way}', '{{id}}', '{{folder}}', '{{host}}:{{client_port}}', \
          '{{host}}:{{peer_port}}', '{{peers}}']"
     );
@@ -56,7 +56,8 @@ fn a_fault_without_effect_fails_the_row_although_another_was_measured() {
 fn a_delay_that_commands_avoid_is_neither_a_pass_nor_a_violation() {
     if has_python() {
         let (load, _) = SCENARIO.split_once("fault = ").unwrap();
-        let scenario = format!("{load}fault = [{{ kind = 'slow', target = 'leader' }}]");
+        let scenario =
+            format!("{load}fault = [{{ kind = 'slow', target = 'leader' }}]").replace("= 200", "= 10");
         let outcome = failure("mixed", "disks-of-majority", &scenario);
         assert!(outcome.contains("slow_leader: the cut had no effect"), "{outcome}");
     }
@@ -65,13 +66,10 @@ fn a_delay_that_commands_avoid_is_neither_a_pass_nor_a_violation() {
 #[test]
 fn an_overloaded_cluster_has_no_outage() {
     let scenario = "[[scenario]]\nname = 'a'\nstorage = 'wal'\nmeasure = { kind = 'virtual_fault_tolerance', seeds = 1, \
-                    rate_per_s = 5000, topology = 'metro', fault = [{ kind = 'crash', target = 'follower' }] }";
+                    rate_per_s = 700, topology = 'metro', fault = [{ kind = 'crash', target = 'follower' }] }";
     let settings = "--set max_size_per_msg_bytes=0 --set max_inflight_messages=1";
     let output = Place::with("s.toml", scenario)
         .run(&format!("run --file s.toml --protocol raft-rs {settings} --format json"));
     let said = text(&output.stdout);
-    assert!(
-        output.status.code() == Some(1) && said.contains("less than half of its load even before"),
-        "{said}"
-    );
+    assert!(output.status.code() == Some(1) && said.contains("fell behind its load even before"), "{said}");
 }

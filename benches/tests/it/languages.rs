@@ -23,7 +23,7 @@ phase = [{ kind = "steady", duration_s = 0.5, rate_per_s = 100 }]
 "#;
 
 /// Returns whether a command succeeds on this machine. If it fails, prints the packages to install.
-fn has(words: &[&str], packages: &str) -> bool {
+pub fn has(words: &[&str], packages: &str) -> bool {
     let works = Command::new(words[0]).args(&words[1..]).output().is_ok_and(|output| output.status.success());
     if !works {
         writeln!(std::io::stderr(), "skipped: `apt install {packages}` installs what this test needs").ok();

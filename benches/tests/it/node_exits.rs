@@ -48,7 +48,7 @@ fn a_violation_and_an_exit_are_both_reported() {
         return;
     }
     for (way, work, violation) in [
-        ("proxy,none", events(20, 60.0, "cut"), "without a quorum"),
+        ("proxy,later", events(20, 60.0, "cut"), "without a quorum"),
         ("proxy,swaps", events(50, 60.0, "slow"), "diverge"),
         ("proxy,swaps", PHASE.into(), "diverge"),
         ("proxy,forgets", PHASE.into(), "did not apply acknowledged"),

@@ -14,9 +14,10 @@ use thiserror::Error;
 
 use crate::job::Job;
 
-/// Runs the hook `$1`, and then lives as long as the file `$2` that it creates. A daemon of another user can only be recognised
-/// while this shell is its parent.
-const WRAPPER: &str = r#"(hook=$1; set --; eval "$hook"); code=$?; : >"$2"; while [ -e "$2" ]; do sleep 0.01; done; exit $code"#;
+/// Keeps a hook's shell alive at its end, as long as the file `$1` that it then creates. A daemon of another user can only be
+/// recognised while this shell is its parent.
+const PREAMBLE: &str = r#"hook_end=$1; shift; trap 'hook_code=$?; true 2>/dev/null >"$hook_end" || true
+while [ -e "$hook_end" ]; do sleep 0.01; done; exit $hook_code' EXIT;"#;
 
 /// The reason why a hook failed. The message summarises the hook's output, which is not shown anywhere else.
 #[derive(Debug, Error)]
@@ -98,7 +99,9 @@ fn run(
     let mut process = Command::new("sh");
     let folder = tempfile::tempdir().map_err(io)?;
     let (has_ended, limit) = (folder.path().join("ended"), Duration::from_secs_f64(hooks.timeout_s));
-    prepare(process.args(["-c", WRAPPER, "sh", command]).arg(&has_ended));
+    prepare(
+        process.args(["-c", &format!("{} {command}", PREAMBLE.replace('\n', "; ")), "sh"]).arg(&has_ended),
+    );
     let mut child = Supervised::start(process).map_err(io)?;
     let mut ending = child.wait(limit, &|| has_ended.exists() || is_interrupted()).map_err(io)?;
     if std::fs::remove_file(&has_ended).is_ok() {

@@ -32,7 +32,14 @@ pub fn write_atomically(path: &Path, bytes: &[u8]) -> Result<(), FileError> {
 /// Returns whether a path is written directly instead of being replaced. Such a path accepts only one file's content,
 /// and its name is not the name of that file.
 pub fn is_written_into(path: &Path) -> bool {
-    descriptor_of(path).is_some() || path.metadata().is_ok_and(|there| !there.is_file() && !there.is_dir())
+    let is_open_file = |link: PathBuf| {
+        parent_folder(&link)
+            .canonicalize()
+            .is_ok_and(|folder| folder.starts_with("/proc") && folder.ends_with("fd"))
+    };
+    descriptor_of(path).is_some()
+        || link_chain(path).any(is_open_file)
+        || path.metadata().is_ok_and(|there| !there.is_file() && !there.is_dir())
 }
 
 /// Returns whether a path means standard output.
@@ -110,11 +117,14 @@ impl Destination {
         match descriptor_of(path) {
             Some(1) => return reserve_stdout().map(Destination::Standard),
             Some(2) => return Ok(Destination::Standard(Stream::Errors)),
-            Some(_) => return OpenOptions::new().append(true).open(path).map(Destination::Special),
-            None if is_written_into(path) => {
-                return OpenOptions::new().write(true).open(path).map(Destination::Special);
+            _ if is_written_into(path) => {
+                return OpenOptions::new()
+                    .write(true)
+                    .append(path.is_file())
+                    .open(path)
+                    .map(Destination::Special);
             }
-            None => {}
+            _ => {}
         }
         let name = link_chain(path).last().filter(|name| !name.is_symlink());
         let name = name.ok_or_else(|| std::io::Error::other("its symbolic links form a loop"))?;
@@ -123,7 +133,11 @@ impl Destination {
         let mut builder = tempfile::Builder::new();
         // Temporary files are private, but results get the permissions of any new file, which the umask restricts.
         builder.permissions(Permissions::from_mode(0o666));
-        Ok(Destination::Temporary { file: builder.tempfile_in(folder)?, name, _held: held })
+        let file = builder.tempfile_in(folder)?;
+        if let Some(replaced) = name.metadata().ok().filter(|there| there.is_file()) {
+            file.as_file().set_permissions(replaced.permissions()).ok();
+        }
+        Ok(Destination::Temporary { file, name, _held: held })
     }
 
     fn finish(self) -> IoResult<()> {
@@ -157,6 +171,13 @@ fn sync_folder(folder: &Path) -> IoResult<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_replaced_file_keeps_its_permissions() {
+        let file = NamedTempFile::new().unwrap();
+        write_atomically(file.path(), b"a").unwrap();
+        assert_eq!(file.path().metadata().unwrap().permissions().mode() & 0o777, 0o600);
+    }
 
     #[test]
     fn a_failed_write_leaves_the_old_file_and_nothing_else() {

@@ -50,7 +50,7 @@ pub fn parse_over<T: DeserializeOwned + JsonSchema>(text: &str, defaults: &str) 
 fn find_wrong_value<T: DeserializeOwned>(
     error: &Error,
     text: &str,
-    mut file: Spanned<DeTable>,
+    file: Spanned<DeTable>,
 ) -> Option<FileKey> {
     fn remove(table: &mut DeTable, offset: usize) {
         *table = std::mem::take(table).into_iter().filter(|(key, _)| key.span().start != offset).collect();
@@ -63,16 +63,28 @@ fn find_wrong_value<T: DeserializeOwned>(
             _ => {}
         }
     }
-    let is_of_value = ["invalid ", "unknown variant"].iter().any(|words| error.message().starts_with(words));
+    let is_of_value =
+        ["invalid ", "unknown variant", "expected "].iter().any(|words| error.message().starts_with(words));
     let start = error.span().filter(|_| is_of_value)?.start;
-    let keys = FileKey::all(text)
-        .into_iter()
-        .filter(|key| key.table_offset == start && !key.path.is_empty() && key.name != "kind");
-    keys.take(MAX_SEARCHED_KEYS).find(|key| {
-        remove(file.get_mut(), key.offset);
-        let left = T::deserialize(Deserializer::from(file.clone())).err();
-        left.is_none_or(|left| (left.message(), left.span()) != (error.message(), error.span()))
-    })
+    let search = |is_in_table: &dyn Fn(&FileKey) -> bool| {
+        let (mut file, keys) = (file.clone(), FileKey::all(text).into_iter());
+        keys.filter(|key| is_in_table(key) && key.name != "kind").take(MAX_SEARCHED_KEYS).find_map(|key| {
+            remove(file.get_mut(), key.offset);
+            let left = T::deserialize(Deserializer::from(file.clone())).err();
+            let is_gone = left
+                .as_ref()
+                .is_none_or(|left| (left.message(), left.span()) != (error.message(), error.span()));
+            is_gone.then_some((key, left))
+        })
+    };
+    let (outer, _) = search(&|key| key.table_offset == start && !key.path.is_empty())?;
+    let is_below = |key: &FileKey| {
+        key.offset > outer.offset && key.path.split_last() == Some((&outer.name, &outer.path))
+    };
+    // In a list of tables, a key that is missing afterwards says nothing about the wrong value.
+    let inner = search(&is_below)
+        .filter(|(_, left)| left.as_ref().is_none_or(|left| !left.message().starts_with("missing")));
+    Some(inner.map_or(outer, |(key, _)| key))
 }
 
 /// Formats a parse error for a file of type `T`, with its line and a suggested fix.
@@ -459,6 +471,8 @@ mod tests {
         };
         let quoted = error("[scenario.measure]\nkind = 'exact'\nclients = [1]\ncommits = '10'");
         assert!(quoted.contains("line 6 (`commits = '10'`): `commits`: invalid type"), "{quoted}");
+        let nested = error("[scenario.measure]\nkind = 'exact'\n[scenario.measure.costs]\nrequest_ns = '10'");
+        assert!(nested.contains("line 6 (`request_ns = '10'`)"), "{nested}");
         let misnamed = error("[scenario.deployment]\nbandwidth_bytes_per_s = 1e6");
         assert!(misnamed.ends_with("write `card_bytes_per_s` instead"), "{misnamed}");
     }

@@ -10,6 +10,7 @@ mixed:   from that file, while heartbeats go to the address in PEERS
 After a comma, WAY may name a flaw. Node 2 then exits when it has 60 commands.
 
 none:    no flaw
+later:   no flaw, and node 2 exits only at 200 commands
 swaps:   the leader reads two commands back in the wrong order
 forgets: no node reads the first command back
 doubts:  the leader gives the tenth command an unknown outcome
@@ -39,7 +40,7 @@ async def follow() -> None:
     while not reader.at_eof():
         writer.write(b"%1000d\n" % len(commands))
         commands.extend((await reader.readline()).split())
-        if FLAW and ID == "2" and len(commands) >= 60:
+        if FLAW and ID == "2" and len(commands) >= (200 if FLAW == "later" else 60):
             sys.exit("error: the disk is damaged")
         await asyncio.sleep(0.01)
 

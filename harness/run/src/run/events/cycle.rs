@@ -122,9 +122,13 @@ impl CycleSpec {
         // marks the fault instead, so that the other events keep their numbers.
         let is_explained = |idle: &InjectedFault| {
             let may_stop_writes = |other: &Strike| {
-                other.silenced() || other.event.severs() || other.event.procedure().is_some()
+                let hits_same = idle.hit.iter().any(|id| other.replicas.contains(&id.0));
+                let hits_all =
+                    other.hit_leader || other.event.procedure().is_some() || !record.is_tolerated();
+                !timeline.cluster.config().is_server || hits_same || hits_all
             };
-            let mut earlier = record.strikes.iter().filter(|other| zero_ns + other.began_ns < idle.end_ns);
+            let is_earlier = |other: &&Strike| !other.met_no_flush && zero_ns + other.began_ns < idle.end_ns;
+            let mut earlier = record.strikes.iter().filter(is_earlier);
             episode.is_timeline() && !tolerance.promises_disks || earlier.any(may_stop_writes)
         };
         if over.iter().any(|injected| injected.affected_no_flush() && !is_explained(injected)) {

@@ -14,8 +14,8 @@ pub(super) enum EventError {
     Refused(#[from] ActionError),
     /// A disk fault affected no flush, so it cannot have caused anything that was observed.
     #[error(
-        "nothing was flushed during the fault, so the fault had no effect; look for a setting that makes the \
-         server flush before it responds"
+        "nothing was flushed during the fault, so the fault had no effect; lengthen it, or look for a setting \
+         that makes the system flush before it responds"
     )]
     NoFlushAffected,
     /// Violations were found although the cluster's final check did not run, with the failure that prevented it.

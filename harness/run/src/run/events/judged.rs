@@ -18,6 +18,11 @@ use crate::measure::{
     virtual_disk_metrics, virtual_fault_metrics,
 };
 
+/// The share of its load that a healthy cluster serves.
+const MIN_SERVED_SHARE: f64 = 0.9;
+/// The fewest requests of a period that can show an overload.
+const MIN_DUE_REQUESTS: f64 = 30.0;
+
 /// The evaluated cycles of one cluster, or of all clusters of an episode.
 #[derive(Default)]
 pub(super) struct EvaluatedCycles {
@@ -120,7 +125,7 @@ impl EvaluatedCycles {
             return Ok(());
         }
         Err(failed(
-            "the cluster served less than half of its load even before the events, so no outage can be measured: lower `rate_per_s`",
+            "the cluster fell behind its load even before the events, so no outage can be measured: lower `rate_per_s`",
         ))
     }
 
@@ -202,12 +207,20 @@ impl EvaluatedCycles {
     }
 }
 
-/// Returns whether less than half of the load was served before the events. The same must hold after them, because a short
-/// period may merely fall into a stall of the machine, or between two commits on slow links.
+/// Returns whether the cluster fell behind its load both before and after the events. The longest gap between two answers is
+/// excused, because a short period may end in a stall of the machine, or between two commits on slow links.
 fn is_overloaded(ends: &[RequestEnd], marks: &FaultMarks) -> bool {
     [marks.calm_ns..marks.fault_ns, marks.ended_ns..marks.watched_ns].iter().all(|period| {
-        let served = ends.iter().filter(|one| one.acknowledged && period.contains(&one.ended_ns)).count();
-        2 * served < ends.iter().filter(|one| period.contains(&one.intended_ns)).count()
+        let served = ends
+            .iter()
+            .filter(|one| one.acknowledged)
+            .map(|one| one.ended_ns)
+            .filter(|at| period.contains(at));
+        let times = Vec::from_iter([period.start].into_iter().chain(served).chain([period.end]));
+        let gap_ns = times.windows(2).map(|pair| pair[1].saturating_sub(pair[0])).max().unwrap_or(0);
+        let due = ends.iter().filter(|one| period.contains(&one.intended_ns)).count() as f64;
+        let excused = gap_ns as f64 / period.end.saturating_sub(period.start).max(1) as f64;
+        due >= MIN_DUE_REQUESTS && ((times.len() - 2) as f64) < (MIN_SERVED_SHARE - excused) * due
     })
 }
 

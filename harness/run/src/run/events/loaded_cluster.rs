@@ -25,6 +25,8 @@ pub(super) struct WatchConfig {
     pub(super) catch_up_poll_interval: Option<Duration>,
     /// Whether time is real. If so, polls become rarer during a long wait, and each stage of a failover is recorded.
     pub(super) is_real: bool,
+    /// Whether the replicas are servers, which a fault may fail to reach.
+    pub(super) is_server: bool,
     /// The longest time that the cluster may go without progress on something that it must do.
     pub(super) limit: Duration,
     /// The time that a replica gets to recover after its disk works again, before it is restarted.

@@ -44,6 +44,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const EXIT_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Replicas whose progress is unchanged for this long without load are assumed to deliver nothing more.
 const QUIET_PERIOD: Duration = Duration::from_secs(1);
+/// The number of commands that should be due during a trial cut, which is well above the entries of an election.
+const TRIAL_CUT_COMMANDS: f64 = 30.0;
+/// The range of a trial cut's length in seconds. The nodes must report their state at least once during it.
+const TRIAL_CUT_S: Range<f64> = 0.3..3.0;
 
 /// The data of one cluster that a failover trace needs.
 pub(super) struct ClusterTrace {
@@ -69,6 +73,7 @@ pub(super) fn run(
         operator_poll_interval: Duration::from_micros(500),
         catch_up_poll_interval: None,
         is_real: true,
+        is_server,
         limit: job.limits.settle,
         restart_timeout: patient(Duration::from_secs(10)),
         heal_mode: if is_server { HealMode::OneByOne } else { HealMode::AllAtOnce },
@@ -94,9 +99,11 @@ pub(super) fn run(
     let mut journal = Journal::new(episode.replicas(), !is_server);
     let (seen, load) = under_load(job, planned, &stage, progress, |epoch, tracker| {
         let (stage, states, journal) = (&stage, &states, &mut journal);
-        let mut cluster = RealTimeCluster { stage, epoch, tracker, states, journal, config, is_server };
+        let mut cluster = RealTimeCluster { stage, epoch, tracker, states, journal, config };
         if needs_trial_cut(job, episode) {
-            cluster.try_cut(episode.replicas(), job.timing().election_min / 3)?;
+            let for_commands =
+                (TRIAL_CUT_COMMANDS / episode.load.rate_per_s).clamp(TRIAL_CUT_S.start, TRIAL_CUT_S.end);
+            cluster.try_cut(episode.replicas(), Duration::from_secs_f64(for_commands))?;
         }
         cluster.cycles(tolerance, &specs, progress)
     })?;
@@ -278,11 +285,10 @@ struct RealTimeCluster<'a> {
     states: &'a StateHistory,
     journal: &'a mut Journal,
     config: WatchConfig,
-    is_server: bool,
 }
 
 impl RealTimeCluster<'_> {
-    /// Cuts all links for a `time` that causes no election. The cluster fails if a command crosses this cut. A delay, a
+    /// Cuts all links for `time`, and waits until the cluster serves again. It fails if a command crosses this cut. A delay, a
     /// partial loss or a cut of one direction would not reveal that commands avoid the links.
     fn try_cut(&mut self, replicas: usize, time: Duration) -> Result<(), EventError> {
         let links =
@@ -292,6 +298,10 @@ impl RealTimeCluster<'_> {
         for actions in [cuts, vec![Action::Fault(Fault::Heal)]] {
             self.pass(time)?;
             self.perform(&actions)?;
+        }
+        let (healed, served) = (Instant::now(), self.acknowledged());
+        while self.acknowledged() == served && healed.elapsed() < self.config.limit {
+            self.pass(POLL_INTERVAL)?;
         }
         Ok(self.pass(time)?)
     }
@@ -387,7 +397,7 @@ impl LoadedCluster for RealTimeCluster<'_> {
         let (cluster, (sender, answer)) = (self.stage.cluster().clone(), channel());
         let asking = async move { sender.send(cluster.answers_reads(id).await).ok() };
         let spawn = || self.stage.runtime().spawn(asking).abort_handle();
-        self.is_server.then(spawn).map(|task| ReadProbe { asked: Instant::now(), answer, task })
+        self.config.is_server.then(spawn).map(|task| ReadProbe { asked: Instant::now(), answer, task })
     }
 
     fn cpu_ns(&self, id: ReplicaId) -> Option<u64> {

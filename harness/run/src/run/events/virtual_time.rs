@@ -35,6 +35,7 @@ const CONFIG: WatchConfig = WatchConfig {
     is_real: false,
     limit: Duration::from_secs(60),
     restart_timeout: Duration::from_secs(10),
+    is_server: false,
     heal_mode: HealMode::AllAtOnce,
 };
 /// The wait after the first answer, by which the requests that waited for the first leader have been answered.

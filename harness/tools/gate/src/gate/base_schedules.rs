@@ -18,6 +18,8 @@ use super::time::TimeBudget;
 /// The base is searched for a kind of violation in this many times as many further seeds as the head ran.
 const FURTHER_SEEDS_FACTOR: u64 = 2;
 const MIN_FURTHER_SEEDS: u64 = 1_000;
+/// That search ends after this many failures, which show the base's common kinds.
+const MAX_FURTHER_FAILURES: usize = 300;
 const REPLAY_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The base of a change. Its program is built when the first violation needs it.
@@ -54,6 +56,19 @@ impl Base<'_, '_> {
         }
     }
 
+    /// Returns the base's failures in a batch, or `None` if the change adds the protocol.
+    pub(super) fn failures(
+        &mut self,
+        (batch, protocol): (Batch, &str),
+        progress: &impl Fn(&str),
+    ) -> Result<Option<Failures>, String> {
+        let Some(program) = self.program(protocol, progress)? else { return Ok(None) };
+        let progress = |what: &str| progress(&format!("base: {what}"));
+        let request = |asked| batch.request(Command::new(&program), asked);
+        let ran = batch.run_despite_failures(usize::MAX, protocol, progress, request);
+        Ok(Some(batch.failures(&ran.map_err(|error: ChildError| error.reason())?)))
+    }
+
     /// Compares the head's failures in a batch with the base's. `shown` collects the kinds that the base has shown.
     pub(super) fn compare(
         &mut self,
@@ -62,14 +77,9 @@ impl Base<'_, '_> {
         shown: &mut BTreeSet<Kind>,
         progress: &impl Fn(&str),
     ) -> Result<Comparison, String> {
-        let Some(program) = self.program(protocol, progress)? else { return Ok(Comparison::Known(None)) };
-        let run = |batch: Batch| -> Result<Failures, String> {
-            let progress = |what: &str| progress(&format!("base: {what}"));
-            let ran =
-                batch.run_whole(protocol, progress, |asked| batch.request(Command::new(&program), asked));
-            Ok(batch.failures(&ran.map_err(|error: ChildError| error.reason())?))
+        let Some(before) = self.failures((batch, protocol), progress)? else {
+            return Ok(Comparison::Known(None));
         };
-        let before = run(batch)?;
         if let Some(blame) = head.rise_from(&before, batch.count) {
             return Ok(Comparison::New(blame));
         }
@@ -80,15 +90,15 @@ impl Base<'_, '_> {
             ..batch
         };
         let (mut groups, kinds) = (further.groups(), head.distinct_kinds());
+        let (mut searched, mut failed) = (batch.count, 0);
         while let Some((_, seeds)) = kinds.iter().find(|(kind, _)| !shown.contains(kind)) {
-            let Some(group) = groups.next() else {
-                let reason = format!(
-                    "the base shows nothing of this kind in {} such schedules",
-                    batch.count + further.count
-                );
+            let Some(group) = groups.next().filter(|_| failed < MAX_FURTHER_FAILURES) else {
+                let reason = format!("the base shows nothing of this kind in {searched} such schedules");
                 return Ok(Comparison::New(Blame { seeds: seeds.clone(), reason }));
             };
-            shown.extend(run(group)?.into_kinds());
+            let more = self.failures((group, protocol), progress)?.unwrap_or_default();
+            (searched, failed) = (searched + group.count, failed + more.all().len());
+            shown.extend(more.into_kinds());
         }
         Ok(Comparison::Known(Some(before)))
     }

@@ -142,9 +142,10 @@ impl Batch {
         (0..self.count).step_by(SCHEDULES_PER_GROUP as usize).map(from)
     }
 
-    /// Runs every seed of the batch with `explore`, whatever fails, unless a group is incomplete.
-    pub(super) fn run_whole<E>(
+    /// Runs the seeds with `explore` although they fail, until `max_failures` have failed or a group is incomplete.
+    pub(super) fn run_despite_failures<E>(
         self,
+        max_failures: usize,
         protocol: &str,
         progress: impl Fn(&str),
         mut explore: impl FnMut(Schedules) -> Result<BatchResult, E>,
@@ -162,7 +163,7 @@ impl Batch {
             all.schedules += group.schedules;
             all.findings.extend(group.findings);
             all.undecided.extend(group.undecided);
-            if was_stopped {
+            if was_stopped || all.findings.len() + all.undecided.len() >= max_failures {
                 break;
             }
         }

@@ -22,9 +22,9 @@ const CUT_OFF: &str = "no verdict";
 pub(super) type Kind = (&'static str, String);
 
 /// The failing seeds of one program.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Failures {
-    /// The seeds of each kind, by their first violation.
+    /// The seeds that violate each guarantee, and those of each wording by their first violation.
     seeds: BTreeMap<Kind, BTreeSet<u64>>,
     /// The kinds of all violations, including those that followed another.
     shown: BTreeSet<Kind>,
@@ -52,7 +52,10 @@ impl Failures {
         let mut failures = Failures::default();
         for found in findings {
             failures.shown.extend(found.violations.iter().flat_map(kinds_of));
-            for kind in found.violations.iter().take(1).flat_map(kinds_of) {
+            // The first wording is the closest to the cause.
+            let later =
+                found.violations.iter().skip(1).map(|violation| (violation.promise.name(), String::new()));
+            for kind in found.violations.iter().take(1).flat_map(kinds_of).chain(later) {
                 failures.seeds.entry(kind).or_default().insert(found.seed);
             }
         }
@@ -63,7 +66,7 @@ impl Failures {
         failures
     }
 
-    fn all(&self) -> BTreeSet<u64> {
+    pub(super) fn all(&self) -> BTreeSet<u64> {
         self.seeds.values().flatten().copied().collect()
     }
 
@@ -109,7 +112,9 @@ fn chance_of_at_least(heads: usize, tosses: usize) -> f64 {
 /// The known failures of one protocol, over all its batches.
 #[derive(Default)]
 pub(super) struct KnownFailures {
-    /// The number of the head's failing seeds, by guarantee.
+    /// The number of the head's failing seeds.
+    failing: usize,
+    /// The number of those that violate each guarantee.
     by_guarantee: BTreeMap<&'static str, usize>,
     /// The number of the base's failing seeds, or `None` if the base lacks the protocol.
     of_base: Option<usize>,
@@ -129,6 +134,7 @@ impl KnownFailures {
         for ((guarantee, _), seeds) in head.seeds.iter().filter(|((_, wording), _)| wording.is_empty()) {
             *self.by_guarantee.entry(guarantee).or_default() += seeds.len();
         }
+        self.failing += head.all().len();
         if let Some(base) = base {
             *self.of_base.get_or_insert(0) += base.all().len();
             self.only_on_head += head.all().difference(&base.all()).count();
@@ -138,7 +144,7 @@ impl KnownFailures {
 
     /// Returns one line on the failures among this many schedules, or `None` if there are none.
     pub(super) fn describe(&self, schedules: u64) -> Option<String> {
-        let (command, failing) = (self.command.as_ref()?, self.by_guarantee.values().sum::<usize>());
+        let (command, failing) = (self.command.as_ref()?, self.failing);
         let guarantees =
             Vec::from_iter(self.by_guarantee.iter().map(|(name, seeds)| format!("{name} {seeds}")))
                 .join(", ");
@@ -185,6 +191,14 @@ mod tests {
         let blame = failures(&[(0..60, lost, "a")]).rise_from(&base, 100).unwrap();
         assert_eq!(blame.seeds, BTreeSet::from_iter(30..60));
         assert_eq!(blame.reason, "60 of 100 such schedules fail in this way, and 30 on the base");
+    }
+
+    #[test]
+    fn a_guarantee_that_is_violated_after_a_known_stall_is_new() {
+        let violations =
+            [Promise::Liveness, Promise::Durability].map(|promise| Violation { promise, what: "a".into() });
+        let head = Failures::of(&[FailingSeed { seed: 0, violations: violations.into(), shrunk: None }], &[]);
+        assert!(head.distinct_kinds().contains_key(&(Promise::Durability.name(), String::new())));
     }
 
     #[test]

@@ -150,7 +150,7 @@ impl Gate<'_> {
         }
         let first_other = results.len();
         // Without commits there is no exact tier, so the counts are judged here.
-        let mut timed = TimedWorkloads::new(self.sides.commits.base.is_none());
+        let mut timed = TimedWorkloads::new(self.sides.commits.base.is_none(), self.tolerates_known());
         libraries.iter().for_each(|(sides, _)| timed.add(sides, &workloads, progress));
         comparisons.append(&mut timed.comparisons);
         results.extend(run(&mut comparisons[first_other..], 1.0));

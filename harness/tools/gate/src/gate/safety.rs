@@ -126,6 +126,12 @@ pub fn judge_safety(
     Ok((found.judged, found.findings, found.notes))
 }
 
+/// The first seeds of a batch. If half of them fail, and the base fails in just the same way, further seeds would take long and
+/// could hardly show a new bug among the old ones.
+const SAMPLE_SEEDS: u64 = 20;
+/// The number of failing seeds after which a batch is compared with the base without its other seeds.
+const ENOUGH_FAILURES: usize = 100;
+
 /// The seeds of one run of the tier.
 struct SeedRunner<'a, 'c> {
     policy: &'a SafetyPolicy,
@@ -221,11 +227,29 @@ impl SeedRunner<'_, '_> {
             done.insert((asked.first_seed, asked.count), explored.clone());
             Ok::<_, ExploreError>(explored)
         };
+        if let Some(base) = &mut self.base {
+            let sample = Batch { count: batch.count.min(SAMPLE_SEEDS), ..batch };
+            let failures =
+                sample.failures(&sample.run_despite_failures(usize::MAX, name, progress, &mut explore)?);
+            let fails_often = 2 * failures.all().len() as u64 >= SAMPLE_SEEDS;
+            if fails_often
+                && base
+                    .failures((sample, name), progress)
+                    .is_ok_and(|before| before.as_ref() == Some(&failures))
+            {
+                known.failures.add(&failures, Some(&failures), |seed| batch.row_and_command(name, seed).1);
+                return Ok(BatchResult { schedules: sample.count, ..BatchResult::default() });
+            }
+        }
+        let mut batch = batch;
         let (mut explored, mut why_new) = (batch.run(name, progress, &mut explore)?, None);
         let has_failed =
             !(explored.findings.is_empty() && explored.undecided.is_empty() || interrupt::requested());
         if let Some(base) = self.base.as_mut().filter(|_| has_failed) {
-            let mut all = batch.run_whole(name, progress, &mut explore)?;
+            let mut all = batch.run_despite_failures(ENOUGH_FAILURES, name, progress, &mut explore)?;
+            if all.findings.len() + all.undecided.len() >= ENOUGH_FAILURES {
+                batch.count = all.schedules + all.undecided.len() as u64;
+            }
             let failures = batch.failures(&all);
             match base.compare((batch, name), &failures, &mut known.kinds_of_base, progress) {
                 Ok(Comparison::Known(before)) => {

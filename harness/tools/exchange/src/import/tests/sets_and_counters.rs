@@ -94,10 +94,14 @@ fn a_counter_stays_between_what_is_acknowledged_and_what_is_attempted() {
 }
 
 #[test]
-fn a_counter_falls_only_by_a_negative_addition() {
+fn a_counter_moves_between_two_reads_as_the_additions_do() {
     let with = |other| sequence(&["info 0 add 1", other, "final 2 read 1", "final 3 read 0"]);
-    assert_verdict(&with("fail 1 add -1"), Unsafe("and later 0 to that in line 7, but no additions explain"));
+    assert_verdict(
+        &with("fail 1 add -1"),
+        Unsafe("and later 0 to that in line 7, but the additions between"),
+    );
     assert_verdict(&sequence(&["info 0 add 1", "1 read 0", "1 read 1"]), Safe("1 counter"));
+    assert_verdict(&sequence(&["info 0 add 1", "1 read 1", "2 add 1", "1 read 1"]), Unsafe("and later 1"));
 }
 
 #[test]

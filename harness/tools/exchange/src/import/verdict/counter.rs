@@ -5,6 +5,8 @@
 //! the counter converges only eventually, so the other reads may also miss acknowledged additions, until a final read
 //! has followed these. Between two reads that may not lag, the counter moves only as far as additions can move it.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use super::{
     HistoryChecker, NIL, Operation, OperationKind, OperationOutcome, UnexplainedResult,
     count_additions_after, failed_final_read,
@@ -66,32 +68,74 @@ fn least_sums(mut changes: Vec<(usize, i128)>, reads: &[Numbered]) -> Vec<i128> 
     reads.iter().map(least).collect()
 }
 
-/// Returns two reads, one after the other, between which the counter has fallen or risen further than all additions can explain
-/// that may have taken effect meanwhile. `reads` must be ordered by their ends.
-fn unexplained_move<'a>(adds: &[Numbered], reads: &[Numbered<'a>]) -> Option<[Numbered<'a>; 2]> {
-    [1, -1].into_iter().find_map(|sign: i128| {
-        // With the sign -1, a rise counts as a fall.
-        let falls_before = |moment_of: fn(&Operation) -> Option<usize>| {
-            let falls =
-                adds.iter().filter_map(|(add, by)| Some((moment_of(add)?, (sign * i128::from(*by)).min(0))));
-            let mut sums = Vec::from_iter(falls.chain([(0, 0)]));
-            sums.sort_unstable();
-            (1..sums.len()).for_each(|index| sums[index].1 += sums[index - 1].1);
-            move |end: usize| {
-                sums[..sums.partition_point(|(moment, _)| *moment < end)].last().map_or(0, |(_, sum)| *sum)
+/// The highest of the values that reads have returned, each raised by the additions that began after it and are acknowledged.
+#[derive(Default)]
+struct Highest<'a> {
+    /// The reads that exceed all earlier ones, by their ends, each with its lead over the previous.
+    records: BTreeMap<usize, (i128, Numbered<'a>)>,
+    value: i128,
+}
+
+impl<'a> Highest<'a> {
+    fn push(&mut self, ended: usize, value: i128, read: Numbered<'a>) {
+        if self.records.is_empty() || value > self.value {
+            self.records.insert(ended, (value - self.value, read));
+            self.value = value;
+        }
+    }
+
+    /// Raises the reads that ended before `began`.
+    fn raise(&mut self, began: usize, mut amount: i128) {
+        if self.records.range(..began).next().is_none() {
+            return;
+        }
+        while let Some((&ended, (lead, _))) = self.records.range_mut(began..).next() {
+            if *lead > amount {
+                *lead -= amount;
+                return;
             }
-        };
-        let (begun, acknowledged) = (falls_before(|add| Some(add.began)), falls_before(|add| add.ended));
-        // For each read, the highest value up to it without the falls that were certain by then.
-        let mut highest: Vec<(i128, Numbered)> = Vec::new();
-        reads.iter().find_map(|&(read, value)| {
-            let earlier =
-                highest[..reads.partition_point(|(other, _)| other.ended < Some(read.began))].last().copied();
-            let own = (sign * i128::from(value) - acknowledged(read.began), (read, value));
-            highest.push(highest.last().copied().filter(|high| high.0 >= own.0).unwrap_or(own));
-            let most = sign * i128::from(value) - begun(read.ended?);
-            earlier.filter(|(high, _)| *high > most).map(|(_, first)| [first, (read, value)])
-        })
+            amount -= *lead;
+            self.records.remove(&ended);
+        }
+        self.value += amount;
+    }
+}
+
+/// Returns two reads, one after the other, whose difference lacks an addition between them, or exceeds all additions that may
+/// have taken effect meanwhile.
+fn unexplained_move<'a>(adds: &[Numbered], reads: &[Numbered<'a>]) -> Option<[Numbered<'a>; 2]> {
+    let of_operations = adds.iter().chain(reads).enumerate();
+    let moments = of_operations
+        .flat_map(|(index, (one, _))| [(Some(one.began), false, index), (one.ended, true, index)]);
+    let moments = BTreeSet::from_iter(moments.filter_map(|(at, is_end, index)| Some((at?, is_end, index))));
+    // This looks for a later read that is too low. With the sign -1, it finds one that is too high.
+    [1, -1].into_iter().find_map(|sign: i128| {
+        let (mut highest, mut open_reads) = (Highest::default(), BTreeMap::new());
+        // The sums of the negative additions that have begun, and of those that are acknowledged.
+        let (mut begun, mut acknowledged) = (0, 0);
+        for &(at, is_end, index) in &moments {
+            let Some(&read) = index.checked_sub(adds.len()).map(|index| &reads[index]) else {
+                let (add, amount) = (adds[index].0, sign * i128::from(adds[index].1));
+                match (is_end, amount < 0) {
+                    (false, true) => begun += amount,
+                    (true, true) => acknowledged += amount,
+                    (true, false) => highest.raise(add.began, amount),
+                    (false, false) => {}
+                }
+                continue;
+            };
+            let value = sign * i128::from(read.1);
+            if !is_end {
+                let earlier = highest.records.last_key_value().map(|(_, (_, first))| (highest.value, *first));
+                open_reads.insert(index, (acknowledged, earlier));
+            } else if let Some((included, earlier)) = open_reads.remove(&index) {
+                if let Some((_, first)) = earlier.filter(|(least, _)| value - begun < *least) {
+                    return Some([first, read]);
+                }
+                highest.push(at, value - included, read);
+            }
+        }
+        None
     })
 }
 
@@ -153,7 +197,7 @@ pub(super) fn check(checker: &mut HistoryChecker, name: &str, operations: &[Oper
         reads.retain(|(read, _)| !may_lag(read));
         if let Some([(first, before), (second, after)]) = unexplained_move(&adds, &reads) {
             let reason = format!(
-                "{name} returned {before} to the read invoked in {}, and later {after} to that in {}, but no additions explain the difference",
+                "{name} returned {before} to the read invoked in {}, and later {after} to that in {}, but the additions between them do not explain that",
                 first.location, second.location
             );
             let named = vec![first.location, second.location];

@@ -2,7 +2,7 @@
 
 use consensus_bench_paired::workloads::{Surveyed, survey};
 use consensus_bench_paired::{BlockQuantity, ComparisonError, PairedComparison, SideFailure};
-use consensus_bench_run::workloads::Workload;
+use consensus_bench_run::workloads::{Workload, WorkloadOutcome};
 
 use super::judging::unfinished_finding;
 use super::rows::{ProtocolSides, judged_quantities};
@@ -14,6 +14,8 @@ use crate::report::{Finding, TierReport};
 pub(super) struct TimedWorkloads {
     pub(super) comparisons: Vec<PairedComparison>,
     judges_counts: bool,
+    /// Whether a violation that the base has too leaves its workload out instead of blocking.
+    tolerates_known: bool,
     surveys: Vec<(String, Vec<Surveyed>)>,
     judged: usize,
     findings: Vec<Finding>,
@@ -21,8 +23,8 @@ pub(super) struct TimedWorkloads {
 }
 
 impl TimedWorkloads {
-    pub(super) fn new(judges_counts: bool) -> TimedWorkloads {
-        TimedWorkloads { judges_counts, ..TimedWorkloads::default() }
+    pub(super) fn new(judges_counts: bool, tolerates_known: bool) -> TimedWorkloads {
+        TimedWorkloads { judges_counts, tolerates_known, ..TimedWorkloads::default() }
     }
 
     /// Surveys the workloads of a protocol that the policy does not ignore, and adds their comparisons.
@@ -56,6 +58,12 @@ impl TimedWorkloads {
         };
         for one in &surveyed {
             let row = one.workload.row(protocol);
+            if self.tolerates_known
+                && one.outcomes.iter().all(|side| matches!(side, WorkloadOutcome::Unsafe(_)))
+            {
+                self.notes.push(format!("{row} is not timed: it violates a guarantee on both sides"));
+                continue;
+            }
             self.findings
                 .extend(one.failure().map(|failure| unfinished_finding(&row, &failure, sides.policy)));
             self.notes.extend(one.reason_not_timed().map(|reason| format!("{row} is not timed: {reason}")));

@@ -3,6 +3,7 @@
 //! It can if cargo has built it with the gate's flags and finds it up to date, and every file of the repository that the
 //! build has read is as the commit has it.
 
+use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
@@ -56,6 +57,10 @@ pub(in crate::gate) fn if_built_from(
                 && std::fs::read(&file).ok()? == std::fs::read(head.top.join(place)).ok()?,
         )
     };
+    // Cargo's list has no manifests.
+    let folders = BTreeSet::from_iter(sources.iter().flat_map(|file| file.ancestors()).chain([&*workspace]));
+    let manifests = folders.into_iter().map(|folder| folder.join("Cargo.toml")).filter(|file| file.is_file());
+    let settings = Vec::from_iter(settings.chain(manifests)).into_iter();
     let mut files = sources
         .into_iter()
         .map(|file| (file, true))

@@ -208,8 +208,12 @@ impl Object<'_> {
                     !self.history.precedes(add, first) && !self.history.precedes(second, add)
                 })
             };
-            let [fall, rise] =
-                [i64::min, i64::max].map(|part| between().map(|(_, amount)| part(amount, 0)).sum::<i64>());
+            let is_certain = |add| self.history.precedes(first, add) && self.history.precedes(add, second);
+            let [fall, rise] = [i64::min, i64::max].map(|part| {
+                between()
+                    .map(|(add, amount)| if is_certain(add) { amount } else { part(amount, 0) })
+                    .sum::<i64>()
+            });
             !self.history.precedes(first, second)
                 || (fall..=rise).contains(&(second.answer[0] - first.answer[0]))
         };
