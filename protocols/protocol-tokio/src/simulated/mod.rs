@@ -117,9 +117,11 @@ impl Runtime {
         if let Some(message) = panic {
             std::panic::resume_unwind(Box::new(LaunchError::Library(message)));
         }
-        // Tokio waits for whole ticks from the start of the current one.
+        // Tokio waits for whole ticks from the start of the current one, and since version 1.55 from now until a tick.
         let tick = Time(now.0 - (now.0 - self.started.0) % TICK_NS);
-        self.next_timer = wait.filter(|wait| *wait < YEAR).map(|wait| tick + wait);
+        self.next_timer = wait
+            .filter(|wait| *wait < YEAR)
+            .map(|wait| Time(tick.0 + (wait.as_nanos() as u64).next_multiple_of(TICK_NS)));
         Ok(())
     }
 
@@ -171,7 +173,7 @@ fn self_test() -> Result<SelectSeed, &'static str> {
         let task = task.map_err(|_| NOT_INTERCEPTED)?;
         let mut run =
             |now| runtime.run_until_idle(now).ok().map(|()| (task.is_finished(), runtime.next_timer));
-        let seen = [run(start), run(start + sleep)];
+        let seen = [run(start + Duration::from_micros(400)), run(start + sleep)];
         (seen == [Some((false, Some(start + sleep))), Some((true, None))])
             .then_some(select_seed)
             .ok_or(NOT_INTERCEPTED)
