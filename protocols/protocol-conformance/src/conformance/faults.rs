@@ -57,11 +57,15 @@ pub async fn requests_that_became_late_at_a_paused_replica_end(protocol: &dyn Pr
     bench.inject(Fault::Pause(leader)).await;
     let patience = Duration::from_millis(20);
     let (late, deadline) = (bench.submit_for(50, patience), Instant::now() + patience);
+    // On a busy machine those may all expire before a replica has them, and some protocols keep an idle leader.
+    let waiting = bench.submit(1);
     bench.another_leader(leader).await;
     bench.until("the deadline to pass", |_| Instant::now() > deadline).await;
     bench.inject(Fault::Resume(leader)).await;
     bench.outcomes(late).await;
     // A new leader may be unable to commit entries of earlier terms until it commits one of its own.
+    bench.commit(1).await;
+    bench.outcomes(waiting).await;
     bench.commit(1).await;
     bench.agree(size(protocol)).await;
     bench.stop().await;
