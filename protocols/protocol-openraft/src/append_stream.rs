@@ -15,7 +15,7 @@ use openraft::async_runtime::AsyncRuntime;
 use openraft::base::BoxStream;
 use openraft::errors::NetworkError;
 use openraft::impls::TokioRuntime;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::AppendEntriesRequest;
 use openraft::type_config::TypeConfigExt;
 use openraft::{Instant, OptionalSend, RPCTypes};
 use protocol_core::ReplicaId;
@@ -25,7 +25,7 @@ use crate::network::{CallError, Endpoint, timed_out};
 use crate::types::{Raft, Rpc, TypeConfig, entries_len};
 
 type Request = AppendEntriesRequest<TypeConfig>;
-type AppendResult = StreamAppendResult<TypeConfig>;
+type AppendResult = openraft::raft::AppendResult<TypeConfig>;
 type Moment = InstantOf<TypeConfig>;
 type Sleep = SleepOf<TypeConfig>;
 
@@ -184,6 +184,7 @@ impl Incoming {
             let mut results = std::pin::pin!(raft.stream_append(requests).enumerate());
             // An error means that the replica has stopped, so it sends no more responses.
             while let Some((sequence, Ok(result))) = results.next().await {
+                let result = result.map_err(Into::into);
                 sender_of_results.send(from, Rpc::Appended { stream, sequence: sequence as u64, result });
             }
         });

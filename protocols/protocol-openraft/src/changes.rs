@@ -79,16 +79,6 @@ impl ChangeExecutor {
         if members.get_joint_config()[..] == [wanted.clone()] {
             return Some(());
         }
-        // A leader whose removal is committed would still accept a change, but a debug assertion in the library forbids
-        // that.
-        if !now.committed_membership_config.voter_ids().any(|voter| voter == now.id) {
-            members.get_node(&now.id)?;
-        }
-        // Finish the change that an earlier leader began. The library would otherwise go from its joint configuration to
-        // another and on to `wanted` in one call, even if the first step removes this leader.
-        if let [_, begun] = &members.get_joint_config()[..] {
-            return self.raft.change_membership(begun.clone(), self.keeps_learners).await.ok().map(drop);
-        }
         for &new in wanted.difference(&members.voter_ids().collect()) {
             if members.get_node(&new).is_none() {
                 self.raft.add_learner(new, (), false).await.ok()?;

@@ -27,7 +27,7 @@ const MAX_SKIPS: u32 = 1_000;
 
 type Deadline = <TokioRuntime as AsyncRuntime>::Instant;
 
-/// Counts a skipped sleep, and returns whether it is within the limit. The library's ticker can also be less than
+/// Counts a skipped sleep, and returns whether it is within the limit. A timer of the library can also be less than
 /// [`MIN_SLEEP`] from its deadline. It then asks for the same sleep again, and would do so for ever.
 fn may_skip(deadline: Deadline) -> bool {
     thread_local!(static SKIPPED: Cell<Option<(Deadline, u32)>> = const { Cell::new(None) });

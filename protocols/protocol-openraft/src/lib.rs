@@ -99,7 +99,7 @@ pub struct Openraft;
 impl Protocol for Openraft {
     fn descriptor(&self) -> Descriptor {
         Descriptor {
-            implementation: "openraft 0.10.0-alpha.37",
+            implementation: "openraft 0.10.2",
             tolerates: |n, _| n.saturating_sub(1) / 2,
             commit_means: "in the log of a majority, durably when the storage is, and applied by the leader",
             // The library does not expose its quorum sets, only its voters, which are all replicas. Each step needs a
@@ -243,7 +243,7 @@ fn configure(timing: Timing, settings: &Settings, one_way: Duration) -> Result<C
         install_snapshot_timeout: millis("longest election time-out", election_max * 2)?,
         max_payload_entries: whole(&MAX_PAYLOAD_ENTRIES),
         max_append_entries: Some(whole(&MAX_APPEND_ENTRIES)),
-        api_batch_capacity: whole(&API_BATCH_ENTRIES),
+        api_batch_capacity: Some(whole(&API_BATCH_ENTRIES)),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(whole(&SNAPSHOT_INTERVAL_ENTRIES)),
         max_in_snapshot_log_to_keep: whole(&KEPT_ENTRIES),
         // Otherwise a restarted leader would resume without an election and with a stale application, because this log
@@ -287,6 +287,7 @@ mod tests {
             // The library's documentation advises this for a log that does not store the commit index.
             enable_leader_restore: Some(false),
             enable_pre_vote: Some(theirs.enable_pre_vote.unwrap_or(false)),
+            api_batch_capacity: Some(theirs.api_batch_capacity.unwrap_or(4096)),
             ..theirs
         };
         assert_eq!(format!("{ours:#?}"), format!("{expected:#?}"));

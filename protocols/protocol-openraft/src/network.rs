@@ -16,8 +16,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout};
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use openraft::{AsyncRuntime, OptionalSend, RPCTypes};
 use protocol_core::{Network, ReplicaId, locked};
@@ -156,7 +156,7 @@ impl Endpoint {
                 self.handle_append(from, stream, sequence, request);
             }
             Rpc::Appended { stream, sequence, result } => {
-                self.pass_to_stream(stream, Reply::Result(sequence, result));
+                self.pass_to_stream(stream, Reply::Result(sequence, result.map_err(Into::into)));
             }
             Rpc::Broken { stream } => self.pass_to_stream(stream, Reply::Broken),
             Rpc::Ask { number, question } => {
@@ -210,8 +210,12 @@ impl Endpoint {
     async fn answer(&self, question: Question) -> Option<Answer> {
         let raft = self.raft.get()?;
         Some(match question {
-            Question::Heartbeat(request) => Answer::Heartbeat(raft.append_entries(request).await.ok()?),
-            Question::Append(request) => Answer::Append(raft.append_entries(request).await.ok()?),
+            Question::Heartbeat(request) => {
+                Answer::Heartbeat(raft.append_entries(request).await.ok()?.map_err(Into::into))
+            }
+            Question::Append(request) => {
+                Answer::Append(raft.append_entries(request).await.ok()?.map_err(Into::into))
+            }
             Question::Vote(request) => Answer::Vote(raft.vote(request).await.ok()?),
             Question::PreVote(request) => Answer::Vote(raft.pre_vote(request).await.ok()?),
             Question::TransferLeader(request) => {
@@ -315,10 +319,9 @@ impl Link {
         &self,
         request: AppendEntriesRequest<TypeConfig>,
         response_timeout: Duration,
-    ) -> Result<StreamAppendResult<TypeConfig>, CallError> {
-        let known = request.prev_log_id;
+    ) -> Result<AppendResult<TypeConfig>, CallError> {
         let expected = |answer| match answer {
-            Answer::Heartbeat(response) => Some(response.into_stream_result(known, known)),
+            Answer::Heartbeat(response) => Some(response.map_err(Into::into)),
             _ => None,
         };
         self.ask(Question::Heartbeat(request), RPCTypes::AppendEntries, response_timeout, expected).await
@@ -352,9 +355,9 @@ impl RaftNetworkV2<TypeConfig> for Link {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, CallError> {
+    ) -> Result<AppendResult<TypeConfig>, CallError> {
         let expected = |answer| match answer {
-            Answer::Append(response) => Some(response),
+            Answer::Append(response) => Some(response.map_err(Into::into)),
             _ => None,
         };
         self.endpoint.note_sent(&request);
@@ -367,7 +370,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, CallError>>, CallError>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<TypeConfig>, CallError>>, CallError>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {

@@ -23,7 +23,7 @@ use crate::network::{Carrier, Endpoint, Links, TransportConfig};
 use crate::reads::Reads;
 use crate::responder::{PendingRequests, fail_expired};
 use crate::state_machine::StateMachine;
-use crate::types::{Raft, Rpc, TypeConfig};
+use crate::types::{Raft, Rpc};
 
 /// The maximum number of requests that are accepted at once.
 const MAX_ACCEPT_BATCH: usize = 1024;
@@ -169,10 +169,11 @@ impl Incarnation {
         let links = Links(endpoint.clone());
         let (config, logged) = (context.config.clone(), log.clone());
         let built = endpoint.tasks.gate.guard(Box::pin(async {
-            let raft = Raft::build(u64::from(id.0), config, links, logged, machine).await?;
-            endpoint.serve_with(raft.clone());
-            raft.run();
-            Ok::<_, Fatal<TypeConfig>>(raft)
+            let raft = Raft::build(u64::from(id.0), config, links, logged, machine).await;
+            raft.inspect(|raft| {
+                endpoint.serve_with(raft.clone());
+                raft.run();
+            })
         }));
         let raft = built.await.map_err(|error| LaunchError::Library(error.to_string()))?;
 

@@ -10,7 +10,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use openraft::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, ConflictHint, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{EntryPayload, OptionalSend, RaftTypeConfig};
@@ -35,7 +35,9 @@ impl<E: Environment> RaftTypeConfig for TypeConfig<E> {
     type Term = u64;
     type LeaderId = openraft::impls::leader_id_std::LeaderId<u64, u64>;
     type Vote = openraft::impls::Vote<Self::LeaderId>;
-    type Payload = EntryPayload<Proposal, u64, ()>;
+    type Membership = openraft::impls::Membership<u64, ()>;
+    type MembershipEdit = openraft::impls::ChangeMembers<u64, ()>;
+    type Payload = EntryPayload<Proposal, Self::Membership>;
     type Entry = openraft::impls::Entry<openraft::alias::CommittedLeaderIdOf<Self>, Self::Payload>;
     type AsyncRuntime = E::Runtime;
     type Responder<T>
@@ -115,7 +117,7 @@ pub enum Rpc {
         /// The position of the request. A success also acknowledges all earlier requests.
         sequence: u64,
         /// The result of the request.
-        result: StreamAppendResult<TypeConfig>,
+        result: Appended,
     },
     /// The receiver of a stream has detected a lost request, so the sender must start another stream.
     Broken {
@@ -168,9 +170,9 @@ pub enum Question {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Answer {
     /// The answer to [`Question::Heartbeat`].
-    Heartbeat(AppendEntriesResponse<TypeConfig>),
+    Heartbeat(Appended),
     /// The answer to [`Question::Append`].
-    Append(AppendEntriesResponse<TypeConfig>),
+    Append(Appended),
     /// The answer to [`Question::Vote`] and [`Question::PreVote`].
     Vote(VoteResponse<TypeConfig>),
     /// The answer to [`Question::Snapshot`].
@@ -179,6 +181,45 @@ pub enum Answer {
     TransferLeader(TransferLeaderResponse<TypeConfig>),
     /// The answer to [`Question::Connect`].
     Connected,
+}
+
+/// The answer to an append: the last entry that the follower accepted, or the reason why it rejected the request.
+pub type Appended = Result<Option<LogId>, Rejection>;
+
+/// The library's [`AppendError`] in a form that can be sent. The library leaves its encoding to the transport.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Rejection {
+    /// The follower lacks the entry that precedes the request's entries.
+    Conflict {
+        /// That entry.
+        log_id: LogId,
+        /// Entries that the follower has, which shorten the leader's search for a common one.
+        hint: Option<Vec<LogId>>,
+    },
+    /// The follower has voted in a later term.
+    HigherVote(Vote),
+}
+
+impl From<AppendError<TypeConfig>> for Rejection {
+    fn from(error: AppendError<TypeConfig>) -> Self {
+        match error {
+            AppendError::Conflict { log_id, hint } => {
+                Rejection::Conflict { log_id, hint: hint.map(|hint| hint.log_ids) }
+            }
+            AppendError::HigherVote(vote) => Rejection::HigherVote(vote),
+        }
+    }
+}
+
+impl From<Rejection> for AppendError<TypeConfig> {
+    fn from(rejection: Rejection) -> Self {
+        match rejection {
+            Rejection::Conflict { log_id, hint } => {
+                AppendError::Conflict { log_id, hint: hint.map(ConflictHint::new) }
+            }
+            Rejection::HigherVote(vote) => AppendError::HigherVote(vote),
+        }
+    }
 }
 
 impl Message for Rpc {
@@ -319,7 +360,6 @@ mod tests {
     use std::collections::BTreeMap;
 
     use openraft::Membership;
-    use openraft::raft::StreamAppendError;
     use protocol_core::CommandId;
 
     use super::*;
@@ -367,8 +407,14 @@ mod tests {
                 result: Ok(Some(log_id(3, number))),
             });
         }
-        let refused = Err(StreamAppendError::HigherVote(Vote::new(4, 2)));
-        assert_round_trip(Rpc::Appended { stream: 1, sequence: 9, result: refused });
+        let hint = Some(ConflictHint::new(vec![log_id(1, 2), log_id(2, 4)]));
+        for error in
+            [AppendError::HigherVote(Vote::new(4, 2)), AppendError::Conflict { log_id: log_id(3, 7), hint }]
+        {
+            let rejection = Rejection::from(error.clone());
+            assert_eq!(AppendError::from(rejection.clone()), error);
+            assert_round_trip(Rpc::Appended { stream: 1, sequence: 9, result: Err(rejection) });
+        }
         let snapshot = Question::Snapshot {
             vote: Vote::new_committed(1, 0),
             meta: SnapshotMeta { last_log_id: Some(log_id(1, 5)), ..SnapshotMeta::default() },
