@@ -48,7 +48,7 @@ const outside = () => {
 const lateAnswer = () => {
   const table = document.querySelector("table");
   // The page of a finding begins with its story instead.
-  if (document.querySelector("pre.story")) return [];
+  if (document.querySelector(".diagram.story")) return [];
   if (!table?.closest("main > :is(#summary, #differences):first-child")) return ["the first table is not the summary"];
   const { bottom } = [...table.tBodies[0].rows].slice(0, 4).at(-1).getBoundingClientRect();
   return table.checkVisibility() && bottom <= innerHeight ? [] : ["the summary is not on the first screen"];
@@ -199,13 +199,15 @@ async function followed(browser, path) {
   const page = await open(browser, path, { scripts: false });
   const shown = async (selector) => (await Promise.all((await page.$$(selector)).map((one) => one.boundingBox()))).filter((box) => box);
   if ((await shown(".details")).length) fault(`${path}: details show before a click`);
-  const [[frame], last] = [await shown(".diagram"), (await shown(".row.culprit")).at(-1)];
+  const [[frame], last] = [await shown(".from-end"), (await shown(".from-end .row.culprit")).at(-1)];
   if (last.y < frame.y || last.y > frame.y + frame.height) fault(`${path}: the diagram does not open at the violation`);
+  const marked = async (diagram) => (await shown(`${diagram} .row.culprit`)).length;
+  if ((await marked(".story")) !== (await marked(".from-end"))) fault(`${path}: the first diagram lacks a marked step`);
   await (await page.$$(".story a")).at(-1).click();
   const [row] = await shown(".row.culprit:target");
   if (!row || row.y < 0 || row.y > 900) fault(`${path}: a click on the last step does not show its row`);
   if ((await shown(".details")).length !== 1) fault(`${path}: a click does not show the details of one step`);
-  for (const part of [".lane.leads", ".row.fault", ".marks.path .message"]) {
+  for (const part of [".head", ".lane.leads", ".row.fault", ".marks.path .message"]) {
     if (!(await page.$(part))) fault(`${path}: the diagram has no ${part}`);
   }
   await page.close();
@@ -220,7 +222,7 @@ try {
   for (const path of paths) {
     await inEveryLook(browser, path);
     const text = readFileSync(path, "utf8");
-    if (text.includes('<pre class="story"')) {
+    if (text.includes('class="diagram story"')) {
       await followed(browser, path);
     } else {
       // A baseline's page has no charts if nothing was timed.

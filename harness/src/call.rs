@@ -1,10 +1,10 @@
 //! State shared by the bench targets of one `cargo bench`, which is identified by cargo's process. Each target measures
 //! and judges its own rows. The targets share only an HTML report and a record of whether the filter has matched.
 
-use consensus_bench_data::caller::calling_cargo;
 use consensus_bench_data::files::{Document, FileError};
 use consensus_bench_data::inner::ToInner;
-use consensus_bench_data::store::{RESULTS_FILE, Store};
+use consensus_bench_process::caller::calling_cargo;
+use consensus_bench_store::{RESULTS_FILE, Store};
 use serde::{Deserialize, Serialize};
 
 /// The file in the store's home that lists the runs of the last invocation.
@@ -87,7 +87,6 @@ impl Call {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
 
     use consensus_bench_data::files;
 
@@ -121,7 +120,7 @@ mod tests {
         let store = Store { home: home.path().into(), committed: None, fingerprint: String::new() };
         let run = |label| {
             let folder = store.create_run(label).unwrap();
-            let mut results = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
+            let mut results = files::sample_run();
             results.run_id.clone_from(&folder.id);
             folder.write_results(&results).unwrap();
             folder.id

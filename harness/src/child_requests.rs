@@ -1,13 +1,9 @@
 //! Runs parts of a measurement in child processes. A suite's executable that is started as a
-//! [child](consensus_bench_data::child) ignores its arguments and answers the parent's request.
+//! [child](consensus_bench_process::child) ignores its arguments and answers the parent's request.
 
 use std::process::ExitCode;
 
-use consensus_bench_data::child::VARIABLE;
-use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, refuse_aborting_panics};
-use consensus_bench_data::output::{note, say};
 use consensus_bench_data::plan::Plan;
-use consensus_bench_data::printed;
 use consensus_bench_explore::{ExploreError, ScheduleSeries, TraceRequest};
 use consensus_bench_gate::gate::instructions::count_work;
 use consensus_bench_gate::gate::run_schedules;
@@ -15,6 +11,10 @@ use consensus_bench_paired::measure_row_block;
 use consensus_bench_paired::request::ChildRequest;
 use consensus_bench_paired::turns::run_as_child;
 use consensus_bench_paired::workloads::WorkloadsError;
+use consensus_bench_process::child::VARIABLE;
+use consensus_bench_process::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, refuse_aborting_panics};
+use consensus_bench_process::output::{note, say};
+use consensus_bench_process::printed;
 use consensus_bench_profile::{run_life_here, sample_block, sample_workloads};
 use consensus_bench_run::block::count_flushes;
 use consensus_bench_run::run::{Limits, RunError};
@@ -37,8 +37,8 @@ enum AnswerError {
     Explore(#[from] ExploreError),
     #[error(transparent)]
     Workloads(#[from] WorkloadsError),
-    #[error("{0}")]
-    Replica(String),
+    #[error(transparent)]
+    Replica(#[from] anyhow::Error),
 }
 
 impl AnswerError {
@@ -126,14 +126,8 @@ fn handle_request(suite: &Suite) -> Result<String, AnswerError> {
             serde_json::to_string(&asked.answer(known)?)?
         }
         ChildRequest::Turns(asked) => serde_json::to_string(&run_as_child(suite, *asked)?)?,
-        ChildRequest::Host(asked) => {
-            serde_json::to_string(&asked.serve(suite).map_err(AnswerError::Replica)?)?
-        }
-        ChildRequest::Generator(asked) => {
-            serde_json::to_string(&asked.serve(suite).map_err(AnswerError::Replica)?)?
-        }
-        ChildRequest::Replica(asked) => {
-            serde_json::to_string(&asked.serve(suite).map_err(AnswerError::Replica)?)?
-        }
+        ChildRequest::Host(asked) => serde_json::to_string(&asked.serve(suite)?)?,
+        ChildRequest::Generator(asked) => serde_json::to_string(&asked.serve(suite)?)?,
+        ChildRequest::Replica(asked) => serde_json::to_string(&asked.serve(suite)?)?,
     })
 }

@@ -37,9 +37,8 @@ use consensus_bench_advise::command::{explain, tune};
 use consensus_bench_command::{
     Format, Source, admit, age, failure, lists, overrides, settings, step_line, store, values,
 };
-use consensus_bench_data::exit::{EXIT_OK, EXIT_USAGE, final_code, with_final_code};
-use consensus_bench_data::output::{check_stdout, note, printable, with_own_command};
-use consensus_bench_data::{child, scenario};
+use consensus_bench_data::escape::printable;
+use consensus_bench_data::scenario;
 use consensus_bench_exchange::command::{export, import, mcp, receipt};
 use consensus_bench_explore::command as explore;
 use consensus_bench_gate::command::{calibrate_gate, coverage, gate, prove};
@@ -47,6 +46,9 @@ use consensus_bench_history::command as history;
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
 use consensus_bench_model::command::{accuracy, check, model, quorums, validate};
 use consensus_bench_paired::command::MeasureBlock;
+use consensus_bench_process::child;
+use consensus_bench_process::exit::{EXIT_OK, EXIT_USAGE, final_code, with_final_code};
+use consensus_bench_process::output::{check_stdout, note, with_own_command};
 use consensus_bench_profile::command as profile;
 use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::Suite;
@@ -316,7 +318,7 @@ fn run_command(suite: &Suite, mut command: Subcommands, definition: clap::Comman
     manifests::refuse_folders(names::protocol_arguments(&mut command), suite)?;
     // The server takes over this process with its streams.
     if !matches!(command, Subcommands::Mcp) {
-        consensus_bench_data::printed::divert(|| store().home);
+        consensus_bench_process::printed::divert(|| store().home);
     }
     let run = || match command {
         Subcommands::List { protocols, source, format } => list::list(suite, &protocols, &source, format),

@@ -17,23 +17,21 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use consensus_bench_baseline::RuleOverrides;
 use consensus_bench_data::analysis::analysis_of;
-use consensus_bench_data::exit::{
-    EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, print_violations, unless_interrupted,
-};
+use consensus_bench_data::escape::printable;
 use consensus_bench_data::files::write_results;
-use consensus_bench_data::output::{has_failed, note, printable, say};
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::{Knob, Manifest, Outcome, SCHEMA_VERSION};
 use consensus_bench_data::row::{Build, Row, Run};
-use consensus_bench_data::store::{
-    NamedRuns, RunFolder, SaveReport, Store, StoreError, check_name, git_commit, note_program,
-};
 use consensus_bench_data::{machine, topology};
 use consensus_bench_history::{History, Retention};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::{Progress, ProgressLine, Verbosity};
 use consensus_bench_load::quantity::counted;
 use consensus_bench_paired::fresh_life::run_with_fresh_lives;
+use consensus_bench_process::exit::{
+    EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, print_violations, unless_interrupted,
+};
+use consensus_bench_process::output::{has_failed, note, say};
 use consensus_bench_released::pair::Pair;
 use consensus_bench_released::results::RunResults;
 use consensus_bench_run::admission::Admission;
@@ -42,6 +40,9 @@ use consensus_bench_run::job::Job;
 use consensus_bench_run::place::typed_arguments;
 use consensus_bench_run::settle::scaled_job_of;
 use consensus_bench_run::suite::Registration;
+use consensus_bench_store::{
+    NamedRuns, RunFolder, SaveReport, Store, StoreError, check_name, git_commit, note_program,
+};
 use overview::Overview;
 use pace::WriteThrottle;
 use protocol_core::Descriptor;

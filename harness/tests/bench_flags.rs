@@ -177,7 +177,10 @@ fn try_flag(flag: &str, at: &Workspace) {
             // Equal programs are timed only if their settings differ.
             at.edit("a", "brief", |stored| stored["results"][0]["settings"]["payload_sizes_flag"] = 0.into());
             let printed = at.call("--bench brief --baseline a --noise-threshold 7", None);
-            assert!(printed.contains("not worse by more than 700 %"), "{printed}");
+            assert!(
+                printed.lines().any(|line| line.starts_with(" tolerance") && line.contains("700 %")),
+                "{printed}"
+            );
         }
         // The tool `baseline` tests its effect on recorded rounds.
         "--significance-level" => at.refuses("--significance-level 1", "between 0 and 1"),

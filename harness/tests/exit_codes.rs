@@ -329,7 +329,7 @@ fn main() -> ExitCode {
         return if is_bench { bench::commit(&suite) } else { cli::main(&suite) };
     }
     if !Path::new(FULL).exists() {
-        eprintln!("skipped: this system has no {FULL}");
+        skip::unavailable(format!("this system has no {FULL}"));
         return ExitCode::SUCCESS;
     }
     std::thread::scope(|scope| {

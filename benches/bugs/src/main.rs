@@ -1,8 +1,7 @@
 //! Measures the track record of the checks. It reintroduces real bugs into a checkout and runs the gate or `prove` on
-//! each, or runs the gate on generated mutants. `ci/study bugs` calls it.
+//! each. `ci/study bugs` calls it.
 
 mod bug;
-mod mutants;
 mod pull_request;
 
 use std::collections::BTreeMap;
@@ -19,10 +18,6 @@ use bug::Bug;
 const REFUSED_BY_GATE: [i32; 3] = [3, 5, 6];
 const REFUSED_BY_PROOF: [i32; 2] = [3, 6];
 const EXIT_USAGE: i32 = 2;
-/// A shell wrapper that limits the gate to 8 GiB and 5 minutes, because a mutant may loop forever.
-const LIMIT_WRAPPER: &str = r#"ulimit -v 8388608 && timeout --signal=KILL 300 "$@"; exit $?"#;
-/// The exit codes that count as catching a mutant: the gate's refusals, a failed run, and exhausted memory or time.
-const MUTANT_CAUGHT_CODES: [i32; 6] = [3, 5, 6, 1, 134, 137];
 
 /// A checkout that may be changed, with copies of the libraries beside it.
 struct Study {
@@ -37,7 +32,7 @@ fn main() -> ExitCode {
     let arguments = Vec::from_iter(std::env::args().skip(1));
     let outcome = match &arguments[..] {
         [judge, tree, work, names @ ..] => run(judge, tree.into(), work.into(), names),
-        _ => Err(anyhow::anyhow!("usage: `ci/study bugs gate|prove|stories|mutants [NAME…]`")),
+        _ => Err(anyhow::anyhow!("usage: `ci/study bugs gate|prove|stories [NAME…]`")),
     };
     outcome.unwrap_or_else(|error| {
         eprintln!("error: {error:#}");
@@ -57,18 +52,14 @@ fn run(judge: &str, tree: PathBuf, work: PathBuf, names: &[String]) -> Result<Ex
     for (name, folder) in study.libraries.iter().filter(|(name, _)| !study.work.join(name).exists()) {
         run_checked(Command::new("cp").arg("-R").arg(folder).arg(study.work.join(name)))?;
     }
-    let ((caught, all), wanted_percent) = match judge {
-        "gate" => {
-            ((pull_request::judge_all(&study.tree, &study.work, &study.libraries, &bugs)?, bugs.len()), 80)
-        }
-        "prove" => ((study.prove(&bugs)?, bugs.len()), 90),
-        "stories" => {
-            bugs.retain(|bug| bug.kind == "safety");
-            ((study.stories(&bugs)?, bugs.len()), 80)
-        }
-        "mutants" => (study.mutants()?, 75),
-        other => bail!("unknown study `{other}`; use `gate`, `prove`, `stories` or `mutants`"),
+    bugs.retain(|bug| judge != "stories" || bug.kind == "safety");
+    let (caught, wanted_percent) = match judge {
+        "gate" => (pull_request::judge_all(&study.tree, &study.work, &study.libraries, &bugs)?, 80),
+        "prove" => (study.prove(&bugs)?, 90),
+        "stories" => (study.stories(&bugs)?, 80),
+        other => bail!("unknown study `{other}`; use `gate`, `prove` or `stories`"),
     };
+    let all = bugs.len();
     println!("{judge}: {caught} of {all} caught");
     Ok(ExitCode::from(u8::from(100 * caught < wanted_percent * all)))
 }
@@ -93,46 +84,6 @@ impl Study {
             }
         }
         Ok(told)
-    }
-
-    /// Runs the tiers `safety` and `exact` on each mutant until one refuses it. Returns the number of refused mutants
-    /// and the total.
-    fn mutants(&self) -> Result<(usize, usize)> {
-        let (original, copy) = (&self.libraries[mutants::LIBRARY], self.work.join(mutants::LIBRARY));
-        let (all, chosen) = (mutants::draw(original)?, self.work.join("mutant"));
-        let sources = mutants::sources(original, &all, &chosen)?;
-        self.plant(&[])?;
-        sources.iter().try_for_each(|(file, text)| fs::write(copy.join(file), text))?;
-        let program = self.compile("mutants");
-        sources.keys().try_for_each(|file| fs::copy(original.join(file), copy.join(file)).map(drop))?;
-        let program = program?;
-        // The first of the gate's own seeds find most mutants in a twentieth of the time.
-        let first_seeds = self.work.join("first-seeds.toml");
-        fs::write(&first_seeds, "[safety]\nschedules = 5\n")?;
-        let is_refused = |number: usize| -> Result<bool> {
-            fs::write(&chosen, [u8::try_from(number)?])?;
-            let name = format!("mutant-{number}");
-            let bug = Bug { name, protocol: "raft-rs".into(), kind: String::new(), edit: Vec::new() };
-            let tier = |tier, policy: Option<&Path>| {
-                let mut gate = Command::new("sh");
-                gate.args(["-c", LIMIT_WRAPPER, "sh"]).arg(&program).args(["gate", "--tier", tier]);
-                gate.args(policy.map(|policy| format!("--policy={}", policy.display())));
-                self.refuses(
-                    &bug,
-                    &mut gate,
-                    if policy.is_some() { "first-seeds" } else { tier },
-                    &MUTANT_CAUGHT_CODES,
-                )
-            };
-            Ok(tier("safety", Some(&first_seeds))? || tier("exact", None)? || tier("safety", None)?)
-        };
-        ensure!(!is_refused(0)?, "the gate refuses the build without any mutant");
-        let mut caught = 0;
-        for (index, mutant) in all.iter().enumerate() {
-            println!("mutant-{}: {}:{}: {}", index + 1, mutant.file, mutant.line, mutant.what);
-            caught += usize::from(is_refused(index + 1)?);
-        }
-        Ok((caught, all.len()))
     }
 
     /// Runs `prove` on each bug against the unchanged checkout, and returns the number of bugs that it catches.
@@ -204,10 +155,6 @@ impl Study {
     /// Builds the program with these bugs, and returns the path of a copy.
     fn build(&self, bugs: &[&Bug], name: &str) -> Result<PathBuf> {
         self.plant(bugs)?;
-        self.compile(name)
-    }
-
-    fn compile(&self, name: &str) -> Result<PathBuf> {
         let mut cargo = Command::new("cargo");
         cargo.current_dir(&self.tree).args(["build", "--quiet", "--release", "--bin", "consensus-bench"]);
         for library in self.libraries.keys() {

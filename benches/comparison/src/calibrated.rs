@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
+use anyhow::{Context, Result, ensure};
 use consensus_bench::files::write_atomically;
 use serde_json::Value;
 
@@ -13,24 +14,24 @@ const SCENARIOS: &str = include_str!("../simulated.toml");
 pub const FIT: &str = "median error of the costs: ";
 
 /// Calibrates a protocol on this machine, and writes the scenarios with its costs. Returns their file.
-pub fn scenarios_for(protocol: &str, data: &Path) -> Result<PathBuf, String> {
+pub fn scenarios_for(protocol: &str, data: &Path) -> Result<PathBuf> {
     let (costs, file) = (data.join("costs.json"), data.join(format!("simulated-{protocol}.toml")));
     let mut calibrate = cargo();
     calibrate.args(["consensus-bench", "calibrate", "--protocol", protocol, "--output"]).arg(&costs);
-    if !calibrate.stdout(Stdio::null()).status().is_ok_and(|status| status.success()) {
-        return Err(format!("calibrating {protocol} failed; see its error above"));
-    }
-    let text = std::fs::read(&costs).map_err(|error| format!("{}: {error}", costs.display()))?;
-    let scenarios = with_costs(&serde_json::from_slice(&text).unwrap_or_default(), protocol)?;
-    write_atomically(&file, scenarios.as_bytes()).map_err(|error| error.to_string())?;
+    ensure!(
+        calibrate.stdout(Stdio::null()).status()?.success(),
+        "calibrating {protocol} failed; see its error above"
+    );
+    let text = std::fs::read(&costs).context(costs.display().to_string())?;
+    write_atomically(&file, with_costs(&serde_json::from_slice(&text)?, protocol)?.as_bytes())?;
     Ok(file)
 }
 
-fn with_costs(calibration: &Value, protocol: &str) -> Result<String, String> {
+fn with_costs(calibration: &Value, protocol: &str) -> Result<String> {
     let mut all = calibration["protocols"].as_array().into_iter().flatten();
     let own = all
         .find(|one| one["protocol"] == protocol)
-        .ok_or(format!("the calibration has no CPU costs for {protocol}"))?;
+        .context(format!("the calibration has no CPU costs for {protocol}"))?;
     let error = 100.0 * own["fit_error_median"].as_f64().unwrap_or(f64::NAN);
     let mark = if own["disturbed"][0].is_string() { ", doubtful" } else { "" };
     let costs = own["costs"].as_object().into_iter().flatten();

@@ -3,10 +3,9 @@
 
 use consensus_bench::receipt::Receipt;
 use consensus_bench::table::Table;
+use consensus_bench_report::report::charts::chart::{Axis, ChartData, ChartForm, ChartSeries, Scale, Style};
 
-use crate::chart::{self, Line};
-use crate::document::Block::{self, Findings, Folded, Heading, List, Method, Picture, Sources, Text};
-use crate::document::Finding;
+use crate::document::Block::{self, Folded, Heading, List, Markdown, Method, Picture, Sources, Text};
 use crate::measured::Measured;
 use crate::parts::{PARTS, Part};
 use crate::{conclusions, on_disk, simulated, tables};
@@ -34,7 +33,11 @@ pub static SECTIONS: &[Section] = &[
     Section { heading: "Simulated: messages", parts: &["growth", "cost"], body: messages },
     Section { heading: "Simulated: changes of members", parts: &["members"], body: members },
     Section { heading: "Many groups", parts: &["groups"], body: groups },
-    Section { heading: "Findings that you can reproduce", parts: &[], body: findings },
+    Section {
+        heading: "Findings that you can reproduce",
+        parts: &[],
+        body: |_| Some(vec![Markdown(include_str!("../findings.md"))]),
+    },
 ];
 
 impl Section {
@@ -61,31 +64,9 @@ fn method(paragraphs: &[&str]) -> Block {
 
 /// Returns the end of the page: the legend, and the dates, commits and machines from the receipts.
 pub fn about(receipts: &[(&str, Receipt)]) -> Vec<Block> {
-    let terms = [
-        ("451 ms [356, 546]", "a value with its 95 % interval"),
-        ("451 ms (356 to 546, n=7)", "a value and the range of seven repetitions or seeds"),
-        ("≥ 4.00 s or ∞", "the cluster did not recover before the benchmark ended the fault"),
-        ("< 50.0 ms", "no outage that can be distinguished from the gaps between requests"),
-        (
-            "‡",
-            "not published. Every simulated row ran again with the fault's length, the rate, the client's time-out, the \
-             duration and the compaction interval doubled in turn, and this number changed by a factor of 1.4 or more. \
-             Measured rows did not have this check",
-        ),
-        (
-            "old",
-            "a newer series of releases exists and may behave differently; the year is when this series began",
-        ),
-    ];
     vec![
         Heading("How to read the numbers"),
-        List(terms.map(|(term, text)| (term.into(), text.into())).into()),
-        text(
-            "The subcommand reproduce runs a receipt again, and checks its counts, ratios and outcomes of faults, but not \
-             its rates and times. Noise leaves ratios undecided: disk-tails reproduced once in five attempts. The script \
-             ci/install with the argument newest fetches the servers of this page; for another version, name its file in \
-             --program.",
-        ),
+        Markdown(include_str!("../legend.md")),
         Folded("Dates, commits and machines", provenance_table(receipts)),
     ]
 }
@@ -112,12 +93,13 @@ const METHOD_ON_DISK: [&str; 5] = [
     "Clusters have three replicas, or four if they are Byzantine. The replicas of a library share one thread, and their \
      client is next to the leader. Servers are processes, reached by their usual clients and connected through a proxy. \
      Both Byzantine rows authenticate with MACs; the next section shows what signatures cost.",
-    "The highest rate keeps p99 below 100 ms without a growing queue, in probes of seconds. It is lowered for the pauses of a \
-     cluster aged by about 400,000 writes at most, and its range can end at a rate that failed. CPU time is that of all \
-     replicas. The curves are those of young clusters. ZooKeeper warms up for 40 s before its rates and p99.",
-    "p99 is the median of three runs of 5,000 writes, with all stalls. Steal time has tripled it. The \
-     longest pause is that of a saturated cluster in 600,000 writes, or 120,000 for a server. The shared disk alone can pause \
-     for 300 ms, so the best of three runs counts. Pauses that grow with the data are longer later.",
+    "A rate is a fixed number of writes divided by their time, which includes compactions and pauses. A library commits \
+     2,000,000 writes with 2,048 in flight, and a server 300,000 with 512 in flight. An eighth as many follow with a quarter \
+     of those in flight. A range is that of five rounds. The CPU time is that of all replicas, and for a library also that of \
+     its client.",
+    "The libraries take short turns, so a slow period of the machine slows them all. One is ranked above another only if it \
+     is a quarter faster and their ranges are apart, in both columns of rates. The median response time is that of 10,000 \
+     writes, and includes this machine's flushes. ZooKeeper warms up for 40 s before it.",
     "An outage is the longest time without a commit under 50 writes/s, in seven faults of each kind. A killed process closes \
      its connections, on which zookeeper and rabbitmq elect before their time-out. A silent one is paused, while the sentinels \
      of redis keep running. Fourteen faults can show that a system loses writes, but not that it never does, and the number \
@@ -131,10 +113,7 @@ const METHOD_ON_DISK: [&str; 5] = [
 fn writes_on_disk(measured: &Measured) -> Option<Vec<Block>> {
     let systems = measured.systems("disk");
     let groups = on_disk::by_promise(&systems);
-    let curves = Vec::from_iter(groups.first()?.iter().filter_map(|system| on_disk::curve(system)));
-    let title = "p99 by the rate of writes, for the libraries (solid) and the servers (dashed) of the first guarantee";
-    let rate_axis = ("writes per second", &[100.0, 300.0, 1e3, 3e3, 1e4, 3e4, 1e5, 3e5, 1e6][..]);
-    let y_name = "p99 of libraries (solid) and servers (dashed) that flush on a majority";
+    groups.first()?;
     let mut set_up = format!(
         "Measured writes of {} bytes, with TCP and a log on disk. All replicas and the load run on one small, shared machine.",
         systems[0].rows[0].scenario.payload_bytes
@@ -150,12 +129,7 @@ fn writes_on_disk(measured: &Measured) -> Option<Vec<Block>> {
     Some(vec![
         Text(set_up),
         List(conclusions::answers(&groups[0])),
-        Block::Table(on_disk::table(&groups)),
-        Picture(
-            "tail-by-rate",
-            title,
-            chart::lines(title, rate_axis, (y_name, chart::power_as_time), &curves),
-        ),
+        Block::Table(on_disk::table(&groups, measured.cores)),
         List(conclusions::cautions(&groups[1..])),
         Method(paragraphs.collect()),
         Folded("Acknowledged writes after the faults", tables::verdicts(&of_faults)),
@@ -165,9 +139,17 @@ fn writes_on_disk(measured: &Measured) -> Option<Vec<Block>> {
 fn response_time(measured: &Measured) -> Option<Vec<Block>> {
     let rows = tables::by_promise(measured.rows("latency"));
     rows.first()?;
-    let title = "Median response time";
+    let all = rows.concat();
+    let points = all.iter().enumerate().filter_map(|(line, row)| tables::median(row, line)).collect();
+    let chart = ChartData::new(
+        "Median response time".into(),
+        ChartForm::Dots,
+        Axis::of("median response time", "ns", Scale::Log),
+        Axis::named("protocol", all.iter().map(|row| row.protocol.clone()).collect()),
+        vec![ChartSeries { name: "median".into(), protocol: None, style: Style::Marks, points }],
+    );
     Some(vec![
-        Picture("response-time", title, chart::times(title, &tables::medians(&rows))),
+        Picture("response-time", chart.into()),
         text(
             "Measured medians without queueing, over TCP and with a flushed log. Gossip keeps no log, and swim waits for our \
              gossip interval of 50 ms. abd and dynamo beat no-op because half of their requests are reads, which rarely need \
@@ -228,22 +210,22 @@ fn outages_of_libraries(measured: &Measured) -> Option<Vec<Block>> {
 fn messages(measured: &Measured) -> Option<Vec<Block>> {
     let line = |name: &&str| {
         let points = tables::by_size(measured.row("growth", name)?, "messages_per_commit");
-        (!points.is_empty()).then(|| Line { name: name.to_string(), points, is_dashed: false })
+        Some(ChartSeries {
+            name: name.to_string(),
+            protocol: Some(name.to_string()),
+            style: Style::Line,
+            points,
+        })
     };
-    let lines: Vec<Line> = CHARTED_PROTOCOLS.iter().filter_map(line).collect();
-    lines.first()?;
-    let title = "Messages for each commit, by the number of replicas";
+    let chart = ChartData::lines(
+        "Messages for each commit, by the number of replicas".into(),
+        Axis::of("replicas", "", Scale::Log),
+        Axis::of("messages for each commit", "", Scale::Log),
+        CHARTED_PROTOCOLS.iter().filter_map(line).collect(),
+    );
+    chart.series.first()?;
     Some(vec![
-        Picture(
-            "messages",
-            title,
-            chart::lines(
-                title,
-                ("replicas", &[3.0, 7.0, 13.0, 31.0, 101.0]),
-                ("messages", chart::as_count),
-                &lines,
-            ),
-        ),
+        Picture("messages", chart.into()),
         text(
             "Messages between replicas for a single command, counted in virtual time. Batches share their messages, so a \
              loaded cluster needs far fewer for each command. Half of the commands of abd and dynamo are reads, so their \
@@ -264,29 +246,4 @@ fn groups(measured: &Measured) -> Option<Vec<Block>> {
     let (table, legend) = tables::sheet(measured, "groups")?;
     let set_up = "Groups of three replicas in one process, with a heartbeat every second.";
     Some(vec![Text(format!("{set_up} {legend}")), Folded("All sizes", table)])
-}
-
-fn findings(_: &Measured) -> Option<Vec<Block>> {
-    Some(vec![Findings(&[
-        Finding {
-            what: "ZooKeeper 3.8.0: after a flush that hangs and then fails, one replica silently diverges after a restart.",
-            source: ("ZOOKEEPER-4882", "https://issues.apache.org/jira/browse/ZOOKEEPER-4882"),
-            command: "scripts/zookeeper-diverges fault",
-            control: "With the argument control no flush fails, and no write is missing.",
-        },
-        Finding {
-            what: "Redis loses writes that a deposed master acknowledged, as its makers document.",
-            source: ("Sentinel", "https://redis.io/docs/latest/operate/oss_and_stack/management/sentinel/"),
-            command: "scripts/redis-loses-writes fault",
-            control: "With the argument control clients send WAIT 1, and no acknowledged write is lost.",
-        },
-        Finding {
-            what: "raft-rs 0.7.0: a leader that is cut off answers reads by its lease with stale values. Lease reads are \
-                   off by default.",
-            source: ("ReadOnlyOption", "https://docs.rs/raft/0.7.0/raft/enum.ReadOnlyOption.html"),
-            command: "cargo consensus-bench explore --protocol raft-rs --first-seed 251 --seeds 1 --commands 1500 \
-                      --set election_max_ms=450 --set skip_bcast_commit_flag=0 --set lease_reads_flag=1",
-            control: "Without the last setting, the same schedule has no violation.",
-        },
-    ])])
 }

@@ -1,155 +1,75 @@
-//! The comparison as blocks of plain text, and their rendering as HTML and as Markdown.
+//! The pieces of the comparison as Markdown, and the HTML page that is made from it.
 
 use consensus_bench::table::{Table, markdown_text};
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use consensus_bench_report::report::charts::ChartData;
+use pulldown_cmark::{Options, Parser};
 
 use crate::parts::Part;
 
-const TITLE: &str = "Consensus protocols and servers compared";
-const METHOD: &str = "Method and limits";
-const STYLE: &str = include_str!("page.css");
+pub const TITLE: &str = "Consensus protocols and servers compared";
 
 /// A piece of the comparison.
 pub enum Block {
     Heading(&'static str),
     Text(String),
+    /// Text that is Markdown already.
+    Markdown(&'static str),
     /// Terms with their explanations.
-    List(Vec<(String, String)>),
+    List(Vec<(&'static str, String)>),
     Table(Table),
     /// A long table, collapsed under its title.
     Folded(&'static str, Table),
     /// Paragraphs on the method and its limits, collapsed.
     Method(Vec<String>),
-    /// A chart: its file name, its title and its SVG.
-    Picture(&'static str, &'static str, Markup),
-    Findings(&'static [Finding]),
+    /// A chart, with the name of its file.
+    Picture(&'static str, Box<ChartData>),
     /// The parts that measured the numbers above.
     Sources(Vec<&'static Part>),
 }
 
-/// An observed behaviour of a system, with the steps to reproduce it.
-pub struct Finding {
-    pub what: &'static str,
-    /// The name and the URL of the upstream page.
-    pub source: (&'static str, &'static str),
-    pub command: &'static str,
-    pub control: &'static str,
+/// Renders blocks as Markdown, each beginning with a line break.
+pub fn markdown(blocks: &[Block]) -> String {
+    blocks.iter().map(|block| format!("\n{}\n", block.markdown())).collect()
 }
 
-/// Blocks rendered as HTML and as Markdown. Each block begins with a line break.
-#[derive(Default)]
-pub struct Document {
-    pub html: String,
-    pub markdown: String,
+/// Returns the text from `heading` up to the next heading, or `None` if the heading is missing.
+pub fn section<'a>(whole: &'a str, heading: &'static str) -> Option<&'a str> {
+    let rest = &whole[whole.find(&markdown(&[Block::Heading(heading)]))?..];
+    Some(rest[1..].find("\n## ").map_or(rest, |end| &rest[..=end]))
 }
 
-impl Document {
-    pub fn of(blocks: &[Block]) -> Self {
-        Document {
-            html: blocks.iter().map(|block| format!("\n{}", block.html().into_string())).collect(),
-            markdown: blocks.iter().map(Block::markdown).map(|block| format!("\n{block}\n")).collect(),
-        }
-    }
-
-    /// Returns the text from `heading` up to the next heading, or `None` if the heading is missing.
-    pub fn section(&self, heading: &'static str) -> Option<Document> {
-        let cut = |whole: &str, start: &str, ends: &[&str]| {
-            let (_, rest) = whole.split_once(start)?;
-            let end = ends.iter().find_map(|end| rest.find(end)).unwrap_or(rest.len());
-            Some(format!("{start}{}", &rest[..end]))
-        };
-        let start = Document::of(&[Block::Heading(heading)]);
-        Some(Document {
-            html: cut(&self.html, &start.html, &["\n<h2>", "</body>"])?,
-            markdown: cut(&self.markdown, &start.markdown, &["\n## "])?,
-        })
-    }
-
-    /// Joins the pieces into a complete HTML page and a complete Markdown file.
-    pub fn whole(pieces: &[Document]) -> Self {
-        let (html, markdown): (String, String) =
-            pieces.iter().map(|piece| (&*piece.html, &*piece.markdown)).unzip();
-        Document { html: page(&html), markdown: format!("# {TITLE}\n{markdown}") }
-    }
-}
-
-/// Wraps `body` in a page that loads nothing but its charts.
-fn page(body: &str) -> String {
-    let page = html! {
-        (DOCTYPE)
-        html lang="en" {
-            head {
-                meta charset="utf-8";
-                meta name="viewport" content="width=device-width, initial-scale=1";
-                meta name="color-scheme" content="light dark";
-                title { (TITLE) }
-                style { (PreEscaped(STYLE)) }
-            }
-            body { h1 { (TITLE) } (PreEscaped(body)) }
-        }
-    };
-    page.into_string() + "\n"
+/// Renders the Markdown as a page that loads nothing but its charts.
+pub fn page(markdown: &str) -> String {
+    let mut page = include_str!("page.html").replace("TITLE", TITLE);
+    pulldown_cmark::html::push_html(&mut page, Parser::new_ext(markdown, Options::ENABLE_TABLES));
+    page
 }
 
 impl Block {
-    fn html(&self) -> Markup {
-        match self {
-            Block::Heading(text) => html! { h2 { (text) } },
-            Block::Text(text) => html! { p { (text) } },
-            Block::List(items) => {
-                html! { ul { @for (term, text) in items { li { b { (term) } ": " (text) } } } }
-            }
-            Block::Table(table) => scrollable_table(table),
-            Block::Folded(name, table) => html! { details { summary { (name) } (scrollable_table(table)) } },
-            Block::Method(paragraphs) => {
-                html! { details { summary { (METHOD) } @for text in paragraphs { p { (text) } } } }
-            }
-            Block::Picture(name, title, _) => html! { img src={ (name) ".svg" } alt=(title); },
-            Block::Findings(findings) => html! {
-                ul {
-                    @for Finding { what, source: (name, address), command, control } in *findings {
-                        li { (what) " See " a href=(address) { (name) } ". Run " code { (command) } ". " (control) }
-                    }
-                }
-            },
-            Block::Sources(parts) => html! {
-                details {
-                    summary { "Receipts and commands" }
-                    @for part in parts {
-                        a href=(part.receipt()) { (part.receipt()) }
-                        pre { (part.command()) }
-                    }
-                }
-            },
-        }
-    }
-
     fn markdown(&self) -> String {
+        let folded =
+            |name: &str, text: String| format!("<details><summary>{name}</summary>\n\n{text}\n\n</details>");
         match self {
             Block::Heading(text) => format!("## {text}"),
             Block::Text(text) => markdown_text(text),
+            Block::Markdown(text) => text.trim_end().into(),
             Block::List(items) => {
-                let lines = items
-                    .iter()
-                    .map(|(term, text)| format!("- **{}**: {}", markdown_text(term), markdown_text(text)));
-                lines.collect::<Vec<_>>().join("\n")
+                let line = |(term, text): &(&str, String)| {
+                    format!("- **{}**: {}", markdown_text(term), markdown_text(text))
+                };
+                Vec::from_iter(items.iter().map(line)).join("\n")
             }
             Block::Table(table) => with_one_header(table),
-            Block::Folded(name, table) => {
-                format!("<details><summary>{name}</summary>\n\n{}\n\n</details>", with_one_header(table))
+            Block::Folded(name, table) => folded(name, with_one_header(table)),
+            Block::Method(paragraphs) => folded(
+                "Method and limits",
+                Vec::from_iter(paragraphs.iter().map(|text| markdown_text(text))).join("\n\n"),
+            ),
+            Block::Picture(name, chart) => format!("![{}]({name}.svg)", chart.title),
+            Block::Sources(parts) => {
+                let line = |part: &&Part| format!("- [{0}]({0}): `{1}`", part.receipt(), part.command());
+                folded("Receipts and commands", Vec::from_iter(parts.iter().map(line)).join("\n"))
             }
-            Block::Method(paragraphs) => {
-                let text = Vec::from_iter(paragraphs.iter().map(|text| markdown_text(text))).join("\n\n");
-                format!("<details><summary>{METHOD}</summary>\n\n{text}\n\n</details>")
-            }
-            Block::Picture(name, title, _) => format!("![{title}]({name}.svg)"),
-            Block::Findings(findings) => {
-                let line = |Finding { what, source: (name, address), command, control }: &Finding| {
-                    format!("- {what} See [{name}]({address}). Run `{command}`. {control}")
-                };
-                Vec::from_iter(findings.iter().map(line)).join("\n")
-            }
-            Block::Sources(_) => self.html().into_string(),
         }
     }
 }
@@ -161,9 +81,4 @@ fn with_one_header(table: &Table) -> String {
     let body = markdown.lines().filter(|line| !line.is_empty() && !header.contains(line));
     let as_row = |line: &str| if line.starts_with('|') { line.into() } else { format!("| {line} |") };
     Vec::from_iter(header.iter().copied().chain(body).map(as_row)).join("\n")
-}
-
-/// Renders a table that scrolls if it is wider than the page.
-fn scrollable_table(table: &Table) -> Markup {
-    html! { div.scroll { (table.html()) } }
 }

@@ -4,7 +4,6 @@
 
 mod calibrated;
 mod cargo;
-mod chart;
 mod conclusions;
 mod content;
 mod document;
@@ -12,7 +11,6 @@ mod measured;
 mod on_disk;
 mod parts;
 mod publish;
-mod repeated;
 mod simulated;
 mod tables;
 mod versions;
@@ -20,6 +18,7 @@ mod versions;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use anyhow::{Context, Result};
 use clap::Parser;
 use clap::builder::PossibleValuesParser;
 
@@ -50,15 +49,15 @@ fn main() -> ExitCode {
     match run(&Arguments::parse()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("error: {error}");
+            eprintln!("error: {error:#}");
             ExitCode::FAILURE
         }
     }
 }
 
-fn run(arguments: &Arguments) -> Result<(), String> {
+fn run(arguments: &Arguments) -> Result<()> {
     let data = Path::new(DATA);
-    std::fs::create_dir_all(data.join(RECEIPTS)).map_err(|error| format!("{DATA}: {error}"))?;
+    std::fs::create_dir_all(data.join(RECEIPTS)).context(DATA)?;
     for part in PARTS.iter().filter(|part| is_wanted(part.name, arguments)) {
         part.measure(data, &arguments.program)?;
     }

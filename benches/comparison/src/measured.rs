@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use anyhow::{Result, bail, ensure};
 use consensus_bench::files::read_results;
 use consensus_bench::results::ScenarioResult;
 use consensus_bench::table::missing_numbers;
@@ -13,22 +14,27 @@ use crate::parts::{PARTS, Part};
 #[derive(Default)]
 pub struct Measured {
     parts: Vec<(&'static Part, Vec<ScenarioResult>)>,
+    /// The number of cores of the machine that measured the servers.
+    pub cores: usize,
 }
 
 impl Measured {
     /// Reads a folder. A row whose part doubles the knobs is left out unless it ran with all of them doubled.
-    pub fn read(data: &Path) -> Result<Measured, String> {
+    pub fn read(data: &Path) -> Result<Measured> {
         let mut measured = Measured::default();
         for part in PARTS {
             let path = data.join(format!("{}.json", part.name));
             let Ok(text) = std::fs::read(&path) else { continue };
-            let rows = read_results(&path).map_err(|error| error.to_string())?.results;
+            let run = read_results(&path)?;
+            if part.has_servers() {
+                measured.cores = run.manifest.machine.cores;
+            }
             let file: Value = serde_json::from_slice(&text).unwrap_or_default();
             let was_doubled = |row: &ScenarioResult| {
                 !part.is_doubled()
                     || file["doubled"][format!("{} {}", row.scenario.name, row.row_name())].is_array()
             };
-            let (rows, unchecked): (Vec<_>, Vec<_>) = rows.into_iter().partition(was_doubled);
+            let (rows, unchecked): (Vec<_>, Vec<_>) = run.results.into_iter().partition(was_doubled);
             for row in unchecked {
                 eprintln!(
                     "{}: {} is left out, as it did not run with all knobs doubled",
@@ -36,23 +42,21 @@ impl Measured {
                 );
             }
             let table = part.name.split('-').next().unwrap_or_default();
-            let is_known = |row: &&ScenarioResult| {
-                measured.rows(table).iter().any(|known| {
-                    known.protocol == row.protocol
-                        && (!part.has_columns() || known.scenario.name == row.scenario.name)
-                })
-            };
+            let is_known = |row: &&ScenarioResult| measured.row(table, &row.protocol).is_some();
             if let Some(twice) = rows.iter().find(is_known) {
-                return Err(format!(
+                bail!(
                     "{}: {} is also in another part of this table; keep it in one",
-                    part.name, twice.protocol
-                ));
+                    part.name,
+                    twice.protocol
+                );
             }
             measured.parts.push((part, rows));
         }
-        if measured.parts.is_empty() {
-            return Err(format!("{}: nothing was measured yet: run without --page first", data.display()));
-        }
+        ensure!(
+            !measured.parts.is_empty(),
+            "{}: nothing was measured yet: run without --page first",
+            data.display()
+        );
         Ok(measured)
     }
 

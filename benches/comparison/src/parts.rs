@@ -3,12 +3,12 @@
 use std::path::Path;
 use std::process::Stdio;
 
+use anyhow::{Context, Result, ensure};
 use consensus_bench::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
 use consensus_bench::files::write_atomically;
 
 use crate::calibrated::scenarios_for;
 use crate::cargo::cargo;
-use crate::repeated;
 use Scenarios::{Calibrated, LowRate, OnDisk, Preset, Virtual};
 
 /// One run of a program, whose results are one file in the data folder.
@@ -25,7 +25,7 @@ pub struct Part {
 /// The scenarios of a part, with their names separated by commas.
 #[derive(Clone, Copy)]
 enum Scenarios {
-    /// Scenarios of `on-disk.toml` and `repeated.toml`.
+    /// Scenarios of `on-disk.toml`.
     OnDisk(&'static str),
     /// Scenarios of `scenarios.toml` that run in real time.
     LowRate(&'static str),
@@ -52,10 +52,11 @@ const PROGRAMS: &str = "benches/manifests/etcd-raft/protocol.toml,benches/manife
 /// A protocol that is measured only if `--program` gives its path.
 const VALKEY: &str = "redis-valkey";
 
-const OF_SERVERS: Scenarios = OnDisk("tail_RUN,life_of_servers_RUN,rates_of_servers,outages_of_6_s");
-const OF_JAVA: Scenarios = OnDisk("tail_of_java_RUN,life_of_servers_RUN,rates_of_java,outages_of_6_s");
-const WITH_LONG_FAULTS: Scenarios = OnDisk("tail_RUN,life_of_servers_RUN,rates_of_servers,outages_of_12_s");
-const WITH_RESTS: Scenarios = OnDisk("tail_RUN,life_of_servers_RUN,rates_of_servers,outages_after_a_rest");
+const OF_LIBRARIES: Scenarios = OnDisk("work_of_libraries,response,outages_of_2_s");
+const OF_SERVERS: Scenarios = OnDisk("work_of_servers,response,outages_of_6_s");
+const OF_JAVA: Scenarios = OnDisk("work_of_servers,response_of_java,outages_of_6_s");
+const WITH_LONG_FAULTS: Scenarios = OnDisk("work_of_servers,response,outages_of_12_s");
+const WITH_RESTS: Scenarios = OnDisk("work_of_servers,response,outages_after_a_rest");
 
 /// The servers' executables from `ci/install newest`.
 const NEWEST_SERVERS: [(&str, &str); 5] = [
@@ -77,8 +78,7 @@ const fn part(
 
 /// All parts, in the order of measurement. No cell of a table is measured by two parts.
 pub static PARTS: &[Part] = &[
-    part("disk-libraries", LIBRARIES, OnDisk("rates_of_libraries,outages_of_2_s"), WITH_LOG),
-    part("disk-tails", LIBRARIES, OnDisk("tail_RUN,life_RUN"), WITH_LOG),
+    part("disk-libraries", LIBRARIES, OF_LIBRARIES, WITH_LOG),
     part("disk-etcd", SERVERS, OF_SERVERS, "etcd"),
     part("disk-zookeeper", SERVERS, OF_JAVA, "zookeeper"),
     part("disk-rabbitmq", SERVERS, WITH_RESTS, "rabbitmq"),
@@ -117,11 +117,6 @@ impl Part {
         self.program == SERVERS
     }
 
-    /// Returns whether each of the part's scenarios fills other columns, so that a system may have several rows.
-    pub fn has_columns(&self) -> bool {
-        matches!(self.scenarios, OnDisk(_))
-    }
-
     /// Returns whether the rows run again with their knobs doubled. In real time that would take five times as long, and
     /// noise would withhold numbers that depend on no knob.
     pub fn is_doubled(&self) -> bool {
@@ -151,14 +146,9 @@ impl Part {
     }
 
     /// Returns the flags that select the scenarios. For calibrated scenarios it calibrates the protocol first.
-    fn scenario_flags(&self, data: &Path) -> Result<String, String> {
+    fn scenario_flags(&self, data: &Path) -> Result<String> {
         Ok(match self.scenarios {
-            OnDisk(names) => {
-                let file = data.join("on-disk.toml");
-                write_atomically(&file, repeated::scenarios().as_bytes())
-                    .map_err(|error| error.to_string())?;
-                format!("--file {} --scenario {}", file.display(), repeated::names(names))
-            }
+            OnDisk(names) => format!("--file benches/comparison/on-disk.toml --scenario {names}"),
             LowRate(names) | Virtual(names) => {
                 format!("--file benches/comparison/scenarios.toml --scenario {names}")
             }
@@ -168,7 +158,7 @@ impl Part {
     }
 
     /// Runs the part, and saves its results and its receipt. `programs` gives the servers' executables as `NAME=FILE`.
-    pub fn measure(&self, data: &Path, programs: &[String]) -> Result<(), String> {
+    pub fn measure(&self, data: &Path, programs: &[String]) -> Result<()> {
         let is_given = |name: &str| programs.iter().any(|program| program.split('=').next() == Some(name));
         let protocols = self.protocols.split(',').filter(|name| *name != VALKEY || is_given(VALKEY));
         let (protocols, scenarios) = (Vec::from_iter(protocols).join(","), self.scenario_flags(data)?);
@@ -186,20 +176,20 @@ impl Part {
             let newest = newest.map(|(name, file)| format!("{name}={file}"));
             command.args(programs.iter().chain(&newest).flat_map(|program| ["--program", program]));
         }
-        let output = command.stderr(Stdio::inherit()).output().map_err(|error| format!("cargo: {error}"))?;
+        let output = command.stderr(Stdio::inherit()).output().context("cargo")?;
         // A violated guarantee is a result too, and a failed row does not invalidate the others.
         let is_result =
             [EXIT_OK, EXIT_TOOL, EXIT_UNSAFE].map(|code| Some(code.into())).contains(&output.status.code());
-        if !is_result || output.stdout.is_empty() {
-            return Err(format!("{}: the run failed ({}); see its error above", self.name, output.status));
-        }
-        write_atomically(&results, &output.stdout).map_err(|error| error.to_string())?;
+        ensure!(
+            is_result && !output.stdout.is_empty(),
+            "{}: the run failed ({}); see its error above",
+            self.name,
+            output.status
+        );
+        write_atomically(&results, &output.stdout)?;
         let written =
-            cargo().args([self.program, "receipt"]).arg(results).arg("--output").arg(receipt).status();
-        if written.is_ok_and(|status| status.success()) {
-            Ok(())
-        } else {
-            Err(format!("{}: its receipt was not written", self.name))
-        }
+            cargo().args([self.program, "receipt"]).arg(results).arg("--output").arg(receipt).status()?;
+        ensure!(written.success(), "{}: its receipt was not written", self.name);
+        Ok(())
     }
 }

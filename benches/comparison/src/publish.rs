@@ -3,60 +3,58 @@
 use std::fs::read_to_string;
 use std::path::Path;
 
+use anyhow::{Context, Result};
 use consensus_bench::files::write_atomically;
 use consensus_bench::receipt::Receipt;
+use consensus_bench_report::report::charts::svg;
 
 use crate::content::{SECTIONS, about};
-use crate::document::{Block, Document};
+use crate::document::{self, Block, TITLE};
 use crate::measured::Measured;
 use crate::parts::PARTS;
 
 /// Updates `page` from the measurements in `data`. Call it only after all measurements, because it changes the working
 /// tree, and a later run would no longer correspond to a commit.
-pub fn publish(data: &Path, page: &Path) -> Result<(), String> {
+pub fn publish(data: &Path, page: &Path) -> Result<()> {
     let (measured, beside) = (Measured::read(data)?, page.with_extension("md"));
-    let [html, markdown] =
-        [page, &beside].map(|path| read_to_string(path).unwrap_or_default().replace('\r', ""));
-    let (before, mut pieces) = (Document { html, markdown }, Vec::new());
+    let before = read_to_string(&beside).unwrap_or_default().replace('\r', "");
+    let mut markdown = format!("# {TITLE}\n");
     for section in SECTIONS {
         let missing = section.parts().filter(|part| !measured.has(part));
         let missing = Vec::from_iter(missing.map(|part| part.name)).join(" ");
-        if let Some(kept) = before.section(section.heading).filter(|_| !missing.is_empty()) {
+        if let Some(kept) = document::section(&before, section.heading).filter(|_| !missing.is_empty()) {
             eprintln!("{}: section unchanged; to update it, measure {missing}", section.heading);
-            pieces.push(kept);
+            markdown += kept;
         } else if let Some(blocks) = section.blocks(&measured) {
-            pieces.push(Document::of(&blocks));
+            markdown += &document::markdown(&blocks);
             for block in &blocks {
-                if let Block::Picture(name, _, picture) = block {
-                    write(&page.with_file_name(format!("{name}.svg")), &format!("{}\n", picture.0))?;
+                if let Block::Picture(name, chart) = block {
+                    write(&page.with_file_name(format!("{name}.svg")), &svg::as_file(chart))?;
                 }
             }
             for receipt in section.parts().filter(|part| measured.has(part)).map(|part| part.receipt()) {
                 let path = data.join(&receipt);
-                let text = read_to_string(&path).map_err(|error| format!("{}: {error}", path.display()))?;
-                write(&page.with_file_name(receipt), &text)?;
+                write(
+                    &page.with_file_name(receipt),
+                    &read_to_string(&path).context(path.display().to_string())?,
+                )?;
             }
         }
     }
-    let is_linked = |receipt: &String| pieces.iter().any(|piece| piece.html.contains(receipt));
     let mut receipts = Vec::new();
-    for (name, receipt) in
-        PARTS.iter().map(|part| (part.name, part.receipt())).filter(|(_, receipt)| is_linked(receipt))
-    {
-        receipts
-            .push((name, Receipt::read(&page.with_file_name(receipt)).map_err(|error| error.to_string())?));
+    for part in PARTS.iter().filter(|part| markdown.contains(&part.receipt())) {
+        receipts.push((part.name, Receipt::read(&page.with_file_name(part.receipt()))?));
     }
-    pieces.push(Document::of(&about(&receipts)));
-    let whole = Document::whole(&pieces);
-    write(&beside, &whole.markdown)?;
-    write(page, &whole.html)
+    markdown += &document::markdown(&about(&receipts));
+    write(&beside, &markdown)?;
+    write(page, &document::page(&markdown))
 }
 
-fn write(path: &Path, text: &str) -> Result<(), String> {
+fn write(path: &Path, text: &str) -> Result<()> {
     if let Some(folder) = path.parent() {
-        std::fs::create_dir_all(folder).map_err(|error| format!("{}: {error}", folder.display()))?;
+        std::fs::create_dir_all(folder).context(folder.display().to_string())?;
     }
-    write_atomically(path, text.as_bytes()).map_err(|error| error.to_string())
+    Ok(write_atomically(path, text.as_bytes())?)
 }
 
 #[cfg(test)]
@@ -96,7 +94,9 @@ mod tests {
     #[test]
     fn a_page_has_every_row_that_was_checked_and_nothing_else() {
         let folder = tempfile::tempdir().unwrap();
-        assert!(Measured::read(folder.path()).err().unwrap().contains("nothing was measured yet"));
+        assert!(
+            Measured::read(folder.path()).err().unwrap().to_string().contains("nothing was measured yet")
+        );
         let [page, markdown, picture] = published(folder.path(), &["latency", "outages"], "<i>raft|");
         assert!(
             markdown.contains(r"| \<i\>raft&#124;<br>") && markdown.contains("receipts/latency.json"),
@@ -115,69 +115,47 @@ mod tests {
     fn the_page_opens_with_the_measured_table_and_its_conclusions() {
         let (data, folder) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         measure(data.path(), "outages", "raft-rs");
-        for (part, protocol, per_s) in [
-            ("libraries", "raft-rs", 9e4),
-            ("etcd", "etcd", 3e3),
-            ("rabbitmq", "rabbitmq", 9e3),
-            ("zookeeper", "zookeeper", 1e3),
-        ] {
+        for (part, rates) in
+            [("libraries", &[("raft-rs", 9e4), ("openraft", 4e4)][..]), ("zookeeper", &[("zookeeper", 3e3)])]
+        {
             let part = format!("disk-{part}");
-            measure(data.path(), &part, protocol);
+            measure(data.path(), &part, rates[0].0);
             let path = data.path().join(format!("{part}.json"));
             let mut run = read_results(&path).unwrap();
-            run.results.truncate(1);
-            run.results[0].scenario.name =
-                if protocol == "zookeeper" { "rates_of_java" } else { "rates_of_test" }.into();
-            run.results[0].metrics = vec![
-                Metric::measured("sustainable_per_s", per_s, None, 1),
-                Metric::measured("young_sustainable_per_s", 1.2 * per_s, None, 1),
-            ];
+            run.manifest.machine.cores = 2;
+            run.results.truncate(rates.len());
+            for (row, &(_, per_s)) in run.results.iter_mut().zip(rates) {
+                row.scenario.name = "work".into();
+                row.metrics = ["throughput_per_s", "fewer_clients_per_s"]
+                    .map(|name| Metric::measured(name, per_s, None, 1))
+                    .into();
+            }
             write_results(&path, &run).unwrap();
         }
         publish(data.path(), &folder.path().join("index.html")).unwrap();
         let page = read_to_string(folder.path().join("index.md")).unwrap();
         let in_order = [
             "## Writes on disk",
-            "rabbitmq (9.00k/s) sustains more writes than etcd (3.00k/s) and zookeeper (1.20k/s).",
+            "raft-rs commits more writes per second than openraft.",
             "**Libraries:",
             "| 90.0k/s",
-            "**Servers:",
+            "**Servers, sharing 2 cores with their load:",
             "| 3.00k/s",
-            "| 1.20k/s",
-            "not aged",
-            "tail-by-rate.svg",
+            "from a cold JVM",
             "What does not follow",
             "## Simulated",
         ];
         let places =
             in_order.map(|text| page.find(text).unwrap_or_else(|| panic!("{text} is not in {page}")));
         assert!(places.is_sorted(), "{page}");
-        assert_eq!(page.matches("| highest rate |").count(), 1, "{page}");
-    }
-
-    #[test]
-    fn the_first_table_includes_stalls_in_its_p99() {
-        let (data, folder) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        measure(data.path(), "disk-etcd", "etcd");
-        let path = data.path().join("disk-etcd.json");
-        let mut run = read_results(&path).unwrap();
-        run.results.truncate(1);
-        run.results[0].scenario.name = "tail_1".into();
-        run.results[0].metrics = vec![
-            Metric::measured("response_ns_p99", 25e6, None, 5_000),
-            Metric::measured("response_ns_p99_outside_stalls", 4e6, None, 4_000),
-        ];
-        write_results(&path, &run).unwrap();
-        publish(data.path(), &folder.path().join("index.html")).unwrap();
-        let page = read_to_string(folder.path().join("index.md")).unwrap();
-        assert!(page.contains("| 25.0 ms") && !page.contains("4.00 ms"), "{page}");
+        assert_eq!(page.matches("| writes/s |").count(), 1, "{page}");
     }
 
     #[test]
     fn two_values_of_one_system_are_refused() {
         let data = tempfile::tempdir().unwrap();
         ["latency", "latency-extra"].iter().for_each(|part| measure(data.path(), part, "tendermint"));
-        let refused = Measured::read(data.path()).err().unwrap();
+        let refused = Measured::read(data.path()).err().unwrap().to_string();
         assert!(refused.contains("tendermint is also in another part"), "{refused}");
     }
 

@@ -1,12 +1,12 @@
-//! Tables, and the rows of charts. They omit numbers that depend on one of the benchmark's knobs.
+//! Tables, and the points of charts. They omit numbers that depend on one of the benchmark's knobs.
 
 use consensus_bench::quantity::count;
 use consensus_bench::results::{
     ExactCell, FOLLOWS_MARK, Metric, NO_OP, Number, ScenarioResult, guarantee_in_words, verdict_of,
 };
 use consensus_bench::table::{Table, election_time_out, sheet_of_rows};
+use consensus_bench_report::report::charts::chart::ChartPoint;
 
-use crate::chart::{Row, is_drawn};
 use crate::measured::{Measured, withheld};
 use crate::versions::with_version;
 
@@ -37,18 +37,12 @@ pub fn format_number(row: &ScenarioResult, name: &str) -> String {
     row.number(name).map(published).or_else(|| withheld(row)).unwrap_or(NOTHING.into())
 }
 
-fn time_row(row: &ScenarioResult, name: &str) -> Option<Row> {
-    row.number(name).filter(is_drawn).map(|number| Row::Time(row.protocol.clone(), Box::new(number)))
-}
-
-/// Returns the chart rows of the median response times, grouped by guarantee.
-pub fn medians(groups: &[Vec<&ScenarioResult>]) -> Vec<Row> {
-    let of_group = |group: &Vec<&ScenarioResult>| {
-        let times = Vec::from_iter(group.iter().filter_map(|row| time_row(row, "response_ns_p50")));
-        let heading = (!times.is_empty()).then(|| Row::Heading(guarantee_in_words(&group[0].promise)));
-        heading.into_iter().chain(times)
-    };
-    groups.iter().flat_map(of_group).collect()
+/// Returns the point of a row's median response time, in the given line of a chart.
+pub fn median(row: &ScenarioResult, line: usize) -> Option<ChartPoint> {
+    let number =
+        row.number("response_ns_p50").filter(|number| number.follows.is_empty() && number.kind.is_value())?;
+    let Metric { value, lower, upper, .. } = number.metric;
+    Some(ChartPoint { lower, upper, ..ChartPoint::at(value, line as f64) })
 }
 
 /// Returns the table of median response times and CPU time, grouped by guarantee.
@@ -145,9 +139,9 @@ pub fn messages(rows: &[&ScenarioResult]) -> Table {
 }
 
 /// Returns a metric for every cluster size, with one client.
-pub fn by_size(row: &ScenarioResult, name: &str) -> Vec<(f64, f64)> {
+pub fn by_size(row: &ScenarioResult, name: &str) -> Vec<ChartPoint> {
     single_client_cells(row)
-        .filter_map(|cell| Some((cell.replicas as f64, stable_metric(row, cell, name)?.value)))
+        .filter_map(|cell| Some(ChartPoint::at(cell.replicas as f64, stable_metric(row, cell, name)?.value)))
         .collect()
 }
 
@@ -161,11 +155,11 @@ mod tests {
     #[test]
     fn knob_dependent_numbers_are_omitted_from_tables_and_charts() {
         let mut row = serde_json::from_slice::<RunResults>(SAMPLE).unwrap().results.remove(0);
-        let median = row.number("response_ns_p50").unwrap();
-        assert!(format_number(&row, "response_ns_p50").starts_with(&median.value_text()));
-        assert_eq!(medians(&[vec![&row]]).len(), 2);
-        row.metrics.push(Metric { name: Knob::Timeout.name_of("response_ns_p50"), ..median.metric });
+        let number = row.number("response_ns_p50").unwrap();
+        assert!(format_number(&row, "response_ns_p50").starts_with(&number.value_text()));
+        assert_eq!(median(&row, 0).unwrap().x, number.metric.value);
+        row.metrics.push(Metric { name: Knob::Timeout.name_of("response_ns_p50"), ..number.metric });
         assert_eq!(format_number(&row, "response_ns_p50"), "‡\nit follows the client's time-out");
-        assert!(medians(&[vec![&row]]).is_empty());
+        assert!(median(&row, 0).is_none());
     }
 }

@@ -4,6 +4,7 @@
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 
+use anyhow::Context;
 use consensus_bench::bench::BenchArgs;
 use consensus_bench::exit::{EXIT_OK, final_code};
 use consensus_bench::load::ClosedLoop;
@@ -145,31 +146,26 @@ pub(crate) fn compare(servers: &[Server]) -> ExitCode {
 }
 
 /// Measures interleaved rounds with many clients and with one. Each pair holds our speed and the tool's.
-fn measure_interleaved(tool: &Tool, server: &Server, commands: [u64; 2]) -> Result<[[Speed; 2]; 2], String> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| error.to_string())?;
-    let folder = tempfile::tempdir().map_err(|error| error.to_string())?;
+fn measure_interleaved(tool: &Tool, server: &Server, commands: [u64; 2]) -> anyhow::Result<[[Speed; 2]; 2]> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let folder = tempfile::tempdir()?;
     let mut spec = LaunchSpec::in_memory(NODES);
     spec.network = NetworkSpec::tcp();
     spec.storage = StorageSpec::Wal { folder: folder.path().into() };
     spec.settings = spec.settings.or(&CONNECTIONS, MANY_CLIENTS as f64);
-    let (cluster, addresses) =
-        runtime.block_on(server.launch_in_the_open(spec)).map_err(|error| error.to_string())?;
+    let (cluster, addresses) = runtime.block_on(server.launch_in_the_open(spec))?;
     let ours =
         ClosedLoop::new(cluster.clone(), runtime.handle().clone(), PAYLOAD.len(), CLIENT_TIMEOUT, None);
     let measure = |(clients, commands): (usize, u64)| {
         let (mut of_ours, mut of_tool) = (Vec::new(), Vec::new());
         for _ in 0..ROUNDS {
-            let round = runtime.block_on(ours.timed_round(clients, commands, CLIENT_TIMEOUT));
-            let (took, each) = round.map_err(|error| error.to_string())?;
+            let (took, each) = runtime.block_on(ours.timed_round(clients, commands, CLIENT_TIMEOUT))?;
             let mut each: Vec<f64> = each.iter().map(|took| took.as_secs_f64() * 1e3).collect();
             let median_ms = median(&mut each).unwrap_or_default();
             of_ours.push(Speed { per_s: commands as f64 / took.as_secs_f64(), median_ms });
             of_tool.push(run_tool(tool, &*cluster, &addresses, (clients, commands))?);
         }
-        Ok([median_speed(&of_ours), median_speed(&of_tool)])
+        anyhow::Ok([median_speed(&of_ours), median_speed(&of_tool)])
     };
     let both =
         measure((MANY_CLIENTS, commands[0])).and_then(|many| Ok([many, measure((ONE_CLIENT, commands[1]))?]));
@@ -182,13 +178,13 @@ fn run_tool(
     cluster: &dyn Cluster,
     addresses: &[String],
     (clients, commands): (usize, u64),
-) -> Result<Speed, String> {
-    let leader = cluster.observe().leader.ok_or("there is no leader")?;
+) -> anyhow::Result<Speed> {
+    let leader = cluster.observe().leader.context("there is no leader")?;
     let (host, port) = addresses[leader.index()].rsplit_once(':').unwrap_or_default();
     let arguments = (tool.arguments)(host, port, clients, commands);
-    let finished = tool.run(&arguments).map_err(|error| error.to_string())?;
+    let finished = tool.run(&arguments)?;
     (tool.read)(&finished.output.text())
-        .ok_or_else(|| format!("`{}` printed no result: it {finished}", tool.program))
+        .with_context(|| format!("`{}` printed no result: it {finished}", tool.program))
 }
 
 fn median_speed(rounds: &[Speed]) -> Speed {

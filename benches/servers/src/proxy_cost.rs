@@ -8,7 +8,7 @@ use consensus_bench::exit::{EXIT_OK, final_code};
 use consensus_bench::output::say;
 use consensus_bench::stats::median;
 use consensus_bench::suite::Suite;
-use protocol_core::{Command, CommandId, LaunchError, Protocol, submit_and_wait};
+use protocol_core::{Command, CommandId, Protocol, submit_and_wait};
 use protocol_live::PROXY;
 
 use protocol_live::direct::{COMMANDS, COMMANDS_OF_TRIAL, PAYLOAD, has, launch};
@@ -36,12 +36,9 @@ pub fn proxy_cost(suite: &Suite) -> ExitCode {
 }
 
 /// Returns the ratio of the median latency with the proxy to that without it, from two interleaved clusters.
-fn cost_of_proxy(protocol: &dyn Protocol, commands: u64) -> Result<f64, String> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let folders = [tempfile::tempdir(), tempfile::tempdir()];
-    let [with, without] = folders.map(|folder| folder.map_err(|error| error.to_string()));
-    let (with, without) = (with?, without?);
-    let measured = async {
+fn cost_of_proxy(protocol: &dyn Protocol, commands: u64) -> anyhow::Result<f64> {
+    let (with, without) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
         let clusters = [
             launch(protocol, with.path(), (&PROXY, 1.0)).await?,
             launch(protocol, without.path(), (&PROXY, 0.0)).await?,
@@ -50,8 +47,7 @@ fn cost_of_proxy(protocol: &dyn Protocol, commands: u64) -> Result<f64, String> 
         for id in 0..commands {
             for (cluster, times) in clusters.iter().zip(&mut times) {
                 let sent = Instant::now();
-                let done = submit_and_wait(&**cluster, Command::new(CommandId(id), &PAYLOAD)).await;
-                done.map_err(|error| LaunchError::Library(error.to_string()))?;
+                submit_and_wait(&**cluster, Command::new(CommandId(id), &PAYLOAD)).await?;
                 times.push(sent.elapsed().as_secs_f64());
             }
         }
@@ -59,8 +55,6 @@ fn cost_of_proxy(protocol: &dyn Protocol, commands: u64) -> Result<f64, String> 
             cluster.stop().await;
         }
         let [with, without] = times.map(|mut times| median(&mut times).unwrap_or_default());
-        Ok::<f64, LaunchError>(with / without)
-    };
-    let measured = runtime.map_err(|error| error.to_string())?.block_on(measured);
-    measured.map_err(|error| error.to_string())
+        Ok(with / without)
+    })
 }

@@ -12,8 +12,8 @@ use protocol_core::{
     Cluster, Descriptor, LaunchError, LaunchSpec, Protocol, Quorums, Settings, Simulation, SimulationSpec,
     Timing,
 };
+use skip::{has_python, has_strace};
 
-use crate::languages::{has, has_python};
 use crate::place::{Place, text};
 
 const VIRTUAL: &str = "'virtual_fault_tolerance', seeds";
@@ -71,10 +71,6 @@ fn run_server(mode: &str, promise: &str, scenario: &str) -> (Option<i32>, String
     (output.status.code(), Vec::from_iter(said.split_whitespace()).join(" "))
 }
 
-fn has_strace() -> bool {
-    has(&["strace", "-V"], "strace")
-}
-
 #[test]
 fn library_is_held_to_its_own_quorum_in_either_clock() {
     for (name, clock, kind, reason) in [
@@ -102,9 +98,7 @@ fn library_is_held_to_its_own_quorum_in_either_clock() {
 
 #[test]
 fn server_that_acknowledges_while_cut_off_breaks_only_a_promise_of_a_majority() {
-    if !has_python() {
-        return;
-    }
+    skip::unless!(has_python());
     for (mode, promise, code) in
         [("alone", "disks-of-majority", 6), ("alone", "one-node", 0), ("late", "disks-of-majority", 0)]
     {
@@ -129,9 +123,7 @@ fn server_that_acknowledges_sooner_than_its_links_or_disks_allow_breaks_its_prom
 
 #[test]
 fn a_disk_fault_that_meets_no_flush_fails_the_row_of_a_server_that_promises_disks() {
-    if !has_python() || !has_strace() {
-        return;
-    }
+    skip::unless!(has_python() && has_strace());
     // Only the leader flushes, and its pause comes too late to explain that.
     let pause = "{ kind = 'pause', replica = 'leader', at_s = 2, for_s = 0.1 }";
     let scenario =

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use protocol_core::patient;
 
-use crate::languages::has_python;
 use crate::place::{Place, text};
+use skip::has_python;
 
 const CHILD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/troubled_child.py");
 const SCENARIOS: &str = r#"
@@ -180,9 +180,7 @@ fn wait_until(complaint: &str, mut is_done: impl FnMut() -> bool) {
 
 #[test]
 fn every_child_that_exits_hangs_or_floods_is_reported_with_the_cause_and_none_outlives_us() {
-    if !has_python() {
-        return;
-    }
+    skip::unless!(has_python());
     let start = |trouble: Trouble| {
         STAGES.map(|(stage, arguments)| {
             let (case, row) =

@@ -1,7 +1,7 @@
 //! Tests that a row fails if a fault had no effect or no healthy period before it. `protocol-live` tests the checks themselves.
 
-use crate::languages::has_python;
 use crate::place::{Place, text};
+use skip::has_python;
 
 const SERVER: &str = include_str!("../../../protocols/protocol-live/tests/effects/copying_server.py");
 

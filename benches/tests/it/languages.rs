@@ -1,13 +1,13 @@
 //! Tests replicas that are external programs: the examples of `new --language`, broken programs, and the libraries of
-//! `benches/manifests`. If a compiler or library is missing, its test prints a note and passes.
+//! `benches/manifests`.
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use consensus_bench::explore::{self, Plan, Promise, Schedule};
 use protocol_core::{Settings, patient};
 use serde_json::Value;
+use skip::{has, has_python};
 
 use crate::place::{Place, text};
 
@@ -21,19 +21,6 @@ measure = { kind = "exact", topologies = ["lan"], replicas = [3], clients = [1] 
 name = "low_load"
 phase = [{ kind = "steady", duration_s = 0.5, rate_per_s = 100 }]
 "#;
-
-/// Returns whether a command succeeds on this machine. If it fails, prints the packages to install.
-pub fn has(words: &[&str], packages: &str) -> bool {
-    let works = Command::new(words[0]).args(&words[1..]).output().is_ok_and(|output| output.status.success());
-    if !works {
-        writeln!(std::io::stderr(), "skipped: `apt install {packages}` installs what this test needs").ok();
-    }
-    works
-}
-
-pub fn has_python() -> bool {
-    has(&["python3", "--version"], "python3")
-}
 
 /// Returns a temporary folder with the example for `language`, whose protocol is named `example`.
 fn example(language: &str) -> Place {
@@ -59,9 +46,7 @@ fn metric(run: &Value, name: &str) -> Option<f64> {
 
 #[test]
 fn a_replica_program_gets_skewed_keys() {
-    if !has_python() {
-        return;
-    }
+    skip::unless!(has_python());
     let place = example("python");
     let manifest = consensus_bench_run::manifests::read(&place.path().join(MANIFEST)).unwrap();
     crate::workload::assert_skew_shows(&*manifest.protocol(&[]).unwrap());
@@ -69,12 +54,10 @@ fn a_replica_program_gets_skewed_keys() {
 
 #[test]
 fn the_example_of_each_language_conforms_and_sends_four_messages_per_commit() {
-    for (language, tool, package) in [
-        ("go", ["go", "version"], "golang-go"),
-        ("c", ["cc", "--version"], "gcc"),
-        ("python", ["python3", "-V"], "python3"),
-    ] {
-        if !has(&tool, package) {
+    for (language, tool, package) in
+        [("go", "go version", "golang-go"), ("c", "cc --version", "gcc"), ("python", "python3 -V", "python3")]
+    {
+        if !has(tool, package) {
             continue;
         }
         let place = example(language);
@@ -92,9 +75,7 @@ fn the_example_of_each_language_conforms_and_sends_four_messages_per_commit() {
 
 #[test]
 fn cpu_time_is_that_of_the_program_and_the_row_says_so() {
-    if !has_python() {
-        return;
-    }
+    skip::unless!(has_python());
     let place = example("python");
     // Each replica spins for 100 µs of CPU time per command, and the harness needs a small part of that.
     let spin = "        host = self.host\n        end = time.process_time() + 1e-4 * (len(event.data) > 8)\n        \
@@ -115,9 +96,7 @@ fn cpu_time_is_that_of_the_program_and_the_row_says_so() {
 
 #[test]
 fn the_gate_blocks_a_doubled_message_and_its_hint_names_the_manifest() {
-    if !has_python() {
-        return;
-    }
+    skip::unless!(has_python());
     let place = example("python");
     let git = |words: &str| {
         let mut git = Command::new("git");
@@ -168,9 +147,7 @@ fn broken(arguments: &str) -> Place {
 
 #[test]
 fn a_broken_program_is_named_with_its_last_output() {
-    if !has_python() {
-        return;
-    }
+    skip::unless!(has_python());
     for (mistake, expected) in [
         ("rubbish", "wrote \"hi\\n"),
         ("huge", "announced a frame of 4294967295 bytes"),
@@ -189,9 +166,7 @@ fn a_broken_program_is_named_with_its_last_output() {
 
 #[test]
 fn a_program_that_changes_during_a_command_is_not_measured() {
-    if !has_python() {
-        return;
-    }
+    skip::unless!(has_python());
     let place = example("python");
     edit(
         &place,
@@ -205,9 +180,7 @@ fn a_program_that_changes_during_a_command_is_not_measured() {
 
 #[test]
 fn a_program_in_c_goes_on_after_a_signal() {
-    if !has(&["cc", "--version"], "gcc") {
-        return;
-    }
+    skip::unless!(has("cc --version", "gcc"));
     let place = example("c");
     let alarms = "#include <signal.h>\n#include <sys/time.h>\nstatic void ring(int signal) { (void)signal; }\n\
                   __attribute__((constructor)) static void start(void) {\n\
@@ -235,9 +208,7 @@ fn manifest_and_path_errors_name_their_remedy() {
 #[test]
 #[cfg(target_os = "linux")]
 fn a_program_that_hangs_is_killed_with_what_it_started() {
-    if !has_python() {
-        return;
-    }
+    skip::unless!(has_python());
     let place = broken("hang");
     let error = place.refuses(&format!("run --protocol {MANIFEST} --file small.toml --scenario cost"), 1);
     assert!(
@@ -255,9 +226,7 @@ fn a_program_that_hangs_is_killed_with_what_it_started() {
 
 #[test]
 fn a_timer_that_is_always_due_is_a_failure_and_no_endless_run() {
-    if !has_python() {
-        return;
-    }
+    skip::unless!(has_python());
     let place = example("python");
     let again = "        host = self.host\n        if event.tag == Tag.TIMER or host.replicas == 5:\n            host.set_timer(1, 0)\n";
     edit(&place, "main.py", "        host = self.host\n", again);
@@ -269,9 +238,7 @@ fn a_timer_that_is_always_due_is_a_failure_and_no_endless_run() {
 
 #[test]
 fn a_program_that_fails_later_is_a_failure_in_both_clocks_and_no_violation() {
-    if !has_python() {
-        return;
-    }
+    skip::unless!(has_python());
     let place = broken("exit 5");
     for command in [
         "explore --replicas 5 --seeds 3 --commands 4",
@@ -298,9 +265,7 @@ fn failing_by(statement: &str) -> (Place, String) {
 
 #[test]
 fn shrunk_schedule_reproduces_the_same_crash_in_a_new_process() {
-    if !has_python() {
-        return;
-    }
+    skip::unless!(has_python());
     let (_, said) = failing_by("assert slot != 60, 'late'; assert not (slot == 30 and event.a % 2), 'early'");
     let causes = Vec::from_iter(
         said.lines().filter(|line| line.starts_with("  health: ")).map(|line| line.contains("Error: late;")),
@@ -314,9 +279,7 @@ fn shrunk_schedule_reproduces_the_same_crash_in_a_new_process() {
 
 #[test]
 fn stale_read_report_marks_the_read_and_the_newer_write() {
-    if !has_python() {
-        return;
-    }
+    skip::unless!(has_python());
     // The primary no longer waits for its backups, but they still answer reads.
     let place = example("python");
     edit(&place, "protocol.toml", "[\"ordered-links\"]", "[\"ordered-links\", \"reads\"]");
@@ -334,9 +297,7 @@ fn stale_read_report_marks_the_read_and_the_newer_write() {
 
 #[test]
 fn replicas_that_all_drop_the_payloads_violate_validity() {
-    if !has_python() {
-        return;
-    }
+    skip::unless!(has_python());
     let place = broken("truncate");
     let found = place.run(&format!("explore --protocol {MANIFEST} --seeds 1 --commands 4"));
     let said = text(&found.stdout);
@@ -354,9 +315,7 @@ fn replicas_that_all_drop_the_payloads_violate_validity() {
 
 #[test]
 fn a_snapshot_that_can_not_be_read_fails_in_both_clocks_and_under_schedules() {
-    if !has_python() {
-        return;
-    }
+    skip::unless!(has_python());
     let place = broken("restore");
     for command in [
         "run --file small.toml --scenario cost",
@@ -371,9 +330,7 @@ fn a_snapshot_that_can_not_be_read_fails_in_both_clocks_and_under_schedules() {
 
 #[test]
 fn what_a_program_can_not_do_is_refused() {
-    if !has_python() {
-        return;
-    }
+    skip::unless!(has_python());
     let place = example("python");
     for (command, expected) in [
         ("run --scenario low_load --place processes --protocol MANIFEST", "without a place"),
@@ -394,9 +351,7 @@ fn what_a_program_can_not_do_is_refused() {
 
 #[test]
 fn a_manifest_reads_the_same_however_it_is_saved() {
-    if !has_python() {
-        return;
-    }
+    skip::unless!(has_python());
     let place = example("python");
     let (path, list) = (place.path().join(MANIFEST), format!("list {MANIFEST}"));
     let (clean, expected) = (std::fs::read_to_string(&path).unwrap(), place.says(&list));
@@ -409,9 +364,7 @@ fn a_manifest_reads_the_same_however_it_is_saved() {
 
 #[test]
 fn a_receipt_starts_only_a_program_that_the_user_names() {
-    if !has_python() {
-        return;
-    }
+    skip::unless!(has_python());
     let place = example("python");
     edit(&place, "protocol.toml", "[replica]", "build = [\"touch\", \"started\"]\n[replica]");
     place.says(&format!("run --protocol {MANIFEST} --file small.toml --scenario cost"));
@@ -437,10 +390,10 @@ fn library(name: &str) -> Place {
 
 #[test]
 fn the_raft_of_etcd_conforms_survives_schedules_and_counts_the_same_again() {
-    if !has(&["test", "-d", "/usr/share/gocode/src/go.etcd.io/etcd/raft"], "golang-go golang-etcd-server-dev")
-    {
-        return;
-    }
+    skip::unless!(has(
+        "test -d /usr/share/gocode/src/go.etcd.io/etcd/raft",
+        "golang-go golang-etcd-server-dev"
+    ));
     let place = library("etcd-raft");
     let output = place.run(&format!("conformance {MANIFEST}"));
     assert!(
@@ -467,8 +420,8 @@ fn the_raft_of_etcd_conforms_survives_schedules_and_counts_the_same_again() {
 fn libraft_acknowledges_two_commands_for_one_slot_unless_its_replies_are_capped() {
     const SEED: u64 = 654;
     // Later versions have changed this code.
-    if !has(&["sh", "-c", "dpkg-query --show libraft-dev | grep -qF 0.15."], "gcc libraft-dev=0.15.0-1") {
-        return;
+    if !skip::succeeds("dpkg-query --show libraft-dev | grep -qF 0.15.") {
+        return skip::unavailable("it needs libraft-dev 0.15, as in Debian 12");
     }
     let place = library("libraft");
     let manifest = consensus_bench_run::manifests::read(&place.path().join(MANIFEST)).unwrap();

@@ -1,7 +1,6 @@
 //! End-to-end tests of the suite: measurements of the protocols, and the command line.
 //!
-//! They form one executable, because each executable has to link all protocols. Tests that need their own process are
-//! outside this folder.
+//! They form one executable, because each executable has to link all protocols.
 #![allow(clippy::unwrap_used)]
 
 mod acknowledgements;
@@ -46,6 +45,7 @@ mod restarts;
 mod series;
 #[cfg(target_os = "linux")]
 mod sizes;
+mod stalls;
 mod summaries;
 mod timeline_readers;
 mod timelines;

@@ -1,7 +1,7 @@
 //! Tests that neither a node's exit nor a cut without effect leads to a wrong verdict on safety.
 
-use crate::languages::has_python;
 use crate::place::{Place, text};
+use skip::has_python;
 
 const SERVER: &str = include_str!("../../../protocols/protocol-live/tests/effects/copying_server.py");
 pub const RUN: &str = "run --no-history --quiet --format json --file s.toml --protocol ./copying.toml";
@@ -44,9 +44,7 @@ fn events(rate_per_s: u32, after_s: f64, kind: &str) -> String {
 
 #[test]
 fn a_violation_and_an_exit_are_both_reported() {
-    if !has_python() {
-        return;
-    }
+    skip::unless!(has_python());
     for (way, work, violation) in [
         ("proxy,later", events(20, 60.0, "cut"), "without a quorum"),
         ("proxy,swaps", events(50, 60.0, "slow"), "diverge"),
@@ -78,9 +76,7 @@ fn an_exit_alone_is_no_violation() {
 
 #[test]
 fn a_leader_is_not_blamed_for_a_cut_that_its_commands_crossed() {
-    if !has_python() {
-        return;
-    }
+    skip::unless!(has_python());
     for (rate_per_s, kind) in [(100, "cut_outgoing"), (10, "cut")] {
         let (code, outcome, safety) = run("mixed", &events(rate_per_s, 0.1, kind));
         assert!(code == Some(1) && outcome.contains("the cut had no effect"), "{kind}: {outcome} {safety}");

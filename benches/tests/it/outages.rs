@@ -8,7 +8,7 @@ use consensus_bench::results::{Outcome, ScenarioResult};
 use consensus_bench::run::{Limits, Pair};
 use consensus_bench::scenario;
 use consensus_bench::table::election_time_out;
-use protocol_core::{ClusterSpec, Descriptor, LaunchError, Protocol, Replicas};
+use protocol_core::{ClusterSpec, LaunchError, Protocol, Replicas};
 
 use crate::place::Place;
 use crate::plans::rows;
@@ -34,9 +34,7 @@ struct Watched {
 }
 
 impl Protocol for Watched {
-    fn descriptor(&self) -> Descriptor {
-        self.protocol.descriptor()
-    }
+    protocol_core::forward_description!(protocol);
 
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
         self.seeds.lock().unwrap().push(spec.seed);

@@ -56,15 +56,13 @@ impl Planted {
     }
 }
 
-struct Quarry(Planted);
-
-impl Protocol for Quarry {
+impl Protocol for Planted {
     fn descriptor(&self) -> Descriptor {
         Abd.descriptor()
     }
 
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
-        let (planted, ClusterSpec { replicas, timing, settings, durable, .. }) = (self.0, spec);
+        let (planted, ClusterSpec { replicas, timing, settings, durable, .. }) = (*self, spec);
         let rules = planted.rules(&settings, replicas)?;
         let setup = RegisterSetup { rules, timing, settings, durable };
         let clients = ClientRule::Coordinator;
@@ -88,7 +86,7 @@ fn correct_abd_has_no_violations() {
 #[test]
 fn each_bug_is_found_and_its_schedule_shrinks() {
     for (slip, seed) in FIRST_FOUND {
-        let (protocol, settings) = (Quarry(slip), Settings::default());
+        let (protocol, settings) = (slip, Settings::default());
         let outcome = |schedule: &Schedule| run(&protocol, &settings, schedule).unwrap();
         let schedule = Schedule::draw(&Plan { seed, ..Plan::default() });
         let found = outcome(&schedule);
@@ -97,20 +95,6 @@ fn each_bug_is_found_and_its_schedule_shrinks() {
         let shrunk = shrink(&schedule, 20, fails).schedule;
         assert!(fails(&shrunk) && shrunk.size() <= schedule.size(), "{slip:?}");
         // Without the bug, the same schedule passes.
-        assert_eq!(run(&Quarry(Planted::None), &settings, &schedule).unwrap().violations, [], "{slip:?}");
-    }
-}
-
-#[test]
-#[ignore = "prints how often each slip shows, for tuning schedules"]
-fn how_often_each_slip_shows() {
-    let seeds = std::env::var("SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(2_000);
-    let only = std::env::var("ONLY").unwrap_or_default();
-    let slips = FIRST_FOUND.map(|(slip, _)| slip);
-    for slip in slips.into_iter().filter(|slip| format!("{slip:?}").contains(&only)) {
-        let options = Sweep { plan: Plan::default(), seeds, shrink_budget: 0 };
-        let report = sweep(&Quarry(slip), &Settings::default(), &options, || {}).unwrap();
-        let first = report.findings.first().map(|finding| (finding.seed, &finding.violations));
-        println!("{slip:?}: {}/{seeds}, first {first:?}", report.findings.len());
+        assert_eq!(run(&Planted::None, &settings, &schedule).unwrap().violations, [], "{slip:?}");
     }
 }

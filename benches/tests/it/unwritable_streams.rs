@@ -2,9 +2,9 @@
 
 use std::fs::File;
 
-use crate::languages::has_python;
 use crate::node_exits::{RUN, place_with_server};
 use crate::place::{Place, text};
+use skip::has_python;
 
 #[test]
 fn output_to_a_stream_that_is_open_only_for_reading_is_an_error() {
@@ -18,9 +18,7 @@ fn output_to_a_stream_that_is_open_only_for_reading_is_an_error() {
 
 #[test]
 fn a_notice_that_is_not_written_is_an_error_but_does_not_end_the_run() {
-    if !has_python() {
-        return;
-    }
+    skip::unless!(has_python());
     let place =
         place_with_server("proxy,doubts", "phase = [{ kind = 'steady', duration_s = 1, rate_per_s = 40 }]");
     let output = place.command(RUN).stderr(File::create("/dev/full").unwrap()).output().unwrap();

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use consensus_bench_data::store::ExactValues;
+use consensus_bench_data::exact_values::ExactValues;
 use consensus_bench_run::workloads::{HELD_HEAP_TOLERANCE, Workload, WorkloadOutcome};
 use consensus_bench_suite::suite;
 

@@ -1,20 +1,18 @@
 //! The exit codes for the errors of the core crates. Each tool defines the codes for its own errors beside its command.
 
-use consensus_bench_data::exit::{
-    EXIT_BASELINE, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, exit_code_of, exit_code_of_file,
-};
 use consensus_bench_data::files::FileError;
 use consensus_bench_data::scenario::ScenarioError;
-use consensus_bench_data::store::StoreError;
 use consensus_bench_data::topology::TopologyError;
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, exit_code_of_file};
 use consensus_bench_run::costs::CalibrationError;
 use consensus_bench_run::run::RunError;
 use consensus_bench_run::suite::SuiteError;
+use consensus_bench_store::{StoreError, exit_code_of};
 use protocol_core::LaunchError;
 
 /// An error that determines the exit code of a command.
 pub trait ExitCode {
-    /// Returns one of the codes in [`consensus_bench_data::exit`].
+    /// Returns one of the codes in [`consensus_bench_process::exit`].
     fn exit_code(&self) -> u8;
 }
 

@@ -2,8 +2,8 @@
 
 use std::fmt::{self, Display};
 
-use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE};
-use consensus_bench_data::store::StoreError;
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE};
+use consensus_bench_store::StoreError;
 
 use super::exit_code::ExitCode;
 

@@ -15,13 +15,14 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ValueEnum;
+use consensus_bench_data::escape::printable;
 use consensus_bench_data::machine;
-use consensus_bench_data::output::{Stream, note};
-use consensus_bench_data::plan::Plans;
+use consensus_bench_data::plan::{Plan, Plans};
 use consensus_bench_data::scenario::{self, ScenarioError};
-use consensus_bench_data::store::Store;
 use consensus_bench_data::text::parse_age;
 use consensus_bench_load::progress::spinner;
+use consensus_bench_process::output::{Stream, note};
+use consensus_bench_store::Store;
 use indicatif::ProgressBar;
 
 pub use exit_code::ExitCode;
@@ -62,6 +63,18 @@ impl Source {
     pub fn plans(&self) -> Result<Plans, ScenarioError> {
         self.file.as_deref().map_or_else(|| Plans::of_profile(&self.preset), Plans::read)
     }
+}
+
+/// Returns the plans with these names, or all plans if there are no names. Prints the hints about those scenarios.
+pub fn chosen_plans(file: &Plans, names: &[impl AsRef<str>]) -> Result<Vec<Plan>, ScenarioError> {
+    let plans = match names {
+        [] => file.all.clone(),
+        names => names.iter().map(|name| file.take(name.as_ref())).collect::<Result<_, _>>()?,
+    };
+    for (name, hint) in file.hints.iter().filter(|(name, _)| plans.iter().any(|plan| plan.name == *name)) {
+        note!("{}: scenario `{name}` {hint}", printable(&file.source));
+    }
+    Ok(plans)
 }
 
 /// Returns a spinner that shows the current step on standard error. Without a terminal, the step is printed once a minute

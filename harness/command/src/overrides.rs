@@ -5,9 +5,9 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use clap::Args;
-use consensus_bench_data::output::note;
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::scenario::{StorageConfig, TransportKind};
+use consensus_bench_process::output::note;
 use consensus_bench_run::job::Job;
 use consensus_bench_run::settle::resize::{resized, set_cycles, set_rate, set_replicas, speed_up};
 

@@ -6,40 +6,15 @@ use crate::inner::ToInner;
 use crate::plan::Plan;
 use crate::results::{ExactCell, FaultResult};
 use crate::row::{Row, Run};
-use crate::store::Store;
 
-impl ToInner<Plan> for Plan {
-    fn to_inner(&self) -> Cow<'_, Plan> {
-        Cow::Borrowed(self)
-    }
+macro_rules! borrowed {
+    ($($own:ty),*) => {$(
+        impl ToInner<$own> for $own {
+            fn to_inner(&self) -> Cow<'_, $own> {
+                Cow::Borrowed(self)
+            }
+        }
+    )*};
 }
 
-impl ToInner<Row> for Row {
-    fn to_inner(&self) -> Cow<'_, Row> {
-        Cow::Borrowed(self)
-    }
-}
-
-impl ToInner<Run> for Run {
-    fn to_inner(&self) -> Cow<'_, Run> {
-        Cow::Borrowed(self)
-    }
-}
-
-impl ToInner<ExactCell> for ExactCell {
-    fn to_inner(&self) -> Cow<'_, ExactCell> {
-        Cow::Borrowed(self)
-    }
-}
-
-impl ToInner<FaultResult> for FaultResult {
-    fn to_inner(&self) -> Cow<'_, FaultResult> {
-        Cow::Borrowed(self)
-    }
-}
-
-impl ToInner<Store> for Store {
-    fn to_inner(&self) -> Cow<'_, Store> {
-        Cow::Borrowed(self)
-    }
-}
+borrowed!(Plan, Row, Run, ExactCell, FaultResult);

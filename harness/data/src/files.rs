@@ -17,15 +17,17 @@ use serde_json::error::Category;
 use thiserror::Error;
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::output::printable;
+use crate::escape::printable;
 use crate::results::SCHEMA_VERSION;
 use crate::row::Run;
 use crate::text::to_utf_8;
 
 pub use leftovers::{hold, hold_until_the_end, remove_leftovers};
 pub use name::file_name;
-pub use writing::write_atomically;
-pub use writing::{Writing, has_no_reader, is_standard_output, is_written_into};
+pub use writing::{
+    Writing, check_writable, has_no_reader, is_standard_output, is_stdout_reserved, is_written_into,
+    write_atomically,
+};
 
 /// Returns the 128-bit XXH3 digest, as `xxh128sum` prints it.
 pub fn digest(bytes: &[u8]) -> String {
@@ -244,6 +246,12 @@ pub fn parse_results(path: &Path, text: &[u8]) -> Result<Run, FileError> {
 /// The stored run that tests start from, and that later versions must still read.
 #[doc(hidden)]
 pub const SAMPLE: &[u8] = include_bytes!("../results-v1.json");
+
+/// Returns the run in [`SAMPLE`], for tests.
+#[expect(clippy::expect_used, reason = "a test reads the sample")]
+pub fn sample_run() -> Run {
+    parse_results(Path::new("sample"), SAMPLE).expect("the sample is valid")
+}
 
 #[cfg(test)]
 mod tests {

@@ -1,16 +1,13 @@
-//! Plans, results and their file formats, with pure functions on them.
+//! Plans, results and their files. Nothing here prints or starts a program.
 //!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
 pub mod analysis;
 pub mod behaviour;
 mod borrowed;
-pub mod caller;
-pub mod child;
-pub mod codes;
-pub mod exit;
+pub mod escape;
+pub mod exact_values;
 pub mod files;
-pub mod findings;
 pub mod inner;
 pub mod machine;
 /// The keys of metrics. They are internal to the harness and not exported to programs.
@@ -20,9 +17,6 @@ pub mod metric {
     pub use crate::results::key::{Key, Part, Variant};
     pub use crate::results::metrics::*;
 }
-pub mod named_manifests;
-pub mod output;
-pub mod printed;
 /// Plans, which describe a run as files and flags specify it. They are internal to the harness and not exported to
 /// programs.
 pub mod plan {
@@ -39,7 +33,6 @@ pub mod row {
     pub use crate::results::row::*;
 }
 pub mod scenario;
-pub mod store;
 pub mod stored;
 pub mod summary;
 pub mod task;

@@ -43,7 +43,7 @@ pub use exact::{ExactCell, ExactResult, GrowthFit};
 pub use faults::{FaultCycle, FaultResult, FaultTimeline};
 pub use headline::{OUTSIDE_STALLS, guarantee_in_words, left_out, may_leave_out, outside_or_all};
 pub use knob::Knob;
-pub use limit::RateLimit;
+pub use limit::{FULL_SHARE, RateLimit};
 pub use number::{CommitRates, FEWEST_BEYOND, FOLLOWS_MARK, Number, NumberKind, Qualified};
 pub use quorums::{ClusterQuorums, quorums_in_words};
 pub use ranking::{
@@ -54,7 +54,8 @@ pub use scalability::{Estimate, NotFitted, Scalability, ScalabilityCell, UslFit}
 pub use throughput::{CurvePoint, Knee, KneeLimit, ThroughputSummary};
 pub use trial::{Goal, Sample, SettingValues};
 pub use verdict::{
-    Verdict, Writes, allows_loss, excludes_power_failures, is_only_loss, may_lose_writes, verdict_of,
+    Verdict, Writes, allows_loss, excludes_power_failures, is_only_loss, may_lose_writes,
+    reason_not_to_compare, verdict_of,
 };
 
 use crate::metric::{Key, Quantity};

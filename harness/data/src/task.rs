@@ -226,7 +226,6 @@ fn format_value(value: &Value) -> String {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use std::path::Path;
 
     use super::*;
     use crate::files;
@@ -242,7 +241,7 @@ pub(crate) mod tests {
             "[[scenario]]\nname = 's'\nstorage = 'wal'\n[scenario.measure]\nkind = 'virtual_fault_tolerance'\n{keys}"
         );
         let plan = Plans::parse("s.toml", &text).unwrap().all.remove(0);
-        let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows.remove(0);
+        let mut result = files::sample_run().rows.remove(0);
         result.plan = plan;
         result
     }

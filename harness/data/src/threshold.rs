@@ -44,14 +44,13 @@ pub fn kept(row: &Row, metric: &Metric, least: f64, most: f64) -> ThresholdOutco
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
 
     use super::*;
     use crate::files;
 
     #[test]
     fn overlapping_interval_or_disturbed_run_is_inconclusive() {
-        let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows.remove(0);
+        let mut result = files::sample_run().rows.remove(0);
         result.disturbed.clear();
         let like = result.metric(metric::CPU_NS_PER_COMMIT).unwrap();
         let metric = |lower, value, upper| Metric { lower, value, upper, ..like.clone() };

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
-use consensus_bench_data::child::die_with_parent_in_foreground;
-use consensus_bench_data::named_manifests;
+use consensus_bench_process::child::die_with_parent_in_foreground;
+use consensus_bench_process::named_manifests;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Command;
 

@@ -1,6 +1,6 @@
 //! The MCP tools, each with its description, its arguments and the command that it runs.
 
-use consensus_bench_data::named_manifests::Referent;
+use consensus_bench_process::named_manifests::Referent;
 use rmcp::model::{JsonObject, Tool, ToolAnnotations};
 use serde_json::{Value, json};
 

@@ -4,10 +4,10 @@
 use clap::Args;
 use consensus_bench_command::exit_codes;
 use consensus_bench_command::failure::Failure;
-use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL};
 use consensus_bench_data::machine::file_system::log_folder;
-use consensus_bench_data::output::say;
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
+use consensus_bench_process::exit::{EXIT_OK, EXIT_TOOL};
+use consensus_bench_process::output::say;
 use consensus_bench_run::run::RunError;
 use consensus_bench_run::suite::Suite;
 

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use consensus_bench_data::child::ChildError;
-use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
+use consensus_bench_process::child::ChildError;
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
 use thiserror::Error;
 
 use crate::comparison::HEAD;

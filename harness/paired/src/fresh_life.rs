@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use consensus_bench_data::child::{ChildError, ask};
 use consensus_bench_data::row::Row;
 use consensus_bench_load::progress::Progress;
+use consensus_bench_process::child::{ChildError, ask};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::life::Life;
 use consensus_bench_run::run::RunError;

@@ -4,9 +4,9 @@
 //! quantity. A changed timing in two rounds is a suspect, which the judge decides from fresh rounds like any other.
 //! Memory is counted and not timed, so those two rounds decide it.
 
-use consensus_bench_data::child::ChildError;
 use consensus_bench_data::plan::Lifespan;
 use consensus_bench_load::quantity::count;
+use consensus_bench_process::child::ChildError;
 use consensus_bench_run::life::{Life, Pause};
 
 use crate::comparison::{BASE, HEAD, PairedComparison, SamplingPlan};

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use consensus_bench_data::child::{ChildError, answer_of, needed_to_start};
+use consensus_bench_process::child::{ChildError, answer_of, needed_to_start};
 use consensus_bench_stats::{median, order};
 
 use crate::block::{BLOCK_VERSION, Block, BlockSpec};

@@ -4,11 +4,11 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::child::{ChildError, ask};
 use consensus_bench_data::plan::Plan;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::machine::allowed_cores;
+use consensus_bench_process::child::{ChildError, ask};
 use consensus_bench_stats::{median, order};
 use protocol_core::locked;
 

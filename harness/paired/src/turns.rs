@@ -11,8 +11,6 @@ use std::process::Command;
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::child::InteractiveChild;
-use consensus_bench_data::output::say;
 use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::Row;
@@ -21,6 +19,8 @@ use consensus_bench_load::interrupt;
 use consensus_bench_load::load::Turns;
 use consensus_bench_load::progress::{ListingGuard, Progress};
 use consensus_bench_load::spin::{SPIN_VARIABLE, spins};
+use consensus_bench_process::child::InteractiveChild;
+use consensus_bench_process::output::say;
 use consensus_bench_run::job::Job;
 use consensus_bench_run::place::{HOSTS, is_server};
 use consensus_bench_run::run::Limits;

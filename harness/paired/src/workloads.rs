@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
-use consensus_bench_data::child::{ChildError, ask};
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::stored::StoredWork;
+use consensus_bench_process::child::{ChildError, ask};
 use consensus_bench_run::resources::keep_free_pages;
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
 use consensus_bench_run::workloads::{CodePath, Costs, WORKLOADS_VERSION, Workload, WorkloadOutcome};

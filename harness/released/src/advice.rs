@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use consensus_bench_advise::{advice, code_advice, kept_advice};
-use consensus_bench_data::findings::Background;
 use consensus_bench_data::results::{Advice, Recommendation};
+use consensus_bench_run::findings::Background;
 use protocol_core::Descriptor;
 
 use crate::convert;

@@ -6,8 +6,8 @@ use consensus_bench_compare::{
     Comparison, ExactComparison, compare_rows, compare_rows_exact, group_by_name, name_of, other_settings,
     unique_pairs,
 };
+use consensus_bench_data::exact_values::ExactValues;
 use consensus_bench_data::row;
-use consensus_bench_data::store::ExactValues;
 
 use crate::convert;
 use crate::results::{RunResults, ScenarioResult};

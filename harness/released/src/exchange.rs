@@ -34,18 +34,10 @@ pub struct Receipt {
     pub rows: Vec<ReceiptRow>,
 }
 
-impl From<&Receipt> for receipt::Receipt {
-    fn from(receipt: &Receipt) -> Self {
-        let Receipt { run_id, manifest, lock_file, program, rows } = receipt.clone();
-        Self { run_id, manifest, lock_file, program, rows: convert(&rows) }
-    }
-}
-
-impl From<receipt::Receipt> for Receipt {
-    fn from(receipt: receipt::Receipt) -> Self {
-        let receipt::Receipt { run_id, manifest, lock_file, program, rows } = receipt;
-        Self { run_id, manifest, lock_file, program, rows: convert(rows) }
-    }
+crate::mirror! {
+    Receipt, receipt::Receipt;
+    equal: run_id, manifest, lock_file, program;
+    lists: rows as rows;
 }
 
 /// The result of one protocol in one scenario.
@@ -86,78 +78,12 @@ pub struct ReceiptRow {
     pub histogram: Option<String>,
 }
 
-impl From<&ReceiptRow> for receipt::ReceiptRow {
-    fn from(row: &ReceiptRow) -> Self {
-        let ReceiptRow {
-            protocol,
-            implementation,
-            scenario,
-            plan,
-            settings,
-            outcome,
-            disturbed,
-            safety,
-            equal,
-            ratios,
-            verdicts,
-            own,
-            numbers,
-            histogram,
-        } = row.clone();
-        Self {
-            protocol,
-            implementation,
-            plan: (&scenario).into(),
-            work: plan,
-            settings,
-            outcome,
-            disturbed,
-            safety,
-            equal,
-            ratios,
-            verdicts,
-            own,
-            numbers,
-            histogram,
-        }
-    }
-}
-
-impl From<receipt::ReceiptRow> for ReceiptRow {
-    fn from(row: receipt::ReceiptRow) -> Self {
-        let receipt::ReceiptRow {
-            protocol,
-            implementation,
-            plan,
-            work,
-            settings,
-            outcome,
-            disturbed,
-            safety,
-            equal,
-            ratios,
-            verdicts,
-            own,
-            numbers,
-            histogram,
-        } = row;
-        Self {
-            protocol,
-            implementation,
-            scenario: plan.into(),
-            plan: work,
-            settings,
-            outcome,
-            disturbed,
-            safety,
-            equal,
-            ratios,
-            verdicts,
-            own,
-            numbers,
-            histogram,
-        }
-    }
+crate::mirror! {
+    ReceiptRow, receipt::ReceiptRow;
+    equal: protocol, implementation, settings, outcome, disturbed, safety, equal, ratios, verdicts, own,
+        numbers, histogram;
+    converted: scenario as plan;
+    renamed: plan as work;
 }
 
 impl Receipt {

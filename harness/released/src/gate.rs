@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use consensus_bench_baseline::{self as baseline, RecordedSide, RerunOptions};
 use consensus_bench_compare::JudgedComparison;
+use consensus_bench_data::exact_values::ExactValues;
 use consensus_bench_data::scenario::ScenarioError;
-use consensus_bench_data::store::ExactValues;
 use consensus_bench_gate::gate::policy::{ExactPolicy, PairedPolicy, Policy, PolicyError};
 use consensus_bench_gate::gate::report::{Finding, GateReport};
 use consensus_bench_gate::gate::{
@@ -111,6 +111,7 @@ pub fn false_verdicts(
     progress: impl Fn(&str),
 ) -> Result<usize, String> {
     gate::false_verdicts(server, &scenario.into(), policy, rounds_and_comparisons, progress)
+        .map_err(|error| error.to_string())
 }
 
 /// Returns the head's target directory, which is kept to speed up the next build.

@@ -264,62 +264,10 @@ pub struct Series {
     pub observations: Vec<Observation>,
 }
 
-impl From<&Series> for history::MetricSeries {
-    fn from(series: &Series) -> Self {
-        let Series {
-            namespace,
-            key,
-            metric,
-            unit,
-            better,
-            class,
-            fingerprint,
-            scenario,
-            settings,
-            observations,
-        } = series.clone();
-        Self {
-            namespace,
-            key,
-            metric,
-            unit,
-            better,
-            class,
-            fingerprint,
-            scenario: (&scenario).into(),
-            settings,
-            observations,
-        }
-    }
-}
-
-impl From<history::MetricSeries> for Series {
-    fn from(series: history::MetricSeries) -> Self {
-        let history::MetricSeries {
-            namespace,
-            key,
-            metric,
-            unit,
-            better,
-            class,
-            fingerprint,
-            scenario,
-            settings,
-            observations,
-        } = series;
-        Self {
-            namespace,
-            key,
-            metric,
-            unit,
-            better,
-            class,
-            fingerprint,
-            scenario: scenario.into(),
-            settings,
-            observations,
-        }
-    }
+crate::mirror! {
+    Series, history::MetricSeries;
+    equal: namespace, key, metric, unit, better, class, fingerprint, settings, observations;
+    converted: scenario as scenario;
 }
 
 /// The series of a set of entries, with counts of the entries that were left out.
@@ -335,18 +283,10 @@ pub struct AllSeries {
     pub disturbed: usize,
 }
 
-impl From<&AllSeries> for history::AllSeries {
-    fn from(series: &AllSeries) -> Self {
-        let AllSeries { series, entries, incomplete, disturbed } = series.clone();
-        Self { series: convert(&series), entries, incomplete, disturbed }
-    }
-}
-
-impl From<history::AllSeries> for AllSeries {
-    fn from(series: history::AllSeries) -> Self {
-        let history::AllSeries { series, entries, incomplete, disturbed } = series;
-        Self { series: convert(series), entries, incomplete, disturbed }
-    }
+crate::mirror! {
+    AllSeries, history::AllSeries;
+    equal: entries, incomplete, disturbed;
+    lists: series as series;
 }
 
 /// A series and its changes.
@@ -362,18 +302,10 @@ pub struct Trend {
     pub changes: Vec<LevelChange>,
 }
 
-impl From<&Trend> for history::Trend {
-    fn from(trend: &Trend) -> Self {
-        let Trend { series, left_out, changes } = trend.clone();
-        Self { series: (&series).into(), left_out, changes }
-    }
-}
-
-impl From<history::Trend> for Trend {
-    fn from(trend: history::Trend) -> Self {
-        let history::Trend { series, left_out, changes } = trend;
-        Self { series: series.into(), left_out, changes }
-    }
+crate::mirror! {
+    Trend, history::Trend;
+    equal: left_out, changes;
+    converted: series as series;
 }
 
 /// The trends of many series.
@@ -399,31 +331,11 @@ pub struct Trends {
     pub trends: Vec<Trend>,
 }
 
-impl From<history::Trends> for Trends {
-    fn from(trends: history::Trends) -> Self {
-        let history::Trends {
-            significance,
-            fewest_observations,
-            entries,
-            incomplete_entries,
-            disturbed_entries,
-            judged,
-            too_few,
-            most_of_too_few,
-            trends,
-        } = trends;
-        Self {
-            significance,
-            fewest_observations,
-            entries,
-            incomplete_entries,
-            disturbed_entries,
-            judged,
-            too_few,
-            most_of_too_few,
-            trends: convert(trends),
-        }
-    }
+crate::mirror! {
+    Trends, history::Trends;
+    equal: significance, fewest_observations, entries, incomplete_entries, disturbed_entries, judged,
+        too_few, most_of_too_few;
+    lists: trends as trends;
 }
 
 impl Trends {

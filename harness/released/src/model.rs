@@ -32,18 +32,9 @@ pub struct Load {
     pub storage: StorageConfig,
 }
 
-impl From<&Load> for validate::ValidationLoad {
-    fn from(load: &Load) -> Self {
-        let Load { name, about, kind, delay_ms, storage } = load.clone();
-        Self { name, about, kind, delay_ms, storage }
-    }
-}
-
-impl From<validate::ValidationLoad> for Load {
-    fn from(load: validate::ValidationLoad) -> Self {
-        let validate::ValidationLoad { name, about, kind, delay_ms, storage } = load;
-        Self { name, about, kind, delay_ms, storage }
-    }
+crate::mirror! {
+    Load, validate::ValidationLoad;
+    equal: name, about, kind, delay_ms, storage;
 }
 
 impl Load {

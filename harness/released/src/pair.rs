@@ -1,12 +1,10 @@
 //! A protocol under a scenario, and the functions that run it. A [`Job`] holds more.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::plan::{Plan, placement_of};
 use consensus_bench_data::results::{ClusterConduct, CurvePoint, Knee};
 use consensus_bench_data::row::Row;
@@ -62,11 +60,7 @@ impl From<Job> for Pair {
     }
 }
 
-impl ToInner<Job> for Pair {
-    fn to_inner(&self) -> Cow<'_, Job> {
-        Cow::Owned(self.into())
-    }
-}
+crate::accepted_as!(Pair, Job);
 
 impl Pairable for Scenario {
     type Pair = Pair;

@@ -1,9 +1,7 @@
 //! The parts of a result that hold metrics: phases, faults and cells.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::{
     self as inner, ClusterConduct, FaultCycle, GrowthFit, Interval, Places, Safety,
@@ -30,18 +28,10 @@ pub struct PhaseResult {
     pub histograms: BTreeMap<String, String>,
 }
 
-impl From<inner::PhaseResult> for PhaseResult {
-    fn from(result: inner::PhaseResult) -> Self {
-        let inner::PhaseResult { phase, duration_s, intervals, metrics, histograms } = result;
-        Self { phase, duration_s, intervals, metrics: convert(metrics), histograms }
-    }
-}
-
-impl From<&PhaseResult> for inner::PhaseResult {
-    fn from(result: &PhaseResult) -> Self {
-        let PhaseResult { phase, duration_s, intervals, metrics, histograms } = result.clone();
-        Self { phase, duration_s, intervals, metrics: convert(&metrics), histograms }
-    }
+crate::mirror! {
+    PhaseResult, inner::PhaseResult;
+    equal: phase, duration_s, intervals, histograms;
+    lists: metrics as metrics;
 }
 
 impl PhaseResult {
@@ -74,27 +64,13 @@ pub struct FaultResult {
     pub applied_twice: u64,
 }
 
-impl From<inner::FaultResult> for FaultResult {
-    fn from(result: inner::FaultResult) -> Self {
-        let inner::FaultResult { fault, tolerated, not_measured, metrics, cycles, lost, applied_twice } =
-            result;
-        Self { fault, tolerated, not_measured, metrics: convert(metrics), cycles, lost, applied_twice }
-    }
+crate::mirror! {
+    FaultResult, inner::FaultResult;
+    equal: fault, tolerated, not_measured, cycles, lost, applied_twice;
+    lists: metrics as metrics;
 }
 
-impl From<&FaultResult> for inner::FaultResult {
-    fn from(result: &FaultResult) -> Self {
-        let FaultResult { fault, tolerated, not_measured, metrics, cycles, lost, applied_twice } =
-            result.clone();
-        Self { fault, tolerated, not_measured, metrics: convert(&metrics), cycles, lost, applied_twice }
-    }
-}
-
-impl ToInner<inner::FaultResult> for FaultResult {
-    fn to_inner(&self) -> Cow<'_, inner::FaultResult> {
-        Cow::Owned(self.into())
-    }
-}
+crate::accepted_as!(FaultResult, inner::FaultResult);
 
 impl FaultResult {
     /// Creates a result without measurements.
@@ -132,18 +108,10 @@ pub struct ExactResult {
     pub events: u64,
 }
 
-impl From<inner::ExactResult> for ExactResult {
-    fn from(result: inner::ExactResult) -> Self {
-        let inner::ExactResult { not_simulated, cells, growth, events } = result;
-        Self { not_simulated, cells: convert(cells), growth, events }
-    }
-}
-
-impl From<&ExactResult> for inner::ExactResult {
-    fn from(result: &ExactResult) -> Self {
-        let ExactResult { not_simulated, cells, growth, events } = result.clone();
-        Self { not_simulated, cells: convert(&cells), growth, events }
-    }
+crate::mirror! {
+    ExactResult, inner::ExactResult;
+    equal: not_simulated, growth, events;
+    lists: cells as cells;
 }
 
 /// The results for one combination of topology, cluster size and load.
@@ -167,26 +135,13 @@ pub struct ExactCell {
     pub conduct: Option<ClusterConduct>,
 }
 
-impl From<inner::ExactCell> for ExactCell {
-    fn from(cell: inner::ExactCell) -> Self {
-        let inner::ExactCell { topology, replicas, clients, offered_per_s, commits, metrics, conduct } = cell;
-        Self { topology, replicas, clients, offered_per_s, commits, metrics: convert(metrics), conduct }
-    }
+crate::mirror! {
+    ExactCell, inner::ExactCell;
+    equal: topology, replicas, clients, offered_per_s, commits, conduct;
+    lists: metrics as metrics;
 }
 
-impl From<&ExactCell> for inner::ExactCell {
-    fn from(cell: &ExactCell) -> Self {
-        let ExactCell { topology, replicas, clients, offered_per_s, commits, metrics, conduct } =
-            cell.clone();
-        Self { topology, replicas, clients, offered_per_s, commits, metrics: convert(&metrics), conduct }
-    }
-}
-
-impl ToInner<inner::ExactCell> for ExactCell {
-    fn to_inner(&self) -> Cow<'_, inner::ExactCell> {
-        Cow::Owned(self.into())
-    }
-}
+crate::accepted_as!(ExactCell, inner::ExactCell);
 
 impl ExactCell {
     /// Returns the metric with this name.

@@ -6,11 +6,11 @@ use std::path::Path;
 
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::row::{Row, Run};
-use consensus_bench_data::store::NamedRuns;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_run::job::{Job, Limits};
 use consensus_bench_run::settle;
 use consensus_bench_run::suite::Registration;
+use consensus_bench_store::NamedRuns;
 
 use crate::convert;
 use crate::pair::Pair;

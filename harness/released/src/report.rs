@@ -1,16 +1,14 @@
 //! Reports of results.
 
-use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 
 use consensus_bench_compare::Comparison;
-use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::results::{Advice, Ranking, Recommendation};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::store::StoreError;
 use consensus_bench_report::report::charts::{self, Card};
 use consensus_bench_report::report::material::{self, Percentiles, RunProfile};
 use consensus_bench_report::report::{brief, data, page as pages, story, terminal};
+use consensus_bench_store::StoreError;
 use consensus_bench_table::{Table, distinct};
 
 use crate::convert;
@@ -43,56 +41,13 @@ pub struct Material {
     pub not_read: Vec<String>,
 }
 
-impl From<&Material> for material::Material {
-    fn from(material: &Material) -> Self {
-        let Material { name, folder, runs, rankings, percentiles, advice, profiles, trends, not_read } =
-            material.clone();
-        Self {
-            name,
-            folder,
-            runs: convert(&runs),
-            rankings,
-            percentiles,
-            advice,
-            profiles,
-            trends: convert(&trends),
-            not_read,
-        }
-    }
+crate::mirror! {
+    Material, material::Material;
+    equal: name, folder, rankings, percentiles, advice, profiles, not_read;
+    lists: runs as runs, trends as trends;
 }
 
-impl From<material::Material> for Material {
-    fn from(material: material::Material) -> Self {
-        let material::Material {
-            name,
-            folder,
-            runs,
-            rankings,
-            percentiles,
-            advice,
-            profiles,
-            trends,
-            not_read,
-        } = material;
-        Self {
-            name,
-            folder,
-            runs: convert(runs),
-            rankings,
-            percentiles,
-            advice,
-            profiles,
-            trends: convert(trends),
-            not_read,
-        }
-    }
-}
-
-impl ToInner<material::Material> for Material {
-    fn to_inner(&self) -> Cow<'_, material::Material> {
-        Cow::Owned(self.into())
-    }
-}
+crate::accepted_as!(Material, material::Material);
 
 /// The results of one scenario.
 #[derive(Clone, Debug)]

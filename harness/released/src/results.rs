@@ -1,19 +1,18 @@
 //! Results as programs read and build them. A [`Row`] holds more.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use consensus_bench_data::analysis;
 use consensus_bench_data::files::{self, FileError, RESULTS_DOCUMENT};
-use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::metric::{Key, part_of};
 use consensus_bench_data::results::{
     self, Analysis, Bottleneck, ClusterConduct, ClusterQuorums, FsyncCalibration, Knob, Manifest, Outcome,
     Ranking, ResourceUse, Safety, Scalability, ThroughputSummary, TimingUsed, Verdict,
 };
-use consensus_bench_data::row::{Record, Row, Run};
+use consensus_bench_data::row::{Row, Run};
 use consensus_bench_data::threshold::{self, ThresholdOutcome};
-use consensus_bench_data::{analysis, findings};
+use consensus_bench_run::findings;
 use protocol_core::Descriptor;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -43,36 +42,14 @@ pub struct RunResults {
     pub analysis: Option<Analysis>,
 }
 
-impl From<&RunResults> for Run {
-    fn from(run: &RunResults) -> Self {
-        let RunResults { schema_version, run_id, started_unix_s, complete, manifest, results, analysis } =
-            run.clone();
-        Self {
-            schema_version,
-            run_id,
-            started_unix_s,
-            complete,
-            manifest,
-            rows: convert(&results),
-            analysis,
-            refused: Vec::new(),
-            build: None,
-        }
-    }
+crate::mirror! {
+    RunResults, Run;
+    equal: schema_version, run_id, started_unix_s, complete, manifest, analysis;
+    lists: results as rows;
+    defaults: refused, build;
 }
 
-impl From<Run> for RunResults {
-    fn from(run: Run) -> Self {
-        let Run { schema_version, run_id, started_unix_s, complete, manifest, rows, analysis, .. } = run;
-        Self { schema_version, run_id, started_unix_s, complete, manifest, results: convert(rows), analysis }
-    }
-}
-
-impl ToInner<Run> for RunResults {
-    fn to_inner(&self) -> Cow<'_, Run> {
-        Cow::Owned(self.into())
-    }
-}
+crate::accepted_as!(RunResults, Run);
 
 /// The result of one protocol in one scenario.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -130,118 +107,18 @@ pub struct ScenarioResult {
     pub resources: Option<ResourceUse>,
 }
 
-impl From<&ScenarioResult> for Row {
-    fn from(result: &ScenarioResult) -> Self {
-        let ScenarioResult {
-            protocol,
-            implementation,
-            family,
-            promise,
-            commit_means,
-            quorums,
-            scenario,
-            settings,
-            timing,
-            outcome,
-            disturbed,
-            safety,
-            metrics,
-            phases,
-            fsync,
-            throughput,
-            scalability,
-            conduct,
-            exact,
-            faults,
-            resources,
-        } = result.clone();
-        Self {
-            protocol,
-            implementation,
-            family,
-            promise,
-            commit_means,
-            quorums,
-            plan: (&scenario).into(),
-            settings,
-            timing,
-            outcome,
-            disturbed,
-            safety,
-            metrics: convert(&metrics),
-            phases: convert(&phases),
-            fsync,
-            throughput,
-            scalability,
-            conduct,
-            exact: exact.as_ref().map(Into::into),
-            faults: convert(&faults),
-            resources,
-            record: Record::default(),
-            served_nothing: false,
-            doubled: None,
-        }
-        .with_inferred_fields()
-    }
+crate::mirror! {
+    ScenarioResult, Row;
+    equal: protocol, implementation, family, promise, commit_means, quorums, settings, timing, outcome,
+        disturbed, safety, fsync, throughput, scalability, conduct, resources;
+    converted: scenario as plan;
+    lists: metrics as metrics, phases as phases, faults as faults;
+    options: exact;
+    defaults: record, served_nothing, doubled;
+    completed_by: with_inferred_fields;
 }
 
-impl From<Row> for ScenarioResult {
-    fn from(result: Row) -> Self {
-        let Row {
-            protocol,
-            implementation,
-            family,
-            promise,
-            commit_means,
-            quorums,
-            plan,
-            settings,
-            timing,
-            outcome,
-            disturbed,
-            safety,
-            metrics,
-            phases,
-            fsync,
-            throughput,
-            scalability,
-            conduct,
-            exact,
-            faults,
-            resources,
-            ..
-        } = result;
-        Self {
-            protocol,
-            implementation,
-            family,
-            promise,
-            commit_means,
-            quorums,
-            scenario: plan.into(),
-            settings,
-            timing,
-            outcome,
-            disturbed,
-            safety,
-            metrics: convert(metrics),
-            phases: convert(phases),
-            fsync,
-            throughput,
-            scalability,
-            conduct,
-            exact: exact.map(Into::into),
-            faults: convert(faults),
-            resources,
-        }
-    }
-}
-
-impl ToInner<Row> for ScenarioResult {
-    fn to_inner(&self) -> Cow<'_, Row> {
-        Cow::Owned(self.into())
-    }
-}
+crate::accepted_as!(ScenarioResult, Row);
 
 impl ScenarioResult {
     /// Returns the row's name in tables, which includes the network and the storage.

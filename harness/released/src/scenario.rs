@@ -1,16 +1,16 @@
 //! Scenarios as programs define them. A [`Plan`] holds more.
 
-use std::borrow::Cow;
 use std::path::Path;
 use std::time::Duration;
 
-use consensus_bench_data::inner::ToInner;
-use consensus_bench_data::output::{note, read_printable};
+use consensus_bench_data::escape::read_printable;
 use consensus_bench_data::plan::{Placement, Plan, Plans, Work};
 use consensus_bench_data::scenario::{
-    Arrivals, ExactPlan, FaultPlan, Hooks, KneeSearch, NetworkConfig, Phase, ScenarioError, Series,
-    StorageConfig, Sweep, Target, TimingConfig, VirtualFaultPlan, no_more_keys, unknown_scenario,
+    Arrivals, Hooks, NetworkConfig, Phase, ScenarioError, Series, StorageConfig, Target, TimingConfig,
+    unknown_scenario,
 };
+pub use consensus_bench_data::stored::Measure;
+use consensus_bench_process::output::note;
 use consensus_bench_run::settle::{resize, shorten};
 use protocol_core::{NetworkSpec, Timing};
 use schemars::JsonSchema;
@@ -98,163 +98,13 @@ mod defaults {
     }
 }
 
-/// The kind of measurement, which also selects the tables that are shown. Every kind first runs the scenario's phases,
-/// if there are any.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(tag = "kind", rename_all = "snake_case")]
-pub enum Measure {
-    /// Throughput, latency and cost of the phases.
-    #[default]
-    #[serde(deserialize_with = "no_more_keys")]
-    Load,
-    /// The phases, followed by a bisection search for the highest rate that meets the latency target.
-    Throughput(KneeSearch),
-    /// Detailed latency, with a breakdown of the time spent inside the cluster.
-    #[serde(deserialize_with = "no_more_keys")]
-    Latency,
-    /// The load's use of CPU, memory, network and storage, and its bottlenecks.
-    #[serde(deserialize_with = "no_more_keys")]
-    Resources,
-    /// Closed loops over sizes of the cluster and numbers of clients.
-    Scalability(Sweep),
-    /// Faults under load, one after the other. A file may also use the name `disks` if it lists no faults.
-    #[serde(alias = "disks")]
-    FaultTolerance(FaultPlan),
-    /// Counts and latencies in virtual time: the same on every machine.
-    Exact(ExactPlan),
-    /// Faults under a constant load in virtual time: the same on every machine. Files also call it `virtual_disks`.
-    #[serde(alias = "virtual_disks")]
-    VirtualFaultTolerance(VirtualFaultPlan),
-}
-
-impl Measure {
-    /// Returns the name used in files.
-    pub fn name(&self) -> &'static str {
-        match self {
-            Measure::Load => "load",
-            Measure::Throughput(_) => "throughput",
-            Measure::Latency => "latency",
-            Measure::Resources => "resources",
-            Measure::Scalability(_) => "scalability",
-            Measure::FaultTolerance(_) => "fault_tolerance",
-            Measure::Exact(_) => "exact",
-            Measure::VirtualFaultTolerance(_) => "virtual_fault_tolerance",
-        }
-    }
-
-    /// Returns the last part of a benchmark's id.
-    pub fn id(&self) -> &'static str {
-        if matches!(self, Measure::Load) { "open_loop" } else { self.name() }
-    }
-
-    /// Returns whether the measurements come from the scenario's phases.
-    pub fn needs_phases(&self) -> bool {
-        !matches!(self, Measure::Scalability(_) | Measure::FaultTolerance(_)) && !self.is_virtual()
-    }
-
-    /// Returns the topologies that the measurement uses, as the scenario refers to them.
-    pub fn topologies(&self) -> Vec<&str> {
-        match self {
-            Measure::Exact(plan) => plan.topologies.iter().map(String::as_str).collect(),
-            Measure::VirtualFaultTolerance(plan) => vec![&plan.topology],
-            _ => Vec::new(),
-        }
-    }
-
-    /// Returns mutable references to the topologies that the measurement uses.
-    pub fn topologies_mut(&mut self) -> Vec<&mut String> {
-        match self {
-            Measure::Exact(plan) => plan.topologies.iter_mut().collect(),
-            Measure::VirtualFaultTolerance(plan) => vec![&mut plan.topology],
-            _ => Vec::new(),
-        }
-    }
-
-    /// Returns whether the measurement runs in virtual time, over the links of a topology.
-    pub fn is_virtual(&self) -> bool {
-        matches!(self, Measure::Exact(_) | Measure::VirtualFaultTolerance(_))
-    }
-}
-
-impl From<Measure> for Work {
-    fn from(measure: Measure) -> Work {
-        match measure {
-            Measure::Load => Work::Load,
-            Measure::Latency => Work::Latency,
-            Measure::Resources => Work::Resources,
-            Measure::Throughput(search) => Work::Throughput(search),
-            Measure::Scalability(sweep) => Work::Scalability(sweep),
-            Measure::Exact(plan) => Work::Exact(plan),
-            Measure::FaultTolerance(plan) => plan.into(),
-            Measure::VirtualFaultTolerance(plan) => plan.into(),
-        }
-    }
-}
-
-impl From<Work> for Measure {
-    fn from(work: Work) -> Measure {
-        match work {
-            Work::Load => Measure::Load,
-            Work::Latency => Measure::Latency,
-            Work::Resources | Work::Groups { .. } | Work::LongLife(_) | Work::FixedWork(_) => {
-                Measure::Resources
-            }
-            Work::Throughput(search) => Measure::Throughput(search),
-            Work::Scalability(sweep) => Measure::Scalability(sweep),
-            Work::Exact(plan) => Measure::Exact(plan),
-            Work::Events { load, faults, .. } => {
-                load.fault_plan(&faults, Measure::FaultTolerance, Measure::VirtualFaultTolerance)
-            }
-        }
-    }
-}
-
-impl From<&Scenario> for Plan {
-    fn from(scenario: &Scenario) -> Plan {
-        scenario.as_written().with_implied_work()
-    }
-}
-
-impl From<Plan> for Scenario {
-    fn from(plan: Plan) -> Self {
-        let Plan {
-            name,
-            about,
-            replicas,
-            payload_bytes,
-            clients,
-            arrivals,
-            timeout_ms,
-            max_in_flight,
-            seed,
-            network,
-            storage,
-            timing,
-            work,
-            target,
-            hooks,
-            phases,
-            ..
-        } = plan;
-        Self {
-            name,
-            about,
-            replicas,
-            payload_bytes,
-            clients,
-            arrivals,
-            timeout_ms,
-            max_in_flight,
-            seed,
-            network,
-            storage,
-            timing,
-            measure: work.into(),
-            target,
-            hooks,
-            phases,
-        }
-    }
+crate::mirror! {
+    Scenario, Plan;
+    equal: name, about, replicas, payload_bytes, clients, arrivals, timeout_ms, max_in_flight, seed,
+        network, storage, timing, target, hooks, phases;
+    converted: measure as work;
+    defaults: read_percent, deployment, placement;
+    completed_by: with_implied_work;
 }
 
 impl From<Scenario> for Plan {
@@ -263,11 +113,7 @@ impl From<Scenario> for Plan {
     }
 }
 
-impl ToInner<Plan> for Scenario {
-    fn to_inner(&self) -> Cow<'_, Plan> {
-        Cow::Owned(self.into())
-    }
-}
+crate::accepted_as!(Scenario, Plan);
 
 impl Scenario {
     /// Creates a scenario with this name, default values and no phases.
@@ -330,54 +176,13 @@ impl Scenario {
     /// Returns the series that the scenario implies, or `None` if it implies none, for example because it lists its own
     /// faults.
     pub fn series(&self) -> Option<Series> {
-        self.as_written().implied_series()
+        Plan { work: self.measure.clone().into(), ..self.into() }.implied_series()
     }
 
     /// Returns the scenario with a single size (megabytes of state, or a number of groups), or `None` if it has no
     /// sizes.
     pub fn with_size(&self, size: u64) -> Option<Scenario> {
         resize::resized(&self.into(), size).map(Into::into)
-    }
-
-    /// Returns the plan without the work that the scenario only implies.
-    fn as_written(&self) -> Plan {
-        let Scenario {
-            name,
-            about,
-            replicas,
-            payload_bytes,
-            clients,
-            arrivals,
-            timeout_ms,
-            max_in_flight,
-            seed,
-            network,
-            storage,
-            timing,
-            measure,
-            target,
-            hooks,
-            phases,
-        } = self.clone();
-        Plan {
-            name,
-            about,
-            replicas,
-            payload_bytes,
-            clients,
-            arrivals,
-            timeout_ms,
-            max_in_flight,
-            seed,
-            network,
-            storage,
-            timing,
-            work: measure.into(),
-            target,
-            hooks,
-            phases,
-            ..Plan::named("")
-        }
     }
 }
 

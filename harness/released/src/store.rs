@@ -1,17 +1,14 @@
 //! The store of runs and baselines, with results in place of rows.
 
-use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 
-use consensus_bench_data::inner::ToInner;
+use consensus_bench_data::exact_values::ExactValues;
 use consensus_bench_data::row::Run;
-use consensus_bench_data::store::{
-    self, BaselineEntry, ExactValues, ProgramError, RunFolder, SaveReport, StoreError,
-};
 use consensus_bench_data::stored::RunPlans;
 use consensus_bench_run::costs;
+use consensus_bench_store as store;
+use consensus_bench_store::{BaselineEntry, ProgramError, RunFolder, SaveReport, StoreError};
 
-use crate::convert;
 use crate::planned::RecordedRows;
 use crate::results::{RunResults, ScenarioResult};
 
@@ -26,25 +23,12 @@ pub struct Store {
     pub fingerprint: String,
 }
 
-impl From<&Store> for store::Store {
-    fn from(store: &Store) -> Self {
-        let Store { home, committed, fingerprint } = store.clone();
-        Self { home, committed, fingerprint }
-    }
+crate::mirror! {
+    Store, store::Store;
+    equal: home, committed, fingerprint;
 }
 
-impl From<store::Store> for Store {
-    fn from(store: store::Store) -> Self {
-        let store::Store { home, committed, fingerprint } = store;
-        Self { home, committed, fingerprint }
-    }
-}
-
-impl ToInner<store::Store> for Store {
-    fn to_inner(&self) -> Cow<'_, store::Store> {
-        Cow::Owned(self.into())
-    }
-}
+crate::accepted_as!(Store, store::Store);
 
 /// Results under one name. A baseline has a run per row, because its rows may have been saved by
 /// different runs.
@@ -56,18 +40,10 @@ pub struct Recorded {
     pub runs: Vec<RunResults>,
 }
 
-impl From<&Recorded> for store::NamedRuns {
-    fn from(recorded: &Recorded) -> Self {
-        let Recorded { name, runs } = recorded.clone();
-        Self { name, runs: convert(&runs) }
-    }
-}
-
-impl From<store::NamedRuns> for Recorded {
-    fn from(recorded: store::NamedRuns) -> Self {
-        let store::NamedRuns { name, runs } = recorded;
-        Self { name, runs: convert(runs) }
-    }
+crate::mirror! {
+    Recorded, store::NamedRuns;
+    equal: name;
+    lists: runs as runs;
 }
 
 impl Store {
@@ -254,12 +230,12 @@ impl Store {
 
 /// Returns the reason why a result cannot be compared or saved in a baseline, or `None` if it can.
 pub fn reason_not_to_compare(result: &ScenarioResult) -> Option<String> {
-    store::reason_not_to_compare(&result.into())
+    consensus_bench_data::results::reason_not_to_compare(&result.into())
 }
 
 /// Returns the name of a result's row.
 pub fn row_of(result: &ScenarioResult) -> String {
-    store::row_of(&result.into())
+    consensus_bench_data::exact_values::row_of(&result.into())
 }
 
 /// Returns the path of this machine's costs: beside its committed baselines, or in the home folder when outside a

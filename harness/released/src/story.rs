@@ -135,30 +135,17 @@ pub struct BoardRow {
 
 impl From<inner::BoardRow> for BoardRow {
     fn from(row: inner::BoardRow) -> Self {
-        let inner::BoardRow {
-            protocol,
-            name,
-            place,
-            tied,
-            metric,
-            shown,
-            replicas,
-            ratio,
-            disturbed,
-            interrupted,
-            ..
-        } = row;
         Self {
-            protocol,
-            name,
-            place,
-            tied,
-            metric: metric.into(),
-            shown,
-            replicas,
-            ratio,
-            disturbed,
-            interrupted,
+            protocol: row.protocol,
+            name: row.name,
+            place: row.place,
+            tied: row.tied,
+            metric: row.metric.into(),
+            shown: row.shown,
+            replicas: row.replicas,
+            ratio: row.ratio,
+            disturbed: row.disturbed,
+            interrupted: row.interrupted,
         }
     }
 }

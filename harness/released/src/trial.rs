@@ -1,6 +1,5 @@
 //! Trials of settings, and the tuner.
 
-use std::borrow::Cow;
 use std::path::Path;
 use std::time::Duration;
 
@@ -10,7 +9,6 @@ use consensus_bench_advise::trial::{
 use consensus_bench_advise::tune::{
     self, LiveOptions, LiveRun, SearchResults, SearchTrial, TuneError, TuneOptions, Tuning,
 };
-use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::results::{Cell, Recommendation, Status};
 use consensus_bench_history::TrialConditions;
 use consensus_bench_run::costs::Calibration;
@@ -63,11 +61,7 @@ impl From<trial::Trial> for Trial {
     }
 }
 
-impl ToInner<trial::Trial> for Trial {
-    fn to_inner(&self) -> Cow<'_, trial::Trial> {
-        Cow::Owned(self.into())
-    }
-}
+crate::accepted_as!(Trial, trial::Trial);
 
 impl Trial {
     /// Creates a trial with the scenario's own load.

@@ -11,9 +11,7 @@ use consensus_bench_data::scenario::usual_profile;
 use consensus_bench_data::topology::{self, Topology};
 use consensus_bench_load::workload::Workload;
 use protocol_core::simulation::Machines;
-use protocol_core::{
-    Change, Costs, Descriptor, LaunchError, Protocol, Settings, Simulation, SimulationSpec, Timing,
-};
+use protocol_core::{Costs, LaunchError, Protocol, Simulation, SimulationSpec};
 
 /// Returns the protocol to use in virtual time, placed on the machines of the plan's deployment if it has one.
 pub(crate) fn deployed(protocol: Arc<dyn Protocol>, plan: &Plan) -> Arc<dyn Protocol> {
@@ -78,6 +76,8 @@ fn scale_to_cores(costs: Costs, cores: usize) -> Costs {
 }
 
 impl Protocol for DeployedProtocol {
+    protocol_core::forward_description!(protocol);
+
     fn simulate(&self, spec: &SimulationSpec) -> Result<Box<dyn Simulation>, LaunchError> {
         let workload = Workload::of(&self.descriptor(), &spec.settings, self.payload_bytes);
         let machines = Machines::new(self.deployment.card(), &self.client_delays(spec)?)
@@ -89,34 +89,6 @@ impl Protocol for DeployedProtocol {
             return Err(LaunchError::NotSimulated { protocol: self.descriptor().name, why });
         }
         Ok(simulation)
-    }
-
-    fn descriptor(&self) -> Descriptor {
-        self.protocol.descriptor()
-    }
-
-    fn promise(&self) -> &'static str {
-        self.protocol.promise()
-    }
-
-    fn recovers_when_idle(&self) -> bool {
-        self.protocol.recovers_when_idle()
-    }
-
-    fn survives_power_failure(&self) -> bool {
-        self.protocol.survives_power_failure()
-    }
-
-    fn timing(&self, scenario: Timing, settings: &Settings) -> Timing {
-        self.protocol.timing(scenario, settings)
-    }
-
-    fn election_window(&self, timing: Timing, settings: &Settings) -> (Duration, Duration) {
-        self.protocol.election_window(timing, settings)
-    }
-
-    fn supports(&self, change: &Change) -> bool {
-        self.protocol.supports(change)
     }
 
     fn as_any(&self) -> Option<&dyn Any> {

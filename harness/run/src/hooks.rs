@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
-use consensus_bench_data::output::printable;
+use consensus_bench_data::escape::printable;
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::Hooks;

@@ -14,6 +14,7 @@ pub mod block {
 pub mod control;
 pub mod costs;
 mod deployed;
+pub mod findings;
 pub mod histogram_log;
 pub mod hooks;
 pub mod host;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use consensus_bench_data::named_manifests::{self, NamedManifest};
 use consensus_bench_data::text;
+use consensus_bench_process::named_manifests::{self, NamedManifest};
 pub use protocol_manifest::Located;
 use protocol_manifest::{Manifest, Slip};
 

@@ -34,9 +34,9 @@ pub struct ReplicaPart {
 
 impl ReplicaPart {
     /// Runs the replica until the parent program exits.
-    pub fn serve(self, suite: &Suite) -> Result<(), String> {
-        let protocol = suite.get(&self.protocol).map_err(|error| error.to_string())?.protocol.clone();
-        serve(&*protocol, self.assignment).map_err(|error| error.to_string())
+    pub fn serve(self, suite: &Suite) -> anyhow::Result<()> {
+        let protocol = suite.get(&self.protocol)?.protocol.clone();
+        Ok(serve(&*protocol, self.assignment)?)
     }
 }
 
@@ -48,12 +48,12 @@ pub struct HostPart {
 
 impl HostPart {
     /// Starts and stops the nodes on request, until the parent program exits.
-    pub fn serve(self, suite: &Suite) -> Result<(), String> {
-        let protocol = suite.get(&self.protocol).map_err(|error| error.to_string())?.protocol.clone();
+    pub fn serve(self, suite: &Suite) -> anyhow::Result<()> {
+        let protocol = suite.get(&self.protocol)?.protocol.clone();
         let served = match Server::behind(&*protocol) {
             Some(server) => server.serve(),
             None => serve_replicas(replica_starter(self.protocol)),
         };
-        served.map_err(|error| error.to_string())
+        Ok(served?)
     }
 }

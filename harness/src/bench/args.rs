@@ -3,9 +3,9 @@
 
 use std::process::Command;
 
-use consensus_bench_data::child::{QUICK, output_of};
-use consensus_bench_data::exit::EXIT_USAGE;
-use consensus_bench_data::output::note;
+use consensus_bench_process::child::{QUICK, output_of};
+use consensus_bench_process::exit::EXIT_USAGE;
+use consensus_bench_process::output::note;
 use regex::Regex;
 
 use crate::session::{Baselines, Preferences};

@@ -8,7 +8,7 @@ use std::fs::File;
 use std::io::{self, Read, Seek, Write};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
-use consensus_bench_data::output::{Stream, write_stderr, write_stdout};
+use consensus_bench_process::output::{Stream, write_stderr, write_stdout};
 use rustix::stdio::{dup2_stderr, dup2_stdout};
 
 /// A guard that redirects standard output and standard error until it is dropped.

@@ -5,11 +5,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::process::exit;
 use std::time::{Duration, SystemTime};
 
-use consensus_bench_data::exit::{EXIT_UNSAFE, final_code, print_violations};
 use consensus_bench_data::machine::file_system::log_folder;
-use consensus_bench_data::output::{say, write_stderr};
 use consensus_bench_data::plan::Plan;
 use consensus_bench_load::interrupt;
+use consensus_bench_process::exit::{EXIT_UNSAFE, final_code, print_violations};
+use consensus_bench_process::output::{say, write_stderr};
 use consensus_bench_run::block::CoreUse;
 use consensus_bench_run::job::Job;
 use consensus_bench_run::run::{ClosedStage, Limits};

@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use consensus_bench_data::caller::{folder_of_caller, variable};
 use consensus_bench_data::plan::Plans;
 use consensus_bench_data::scenario::{self, ScenarioError};
+use consensus_bench_process::caller::{folder_of_caller, variable};
 
 use super::args::BenchArgs;
 

@@ -23,9 +23,10 @@ pub use crate::call::Call;
 use crate::child_requests::take_over;
 pub use args::BenchArgs;
 pub use closed::{criterion, with_criterion};
-use consensus_bench_data::exit::with_final_code;
-use consensus_bench_data::output::note;
+use consensus_bench_command::chosen_plans;
 use consensus_bench_data::plan::Plan;
+use consensus_bench_process::exit::with_final_code;
+use consensus_bench_process::output::note;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::{Registration, Suite};
@@ -112,8 +113,11 @@ pub fn paths_of(protocols: &[&str], suite: &Suite) -> ExitCode {
 /// Runs every scenario of the preset for every protocol, without Criterion.
 pub fn comprehensive(suite: &Suite) -> ExitCode {
     run(suite, || {
-        let scenarios =
-            TargetScenario::from_plans(configured_plans()?.take_all(), suite, ClosedLoopMode::Off)?;
+        let scenarios = TargetScenario::from_plans(
+            chosen_plans(&configured_plans()?, &[] as &[&str])?,
+            suite,
+            ClosedLoopMode::Off,
+        )?;
         Ok(BenchTarget::new("comprehensive", scenarios))
     })
 }
@@ -125,8 +129,7 @@ fn run(suite: &Suite, target: impl FnOnce() -> Result<BenchTarget, SetupError>) 
 }
 
 fn scenarios_target(names: &[&str], suite: &Suite) -> Result<BenchTarget, SetupError> {
-    let file = configured_plans()?;
-    let plans = names.iter().map(|name| file.take(name)).collect::<Result<_, _>>()?;
+    let plans = if names.is_empty() { Vec::new() } else { chosen_plans(&configured_plans()?, names)? };
     Ok(BenchTarget::new(
         names.first().unwrap_or(&"scenarios"),
         TargetScenario::from_plans(plans, suite, ClosedLoopMode::Scenario)?,

@@ -8,10 +8,10 @@
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
-use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, with_final_code};
 use consensus_bench_data::machine::file_system::log_folder;
-use consensus_bench_data::output::say;
 use consensus_bench_data::plan::Plan;
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, with_final_code};
+use consensus_bench_process::output::say;
 use consensus_bench_run::job::Job;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::settle::job_of;

@@ -4,9 +4,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::Duration;
 
 use consensus_bench_command::store;
-use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, print_violations};
-use consensus_bench_data::output::note;
-use consensus_bench_data::printed;
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, print_violations};
+use consensus_bench_process::output::note;
+use consensus_bench_process::printed;
 use consensus_bench_run::resources::keep_free_pages;
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_run::workloads::{PATHS, Workload, WorkloadOutcome};

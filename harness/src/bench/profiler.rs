@@ -4,12 +4,12 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use consensus_bench_data::machine;
-use consensus_bench_data::output::{note, report_error, say};
-use consensus_bench_data::store::git_commit;
+use consensus_bench_process::output::{note, report_error, say};
 use consensus_bench_profile::{
     EditablePackages, FunctionCosts, MeasuredLoad, ProfileError, ProfileFiles, ProfiledLoad,
     ProfiledWorkload, Sampling, ValueWithInterval, attribute,
 };
+use consensus_bench_store::git_commit;
 use criterion::profiler::Profiler;
 
 /// The number of commands that closed loops have committed in this process. It is global because Criterion gives the

@@ -8,7 +8,7 @@
 use std::path::PathBuf;
 use std::time::SystemTime;
 
-use consensus_bench_data::store::target_folder;
+use consensus_bench_store::target_folder;
 use criterion::Criterion;
 use serde::Deserialize;
 

@@ -1,19 +1,19 @@
 //! Runs the scenarios of a target in one session.
 
 use consensus_bench_command::{step_line, store};
-use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, EXIT_USAGE, exit_code_of};
-use consensus_bench_data::output::{Stream, note, say};
-use consensus_bench_data::printed;
 use consensus_bench_data::row::Row;
-use consensus_bench_data::store::check_name;
 use consensus_bench_history::{HistoryError, Retention};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Verbosity;
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, EXIT_USAGE};
+use consensus_bench_process::output::{Stream, note, say};
+use consensus_bench_process::printed;
 use consensus_bench_run::admission::{Admission, floor_of};
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::settle::shorten::for_test;
 use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_store::{check_name, exit_code_of};
 use consensus_bench_table::fit_terminal;
 
 use super::args::{BenchArgs, CriterionFlags};

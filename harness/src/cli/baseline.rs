@@ -6,16 +6,16 @@ use std::collections::BTreeSet;
 
 use clap::Subcommand;
 use clap::builder::StringValueParser;
-use consensus_bench_data::exit::EXIT_OK;
-use consensus_bench_data::output::{note, say};
 use consensus_bench_data::results::{Outcome, verdict_of};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::store::{SaveError, Store};
 use consensus_bench_gate::gate::instructions::{InstructionsError, measure, measure_suite};
 use consensus_bench_gate::gate::source::workspace;
 use consensus_bench_gate::gate::{GateError, head_target};
 use consensus_bench_load::quantity::counted;
+use consensus_bench_process::exit::EXIT_OK;
+use consensus_bench_process::output::{note, say};
 use consensus_bench_run::suite::Suite;
+use consensus_bench_store::{SaveError, Store};
 use consensus_bench_table::full_tables;
 
 use super::failure::Failure;

@@ -5,17 +5,17 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use clap::builder::StringValueParser;
 use clap::{Args, Subcommand};
-use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::machine::{self, run_delay_ns};
-use consensus_bench_data::output::{note, say};
-use consensus_bench_data::store::Store;
 use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
 use consensus_bench_model::calibration::{
     self, Calibration, CalibrationDesign, CalibrationError, ProtocolCosts, SCHEMA_VERSION, costs_path,
     is_not_simulated, make_room, measure_machine, measure_protocol, reason_to_replace, whole_costs,
 };
+use consensus_bench_process::exit::EXIT_OK;
+use consensus_bench_process::output::{note, say};
 use consensus_bench_run::run::RunError;
 use consensus_bench_run::suite::Suite;
+use consensus_bench_store::Store;
 use consensus_bench_table::quantity;
 use protocol_core::Order;
 use serde::Serialize;

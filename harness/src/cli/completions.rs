@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use clap::builder::Resettable;
 use clap::{Arg, Args, Command};
 use clap_complete::Shell;
-use consensus_bench_data::exit::EXIT_OK;
-use consensus_bench_data::output::say;
+use consensus_bench_process::exit::EXIT_OK;
+use consensus_bench_process::output::say;
 
 use super::failure::Failure;
 

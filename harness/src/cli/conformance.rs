@@ -4,16 +4,17 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use clap::Args;
-use consensus_bench_data::exit::{EXIT_OK, EXIT_REGRESSION, EXIT_UNCHECKED};
-use consensus_bench_data::named_manifests::{self, NamedManifest};
-use consensus_bench_data::output::{printable, say, with_own_command};
+use consensus_bench_data::escape::printable;
 use consensus_bench_load::quantity::in_unit;
+use consensus_bench_process::exit::{EXIT_OK, EXIT_REGRESSION, EXIT_UNCHECKED};
+use consensus_bench_process::named_manifests::{self, NamedManifest};
+use consensus_bench_process::output::{say, with_own_command};
 use consensus_bench_run::manifests::read;
 use consensus_bench_run::suite::Suite;
 use protocol_conformance::conformance::listed::{Verdict, of_crash_tolerant_log};
 use protocol_core::{
-    Change, Cluster, ClusterSpec, Descriptor, LaunchError, LaunchSpec, Operation, Order, Protocol, Replicas,
-    Settings, Timing, Tunable, locked,
+    Cluster, ClusterSpec, LaunchError, LaunchSpec, Operation, Order, Protocol, Replicas, Settings, Timing,
+    Tunable, locked,
 };
 use protocol_live::Server;
 use protocol_live::acknowledgement::{Examined, examine_timed};
@@ -164,17 +165,7 @@ fn is_chosen_by_checks(tunable: &Tunable) -> bool {
 
 #[async_trait]
 impl Protocol for WithSettings<'_> {
-    fn descriptor(&self) -> Descriptor {
-        self.program.descriptor()
-    }
-
-    fn timing(&self, scenario: Timing, of_check: &Settings) -> Timing {
-        self.program.timing(scenario, of_check)
-    }
-
-    fn supports(&self, change: &Change) -> bool {
-        self.program.supports(change)
-    }
+    protocol_core::forward_description!(program);
 
     fn replicas(&self, mut spec: ClusterSpec) -> Result<Replicas, LaunchError> {
         spec.settings = self.merge_settings(&spec.settings);

@@ -1,7 +1,7 @@
 //! The exit codes of a session's errors.
 
 use consensus_bench_command::exit_codes;
-use consensus_bench_data::exit::exit_code_of;
+use consensus_bench_store::exit_code_of;
 
 use crate::session::SessionError;
 

@@ -2,6 +2,13 @@
 
 use clap::Command;
 pub(super) use consensus_bench_command::help::*;
+use consensus_bench_process::output::with_own_command;
+
+/// The three usual ways to use the benchmark.
+const USES: &str = "\
+Get an overview:         cargo bench -- --save-baseline before
+See what a change costs: cargo bench -- --baseline before
+Block a pull request:    cargo consensus-bench gate --base main";
 
 /// The group that is listed only in programs with servers. Its commands work in every program.
 const SERVERS_GROUP: &str = "Servers";
@@ -20,7 +27,8 @@ pub(super) const GROUPS: [(&str, &[&str]); 6] = [
 pub(super) fn with_groups(program: Command, has_servers: bool) -> Command {
     let (header, literal) = (program.get_styles().get_header(), program.get_styles().get_literal());
     let width = GROUPS.iter().flat_map(|(_, names)| *names).map(|name| name.len()).max().unwrap_or(0);
-    let mut template = String::from("{about}\n{usage-heading} {usage}\n\n");
+    let uses = with_own_command(USES);
+    let mut template = format!("{{about}}\n\n{uses}\n\n{{usage-heading}} {{usage}}\n\n");
     for (heading, names) in GROUPS.iter().filter(|(heading, _)| has_servers || *heading != SERVERS_GROUP) {
         template += &format!("{header}{heading}:{header:#}\n");
         for name in *names {

@@ -1,9 +1,9 @@
 //! `consensus-bench list`: lists the protocols and scenarios.
 
-use consensus_bench_data::exit::EXIT_OK;
-use consensus_bench_data::output::{say, with_own_command};
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::{ClusterQuorums, guarantee_in_words, quorums_in_words};
+use consensus_bench_process::exit::EXIT_OK;
+use consensus_bench_process::output::{say, with_own_command};
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_table::labelled;
 use protocol_core::{Operation, Order, Settings};

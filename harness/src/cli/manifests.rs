@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use consensus_bench_data::named_manifests::{self, NamedManifest, Referent};
 use consensus_bench_gate::gate::as_typed;
+use consensus_bench_process::named_manifests::{self, NamedManifest, Referent};
 use consensus_bench_run::manifests::{self, read};
 use consensus_bench_run::place::start_again;
 use consensus_bench_run::suite::Suite;

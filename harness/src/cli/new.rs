@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use clap::Args;
-use consensus_bench_data::child::{TOOL_TIMEOUT, output_of};
-use consensus_bench_data::exit::EXIT_OK;
-use consensus_bench_data::output::say;
+use consensus_bench_process::child::{TOOL_TIMEOUT, output_of};
+use consensus_bench_process::exit::EXIT_OK;
+use consensus_bench_process::output::say;
 
 use self::language::{Language, make_example};
 use self::protocol::{Template, add_protocol, file_name_for, type_name_for};

@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::write_atomically;
-use consensus_bench_data::output::{note, say, with_own_command};
 use consensus_bench_load::interrupt;
+use consensus_bench_process::exit::EXIT_OK;
+use consensus_bench_process::output::{note, say, with_own_command};
 use consensus_bench_run::place::{Overheard, Unknown, overhear_all};
 use consensus_bench_run::suite::Suite;
 use consensus_bench_stats::zipf_exponent;

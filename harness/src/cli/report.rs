@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use consensus_bench_compare::compare_rows;
-use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::{is_standard_output, write_atomically};
-use consensus_bench_data::output::{note, say};
-use consensus_bench_data::store::{NamedRuns, Store};
 use consensus_bench_exchange::export::{ToolFormat, export};
+use consensus_bench_process::exit::EXIT_OK;
+use consensus_bench_process::output::{note, say};
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::page::{compare_page, page};
 use consensus_bench_report::report::{DEFAULT_FILE, data, terminal};
+use consensus_bench_store::{NamedRuns, Store};
 
 use super::failure::Failure;
 use super::store;

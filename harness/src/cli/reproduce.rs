@@ -7,18 +7,19 @@ use std::time::Duration;
 
 use clap::Args;
 use clap::builder::StringValueParser;
-use consensus_bench_data::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION};
+use consensus_bench_data::escape::{printable, quoted};
 use consensus_bench_data::files::write_atomically;
-use consensus_bench_data::output::{note, printable, quoted, say};
-use consensus_bench_data::store::lock_file_of;
 use consensus_bench_data::topology;
 use consensus_bench_exchange::receipt::{NumberVerdict, Receipt, ReceiptRow};
 use consensus_bench_load::interrupt;
 use consensus_bench_model::calibration::check_costs;
+use consensus_bench_process::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION};
+use consensus_bench_process::output::{note, say};
 use consensus_bench_run::admission::{Admission, jobs_of};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
+use consensus_bench_store::lock_file_of;
 
 use super::admit::{admit, estimate, time_of};
 use super::failure::Failure;

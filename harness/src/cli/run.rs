@@ -4,13 +4,13 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::StringValueParser;
-use consensus_bench_data::output::note;
 use consensus_bench_data::plan::{Placement, Plan};
 use consensus_bench_data::results::Knob;
 use consensus_bench_history::Retention;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Verbosity;
 use consensus_bench_model::calibration::check_costs;
+use consensus_bench_process::output::note;
 use consensus_bench_run::admission::{floor_of, jobs_of, suite_for};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::place::Place;
@@ -198,10 +198,8 @@ impl Run {
     fn plans(&self) -> Result<Vec<Plan>, Failure> {
         let file = self.source.plans()?;
         let is_known = |name: &str| file.all.iter().any(|plan| plan.name == name);
-        let mut chosen = match empty_if_all(&self.scenario, is_known) {
-            [] => file.take_all(),
-            names => names.iter().map(|name| file.take(name)).collect::<Result<_, _>>()?,
-        };
+        let mut chosen =
+            consensus_bench_command::chosen_plans(&file, empty_if_all(&self.scenario, is_known))?;
         for plan in &mut chosen {
             self.overrides.apply(plan);
             let Placement { place, hosts, generators } = plan.placement.clone();

@@ -2,7 +2,7 @@
 
 use clap::{Command, ValueEnum};
 use clap_complete::Shell;
-use consensus_bench_data::store::Store;
+use consensus_bench_store::Store;
 
 use super::compare::OperandKind;
 use super::*;

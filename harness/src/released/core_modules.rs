@@ -18,10 +18,11 @@ pub mod behaviour {
 
 #[doc(hidden)]
 pub mod exit {
-    pub use consensus_bench_data::exit::{
+    pub use consensus_bench_process::exit::{
         EXIT_BASELINE, EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION, EXIT_TOOL, EXIT_UNCHECKED, EXIT_UNSAFE,
-        EXIT_USAGE, exit_code_of, exit_code_of_file, final_code, print_violations,
+        EXIT_USAGE, exit_code_of_file, final_code, print_violations,
     };
+    pub use consensus_bench_store::exit_code_of;
 }
 
 #[doc(hidden)]
@@ -102,9 +103,8 @@ pub mod measure {
 
 #[doc(hidden)]
 pub mod output {
-    pub use consensus_bench_data::output::{
-        for_spreadsheets, is_unseen, line, printable, quoted, say, use_command, with_own_command,
-    };
+    pub use consensus_bench_data::escape::{for_spreadsheets, is_unseen, printable, quoted};
+    pub use consensus_bench_process::output::{line, say, use_command, with_own_command};
 }
 
 #[doc(hidden)]
@@ -180,12 +180,13 @@ pub mod stats {
 
 #[doc(hidden)]
 pub mod store {
-    pub use consensus_bench_data::store::{
-        BaselineEntry, BaselineLocation as Place, EXACT_BASELINE, ExactValues, NotSaved, ProgramError,
-        RESULTS_FILE, RunFolder, SaveReport, StoreError, check_name, git_commit, lock_file_of, note_program,
+    pub use consensus_bench_data::exact_values::ExactValues;
+    pub use consensus_bench_released::store::{Recorded, Store, reason_not_to_compare, row_of};
+    pub use consensus_bench_store::{
+        BaselineEntry, BaselineLocation as Place, EXACT_BASELINE, NotSaved, ProgramError, RESULTS_FILE,
+        RunFolder, SaveReport, StoreError, check_name, git_commit, lock_file_of, note_program,
         write_stripped,
     };
-    pub use consensus_bench_released::store::{Recorded, Store, reason_not_to_compare, row_of};
 }
 
 #[doc(hidden)]

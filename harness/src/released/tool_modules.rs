@@ -7,14 +7,13 @@ pub mod advice {
     pub use consensus_bench_advise::kept_advice::{ADVICE_FILE, read, write};
     pub use consensus_bench_advise::text::{markdown, text};
     pub use consensus_bench_advise::trial::goal_of;
-    pub use consensus_bench_data::findings::{
+    pub use consensus_bench_released::advice::{advise, background_of, on_code};
+    pub use consensus_bench_released::results::bottlenecks;
+    pub use consensus_bench_released::trial::{pair_of, verify};
+    pub use consensus_bench_run::findings::{
         Background, CODE_RULES, CONNECTIONS, DISK_RULES, Facts, Finding, GENERATOR_LIMITED, NOT_SERVED,
         PROXY, RULES, Rule, TopFunctions as Places, TunableValue as Knob, UNBATCHED, find,
     };
-    pub use consensus_bench_released::advice::advise;
-    pub use consensus_bench_released::advice::{background_of, on_code};
-    pub use consensus_bench_released::results::bottlenecks;
-    pub use consensus_bench_released::trial::{pair_of, verify};
 
     pub mod code_advice {
         pub use consensus_bench_advise::code_advice::{WORTH_A_LOOK, of_profile, source};
@@ -307,8 +306,9 @@ pub mod report {
     }
 
     pub mod story {
-        pub use consensus_bench_released::report::{Family, family_table};
-        pub use consensus_bench_released::report::{families, is_rising, shown, step_in_words};
+        pub use consensus_bench_released::report::{
+            Family, families, family_table, is_rising, shown, step_in_words,
+        };
         pub use consensus_bench_released::story::{Board, BoardRow as Row, Group, Story};
         pub use consensus_bench_report::report::story::{
             CheckedTarget as Held, Matrix, MatrixCell as Cell, MatrixColumn as Column, ProtocolStory,

@@ -7,14 +7,14 @@ use consensus_bench_baseline::{
 use consensus_bench_command::step_line;
 use consensus_bench_compare::answer::Answer;
 use consensus_bench_compare::{Verdict, common_rows};
-use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_UNSAFE, EXIT_USAGE, record_violation};
 use consensus_bench_data::files::write_atomically;
-use consensus_bench_data::output::{has_failed, note, say};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::store::{NamedRuns, StoreError};
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_UNSAFE, EXIT_USAGE, record_violation};
+use consensus_bench_process::output::{has_failed, note, say};
 use consensus_bench_report::report::page::answer_page;
 use consensus_bench_run::job::Job;
 use consensus_bench_run::suite::Suite;
+use consensus_bench_store::{NamedRuns, StoreError};
 
 use super::{Report, Session, print_saved};
 

@@ -1,12 +1,13 @@
 //! Runs every row again with the benchmark's knobs doubled, and reports which numbers changed with them.
 
-use consensus_bench_data::output::{printable, say};
+use consensus_bench_data::escape::printable;
 use consensus_bench_data::results::{FOLLOWS_MARK, Knob, Metric, Number};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::store::RunFolder;
 use consensus_bench_load::progress::{Progress, ProgressLine};
 use consensus_bench_model::doubling::mark_knob_dependent_metrics;
+use consensus_bench_process::output::say;
 use consensus_bench_run::job::Job;
+use consensus_bench_store::RunFolder;
 use consensus_bench_table::{labelled, shows_numbers};
 
 use super::Session;

@@ -1,12 +1,12 @@
 //! The errors of the profiles at the end of the overview. The overview does not need their results, so only a violation
 //! or a file that was not written changes its exit code.
 
-use consensus_bench_data::exit::print_violations;
 use consensus_bench_data::files::FileError;
-use consensus_bench_data::output::{note, report_error};
-use consensus_bench_data::store::StoreError;
+use consensus_bench_process::exit::print_violations;
+use consensus_bench_process::output::{note, report_error};
 use consensus_bench_profile::ProfileError;
 use consensus_bench_run::run::RunError;
+use consensus_bench_store::StoreError;
 use thiserror::Error;
 
 /// The reason why a profile is missing.

@@ -5,9 +5,9 @@ use std::path::Path;
 
 use consensus_bench_advise::measured::is_measured;
 use consensus_bench_baseline::{Deferred, reason_unusable};
-use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::plan::Plan;
+use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::page::page;
 use consensus_bench_run::run::Limits;

@@ -74,21 +74,12 @@ fn row(protocol: &str, cell: &ExactCell) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::results::{Better, Class, Metric};
+    use consensus_bench_data::results::Metric;
 
     use super::*;
 
-    fn cell(metrics: &[(&str, &str, f64)]) -> ExactCell {
-        let metric = |&(name, unit, value): &(&str, &str, f64)| Metric {
-            key: Key::parse(name),
-            value,
-            lower: None,
-            upper: None,
-            unit: unit.into(),
-            better: Better::Neither,
-            class: Class::Exact,
-            n: 1,
-        };
+    fn cell(metrics: &[(&str, f64)]) -> ExactCell {
+        let metric = |&(name, value): &(&str, f64)| Metric::exact(&Key::parse(name), value);
         let (topology, metrics) = ("lan".into(), metrics.iter().map(metric).collect());
         ExactCell {
             topology,
@@ -104,21 +95,20 @@ mod tests {
     #[test]
     fn row_shows_units_and_dashes_for_missing_metrics() {
         let spread = [
-            ("spread_50_ns_p50", "ns", 25e6),
-            ("spread_90_ns_p50", "ns", 50e6),
-            ("spread_99_ns_p50", "ns", 75e6),
-            ("spread_100_ns_p50", "ns", 100e6),
-            ("spread_100_ns_p99", "ns", 1.5e9),
-            ("completeness_ratio", "1", 0.999_99),
-            ("payload_messages_per_delivery", "1", 1.02),
-            ("control_messages_per_delivery", "1", 2.4),
+            ("spread_50_ns_p50", 25e6),
+            ("spread_90_ns_p50", 50e6),
+            ("spread_99_ns_p50", 75e6),
+            ("spread_100_ns_p50", 100e6),
+            ("spread_100_ns_p99", 1.5e9),
+            ("completeness_ratio", 0.999_99),
+            ("payload_messages_per_delivery", 1.02),
+            ("control_messages_per_delivery", 2.4),
         ];
         let start = ["p", "lan", "5", "1", "25.0 ms", "50.0 ms", "75.0 ms", "100 ms", "1.50 s", "1.02, 2.40"];
         let shown = row("p", &cell(&spread));
         assert_eq!(shown[..10], start);
         assert_eq!(shown[10..], ["99.99 %", "-, -", "-"]);
-        let churn =
-            [("detection_ns", "ns", 3.9e9), ("false_suspicions", "1", 2.0), ("convergence_ns", "ns", 5e4)];
+        let churn = [("detection_ns", 3.9e9), ("false_suspicions", 2.0), ("convergence_ns", 5e4)];
         let shown = row("p", &cell(&[&spread[..], &churn].concat()));
         assert_eq!(shown[..10], start);
         assert_eq!(shown[10..], ["99.99 %", "3.90 s, 2", "50.0 µs"]);

@@ -141,21 +141,12 @@ fn format_over_floor(cell: &ExactCell, key: &Key) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::results::{Better, Class, Metric};
+    use consensus_bench_data::results::Metric;
 
     use super::*;
 
     fn metric(name: &str, value: f64) -> Metric {
-        Metric {
-            key: Key::parse(name),
-            value,
-            lower: None,
-            upper: None,
-            unit: "1".into(),
-            better: Better::Lower,
-            class: Class::Exact,
-            n: 1,
-        }
+        Metric::exact(&Key::parse(name), value)
     }
 
     fn cell(replicas: usize, more: &[(&str, f64)]) -> ExactCell {

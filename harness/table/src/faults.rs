@@ -2,7 +2,7 @@
 
 use consensus_bench_data::metric::{self, Key, Variant};
 use consensus_bench_data::plan::TIMELINE;
-use consensus_bench_data::results::FaultResult;
+use consensus_bench_data::results::{FaultResult, Number};
 use consensus_bench_data::row::{Row, joined};
 use consensus_bench_data::summary::ON_TIME_DELAY_MS;
 
@@ -14,47 +14,63 @@ use super::{Table, distinct};
 pub fn faults_table(rows: &[&Row]) -> String {
     let Some(first) = rows.iter().find(|row| !row.faults.is_empty()) else { return String::new() };
     let [served, punctual] = share_heads(rows, "\n");
-    let mut table = Table::new(&[
-        "fault",
-        "protocol",
-        "outage",
-        &served,
-        &punctual,
-        "new\nleader",
-        "first\ncommit",
-        "95 %\nof the\nrate",
-        "backlog\ndrained",
-        "p99\nbefore",
-        "p99\nduring",
-        "fail-\ned",
-    ]);
-    let mut notes = Vec::new();
-    for name in fault_names(rows) {
-        for row in rows {
-            let Some(fault) = row.faults.iter().find(|fault| fault.fault == name) else { continue };
-            // A protocol without any measured fault gets only a note below the table.
-            if row.faults.iter().any(|fault| fault.not_measured.is_none()) {
-                table.add_row(cells(row, fault));
-            }
-            notes.extend(tolerance_note(row, fault));
-            notes.extend(restart_note(row, fault));
-            notes.extend(worst_outage_note(row, fault));
-        }
-    }
-    notes.extend(rows.iter().flat_map(|row| faults_not_measured(row)));
+    let columns: [FaultColumn; _] = [
+        ("outage", |row, fault| format_with_bounds(fault_number(row, fault, metric::UNAVAILABILITY_NS))),
+        (&served, |row, fault| format_value(fault_number(row, fault, metric::AVAILABILITY_RATIO))),
+        (&punctual, |row, fault| format_value(fault_number(row, fault, metric::ON_TIME_RATIO))),
+        ("new\nleader", |row, fault| with_count(row, fault, metric::NEW_LEADER_NS)),
+        ("first\ncommit", |row, fault| with_count(row, fault, metric::FIRST_COMMIT_NS)),
+        ("95 %\nof the\nrate", |row, fault| with_count(row, fault, metric::RECOVERED_NS)),
+        ("backlog\ndrained", |row, fault| with_count(row, fault, metric::BACKLOG_DRAIN_NS)),
+        ("p99\nbefore", |row, fault| with_count(row, fault, metric::RESPONSE_NS_P99_BEFORE)),
+        ("p99\nduring", |row, fault| with_count(row, fault, metric::RESPONSE_NS_P99_DURING)),
+        ("fail-\ned", |row, fault| format_value(fault_number(row, fault, metric::FAILED_REQUESTS))),
+    ];
     let cycles = first.faults.iter().map(|fault| fault.cycles.len()).max().unwrap_or(0);
-    let measured = |row: &&&Row| row.faults.iter().any(|fault| fault.not_measured.is_none());
-    let lost: Vec<String> = rows.iter().filter(measured).map(|row| safety_summary(row)).collect();
     let legend = format!(
         "Medians of up to {cycles} cycles, timed from the start of the fault (from its end if a majority fails).\n\
          Outage: the longest time without a commit, during or after the fault. (1/3): reached in 1 of 3 cycles.\n\
          New leader: time until another leader was elected. In a leaderless protocol, replica 0 counts as the leader."
     );
-    let mut parts = vec![table.terminal(), legend];
-    parts.extend(shares_note(rows, &fault_names(rows)));
-    parts.extend(notes);
-    parts.extend(lost);
-    parts.join("\n")
+    render(rows, &columns, [Some(legend), None], &[tolerance_note, restart_note, worst_outage_note])
+}
+
+/// A column's heading, and the function that formats its cells.
+pub(super) type FaultColumn<'a> = (&'a str, fn(&Row, &FaultResult) -> String);
+type FaultNote = fn(&Row, &FaultResult) -> Option<String>;
+
+/// Renders a line for each fault and protocol. The legend and a remark follow, and then the notes on each fault.
+pub(super) fn render(
+    rows: &[&Row],
+    columns: &[FaultColumn],
+    [legend, remark]: [Option<String>; 2],
+    notes_of_fault: &[FaultNote],
+) -> String {
+    let heads = ["fault", "protocol"].into_iter().chain(columns.iter().map(|(head, _)| *head));
+    let (mut table, mut notes) = (Table::new(&Vec::from_iter(heads)), Vec::new());
+    let is_measured = |row: &&Row| row.faults.iter().any(|fault| fault.not_measured.is_none());
+    for name in fault_names(rows) {
+        for row in rows {
+            let Some(fault) = row.faults.iter().find(|fault| fault.fault == name) else { continue };
+            // A protocol without any measured fault gets only a note below the table.
+            if is_measured(row) {
+                let name = if fault.tolerated { name.into() } else { format!("{name} !") };
+                let cells = columns.iter().map(|(_, cell)| cell(row, fault));
+                table.add_row([name, row.protocol.clone()].into_iter().chain(cells));
+            }
+            notes.extend(notes_of_fault.iter().filter_map(|note| note(row, fault)));
+        }
+    }
+    notes.extend(rows.iter().flat_map(|row| faults_not_measured(row)));
+    notes.extend(rows.iter().copied().filter(is_measured).map(safety_summary));
+    let above = [Some(table.terminal()), legend, shares_note(rows, &fault_names(rows)), remark];
+    Vec::from_iter(above.into_iter().flatten().chain(notes)).join("\n")
+}
+
+/// Formats a metric of a fault, with the number of its cycles if some lack it.
+pub(super) fn with_count(row: &Row, fault: &FaultResult, key: &Key) -> String {
+    let text = |number: Number| with_cycle_count(number.value_text(), &number, fault).replace(" (", "\n(");
+    fault_number(row, fault, key).map_or(NOTHING.into(), text)
 }
 
 /// Returns the headings of the two shares of a fault's requests. Each has a line break, and `gap` where a narrow column
@@ -122,37 +138,8 @@ fn fault_length_ns(row: &Row, name: &str) -> Option<u64> {
 }
 
 /// Returns the names of all faults, in order of first appearance.
-pub(super) fn fault_names<'a>(rows: &[&'a Row]) -> Vec<&'a str> {
-    let mut names: Vec<&str> = Vec::new();
-    for fault in rows.iter().flat_map(|result| &result.faults) {
-        if !names.contains(&fault.fault.as_str()) {
-            names.push(&fault.fault);
-        }
-    }
-    names
-}
-
-fn cells(row: &Row, fault: &FaultResult) -> Vec<String> {
-    let number = |key: &Key| fault_number(row, fault, key);
-    let time = |key: &Key| match number(key) {
-        Some(number) => with_cycle_count(number.value_text(), &number, fault).replace(" (", "\n("),
-        None => NOTHING.into(),
-    };
-    let name = if fault.tolerated { fault.fault.clone() } else { format!("{} !", fault.fault) };
-    vec![
-        name,
-        row.protocol.clone(),
-        format_with_bounds(number(metric::UNAVAILABILITY_NS)),
-        format_value(number(metric::AVAILABILITY_RATIO)),
-        format_value(number(metric::ON_TIME_RATIO)),
-        time(metric::NEW_LEADER_NS),
-        time(metric::FIRST_COMMIT_NS),
-        time(metric::RECOVERED_NS),
-        time(metric::BACKLOG_DRAIN_NS),
-        time(metric::RESPONSE_NS_P99_BEFORE),
-        time(metric::RESPONSE_NS_P99_DURING),
-        format_value(number(metric::FAILED_REQUESTS)),
-    ]
+pub fn fault_names<'a>(rows: &[&'a Row]) -> Vec<&'a str> {
+    distinct(rows.iter().flat_map(|row| &row.faults).map(|fault| fault.fault.as_str()))
 }
 
 /// Returns the note for a measured fault that exceeds the protocol's tolerance, or `None` for any other fault.

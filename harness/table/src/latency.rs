@@ -92,14 +92,8 @@ mod tests {
             let names = names.chain(parts).chain(["service_ns_mean".to_string()]);
             for (index, name) in names.enumerate() {
                 let value = 1_000.0 * 1.7f64.powi(index as i32);
-                let bounds = (Some(0.9 * value), Some(1.2 * value));
-                result.metrics.push(Metric {
-                    key: Key::parse(&name),
-                    value,
-                    lower: bounds.0,
-                    upper: bounds.1,
-                    ..like.clone()
-                });
+                let bounds = Some((0.9 * value, 1.2 * value));
+                result.metrics.push(Metric::measured(&Key::parse(&name), value, bounds, like.n));
             }
         }
         insta::assert_snapshot!(latency_table(&results.iter().collect::<Vec<_>>()));

@@ -54,7 +54,7 @@ pub use resources::resources_table;
 #[doc(hidden)]
 pub use {
     column::{Column, Shown},
-    faults::shares_note,
+    faults::{fault_names, shares_note},
     full::full_tables,
     grouping::{NAME_CLASH_WARNING, by_table, distinct, share_a_table},
     layout::{Headline, Layout, is_rising},

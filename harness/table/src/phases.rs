@@ -105,14 +105,8 @@ mod tests {
                 result.phases.push(PhaseResult { phase: kind, ..steady.clone() });
             }
         }
-        let like = results[0].metric(metric::THROUGHPUT_PER_S).unwrap().clone();
-        let metric = |name: &str, value, lower, upper| Metric {
-            key: Key::parse(name),
-            value,
-            lower: Some(lower),
-            upper: Some(upper),
-            ..like.clone()
-        };
+        let metric =
+            |name, value, lower, upper| Metric::measured(&Key::parse(name), value, Some((lower, upper)), 12);
         results[0].metrics.push(metric("breaking_point_per_s", 575e3, 500e3, 575e3));
         results[0].metrics.push(metric("recovery_ns", 350e6, 350e6, 400e6));
         insta::assert_snapshot!(phases_table(&results.iter().collect::<Vec<_>>()));

@@ -123,38 +123,27 @@ fn notes(row: &Row) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
 
-    use consensus_bench_data::files;
-    use consensus_bench_data::findings::{Facts, Finding, find};
-    use consensus_bench_data::results::{Better, Class, Metric, Outcome, ResourceUse};
+    use consensus_bench_data::results::{Metric, Outcome, ResourceUse};
+    use consensus_bench_run::findings::{Facts, Finding, find};
 
     use super::*;
-
-    fn sample() -> Vec<Row> {
-        files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows
-    }
 
     /// The name, value and confidence interval of a metric.
     type Number = (&'static str, f64, Option<(f64, f64)>);
 
     fn with_metrics(mut row: Row, metrics: &[Number]) -> Row {
-        row.metrics.extend(metrics.iter().map(|&(name, value, bounds)| Metric {
-            key: Key::parse(name),
-            value,
-            lower: bounds.map(|bounds| bounds.0),
-            upper: bounds.map(|bounds| bounds.1),
-            unit: String::new(),
-            better: Better::Neither,
-            class: Class::Wall,
-            n: 60,
-        }));
+        row.metrics.extend(
+            metrics
+                .iter()
+                .map(|&(name, value, bounds)| Metric::measured(&Key::parse(name), value, bounds, 60)),
+        );
         row
     }
 
     #[test]
     fn what_runs_took_stands_side_by_side_with_what_held_them_back() {
-        let mut results = sample();
+        let mut results = crate::samples::rows();
         let mut full = with_metrics(
             results[0].clone(),
             &[

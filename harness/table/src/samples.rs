@@ -1,14 +1,12 @@
 //! Rows for tests.
 
-use std::path::Path;
-
 use consensus_bench_data::files;
 use consensus_bench_data::plan::Plans;
 use consensus_bench_data::row::Row;
 
 /// Returns the rows of the sample run.
 pub(crate) fn rows() -> Vec<Row> {
-    files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows
+    files::sample_run().rows
 }
 
 /// Returns the first sample row, as if it had run this `measure` of a scenario file.

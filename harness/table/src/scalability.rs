@@ -110,7 +110,6 @@ fn format_number(value: f64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
 
     use consensus_bench_data::analysis::{CellRounds, scalability};
     use consensus_bench_data::files;
@@ -120,7 +119,7 @@ mod tests {
 
     /// Returns a result whose four cluster sizes have a peak, a limit, neither, and too few points to fit.
     fn sample() -> Row {
-        let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows.remove(0);
+        let mut result = files::sample_run().rows.remove(0);
         let law = |lambda: f64, sigma: f64, kappa: f64| {
             move |c: f64| lambda * c / (1.0 + sigma * (c - 1.0) + kappa * c * (c - 1.0))
         };

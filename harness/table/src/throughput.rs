@@ -1,7 +1,7 @@
 //! The tables of throughput: the maximum and the sustainable rate, and then latency by rate.
 
+use consensus_bench_data::escape::printable;
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::output::printable;
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{CurvePoint, KneeLimit, Metric, ThroughputSummary};
 use consensus_bench_data::row::Row;

@@ -1,54 +1,34 @@
 //! The table of fault tolerance in virtual time, with a row per fault and protocol over all seeds.
 
-use consensus_bench_data::metric::{self, Key, Variant};
+use consensus_bench_data::metric::{self, UNAVAILABILITY_NS as OUTAGE, Variant};
 use consensus_bench_data::results::FaultResult;
 use consensus_bench_data::row::Row;
 
-use super::Table;
-use super::faults::{
-    fault_names, faults_not_measured, safety_summary, share_heads, shares_note, tolerance_note,
-};
-use super::numbers::{fault_number, with_cycle_count};
+use super::faults::{FaultColumn, render, share_heads, tolerance_note, with_count};
 use super::quantity::NOTHING;
 
 /// Renders the faults of all rows. Returns an empty string if there are none.
 pub fn virtual_faults_table(rows: &[&Row]) -> String {
     let Some(first) = rows.iter().find(|row| !row.faults.is_empty()) else { return String::new() };
     let [served, punctual] = share_heads(rows, "\n");
-    let mut table = Table::new(&[
-        "fault",
-        "protocol",
-        "outage\nlowest",
-        "\nmedian",
-        "\nhighest",
-        &served,
-        &punctual,
-        "first\ncommit",
-        "caught\nup",
-        "p99\nduring",
-        "fail-\ned",
-    ]);
-    let mut notes = Vec::new();
-    for name in fault_names(rows) {
-        for row in rows {
-            let Some(fault) = row.faults.iter().find(|fault| fault.fault == name) else { continue };
-            // A protocol without any measured fault gets only a note below the table.
-            if row.faults.iter().any(|fault| fault.not_measured.is_none()) {
-                table.add_row(cells(row, fault));
-            }
-            notes.extend(tolerance_note(row, fault));
-        }
-    }
-    notes.extend(rows.iter().flat_map(|row| faults_not_measured(row)));
+    let columns: [FaultColumn; _] = [
+        ("outage\nlowest", |row, fault| with_count(row, fault, &OUTAGE.with(Variant::Lowest))),
+        ("\nmedian", |row, fault| with_count(row, fault, OUTAGE)),
+        ("\nhighest", |row, fault| with_count(row, fault, &OUTAGE.with(Variant::Highest))),
+        (&served, |row, fault| with_count(row, fault, metric::AVAILABILITY_RATIO)),
+        (&punctual, |row, fault| with_count(row, fault, metric::ON_TIME_RATIO)),
+        ("first\ncommit", |row, fault| with_count(row, fault, metric::FIRST_COMMIT_NS)),
+        ("caught\nup", |row, fault| with_count(row, fault, metric::CAUGHT_UP_NS)),
+        ("p99\nduring", |row, fault| with_count(row, fault, metric::RESPONSE_NS_P99_DURING)),
+        ("fail-\ned", failed_requests),
+    ];
     let seeds = rows.iter().flat_map(|row| &row.faults).map(|fault| fault.cycles.len()).max().unwrap_or(0);
-    let measured = |row: &&&Row| row.faults.iter().any(|fault| fault.not_measured.is_none());
-    let verdicts = rows.iter().filter(measured).map(|row| safety_summary(row));
-    let mut parts = vec![table.terminal(), legend(seeds, first.plan.timeout_ms)];
-    parts.extend(shares_note(rows, &fault_names(rows)));
-    parts.extend(cluster_size_note(first));
-    parts.extend(notes);
-    parts.extend(verdicts);
-    parts.join("\n")
+    render(
+        rows,
+        &columns,
+        [Some(legend(seeds, first.plan.timeout_ms)), cluster_size_note(first)],
+        &[tolerance_note],
+    )
 }
 
 fn legend(seeds: usize, timeout_ms: f64) -> String {
@@ -68,29 +48,10 @@ fn cluster_size_note(row: &Row) -> Option<String> {
     (!others.is_empty()).then(|| format!("Faults with a different cluster size: {}", others.join(", ")))
 }
 
-fn cells(row: &Row, fault: &FaultResult) -> Vec<String> {
-    let measured = fault.not_measured.is_none();
-    let metric = |key: &Key| fault.metric(key).filter(|_| measured);
-    let time = |key: &Key| match fault_number(row, fault, key) {
-        Some(number) => with_cycle_count(number.value_text(), &number, fault).replace(" (", "\n("),
-        None => NOTHING.into(),
-    };
-    // These are whole numbers, so they are shown without decimals.
-    let sum = |key: &Key| metric(key).map_or_else(|| NOTHING.into(), |one| one.value.to_string());
-    let name = if fault.tolerated { fault.fault.clone() } else { format!("{} !", fault.fault) };
-    vec![
-        name,
-        row.protocol.clone(),
-        time(&metric::UNAVAILABILITY_NS.with(Variant::Lowest)),
-        time(metric::UNAVAILABILITY_NS),
-        time(&metric::UNAVAILABILITY_NS.with(Variant::Highest)),
-        time(metric::AVAILABILITY_RATIO),
-        time(metric::ON_TIME_RATIO),
-        time(metric::FIRST_COMMIT_NS),
-        time(metric::CAUGHT_UP_NS),
-        time(metric::RESPONSE_NS_P99_DURING),
-        sum(metric::FAILED_REQUESTS),
-    ]
+/// Formats the sum of failed requests, which is a whole number.
+fn failed_requests(_: &Row, fault: &FaultResult) -> String {
+    let sum = fault.metric(metric::FAILED_REQUESTS).filter(|_| fault.not_measured.is_none());
+    sum.map_or(NOTHING.into(), |sum| sum.value.to_string())
 }
 
 #[cfg(test)]

@@ -14,7 +14,8 @@ static TERMINAL_WIDTH: OnceLock<u16> = OnceLock::new();
 /// Limits all later tables to the terminal's width, if standard output is a terminal. In files and pipes, tables stay
 /// whole.
 pub fn fit_terminal() {
-    if let Some((width, _)) = terminal_size::terminal_size_of(consensus_bench_data::output::Stream::Output) {
+    if let Some((width, _)) = terminal_size::terminal_size_of(consensus_bench_process::output::Stream::Output)
+    {
         TERMINAL_WIDTH.set(width.0).ok();
     }
 }

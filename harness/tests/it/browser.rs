@@ -1,7 +1,6 @@
 //! Tests the HTML report in a real browser: it opens from disk without errors, it begins with its answer, its marks are
 //! in the right places, its filter and links work, and it passes axe-core's accessibility rules.
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
@@ -13,23 +12,23 @@ use consensus_bench::report::page::{compare_page, page};
 use consensus_bench::store::{Recorded, Store};
 use consensus_bench_compare::answer::{Answer, AnswerCell, PairedCurve, PairedCurvePoint, VerdictBasis};
 use consensus_bench_compare::{Comparison, JudgedComparison, RanMetric, RanRow, RelativeChange, Verdict};
-use consensus_bench_data::exit::{EXIT_OK, EXIT_REGRESSION, EXIT_UNSAFE};
+use consensus_bench_process::exit::{EXIT_OK, EXIT_REGRESSION, EXIT_UNSAFE};
 use consensus_bench_report::report::page::answer_page;
 
 /// The names of Chromium's executable on different systems.
 const CHROMIUM: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
 
 /// Returns the paths of Chromium and of `ci/browser`, or an error if the browser, Node or the npm packages are missing.
-fn needed() -> Result<(PathBuf, PathBuf), String> {
+fn needed() -> Result<(PathBuf, PathBuf), &'static str> {
     let is_there =
         |name: &&str| Command::new(name).arg("--version").output().is_ok_and(|ran| ran.status.success());
     let chromium = CHROMIUM.iter().find(|name| is_there(name)).ok_or("no Chromium is installed")?;
     if !is_there(&"node") {
-        return Err("no Node is installed".into());
+        return Err("no Node is installed");
     }
     let check = Path::new(env!("CARGO_MANIFEST_DIR")).join("../ci/browser");
     if !check.join("node_modules/puppeteer-core").is_dir() || !check.join("node_modules/axe-core").is_dir() {
-        return Err("`npm ci` was not run in ci/browser".into());
+        return Err("`npm ci` was not run in ci/browser");
     }
     // The check needs a full path, so search `PATH`.
     let path = std::env::var_os("PATH").unwrap_or_default();
@@ -38,8 +37,7 @@ fn needed() -> Result<(PathBuf, PathBuf), String> {
 }
 
 fn found_or_told() -> Option<(PathBuf, PathBuf)> {
-    // Avoid `eprintln`, whose output the test runner hides when a test passes.
-    needed().map_err(|why| writeln!(std::io::stderr(), "the page was not opened in a browser: {why}")).ok()
+    needed().map_err(skip::not_installed).ok()
 }
 
 /// Returns the problems that the browser check finds in a page, or an empty string if no browser is installed.

@@ -130,6 +130,54 @@ pub trait Protocol: Send + Sync {
     }
 }
 
+/// Implements the methods of [`Protocol`] that only describe a protocol, by calling those of a wrapper's field. A wrapper
+/// that forwarded them by hand would miss each new one.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! forward_description {
+    ($field:tt) => {
+        fn descriptor(&self) -> $crate::Descriptor {
+            self.$field.descriptor()
+        }
+
+        fn promise(&self) -> &'static str {
+            self.$field.promise()
+        }
+
+        fn survives_power_failure(&self) -> bool {
+            self.$field.survives_power_failure()
+        }
+
+        fn recovers_when_idle(&self) -> bool {
+            self.$field.recovers_when_idle()
+        }
+
+        fn timing(&self, scenario: $crate::Timing, settings: &$crate::Settings) -> $crate::Timing {
+            self.$field.timing(scenario, settings)
+        }
+
+        fn election_window(
+            &self,
+            timing: $crate::Timing,
+            settings: &$crate::Settings,
+        ) -> (std::time::Duration, std::time::Duration) {
+            self.$field.election_window(timing, settings)
+        }
+
+        fn supports(&self, change: &$crate::Change) -> bool {
+            self.$field.supports(change)
+        }
+
+        fn rare_settings(&self) -> &'static [($crate::Tunable, &'static [f64])] {
+            self.$field.rare_settings()
+        }
+
+        fn slowest_start(&self) -> std::time::Duration {
+            self.$field.slowest_start()
+        }
+    };
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

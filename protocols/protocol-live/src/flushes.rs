@@ -113,10 +113,7 @@ mod tests {
 
     #[test]
     fn a_real_process_is_counted() {
-        if let Err(missing) = check_tracer() {
-            eprintln!("not tested: {missing}");
-            return;
-        }
+        skip::unless!(skip::has_strace() && check_tracer().map_err(skip::unavailable).is_ok());
         let folder = tempfile::tempdir().unwrap();
         let log = folder.path().join("log");
         let mut writer = Command::new("dd");

@@ -303,10 +303,7 @@ mod tests {
         }
 
         fn with_script(script: &str) -> Option<Writer> {
-            if let Err(missing) = check_tracer() {
-                eprintln!("not tested: {missing}");
-                return None;
-            }
+            skip::has_strace().then(check_tracer)?.map_err(skip::unavailable).ok()?;
             let (folder, processes) = (tempfile::tempdir().unwrap(), Processes::new().unwrap());
             let mut command = Command::new("sh");
             command.args(["-c", script]).current_dir(folder.path());

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use protocol_conformance::conformance::virtual_time::{NEVER, assert_agree, closed_loop, command};
+use protocol_conformance::conformance::virtual_time::{NEVER, assert_agree, closed_loop, command, run_for};
 use protocol_core::{
     Answered, Fault, FaultError, LaunchError, MessageKind, Protocol, ReplicaId, Settings, Simulation,
     SimulationSpec, Time,
@@ -11,11 +11,6 @@ use protocol_core::{
 use protocol_openraft::Openraft;
 
 const SECOND: u64 = 1_000_000_000;
-
-fn run_for(simulation: &mut dyn Simulation, seconds: u64) {
-    let now = simulation.now().0;
-    simulation.run_until(Time(now + seconds * SECOND));
-}
 
 /// Returns a cluster that has elected a leader, and has a very long heartbeat interval.
 fn quiet_cluster(replicas: usize) -> Box<dyn Simulation> {
@@ -25,7 +20,7 @@ fn quiet_cluster(replicas: usize) -> Box<dyn Simulation> {
     spec.timing.election_max = Duration::from_secs(2_000);
     let mut simulation = Openraft.simulate(&spec).unwrap();
     closed_loop(&mut *simulation, 0..10);
-    run_for(&mut *simulation, 1);
+    run_for(&mut *simulation, Duration::from_secs(1));
     simulation
 }
 
@@ -38,7 +33,7 @@ fn a_commit_costs_one_round_trip_and_two_messages_per_follower_and_round() {
             .flat_map(|id| {
                 let latency = closed_loop(&mut *simulation, id..id + 1);
                 // Followers learn of the commit before the next command.
-                run_for(&mut *simulation, 1);
+                run_for(&mut *simulation, Duration::from_secs(1));
                 latency
             })
             .collect();
@@ -55,7 +50,7 @@ fn a_batch_costs_as_many_messages_as_one_command() {
     let before = simulation.observe().total();
     let now = simulation.now();
     (10..110).for_each(|id| simulation.submit(now, command(id), NEVER));
-    run_for(&mut *simulation, 1);
+    run_for(&mut *simulation, Duration::from_secs(1));
     let answers = simulation.take_answers();
     assert_eq!(answers.len(), 100);
     assert!(answers.iter().all(|answer| answer.answered.0 - answer.submitted.0 == 20_000_000));
@@ -78,7 +73,7 @@ fn a_crashed_leader_is_replaced_within_its_time_and_catches_up() {
     assert!((longest / 3..3 * longest).contains(&outage), "{outage} ns without a leader");
     simulation.inject(Fault::Restart(leader)).unwrap();
     closed_loop(&mut *simulation, 101..150);
-    run_for(&mut *simulation, 5);
+    run_for(&mut *simulation, Duration::from_secs(5));
     assert_agree(&*simulation, 5, 150);
 }
 
@@ -124,7 +119,7 @@ fn only_what_a_flush_made_durable_survives_a_crash_of_all() {
     for id in ReplicaId::all(3) {
         simulation.inject(Fault::Restart(id)).unwrap();
     }
-    run_for(&mut *simulation, 10);
+    run_for(&mut *simulation, Duration::from_secs(10));
     // The client has resent the lost command, and all previously acknowledged commands have survived.
     assert_eq!(simulation.take_answers().len(), 1);
     assert_agree(&*simulation, 3, 21);
@@ -177,7 +172,7 @@ fn lost_messages_delay_commands_but_lose_none() {
     }
     assert!(closed_loop(&mut *simulation, 300..320).iter().all(|&latency| latency >= 12_000_000));
     simulation.inject(Fault::Heal).unwrap();
-    run_for(&mut *simulation, 30);
+    run_for(&mut *simulation, Duration::from_secs(30));
     assert_agree(&*simulation, 3, 320);
 }
 
@@ -195,13 +190,13 @@ fn a_follower_far_behind_is_given_a_snapshot() {
     simulation.inject(Fault::Crash(other)).unwrap();
     closed_loop(&mut *simulation, 10..300);
     simulation.inject(Fault::Restart(other)).unwrap();
-    run_for(&mut *simulation, 10);
+    run_for(&mut *simulation, Duration::from_secs(10));
     assert_agree(&*simulation, 3, 300);
     assert!(simulation.observe().total().of(MessageKind::StateTransfer).messages > 0);
     // After this restart, the entries that the snapshot covers are not in the follower's log.
     simulation.inject(Fault::Crash(other)).unwrap();
     simulation.inject(Fault::Restart(other)).unwrap();
-    run_for(&mut *simulation, 10);
+    run_for(&mut *simulation, Duration::from_secs(10));
     assert_agree(&*simulation, 3, 300);
 }
 
@@ -213,7 +208,7 @@ fn a_limit_on_events_stops_time() {
     let (events, now) = (simulation.events(), simulation.now());
     assert!(events > 0);
     simulation.limit_events(events + 5);
-    run_for(&mut *simulation, 100);
+    run_for(&mut *simulation, Duration::from_secs(100));
     assert_eq!(simulation.events(), events + 5);
     assert!(simulation.now().0 < now.0 + 100 * SECOND);
 }
@@ -234,41 +229,4 @@ fn faults_and_settings_that_make_no_sense_are_refused() {
     assert!(matches!(simulation.inject(Fault::Restart(id)), Err(FaultError::Unsupported { .. })));
     spec.timing.heartbeat = Duration::from_millis(2);
     assert!(matches!(Openraft.simulate(&spec), Err(LaunchError::Settings(_))));
-}
-
-/// Prints the speed of virtual time. Run it with
-/// `cargo test --release -p protocol-openraft simulation:: -- --ignored --nocapture`.
-#[test]
-#[ignore = "prints what wall-clock time a simulation takes"]
-#[expect(clippy::disallowed_methods, reason = "it measures real time")]
-fn pace() {
-    for clients in [1, 64] {
-        let mut spec = SimulationSpec::uniform(5, Duration::from_micros(250), 1);
-        spec.client_delays = vec![Duration::from_micros(250); 5];
-        let mut simulation = Openraft.simulate(&spec).unwrap();
-        closed_loop(&mut *simulation, 0..10);
-        let (began, events, start) = (std::time::Instant::now(), simulation.events(), simulation.now());
-        let mut next = 10;
-        let submit = |simulation: &mut dyn Simulation, next: &mut u64| {
-            let now = simulation.now();
-            simulation.submit(now, command(*next), NEVER);
-            *next += 1;
-        };
-        (0..clients).for_each(|_| submit(&mut *simulation, &mut next));
-        let mut ended = 0;
-        while ended < 20_000 {
-            assert!(simulation.run_until_answer(NEVER));
-            for _ in simulation.take_answers() {
-                ended += 1;
-                submit(&mut *simulation, &mut next);
-            }
-        }
-        let wall = began.elapsed().as_secs_f64();
-        println!(
-            "{clients} clients: {:.0} commits/s, {:.0} events/s, {:.2} s of virtual time per second",
-            f64::from(ended) / wall,
-            (simulation.events() - events) as f64 / wall,
-            (simulation.now().0 - start.0) as f64 / 1e9 / wall,
-        );
-    }
 }

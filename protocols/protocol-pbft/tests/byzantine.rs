@@ -48,7 +48,7 @@ impl Outcome {
     }
 }
 
-fn next_random(random: &mut u64) -> u64 {
+pub fn next_random(random: &mut u64) -> u64 {
     *random = random.wrapping_add(0x9E37_79B9_7F4A_7C15);
     let mixed = (*random ^ (*random >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
     mixed ^ (mixed >> 27)
@@ -59,12 +59,10 @@ fn next_random(random: &mut u64) -> u64 {
 fn run(protocol: Pbft, replicas: usize, behaviour: Behaviour, seed: u64, scheme: SignatureScheme) -> Outcome {
     let mut random = seed;
     let mut spec = SimulationSpec::uniform(replicas, Duration::from_millis(2), seed);
-    for row in &mut spec.links {
-        for link in row {
-            link.jitter = Duration::from_millis(4);
-            link.loss = 0.01;
-            link.fifo = false;
-        }
+    for link in spec.links.iter_mut().flatten() {
+        link.jitter = Duration::from_millis(4);
+        link.loss = 0.01;
+        link.fifo = false;
     }
     let settings = [
         ("checkpoint_interval_batches", 4.0),

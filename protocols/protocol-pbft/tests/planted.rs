@@ -9,14 +9,10 @@ use protocol_core::{
 };
 use protocol_pbft::{Flaw, Pbft, SignatureScheme};
 
+use crate::byzantine::next_random;
+
 /// The number of seeds within which a deliberate bug must be detected.
 const SEEDS: u64 = 2_000;
-
-fn next_random(random: &mut u64) -> u64 {
-    *random = random.wrapping_add(0x9E37_79B9_7F4A_7C15);
-    let mixed = (*random ^ (*random >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-    mixed ^ (mixed >> 27)
-}
 
 /// Runs a short simulation with one Byzantine replica of four and frequent view changes. Returns the first disagreement
 /// between honest replicas, if any.

@@ -1,91 +1,40 @@
 //! Tests PBFT in virtual time: its costs, agreement, and progress after every fault that it should tolerate.
 #![allow(clippy::unwrap_used)]
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use protocol_conformance::conformance::virtual_time::{
+    NEVER, assert_agree_once, assert_no_one_accused, closed_loop, crash, quiet, restart, run_for, settings,
+    submit,
+};
 use protocol_core::{
-    Behaviour, Command, CommandId, Counters, Fault, MessageKind, Observation, Protocol, ReplicaId, Settings,
+    Behaviour, Command, CommandId, Counters, Fault, MessageKind, Observation, Protocol, ReplicaId,
     Simulation, SimulationSpec, Time, View,
 };
 use protocol_pbft::{Pbft, SignatureScheme};
 
-const NEVER: Time = Time(u64::MAX);
+const SECOND: Duration = Duration::from_secs(1);
 const BOTH: [Pbft; 2] = [Pbft::MAC, Pbft::SIGNED];
 
 fn uniform(replicas: usize, one_way_ms: u64, seed: u64) -> SimulationSpec {
     SimulationSpec::uniform(replicas, Duration::from_millis(one_way_ms), seed)
 }
 
-fn set(spec: &mut SimulationSpec, protocol: Pbft, values: &[(&str, f64)]) {
-    let values: BTreeMap<String, f64> =
-        values.iter().map(|&(name, value)| (name.to_string(), value)).collect();
-    spec.settings = Settings::checked(values, &protocol.descriptor()).unwrap();
-}
-
-/// Makes statuses so rare that none is sent while messages are being counted.
-fn without_statuses(spec: &mut SimulationSpec) {
-    spec.timing.heartbeat = Duration::from_secs(1_000);
-    spec.timing.election_min = Duration::from_secs(10_000);
-    spec.timing.election_max = Duration::from_secs(20_000);
-}
-
-/// Sends commands one at a time, each after the previous reply, and returns their latencies.
-fn closed_loop(simulation: &mut dyn Simulation, ids: std::ops::Range<u64>) -> Vec<u64> {
-    ids.map(|id| {
-        let now = simulation.now();
-        simulation.submit(now, Command::new(CommandId(id), &[7; 128]), NEVER);
-        assert!(
-            simulation.run_until_answer(Time(now.0 + 300_000_000_000)),
-            "command {id}: {:#?}",
-            simulation.observe()
-        );
-        let answers = simulation.take_answers();
-        answers[0].outcome.unwrap();
-        answers[0].answered.0 - answers[0].submitted.0
-    })
-    .collect()
-}
-
-fn run_for(simulation: &mut dyn Simulation, seconds: u64) {
-    let now = simulation.now().0;
-    simulation.run_until(Time(now + seconds * 1_000_000_000));
-}
-
-/// Asserts that `live` replicas are running, and that each applied the same `commands` commands.
-fn assert_agree(simulation: &dyn Simulation, live: usize, commands: u64) {
-    let logs = simulation.audit();
-    assert_eq!(logs.len(), live);
-    for (id, log) in &logs {
-        assert_eq!(log.ids().len(), commands, "replica {id}: {:#?}", simulation.observe());
-        assert_eq!(log.agrees_with(&logs[0].1), Ok(true), "replica {id}");
-        assert!(log.violations().is_empty(), "replica {id}: {:?}", log.violations());
-        assert_eq!(log.duplicates(), 0, "a request takes effect once");
-    }
-}
-
-fn assert_no_one_accused(observation: &Observation) {
-    for replica in &observation.replicas {
-        assert!(replica.misbehaviour.is_empty(), "{:?}", replica.misbehaviour);
-    }
-}
-
 fn counted(simulation: &mut dyn Simulation, ids: std::ops::Range<u64>) -> (Counters, Vec<u64>) {
     let before = simulation.observe().total();
     let latencies = closed_loop(simulation, ids);
     // The answer comes before the last COMMITs.
-    run_for(simulation, 1);
+    run_for(simulation, SECOND);
     (simulation.observe().total() - before, latencies)
 }
 
 #[test]
 fn a_batch_costs_what_the_paper_says() {
     for (protocol, replicas) in BOTH.into_iter().flat_map(|protocol| [4, 7, 10].map(|n| (protocol, n))) {
-        let mut spec = uniform(replicas, 10, 1);
-        without_statuses(&mut spec);
+        let spec = quiet(uniform(replicas, 10, 1));
         let mut simulation = protocol.simulate(&spec).unwrap();
         closed_loop(&mut *simulation, 0..10);
-        run_for(&mut *simulation, 1);
+        run_for(&mut *simulation, SECOND);
         let (cost, latencies) = counted(&mut *simulation, 10..60);
         // There are n − 1 PRE-PREPAREs, (n − 1)² PREPAREs and n (n − 1) COMMITs. Client messages are not counted.
         let n = replicas as u64;
@@ -105,8 +54,8 @@ fn a_batch_costs_what_the_paper_says() {
             assert!(count as f64 >= 50.0 * floor && count as f64 <= most(floor), "{count} against {floor}");
         }
         assert_eq!((cost.proposals, cost.proposed_commands), (50, 50));
-        assert_agree(&*simulation, replicas, 60);
-        assert_no_one_accused(&simulation.observe());
+        assert_agree_once(&*simulation, replicas, 60);
+        assert_no_one_accused(&*simulation);
     }
 }
 
@@ -116,19 +65,19 @@ fn ideal_signatures_count_weigh_and_convict_as_ed25519_does() {
     let protocol = Pbft::SIGNED;
     let run = |scheme| {
         let mut spec = uniform(7, 5, 1);
-        let settings = [
+        let values = [
             ("client_signatures_flag", 1.0),
             ("checkpoint_interval_batches", 8.0),
             ("log_window_batches", 16.0),
         ];
-        set(&mut spec, protocol, &settings);
+        spec.settings = settings(&protocol, &values);
         let setup = protocol.simulated_setup(&spec, scheme).unwrap();
         let mut simulation = protocol.simulate_with(&spec, setup).unwrap();
         simulation.inject(Fault::Corrupt(ReplicaId(3), Behaviour::CorruptSignatures)).unwrap();
         let mut latencies = closed_loop(&mut *simulation, 0..20);
         simulation.inject(Fault::Crash(ReplicaId(0))).unwrap();
         latencies.extend(closed_loop(&mut *simulation, 20..30));
-        run_for(&mut *simulation, 1);
+        run_for(&mut *simulation, SECOND);
         (simulation.observe(), simulation.events(), latencies)
     };
     let ideal = run(SignatureScheme::Ideal);
@@ -140,14 +89,13 @@ fn ideal_signatures_count_weigh_and_convict_as_ed25519_does() {
 
 #[test]
 fn tentative_answers_save_a_delay() {
-    let mut spec = uniform(4, 10, 1);
-    without_statuses(&mut spec);
-    set(&mut spec, Pbft::MAC, &[("tentative_flag", 1.0)]);
+    let mut spec = quiet(uniform(4, 10, 1));
+    spec.settings = settings(&Pbft::MAC, &[("tentative_flag", 1.0)]);
     let mut simulation = Pbft::MAC.simulate(&spec).unwrap();
     let latencies = closed_loop(&mut *simulation, 0..50);
     assert!(latencies.iter().all(|&latency| latency == 20_000_000), "{latencies:?}");
-    run_for(&mut *simulation, 1);
-    assert_agree(&*simulation, 4, 50);
+    run_for(&mut *simulation, SECOND);
+    assert_agree_once(&*simulation, 4, 50);
 }
 
 #[test]
@@ -161,9 +109,9 @@ fn primaries_that_crash_one_after_the_other_are_replaced() {
             closed_loop(&mut *simulation, first..first + 20);
             assert_eq!(simulation.observe().leader, Some(ReplicaId(primary + 1)));
         }
-        run_for(&mut *simulation, 2);
-        assert_agree(&*simulation, 5, 60);
-        assert_no_one_accused(&simulation.observe());
+        run_for(&mut *simulation, 2 * SECOND);
+        assert_agree_once(&*simulation, 5, 60);
+        assert_no_one_accused(&*simulation);
     }
 }
 
@@ -177,14 +125,14 @@ fn assert_that_the_next_view_is_given_its_time(replicas: usize, late: &[u32], la
         }
         let patience = spec.timing.election_min.as_nanos() as u64;
         let mut simulation = protocol.simulate(&spec).unwrap();
-        submit_at_once(&mut *simulation, 0..100);
-        run_for(&mut *simulation, 1);
+        submit(&mut *simulation, 0..100);
+        run_for(&mut *simulation, SECOND);
         for peer in (1..replicas as u32).map(ReplicaId) {
             simulation.inject(Fault::Cut { from: ReplicaId(0), to: peer }).unwrap();
             simulation.inject(Fault::Cut { from: peer, to: ReplicaId(0) }).unwrap();
         }
         let start = simulation.now().0;
-        submit_at_once(&mut *simulation, 100..300);
+        submit(&mut *simulation, 100..300);
         // The other replicas suspect the primary at `patience`, and their VIEW-CHANGEs take 5 ms.
         simulation.run_until(Time(start + patience + 1_000_000));
         if pause {
@@ -192,19 +140,14 @@ fn assert_that_the_next_view_is_given_its_time(replicas: usize, late: &[u32], la
             simulation.run_until(Time(start + patience + (late_by_ms + 1) * 1_000_000));
             late.iter().for_each(|&id| simulation.inject(Fault::Resume(ReplicaId(id))).unwrap());
         }
-        run_for(&mut *simulation, 10);
+        run_for(&mut *simulation, 10 * SECOND);
         assert_eq!(simulation.take_answers().len(), 300);
         assert_eq!(simulation.observe().view, Some(View(1)), "no other view was needed");
         assert_eq!(simulation.observe().replicas[0].delivered, 100);
         simulation.inject(Fault::Heal).unwrap();
-        run_for(&mut *simulation, 10);
-        assert_agree(&*simulation, replicas, 300);
+        run_for(&mut *simulation, 10 * SECOND);
+        assert_agree_once(&*simulation, replicas, 300);
     }
-}
-
-fn submit_at_once(simulation: &mut dyn Simulation, ids: std::ops::Range<u64>) {
-    let now = simulation.now();
-    ids.for_each(|id| simulation.submit(now, Command::new(CommandId(id), &[7; 128]), NEVER));
 }
 
 /// In a single round, the late replica receives the others' VIEW-CHANGEs and then the timeout of the previous view.
@@ -227,15 +170,16 @@ fn two_primaries_that_crash_at_once_take_two_view_changes() {
     simulation.inject(Fault::Crash(ReplicaId(1))).unwrap();
     closed_loop(&mut *simulation, 20..40);
     assert_eq!(simulation.observe().leader, Some(ReplicaId(2)));
-    run_for(&mut *simulation, 2);
-    assert_agree(&*simulation, 5, 40);
+    run_for(&mut *simulation, 2 * SECOND);
+    assert_agree_once(&*simulation, 5, 40);
 }
 
 #[test]
 fn a_replica_cut_off_for_long_gets_the_state() {
     for protocol in BOTH {
         let mut spec = uniform(4, 1, 1);
-        set(&mut spec, protocol, &[("checkpoint_interval_batches", 8.0), ("log_window_batches", 16.0)]);
+        spec.settings =
+            settings(&protocol, &[("checkpoint_interval_batches", 8.0), ("log_window_batches", 16.0)]);
         let mut simulation = protocol.simulate(&spec).unwrap();
         closed_loop(&mut *simulation, 0..20);
         for peer in 0..3 {
@@ -244,26 +188,24 @@ fn a_replica_cut_off_for_long_gets_the_state() {
         }
         closed_loop(&mut *simulation, 20..220);
         simulation.inject(Fault::Heal).unwrap();
-        run_for(&mut *simulation, 5);
-        assert_agree(&*simulation, 4, 220);
+        run_for(&mut *simulation, 5 * SECOND);
+        assert_agree_once(&*simulation, 4, 220);
         let transfer = simulation.observe().total().of(MessageKind::StateTransfer);
         assert!(transfer.messages > 0);
         closed_loop(&mut *simulation, 220..240);
-        run_for(&mut *simulation, 5);
-        assert_agree(&*simulation, 4, 240);
-        assert_no_one_accused(&simulation.observe());
+        run_for(&mut *simulation, 5 * SECOND);
+        assert_agree_once(&*simulation, 4, 240);
+        assert_no_one_accused(&*simulation);
     }
 }
 
 fn lossy(seed: u64) -> SimulationSpec {
     let mut spec = uniform(4, 5, seed);
     spec.durable = true;
-    for row in &mut spec.links {
-        for link in row {
-            link.jitter = Duration::from_millis(3);
-            link.loss = 0.05;
-            link.fifo = false;
-        }
+    for link in spec.links.iter_mut().flatten() {
+        link.jitter = Duration::from_millis(3);
+        link.loss = 0.05;
+        link.fifo = false;
     }
     spec
 }
@@ -273,15 +215,16 @@ fn replicas_agree_and_progress_over_lossy_links() {
     for (protocol, seed) in BOTH.into_iter().flat_map(|protocol| (0..4).map(move |seed| (protocol, seed))) {
         let mut simulation = protocol.simulate(&lossy(seed)).unwrap();
         closed_loop(&mut *simulation, 0..100);
-        run_for(&mut *simulation, 60);
-        assert_agree(&*simulation, 4, 100);
-        assert_no_one_accused(&simulation.observe());
+        run_for(&mut *simulation, 60 * SECOND);
+        assert_agree_once(&*simulation, 4, 100);
+        assert_no_one_accused(&*simulation);
     }
 }
 
 fn eventful(protocol: Pbft, seed: u64) -> (Vec<u64>, Observation, u64) {
     let mut spec = lossy(seed);
-    set(&mut spec, protocol, &[("checkpoint_interval_batches", 16.0), ("log_window_batches", 32.0)]);
+    spec.settings =
+        settings(&protocol, &[("checkpoint_interval_batches", 16.0), ("log_window_batches", 32.0)]);
     let mut simulation = protocol.simulate(&spec).unwrap();
     let mut latencies = closed_loop(&mut *simulation, 0..50);
     for round in 0..4 {
@@ -292,8 +235,9 @@ fn eventful(protocol: Pbft, seed: u64) -> (Vec<u64>, Observation, u64) {
         simulation.inject(Fault::Restart(leader)).unwrap();
         latencies.extend(closed_loop(&mut *simulation, first + 30..first + 50));
     }
-    run_for(&mut *simulation, 120);
-    assert_agree(&*simulation, 4, 250);
+    run_for(&mut *simulation, 120 * SECOND);
+    assert_agree_once(&*simulation, 4, 250);
+    assert_no_one_accused(&*simulation);
     (latencies, simulation.observe(), simulation.events())
 }
 
@@ -303,7 +247,6 @@ fn the_same_seed_gives_the_same_run_and_another_seed_another() {
         let first = eventful(protocol, 7);
         assert_eq!(first, eventful(protocol, 7));
         assert_ne!(first.0, eventful(protocol, 8).0);
-        assert_no_one_accused(&first.1);
     }
 }
 
@@ -321,12 +264,12 @@ fn a_batch_that_some_prepared_survives_the_crash_of_its_primary() {
         }
         simulation.run_until(Time(now + moment * 2_000_000));
         simulation.inject(Fault::Crash(ReplicaId(0))).unwrap();
-        run_for(&mut *simulation, 30);
+        run_for(&mut *simulation, 30 * SECOND);
         assert_eq!(simulation.take_answers().len(), 10);
-        assert_agree(&*simulation, 3, 13);
+        assert_agree_once(&*simulation, 3, 13);
         simulation.inject(Fault::Restart(ReplicaId(0))).unwrap();
-        run_for(&mut *simulation, 30);
-        assert_agree(&*simulation, 4, 13);
+        run_for(&mut *simulation, 30 * SECOND);
+        assert_agree_once(&*simulation, 4, 13);
     }
 }
 
@@ -334,14 +277,15 @@ fn a_batch_that_some_prepared_survives_the_crash_of_its_primary() {
 fn all_replicas_restart_at_once_and_go_on() {
     let mut spec = uniform(4, 1, 1);
     spec.durable = true;
-    set(&mut spec, Pbft::MAC, &[("checkpoint_interval_batches", 8.0), ("log_window_batches", 16.0)]);
+    spec.settings =
+        settings(&Pbft::MAC, &[("checkpoint_interval_batches", 8.0), ("log_window_batches", 16.0)]);
     let mut simulation = Pbft::MAC.simulate(&spec).unwrap();
     closed_loop(&mut *simulation, 0..30);
-    (0..4).for_each(|id| simulation.inject(Fault::Crash(ReplicaId(id))).unwrap());
-    (0..4).for_each(|id| simulation.inject(Fault::Restart(ReplicaId(id))).unwrap());
+    crash(&mut *simulation, ReplicaId::all(4));
+    restart(&mut *simulation, ReplicaId::all(4));
     closed_loop(&mut *simulation, 30..60);
-    run_for(&mut *simulation, 5);
-    assert_agree(&*simulation, 4, 60);
+    run_for(&mut *simulation, 5 * SECOND);
+    assert_agree_once(&*simulation, 4, 60);
 }
 
 #[test]
@@ -354,7 +298,7 @@ fn invalid_sizes_and_settings_are_refused_with_a_reason() {
     assert!(refused(5).contains("nearest valid size: 4 and 7"), "{}", refused(5));
     assert!(refused(9).contains("nearest valid size: 7 and 10"), "{}", refused(9));
     let mut spec = uniform(4, 1, 1);
-    set(&mut spec, Pbft::MAC, &[("log_window_batches", 16.0)]);
+    spec.settings = settings(&Pbft::MAC, &[("log_window_batches", 16.0)]);
     let error = Pbft::MAC.simulate(&spec).err().unwrap().to_string();
     assert!(error.contains("checkpoint_interval_batches"), "{error}");
 }
@@ -363,9 +307,9 @@ fn invalid_sizes_and_settings_are_refused_with_a_reason() {
 fn a_tentative_answer_waits_until_the_batch_is_prepared_on_disk() {
     let mut spec = uniform(4, 10, 1);
     (spec.durable, spec.costs.fsync_ns) = (true, 1_000_000.0);
-    without_statuses(&mut spec);
+    spec = quiet(spec);
     let [committed, tentative] = [0.0, 1.0].map(|flag| {
-        set(&mut spec, Pbft::MAC, &[("tentative_flag", flag)]);
+        spec.settings = settings(&Pbft::MAC, &[("tentative_flag", flag)]);
         closed_loop(&mut *Pbft::MAC.simulate(&spec).unwrap(), 0..1)[0]
     });
     assert_eq!(
@@ -380,17 +324,16 @@ fn lost_checkpoint_votes_do_not_keep_the_log_full() {
     for (interval, window) in [(1.0, 1.0), (2.0, 2.0), (2.0, 3.0)] {
         let mut spec = lossy(1);
         spec.links.iter_mut().flatten().for_each(|link| link.loss = 0.2);
-        set(
-            &mut spec,
-            Pbft::MAC,
+        spec.settings = settings(
+            &Pbft::MAC,
             &[("checkpoint_interval_batches", interval), ("log_window_batches", window)],
         );
         let mut simulation = Pbft::MAC.simulate(&spec).unwrap();
         // Without this replica, a certificate needs every vote.
         simulation.inject(Fault::Crash(ReplicaId(3))).unwrap();
         closed_loop(&mut *simulation, 0..100);
-        run_for(&mut *simulation, 10);
-        assert_agree(&*simulation, 3, 100);
-        assert_no_one_accused(&simulation.observe());
+        run_for(&mut *simulation, 10 * SECOND);
+        assert_agree_once(&*simulation, 3, 100);
+        assert_no_one_accused(&*simulation);
     }
 }

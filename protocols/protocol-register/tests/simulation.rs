@@ -4,24 +4,18 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use protocol_conformance::conformance::virtual_time::{NEVER, settings};
 use protocol_core::{
     Answered, Command, CommandId, Fault, LaunchError, MessageKind, Observation, Operation, Protocol,
     ReplicaId, Settings, Simulation, SimulationSpec, Time,
 };
 use protocol_register::{Abd, Dynamo};
 
-const NEVER: Time = Time(u64::MAX);
 const ONE_WAY: Duration = Duration::from_millis(10);
 const ROUND_TRIP_NS: u64 = 20_000_000;
 
-fn settings(values: &[(&str, f64)], protocol: &dyn Protocol) -> Settings {
-    let values: BTreeMap<String, f64> =
-        values.iter().map(|&(name, value)| (name.to_string(), value)).collect();
-    Settings::checked(values, &protocol.descriptor()).unwrap()
-}
-
 fn spec(replicas: usize, values: &[(&str, f64)], protocol: &dyn Protocol) -> SimulationSpec {
-    let settings = settings(values, protocol);
+    let settings = settings(protocol, values);
     SimulationSpec { settings, ..SimulationSpec::uniform(replicas, ONE_WAY, 1) }
 }
 

@@ -14,11 +14,9 @@ const BOTH: [Tendermint; 2] = [Tendermint::SIGNATURES, Tendermint::CODES];
 fn lossy(seed: u64) -> SimulationSpec {
     let mut spec = SimulationSpec::uniform(4, Duration::from_millis(10), seed);
     spec.durable = true;
-    for row in &mut spec.links {
-        for link in row {
-            link.jitter = Duration::from_millis(3);
-            link.loss = 0.01;
-        }
+    for link in spec.links.iter_mut().flatten() {
+        link.jitter = Duration::from_millis(3);
+        link.loss = 0.01;
     }
     spec
 }

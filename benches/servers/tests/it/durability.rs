@@ -1,6 +1,5 @@
 //! Tests `conformance` on servers that claim, truly or falsely, to acknowledge after a majority has flushed.
 
-use std::io::Write;
 use std::process::Command;
 
 /// The server is started by a script that stays its parent.
@@ -16,6 +15,7 @@ election_ms = 2000
 "#;
 
 fn check(mode: &str, code: i32, words: &str) {
+    skip::unless!(skip::has_python() && skip::has_strace());
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("server.py"), include_str!("log_server.py")).unwrap();
     std::fs::write(folder.path().join("protocol.toml"), MANIFEST.replace("MODE", mode)).unwrap();
@@ -23,12 +23,8 @@ fn check(mode: &str, code: i32, words: &str) {
     command.args(["conformance", "."]).current_dir(folder.path()).env("CONSENSUS_BENCH_HOME", "home");
     let output = command.output().unwrap();
     let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    if ["apt install strace", "ptrace_scope", "python3: not found"]
-        .iter()
-        .any(|lacking| said.contains(lacking))
-    {
-        writeln!(std::io::stderr(), "skipped: {}", said.trim()).ok();
-        return;
+    if said.contains("ptrace_scope") {
+        return skip::unavailable(said.trim());
     }
     assert!(output.status.code() == Some(code) && said.contains(words), "{mode}: {said}");
 }

@@ -113,17 +113,9 @@ fn a_killed_leader_is_replaced_without_a_loss() {
     }
 }
 
-/// Returns whether strace is installed, which injects the disk faults of servers.
-fn has_strace() -> bool {
-    let version = std::process::Command::new("strace").arg("--version").output();
-    version.inspect_err(|missing| eprintln!("not tested: strace: {missing}")).is_ok()
-}
-
 #[test]
 fn loss_that_only_the_final_restart_reveals_names_that_restart() {
-    if !has_strace() {
-        return;
-    }
+    skip::unless!(skip::has_strace());
     let text = "[[scenario]]\nname = 's'\nstorage = 'wal'\nnetwork.kind = 'tcp'\n[scenario.measure]\n\
         kind = 'fault_tolerance'\nrate_per_s = 100\nbefore_s = 0.2\nfor_s = 2\nafter_s = 0.2\ncycles = 1\n\
         fault = [{ kind = 'flush_error', target = 'leader' }]";
@@ -140,9 +132,7 @@ fn loss_that_only_the_final_restart_reveals_names_that_restart() {
 
 #[test]
 fn leader_is_replaced_on_disk_errors_but_not_on_stalls() {
-    if !has_strace() {
-        return;
-    }
+    skip::unless!(skip::has_strace());
     let scenario = "[[scenario]]\nname = \"disks\"\nstorage = \"wal\"\nnetwork = { kind = \"tcp\" }\n\
         [scenario.measure]\nkind = \"disks\"\nrate_per_s = 100\nbefore_s = 0.2\nfor_s = 2\nafter_s = 0.2\ncycles = 1\n";
     let result = run(Mock::ordering(Slip::Flushes), scenario);

@@ -44,8 +44,8 @@ target = "follower"
 #[test]
 fn servers_on_a_host_are_loaded_killed_cut_off_and_read_back() {
     let suite = consensus_bench_servers::installed().unwrap();
-    if suite.get("etcd").is_err() {
-        return;
+    if let Err(missing) = suite.get("etcd") {
+        return skip::not_installed(missing);
     }
     let folder = tempfile::tempdir().unwrap();
     let at = |name: &str| folder.path().join(name);

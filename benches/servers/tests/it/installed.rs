@@ -17,6 +17,9 @@ const BRIEF: &str = "[[scenario]]\nname = \"brief\"\nstorage = \"wal\"\nnetwork 
 #[test]
 fn each_serves_and_keeps_what_it_acknowledged() {
     let suite = consensus_bench_servers::installed().unwrap();
+    for name in ["etcd", "zookeeper", "nats", "rabbitmq", "redis", "serf"] {
+        suite.get(name).map_err(skip::not_installed).ok();
+    }
     let pairs = suite.pairs(&scenario::parse("test", BRIEF).unwrap(), Limits::default()).unwrap();
     for pair in pairs.iter().filter(|pair| pair.protocol.slowest_start() <= WAIT_TIMEOUT) {
         let result = pair.run(tempfile::tempdir().unwrap().path(), &Progress::default());
@@ -41,7 +44,7 @@ fn observed_durability_matches_the_declared_guarantee() {
                 let promised = seen.worth.promise().unwrap_or(one.protocol.descriptor().promise());
                 assert_eq!(promised, one.protocol.promise(), "{name}: {seen:?}");
             }
-            Err(why) if why.contains("strace") => eprintln!("not tested: {why}"),
+            Err(why) if why.contains("strace") => skip::not_installed(why),
             Err(why) => panic!("{name}: {why}"),
         }
     }
@@ -54,8 +57,7 @@ fn redis_partition_loss_is_documented_and_metrics_are_kept() {
         [scenario.measure]\nkind = 'fault_tolerance'\nrate_per_s = 100\nbefore_s = 0.5\nfor_s = 8\nafter_s = 0.5\n\
         cycles = 1\nfault = [{ kind = 'cut', target = 'leader' }]";
     let Ok(suite) = consensus_bench_servers::installed().unwrap().select(&["redis".into()]) else {
-        eprintln!("not tested: Redis is not installed");
-        return;
+        return skip::not_installed("Redis is not installed");
     };
     // The sentinels have to replace the master during the cut.
     let cut = CUT.replace(
@@ -74,8 +76,7 @@ fn clients_that_watch_register_and_lock_lose_nothing() {
     let mut suite = consensus_bench_servers::installed().unwrap();
     let shares = ["watched_percent", "leased_percent", "locked_percent"].map(|name| (name.to_string(), 30.0));
     if let Err(missing) = suite.set("etcd", &shares.into()) {
-        eprintln!("not tested: {missing}");
-        return;
+        return skip::not_installed(missing);
     }
     let suite = suite.select(&["etcd".into()]).unwrap();
     let pairs = suite.pairs(&scenario::parse("test", BRIEF).unwrap(), Limits::default()).unwrap();

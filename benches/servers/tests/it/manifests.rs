@@ -1,6 +1,5 @@
 //! Tests the servers of `benches/manifests`. If a server is missing, its test prints a note and passes.
 
-use std::io::Write;
 use std::path::Path;
 use std::process::Command;
 
@@ -14,10 +13,7 @@ const CRASH: &str = "[[scenario]]\nname = 'crash'\nstorage = 'wal'\nnetwork = { 
 
 /// Checks the manifest's claim about acknowledgements, and runs a scenario, which ends by reading every node back.
 fn conforms_and_is_safe(manifest: &str, (installed, package): (&str, &str), scenario: &str) {
-    if !Path::new(installed).exists() {
-        writeln!(std::io::stderr(), "skipped: `apt install {package}` installs what this test needs").ok();
-        return;
-    }
+    skip::unless!(skip::has(&format!("test -e {installed}"), package));
     let (source, folder) = (
         Path::new(env!("CARGO_MANIFEST_DIR")).join("../manifests").join(manifest),
         tempfile::tempdir().unwrap(),

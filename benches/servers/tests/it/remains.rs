@@ -31,8 +31,7 @@ async fn runs_until_it_is_killed_where_that_is_asked_for() {
 #[tokio::test]
 async fn killed_benchmark_stops_servers_and_next_run_removes_data() {
     if !cfg!(target_os = "linux") {
-        eprintln!("not tested: only Linux ends processes with their parent");
-        return;
+        return skip::unavailable("only Linux ends processes with their parent");
     }
     let mut victim = Command::new(std::env::current_exe().unwrap());
     victim.args(["remains::runs_until_it_is_killed_where_that_is_asked_for", "--exact", "--nocapture"]);

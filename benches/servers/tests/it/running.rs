@@ -53,8 +53,7 @@ fn run_stops_before_it_fills_an_external_store() {
         .stderr(Stdio::null())
         .spawn();
     let Ok(started) = started else {
-        eprintln!("not tested: there is no etcd");
-        return;
+        return skip::not_installed("there is no etcd");
     };
     let _theirs = ExternalServer(started);
     let address = client.trim_start_matches("http://");
@@ -85,7 +84,7 @@ fn external_clusters_are_measured_and_left_unchanged() {
         let theirs = match Server::find(service.clone(), None) {
             Ok(server) => server,
             Err(missing) => {
-                eprintln!("not tested: {missing}");
+                skip::not_installed(missing);
                 continue;
             }
         };

@@ -4,10 +4,9 @@ use std::hint::black_box;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use protocol_core::{
-    Answered, AppliedLog, Cluster, Command, Descriptor, Fault, FaultError, LaunchError, LaunchSpec,
-    Observation, Protocol, ReplicaId, Simulation, SimulationSpec, Time,
+    Answered, AppliedLog, Command, Fault, FaultError, LaunchError, Observation, Protocol, ReplicaId,
+    Simulation, SimulationSpec, Time,
 };
 
 /// A deliberate problem.
@@ -25,15 +24,8 @@ pub struct Planted {
     pub plant: Plant,
 }
 
-#[async_trait]
 impl Protocol for Planted {
-    fn descriptor(&self) -> Descriptor {
-        self.protocol.descriptor()
-    }
-
-    async fn launch(&self, _: LaunchSpec) -> Result<Arc<dyn Cluster>, LaunchError> {
-        Err(LaunchError::Library("what is planted is planted in virtual time only".into()))
-    }
+    protocol_core::forward_description!(protocol);
 
     fn simulate(&self, spec: &SimulationSpec) -> Result<Box<dyn Simulation>, LaunchError> {
         let mut inner = self.protocol.simulate(spec)?;

@@ -57,7 +57,7 @@ fn each_side_has_its_own_toolchain_unless_the_user_chooses_one() {
         .iter()
         .any(|name| rustup(&["toolchain", "link", name, sysroot.trim()]).is_err())
     {
-        return eprintln!("skipped: this test needs rustup, from https://rustup.rs");
+        return skip::unavailable("it needs rustup, from https://rustup.rs");
     }
     rustup(&["default", "usual"]).unwrap();
     repository.commit_program("env!(\"RUSTUP_TOOLCHAIN\")", "", "");

@@ -3,9 +3,8 @@
 
 use crate::metric::{self, Key};
 use crate::plan::Plan;
-use crate::results::{Analysis, Cost, Costs, NotRanked, Ranking};
+use crate::results::{Analysis, Cost, Costs, NotRanked, Ranking, reason_not_to_compare};
 use crate::row::Row;
-use crate::store::reason_not_to_compare;
 use crate::task::TaskDifference;
 
 mod blocks;

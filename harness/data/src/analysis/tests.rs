@@ -1,5 +1,3 @@
-use std::path::Path;
-
 use super::*;
 use crate::files;
 use crate::metric::Key;
@@ -10,7 +8,7 @@ use crate::results::{
 
 /// Returns a row with neither metrics nor blocks.
 fn row(protocol: &str) -> Row {
-    let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows.remove(0);
+    let mut result = files::sample_run().rows.remove(0);
     result.protocol = protocol.into();
     result.metrics.clear();
     result.phases[1].intervals.clear();

@@ -2,14 +2,19 @@
 
 use std::fs::{File, OpenOptions, Permissions};
 use std::io::{ErrorKind, Result as IoResult, Write};
+use std::os::fd::AsFd;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
+use protocol_core::notices::Stream;
+use rustix::fs::{OFlags, fcntl_getfl};
 use tempfile::NamedTempFile;
 
 use super::FileError;
 use super::leftovers::hold;
-use crate::output::{Stream, reserve_stdout};
+
+static IS_STDOUT_RESERVED: AtomicBool = AtomicBool::new(false);
 
 /// The most symbolic links that are followed, as in Linux.
 const MAX_LINKS: usize = 40;
@@ -112,10 +117,24 @@ impl Writing {
     }
 }
 
+/// Returns whether a file has been written to standard output, so that messages must go to standard error.
+pub fn is_stdout_reserved() -> bool {
+    IS_STDOUT_RESERVED.load(Relaxed)
+}
+
+/// Fails if a stream is not open for writing. The standard library reports writes to such a stream as successful.
+pub fn check_writable(stream: impl AsFd) -> IoResult<()> {
+    let is_writable = fcntl_getfl(stream)?.intersects(OFlags::WRONLY | OFlags::RDWR);
+    if is_writable { Ok(()) } else { Err(std::io::Error::other("it is open only for reading")) }
+}
+
 impl Destination {
     fn open(path: &Path) -> IoResult<Destination> {
         match descriptor_of(path) {
-            Some(1) => return reserve_stdout().map(Destination::Standard),
+            Some(1) => {
+                IS_STDOUT_RESERVED.store(true, Relaxed);
+                return check_writable(Stream::Output).map(|()| Destination::Standard(Stream::Output));
+            }
             Some(2) => return Ok(Destination::Standard(Stream::Errors)),
             _ if is_written_into(path) => {
                 return OpenOptions::new()

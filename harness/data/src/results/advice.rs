@@ -8,8 +8,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Bottleneck, ExactCell, Severity};
+use crate::escape::printable;
 use crate::inner::ToInner;
-use crate::output::printable;
 
 /// Advice on the results of a run, the most promising first.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

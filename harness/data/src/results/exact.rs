@@ -165,7 +165,6 @@ fn sanitize_name(topology: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
 
     use super::*;
     use crate::files;
@@ -188,7 +187,7 @@ mod tests {
 
     #[test]
     fn cell_metrics_are_found_under_their_stored_names() {
-        let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows.remove(0);
+        let mut result = files::sample_run().rows.remove(0);
         let metrics = result.metrics[..2].to_vec();
         let cell = |topology: &str, clients| ExactCell {
             topology: topology.into(),

@@ -94,14 +94,13 @@ impl PhaseResult {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
 
     use super::*;
     use crate::files;
 
     /// Returns a result with a latency outside stalls that excludes the share `left_out` of the requests.
     fn result(left_out: f64) -> (Row, Metric, Metric) {
-        let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows.remove(0);
+        let mut result = files::sample_run().rows.remove(0);
         let all = result.metric(metric::RESPONSE_NS_P99).unwrap().clone();
         assert_eq!(result.headline(metric::RESPONSE_NS_P99), Some(&all));
         assert_eq!(result.left_out_share(), None);

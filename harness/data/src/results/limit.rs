@@ -4,7 +4,7 @@ use super::ExactCell;
 use crate::metric::{self, Key};
 
 /// The utilisation from which a resource counts as full.
-pub(crate) const FULL_SHARE: f64 = 0.9;
+pub const FULL_SHARE: f64 = 0.9;
 /// The share of the offered rate from which an open loop counts as served.
 const SERVED_SHARE: f64 = 0.9;
 

@@ -247,9 +247,26 @@ fn format_count(count: u64) -> String {
     }
 }
 
+/// Returns the reason why a result cannot be compared or saved in a baseline, or `None` if it can.
+pub fn reason_not_to_compare(row: &Row) -> Option<String> {
+    if let Some(reason) = row.exact.as_ref().and_then(|exact| exact.not_simulated.as_ref()) {
+        return Some(format!("it was not measured: {reason}"));
+    }
+    match &row.outcome {
+        Outcome::Completed if !row.safety.checked => Some("its safety was not checked".into()),
+        Outcome::Unsafe if verdict_of(row).is_documented_loss() => {
+            Some("it lost writes, as documented".into())
+        }
+        Outcome::Completed if !row.safety.violations.is_empty() => Some("it violated safety".into()),
+        Outcome::Completed => None,
+        Outcome::Interrupted => Some("it was interrupted".into()),
+        Outcome::Failed { reason } => Some(format!("it failed: {reason}")),
+        Outcome::Unsafe => Some("it violated safety".into()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
 
     use super::*;
     use crate::files;
@@ -257,7 +274,7 @@ mod tests {
 
     /// Returns a row with a loss as older versions stored it: unsafe, with a violation for each of these replicas.
     fn row_with_loss(implementation: &str, fault: &str, replicas: &[u32]) -> Row {
-        let mut row = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows.remove(0);
+        let mut row = files::sample_run().rows.remove(0);
         let violation = |id| format!("{fault}: replica {id}{LOSS_MARKER}command 1, 2, 3, 4, 5 and 543 more");
         row.implementation = implementation.into();
         if implementation.starts_with("redis 7") {

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::plan::Plan;
 
-use crate::output::{escape_value, printable};
+use crate::escape::{escape_value, printable};
 use crate::topology::Topology;
 
 /// The maximum number of intervals in one phase.

@@ -12,7 +12,6 @@ use super::plan::Placement;
 use super::tables::ScenarioTable;
 use super::topologies::Topologies;
 use super::{Place, ScenarioError};
-use crate::output::{note, printable};
 use crate::plan::Plan;
 use crate::{text, topology};
 
@@ -83,23 +82,10 @@ impl Plans {
         parse_in(None, file, text)
     }
 
-    /// Returns the plan of the scenario with this name, and prints its hint.
+    /// Returns the plan of the scenario with this name.
     pub fn take(&self, name: &str) -> Result<Plan, ScenarioError> {
         let plan = self.all.iter().find(|plan| plan.name == name);
-        let plan =
-            plan.ok_or_else(|| unknown_scenario(name, self.all.iter().map(|plan| plan.name.as_str())))?;
-        self.hints.iter().filter(|(known, _)| known == name).for_each(|hint| self.print_hint(hint));
-        Ok(plan.clone())
-    }
-
-    /// Returns all plans, and prints their hints.
-    pub fn take_all(&self) -> Vec<Plan> {
-        self.hints.iter().for_each(|hint| self.print_hint(hint));
-        self.all.clone()
-    }
-
-    fn print_hint(&self, (name, hint): &(String, String)) {
-        note!("{}: scenario `{name}` {hint}", printable(&self.source));
+        plan.cloned().ok_or_else(|| unknown_scenario(name, self.all.iter().map(|plan| plan.name.as_str())))
     }
 }
 

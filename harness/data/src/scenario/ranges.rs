@@ -6,7 +6,7 @@ use super::check::Checker;
 use super::plan::{Clock, Deployment, Episode, Event, EventKind, EventLoad, Named, Work};
 use super::topologies::Topologies;
 use super::{FaultKind, FaultTarget, Procedure, ScenarioError, StorageConfig};
-use crate::output::escape_value;
+use crate::escape::escape_value;
 use crate::plan::Plan;
 
 /// The maximum number of requests in one real-time episode. The completion of each request is stored in 24 bytes.

@@ -15,7 +15,7 @@ use super::stored::series::implied_series_hint;
 use super::{
     Arrivals, ExactPlan, Hooks, KneeSearch, NetworkConfig, Phase, StorageConfig, Sweep, Target, TimingConfig,
 };
-use crate::output::{escape_value, read_printable};
+use crate::escape::{escape_value, read_printable};
 use crate::plan::Plan;
 
 /// `[[scenario]]`. [`Plan`] explains the keys and has their defaults.

@@ -131,8 +131,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::exact_values::ExactValues;
     use crate::files;
-    use crate::store::ExactValues;
 
     fn parts() -> Vec<Part> {
         let cell = |place: &str, load| Part::Cell { place: place.into(), replicas: 13, load };
@@ -199,7 +199,7 @@ mod tests {
     fn every_metric_of_stored_results_is_a_declared_quantity() {
         let top = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let stored = files::read_results(&top.join("harness/tests/it/report-run/results.json")).unwrap();
-        let oldest = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
+        let oldest = files::sample_run();
         let mut names = BTreeSet::new();
         for result in stored.rows.iter().chain(&oldest.rows) {
             let phases = result.phases.iter().flat_map(|phase| &phase.metrics);

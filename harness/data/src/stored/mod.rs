@@ -11,7 +11,9 @@ mod plans;
 mod results;
 mod work;
 
+pub use crate::scenario::stored::measure::Measure;
 pub use crate::scenario::stored::series::parse_size;
+pub use failure::NOT_SERVED;
 pub use metric_names::shown_as;
 pub use plans::RunPlans;
 pub use results::ResultsFile;

@@ -9,7 +9,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue, Deserializer, Error};
 
 use super::Lines;
-use crate::output::printable;
+use crate::escape::printable;
 
 /// The maximum number of characters of a file's line that an error message shows.
 const MAX_LINE_CHARACTERS: usize = 60;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{PerLink, Topology, TopologyError};
-use crate::output::escape_value;
+use crate::escape::escape_value;
 
 /// The characters allowed in names of topologies and regions, which appear in file names and tables.
 const NAME_CHARACTERS: &str = "letters, digits, `_` and `-`";

@@ -7,7 +7,7 @@ mod tests;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::output::read_printable;
+use crate::escape::read_printable;
 use crate::text;
 use protocol_core::LinkSpec;
 use schemars::JsonSchema;

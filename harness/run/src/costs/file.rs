@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use consensus_bench_data::files::{Document, FileError, write_atomically};
-use consensus_bench_data::store::Store;
+use consensus_bench_store::Store;
 use thiserror::Error;
 
 use super::{Calibration, ProtocolCosts, SCHEMA_VERSION};

@@ -14,8 +14,10 @@ use protocol_core::{Costs, LaunchError, SharedCores, SimulationSpec};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-pub use file::{COSTS_FILE, CalibrationError, costs_path, parse, read, read_for, write};
-pub use file::{make_room, reason_to_replace, whole_costs};
+pub use file::{
+    COSTS_FILE, CalibrationError, costs_path, make_room, parse, read, read_for, reason_to_replace,
+    whole_costs, write,
+};
 pub use fit::{fit, within};
 pub use machine_times::MachineTimes;
 
@@ -23,7 +25,7 @@ use consensus_bench_data::machine;
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::Machine;
 use consensus_bench_data::scenario::{CostsConfig, ExactPlan, NamedCosts, StorageConfig, WorkCosts};
-use consensus_bench_data::store::Store;
+use consensus_bench_store::Store;
 
 use crate::job::Job;
 

@@ -5,7 +5,7 @@ use std::net::{IpAddr, ToSocketAddrs};
 use std::process::Command;
 use std::time::Duration;
 
-use consensus_bench_data::child::output_of;
+use consensus_bench_process::child::output_of;
 use protocol_live::HostSpec;
 
 use super::Place;
@@ -33,7 +33,7 @@ fn selected_host_list(planned: Option<&str>) -> Option<String> {
 
 pub(super) fn remote_program_path() -> String {
     let here = || std::env::current_exe().map(|path| path.to_string_lossy().into_owned()).unwrap_or_default();
-    consensus_bench_data::caller::variable(REMOTE_PROGRAM).unwrap_or_else(here)
+    consensus_bench_process::caller::variable(REMOTE_PROGRAM).unwrap_or_else(here)
 }
 
 /// Returns the hosts of a place. `planned` is the plan's host list.

@@ -12,16 +12,16 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::sync::Arc;
 
-use consensus_bench_data::child;
 use consensus_bench_data::plan::Placement;
 use consensus_bench_data::scenario::DiskTrouble;
+use consensus_bench_process::child;
 use protocol_core::{Descriptor, Protocol, Settings};
 use protocol_live::{Agent, Assignment, Distributed, PROXY, Server, Start, Talk, out_of_reach};
 use protocol_program::Program;
 use serde_json::json;
 
-pub use consensus_bench_data::child::PROGRAMS;
 pub use consensus_bench_data::scenario::Place;
+pub use consensus_bench_process::child::PROGRAMS;
 
 pub use consensus_bench_data::plan::use_hosts;
 pub use hosts::{HOSTS, hosts_for_children};
@@ -56,7 +56,7 @@ pub fn typed_arguments() -> Vec<String> {
 /// Re-executes this program in place of this process. Returns only on failure, with the reason.
 #[doc(hidden)]
 pub fn start_again(arguments: Vec<OsString>, variables: BTreeMap<String, OsString>) -> String {
-    consensus_bench_data::printed::restore();
+    consensus_bench_process::printed::restore();
     let error = match std::env::current_exe() {
         // Keep `argv[0]`, because hints name the program as it was invoked.
         Ok(itself) => Command::new(&itself)
@@ -174,7 +174,7 @@ pub(crate) fn replica_starter(protocol: String) -> Arc<Start> {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::findings;
+    use crate::findings;
     use protocol_live::CONNECTIONS;
 
     use super::*;

@@ -163,7 +163,7 @@ pub fn measure_open(
         hooks: Hooks::default(),
         ..job.plan.clone()
     };
-    complete(Job { plan, ..job.clone() }.run_sleeping(folder, &Progress::default()))
+    complete(job.with_plan(plan).run_sleeping(folder, &Progress::default()))
 }
 
 /// Turns the violations of a safety check into an error.

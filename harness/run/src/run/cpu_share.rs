@@ -18,7 +18,6 @@ pub(super) fn cluster_cpu_share(row: &Row, cores_here: usize) -> Option<Metric> 
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
 
     use consensus_bench_data::files;
     use consensus_bench_data::metric::Key;
@@ -27,7 +26,7 @@ mod tests {
 
     #[test]
     fn a_cluster_is_charged_with_its_own_cpu_time_on_its_own_hosts() {
-        let mut result = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows.remove(0);
+        let mut result = files::sample_run().rows.remove(0);
         let metric = |name: &str, value| Metric::measured(&Key::parse(name), value, None, 1);
         result.metrics = vec![
             metric("cpu_ns_per_commit", 25_000.0),

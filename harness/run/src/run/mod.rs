@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::row::Record;
+use consensus_bench_data::row::{Record, Row};
 use protocol_core::{
     Descriptor, FaultError, LaunchError, LaunchSpec, LiveError, Settings, Situation, StorageSpec, Timing,
 };
@@ -36,7 +36,6 @@ pub(crate) use virtual_time::{flushes, timed, try_launch};
 
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::{ClusterQuorums, Metric, Outcome, Safety, TimingUsed};
-use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_data::topology::{self, Topology, TopologyError};
 use consensus_bench_load::load::ClosedLoopError;
@@ -256,7 +255,7 @@ pub fn complete(row: Row) -> Result<Row, RunError> {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::findings::NOT_SERVED;
+    use crate::findings::NOT_SERVED;
 
     use super::*;
 

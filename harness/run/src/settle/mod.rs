@@ -6,6 +6,8 @@
 //! 1. Flags and bench targets [`resize`] or [`shorten`] the plan, in the same way for all protocols.
 //! 2. [`job_of`] fits the plan to one protocol.
 //! 3. [`scaled_job_of`] also scales the load to that protocol's capacity.
+//!
+//! A job's plan never changes. A tool that needs a variant of a job makes another one with [`Job::with_plan`].
 
 mod fit;
 pub mod resize;
@@ -34,6 +36,11 @@ pub(crate) fn checked_job(one: &Registration, plan: &Plan, limits: Limits) -> Re
 }
 
 impl Job {
+    /// Returns a job of the same protocol, settings and machines under another plan, which must suit the protocol.
+    pub fn with_plan(&self, plan: Plan) -> Job {
+        Job { plan, ..self.clone() }
+    }
+
     /// Fails if the protocol does not support the plan's sizes, payloads or settings.
     pub fn check_support(&self) -> Result<(), SuiteError> {
         let protocol = self.protocol.descriptor();

@@ -1,9 +1,9 @@
 //! Changes the size, rate or repetitions of a plan, together with everything that depends on them.
 
-use consensus_bench_data::output::note;
 use consensus_bench_data::plan::{Event, EventKind, Plan, Work};
 use consensus_bench_data::scenario::PhaseKind;
 use consensus_bench_data::stored::parse_size;
+use consensus_bench_process::output::note;
 
 /// Returns the plan with a single size (megabytes of state, or a number of groups), or `None` if it has no sizes. The
 /// size is also appended to the plan's name, because stored baselines and histories identify such rows by name.

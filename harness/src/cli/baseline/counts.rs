@@ -4,15 +4,15 @@
 use std::path::Path;
 
 use consensus_bench_compare::{ExactValues, row_of};
-use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, print_violations, unless_interrupted};
 use consensus_bench_data::files::FileError;
-use consensus_bench_data::output::{note, say};
 use consensus_bench_data::results::Outcome;
-use consensus_bench_data::store::{Store, StoreError};
 use consensus_bench_gate::gate::{Counts, counted_plans, reason_not_countable};
 use consensus_bench_gate::report::FindingVerdict;
 use consensus_bench_load::interrupt;
+use consensus_bench_process::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, print_violations, unless_interrupted};
+use consensus_bench_process::output::{note, say};
 use consensus_bench_run::suite::Suite;
+use consensus_bench_store::{Store, StoreError};
 
 use super::super::failure::Failure;
 use super::super::step_line;

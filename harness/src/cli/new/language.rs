@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
-use consensus_bench_data::output::say;
+use consensus_bench_process::output::say;
 use protocol_program::templates::{C, GO, MANIFEST, PYTHON};
 
 use super::source::PackageSource;

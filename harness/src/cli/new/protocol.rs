@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use consensus_bench_data::output::say;
+use consensus_bench_process::output::say;
 
 use super::{FIRST_PROTOCOL, Failure, MANIFEST, POLICY, TESTS, already_exists_error, check_name, write};
 

@@ -1,10 +1,11 @@
 //! Prints how a new run compares with a receipt's numbers, and the smallest differences that it could detect.
 
-use consensus_bench_data::output::{printable, quoted, say};
+use consensus_bench_data::escape::{printable, quoted};
 use consensus_bench_exchange::receipt::{
-    ComparedNumber, ComparisonKind, NumberVerdict, ReceiptComparison, Value, ValueWithInterval,
+    ComparedNumber, ComparisonKind, MACHINE_MARGIN, NumberVerdict, ReceiptComparison, TIME_MARGIN,
+    TRAFFIC_MARGIN, Value, ValueWithInterval,
 };
-use consensus_bench_exchange::receipt::{MACHINE_MARGIN, TIME_MARGIN, TRAFFIC_MARGIN};
+use consensus_bench_process::output::say;
 use consensus_bench_table::Table;
 use consensus_bench_table::quantity::{NOTHING, count};
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use consensus_bench_data::escape::printable;
 use consensus_bench_data::metric::{self, Key, part_of};
-use consensus_bench_data::output::printable;
 use consensus_bench_data::results::ExactCell;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::ExactPlan;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use consensus_bench_data::escape::printable;
 use consensus_bench_data::metric::{self, Part};
-use consensus_bench_data::output::printable;
 use consensus_bench_data::plan::{Clock, Episode, EventKind, EventLoad, TIMELINE, Topic};
 use consensus_bench_data::results::FaultResult;
 use consensus_bench_data::row::Row;

@@ -1,7 +1,7 @@
 //! The columns of the long-life measurement.
 
+use consensus_bench_data::escape::printable;
 use consensus_bench_data::metric;
-use consensus_bench_data::output::printable;
 use consensus_bench_data::row::Row;
 
 use super::{Headline, Layout, description_or};

@@ -1,6 +1,6 @@
 //! Renders a table as GitHub-flavoured Markdown.
 
-use consensus_bench_data::output::printable;
+use consensus_bench_data::escape::printable;
 
 use super::{Cell, Style, Table};
 

@@ -1,7 +1,7 @@
 //! Renders a table for a terminal.
 
 use comfy_table::{CellAlignment, ContentArrangement, TableComponent, presets};
-use consensus_bench_data::output::printable;
+use consensus_bench_data::escape::printable;
 
 use super::{Cell, Table};
 use crate::width::fit_to_terminal;

@@ -1,6 +1,5 @@
 //! Tests the search on a small Raft with planted bugs.
 
-use std::collections::BTreeMap;
 use std::panic::catch_unwind;
 use std::sync::Arc;
 
@@ -140,28 +139,5 @@ fn faults_of_disks_are_found_by_the_conformance_suite() {
         check(&Quarry(Planted::None));
         let found = catch_unwind(|| check(&Quarry(planted)));
         assert!(found.is_err(), "{planted:?} passes");
-    }
-}
-
-#[test]
-#[ignore = "prints how often each fault shows, for tuning schedules"]
-fn how_often_each_fault_shows() {
-    let seeds = std::env::var("SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(1_000);
-    let only = std::env::var("ONLY").unwrap_or_default();
-    let all = [Planted::None].into_iter().chain(Planted::FAULTS);
-    for fault in all.filter(|fault| format!("{fault:?}").contains(&only)) {
-        for replicas in [3, 5] {
-            let options = Sweep { plan: Plan { replicas, ..plan(0) }, seeds, shrink_budget: 0 };
-            let report = sweep(&Quarry(fault), &Settings::default(), &options, || {}).unwrap();
-            let mut promises = BTreeMap::<_, u64>::new();
-            for finding in &report.findings {
-                *promises.entry(finding.violations[0].promise).or_default() += 1;
-            }
-            let first = report.findings.first().map(|finding| (finding.seed, &finding.violations[0].what));
-            let (found, seconds) = (report.findings.len(), report.elapsed_s);
-            println!(
-                "{fault:?} n={replicas}: {found}/{seeds}, first {first:?}, {promises:?}, {seconds:.1} s"
-            );
-        }
     }
 }

@@ -1,13 +1,13 @@
 //! Turns results into advice. Rules examine every result, and their findings are ranked by the possible gain from a
 //! fix. These are pure functions.
 
-use consensus_bench_data::findings::{
-    Background, DISK_RULES, Finding, GENERATOR_LIMITED, LONG_LIFE, UNBATCHED, explains_disturbance, findings,
-};
 use consensus_bench_data::results::{
     Advice, Bottleneck, Confidence, Outcome, Recommendation, Resource, Severity, Status, Symptom, Withheld,
 };
 use consensus_bench_data::row::Row;
+use consensus_bench_run::findings::{
+    Background, DISK_RULES, Finding, GENERATOR_LIMITED, LONG_LIFE, UNBATCHED, explains_disturbance, findings,
+};
 use protocol_core::Descriptor;
 
 use crate::measured;
@@ -129,4 +129,4 @@ pub fn rank(recommendations: &mut [Recommendation]) {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -6,12 +6,12 @@ use std::cmp::Reverse;
 
 use crate::measured::{CPU_SHARE, WORK_SHARE_PREFIX, cpu_share};
 use consensus_bench_data::files::FileError;
-use consensus_bench_data::findings::CODE_RULES;
-use consensus_bench_data::output::with_own_command;
 use consensus_bench_data::results::{
     Advice, Change, Confidence, Evidence, Recommendation, Severity, Status, Withheld,
 };
-use consensus_bench_data::store::Store;
+use consensus_bench_process::output::with_own_command;
+use consensus_bench_run::findings::CODE_RULES;
+use consensus_bench_store::Store;
 
 use consensus_bench_profile::{
     Attribution, CodePlace, CountedEvent, FunctionCosts, FunctionWork, ProfileError, ProfileFiles,

@@ -59,7 +59,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use consensus_bench_data::findings::{
+    use consensus_bench_run::findings::{
         CODE_RULES, DEPLOYMENT_RULES, DISK_RULES, LONG_LIFE, RULES, UNBATCHED,
     };
 

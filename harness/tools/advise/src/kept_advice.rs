@@ -6,12 +6,12 @@ use std::path::Path;
 use crate::code_advice;
 use crate::measured::without_disturbed_verdict;
 use consensus_bench_data::files::{Document, FileError};
-use consensus_bench_data::findings::{Background, TopFunctions};
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{Advice, Evidence, Recommendation};
 use consensus_bench_data::row::{Row, Run};
-use consensus_bench_data::store::Store;
+use consensus_bench_run::findings::{Background, TopFunctions};
 use consensus_bench_stats::median;
+use consensus_bench_store::Store;
 
 use consensus_bench_history::{Filter, History, SeriesOptions};
 use consensus_bench_profile::{

@@ -5,8 +5,8 @@ use std::fmt::Write;
 
 use crate::advice::is_defect;
 use crate::measured::{change_in_words, describe_trade_off, is_measured};
-use consensus_bench_data::output::with_own_command;
 use consensus_bench_data::results::{Advice, Confidence, Effect, Evidence, Recommendation, Status};
+use consensus_bench_process::output::with_own_command;
 
 use consensus_bench_table::{Table, markdown_text};
 
@@ -135,7 +135,8 @@ fn format_effect(effect: &Effect) -> String {
     )
 }
 
-fn describe_confidence(confidence: Confidence) -> &'static str {
+/// Returns how well a cause explains the numbers, in words.
+pub fn describe_confidence(confidence: Confidence) -> &'static str {
     match confidence {
         Confidence::High => "the only explanation of the numbers",
         Confidence::Medium => "the likely cause",

@@ -20,12 +20,12 @@ use consensus_bench_compare::answer::{Answer, AnswerCell};
 use consensus_bench_compare::{
     ComparedRow, Comparison, JudgedComparison, common_rows, compare_rows_to_rerun, name_of,
 };
-use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK};
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::{Row, RowOfRun};
-use consensus_bench_data::store::{NamedRuns, ProgramError, Store};
 use consensus_bench_data::task::TaskDifference;
 use consensus_bench_gate::policy::{PolicyError, workspace_policy};
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK};
+use consensus_bench_store::{NamedRuns, ProgramError, Store};
 use protocol_core::Descriptor;
 
 pub use questions::why_not_judged;

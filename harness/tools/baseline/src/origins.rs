@@ -1,7 +1,7 @@
 //! Names what differs between the builds and the machines of two sides, because any of it may explain a change.
 
 use consensus_bench_data::row::Run;
-use consensus_bench_data::store::NamedRuns;
+use consensus_bench_store::NamedRuns;
 
 /// The number of characters with which a commit is shown.
 const SHORT_HASH_LEN: usize = 10;
@@ -58,7 +58,7 @@ pub(super) fn notes(sides: [&NamedRuns; 2]) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::files::{SAMPLE, parse_results};
+
     use consensus_bench_data::row::Build;
 
     use super::*;
@@ -66,7 +66,7 @@ mod tests {
     #[test]
     fn differences_and_mixed_origins_are_named() {
         let run = |commit: &str, flags: Option<&str>| {
-            let mut run = parse_results("sample".as_ref(), SAMPLE).unwrap();
+            let mut run = consensus_bench_data::files::sample_run();
             run.manifest.commit = Some(commit.into());
             Run { build: flags.map(|flags| Build { profile: "release".into(), flags: flags.into() }), ..run }
         };

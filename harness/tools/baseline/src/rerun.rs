@@ -7,7 +7,6 @@ use consensus_bench_compare::answer::{Answer, AnswerCell};
 use consensus_bench_compare::{RanRow, Verdict};
 use consensus_bench_data::quantity::counted;
 use consensus_bench_data::scenario::USUAL_SEED;
-use consensus_bench_data::store::ProgramError;
 use consensus_bench_gate::policy::{Policy, sampling_plan, time_of, with_policy_tolerance};
 use consensus_bench_load::load_kind::{self, LoadKind};
 use consensus_bench_paired::{
@@ -17,6 +16,7 @@ use consensus_bench_paired::{
 use consensus_bench_profile::find_causes;
 use consensus_bench_run::place::are_servers;
 use consensus_bench_run::workloads::Workload;
+use consensus_bench_store::ProgramError;
 
 use super::programs::PreparedPrograms;
 use super::questions::Question;

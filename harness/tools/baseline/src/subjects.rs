@@ -6,11 +6,11 @@ use consensus_bench_compare::{Comparison, common_rows, name_of};
 use consensus_bench_data::metric;
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::row::{Row, RowOfRun};
-use consensus_bench_data::store::{ProgramError, Store};
 use consensus_bench_data::summary::is_durable;
 use consensus_bench_gate::policy::{Policy, paths_of};
 use consensus_bench_paired::SideSetup;
 use consensus_bench_run::workloads::Workload;
+use consensus_bench_store::{ProgramError, Store};
 
 use super::questions::{self, Question, grid_position, is_in_one_process};
 use super::{RecordedSide, RerunOptions};
@@ -192,7 +192,7 @@ fn current_program() -> Result<std::path::PathBuf, ProgramError> {
 #[cfg(test)]
 mod tests {
     use consensus_bench_data::files::read_results;
-    use consensus_bench_data::store::NamedRuns;
+    use consensus_bench_store::NamedRuns;
 
     use super::*;
 

@@ -5,8 +5,8 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION};
-use consensus_bench_data::output::printable;
+use consensus_bench_data::escape::printable;
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{Cell, Table, distinct};
 
@@ -174,7 +174,8 @@ impl AnswerCell {
             }
             VerdictBasis::Blocks { unit, before, change, interval, .. } => {
                 let [by, lower, upper] = [*change, interval.lower, interval.upper].map(quantity::change);
-                format!("{}, {by} [{lower}, {upper}]", values(*before, before * (1.0 + change), *unit))
+                let interval = if lower == upper { String::new() } else { format!(" [{lower}, {upper}]") };
+                format!("{}, {by}{interval}", values(*before, before * (1.0 + change), *unit))
             }
             VerdictBasis::Simulated { unit, before, after } => {
                 let by = (*before > 0.0).then(|| format!(", {}", quantity::change(after / before - 1.0)));
@@ -227,30 +228,28 @@ impl Answer {
             });
             table.add_row_of(Some(line), [Cell::from(line)].into_iter().chain(cells));
         }
+        let tolerances = Vec::from_iter(columns.iter().map(|column| self.tolerances_of(column)));
+        if tolerances.iter().any(|text| !text.is_empty()) {
+            table.add_row(["tolerance".into()].into_iter().chain(tolerances));
+        }
         table
+    }
+
+    /// Formats the tolerances of a column's timings. They can differ between protocols.
+    fn tolerances_of(&self, column: &str) -> String {
+        let of_column = self.cells.iter().filter(|cell| cell.column == column);
+        let tolerances = Vec::from_iter(of_column.filter_map(|cell| match cell.basis {
+            VerdictBasis::Blocks { tolerance, .. } => Some(format!("{} %", (tolerance * 1e4).round() / 1e2)),
+            _ => None,
+        }));
+        distinct(tolerances.iter().map(String::as_str)).join(", ")
     }
 
     /// Returns the lines that explain the words in the grid.
     pub fn legend(&self) -> Vec<String> {
-        let mut tolerances: Vec<(String, Vec<&str>)> = Vec::new();
-        for cell in &self.cells {
-            let VerdictBasis::Blocks { tolerance, .. } = cell.basis else { continue };
-            let share = format!("{} %", (tolerance * 1e4).round() / 1e2);
-            match tolerances.iter_mut().find(|(known, _)| *known == share) {
-                Some((_, columns)) => columns.push(&cell.column),
-                None => tolerances.push((share, vec![&cell.column])),
-            }
-        }
-        tolerances.iter_mut().for_each(|(_, columns)| *columns = distinct(columns.iter().copied()));
-        tolerances.sort_by_key(|(_, columns)| std::cmp::Reverse(columns.len()));
         let mut lines = Vec::new();
-        if let [(usual, _), others @ ..] = &tolerances[..] {
-            let other =
-                |(share, columns): &(String, Vec<&str>)| format!(", {share} in {}", columns.join(" and "));
-            lines.push(format!(
-                "ok: not worse by more than {usual}{}",
-                String::from_iter(others.iter().map(other))
-            ));
+        if self.cells.iter().any(|cell| matches!(cell.basis, VerdictBasis::Blocks { .. })) {
+            lines.push("ok: not worse by more than the tolerance".into());
         }
         if self
             .cells
@@ -266,8 +265,7 @@ impl Answer {
             } else {
                 format!(", as in {}", open[..open.len().min(3)].join(", "))
             };
-            lines
-                .push(format!("?: the blocks varied too much to confirm or to exclude such a change{named}"));
+            lines.push(format!("?: too noisy to tell whether the change exceeds the tolerance{named}"));
         }
         if self.cells.iter().any(|cell| cell.basis == VerdictBasis::SameProgram) {
             lines.push("Where both sides are the same program, nothing was timed.".into());

@@ -4,8 +4,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use consensus_bench_data::exact_values::{ExactValues, row_of};
+use consensus_bench_data::results::reason_not_to_compare;
 use consensus_bench_data::row::Row;
-use consensus_bench_data::store::{ExactValues, reason_not_to_compare, row_of};
 use consensus_bench_stats as stats;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -156,11 +157,9 @@ fn change_cells(change: &ExactChange) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
 
     use consensus_bench_data::files;
     use consensus_bench_data::results::Class;
-    use consensus_bench_data::row::Run;
 
     use super::*;
 
@@ -173,7 +172,7 @@ mod tests {
 
     #[test]
     fn files_omit_zeros_and_live_counts_keep_them() {
-        let run: Run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
+        let run = files::sample_run();
         let mut result = run.rows[0].clone();
         result.metrics.truncate(2);
         for (metric, value) in result.metrics.iter_mut().zip([0.0, 3.0]) {

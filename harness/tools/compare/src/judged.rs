@@ -1,8 +1,8 @@
 //! A comparison with the results of running both programs interleaved. Only these results decide the verdicts on
 //! timings; the stored numbers are shown for reference.
 
-use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_data::results::Class;
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION};
 use serde::{Deserialize, Serialize};
 
 use super::{ComparedRow, Comparison, ONLY_IN_BASE_NOTE, RelativeChange, Verdict};

@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{Better, Class, Metric, NumberKind};
 use consensus_bench_data::row::{Row, RowOfRun};
-use consensus_bench_data::store::NamedRuns;
 use consensus_bench_stats::{self as stats, Estimate};
+use consensus_bench_store::NamedRuns;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -27,7 +27,7 @@ pub use exact::{ExactChange, ExactComparison, compare_exact, compare_rows_exact,
 pub use judged::{JudgedComparison, RanMetric, RanRow};
 pub use refusal::same_scenario;
 
-pub use consensus_bench_data::store::{ExactValues, row_of};
+pub use consensus_bench_data::exact_values::{ExactValues, row_of};
 
 /// The result of [`compare_rows`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -1,9 +1,9 @@
 //! Finds the first reason why two rows with the same name can't be compared, and states it on one line.
 
-use consensus_bench_data::output::printable;
+use consensus_bench_data::escape::printable;
 use consensus_bench_data::plan::Plan;
+use consensus_bench_data::results::reason_not_to_compare;
 use consensus_bench_data::row::RowOfRun;
-use consensus_bench_data::store::reason_not_to_compare;
 use consensus_bench_data::task::{TaskDifference, difference, links_of};
 use serde::Serialize;
 use serde_json::{Map, Value, json};

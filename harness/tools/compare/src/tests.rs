@@ -1,18 +1,12 @@
-use std::path::Path;
-
 use consensus_bench_data::metric::{self, Variant};
 use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::Run;
 use consensus_bench_data::scenario::{ExactPlan, StorageConfig};
-use consensus_bench_data::store::NamedRuns;
 use consensus_bench_data::{files, topology};
+use consensus_bench_store::NamedRuns;
 
 use super::*;
-
-fn run() -> Run {
-    files::parse_results(Path::new("sample"), files::SAMPLE).unwrap()
-}
 
 fn side(name: &str, runs: Vec<Run>) -> NamedRuns {
     NamedRuns { name: name.into(), runs }
@@ -20,9 +14,9 @@ fn side(name: &str, runs: Vec<Run>) -> NamedRuns {
 
 /// Compares the sample with a modified copy of itself.
 fn compare_with_edited(change: impl FnOnce(&mut Run)) -> Comparison {
-    let mut changed = run();
+    let mut changed = files::sample_run();
     change(&mut changed);
-    compare_rows(&side("main", vec![run()]), &side("this run", vec![changed]))
+    compare_rows(&side("main", vec![files::sample_run()]), &side("this run", vec![changed]))
 }
 
 fn scale(row: &mut Row, name: &str, factor: f64) {
@@ -65,7 +59,7 @@ fn exact_metrics_are_compared_for_equality_on_any_machine() {
         }
         scale(&mut run.rows[0], "bytes_per_commit", factor);
     };
-    let (mut a, mut b, mut other) = (run(), run(), run());
+    let (mut a, mut b, mut other) = (files::sample_run(), files::sample_run(), files::sample_run());
     exact(&mut a, 1.0);
     exact(&mut b, 1.0);
     exact(&mut other, 1.0 + 1e-12);
@@ -154,7 +148,7 @@ fn the_folder_of_a_topology_is_not_a_difference() {
 
 /// Returns a run over a custom topology, with the file's content stored in the manifest.
 fn run_with_topology(file: &str, one_way_ms: f64, about: &str) -> Run {
-    let mut run = run();
+    let mut run = files::sample_run();
     run.rows.truncate(1);
     let plan = ExactPlan { topologies: vec![file.into()], ..ExactPlan::default() };
     run.rows[0].plan.work = Work::Exact(plan);
@@ -183,9 +177,9 @@ fn a_topology_whose_file_was_edited_is_another_network() {
 
 #[test]
 fn rows_without_a_partner_and_rows_with_two_are_named() {
-    let mut a = run();
+    let mut a = files::sample_run();
     a.rows[1].plan.storage = StorageConfig::Wal;
-    let mut b = run();
+    let mut b = files::sample_run();
     b.rows.push(b.rows[0].clone());
     let comparison = compare_rows(&side("a", vec![a]), &side("b", vec![b]));
     assert_eq!(comparison.only_in_a, ["high_load openraft [channel, wal]"]);
@@ -195,8 +189,12 @@ fn rows_without_a_partner_and_rows_with_two_are_named() {
 
 #[test]
 fn a_baseline_of_several_runs_is_compared_row_by_row() {
-    let split: Vec<Run> = run().rows.into_iter().map(|result| Run { rows: vec![result], ..run() }).collect();
-    let comparison = compare_rows(&side("main", split), &side("latest", vec![run()]));
+    let split: Vec<Run> = files::sample_run()
+        .rows
+        .into_iter()
+        .map(|result| Run { rows: vec![result], ..files::sample_run() })
+        .collect();
+    let comparison = compare_rows(&side("main", split), &side("latest", vec![files::sample_run()]));
     assert_eq!(comparison.rows.len(), 2);
 }
 
@@ -230,7 +228,7 @@ fn a_comparison_is_shown_with_all_that_a_reader_must_know() {
 #[test]
 fn a_response_time_is_compared_as_the_runs_show_it() {
     let with = |left_out: f64| {
-        let mut run = run();
+        let mut run = files::sample_run();
         run.rows.truncate(1);
         let all = run.rows[0].metric(metric::RESPONSE_NS_P99).unwrap().clone();
         let (key, n) = (all.key.with(Variant::OutsideStalls), all.n - 1);
@@ -292,14 +290,14 @@ fn summary_lists_inconclusive_metrics() {
 
 #[test]
 fn an_empty_comparison_says_so_without_a_verdict_to_explain() {
-    let comparison = compare_rows(&side("a", vec![run()]), &side("b", Vec::new()));
+    let comparison = compare_rows(&side("a", vec![files::sample_run()]), &side("b", Vec::new()));
     insta::assert_snapshot!(comparison.to_string());
 }
 
 #[test]
 fn uncompared_row_fails_with_fail_on_regression() {
     let counted = || {
-        let mut run = run();
+        let mut run = files::sample_run();
         run.rows
             .iter_mut()
             .flat_map(|result| &mut result.metrics)
@@ -316,8 +314,10 @@ fn uncompared_row_fails_with_fail_on_regression() {
         change(&mut run);
         run
     };
-    let (fewer, timed) =
-        (|| with(|run| run.rows.truncate(1)), || with(|one| one.rows[1] = run().rows.remove(1)));
+    let (fewer, timed) = (
+        || with(|run| run.rows.truncate(1)),
+        || with(|one| one.rows[1] = files::sample_run().rows.remove(1)),
+    );
     assert_eq!(codes(counted(), counted()), [0, 0]);
     assert_eq!(codes(counted(), fewer()), [0, 0], "a part of a baseline may be asked for");
     assert_eq!(codes(fewer(), counted()), [0, 5], "the baseline lacks a row");

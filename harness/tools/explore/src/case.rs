@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use consensus_bench_data::escape::printable;
 use consensus_bench_data::files::{FileError, write_atomically};
-use consensus_bench_data::output::printable;
 use consensus_bench_data::text;
 use consensus_bench_run::suite::Registration;
 use protocol_core::simulation::Trace;
@@ -171,6 +171,19 @@ impl Case {
 }
 
 impl Explained {
+    /// Returns the sentences that say what went wrong, or `None` after a pass.
+    pub fn headline(&self, protocol: &str) -> Option<String> {
+        let (first, later) = self.violations.split_first()?;
+        let what = match self.story.as_ref().and_then(|story| story.describe_stale_read(&self.history)) {
+            Some(read) => format!("returned a stale value: {read}"),
+            // The other clauses follow from the first.
+            None => format!("{}: {}", first.promise.violated_by(), first.what.split("; ").next()?),
+        };
+        let others = Vec::from_iter(later.iter().map(|later| later.promise.name())).join(" and ");
+        let others = if later.is_empty() { others } else { format!(" It also violates {others}.") };
+        Some(printable(&format!("{protocol} {}.{others}", what.trim_end_matches('.'))))
+    }
+
     /// Returns the steps that led to the first violation, one per line. The list is empty after a pass.
     pub fn story(&self) -> Vec<String> {
         self.story.iter().flat_map(|story| story.lines(&self.history)).map(|(_, line)| line).collect()
@@ -184,10 +197,9 @@ impl Explained {
     /// Writes the diagram and the trace of the first violation to `beside`, each with its own extension. Returns `None`
     /// after a pass.
     pub fn write(&self, case: &Case, beside: &Path) -> Result<Option<ExplanationFiles>, FileError> {
-        let Some((story, violation)) = self.story.as_ref().zip(self.violations.first()) else {
+        let Some((story, title)) = self.story.as_ref().zip(self.headline(&case.protocol)) else {
             return Ok(None);
         };
-        let title = format!("{}: {violation}", case.protocol);
         let written = ExplanationFiles {
             diagram: beside.with_extension("html"),
             trace: beside.with_extension("trace"),

@@ -10,17 +10,17 @@ use std::time::Duration;
 use crate::memory::MEMORY_GROWTH_PREFIX;
 use crate::repeat::REPEATED_SCHEDULES;
 use crate::{
-    ExploreError, Promise, ScheduleParameters, ScheduleSeries, Search, Survey, SweepReport, Violation,
+    ExploreError, Promise, ScheduleParameters, ScheduleSeries, Search, StackOf, Survey, SweepReport,
+    Violation, with_watchdog,
 };
-use crate::{StackOf, with_watchdog};
 use clap::Args;
 use clap::builder::StringValueParser;
-use consensus_bench_data::exit::{
-    EXIT_OK, EXIT_TOOL, EXIT_UNCHECKED, EXIT_UNSAFE, print_violations, record_violation, unless_interrupted,
-};
-use consensus_bench_data::output::{note, report_error, say, with_own_command};
 use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
 use consensus_bench_load::progress::spinner;
+use consensus_bench_process::exit::{
+    EXIT_OK, EXIT_TOOL, EXIT_UNCHECKED, EXIT_UNSAFE, print_violations, record_violation, unless_interrupted,
+};
+use consensus_bench_process::output::{note, report_error, say, with_own_command};
 use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_table::quantity;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use consensus_bench_data::behaviour;
-use consensus_bench_data::output::quoted;
+use consensus_bench_data::escape::quoted;
 use protocol_core::{Fault, ReplicaId, View};
 
 use super::case::Case;

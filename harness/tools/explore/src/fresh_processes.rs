@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use consensus_bench_data::child::{ChildError, ask, own_program};
 use consensus_bench_load::interrupt;
+use consensus_bench_process::child::{ChildError, ask, own_program};
 use consensus_bench_run::place::is_program;
 use consensus_bench_run::run::StopReason;
 use consensus_bench_run::suite::Registration;

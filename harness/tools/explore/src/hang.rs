@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
-use consensus_bench_data::exit::final_code;
 use consensus_bench_data::files::FileError;
+use consensus_bench_process::exit::final_code;
 use protocol_core::patient;
 
 use super::case::Case;

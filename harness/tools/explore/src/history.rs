@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use consensus_bench_data::output::printable;
+use consensus_bench_data::escape::printable;
 use protocol_core::simulation::{Passed, Step};
 use protocol_core::{Answered, Fault, Members, MessageKind, Operation, ReplicaId, Time, View};
 
@@ -166,19 +166,13 @@ impl LinkedEntry {
             EntryKind::Members(members) => {
                 format!("has the members {:?}", Vec::from_iter(members.iter().map(|id| id.0)))
             }
-            EntryKind::Answer(Answered { id, output, .. }, operation) => {
-                match (operation, output.checked_sub(1)) {
-                    (Operation::Append, _) => format!("acknowledges command {}", id.0),
-                    (Operation::Write { key }, _) => {
-                        format!("acknowledges command {}, a write of key {key}", id.0)
-                    }
-                    (Operation::Read { key }, found) => {
-                        let found =
-                            found.map_or("nothing".into(), |write| format!("the value of command {write}"));
-                        format!("answers command {}, a read of key {key}, with {found}", id.0)
-                    }
+            EntryKind::Answer(Answered { id, output, .. }, operation) => match operation {
+                Operation::Append => format!("acknowledges command {}", id.0),
+                Operation::Write { key } => format!("acknowledges command {}, a write of key {key}", id.0),
+                Operation::Read { key } => {
+                    format!("answers command {}, a read of key {key}, with {}", id.0, describe_value(*output))
                 }
-            }
+            },
         })
     }
 
@@ -203,6 +197,11 @@ impl LinkedEntry {
             other => format!("{other:?}"),
         }
     }
+}
+
+/// Describes the output of a read.
+pub(super) fn describe_value(output: u64) -> String {
+    output.checked_sub(1).map_or("nothing".into(), |write| format!("the value of command {write}"))
 }
 
 /// Describes the events. Consecutive cuts, as in a partition, share one word "cut".

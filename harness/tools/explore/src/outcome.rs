@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use consensus_bench_data::output::printable;
+use consensus_bench_data::escape::printable;
 use protocol_core::{FaultError, LaunchError};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -51,6 +51,19 @@ impl Promise {
     /// Returns whether this is a guarantee of the protocol, which all promises but health are.
     pub(crate) fn is_guarantee(self) -> bool {
         self != Promise::Health
+    }
+
+    /// Returns what a protocol did that violates this guarantee, as the predicate of a sentence.
+    pub(crate) fn violated_by(self) -> &'static str {
+        match self {
+            Promise::Health => "failed",
+            Promise::Agreement => "let its replicas disagree",
+            Promise::Validity => "applied what no client sent",
+            Promise::Integrity => "broke one of its own rules",
+            Promise::Durability => "lost an acknowledged command",
+            Promise::Linearizability => "answered reads and writes in an impossible order",
+            Promise::Liveness => "stalled",
+        }
     }
 
     /// Returns the name used in reports.

@@ -11,14 +11,14 @@ use super::event::ScheduleEvent;
 use super::history::{EntryKind, LinkedEntry, is_routine};
 use super::story::{Story, short_description};
 
-/// The number of latest steps that get a row, in addition to the steps of the story.
+/// The number of latest steps that get a row in the long diagram, in addition to the steps of the story.
 const MAX_ROWS: usize = 400;
 const ROW_HEIGHT: usize = 20;
 const TOP_MARGIN: usize = 34;
 /// The x position of the first replica's line, and the distance between lines.
-const LEFT_MARGIN: usize = 130;
-const LANE_WIDTH: usize = 64;
-const TEXT_WIDTH: usize = 960;
+const LEFT_MARGIN: usize = 140;
+const LANE_WIDTH: usize = 84;
+const CHARACTER_WIDTH: usize = 8;
 
 /// The state of a replica at some time.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -37,23 +37,21 @@ pub(super) fn render_page(
     story: &Story,
     schedule: &str,
 ) -> String {
-    let diagram = Diagram::new(replicas, &history[..story.covered], story);
+    let covered = &history[..story.covered];
+    let [short, long] =
+        [("s", 0), ("l", MAX_ROWS)].map(|(id, latest)| Diagram::new(id, replicas, covered, story, latest));
     let content = html! {
         h2 { "What happened" }
-        p { "A click on a step shows it in the diagram, with its details. " b { ">" } " marks the steps that show the violation, and · their causes." }
-        pre.story tabindex="0" {
-            @for (index, line) in story.lines(history) {
-                a href={ "#s" (index) } { (line) } "\n"
-            }
-        }
-        h2 { "Diagram" }
         p {
-            "Time runs downwards, a row for each step, and the diagram opens at its end. A thick line is a leader, a dashed one a replica that is down, \
-             and a dotted one a paused replica. × is a message that was not received, and red is the causal path. "
-            (diagram.rows.len()) " of " (history.len()) " steps are drawn; the file of the trace has all."
+            "Time runs downwards, with a row for each step. " b { ">" } " marks the steps that show the violation, and · and red their causes. \
+             A thick line is a leader, a dashed one a replica that is down, and a dotted one a paused replica. × is a message that was \
+             not received. A click on a step shows its details."
         }
-        div.diagram.from-end tabindex="0" { (diagram.picture()) }
-        @for &index in &diagram.rows { (diagram.details(index)) }
+        div.diagram.story tabindex="0" { (short.picture("The steps that explain the violation")) }
+        h2 { "The latest steps" }
+        p { (long.rows.len()) " of " (history.len()) " steps are drawn, and the diagram opens at its end. The file of the trace has all steps." }
+        div.diagram.from-end tabindex="0" { (long.picture("The latest steps")) }
+        @for &index in &long.rows { (long.details(index)) }
         h2 { "Schedule" }
         pre tabindex="0" { (schedule) }
     };
@@ -79,6 +77,8 @@ pub fn render_finding_page(title: &str, content: Markup) -> String {
 }
 
 struct Diagram<'a> {
+    /// The prefix of the ids of its rows.
+    id: &'static str,
     replicas: usize,
     history: &'a [LinkedEntry],
     story: &'a Story,
@@ -87,19 +87,26 @@ struct Diagram<'a> {
 }
 
 impl<'a> Diagram<'a> {
-    fn new(replicas: usize, history: &'a [LinkedEntry], story: &'a Story) -> Self {
+    /// Creates a diagram of the story and of the `latest` other steps.
+    fn new(
+        id: &'static str,
+        replicas: usize,
+        history: &'a [LinkedEntry],
+        story: &'a Story,
+        latest: usize,
+    ) -> Self {
         let is_drawn = |&index: &usize| match history[index].step() {
             Some(step) if is_routine(step) => false,
             Some(Step::Sent(..)) => history[index].is_lost,
             Some(Step::Flushes(_) | Step::Flushed(_) | Step::Logged(_) | Step::Shows(_)) => false,
             _ => true,
         };
-        let mut rows = BTreeSet::from_iter((0..history.len()).rev().filter(is_drawn).take(MAX_ROWS));
+        let mut rows = BTreeSet::from_iter((0..history.len()).rev().filter(is_drawn).take(latest));
         rows.extend(&story.shown);
-        rows.extend(
-            story.path.iter().filter(|&&index| !matches!(history[index].step(), Some(Step::Sent(..)))),
-        );
-        Diagram { replicas, history, story, rows: rows.into_iter().collect() }
+        rows.extend(&story.culprits);
+        let is_send = |index: usize| matches!(history[index].step(), Some(Step::Sent(..)));
+        rows.extend(story.path.iter().filter(|&&index| latest > 0 && !is_send(index)));
+        Diagram { id, replicas, history, story, rows: rows.into_iter().collect() }
     }
 
     /// Returns the y position of a step. A step without a row is drawn at the preceding row.
@@ -107,36 +114,45 @@ impl<'a> Diagram<'a> {
         TOP_MARGIN + ROW_HEIGHT * self.rows.partition_point(|&row| row <= index)
     }
 
-    fn picture(&self) -> Markup {
-        let (width, height) = (self.text_x() + TEXT_WIDTH, TOP_MARGIN + ROW_HEIGHT * (self.rows.len() + 2));
+    fn picture(&self, label: &str) -> Markup {
+        let longest = self.rows.iter().map(|&index| self.text(index).chars().count()).max().unwrap_or(0);
+        let width = self.text_x() + CHARACTER_WIDTH * longest;
+        let height = TOP_MARGIN + ROW_HEIGHT * (self.rows.len() + 2);
         html! {
-            svg width=(width) height=(height) role="group" aria-label="Space-time diagram" {
+            svg width=(width) height=(height) role="group" aria-label=(label) {
                 @for &index in &self.rows { (self.row(index, width)) }
-                @for replica in ReplicaId::all(self.replicas) {
-                    text x=(x(replica)) y=(TOP_MARGIN - 14) text-anchor="middle" { (replica) }
-                    text x=(x(replica)) y=(height - 4) text-anchor="middle" { (replica) }
-                    (self.lane(replica, height - ROW_HEIGHT))
+                @for replica in ReplicaId::all(self.replicas) { (self.lane(replica, height - ROW_HEIGHT)) }
+                @for y in [TOP_MARGIN - 14, height - 4] {
+                    text.head x="0" y=(y) { "time (ms)" }
+                    @for replica in ReplicaId::all(self.replicas) {
+                        text.head x=(x(replica)) y=(y) text-anchor="middle" { "replica " (replica) }
+                    }
+                    text.head x=(self.text_x()) y=(y) { "  step" }
                 }
-                text x="0" y=(TOP_MARGIN - 14) { "ms" }
                 @for &index in &self.rows { (self.marks(index)) }
             }
         }
     }
 
     fn text_x(&self) -> usize {
-        LEFT_MARGIN + LANE_WIDTH * self.replicas
+        LEFT_MARGIN + LANE_WIDTH * self.replicas - LANE_WIDTH / 3
+    }
+
+    fn text(&self, index: usize) -> String {
+        let entry = &self.history[index];
+        let term = entry.term.map(|term| format!(" (term {})", term.0)).unwrap_or_default();
+        let who = entry.replica.map(|replica| format!("replica {replica}{term} ")).unwrap_or_default();
+        format!("{} {who}{}", self.story.mark(index), short_description(entry))
     }
 
     fn row(&self, index: usize, width: usize) -> Markup {
         let (entry, y) = (&self.history[index], self.y(index));
-        let term = entry.term.map(|term| format!(", term {}", term.0)).unwrap_or_default();
-        let who = entry.replica.map(|replica| format!("{replica}{term}: ")).unwrap_or_default();
         html! {
             a.row.fault[entry.replica.is_none() && !matches!(entry.what, EntryKind::Members(_))].path[self.story.path.contains(&index)]
-                .culprit[self.story.culprits.contains(&index)] id={ "s" (index) } href={ "#s" (index) } {
+                .culprit[self.story.culprits.contains(&index)] id={ (self.id) (index) } href={ "#" (self.id) (index) } {
                 rect x="0" y=(y - ROW_HEIGHT / 2) width=(width) height=(ROW_HEIGHT) {}
                 text x="0" y=(y + 4) { (format!("{:.3}", entry.at.0 as f64 / 1e6)) }
-                text x=(self.text_x()) y=(y + 4) { (who) (short_description(entry)) }
+                text x=(self.text_x()) y=(y + 4) { (self.text(index)) }
             }
         }
     }
@@ -207,7 +223,7 @@ impl<'a> Diagram<'a> {
         let effects = Vec::from_iter(effects.take(MAX_EFFECTS).map(line));
         html! {
             // The row is the target of the link, so that the page stays where it is.
-            style { (PreEscaped(format!("body:has(#s{index}:target) #d{index}{{display:block}}"))) }
+            style { (PreEscaped(format!("body:has(#s{index}:target,#l{index}:target) #d{index}{{display:block}}"))) }
             section.details id={ "d" (index) } {
                 a.close href="#closed" { "close" }
                 pre { b { (line(entry)) } }

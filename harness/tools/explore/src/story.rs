@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol_core::simulation::Step;
 use protocol_core::{Operation, ReplicaId};
 
-use super::history::{EntryKind, LinkedEntry, is_input, is_routine};
+use super::history::{EntryKind, LinkedEntry, describe_value, is_input, is_routine};
 use super::outcome::Promise;
 use super::watch::Blame;
 
@@ -30,6 +30,7 @@ pub(super) struct Story {
     pub(super) shown: BTreeSet<usize>,
     /// The number of steps that the story covers. Later steps cannot have caused the violation.
     pub(super) covered: usize,
+    is_stale_read: bool,
 }
 
 impl Story {
@@ -85,25 +86,46 @@ impl Story {
                 shown.insert(index);
             }
         }
-        Story { culprits, path, shown, covered: history.len() }
+        Story { culprits, path, shown, covered: history.len(), is_stale_read }
     }
 
-    /// Returns each line with the index of its step. `>` marks the steps that show the violation, and `·` their causes.
+    /// Describes the stale read that the story is about, or returns `None` if it is about something else.
+    pub(super) fn describe_stale_read(&self, history: &[LinkedEntry]) -> Option<String> {
+        let answer = |place: usize| match history[*self.culprits.get(place)?].what {
+            EntryKind::Answer(answer, operation) => Some((answer, operation)),
+            _ => None,
+        };
+        let ((read, Operation::Read { key }), (later, operation)) = (answer(0)?, answer(1)?) else {
+            return None;
+        };
+        let after = match operation {
+            Operation::Read { .. } => format!("another read had got {}", describe_value(later.output)),
+            _ => format!("the write of command {} was acknowledged", later.id.0),
+        };
+        self.is_stale_read
+            .then(|| format!("a read of key {key} got {} after {after}", describe_value(read.output)))
+    }
+
+    /// Returns `>` for a step that shows the violation, `·` for one of its causes, and otherwise a space.
+    pub(super) fn mark(&self, index: usize) -> char {
+        match (self.culprits.contains(&index), self.path.contains(&index)) {
+            (true, _) => '>',
+            (false, true) => '·',
+            (false, false) => ' ',
+        }
+    }
+
+    /// Returns each line with the index of its step.
     pub(super) fn lines(&self, history: &[LinkedEntry]) -> Vec<(usize, String)> {
         let line = |alike: &[usize]| {
             let index = alike[alike.len() - 1];
-            let mark = match (self.culprits.contains(&index), self.path.contains(&index)) {
-                (true, _) => '>',
-                (false, true) => '·',
-                (false, false) => ' ',
-            };
             let words = match (history[index].replica, alike.len() - 1) {
                 (Some(_), folded @ 1..) => {
                     format!("{} (after {folded} similar)", short_description(&history[index]))
                 }
                 _ => Vec::from_iter(alike.iter().map(|&one| short_description(&history[one]))).join(", "),
             };
-            (index, format!("{mark} {} {words}", history[index].format_prefix()))
+            (index, format!("{} {} {words}", self.mark(index), history[index].format_prefix()))
         };
         let shown = Vec::from_iter(self.shown.iter().copied());
         shown.chunk_by(|&one, &next| self.share_a_line(history, [one, next])).map(line).collect()

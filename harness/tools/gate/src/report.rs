@@ -4,11 +4,11 @@
 use std::fmt;
 
 use clap::ValueEnum;
-use consensus_bench_data::exit::{
-    EXIT_BASELINE, EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION, EXIT_TOOL, EXIT_UNSAFE,
-};
 use consensus_bench_data::results::{Better, Machine};
 pub use consensus_bench_paired::{FindingVerdict, Shift};
+use consensus_bench_process::exit::{
+    EXIT_BASELINE, EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION, EXIT_TOOL, EXIT_UNSAFE,
+};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -10,9 +10,9 @@ use crate::{
     check_namespace, now_unix_ms,
 };
 use clap::Subcommand;
-use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_USAGE};
 use consensus_bench_data::files::{FileError, Writing, has_no_reader};
-use consensus_bench_data::output::say;
+use consensus_bench_process::exit::{EXIT_OK, EXIT_TOOL, EXIT_USAGE};
+use consensus_bench_process::output::say;
 
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::{Format, age, exit_codes, store};

@@ -3,7 +3,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use clap::ValueEnum;
-use consensus_bench_data::output::for_spreadsheets;
+use consensus_bench_data::escape::for_spreadsheets;
 use consensus_bench_data::results::Metric;
 
 use super::{Entry, Filter, History, HistoryError, Summary, metrics_of};

@@ -13,8 +13,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use consensus_bench_data::results::{Metric, Outcome, SCHEMA_VERSION};
 use consensus_bench_data::row::{Row, Run};
-use consensus_bench_data::store::check_name;
 use consensus_bench_data::text::parse_age;
+use consensus_bench_store::check_name;
 use rusqlite::{Connection, Transaction, TransactionBehavior, named_params, params};
 use serde::{Deserialize, Serialize};
 
@@ -87,7 +87,7 @@ impl Default for Retention {
 impl Retention {
     /// Returns the default retention, overridden by `CONSENSUS_BENCH_NAMESPACE` and `CONSENSUS_BENCH_KEEP_FOR`.
     pub fn from_environment() -> Result<Self, HistoryError> {
-        Retention::from_variables(consensus_bench_data::caller::variable)
+        Retention::from_variables(consensus_bench_process::caller::variable)
     }
 
     fn from_variables(variable: impl Fn(&str) -> Option<String>) -> Result<Self, HistoryError> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use consensus_bench_data::output::printable;
+use consensus_bench_data::escape::printable;
 use consensus_bench_data::results::{SCHEMA_VERSION, outside_or_all};
 use consensus_bench_data::row::Row;
 use rusqlite::{ToSql, named_params};

@@ -1,10 +1,10 @@
 //! Converts entries to rows, by combining each result with its recorded plan.
 
-use consensus_bench_data::output::printable;
+use consensus_bench_data::escape::printable;
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::row::Row;
-use consensus_bench_data::store::{RESULTS_FILE, Store};
 use consensus_bench_data::stored::{RunPlans, StoredWork};
+use consensus_bench_store::{RESULTS_FILE, Store};
 use rusqlite::OptionalExtension;
 use serde::Serialize;
 
@@ -86,7 +86,6 @@ fn scenario_describes_work(row: &Row) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
 
     use consensus_bench_data::files;
     use consensus_bench_data::plan::{Plans, TIMELINE};
@@ -97,7 +96,7 @@ mod tests {
     use crate::{ExportFormat, Filter, Prune, Retention, SeriesOptions};
 
     fn run(number: u32) -> Run {
-        let run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
+        let run = files::sample_run();
         Run { run_id: format!("20261121T11450{number}.000Z-run"), ..run }
     }
 

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use consensus_bench_data::plan::Plan;
-use consensus_bench_data::results::{Better, Class, Metric};
+use consensus_bench_data::results::{Better, Class, Metric, reason_not_to_compare};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::store::reason_not_to_compare;
 use serde::Serialize;
 use serde_json::json;
 

@@ -10,12 +10,8 @@ use super::*;
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-fn run() -> Run {
-    files::parse_results(Path::new("sample"), files::SAMPLE).unwrap()
-}
-
 fn result_of(protocol: &str, scenario: &str, p99_ns: f64) -> Row {
-    let mut result = run().rows.remove(0);
+    let mut result = files::sample_run().rows.remove(0);
     result.protocol = protocol.into();
     result.plan.name = scenario.into();
     result.metrics.iter_mut().find(|metric| metric.key.name() == "response_ns_p99").unwrap().value = p99_ns;
@@ -79,7 +75,7 @@ fn ids(history: &History, filter: &Filter) -> Vec<i64> {
 fn csv_escapes_formulas_but_not_numbers() {
     let store = TempStore::new();
     let mut history = store.open();
-    history.record(&run(), &result_of("=cmd()", "-A1", -5.0), &in_namespace("-B2")).unwrap();
+    history.record(&files::sample_run(), &result_of("=cmd()", "-A1", -5.0), &in_namespace("-B2")).unwrap();
     let csv = history.export(&Filter::default(), ExportFormat::Csv).unwrap();
     assert!([",'-B2,", ",'-A1,", ",'=cmd(),", ",-5,"].iter().all(|cell| csv.contains(cell)), "{csv}");
     let is_formula = |cell: &str| cell.starts_with(['=', '-']) && cell.parse::<f64>().is_err();
@@ -90,7 +86,7 @@ fn csv_escapes_formulas_but_not_numbers() {
 fn entry_records_its_origin_and_expiry() {
     let store = TempStore::new();
     let mut history = store.open();
-    let (run, mut result) = (run(), result_of("raft-rs", "high_load", 5e6));
+    let (run, mut result) = (files::sample_run(), result_of("raft-rs", "high_load", 5e6));
     result.disturbed = vec!["run delay".into()];
     let id = history.record_at(&run, &result, &in_namespace("ci"), 10 * DAY_MS).unwrap();
     let entry = history.get(id).unwrap();
@@ -125,7 +121,7 @@ fn a_list_has_the_response_times_that_the_run_showed() {
     let mut history = store.open();
     // If most requests fell into stalls, the remainder is not representative.
     for (left_out, expected) in [(0.1, 206e3), (0.998, 543e3)] {
-        let (run, mut result) = (run(), result_of("raft-rs", "high_load", 543e3));
+        let (run, mut result) = (files::sample_run(), result_of("raft-rs", "high_load", 543e3));
         let all = result.metric(metric::RESPONSE_NS_P99).unwrap().clone();
         let outside =
             Metric { key: Key::parse("response_ns_p99_outside_stalls"), value: 206e3, ..all.clone() };
@@ -142,7 +138,7 @@ fn a_list_has_the_response_times_that_the_run_showed() {
 fn an_export_holds_one_entry_at_a_time() {
     let store = TempStore::new();
     let mut history = store.open();
-    let (run, result) = (run(), result_of("raft-rs", "high_load", 5e6));
+    let (run, result) = (files::sample_run(), result_of("raft-rs", "high_load", 5e6));
     let largest = |history: &History, format| {
         let (mut all, mut largest) = (String::new(), 0);
         let exported = history.export_each(&Filter::default(), format, |piece| {
@@ -172,7 +168,7 @@ fn an_export_holds_one_entry_at_a_time() {
 fn pruning_makes_the_file_smaller() {
     let store = TempStore::new();
     let mut history = store.open();
-    let (run, result) = (run(), result_of("raft-rs", "high_load", 5e6));
+    let (run, result) = (files::sample_run(), result_of("raft-rs", "high_load", 5e6));
     for _ in 0..50 {
         history.record(&run, &result, &Retention::default()).unwrap();
     }
@@ -195,7 +191,7 @@ fn pruning_makes_the_file_smaller() {
 fn recording_removes_expired_entries_but_keeps_pinned_ones() {
     let store = TempStore::new();
     let mut history = store.open();
-    let (run, result) = (run(), result_of("raft-rs", "high_load", 5e6));
+    let (run, result) = (files::sample_run(), result_of("raft-rs", "high_load", 5e6));
     let record = |history: &mut History, retention: &Retention, now| {
         history.record_at(&run, &result, retention, now).unwrap()
     };
@@ -231,7 +227,7 @@ fn recording_removes_expired_entries_but_keeps_pinned_ones() {
 fn pruning_by_age_ignores_expiry_but_keeps_pinned_entries() {
     let store = TempStore::new();
     let mut history = store.open();
-    let (run, result) = (run(), result_of("raft-rs", "high_load", 5e6));
+    let (run, result) = (files::sample_run(), result_of("raft-rs", "high_load", 5e6));
     let now = now_unix_ms();
     for (age, pinned) in [(40, false), (40, true), (20, false), (0, false)] {
         let retention = Retention { keep_for: None, pinned, ..Retention::default() };
@@ -256,7 +252,7 @@ fn pruning_by_age_ignores_expiry_but_keeps_pinned_entries() {
 fn filters_of_a_query_combine() {
     let store = TempStore::new();
     let mut history = store.open();
-    let run = run();
+    let run = files::sample_run();
     for (id, (namespace, protocol, scenario)) in (1..).zip([
         ("default", "raft-rs", "high_load"),
         ("default", "openraft", "high_load"),
@@ -310,7 +306,7 @@ fn filters_of_a_query_combine() {
 fn queries_skip_withheld_numbers_and_duplicate_metrics() {
     let store = TempStore::new();
     let mut history = store.open();
-    let (run, mut result) = (run(), result_of("raft-rs", "high_load", 5e6));
+    let (run, mut result) = (files::sample_run(), result_of("raft-rs", "high_load", 5e6));
     let like = result.metric(metric::RESPONSE_NS_P99).unwrap().clone();
     // If two metrics have the same name, the first is used.
     result.metrics.push(Metric { value: 1.0, ..like });
@@ -336,7 +332,7 @@ fn queries_skip_withheld_numbers_and_duplicate_metrics() {
 fn failed_recording_writes_nothing() {
     let store = TempStore::new();
     let mut history = store.open();
-    let (run, good) = (run(), result_of("raft-rs", "high_load", 5e6));
+    let (run, good) = (files::sample_run(), result_of("raft-rs", "high_load", 5e6));
     for name in ["", "a/b", ".hidden", "latest"] {
         let error = history.record(&run, &good, &in_namespace(name)).unwrap_err().to_string();
         assert!(error.contains("is not a valid namespace name: use letters"), "{error}");
@@ -358,7 +354,9 @@ fn failed_recording_writes_nothing() {
 fn unreadable_entry_is_reported_with_its_id() {
     let store = TempStore::new();
     let mut history = store.open();
-    let id = history.record(&run(), &result_of("raft-rs", "high_load", 5e6), &Retention::default()).unwrap();
+    let id = history
+        .record(&files::sample_run(), &result_of("raft-rs", "high_load", 5e6), &Retention::default())
+        .unwrap();
     let error_with = |sql: &str| {
         history.connection.execute_batch(sql).unwrap();
         history.get(id).unwrap_err().to_string()
@@ -399,7 +397,7 @@ prop_compose! {
         outcome in outcome(),
         checked in any::<bool>(),
     ) -> Row {
-        let mut result = run().rows.remove(0);
+        let mut result = files::sample_run().rows.remove(0);
         let [protocol, scenario, setting, violation, disturbed, unit] = strings;
         result.protocol = protocol;
         result.plan.name = scenario;
@@ -432,7 +430,7 @@ proptest! {
     ) {
         let store = TempStore::new();
         let mut history = store.open();
-        let mut run = run();
+        let mut run = files::sample_run();
         run.run_id = run_id;
         run.manifest.commit = commit;
         let ids: Vec<EntryId> = results

@@ -244,7 +244,7 @@ mod tests {
         assert!(against(home.path(), &[]).is_empty());
         let expected =
             ExpectedNumbers { held_per_s: Some(1_000.0), outage_s: None, limit: None, longer_times_ms: None };
-        let mut results = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows;
+        let mut results = files::sample_run().rows;
         results.truncate(1);
         let held = &mut results[0].metrics[0];
         (held.key, held.value) = (metric::SUSTAINABLE_PER_S.clone(), 1_500.0);

@@ -10,12 +10,12 @@ use crate::{
     run_load, take_profile, watch_load,
 };
 use clap::{Args, Subcommand};
-use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::write_atomically;
-use consensus_bench_data::output::{note, say, with_own_command};
 use consensus_bench_data::scenario::Place;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load_kind::LoadKind;
+use consensus_bench_process::exit::EXIT_OK;
+use consensus_bench_process::output::{note, say, with_own_command};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::place::{is_program, is_server};
 use consensus_bench_run::settle::resize::with_sweep_size;
@@ -154,7 +154,7 @@ impl MakeProfile {
         let (Some(scenario), Some(protocol)) = (&self.scenario, &self.protocol) else {
             return Err(Failure::usage(MISSING_ARGUMENTS));
         };
-        let mut plan = self.source.plans()?.take(scenario)?;
+        let mut plan = consensus_bench_command::chosen_plans(&self.source.plans()?, &[scenario])?.remove(0);
         ClusterOverrides { replicas: self.replicas, ..ClusterOverrides::default() }.apply(&mut plan);
         plan.read_percent = plan.read_percent.map(|own| self.reads.unwrap_or(own));
         let scenario = &plan;
@@ -273,8 +273,7 @@ impl MakeProfile {
                 "profiling {} with {clients} clients and {replicas} replicas",
                 job.id()
             ));
-            let mut larger = job.clone();
-            larger.plan.replicas = replicas;
+            let larger = job.with_plan(consensus_bench_data::plan::Plan { replicas, ..job.plan.clone() });
             let load = LoadKind::Closed { clients };
             let start = || Ok(Sampling::start()?);
             let watched =

@@ -1,7 +1,7 @@
 //! The exit codes of profiling errors.
 
 use consensus_bench_command::exit_codes;
-use consensus_bench_data::exit::{EXIT_TOOL, EXIT_USAGE, exit_code_of_file};
+use consensus_bench_process::exit::{EXIT_TOOL, EXIT_USAGE, exit_code_of_file};
 
 use crate::{HeapProfileError, ProfileError};
 

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use consensus_bench_data::files::{FileError, write_atomically};
 use consensus_bench_data::inner::ToInner;
-use consensus_bench_data::store::Store;
 use consensus_bench_run::run::RunError;
+use consensus_bench_store::Store;
 use flate2::Compression;
 use flate2::read::GzEncoder;
 use thiserror::Error;

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use consensus_bench_data::row::{Row, Run};
-use consensus_bench_data::store::{RunFolder, Store};
+use consensus_bench_store::{RunFolder, Store};
 
 use super::allocations::ALLOCATIONS_FILE;
 use super::{AllocationSites, Attribution, PROFILE_FOLDER, ProfileFiles, ProfiledWorkload};

@@ -7,7 +7,7 @@ use super::Frame;
 const STANDARD_CRATES: [&str; 3] = ["alloc", "core", "std"];
 
 /// The packages whose folder has a different name, by the end of the folder's path.
-const PACKAGES_BY_FOLDER: [(&str, &str); 28] = [
+const PACKAGES_BY_FOLDER: [(&str, &str); 30] = [
     ("/harness", "consensus-bench"),
     ("/harness/command", "consensus-bench-command"),
     ("/harness/data", "consensus-bench-data"),
@@ -15,9 +15,11 @@ const PACKAGES_BY_FOLDER: [(&str, &str); 28] = [
     ("/harness/load", "consensus-bench-load"),
     ("/harness/mcp", "consensus-bench-mcp"),
     ("/harness/paired", "consensus-bench-paired"),
+    ("/harness/process", "consensus-bench-process"),
     ("/harness/released", "consensus-bench-released"),
     ("/harness/run", "consensus-bench-run"),
     ("/harness/stats", "consensus-bench-stats"),
+    ("/harness/store", "consensus-bench-store"),
     ("/harness/table", "consensus-bench-table"),
     ("/harness/tools/advise", "consensus-bench-advise"),
     ("/harness/tools/baseline", "consensus-bench-baseline"),

@@ -5,7 +5,6 @@
 use std::path::Path;
 use std::time::Duration;
 
-use consensus_bench_data::child::ask;
 use consensus_bench_data::plan::Lifespan;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::quantity::{count, in_unit};
@@ -14,6 +13,7 @@ use consensus_bench_paired::request::{BlockLoad, ChildRequest, RowBlock};
 use consensus_bench_paired::{
     BASE, BlockQuantity, ComparisonLoad, HEAD, PairedComparison, PairedResult, ROW_BLOCK_TIMEOUT, SideSetup,
 };
+use consensus_bench_process::child::ask;
 use consensus_bench_run::life::{Life, Pause};
 use consensus_bench_run::run::RunError;
 use consensus_bench_run::suite::Suite;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::machine;
-use consensus_bench_data::store::git_commit;
 use consensus_bench_run::job::Job;
+use consensus_bench_store::git_commit;
 use protocol_core::Counters;
 
 use super::{

@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::child::ask;
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_load::quantity::{count, in_unit};
 use consensus_bench_paired::SideSetup;
 use consensus_bench_paired::request::{ChildRequest, WorkloadsRequest};
 use consensus_bench_paired::workloads::SURVEY_TIMEOUT;
+use consensus_bench_process::child::ask;
 use consensus_bench_run::resources::keep_free_pages;
 use consensus_bench_run::suite::Registration;
 use consensus_bench_run::workloads::{METERED_FUNCTION, Workload};

@@ -74,7 +74,7 @@ impl<R: Replica> SimulatedCluster<R> {
     /// Times out a command that did not reach every replica by its deadline.
     pub(super) fn give_up(&mut self, id: CommandId) {
         if let Some(answered) = self.clients.give_up(id, Time(self.now)) {
-            self.nodes.iter_mut().for_each(|node| drop(node.waiting.remove(&id)));
+            self.nodes.iter_mut().for_each(|node| drop(node.unanswered.remove(&id)));
             self.answers.push_back(answered);
         }
     }
@@ -84,7 +84,7 @@ impl<R: Replica> SimulatedCluster<R> {
         let watch = Pending { watches: true, taken_up: u64::MAX, ..pending.clone() };
         let node = &mut self.nodes[id.index()];
         if node.replica.is_some() {
-            node.waiting.insert(watch);
+            node.unanswered.insert(watch);
         } else {
             self.answers.extend(self.clients.record_answer(watch.unavailable_at(self.now)));
         }

@@ -288,7 +288,8 @@ impl<R: Replica> SimulatedCluster<R> {
                 self.answers.push_back(pending.answer(self.now, self.now, Err(SubmitError::TimedOut)));
             }
             SimEvent::LingerOver(id, wait) => {
-                if self.nodes[id.index()].lingers.is_some_and(|(_, latest)| latest == wait) {
+                let linger = &self.nodes[id.index()].linger;
+                if linger.until.is_some() && linger.number == wait {
                     self.post(id, InboxItem::LingerOver);
                 }
             }

@@ -87,6 +87,17 @@ impl BusyTime {
     }
 }
 
+/// The wait for a batch to fill.
+#[derive(Default)]
+pub(super) struct Linger {
+    /// The client commands of the batch so far.
+    pub(super) commands: Vec<Pending>,
+    /// The end of the wait, or `None` if there is no wait.
+    pub(super) until: Option<u64>,
+    /// The number of the latest wait. Events of earlier waits are ignored.
+    pub(super) number: u32,
+}
+
 /// One replica.
 pub(super) struct SimNode<R: Replica> {
     /// The state machine, or `None` while the replica is down.
@@ -95,11 +106,7 @@ pub(super) struct SimNode<R: Replica> {
     pub(super) incarnation: u32,
     pub(super) effects: Effects<R>,
     pub(super) inbox: VecDeque<InboxItem<R::Message>>,
-    /// The client commands that are waiting for their batch to fill.
-    pub(super) lingering: Vec<Pending>,
-    /// The end of that wait, and the wait's sequence number.
-    pub(super) lingers: Option<(u64, u32)>,
-    pub(super) waits: u32,
+    pub(super) linger: Linger,
     /// Whether a wake-up is scheduled.
     pub(super) woken: bool,
     /// Whether the inbox contains failed flushes.
@@ -114,8 +121,9 @@ pub(super) struct SimNode<R: Replica> {
     pub(super) corrupted: bool,
     pub(super) timers: Vec<ActiveTimer>,
     /// The number of times that a timer was set.
-    settings: u64,
-    pub(super) waiting: PendingCommands,
+    timers_set: u64,
+    /// The commands that the replica has accepted and not yet answered.
+    pub(super) unanswered: PendingCommands,
     /// Messages that wait for a flush.
     pub(super) held: HeldMessages<R::Message>,
     /// The disk, or `None` if replicas keep no logs.
@@ -139,9 +147,7 @@ impl<R: Replica> SimNode<R> {
             incarnation: 0,
             effects: Default::default(),
             inbox: VecDeque::new(),
-            lingering: Vec::new(),
-            lingers: None,
-            waits: 0,
+            linger: Linger::default(),
             woken: false,
             has_failed_flushes: false,
             has_core: false,
@@ -151,8 +157,8 @@ impl<R: Replica> SimNode<R> {
             paused: false,
             corrupted: false,
             timers: Vec::new(),
-            settings: 0,
-            waiting: PendingCommands::default(),
+            timers_set: 0,
+            unanswered: PendingCommands::default(),
             held: HeldMessages::default(),
             disk,
             application: Application::default(),
@@ -191,19 +197,19 @@ impl<R: Replica> SimNode<R> {
         if let Some(disk) = &mut self.disk {
             disk.crash();
         }
-        self.lingers = None;
+        self.linger.until = None;
         let queued = self.inbox.drain(..).filter_map(|item| match item {
             InboxItem::Request(pending) => Some(pending),
             _ => None,
         });
-        (self.lingering.drain(..).chain(queued).collect(), self.waiting.take_all())
+        (self.linger.commands.drain(..).chain(queued).collect(), self.unanswered.take_all())
     }
 
     /// Sets a timer that is not set, and returns the number of this setting.
     pub(super) fn set_timer(&mut self, timer: TimerId, due: u64) -> u64 {
-        self.settings += 1;
-        self.timers.push(ActiveTimer { timer, setting: self.settings, due });
-        self.settings
+        self.timers_set += 1;
+        self.timers.push(ActiveTimer { timer, setting: self.timers_set, due });
+        self.timers_set
     }
 
     /// Converts a simulation time to the replica's own clock.

@@ -83,7 +83,7 @@ impl<R: Replica> SimulatedCluster<R> {
             };
             replica.step(now, input, effects);
         }
-        if self.linger_ns > 0 || self.nodes[id.index()].lingers.is_some() {
+        if self.linger_ns > 0 || self.nodes[id.index()].linger.until.is_some() {
             self.linger(id);
         }
         if self.requests.iter().any(|pending| pending.deadline <= self.now) {
@@ -107,17 +107,17 @@ impl<R: Replica> SimulatedCluster<R> {
             ClientRule::Coordinator | ClientRule::Broadcast => true,
         };
         let node = &mut self.nodes[id.index()];
-        node.lingering.append(&mut self.requests);
-        let full = node.lingering.len() >= self.largest_proposal;
-        let waited = node.lingers.is_some_and(|(until, _)| until <= self.now);
-        if full || waited || !orders || node.lingering.is_empty() || self.linger_ns == 0 {
-            node.lingers = None;
-            std::mem::swap(&mut node.lingering, &mut self.requests);
-        } else if node.lingers.is_none() {
-            node.waits = node.waits.wrapping_add(1);
+        node.linger.commands.append(&mut self.requests);
+        let full = node.linger.commands.len() >= self.largest_proposal;
+        let waited = node.linger.until.is_some_and(|until| until <= self.now);
+        if full || waited || !orders || node.linger.commands.is_empty() || self.linger_ns == 0 {
+            node.linger.until = None;
+            std::mem::swap(&mut node.linger.commands, &mut self.requests);
+        } else if node.linger.until.is_none() {
+            node.linger.number = node.linger.number.wrapping_add(1);
             let until = self.now.saturating_add(self.linger_ns);
-            node.lingers = Some((until, node.waits));
-            self.events.push(until, SimEvent::LingerOver(id, node.waits));
+            node.linger.until = Some(until);
+            self.events.push(until, SimEvent::LingerOver(id, node.linger.number));
         }
     }
 
@@ -142,12 +142,12 @@ impl<R: Replica> SimulatedCluster<R> {
         let commands = reads.iter().map(|read| read.command.clone()).collect();
         for mut read in reads {
             read.taken_up = self.now;
-            node.waiting.insert(read);
+            node.unanswered.insert(read);
         }
         let now = Time(node.local_time(self.now));
         if let Some(replica) = &mut node.replica {
             for command in replica.read(now, commands, &mut node.effects) {
-                self.requests.extend(node.waiting.remove(&command.id()));
+                self.requests.extend(node.unanswered.remove(&command.id()));
             }
         }
         self.forward_rejections(id, at);
@@ -166,7 +166,7 @@ impl<R: Replica> SimulatedCluster<R> {
                 commands.push(pending.command.clone());
                 // A repeated request replaces the earlier one, or its watch.
                 (pending.taken_up, pending.watches) = (self.now, false);
-                let before = node.waiting.insert(pending);
+                let before = node.unanswered.insert(pending);
                 if let Some(watch) = before.filter(|before| before.watches) {
                     self.answers.extend(self.clients.record_answer(watch.unavailable_at(self.now)));
                 }
@@ -345,7 +345,7 @@ impl<R: Replica> SimulatedCluster<R> {
             self.clients.leader_is(id);
         } else if led && self.clients.rule == ClientRule::Leader {
             // This replica may never learn the outcome of its proposals, which the next leader decides.
-            for pending in node.waiting.take_all() {
+            for pending in node.unanswered.take_all() {
                 self.return_to_client(id, at, pending, leader);
             }
         }
@@ -353,7 +353,7 @@ impl<R: Replica> SimulatedCluster<R> {
 
     pub(super) fn forward_rejections(&mut self, id: ReplicaId, at: u64) {
         for Rejection { command, leader } in std::mem::take(&mut self.nodes[id.index()].effects.rejections) {
-            if let Some(pending) = self.nodes[id.index()].waiting.remove(&command) {
+            if let Some(pending) = self.nodes[id.index()].unanswered.remove(&command) {
                 self.return_to_client(id, at, pending, leader);
             }
         }
@@ -361,7 +361,7 @@ impl<R: Replica> SimulatedCluster<R> {
 
     /// Applies the deliveries, and answers the clients that are waiting for them at this replica.
     pub(super) fn deliver(&mut self, id: ReplicaId, start: u64) -> u64 {
-        let SimNode { effects, application, waiting, failure, .. } = &mut self.nodes[id.index()];
+        let SimNode { effects, application, unanswered, failure, .. } = &mut self.nodes[id.index()];
         let mute = effects.mute;
         let (mut work, mut at) = (0.0, start);
         for delivery in effects.deliveries.drain(..) {
@@ -374,7 +374,7 @@ impl<R: Replica> SimulatedCluster<R> {
                         log.apply(slot, &command);
                         log.output(command.id())
                     };
-                    if let Some(pending) = waiting.remove(&command.id()).filter(|_| !mute) {
+                    if let Some(pending) = unanswered.remove(&command.id()).filter(|_| !mute) {
                         let answer = Answered { output, ..pending.answer(at, at, Ok(slot)) };
                         self.clients.send_answer(id, answer, self.cards.as_deref(), &mut self.events);
                     }
@@ -391,13 +391,13 @@ impl<R: Replica> SimulatedCluster<R> {
 
     /// Sends the explicit replies, which need no delivery.
     pub(super) fn send_replies(&mut self, id: ReplicaId, at: u64) {
-        let SimNode { effects, waiting, application, .. } = &mut self.nodes[id.index()];
+        let SimNode { effects, unanswered, application, .. } = &mut self.nodes[id.index()];
         let mute = effects.mute;
         for (command, slot, output) in effects.replies.drain(..) {
             let output =
                 if self.mix.is_some() { application.log().recorded_output(command) } else { Some(output) };
             let Some(output) = output else { continue };
-            if let Some(pending) = waiting.remove(&command).filter(|_| !mute) {
+            if let Some(pending) = unanswered.remove(&command).filter(|_| !mute) {
                 let answer = Answered { output, ..pending.answer(at, at, Ok(slot)) };
                 self.clients.send_answer(id, answer, self.cards.as_deref(), &mut self.events);
             }
@@ -406,9 +406,9 @@ impl<R: Replica> SimulatedCluster<R> {
 
     /// Answers reads from the current state of the application.
     fn answer_reads(&mut self, id: ReplicaId, at: u64) {
-        let SimNode { effects, waiting, application, .. } = &mut self.nodes[id.index()];
+        let SimNode { effects, unanswered, application, .. } = &mut self.nodes[id.index()];
         for read in effects.reads.drain(..) {
-            if let Some(pending) = waiting.remove(&read).filter(|_| !effects.mute) {
+            if let Some(pending) = unanswered.remove(&read).filter(|_| !effects.mute) {
                 let (slot, output) = application.log().read_now(read);
                 let answer = Answered { output, ..pending.answer(at, at, Ok(slot)) };
                 self.clients.send_answer(id, answer, self.cards.as_deref(), &mut self.events);

@@ -391,8 +391,7 @@ mod tests {
         // Every write to /dev/full fails with "no space left".
         let device = Path::new("/dev/full");
         if !device.exists() {
-            eprintln!("not run: this system has no /dev/full");
-            return;
+            return skip::unavailable("this system has no /dev/full");
         }
         let file = OpenOptions::new().write(true).open(device).unwrap();
         let (jobs, queue) = channel();

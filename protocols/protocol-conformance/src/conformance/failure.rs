@@ -235,41 +235,11 @@ fn record_launch(replicas: usize, place: &str, seed: u64, settings: &Settings) {
 
 #[async_trait]
 impl Protocol for LaunchRecorder<'_> {
-    fn descriptor(&self) -> Descriptor {
-        self.0.descriptor()
-    }
-
-    fn promise(&self) -> &'static str {
-        self.0.promise()
-    }
-
-    fn survives_power_failure(&self) -> bool {
-        self.0.survives_power_failure()
-    }
-
-    fn timing(&self, scenario: Timing, settings: &Settings) -> Timing {
-        self.0.timing(scenario, settings)
-    }
-
-    fn election_window(&self, timing: Timing, settings: &Settings) -> (Duration, Duration) {
-        self.0.election_window(timing, settings)
-    }
-
-    fn rare_settings(&self) -> &'static [(protocol_core::Tunable, &'static [f64])] {
-        self.0.rare_settings()
-    }
-
-    fn slowest_start(&self) -> Duration {
-        self.0.slowest_start()
-    }
+    protocol_core::forward_description!(0);
 
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
         record_launch(spec.replicas, "in virtual time", spec.seed, &spec.settings);
         self.0.replicas(spec)
-    }
-
-    fn supports(&self, change: &Change) -> bool {
-        self.0.supports(change)
     }
 
     async fn launch(&self, spec: LaunchSpec) -> Result<Arc<dyn Cluster>, LaunchError> {

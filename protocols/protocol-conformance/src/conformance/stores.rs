@@ -235,7 +235,7 @@ mod tests {
     #[test]
     fn a_store_that_does_not_sync_its_records_is_found() {
         if let Err(why) = flushes_reach_the_disk(&TestStore::Sound) {
-            return eprintln!("not tested: {why}");
+            return skip::unavailable(why);
         }
         for store in [TestStore::NeverSyncs, TestStore::SyncsAnotherFile] {
             assert!(failure(store).contains("reached the disk"));

@@ -102,8 +102,7 @@ fn a_pause_reaches_a_daemon_and_fails_if_another_program_ends_it() {
 #[test]
 fn a_refused_signal_is_an_error() {
     if !reaches_other_users() || Command::new("setpriv").arg("--version").output().is_err() {
-        eprintln!("not tested: this needs root and `setpriv`");
-        return;
+        return skip::unavailable("it needs root and `setpriv`");
     }
     let (mut child, helper) =
         start("setpriv --reuid=65534 sh -c 'echo helper $$; exec sleep 600 >&-' & exec sleep 600");

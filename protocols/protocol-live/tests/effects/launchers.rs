@@ -54,7 +54,7 @@ pub fn is_available(script: &str) -> bool {
         && (!changes_user || rustix::process::geteuid().is_root())
         && trial.output().is_ok_and(|output| output.status.success());
     if !is_available {
-        eprintln!("not tested: this needs {PYTHON}, and root for another user: {script}");
+        skip::unavailable(format!("it needs {PYTHON}, and root for another user: {script}"));
     }
     is_available
 }

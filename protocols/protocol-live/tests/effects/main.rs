@@ -87,9 +87,7 @@ async fn faults_reach_a_server_below_any_launcher() {
 
 #[tokio::test]
 async fn a_server_that_is_left_to_a_daemon_is_refused_and_ended() {
-    if !is_available("") {
-        return;
-    }
+    skip::unless!(is_available(""));
     let daemon = Arc::new(Daemon::default());
     let (cluster, folder) = launch("proxy", Launcher::Daemon { daemon: daemon.clone(), from_start: 0 }).await;
     let error = cluster.err().unwrap().to_string();
@@ -100,9 +98,7 @@ async fn a_server_that_is_left_to_a_daemon_is_refused_and_ended() {
 
 #[tokio::test]
 async fn faults_fail_if_a_server_gets_out_of_reach_later() {
-    if !is_available("") {
-        return;
-    }
+    skip::unless!(is_available(""));
     let (cluster, folder) = launch("proxy", Launcher::Daemon { daemon: Arc::default(), from_start: 3 }).await;
     let cluster = cluster.unwrap();
     for fault in [Fault::Crash, Fault::Restart] {
@@ -127,9 +123,7 @@ async fn faults_fail_if_a_server_gets_out_of_reach_later() {
 
 #[tokio::test]
 async fn a_cut_fails_if_the_nodes_talk_past_the_proxy() {
-    if !is_available("") {
-        return;
-    }
+    skip::unless!(is_available(""));
     for (way, why) in [
         ("direct", "have a connection that bypasses the proxy"),
         ("file", "but sent only 0 bytes through the proxy"),
@@ -155,9 +149,7 @@ async fn a_server_that_exits_below_a_living_wrapper_is_noticed() {
     // The wrapper ends its server when a file appears.
     let script = "set -- $SERVER; $SERVER & while [ ! -e \"$6/end\" ]; do sleep 0.01; done; \
                   echo error: lost; kill -9 $!; exec sleep 600";
-    if !is_available("") {
-        return;
-    }
+    skip::unless!(is_available(""));
     let (cluster, _folder) = launch("proxy", Launcher::Script(script)).await;
     let cluster = cluster.unwrap();
     replicate(&*cluster, &[0, 1, 2]).await;

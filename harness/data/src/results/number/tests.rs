@@ -1,5 +1,3 @@
-use std::path::Path;
-
 use super::*;
 use crate::files;
 use crate::metric::{self, Key};
@@ -9,7 +7,7 @@ use crate::threshold::{ThresholdOutcome, kept};
 const MS: u64 = 1_000_000;
 
 fn row() -> Row {
-    let mut row = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().rows.remove(0);
+    let mut row = files::sample_run().rows.remove(0);
     row.disturbed.clear();
     row
 }

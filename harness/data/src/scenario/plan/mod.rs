@@ -18,7 +18,7 @@ use super::{
     Arrivals, ExactPlan, Hooks, NetworkConfig, Phase, PhaseKind, Place, StorageConfig, Sweep, Target,
     TimingConfig, TransportKind, USUAL_SEED,
 };
-use crate::output::read_printable;
+use crate::escape::read_printable;
 
 pub use deployment::{CardRate, Deployment};
 pub use episode::{Clock, Episode, EventLoad, TIMELINE};

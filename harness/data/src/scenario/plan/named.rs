@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::output::escape_value;
+use crate::escape::escape_value;
 
 /// A reference to one replica. Roles are resolved when the timeline begins, so a role means the same replica throughout
 /// a cycle.

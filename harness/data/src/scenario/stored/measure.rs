@@ -1,5 +1,5 @@
 //! Serializes a plan's work as the `measure` of a stored scenario. That form has no timeline, lists only faults of
-//! replicas and links, and calls groups, long lives and fixed work `resources`.
+//! replicas and links, and calls groups, long lives and fixed work `resources`. Programs know it as `Measure`.
 
 use std::borrow::Cow;
 
@@ -12,11 +12,11 @@ use crate::scenario::{ExactPlan, FaultConfig, FaultKind, FaultPlan, KneeSearch, 
 
 /// The kind of measurement, which also selects the tables that are shown. Every kind first runs the scenario's phases,
 /// if there are any.
-#[derive(Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "snake_case")]
-#[schemars(rename = "Measure")]
-enum StoredMeasure {
+pub enum Measure {
     /// Throughput, latency and cost of the phases.
+    #[default]
     #[serde(deserialize_with = "no_more_keys")]
     Load,
     /// The phases, followed by a bisection search for the highest rate that meets the latency target.
@@ -39,67 +39,122 @@ enum StoredMeasure {
     VirtualFaultTolerance(VirtualFaultPlan),
 }
 
+impl Measure {
+    /// Returns the name used in files.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Measure::Load => "load",
+            Measure::Throughput(_) => "throughput",
+            Measure::Latency => "latency",
+            Measure::Resources => "resources",
+            Measure::Scalability(_) => "scalability",
+            Measure::FaultTolerance(_) => "fault_tolerance",
+            Measure::Exact(_) => "exact",
+            Measure::VirtualFaultTolerance(_) => "virtual_fault_tolerance",
+        }
+    }
+
+    /// Returns the last part of a benchmark's id.
+    pub fn id(&self) -> &'static str {
+        if matches!(self, Measure::Load) { "open_loop" } else { self.name() }
+    }
+
+    /// Returns whether the measurements come from the scenario's phases.
+    pub fn needs_phases(&self) -> bool {
+        !matches!(self, Measure::Scalability(_) | Measure::FaultTolerance(_)) && !self.is_virtual()
+    }
+
+    /// Returns the topologies that the measurement uses, as the scenario refers to them.
+    pub fn topologies(&self) -> Vec<&str> {
+        match self {
+            Measure::Exact(plan) => plan.topologies.iter().map(String::as_str).collect(),
+            Measure::VirtualFaultTolerance(plan) => vec![&plan.topology],
+            _ => Vec::new(),
+        }
+    }
+
+    /// Returns mutable references to the topologies that the measurement uses.
+    pub fn topologies_mut(&mut self) -> Vec<&mut String> {
+        match self {
+            Measure::Exact(plan) => plan.topologies.iter_mut().collect(),
+            Measure::VirtualFaultTolerance(plan) => vec![&mut plan.topology],
+            _ => Vec::new(),
+        }
+    }
+
+    /// Returns whether the measurement runs in virtual time, over the links of a topology.
+    pub fn is_virtual(&self) -> bool {
+        matches!(self, Measure::Exact(_) | Measure::VirtualFaultTolerance(_))
+    }
+}
+
 impl Serialize for Work {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        StoredMeasure::from(self.clone()).serialize(serializer)
+        Measure::from(self.clone()).serialize(serializer)
     }
 }
 
 impl<'de> Deserialize<'de> for Work {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Work, D::Error> {
-        StoredMeasure::deserialize(deserializer).map(Work::from)
+        Measure::deserialize(deserializer).map(Work::from)
     }
 }
 
 impl JsonSchema for Work {
     fn schema_name() -> Cow<'static, str> {
-        StoredMeasure::schema_name()
+        Measure::schema_name()
     }
 
     fn schema_id() -> Cow<'static, str> {
-        StoredMeasure::schema_id()
+        Measure::schema_id()
     }
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        StoredMeasure::json_schema(generator)
+        Measure::json_schema(generator)
     }
 }
 
 impl Work {
     /// Returns the part of the work that the stored form can represent.
     pub(crate) fn as_stored(&self) -> Work {
-        StoredMeasure::from(self.clone()).into()
+        Measure::from(self.clone()).into()
     }
 }
 
-impl From<StoredMeasure> for Work {
-    fn from(measure: StoredMeasure) -> Work {
+impl From<Measure> for Work {
+    fn from(measure: Measure) -> Work {
         match measure {
-            StoredMeasure::Load => Work::Load,
-            StoredMeasure::Latency => Work::Latency,
-            StoredMeasure::Resources => Work::Resources,
-            StoredMeasure::Throughput(search) => Work::Throughput(search),
-            StoredMeasure::Scalability(sweep) => Work::Scalability(sweep),
-            StoredMeasure::Exact(plan) => Work::Exact(plan),
-            StoredMeasure::FaultTolerance(plan) => plan.into(),
-            StoredMeasure::VirtualFaultTolerance(plan) => plan.into(),
+            Measure::Load => Work::Load,
+            Measure::Latency => Work::Latency,
+            Measure::Resources => Work::Resources,
+            Measure::Throughput(search) => Work::Throughput(search),
+            Measure::Scalability(sweep) => Work::Scalability(sweep),
+            Measure::Exact(plan) => Work::Exact(plan),
+            Measure::FaultTolerance(plan) => plan.into(),
+            Measure::VirtualFaultTolerance(plan) => plan.into(),
         }
     }
 }
 
-impl From<Work> for StoredMeasure {
-    fn from(work: Work) -> StoredMeasure {
+impl From<&Measure> for Work {
+    fn from(measure: &Measure) -> Work {
+        measure.clone().into()
+    }
+}
+
+impl From<Work> for Measure {
+    fn from(work: Work) -> Measure {
         match work {
-            Work::Load => StoredMeasure::Load,
-            Work::Latency => StoredMeasure::Latency,
+            Work::Load => Measure::Load,
+            Work::Latency => Measure::Latency,
             Work::Resources | Work::Groups { .. } | Work::LongLife(_) | Work::FixedWork(_) => {
-                StoredMeasure::Resources
+                Measure::Resources
             }
-            Work::Throughput(search) => StoredMeasure::Throughput(search),
-            Work::Scalability(sweep) => StoredMeasure::Scalability(sweep),
-            Work::Exact(plan) => StoredMeasure::Exact(plan),
+            Work::Throughput(search) => Measure::Throughput(search),
+            Work::Scalability(sweep) => Measure::Scalability(sweep),
+            Work::Exact(plan) => Measure::Exact(plan),
             Work::Events { load, faults, .. } => {
-                load.fault_plan(&faults, StoredMeasure::FaultTolerance, StoredMeasure::VirtualFaultTolerance)
+                load.fault_plan(&faults, Measure::FaultTolerance, Measure::VirtualFaultTolerance)
             }
         }
     }

@@ -23,28 +23,31 @@ const MIN_SERVED_SHARE: f64 = 0.9;
 /// The fewest requests of a period that can show an overload.
 const MIN_DUE_REQUESTS: f64 = 30.0;
 
+/// One cycle, with what follows from the requests during it.
+pub(super) struct EvaluatedCycle {
+    pub(super) seen: ObservedCycle,
+    /// The result for writes if reads are evaluated separately, and otherwise for all requests.
+    pub(super) result: FaultCycle,
+    /// The result for reads, if they are evaluated separately.
+    of_reads: Option<FaultCycle>,
+    /// The longest time without a commit before the events.
+    gap_before_ns: f64,
+    /// The outcome of the requests during the faults, if there are any.
+    served: Option<Served>,
+    /// The 99th percentile of the requests that were due after the events.
+    p99_after_ns: Option<u64>,
+    /// The length of a timeline's outage when its fault was lifted, if only this lifting ended the outage.
+    unrecovered_ns: Option<u64>,
+    /// Whether the cluster could not keep up even without the events.
+    is_overloaded: bool,
+}
+
 /// The evaluated cycles of one cluster, or of all clusters of an episode.
 #[derive(Default)]
 pub(super) struct EvaluatedCycles {
-    pub(super) seen: Vec<ObservedCycle>,
-    /// The cycles of writes if reads are evaluated separately, and otherwise of all requests.
-    pub(super) cycles: Vec<FaultCycle>,
-    /// The same cycles for reads only. It is empty unless reads are evaluated separately.
-    of_reads: Vec<FaultCycle>,
-    /// The longest time without a commit before each cycle's events.
-    gaps_before_ns: Vec<f64>,
-    /// The outcome of the requests during each cycle's faults. It is empty without faults.
-    availability: Vec<Served>,
-    /// The 99th percentile of the requests that were due after each cycle's events.
-    p99_after_ns: Vec<u64>,
-    /// The length of each timeline outage when its fault was lifted, for outages that only this lifting ended.
-    unrecovered_ns: Vec<u64>,
-    /// The number of cycles in which the cluster could not keep up even without the events.
-    overloaded: usize,
-    /// The counters of each simulated cluster, from its start to the end of its cycle.
-    pub(super) work: Vec<Counters>,
-    /// The part of each cluster's traffic that went to replicas that were down.
-    pub(super) to_down: Vec<Traffic>,
+    pub(super) all: Vec<EvaluatedCycle>,
+    /// The counters of each simulated cluster from its start, with the part of its traffic to replicas that were down.
+    pub(super) work: Vec<(Counters, Traffic)>,
 }
 
 /// The results of one cluster.
@@ -62,66 +65,53 @@ impl EvaluatedCycles {
         trace: Trace,
         seed: Option<u64>,
     ) -> EvaluatedCycles {
-        let cycles_of = |ends: &[RequestEnd]| {
-            let cycle = |one: &ObservedCycle| {
-                let found = fault_cycle_with_periods(ends, &one.marks, &one.periods);
-                let p99_before_ns = p99_undisturbed(ends, &one.marks).unwrap_or(found.p99_before_ns);
-                FaultCycle { seed, caught_up_ns: one.caught_up_ns, p99_before_ns, ..found }
-            };
-            seen.iter().map(cycle).collect()
+        let result_of = |ends: &[RequestEnd], seen: &ObservedCycle| {
+            let found = fault_cycle_with_periods(ends, &seen.marks, &seen.periods);
+            let p99_before_ns = p99_undisturbed(ends, &seen.marks).unwrap_or(found.p99_before_ns);
+            FaultCycle { seed, caught_up_ns: seen.caught_up_ns, p99_before_ns, ..found }
         };
-        let (evaluated, of_reads) = if tolerance.writes && !tolerance.leaderless && !trace.reads.is_empty() {
-            (trace.writes, cycles_of(&trace.reads))
-        } else {
-            (trace.together(), Vec::new())
+        let has_reads_apart = tolerance.writes && !tolerance.leaderless && !trace.reads.is_empty();
+        let (ends, reads) =
+            if has_reads_apart { (trace.writes, Some(trace.reads)) } else { (trace.together(), None) };
+        let has_faults = tolerance.episode.faults().next().is_some();
+        let evaluate = |seen: ObservedCycle| {
+            let marks = &seen.marks;
+            let unrecovered =
+                || unrecovered_ns(&ends, longest_outage(&ends, marks), &seen.record, seen.zero_ns);
+            EvaluatedCycle {
+                result: result_of(&ends, &seen),
+                of_reads: reads.as_ref().map(|reads| result_of(reads, &seen)),
+                gap_before_ns: longest_gap_before(&ends, marks),
+                served: has_faults.then(|| served(&ends, marks, &seen.periods.during)).flatten(),
+                p99_after_ns: p99_after(&ends, marks),
+                // For a single fault, the other metrics already show whether the cluster recovered.
+                unrecovered_ns: tolerance.episode.is_timeline().then(unrecovered).flatten(),
+                is_overloaded: is_overloaded(&ends, marks),
+                seen,
+            }
         };
-        let gaps_before_ns = seen.iter().map(|one| longest_gap_before(&evaluated, &one.marks)).collect();
-        let p99_after_ns = seen.iter().filter_map(|one| p99_after(&evaluated, &one.marks)).collect();
-        let with_faults = seen.iter().filter(|_| tolerance.episode.faults().next().is_some());
-        let availability =
-            with_faults.filter_map(|one| served(&evaluated, &one.marks, &one.periods.during)).collect();
-        let unrecovered = |one: &ObservedCycle| {
-            unrecovered_ns(&evaluated, longest_outage(&evaluated, &one.marks), &one.record, one.zero_ns)
-        };
-        // For a single fault, the other metrics already show whether the cluster recovered.
-        let unrecovered_ns =
-            seen.iter().filter(|_| tolerance.episode.is_timeline()).filter_map(unrecovered).collect();
-        EvaluatedCycles {
-            cycles: cycles_of(&evaluated),
-            overloaded: seen.iter().filter(|one| is_overloaded(&evaluated, &one.marks)).count(),
-            seen,
-            of_reads,
-            gaps_before_ns,
-            availability,
-            p99_after_ns,
-            unrecovered_ns,
-            work: Vec::new(),
-            to_down: Vec::new(),
-        }
+        EvaluatedCycles { all: seen.into_iter().map(evaluate).collect(), work: Vec::new() }
     }
 
     /// Adds the cycles of another cluster.
     pub(super) fn include(&mut self, other: EvaluatedCycles) {
-        self.seen.extend(other.seen);
-        self.cycles.extend(other.cycles);
-        self.of_reads.extend(other.of_reads);
-        self.gaps_before_ns.extend(other.gaps_before_ns);
-        self.availability.extend(other.availability);
-        self.p99_after_ns.extend(other.p99_after_ns);
-        self.unrecovered_ns.extend(other.unrecovered_ns);
-        self.overloaded += other.overloaded;
+        self.all.extend(other.all);
         self.work.extend(other.work);
-        self.to_down.extend(other.to_down);
         if !self.is_tolerated() {
             // Only the periods beyond tolerance matter in this case, and some cycles may have none.
-            let tolerated = self.cycles.iter_mut().zip(&self.seen).filter(|(_, seen)| seen.marks.tolerated);
-            tolerated.for_each(|(cycle, _)| cycle.acknowledged_during = 0);
+            let tolerated = self.all.iter_mut().filter(|cycle| cycle.seen.marks.tolerated);
+            tolerated.for_each(|cycle| cycle.result.acknowledged_during = 0);
         }
+    }
+
+    /// Returns one part of each cycle that has it.
+    pub(super) fn each<T>(&self, part: impl Fn(&EvaluatedCycle) -> Option<T>) -> Vec<T> {
+        self.all.iter().filter_map(part).collect()
     }
 
     /// Fails if no cycle had a healthy period, because the events would be blamed for the overload.
     pub(super) fn check_health(&self) -> Result<(), EventError> {
-        if self.overloaded == 0 || self.overloaded < self.seen.len() {
+        if self.all.is_empty() || self.all.iter().any(|cycle| !cycle.is_overloaded) {
             return Ok(());
         }
         Err(failed(
@@ -131,20 +121,25 @@ impl EvaluatedCycles {
 
     /// Returns whether the cluster had to keep serving at every moment of every cycle.
     pub(super) fn is_tolerated(&self) -> bool {
-        self.seen.iter().all(|seen| seen.marks.tolerated)
+        self.all.iter().all(|cycle| cycle.seen.marks.tolerated)
     }
 
     /// Returns the medians over the cycles. They have confidence intervals in real time, and are exact in virtual time.
     pub(super) fn metrics(&self, tolerance: &Tolerance, seed: u64, bandwidth: Option<f64>) -> Vec<Metric> {
-        let (episode, seen) = (tolerance.episode, &self.seen);
+        let (episode, seen) = (tolerance.episode, Vec::from_iter(self.all.iter().map(|cycle| &cycle.seen)));
+        let (cycles, served) =
+            (self.each(|cycle| Some(cycle.result.clone())), self.each(|cycle| cycle.served));
+        let (unrecovered, of_reads) =
+            (self.each(|cycle| cycle.unrecovered_ns), self.each(|cycle| cycle.of_reads.clone()));
         let changes: Vec<_> = seen.iter().filter_map(|one| one.change).collect();
         let disks: Vec<_> = seen.iter().flat_map(|one| one.disks.iter().copied()).collect();
         let mut others = procedure_metrics(episode.state_bytes().is_some(), &changes);
         others.extend(transfer_floor(episode.state_bytes(), bandwidth));
-        let unrecovered = self.unrecovered_ns.iter().min();
-        others.extend(unrecovered.map(|&ns| {
-            Metric::measured(metric::UNRECOVERED_NS, ns as f64, None, self.unrecovered_ns.len() as u64)
-        }));
+        others.extend(
+            unrecovered.iter().min().map(|&ns| {
+                Metric::measured(metric::UNRECOVERED_NS, ns as f64, None, unrecovered.len() as u64)
+            }),
+        );
         let rotating = seen.iter().filter(|one| one.leader_rotates).count();
         others.extend((rotating > 0).then(|| {
             Metric::measured(
@@ -154,14 +149,14 @@ impl EvaluatedCycles {
                 seen.len() as u64,
             )
         }));
-        if !self.of_reads.is_empty() {
-            others.extend(read_metrics(&self.of_reads, seed));
+        if !of_reads.is_empty() {
+            others.extend(read_metrics(&of_reads, seed));
         }
         if episode.load.clock == Clock::Real {
-            let mut metrics = fault_metrics(&self.cycles, self.is_tolerated(), seed);
-            metrics.extend(availability_metrics(&self.availability));
+            let mut metrics = fault_metrics(&cycles, self.is_tolerated(), seed);
+            metrics.extend(availability_metrics(&served));
             metrics.extend(others);
-            let gap = consensus_bench_stats::median(&mut self.gaps_before_ns.clone());
+            let gap = consensus_bench_stats::median(&mut self.each(|cycle| Some(cycle.gap_before_ns)));
             metrics
                 .extend(gap.map(|ns| Metric::measured(metric::GAP_BEFORE_NS, ns, None, seen.len() as u64)));
             metrics.extend(succession_metrics(&Vec::from_iter(seen.iter().map(|one| one.succession)), seed));
@@ -171,7 +166,7 @@ impl EvaluatedCycles {
             metrics.extend(disk_metrics(&disks, seed));
             return metrics;
         }
-        let mut metrics = virtual_fault_metrics(&self.cycles, self.is_tolerated());
+        let mut metrics = virtual_fault_metrics(&cycles, self.is_tolerated());
         if episode.faults().next().is_none() {
             // A procedure has no end that the cluster waits for, so recovery metrics do not apply.
             metrics.retain(|metric| {
@@ -182,9 +177,9 @@ impl EvaluatedCycles {
         metrics.extend(
             others.iter().map(|metric| Metric { n: metric.n, ..Metric::exact(&metric.key, metric.value) }),
         );
-        let calm = self.cycles.iter().map(|cycle| cycle.p99_before_ns).max().filter(|_| !changes.is_empty());
+        let calm = cycles.iter().map(|cycle| cycle.p99_before_ns).max().filter(|_| !changes.is_empty());
         metrics.extend(calm.map(|ns| Metric::exact(metric::RESPONSE_NS_P99_BEFORE, ns as f64)));
-        metrics.extend(virtual_availability_metrics(&self.availability));
+        metrics.extend(virtual_availability_metrics(&served));
         metrics.extend(virtual_disk_metrics(&disks));
         metrics.extend(self.recovery_costs());
         metrics
@@ -192,16 +187,16 @@ impl EvaluatedCycles {
 
     /// Returns the costs of recovery, each as its maximum over the cycles.
     fn recovery_costs(&self) -> impl Iterator<Item = Metric> {
-        let traffic = || self.work.iter().map(|work| work.traffic);
+        let traffic = || self.work.iter().map(|(work, _)| work.traffic);
         let worst = [
-            (metric::RESPONSE_NS_P99_AFTER, self.p99_after_ns.iter().copied().max()),
+            (metric::RESPONSE_NS_P99_AFTER, self.all.iter().filter_map(|cycle| cycle.p99_after_ns).max()),
             (
                 metric::MESSAGES_PER_CYCLE,
                 traffic().map(|kinds| kinds.iter().map(|one| one.messages).sum()).max(),
             ),
             (metric::BYTES_PER_CYCLE, traffic().map(|kinds| kinds.iter().map(|one| one.bytes).sum()).max()),
-            (metric::MESSAGES_TO_DOWN, self.to_down.iter().map(|one| one.messages).max()),
-            (metric::BYTES_TO_DOWN, self.to_down.iter().map(|one| one.bytes).max()),
+            (metric::MESSAGES_TO_DOWN, self.work.iter().map(|(_, to_down)| to_down.messages).max()),
+            (metric::BYTES_TO_DOWN, self.work.iter().map(|(_, to_down)| to_down.bytes).max()),
         ];
         worst.into_iter().filter_map(|(key, value)| Some(Metric::exact(key, value? as f64)))
     }

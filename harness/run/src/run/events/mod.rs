@@ -111,12 +111,12 @@ pub(super) fn run(
             };
             let ended = run.measure();
             let evaluated = run.evaluated;
-            if !evaluated.seen.is_empty() {
+            found.cycles = evaluated.each(|cycle| Some(cycle.result.clone()));
+            if !evaluated.all.is_empty() {
                 found.tolerated = evaluated.is_tolerated();
-                let cycles = evaluated.seen.into_iter().map(|seen| seen.record).collect();
+                let cycles = evaluated.all.into_iter().map(|cycle| cycle.seen.record).collect();
                 record.episodes.push(EpisodeRecord { name: episode.name.clone(), cycles });
             }
-            found.cycles = evaluated.cycles;
             keep_one_timeline(&mut found.cycles);
             match ended {
                 Err(EventError::Violations(safety, failure)) => {

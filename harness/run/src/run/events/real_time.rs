@@ -255,7 +255,12 @@ pub(super) fn write_failover(
     let cluster_traces = cluster_traces
         .iter()
         .flat_map(|cluster_trace| std::iter::repeat_n(cluster_trace, cluster_trace.cycles));
-    let mut cycles: Vec<_> = evaluated.cycles.iter().zip(evaluated.seen.iter().zip(cluster_traces)).collect();
+    let mut cycles: Vec<_> = evaluated
+        .all
+        .iter()
+        .zip(cluster_traces)
+        .map(|(cycle, trace)| (&cycle.result, (&cycle.seen, trace)))
+        .collect();
     cycles.sort_by_key(|(cycle, _)| cycle.unavailability_ns);
     let median = cycles.get(cycles.len().saturating_sub(1) / 2);
     let Some((

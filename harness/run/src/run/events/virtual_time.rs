@@ -117,11 +117,11 @@ impl<'a> SimulatedEpisode<'a> {
         safety.violations.splice(..0, found.violations);
         self.events += load.clients.simulation.events();
         let mut evaluated = EvaluatedCycles::new(self.tolerance, vec![seen], load.trace(), Some(seed));
-        evaluated.work.push(work);
-        evaluated.to_down.push(Traffic {
+        let to_down = Traffic {
             messages: to_down.messages - at_launch.messages,
             bytes: to_down.bytes - at_launch.bytes,
-        });
+        };
+        evaluated.work.push((work, to_down));
         Ok(ClusterRun { evaluated, safety })
     }
 
@@ -134,7 +134,7 @@ impl<'a> SimulatedEpisode<'a> {
             return Ok(None);
         };
         let run = self.run(0, false)?;
-        let changes = run.evaluated.seen.iter().filter_map(|seen| seen.change);
+        let changes = run.evaluated.all.iter().filter_map(|cycle| cycle.seen.change);
         let sent: u64 = changes.map(|change| change.sent.of(MessageKind::Protocol).messages).sum();
         let mut metrics = vec![
             Metric::exact(metric::MESSAGES_PER_CHANGE, sent as f64),

@@ -28,7 +28,7 @@ impl ClosedStage {
     pub(crate) fn start(job: &Job, scenario: &Plan, folder: &Path) -> Result<ClosedStage, RunError> {
         let stage = Stage::start(job, scenario, folder)?;
         let (cluster, runtime) = (stage.cluster().clone(), stage.runtime().clone());
-        let workload = Job { plan: scenario.clone(), ..job.clone() }.workload()?;
+        let workload = job.with_plan(scenario.clone()).workload()?;
         let clients = Arc::new(ClosedLoop::of_workload(cluster, runtime, workload, scenario.timeout()));
         Ok(ClosedStage { stage, clients })
     }

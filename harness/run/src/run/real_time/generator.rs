@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 
-use consensus_bench_data::output::{note, say};
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::scenario::Phase;
 use consensus_bench_load::interrupt;
@@ -13,6 +12,7 @@ use consensus_bench_load::load::{
 };
 use consensus_bench_load::progress::Progress;
 use consensus_bench_load::workload::Workload;
+use consensus_bench_process::output::{note, say};
 use protocol_core::{Cluster, IdSet, Settings};
 use protocol_live::said_to_us;
 use serde::{Deserialize, Serialize};
@@ -65,13 +65,12 @@ pub(super) struct Sent {
 
 impl GeneratorPart {
     /// Carries out the coordinator's requests until the coordinator exits.
-    pub fn serve(self, suite: &Suite) -> Result<(), String> {
-        let protocol = suite.get(&self.protocol).map_err(|error| error.to_string())?.protocol.clone();
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| error.to_string())?;
-        let cluster = runtime.block_on(protocol.join(&self.invitation)).map_err(|error| error.to_string())?;
+    pub fn serve(self, suite: &Suite) -> anyhow::Result<()> {
+        let protocol = suite.get(&self.protocol)?.protocol.clone();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let cluster = runtime.block_on(protocol.join(&self.invitation))?;
         // The coordinator reports and handles Ctrl-C.
-        interrupt::listen_silently().map_err(|error| error.to_string())?;
+        interrupt::listen_silently()?;
         let workload = Workload::of(&protocol.descriptor(), &self.settings, self.scenario.payload_bytes);
         self.handle_requests(&cluster, &workload, &spawn_request_reader())
     }
@@ -81,7 +80,7 @@ impl GeneratorPart {
         cluster: &Arc<dyn Cluster>,
         workload: &Workload,
         requests: &Receiver<GeneratorRequest>,
-    ) -> Result<(), String> {
+    ) -> anyhow::Result<()> {
         let GeneratorPart { scenario, share, .. } = self;
         let pacer = Pacer::start();
         let watch = StallWatch::start(&pacer, None);
@@ -130,8 +129,8 @@ impl GeneratorPart {
 }
 
 impl GeneratorResponse {
-    fn send(&self) -> Result<(), String> {
-        say!("{}", serde_json::to_string(self).map_err(|error| error.to_string())?);
+    fn send(&self) -> anyhow::Result<()> {
+        say!("{}", serde_json::to_string(self)?);
         Ok(())
     }
 }

@@ -5,19 +5,18 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::findings::bottlenecks;
 use consensus_bench_data::files::file_name;
-use consensus_bench_data::findings::bottlenecks;
 use consensus_bench_data::metric;
-use consensus_bench_data::output::note;
 use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::results::{Metric, Outcome, PhaseResult, ResourceSample, ResourceUse};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{Phase, PhaseKind};
-use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{Pacer, PhaseRecord, Recorder, RequestTracker, Turns, drain};
 use consensus_bench_load::progress::Progress;
-use consensus_bench_load::quantity;
 use consensus_bench_load::spin::{MAX_SPIN_RATE_PER_S, Spin};
+use consensus_bench_load::{interrupt, quantity};
+use consensus_bench_process::output::note;
 use hdrhistogram::Histogram;
 use protocol_core::{Cluster, Floors};
 
@@ -37,8 +36,7 @@ use crate::measure::{
     GeneratorRecord, conduct_of_phase, derived_metrics, disturbances, disturbances_outside_stalls, interval,
     latency_metrics, metrics_outside_stalls, phase_metrics, read_write_metrics, remove_floor_ratios,
 };
-use crate::place::is_server;
-use crate::place::{is_program, rate_limit_per_s};
+use crate::place::{is_program, is_server, rate_limit_per_s};
 use crate::reading::reads_bypass_log;
 use crate::resources::{Sampler, memory_growth, resource_metrics, within};
 use crate::run::core_use::MAX_WAIT_SHARE;

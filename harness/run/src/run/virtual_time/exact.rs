@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use consensus_bench_data::metric;
-use consensus_bench_data::output::printable;
+use consensus_bench_data::escape::printable;
 use consensus_bench_data::results::{ExactCell, ExactResult, Metric, Outcome, Places, Safety};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::ExactPlan;
-use consensus_bench_data::topology;
+use consensus_bench_data::{metric, topology};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use protocol_core::{ClientRule, CommandId, Fault, Observation, Order, SimulationSpec, Time};

@@ -1,7 +1,7 @@
 //! Open loops in virtual time at every offered rate of an exact plan, each on its own cluster.
 
+use consensus_bench_data::escape::printable;
 use consensus_bench_data::metric;
-use consensus_bench_data::output::printable;
 use consensus_bench_data::results::{Class, ExactCell, ExactResult, Outcome};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::ExactPlan;

@@ -1,34 +1,19 @@
 //! Tests of advice on stored results.
 
-use std::path::Path;
-
 use super::*;
 use consensus_bench_data::files;
-use consensus_bench_data::findings::{Facts, NOT_SERVED, by_arithmetic};
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::plan::{Plans, Work};
 use consensus_bench_data::results::{
-    Better, Cell, CellLoad, Change, Class, ClusterConduct, Evidence, ExactCell, ExactResult, FaultResult,
-    Metric, Resource, Severity, TimingUsed,
+    Cell, CellLoad, Change, ClusterConduct, Evidence, ExactCell, ExactResult, FaultResult, Metric, Resource,
+    Severity, TimingUsed,
 };
 use consensus_bench_data::row::Run;
 use consensus_bench_data::scenario::{ExactPlan, TimingConfig};
+use consensus_bench_run::findings::{Facts, NOT_SERVED, by_arithmetic};
 
-fn sample() -> Run {
-    files::parse_results(Path::new("sample"), files::SAMPLE).unwrap()
-}
-
-fn metric(name: &str, value: f64) -> Metric {
-    Metric {
-        key: Key::parse(name),
-        value,
-        lower: None,
-        upper: None,
-        unit: "1".into(),
-        better: Better::Neither,
-        class: Class::Wall,
-        n: 1,
-    }
+pub(crate) fn metric(name: &str, value: f64) -> Metric {
+    Metric::measured(&Key::parse(name), value, None, 1)
 }
 
 /// Returns the advice on results whose kind of failure is known only from its message, as in older files.
@@ -41,7 +26,7 @@ fn advice_on(run: &Run) -> Advice {
 }
 
 fn with_metric(name: &str, value: f64) -> Run {
-    let mut results = sample();
+    let mut results = files::sample_run();
     results.rows.truncate(1);
     let metrics = &mut results.rows[0].metrics;
     metrics.retain(|metric| metric.key.name() != name);
@@ -51,7 +36,7 @@ fn with_metric(name: &str, value: f64) -> Run {
 
 #[test]
 fn a_stored_run_is_healthy() {
-    let advice = advice_on(&sample());
+    let advice = advice_on(&files::sample_run());
     assert_eq!(advice.recommendations, []);
     assert_eq!(advice.withheld, []);
 }
@@ -128,7 +113,7 @@ fn timeout_below_entry_transfer_time_explains_a_disturbed_run() {
 #[test]
 fn time_outs_are_blamed_for_a_failure_only_where_nothing_was_served() {
     let failed = |reason: &str| {
-        let mut results = sample();
+        let mut results = files::sample_run();
         results.rows.truncate(1);
         let result = &mut results.rows[0];
         result.outcome = Outcome::Failed { reason: reason.into() };
@@ -145,7 +130,7 @@ fn time_outs_are_blamed_for_a_failure_only_where_nothing_was_served() {
 
 #[test]
 fn served_nothing_flag_works_with_any_failure_message() {
-    let mut row = sample().rows.remove(0);
+    let mut row = files::sample_run().rows.remove(0);
     row.outcome = Outcome::Failed { reason: "in other words".into() };
     set_timing(&mut row, [20.0, 60.0, 120.0]);
     row.plan.network.delay_ms = 100.0;
@@ -164,7 +149,7 @@ fn set_timing(row: &mut Row, [heartbeat_ms, election_min_ms, election_max_ms]: [
 /// Returns a fault scenario's result in which a leader crash caused an outage of 5 s. It has the given link delay, and
 /// no record of the cluster's conduct.
 fn leader_crash_results(one_way_ms: f64) -> Run {
-    let mut results = sample();
+    let mut results = files::sample_run();
     results.rows.truncate(1);
     let result = &mut results.rows[0];
     set_timing(result, [50.0, 4_000.0, 8_000.0]);
@@ -193,8 +178,8 @@ fn timeout_is_too_slow_only_relative_to_link_delay() {
 }
 
 /// Returns results for two topologies, with these ratios of messages per commit to the floor.
-fn two_topology_results(over_floor: [f64; 2]) -> Run {
-    let mut results = sample();
+pub(crate) fn two_topology_results(over_floor: [f64; 2]) -> Run {
+    let mut results = files::sample_run();
     results.rows.truncate(1);
     let result = &mut results.rows[0];
     result.metrics.clear();

@@ -1,8 +1,8 @@
 //! `consensus-bench explain`: prints what an advice rule means, how it is detected, and when it can mislead.
 
 use clap::Args;
-use consensus_bench_data::exit::EXIT_OK;
-use consensus_bench_data::output::say;
+use consensus_bench_process::exit::EXIT_OK;
+use consensus_bench_process::output::say;
 
 use crate::explain::{page, pages};
 use consensus_bench_command::failure::Failure;

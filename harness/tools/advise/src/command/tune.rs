@@ -8,13 +8,13 @@ use crate::tune::{
     LiveOptions, SearchClock, TuneError, TuneOptions, Tuning, conditions, live, simulated, this_program, tune,
 };
 use clap::Args;
-use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::machine;
-use consensus_bench_data::output::{note, report_error, say};
 use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_history::{History, HistoryError};
 use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
 use consensus_bench_model::calibration::{self, CalibrationError, check_costs};
+use consensus_bench_process::exit::EXIT_OK;
+use consensus_bench_process::output::{note, report_error, say};
 use consensus_bench_run::settle::resize::speed_up;
 use consensus_bench_run::suite::Suite;
 
@@ -151,7 +151,8 @@ impl Tune {
         let name = std::slice::from_ref(&self.protocol);
         let set = settings::with_reads(&self.settings, self.reads)?;
         let suite = settings::applied(suite, name, self.settings_file.as_deref(), &set)?;
-        let mut plan = self.source.plans()?.take(&self.scenario)?;
+        let mut plan =
+            consensus_bench_command::chosen_plans(&self.source.plans()?, &[&self.scenario])?.remove(0);
         self.cluster.apply(&mut plan);
         if let Some(speed) = self.speed {
             speed_up(&mut plan, speed);

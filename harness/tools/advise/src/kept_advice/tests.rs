@@ -1,11 +1,9 @@
 //! Tests of stored advice and of the context from profiles and the history.
 
 use crate::advice::advise;
+use crate::advice::tests::{metric, two_topology_results};
 use consensus_bench_data::files;
-use consensus_bench_data::metric::Key;
-use consensus_bench_data::plan::Work;
-use consensus_bench_data::results::{Better, Class, Effect, ExactCell, ExactResult, Metric, Status};
-use consensus_bench_data::scenario::ExactPlan;
+use consensus_bench_data::results::{Effect, Status};
 
 use super::*;
 use consensus_bench_history::Retention;
@@ -13,47 +11,6 @@ use consensus_bench_profile::{
     AllocationSites, EditablePackages, Frame, FunctionCosts as Costs, LocatableSamples, MeasuredLoad,
     PROFILE_FOLDER, ProfileFiles, ProfiledWorkload, Samples, Stack, attribute,
 };
-
-fn sample() -> Run {
-    files::parse_results(Path::new("sample"), files::SAMPLE).unwrap()
-}
-
-fn metric(name: &str, value: f64) -> Metric {
-    Metric {
-        key: Key::parse(name),
-        value,
-        lower: None,
-        upper: None,
-        unit: "1".into(),
-        better: Better::Neither,
-        class: Class::Wall,
-        n: 1,
-    }
-}
-
-fn two_topology_results(over_floor: [f64; 2]) -> Run {
-    let mut results = sample();
-    results.rows.truncate(1);
-    let result = &mut results.rows[0];
-    result.metrics.clear();
-    let cells = ["lan", "wan3"].iter().zip(over_floor).map(|(topology, over)| ExactCell {
-        topology: topology.to_string(),
-        replicas: 3,
-        clients: 16,
-        offered_per_s: None,
-        commits: 100,
-        metrics: vec![metric("messages_per_commit_over_floor", over)],
-        conduct: None,
-    });
-    result.exact = Some(ExactResult { cells: cells.collect(), ..ExactResult::default() });
-    result.plan.work = Work::Exact(ExactPlan {
-        topologies: vec!["lan".into(), "wan3".into()],
-        replicas: vec![1, 3],
-        clients: vec![1, 16],
-        ..ExactPlan::default()
-    });
-    results
-}
 
 #[test]
 fn usual_allocations_are_tracked_per_virtual_time_combination() {
@@ -88,7 +45,7 @@ fn usual_allocations_are_tracked_per_virtual_time_combination() {
 fn profiles_supply_code_locations_as_evidence() {
     let home = tempfile::tempdir().unwrap();
     let store = Store { home: home.path().into(), committed: None, fingerprint: String::new() };
-    let run = sample();
+    let run = files::sample_run();
     let result = &run.rows[0];
     let profiled = ProfiledWorkload {
         scenario: result.plan.name.clone(),

@@ -103,12 +103,11 @@ fn trial_status(found: &SideBySide) -> Status {
 /// Returns the job that a row was measured with, or `None` if the suite has no such protocol. Its plan is reduced to the
 /// combination in `cell`, because a trial of another one would not test the advice.
 pub fn job_of_row(row: &Row, cell: Option<&Cell>, suite: &Suite, limits: Limits) -> Option<Job> {
-    let mut job =
-        Job { settings: row.settings.clone(), ..job_of(suite.get(&row.protocol).ok()?, &row.plan, limits) };
-    if let (Work::Exact(exact), Some(cell)) = (&mut job.plan.work, cell) {
+    let mut plan = row.plan.clone();
+    if let (Work::Exact(exact), Some(cell)) = (&mut plan.work, cell) {
         restrict_to_cell(exact, cell);
     }
-    Some(job)
+    Some(Job { settings: row.settings.clone(), ..job_of(suite.get(&row.protocol).ok()?, &plan, limits) })
 }
 
 /// Reduces a plan to one combination.

@@ -121,7 +121,7 @@ impl Trial {
     /// or a virtual-time plan. Other goals use the rate of the measured phase or the plan's first rate, and a closed
     /// loop if there is no rate.
     pub fn of(job: Job, goal: Goal) -> Trial {
-        let job = Job { plan: with_sweep_size(job.plan), ..job };
+        let job = job.with_plan(with_sweep_size(job.plan.clone()));
         let (scenario, work) = (&job.plan, job.plan.work.clone());
         let clients = match &work {
             Work::Exact(plan) => plan.clients.iter().copied().max(),
@@ -239,7 +239,7 @@ impl Trial {
         }
         let folder = tempfile::tempdir().map_err(TrialError::Folder)?;
         let scenario = Plan { seed, ..job.plan.clone() };
-        let job = Job { plan: scenario, ..job };
+        let job = job.with_plan(scenario);
         let found = match self.load {
             LoadKind::Closed { clients } => block::sample_closed_loop(&job, clients, length, folder.path()),
             LoadKind::Open { rate_per_s } => block::sample_open_loop(&job, rate_per_s, length, folder.path()),

@@ -66,7 +66,7 @@ pub fn twin(trial: &Trial, calibration: Option<&Calibration>) -> Option<Trial> {
     let mut simulated = Plan { phases: Vec::new(), ..scenario.clone() };
     simulated.work = Work::Exact(plan);
     Some(Trial {
-        job: Job { plan: simulated, ..trial.job.clone() },
+        job: trial.job.with_plan(simulated),
         goal: trial.goal,
         load: trial.load,
         target: trial.target,

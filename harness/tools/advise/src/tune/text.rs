@@ -3,7 +3,7 @@
 use std::fmt::{Display, Formatter};
 
 use crate::measured::setting_owner;
-use consensus_bench_data::output::with_own_command;
+use consensus_bench_process::output::with_own_command;
 use protocol_core::Operation;
 
 use super::{Finalist, ProposedSetting, Tuning};

@@ -6,9 +6,9 @@ use std::path::PathBuf;
 
 use crate::export::{ToolFormat, export};
 use clap::Args;
-use consensus_bench_data::exit::{EXIT_OK, EXIT_USAGE};
 use consensus_bench_data::files::{file_name, is_written_into, write_atomically};
-use consensus_bench_data::output::{note, say};
+use consensus_bench_process::exit::{EXIT_OK, EXIT_USAGE};
+use consensus_bench_process::output::{note, say};
 use serde_json::json;
 
 use super::mcp;

@@ -7,10 +7,11 @@ use crate::import::{
     put_beside, put_files_beside,
 };
 use clap::{Args, ValueEnum};
-use consensus_bench_data::exit::{EXIT_OK, EXIT_UNCHECKED, EXIT_UNSAFE, record_violation};
+use consensus_bench_data::escape::printable;
 use consensus_bench_data::files::{self, FileError};
-use consensus_bench_data::output::{printable, report_error, say, with_own_command};
 use consensus_bench_explore::FINDINGS;
+use consensus_bench_process::exit::{EXIT_OK, EXIT_UNCHECKED, EXIT_UNSAFE, record_violation};
+use consensus_bench_process::output::{report_error, say, with_own_command};
 use consensus_bench_run::safety::transactions::IsolationLevel;
 
 use consensus_bench_command::failure::Failure;

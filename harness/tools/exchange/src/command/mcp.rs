@@ -6,9 +6,10 @@ use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::Command;
 
-use consensus_bench_data::child::{TOOL_TIMEOUT, output_with_progress};
-use consensus_bench_data::exit::EXIT_OK;
-use consensus_bench_data::output::{printable, say};
+use consensus_bench_data::escape::printable;
+use consensus_bench_process::child::{TOOL_TIMEOUT, output_with_progress};
+use consensus_bench_process::exit::EXIT_OK;
+use consensus_bench_process::output::say;
 
 use consensus_bench_command::failure::Failure;
 

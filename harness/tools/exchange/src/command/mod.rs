@@ -6,7 +6,7 @@ pub mod mcp;
 pub mod receipt;
 
 use consensus_bench_command::exit_codes;
-use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE};
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE};
 
 use crate::export::ExportError;
 use crate::import::ImportError;

@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 
 use crate::receipt::{Receipt, digest};
 use clap::Args;
-use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::file_name;
-use consensus_bench_data::output::note;
 use consensus_bench_data::row::Row;
-use consensus_bench_data::store::lock_file_of;
+use consensus_bench_process::exit::EXIT_OK;
+use consensus_bench_process::output::note;
 use consensus_bench_run::histogram_log::{TAGS, read_encoded};
+use consensus_bench_store::lock_file_of;
 
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::store;

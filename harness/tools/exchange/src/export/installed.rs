@@ -1,6 +1,6 @@
 //! A test helper that runs the installed critcmp, the reference reader of its format.
 
-use std::io::{ErrorKind, Write};
+use std::io::ErrorKind;
 use std::path::Path;
 use std::process::Command;
 
@@ -10,12 +10,7 @@ pub(crate) fn critcmp(arguments: &[&Path], here: &Path) -> Option<String> {
     let output = match Command::new("critcmp").args(arguments).current_dir(here).output() {
         Ok(output) => output,
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            // Avoid `eprintln`, because the test runner hides its output when a test passes.
-            writeln!(
-                std::io::stderr(),
-                "critcmp was not asked: `cargo install critcmp --locked` installs it"
-            )
-            .ok();
+            skip::unavailable("`cargo install critcmp --locked` installs what it needs");
             return None;
         }
         Err(error) => panic!("critcmp does not start: {error}"),

@@ -14,9 +14,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
+use consensus_bench_data::results::reason_not_to_compare;
 use consensus_bench_data::results::{self, Metric, NumberKind};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::store::{NamedRuns, reason_not_to_compare};
+use consensus_bench_store::NamedRuns;
 use thiserror::Error;
 
 /// The tool to export for.

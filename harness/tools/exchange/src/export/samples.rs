@@ -1,11 +1,8 @@
 //! A sample run for tests, small enough to review its exports in full.
 
-use std::path::Path;
-
-use consensus_bench_data::files;
-use consensus_bench_data::metric;
 use consensus_bench_data::results::{Better, Class, Metric};
-use consensus_bench_data::store::NamedRuns;
+use consensus_bench_data::{files, metric};
+use consensus_bench_store::NamedRuns;
 
 /// The metrics to keep, chosen because the formats treat them differently.
 const KEPT_METRICS: [&str; 5] = [
@@ -17,7 +14,7 @@ const KEPT_METRICS: [&str; 5] = [
 ];
 
 pub(super) fn recorded() -> NamedRuns {
-    let mut run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
+    let mut run = files::sample_run();
     for result in &mut run.rows {
         result.metrics.retain(|metric| KEPT_METRICS.contains(&metric.key.name()));
         result.metrics.push(Metric {

@@ -1,6 +1,6 @@
 //! Shows the operations involved in a history's violation, as a table for the terminal and as a space-time diagram.
 
-use consensus_bench_data::output::printable;
+use consensus_bench_data::escape::printable;
 use consensus_bench_explore::render_finding_page;
 use consensus_bench_table::Table;
 use maud::{Markup, html};

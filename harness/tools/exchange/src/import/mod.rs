@@ -27,7 +27,7 @@ mod ycsb;
 
 use std::path::{Path, PathBuf};
 
-use consensus_bench_data::output::printable;
+use consensus_bench_data::escape::printable;
 use consensus_bench_run::safety::transactions::IsolationLevel;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};

@@ -1,6 +1,6 @@
 //! Formats imported results as a table.
 
-use consensus_bench_data::output::printable;
+use consensus_bench_data::escape::printable;
 
 use super::{Imported, PERCENTILES};
 use consensus_bench_table::Table;

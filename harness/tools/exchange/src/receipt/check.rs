@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{Receipt, ReceiptRow, ValueWithInterval};
-use consensus_bench_data::output::quoted;
+use consensus_bench_data::escape::quoted;
 use consensus_bench_load::quantity::in_unit;
 
 /// The expected behaviour of a number on another machine.

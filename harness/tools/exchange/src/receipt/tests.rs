@@ -8,7 +8,7 @@ use consensus_bench_data::{files, text};
 /// Returns a receipt of two interleaved protocols with these median response times. `messages` is a count of the
 /// second.
 fn receipt(first_ns: f64, second_ns: f64, messages: f64) -> Receipt {
-    let mut run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
+    let mut run = files::sample_run();
     run.rows.truncate(2);
     for (result, ns) in run.rows.iter_mut().zip([first_ns, second_ns]) {
         result.plan = Plans::of_profile("quick").unwrap().all.remove(0);
@@ -212,7 +212,7 @@ fn ratios_agree_only_where_the_margin_is_ruled_out() {
 /// Returns a receipt of one protocol whose leader is down for `fault_ms`, with these outages and an election timeout of
 /// 300 to 600 ms.
 fn with_outages(fault_ms: u64, outages_ms: &[u64]) -> Receipt {
-    let mut run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
+    let mut run = files::sample_run();
     run.rows.truncate(1);
     let cycle = |outage_ms: &u64| {
         let cycle = serde_json::json!({
@@ -257,7 +257,7 @@ fn one_row_of_faults_has_verdicts_that_can_fail() {
 
 #[test]
 fn receipt_contains_no_absolute_path() {
-    let mut run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
+    let mut run = files::sample_run();
     let maps = ["/home/ann/a/map.toml", "/home/ann/b/map.toml"];
     run.manifest.command = vec!["/home/ann/my bin/suite".into(), "/home/ann/s.toml".into()];
     run.manifest.topologies =
@@ -295,7 +295,7 @@ fn files_of_other_kinds_are_not_taken_for_later_versions() {
         std::fs::write(file.path(), text).unwrap();
         Receipt::read(file.path()).unwrap_err().to_string()
     };
-    let run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
+    let run = files::sample_run();
     let run = Run { schema_version: consensus_bench_data::results::SCHEMA_VERSION, ..run };
     for results in [serde_json::to_string(&run).unwrap(), String::from_utf8_lossy(files::SAMPLE).into()] {
         let error = said(&results);

@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::{Format, step_line, store};
-use consensus_bench_data::exit::{
+use consensus_bench_data::escape::{as_typed, printable};
+use consensus_bench_process::exit::{
     EXIT_OK, EXIT_TOOL, EXIT_UNCHECKED, EXIT_UNSAFE, record_violation, unless_interrupted,
 };
-use consensus_bench_data::output::{as_typed, note, printable, report_error, say, with_own_command};
+use consensus_bench_process::output::{note, report_error, say, with_own_command};
 use consensus_bench_run::run::{stoppable, uninterrupted};
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_table::quantity::counted;
@@ -77,7 +78,7 @@ pub(super) fn explain(
                 let (faults, commands) = case.counts();
                 let (faults, commands) = (counted(faults, "fault"), counted(commands, "command"));
                 print_text(&format!("\nseed {seed}, shrunk to {faults} and {commands}:"));
-                print_text(&files.describe(&explained));
+                print_text(&files.describe(search.name, &explained));
             }
             None if violations.last().is_some_and(|last| last.what.starts_with(NOT_DETERMINISTIC_PREFIX)) => {
                 print_text(&format!("\nseed {seed}, not shrunk: {last}"));
@@ -91,7 +92,10 @@ pub(super) fn explain(
                 match ran.filter(|explained| explained.violations.first() == violations.first()) {
                     Some(explained) => {
                         files = files.replace(&whole, &explained);
-                        print_text(&format!("\nseed {seed}, not shrunk:\n{}", files.describe(&explained)));
+                        print_text(&format!(
+                            "\nseed {seed}, not shrunk:\n{}",
+                            files.describe(search.name, &explained)
+                        ));
                     }
                     None => print_text(&format!("\nseed {seed}, not shrunk: {last}")),
                 }
@@ -217,7 +221,7 @@ fn replay_on<'a>(
             ),
         },
         (_, true, true) => say!("{name}: no verdict: {}", Survey::why_undecided()),
-        (_, false, _) => say!("{name}:\n{}", files.describe(&explained)),
+        (_, false, _) => say!("{}", files.describe(name, &explained)),
     }
     let undecided = explained.is_cut_off && explained.violations.is_empty();
     let Explained { violations, other_situation, .. } = explained;
@@ -256,11 +260,13 @@ impl FindingFiles {
         }
     }
 
-    fn describe(&self, explained: &Explained) -> String {
-        let violation = explained.violations.iter().take(1).map(|violation| format!("  {violation}"));
+    fn describe(&self, protocol: &str, explained: &Explained) -> String {
+        let violation =
+            explained.violations.iter().take(1).map(|violation| format!("violation: {violation}"));
         let paths = [("diagram", &self.diagram), ("trace", &self.trace)].into_iter();
         let paths = paths
             .filter_map(|(what, path)| Some(printable(&format!("{what}: {}", path.as_ref()?.display()))));
-        Vec::from_iter(violation.chain(self.story.iter().cloned()).chain(paths)).join("\n")
+        let headline = explained.headline(protocol).into_iter();
+        Vec::from_iter(headline.chain(self.story.iter().cloned()).chain(violation).chain(paths)).join("\n")
     }
 }

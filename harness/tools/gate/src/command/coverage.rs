@@ -5,10 +5,10 @@ use clap::builder::StringValueParser;
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
 use consensus_bench_command::{step_line, store};
-use consensus_bench_data::exit::EXIT_OK;
-use consensus_bench_data::named_manifests;
-use consensus_bench_data::output::{note, say};
 use consensus_bench_load::interrupt;
+use consensus_bench_process::exit::EXIT_OK;
+use consensus_bench_process::named_manifests;
+use consensus_bench_process::output::{note, say};
 use consensus_bench_run::suite::Suite;
 
 use crate::gate::measure_coverage;

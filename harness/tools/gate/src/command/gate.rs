@@ -13,19 +13,19 @@ use crate::gate::{
 use clap::builder::{EnumValueParser, StringValueParser};
 use clap::{Args, ValueEnum};
 use consensus_bench_data::machine;
-use consensus_bench_data::output::{note, report_error, say, with_own_command};
 use consensus_bench_data::plan::{Plan, Plans};
 use consensus_bench_data::scenario::{self, ScenarioError, StorageConfig, TransportKind};
-use consensus_bench_data::store::{Store, git_commit};
 use consensus_bench_load::interrupt;
+use consensus_bench_process::output::{note, report_error, say, with_own_command};
 use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_store::{Store, git_commit};
 
 use crate::policy::{Shard, workspace_policy};
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
 use consensus_bench_command::{help, step_line};
-use consensus_bench_data::exit::record_violation;
 use consensus_bench_explore::with_watchdog;
+use consensus_bench_process::exit::record_violation;
 use consensus_bench_profile::stack_of_thread;
 use consensus_bench_run::place::{is_program, typed_arguments};
 

@@ -6,7 +6,7 @@ pub mod gate;
 pub mod prove;
 
 use consensus_bench_command::exit_codes;
-use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE, exit_code_of_file};
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE, exit_code_of_file};
 
 use crate::gate::output::OutputError;
 use crate::gate::{CoverageError, GateError, ProveError};

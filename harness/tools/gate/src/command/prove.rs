@@ -6,10 +6,10 @@ use crate::gate::output::{ProofFormat, render_proof, write_proof};
 use crate::gate::{Patch, ProofVerdict, ProveOptions, SCHEDULES, prove};
 use clap::Args;
 use clap::builder::StringValueParser;
-use consensus_bench_data::exit::record_violation;
-use consensus_bench_data::named_manifests;
-use consensus_bench_data::output::{note, report_error, say};
 use consensus_bench_load::interrupt;
+use consensus_bench_process::exit::record_violation;
+use consensus_bench_process::named_manifests;
+use consensus_bench_process::output::{note, report_error, say};
 use consensus_bench_run::suite::Suite;
 
 use super::gate::{OutputFile, prepare_outputs};

@@ -5,9 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use consensus_bench_data::metric;
-use consensus_bench_data::output::printable;
-use consensus_bench_data::text;
+use consensus_bench_data::escape::printable;
+use consensus_bench_data::{metric, text};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use toml::Spanned;
@@ -349,7 +348,8 @@ impl KnownFinding {
     }
 }
 
-fn violation_of(finding: &Finding) -> &str {
+/// Returns the violation of a finding as an acceptance quotes it.
+pub(super) fn violation_of(finding: &Finding) -> &str {
     let reason = finding.reason.as_deref().unwrap_or_default();
     reason.split(STORY_MARKER).next().and_then(|said| said.split("; ").next()).unwrap_or_default()
 }

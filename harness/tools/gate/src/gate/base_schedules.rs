@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::child::{ChildError, QUICK, ask, run_for_answer};
 use consensus_bench_explore::Violation;
 use consensus_bench_paired::request::ChildRequest;
+use consensus_bench_process::child::{ChildError, QUICK, ask, run_for_answer};
 use serde::Deserialize;
 
 use super::batch::Batch;

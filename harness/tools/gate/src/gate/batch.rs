@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use consensus_bench_data::child::{ChildError, ask_within};
 use consensus_bench_explore::{
     self as explore, ExploreError, ScheduleParameters, ScheduleSeries, Search, Survey, SweepOptions,
 };
 use consensus_bench_paired::request::{ChildRequest, Schedules};
+use consensus_bench_process::child::{ChildError, ask_within};
 use consensus_bench_run::suite::Registration;
 use protocol_core::{LaunchError, Settings};
 use serde::{Deserialize, Serialize};

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use consensus_bench_data::store::Store;
 use consensus_bench_data::text;
+use consensus_bench_store::Store;
 
 use super::error::GateError;
 use super::options::{GateOptions, HEAD};

@@ -6,11 +6,11 @@ mod lines;
 
 use std::path::PathBuf;
 
-use consensus_bench_data::child::ChildError;
-use consensus_bench_data::exit::{EXIT_TOOL, EXIT_UNCHECKED, EXIT_USAGE};
-use consensus_bench_data::store::Store;
 use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
+use consensus_bench_process::child::ChildError;
+use consensus_bench_process::exit::{EXIT_TOOL, EXIT_UNCHECKED, EXIT_USAGE};
 use consensus_bench_run::suite::Registration;
+use consensus_bench_store::Store;
 use protocol_core::LaunchError;
 use thiserror::Error;
 

@@ -2,14 +2,14 @@
 
 use std::path::PathBuf;
 
-use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE, exit_code_of, exit_code_of_file};
 use consensus_bench_data::files::FileError;
 use consensus_bench_data::scenario::ScenarioError;
-use consensus_bench_data::store::StoreError;
 use consensus_bench_explore::ExploreError;
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
 use consensus_bench_paired::PairError;
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE, exit_code_of_file};
 use consensus_bench_run::suite::SuiteError;
+use consensus_bench_store::{StoreError, exit_code_of};
 use thiserror::Error;
 
 use super::instructions_error::InstructionsError;

@@ -10,9 +10,9 @@ use consensus_bench_data::files::FileError;
 use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::{Metric, Outcome};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::store::{Store, StoreError};
 use consensus_bench_profile::{causes_in_workload, has_causes};
 use consensus_bench_run::suite::Suite;
+use consensus_bench_store::{Store, StoreError};
 
 use super::counting::{Counts, counted_plans, reason_not_countable, reason_not_simulated, runnable_plans};
 use super::error::GateError;
@@ -354,15 +354,12 @@ fn was_never_counted(row: &str, reference: &ExactValues) -> bool {
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
-    use std::path::Path;
-
-    use consensus_bench_data::files::{SAMPLE, parse_results};
 
     use super::*;
 
     #[test]
     fn old_scenario_failure_warns_and_new_failure_blocks() {
-        let mut failed = parse_results(Path::new("sample"), SAMPLE).unwrap().rows.remove(0);
+        let mut failed = consensus_bench_data::files::sample_run().rows.remove(0);
         failed.outcome = Outcome::Failed { reason: "a replica is behind".into() };
         let (own, other) = (row_of(&failed), format!("other/{}", failed.protocol));
         let counted = Counts::from(vec![failed]);

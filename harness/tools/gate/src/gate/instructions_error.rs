@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use consensus_bench_data::child::ChildError;
+use consensus_bench_process::child::ChildError;
 use thiserror::Error;
 
 /// The message for a missing valgrind, with the remedy.

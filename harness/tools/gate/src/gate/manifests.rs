@@ -3,8 +3,8 @@
 
 use std::path::Path;
 
-use consensus_bench_data::named_manifests::{self, NamedManifest};
 use consensus_bench_load::interrupt;
+use consensus_bench_process::named_manifests::{self, NamedManifest};
 use consensus_bench_run::manifests::read;
 
 use super::source::{Repository, SourceError};

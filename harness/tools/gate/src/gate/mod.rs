@@ -47,7 +47,7 @@ mod workloads;
 pub use crate::policy::row;
 pub use crate::{policy, report};
 pub use batch::run_schedules;
-pub use consensus_bench_data::output::as_typed;
+pub use consensus_bench_data::escape::as_typed;
 pub use consensus_bench_paired::PAIRED_METRICS;
 pub use counting::{Counts, built_in_plans, count_rows, counted_plans, reason_not_countable};
 pub(crate) use coverage::{CoverageError, measure_coverage};
@@ -56,10 +56,9 @@ pub use exact::judge_counts;
 pub(crate) use named::compare_programs_on;
 pub use named::{false_verdicts, run_named_pair};
 pub use options::{GateOptions, head_target};
-pub use paired::are_stripped_identical;
 pub use paired::judging::recorded_findings;
 pub use paired::rows::CLIENTS;
-pub use paired::{ProgramComparison, judge_programs};
+pub use paired::{ProgramComparison, are_stripped_identical, judge_programs};
 pub use prove::{
     Conformance, FailedTest, Library, PROOF_SCHEMA_VERSION, Patch, PatchError, Proof, ProofVerdict,
     ProveError, ProveOptions, SCHEDULES, prove,

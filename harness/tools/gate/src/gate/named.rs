@@ -103,17 +103,16 @@ pub fn false_verdicts(
     policy: &PairedPolicy,
     (rounds, comparisons): (usize, usize),
     progress: impl Fn(&str),
-) -> Result<usize, String> {
-    let mut whole = Policy::shipped().map_err(|error| error.to_string())?;
+) -> anyhow::Result<usize> {
+    let mut whole = Policy::shipped()?;
     (whole.paired, whole.rules) = (policy.clone(), Vec::new());
-    let itself = std::env::current_exe().map_err(|error| error.to_string())?;
+    let itself = std::env::current_exe()?;
     let mut specs =
         Vec::from_iter(closed_loop(&ProtocolSides::within(&itself, [server; 2], &whole), scenario));
     let plan =
         sampling_plan(policy, USUAL_SEED).adapted_to_servers(&mut specs, |_| is_server(&*server.protocol));
     let Some(spec) = specs.first() else { return Ok(0) };
-    let recorded =
-        record_rounds(spec, &plan, &[0.0; COPY + 1], rounds, progress).map_err(|error| error.to_string())?;
+    let recorded = record_rounds(spec, &plan, &[0.0; COPY + 1], rounds, progress)?;
     let mut drawn = Vec::from_iter(
         recorded.into_iter().map(|round| Vec::from_iter(round.into_iter().map(Readings::from))),
     );

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use consensus_bench_data::store::Store;
+use consensus_bench_store::Store;
 
 use crate::policy::Policy;
 use crate::report::Tier;

@@ -10,16 +10,16 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
-use consensus_bench_data::child::{QUICK, output_of};
-use consensus_bench_data::named_manifests;
 use consensus_bench_data::scenario::USUAL_SEED;
-use consensus_bench_data::store::write_stripped;
 use consensus_bench_paired::{
     PAIRED_METRICS, PairError, PairedComparison, PairedResult, SideSetup, run_comparisons,
 };
+use consensus_bench_process::child::{QUICK, output_of};
+use consensus_bench_process::named_manifests;
 use consensus_bench_profile::find_causes;
 use consensus_bench_run::place::{is_program, is_server};
 use consensus_bench_run::suite::Registration;
+use consensus_bench_store::write_stripped;
 use serde::Deserialize;
 
 use self::judging::{ComparisonOutcome, first_failure, outcome_of};

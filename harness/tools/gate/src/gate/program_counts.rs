@@ -6,12 +6,12 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use consensus_bench_compare::row_of;
-use consensus_bench_data::child::{QUICK, output_of};
 use consensus_bench_data::files;
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::Row;
 use consensus_bench_paired::workloads::outcomes_of;
+use consensus_bench_process::child::{QUICK, output_of};
 use consensus_bench_run::workloads::Workload;
 
 use super::counting::Counts;

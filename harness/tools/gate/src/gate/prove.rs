@@ -12,13 +12,14 @@ mod verdict;
 
 use std::path::PathBuf;
 
-use consensus_bench_data::child::ChildError;
-use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE};
+use consensus_bench_data::escape::printable;
 use consensus_bench_data::machine;
-use consensus_bench_data::output::{printable, with_own_command};
-use consensus_bench_data::store::Store;
 use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
+use consensus_bench_process::child::ChildError;
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE};
+use consensus_bench_process::output::with_own_command;
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
+use consensus_bench_store::Store;
 use protocol_core::{LaunchError, Order};
 use thiserror::Error;
 

@@ -3,16 +3,16 @@
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use consensus_bench_data::exit::EXIT_BASELINE;
 use consensus_bench_data::machine;
-use consensus_bench_data::output::with_own_command;
 use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::store::Store;
 use consensus_bench_explore::{FINDINGS, Hang};
 use consensus_bench_load::interrupt;
+use consensus_bench_process::exit::EXIT_BASELINE;
+use consensus_bench_process::output::with_own_command;
 use consensus_bench_run::admission::jobs_of;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
+use consensus_bench_store::Store;
 
 use super::accepted::{self, Acceptances};
 use super::counting::counted_plans;

@@ -4,14 +4,16 @@ use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use consensus_bench_data::caller::folder_of_caller;
-use consensus_bench_data::output::{as_typed, printable, report_error};
-use consensus_bench_data::store::Store;
+use consensus_bench_data::escape::{as_typed, printable};
 use consensus_bench_explore::{Case, EXTENSION, Explained, Hang, Search, ShrinkLimits, Survey, Violation};
 use consensus_bench_load::interrupt;
+use consensus_bench_process::caller::folder_of_caller;
+use consensus_bench_process::output::report_error;
 use consensus_bench_run::run::{stoppable, uninterrupted};
 use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_store::Store;
 
+use super::accepted::violation_of;
 use super::tiers::{as_known, is_certain_violation};
 use crate::policy::project_folder;
 use crate::report::{Finding, FindingVerdict, STORY_MARKER, VerdictEffect};
@@ -75,7 +77,7 @@ pub(super) fn replay_committed(
         replayed.findings.push(if is_known {
             as_known(found)
         } else {
-            with_story(found, story_lines(&explained))
+            with_story(found, name, &explained, Vec::new())
         });
     }
     if !others.is_empty() {
@@ -159,7 +161,7 @@ pub(super) fn explain_finding(
         Some((explained, files))
     };
     match stoppable(None, || uninterrupted(explain)) {
-        Ok(Some((explained, files))) => with_story(finding, [story_lines(&explained), files].concat()),
+        Ok(Some((explained, files))) => with_story(finding, search.name, &explained, files),
         _ => finding,
     }
 }
@@ -179,7 +181,7 @@ pub(super) fn hang_finding(hang: &Hang, folder: &Path, effect: VerdictEffect) ->
         &command,
         effect,
     )?;
-    Some(with_story(finding, [vec![hang.violation.to_string()], files].concat()))
+    Some(with_lines(finding, [vec![format!("{name} failed: {}.", hang.violation.what)], files].concat()))
 }
 
 /// Returns the lines that name the files of a finding, and the command that keeps it.
@@ -190,7 +192,7 @@ fn describe_files(schedule: &Path, diagram: Option<&Path>) -> Vec<String> {
     );
     let diagram = diagram.map(|diagram| format!("diagram: {}", format_relative_path(diagram)));
     let keep = format!("to keep it as a regression test: mkdir -p {kept} && cp {schedule} {kept}");
-    [String::new(), format!("schedule: {schedule}")].into_iter().chain(diagram).chain([keep]).collect()
+    [format!("schedule: {schedule}")].into_iter().chain(diagram).chain([keep]).collect()
 }
 
 /// Returns a path as it is typed in the caller's folder.
@@ -198,11 +200,14 @@ fn format_relative_path(path: &Path) -> String {
     as_typed(&path.strip_prefix(folder_of_caller()).unwrap_or(path).to_string_lossy())
 }
 
-fn story_lines(explained: &Explained) -> Vec<String> {
-    explained.violations.iter().take(1).map(Violation::to_string).chain(explained.story()).collect()
+/// Adds the headline and the story to a finding. The violation follows them as an acceptance has to quote it.
+fn with_story(finding: Finding, protocol: &str, explained: &Explained, files: Vec<String>) -> Finding {
+    let story = explained.headline(protocol).into_iter().chain(explained.story());
+    let violation = format!("violation: {}", violation_of(&finding));
+    with_lines(finding, story.chain([String::new(), violation]).chain(files).collect())
 }
 
-fn with_story(mut finding: Finding, lines: Vec<String>) -> Finding {
+fn with_lines(mut finding: Finding, lines: Vec<String>) -> Finding {
     finding.reason.get_or_insert_default().extend([STORY_MARKER, &lines.join("\n")]);
     finding
 }

@@ -7,11 +7,12 @@ use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use consensus_bench_data::caller::folder_of_caller;
-use consensus_bench_data::named_manifests::NamedManifest;
-use consensus_bench_data::output::{as_typed, note};
-use consensus_bench_data::store::Store;
+use consensus_bench_data::escape::as_typed;
 use consensus_bench_load::interrupt;
+use consensus_bench_process::caller::folder_of_caller;
+use consensus_bench_process::named_manifests::NamedManifest;
+use consensus_bench_process::output::note;
+use consensus_bench_store::Store;
 
 use super::commits::Commits;
 use super::error::GateError;

@@ -15,7 +15,7 @@ mod toolchain;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use consensus_bench_data::store::Store;
+use consensus_bench_store::Store;
 use thiserror::Error;
 
 use self::git::{entries, git, stdout_text};

@@ -5,9 +5,8 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use consensus_bench_compare::row_of;
-use consensus_bench_data::results::{Better, Metric, Outcome};
+use consensus_bench_data::results::{Better, Metric, Outcome, reason_not_to_compare};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::store::reason_not_to_compare;
 use consensus_bench_data::threshold::{ThresholdOutcome, kept};
 use consensus_bench_load::progress::Progress;
 use consensus_bench_run::admission::jobs_of;
@@ -178,7 +177,6 @@ mod tests {
     use consensus_bench_data::files;
     use consensus_bench_data::metric::Key;
     use consensus_bench_data::results::Class;
-    use consensus_bench_data::row::Run;
 
     use super::*;
 
@@ -186,7 +184,7 @@ mod tests {
 
     /// Returns a row with two metrics, one of which has a threshold.
     fn result(protocol: &str, value: f64, lower: f64, upper: f64) -> Row {
-        let run: Run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
+        let run = files::sample_run();
         let mut result = run.rows[0].clone();
         result.protocol = protocol.into();
         (result.outcome, result.disturbed) = (Outcome::Completed, Vec::new());

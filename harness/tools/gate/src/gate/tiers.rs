@@ -6,9 +6,9 @@ use std::fmt::Display;
 use std::time::Instant;
 
 use consensus_bench_compare::ExactValues;
-use consensus_bench_data::store::Store;
 use consensus_bench_explore::Promise;
 use consensus_bench_run::suite::Suite;
+use consensus_bench_store::Store;
 
 use super::accepted::Acceptances;
 use super::error::GateError;

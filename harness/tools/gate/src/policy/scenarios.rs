@@ -45,7 +45,6 @@ impl Policy {
         let own = self.own_plans()?;
         known.all.retain(|plan| !own.contains_key(&plan.name));
         known.all.splice(0..0, own.values().map(|(_, plan)| plan.clone()));
-        known.hints.clear();
         let named =
             |name: &String| own.get(name).map_or_else(|| known.take(name), |(_, plan)| Ok(plan.clone()));
         names.iter().filter(|name| *name != PATHS_NAME || own.contains_key(*name)).map(named).collect()

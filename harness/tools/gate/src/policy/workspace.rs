@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use consensus_bench_data::caller::folder_of_caller;
-use consensus_bench_data::store::Store;
+use consensus_bench_process::caller::folder_of_caller;
+use consensus_bench_store::Store;
 
 use super::{Policy, PolicyError};
 

@@ -201,12 +201,10 @@ fn format_lifetime(entry: &Summary, now_ms: i64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
 
     use crate::{EntryId, ExportFormat, Filter, Retention};
     use consensus_bench_data::files;
     use consensus_bench_data::results::Outcome;
-    use consensus_bench_data::row::Run;
 
     use super::*;
 
@@ -215,7 +213,7 @@ mod tests {
 
     /// Returns a history with an entry of every kind, recorded a minute apart.
     fn history(folder: &tempfile::TempDir) -> History {
-        let mut run: Run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
+        let mut run = files::sample_run();
         let (raft, openraft) = (run.rows[0].clone(), run.rows[1].clone());
         let mut disturbed = raft.clone();
         disturbed.disturbed = vec!["run delay 3.1 % of wall time".into()];

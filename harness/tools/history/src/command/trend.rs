@@ -5,7 +5,7 @@ use crate::{
     Observation, SeriesOptions, Trend, Trends, drifts,
 };
 use consensus_bench_compare::same_scenario;
-use consensus_bench_data::output::say;
+use consensus_bench_process::output::say;
 use consensus_bench_stats::median;
 use consensus_bench_table::Table;
 use consensus_bench_table::quantity::{self, NOTHING};

@@ -37,7 +37,9 @@ fn a_file_that_is_not_a_history_is_refused_and_left_as_it_is() {
 fn damaged_history_is_reported() {
     let store = TempStore::new();
     let mut history = store.open();
-    history.record(&run(), &result_of("raft-rs", "high_load", 5e6), &Retention::default()).unwrap();
+    history
+        .record(&files::sample_run(), &result_of("raft-rs", "high_load", 5e6), &Retention::default())
+        .unwrap();
     drop(history);
     let mut bytes = std::fs::read(store.path()).unwrap();
     // Overwrite all pages but the first, which identifies the file as a database.
@@ -59,7 +61,7 @@ fn an_empty_file_is_a_history_without_entries() {
 fn concurrent_writers_lose_no_entry() {
     let store = TempStore::new();
     let (writers, entries) = (6, 5);
-    let (run, result) = (run(), result_of("raft-rs", "high_load", 5e6));
+    let (run, result) = (files::sample_run(), result_of("raft-rs", "high_load", 5e6));
     let start = std::sync::Barrier::new(writers);
     std::thread::scope(|scope| {
         for _ in 0..writers {

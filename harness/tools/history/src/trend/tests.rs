@@ -1,9 +1,7 @@
-use std::path::Path;
-
 use consensus_bench_data::files;
 use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::{Class, Metric, Outcome};
-use consensus_bench_data::row::{Row, Run};
+use consensus_bench_data::row::Row;
 
 use super::*;
 use crate::{Filter, History, Retention, SeriesOptions};
@@ -11,13 +9,9 @@ use crate::{Filter, History, Retention, SeriesOptions};
 const P99: &str = "response_ns_p99";
 const COUNT: &str = "messages_per_commit";
 
-fn run() -> Run {
-    files::parse_results(Path::new("sample"), files::SAMPLE).unwrap()
-}
-
 /// Returns a result with a time, an exact count and no other metrics.
 fn result(p99_ns: f64, count: f64) -> Row {
-    let mut result = run().rows.remove(0);
+    let mut result = files::sample_run().rows.remove(0);
     let p99 = Metric { value: p99_ns, ..result.metric(&Key::parse(P99)).unwrap().clone() };
     let exact = Metric {
         key: Key::parse(COUNT),
@@ -47,7 +41,7 @@ impl Recorder {
     /// Records a result from the given machine, a minute after the previous one. The commit is named after its sequence
     /// number.
     fn record(&mut self, fingerprint: &str, row: &Row) {
-        let mut run = run();
+        let mut run = files::sample_run();
         run.manifest.machine.fingerprint = fingerprint.into();
         run.manifest.commit = Some(format!("c{}", self.recorded));
         run.run_id = format!("run-{}", self.recorded);

@@ -2,10 +2,10 @@
 
 use crate::accuracy::{AccuracyError, AccuracyFinding, experiments, format_checks};
 use clap::Args;
-use consensus_bench_data::exit::{EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_data::machine::file_system::log_folder;
-use consensus_bench_data::output::{note, say};
 use consensus_bench_load::interrupt;
+use consensus_bench_process::exit::{EXIT_OK, EXIT_REGRESSION};
+use consensus_bench_process::output::{note, say};
 
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::{settings, step_line};

@@ -10,11 +10,11 @@ use crate::expectation::{
 };
 use clap::Args;
 use clap::builder::StringValueParser;
-use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::machine;
-use consensus_bench_data::output::{note, say};
-use consensus_bench_data::store::Store;
+use consensus_bench_process::exit::EXIT_OK;
+use consensus_bench_process::output::{note, say};
 use consensus_bench_run::suite::Suite;
+use consensus_bench_store::Store;
 use consensus_bench_table::{Table, quantity};
 use serde_json::json;
 

@@ -7,7 +7,7 @@ pub mod quorums;
 pub mod validate;
 
 use consensus_bench_command::exit_codes;
-use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_USAGE};
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_USAGE};
 
 use crate::model::{FitError, PredictError};
 use crate::quorum_choice::QuorumError;

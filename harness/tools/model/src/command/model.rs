@@ -13,12 +13,13 @@ use crate::model::{
     Surroundings, deployed_text, file, predictions,
 };
 use clap::Args;
-use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::escape::printable;
 use consensus_bench_data::files::{FileError, file_name};
 use consensus_bench_data::machine;
-use consensus_bench_data::output::{note, printable, say};
 use consensus_bench_data::plan::Deployment;
 use consensus_bench_data::row::Run;
+use consensus_bench_process::exit::EXIT_OK;
+use consensus_bench_process::output::{note, say};
 use consensus_bench_run::reading::names_in_modes;
 use consensus_bench_run::run::RunError;
 use consensus_bench_run::suite::{Registration, Suite};

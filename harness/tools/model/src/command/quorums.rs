@@ -6,9 +6,9 @@ use crate::quorum_choice::{
     Choice, MeasuredLatency, QuorumError, QuorumRanking, Wishes, at_replicas, rank, text, verify,
 };
 use clap::Args;
-use consensus_bench_data::exit::EXIT_OK;
-use consensus_bench_data::output::say;
 use consensus_bench_data::topology;
+use consensus_bench_process::exit::EXIT_OK;
+use consensus_bench_process::output::say;
 use consensus_bench_run::suite::{Registration, Suite};
 use protocol_core::{Settings, SimulationSpec, check_size};
 use serde_json::json;

@@ -7,13 +7,13 @@ use crate::calibration::{self, costs_path, read_for};
 use crate::validate::{Validation, ValidationEffort, ValidationLoad, loads, markdown, text, validate};
 use clap::builder::StringValueParser;
 use clap::{Args, ValueEnum};
-use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::Document;
 use consensus_bench_data::machine;
-use consensus_bench_data::output::{note, say};
-use consensus_bench_data::store::Store;
 use consensus_bench_load::interrupt;
+use consensus_bench_process::exit::EXIT_OK;
+use consensus_bench_process::output::{note, say};
 use consensus_bench_run::suite::Suite;
+use consensus_bench_store::Store;
 
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::{Trimmed, empty_if_all};

@@ -1,6 +1,6 @@
 //! Doubles one of the benchmark's knobs in a job.
 
-use consensus_bench_data::plan::Work;
+use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::results::Knob;
 use consensus_bench_data::scenario::Phase;
 use consensus_bench_data::summary::fixed_commands;
@@ -11,28 +11,28 @@ const COMPACTION_SETTING: &str = "compaction_mib";
 
 /// Returns the job with this knob doubled, or `None` if the job does not have the knob.
 pub(super) fn with_knob_doubled(job: &Job, knob: Knob) -> Option<Job> {
-    let mut other = job.clone();
+    let (mut plan, mut settings) = (job.plan.clone(), job.settings.clone());
     match knob {
-        Knob::FaultLength => double_faults(&mut other),
-        Knob::Rate => double_rate(&mut other),
+        Knob::FaultLength => double_faults(&mut plan),
+        Knob::Rate => double_rate(&mut plan),
         Knob::Timeout if !has_timeout(&job.plan.work) => {}
-        Knob::Timeout => other.plan.timeout_ms *= 2.0,
-        Knob::Duration => double_duration(&mut other),
+        Knob::Timeout => plan.timeout_ms *= 2.0,
+        Knob::Duration => double_duration(&mut plan),
         // A long-life run keeps its log in memory and compacts it by taking snapshots.
         Knob::Compaction if matches!(job.plan.work, Work::LongLife(_)) => {
             let tunables = job.protocol.descriptor().tunables;
             let interval = tunables.iter().find(|one| one.role == protocol_core::Role::SnapshotInterval)?;
-            *other.settings.entry(interval.name.into()).or_insert(interval.default) *= 2.0;
+            *settings.entry(interval.name.into()).or_insert(interval.default) *= 2.0;
         }
         Knob::Compaction => {
             let tunable =
                 job.protocol.descriptor().tunables.iter().find(|one| one.name == COMPACTION_SETTING)?;
-            *other.settings.entry(COMPACTION_SETTING.into()).or_insert(tunable.default) *= 2.0;
+            *settings.entry(COMPACTION_SETTING.into()).or_insert(tunable.default) *= 2.0;
         }
         _ => {}
     }
-    let is_same = other.plan == job.plan && other.settings == job.settings;
-    (!is_same).then_some(other)
+    let is_same = plan == job.plan && settings == job.settings;
+    (!is_same).then(|| Job { settings, ..job.with_plan(plan) })
 }
 
 /// Returns whether the scenario's timeout applies to any client of this work.
@@ -45,16 +45,16 @@ fn has_timeout(work: &Work) -> bool {
     }
 }
 
-/// Returns the phases that the job runs.
-fn phases_mut(job: &mut Job) -> &mut [Phase] {
-    if job.plan.work.needs_phases() { &mut job.plan.phases } else { &mut [] }
+/// Returns the phases that the plan runs.
+fn phases_mut(plan: &mut Plan) -> &mut [Phase] {
+    if plan.work.needs_phases() { &mut plan.phases } else { &mut [] }
 }
 
-fn double_faults(job: &mut Job) {
-    if job.plan.work.events().all(|event| event.procedure().is_some()) {
+fn double_faults(plan: &mut Plan) {
+    if plan.work.events().all(|event| event.procedure().is_some()) {
         return;
     }
-    if let Work::Events { load, faults, timeline } = &mut job.plan.work {
+    if let Work::Events { load, faults, timeline } = &mut plan.work {
         load.for_s *= 2.0;
         // Events of a timeline keep their order and their overlaps.
         for event in faults.iter_mut().chain(timeline) {
@@ -67,11 +67,11 @@ fn double_requests(phase: &mut Phase) {
     phase.requests = phase.requests.map(|requests| 2 * requests);
 }
 
-fn double_rate(job: &mut Job) {
-    match &mut job.plan.work {
+fn double_rate(plan: &mut Plan) {
+    match &mut plan.work {
         Work::Events { load, .. } => load.rate_per_s *= 2.0,
         Work::Throughput(search) => search.start_per_s = search.highest_per_s.min(2.0 * search.start_per_s),
-        Work::Exact(plan) => plan.rates_per_s.iter_mut().for_each(|rate_per_s| *rate_per_s *= 2.0),
+        Work::Exact(exact) => exact.rates_per_s.iter_mut().for_each(|rate_per_s| *rate_per_s *= 2.0),
         Work::Load
         | Work::Latency
         | Work::Resources
@@ -80,26 +80,26 @@ fn double_rate(job: &mut Job) {
         | Work::LongLife(_)
         | Work::FixedWork(_) => {}
     }
-    for phase in phases_mut(job) {
+    for phase in phases_mut(plan) {
         phase.rate_per_s *= 2.0;
         phase.ramp.iter_mut().for_each(|ramp| ramp.increment_per_s *= 2.0);
         double_requests(phase);
     }
 }
 
-fn double_duration(job: &mut Job) {
+fn double_duration(plan: &mut Plan) {
     let double = |times: [&mut f64; 2]| times.into_iter().for_each(|seconds| *seconds *= 2.0);
-    match &mut job.plan.work {
+    match &mut plan.work {
         Work::Events { load, .. } => double([&mut load.before_s, &mut load.after_s]),
         Work::Throughput(search) => double([&mut search.probe_s, &mut search.confirm_s]),
         Work::Scalability(sweep) => sweep.round_s *= 2.0,
-        Work::Exact(plan) => plan.commits *= 2,
+        Work::Exact(exact) => exact.commits *= 2,
         Work::FixedWork(work) => {
             (work.commands, work.limit_s) = (Some(2 * fixed_commands(*work)), 2.0 * work.limit_s)
         }
         Work::Load | Work::Latency | Work::Resources | Work::Groups { .. } | Work::LongLife(_) => {}
     }
-    for phase in phases_mut(job) {
+    for phase in phases_mut(plan) {
         phase.duration_s *= 2.0;
         double_requests(phase);
     }
@@ -107,7 +107,7 @@ fn double_duration(job: &mut Job) {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::plan::{Plan, Plans, disk_faults};
+    use consensus_bench_data::plan::{Plans, disk_faults};
     use consensus_bench_data::scenario::{ExactPlan, KneeSearch, Sweep};
     use consensus_bench_run::run::Limits;
     use consensus_bench_run::settle::job_of;
@@ -144,7 +144,7 @@ mod tests {
         ];
         for (work, expected) in cases {
             let mut job = job_of(Suite::default().get("reference").unwrap(), &phases, Limits::default());
-            job.plan.work = work;
+            job = job.with_plan(Plan { work, ..job.plan.clone() });
             let knobs = Knob::ALL.into_iter().filter(|&knob| with_knob_doubled(&job, knob).is_some());
             assert_eq!(Vec::from_iter(knobs), expected, "{:?}", job.plan.work);
         }

@@ -67,9 +67,7 @@ fn predict(place: &PlaceModel, replicas: usize, load: ModelledLoad) -> Predictio
 
 #[test]
 fn mixed_machines_are_refused_and_mixed_commits_are_noted() {
-    let mut run =
-        consensus_bench_data::files::parse_results(Path::new("sample"), consensus_bench_data::files::SAMPLE)
-            .unwrap();
+    let mut run = consensus_bench_data::files::sample_run();
     run.rows[0].plan.phases.iter_mut().for_each(|phase| phase.ramp = None);
     let mut other = run.clone();
     let fit = |other: &Run| Model::fit("raft-rs", &[run.clone(), other.clone()]);

@@ -2,10 +2,10 @@
 
 use consensus_bench_advise::advice::is_defect;
 use consensus_bench_advise::measured::{change_in_words, describe_trade_off, is_from_trial, is_measured};
-use consensus_bench_data::findings::DEPLOYMENT_RULES;
 use consensus_bench_data::metric::{self, Key, Kind};
-use consensus_bench_data::output::with_own_command;
-use consensus_bench_data::results::{Confidence, Effect, Evidence, Recommendation, Status};
+use consensus_bench_data::results::{Effect, Evidence, Recommendation, Status};
+use consensus_bench_process::output::with_own_command;
+use consensus_bench_run::findings::DEPLOYMENT_RULES;
 use consensus_bench_table::quantity;
 use maud::{Markup, html};
 
@@ -94,7 +94,7 @@ fn render_recommendation(one: &Recommendation, links: &LinkTargets) -> Markup {
                 span.warn { "Disturbed in " (blocks) " of its blocks: " (reason) "." } " "
             }
             span.muted {
-                "Cause: " (describe_confidence(one.confidence)) " (rule " code { (one.rule) }
+                "Cause: " (consensus_bench_advise::text::describe_confidence(one.confidence)) " (rule " code { (one.rule) }
                 ")."
             }
         }
@@ -158,13 +158,5 @@ fn render_status(status: &Status) -> Markup {
         Status::Refused { reason } => {
             html! { span.bad { "✗ tested: refused" } ": " (reason) "." }
         }
-    }
-}
-
-fn describe_confidence(confidence: Confidence) -> &'static str {
-    match confidence {
-        Confidence::Low => "one of several possible causes",
-        Confidence::Medium => "likely",
-        Confidence::High => "the only explanation of the numbers",
     }
 }

@@ -1,7 +1,7 @@
 //! The sections of the page that shows whether the head is worse than the base.
 
 use consensus_bench_compare::answer::Answer;
-use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION};
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION};
 use maud::{Markup, html};
 
 use super::verdict::{Conclusion, Judgement, class_of, marked_cell};

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use consensus_bench_compare::{ComparedMetric, ComparedRow, Comparison, JudgedComparison, Verdict};
-use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
 use consensus_bench_data::results::{Class, Manifest};
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
 use consensus_bench_table::{Cell, Table, quantity};
 use maud::{Markup, html};
 

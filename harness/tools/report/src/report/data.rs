@@ -1,6 +1,6 @@
 //! Exports the data of every chart for other tools: CSV with a line for each point, and JSON with everything.
 
-use consensus_bench_data::output::for_spreadsheets;
+use consensus_bench_data::escape::for_spreadsheets;
 
 use super::charts::chart::{Card, ChartData, View};
 use super::charts::{cards, svg::shown};

@@ -1,6 +1,6 @@
 //! The charts on the page: a card for each question, with its views, its legend and a table of its values.
 
-use consensus_bench_data::output::with_own_command;
+use consensus_bench_process::output::with_own_command;
 use consensus_bench_table::Table;
 use maud::{Markup, html};
 

@@ -11,13 +11,13 @@ use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::metric;
 use consensus_bench_data::results::{Advice, Ranking};
 use consensus_bench_data::row::{Row, Run};
-use consensus_bench_data::store::{NamedRuns, Store, StoreError};
 use consensus_bench_history::{
     AllSeries, DEFAULT_SIGNIFICANCE, History, HistoryError, SeriesOptions, Trend, Trends,
 };
 use consensus_bench_profile::{FoundProfile, profiles_of};
 use consensus_bench_run::histogram_log::{self, MACHINE_TAG};
 use consensus_bench_run::measure::OF;
+use consensus_bench_store::{NamedRuns, Store, StoreError};
 use consensus_bench_table::{by_table, distinct, share_a_table, shows_numbers};
 use hdrhistogram::Histogram;
 

@@ -15,7 +15,7 @@ use super::summary::Lead;
 use super::verdict::Conclusion;
 use super::{advice, answer, figures, hosts, imports, overview, profiles, sheets, summary};
 
-const STYLE: &str = include_str!("report.css");
+pub(super) const STYLE: &str = concat!(include_str!("charts/chart.css"), include_str!("report.css"));
 const SCRIPT: &str = include_str!("report.js");
 
 /// The Content Security Policy, which allows only resources embedded in the page.

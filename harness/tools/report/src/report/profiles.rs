@@ -3,7 +3,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use consensus_bench_data::output::with_own_command;
+use consensus_bench_process::output::with_own_command;
 use consensus_bench_profile::{ComparedCost, CostChange, Difference, difference};
 use consensus_bench_table::{Cell, Table};
 use maud::{Markup, html};

@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 
 use consensus_bench_data::files::read_results;
 use consensus_bench_data::row::{Row, Run};
-use consensus_bench_data::store::Store;
 use consensus_bench_profile::{
     FoundProfile, Frame, ProfileFiles, ProfiledWorkload, Samples, Stack, attribute,
 };
+use consensus_bench_store::Store;
 
 use super::material::{Material, RunProfile};
 

@@ -1,11 +1,12 @@
 //! The terminal summary at the end of a run: the winners, their margins, the uncertainty, and the next steps.
 
 use consensus_bench_advise::measured::{change_in_words, describe_trade_off, is_measured, is_own_setting};
-use consensus_bench_data::output::{printable, with_own_command};
+use consensus_bench_data::escape::printable;
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{CommitRates, Recommendation, Status};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::threshold::ThresholdOutcome;
+use consensus_bench_process::output::with_own_command;
 use consensus_bench_stats::median;
 use consensus_bench_table::{quantity, wrapped};
 
@@ -35,7 +36,7 @@ const SPARKLINE_CHARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '�
 /// (<https://no-color.org>).
 pub fn colours() -> bool {
     let unwanted = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-    consensus_bench_data::output::Stream::Output.is_terminal() && !unwanted
+    consensus_bench_process::output::Stream::Output.is_terminal() && !unwanted
 }
 
 /// Colours text if colours are enabled. The words and symbols carry the same information without them.
@@ -290,23 +291,25 @@ fn problem_lines(material: &Material, protocols: &[ProtocolStory], paint: &Paint
         )),
     }
     if lines.is_empty() {
-        let verdicts = || protocols.iter().flat_map(|one| &one.targets.0).filter_map(|held| held.met);
-        return match (verdicts().count(), verdicts().filter(|met| *met != ThresholdOutcome::Yes).count()) {
-            (0, _) => Vec::new(),
-            (_, 0) => vec![String::new(), paint.good("  ✓ all targets that were measured are met")],
-            (all, open) => {
-                let of_all =
-                    protocols.iter().flat_map(|one| one.targets.0.iter().map(move |held| (one, held)));
-                let mut unsure = of_all.filter(|(_, held)| held.met == Some(ThresholdOutcome::Unknown));
-                let first =
-                    unsure.next().map(|(one, held)| format!(", such as {} of {}", held.target, one.protocol));
-                let text = format!(
-                    "? inconclusive: {open} of {all} targets{}; the report gives the causes",
-                    first.unwrap_or_default()
-                );
-                [String::new()].into_iter().chain(wrap_paragraph(&text, 2)).collect()
+        let targets = || protocols.iter().flat_map(|one| one.targets.0.iter().map(move |held| (one, held)));
+        let mut open = targets().filter(|(_, held)| held.met.is_some_and(|met| met != ThresholdOutcome::Yes));
+        let text = match (open.next(), open.count()) {
+            (None, _) if targets().all(|(_, held)| held.met.is_none()) => return Vec::new(),
+            (None, _) => {
+                return vec![String::new(), paint.good("  ✓ all targets that were measured are met")];
+            }
+            (Some((one, held)), others) => {
+                let others = match others {
+                    0 => String::new(),
+                    count => format!(" The report has {}.", quantity::counted(count, "more open target")),
+                };
+                format!(
+                    "? {}: this run can't tell whether it meets the target \"{}\".{others}",
+                    one.protocol, held.target
+                )
             }
         };
+        return [String::new()].into_iter().chain(wrap_paragraph(&text, 2)).collect();
     }
     std::iter::once(String::new())
         .chain(lines.into_iter().map(|line| if line.contains('✗') { paint.bad(&line) } else { line }))

@@ -8,14 +8,12 @@ use consensus_bench_data::results::{
     Advice, Analysis, Change, Confidence, Effect, Evidence, Outcome, Recommendation, Severity, Status,
 };
 use consensus_bench_data::row::Run;
-use consensus_bench_data::store::{NamedRuns, Store};
+use consensus_bench_store::{NamedRuns, Store};
 
 use super::identity::COLOURS;
 use super::material::{Material, RunProfile};
-use super::page::{MOST_BYTES, compare_page, page};
+use super::page::{MOST_BYTES, STYLE, compare_page, page};
 use super::samples;
-
-const STYLE: &str = include_str!("report.css");
 
 /// Returns the external addresses that the page would request. The namespaces of embedded pictures are not requests.
 fn external_urls(page: &str) -> Vec<String> {

@@ -1,7 +1,7 @@
 //! The verdict that is the title of a page that compares two sides, and the marks that tell single verdicts apart.
 
 use consensus_bench_compare::Verdict;
-use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION, EXIT_UNCHECKED, EXIT_UNSAFE};
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION, EXIT_UNCHECKED, EXIT_UNSAFE};
 use consensus_bench_table::{Cell, distinct, quantity};
 use maud::{Markup, html};
 

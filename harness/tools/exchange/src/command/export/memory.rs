@@ -108,7 +108,6 @@ fn entry_value(run: &Run, protocol: &str, rows: &[&Row]) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
 
     use consensus_bench_data::files;
 
@@ -116,7 +115,7 @@ mod tests {
 
     #[test]
     fn ttl_is_rounded_up_to_whole_seconds() {
-        let run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
+        let run = files::sample_run();
         let told = |keep_for| {
             let entries = entries(std::slice::from_ref(&run), "n", keep_for, &parse_renames(&[]).unwrap());
             entries[0]["ttl"].as_u64().unwrap()

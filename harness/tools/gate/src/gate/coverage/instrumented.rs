@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use consensus_bench_data::child::{TOOL_TIMEOUT, output_of};
+use consensus_bench_process::child::{TOOL_TIMEOUT, output_of};
 use tempfile::TempDir;
 
 use super::CoverageError;
@@ -124,7 +124,7 @@ fn unused<T>() {}
         let package = tempfile::tempdir().unwrap();
         let root = package.path().canonicalize().unwrap();
         let Some(tools) = LlvmTools::find(&root) else {
-            return eprintln!("skipped: {}", CoverageError::NoTools);
+            return skip::unavailable(CoverageError::NoTools);
         };
         let manifest = "[package]\nname = \"a\"\nedition = \"2021\"\n[[bin]]\nname = \"a\"\npath = \"a.rs\"\n[workspace]\n";
         for (file, text) in [("Cargo.toml", manifest), ("a.rs", SOURCE), ("build.rs", "fn main() {}")] {

@@ -5,7 +5,7 @@ use std::env::consts::ARCH;
 use std::process::Command;
 use std::sync::OnceLock;
 
-use consensus_bench_data::child::{QUICK, output_of};
+use consensus_bench_process::child::{QUICK, output_of};
 
 /// The variable that lets gungraun count at random addresses.
 const ALLOW_ASLR: (&str, &str) = ("GUNGRAUN_ALLOW_ASLR", "yes");

@@ -20,11 +20,11 @@ pub use program::count_work;
 pub use summary::{Per, WorkloadCounts};
 
 use consensus_bench_compare::ExactValues;
-use consensus_bench_data::child::{ChildError, QUICK, output_of};
-use consensus_bench_data::exit::EXIT_UNSAFE;
 use consensus_bench_data::metric::{Key, TOTAL_INSTRUCTIONS};
 use consensus_bench_data::results::Better;
 use consensus_bench_explore::check_determinism_of;
+use consensus_bench_process::child::{ChildError, QUICK, output_of};
+use consensus_bench_process::exit::EXIT_UNSAFE;
 use consensus_bench_run::place::is_program;
 use consensus_bench_run::suite::Suite;
 

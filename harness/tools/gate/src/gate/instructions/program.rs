@@ -5,9 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use consensus_bench_compare::ExactValues;
-use consensus_bench_data::child::{ChildError, QUICK, ask, ask_within};
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_paired::request::{ChildRequest, CountRequest};
+use consensus_bench_process::child::{ChildError, QUICK, ask, ask_within};
 use consensus_bench_run::run::{COUNTED_FUNCTION, CountedCommits, RunError, count_commits};
 use consensus_bench_run::suite::{Suite, SuiteError};
 use protocol_core::{LaunchError, Settings};

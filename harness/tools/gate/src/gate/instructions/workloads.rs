@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use consensus_bench_compare::ExactValues;
-use consensus_bench_data::child::{ChildError, ask_within};
 use consensus_bench_data::metric::TOTAL_INSTRUCTIONS;
 use consensus_bench_load::quantity::{count, in_unit};
 use consensus_bench_paired::SideSetup;
 use consensus_bench_paired::request::{ChildRequest, WorkloadsRequest};
 use consensus_bench_paired::workloads::{END_OF_WORKLOAD, SURVEY_TIMEOUT, survey};
+use consensus_bench_process::child::{ChildError, ask_within};
 use consensus_bench_profile::short_name;
 use consensus_bench_run::workloads::{METERED_FUNCTION, Workload, WorkloadOutcome};
 

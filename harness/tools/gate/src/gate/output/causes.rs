@@ -3,8 +3,8 @@
 
 use std::cmp::Ordering;
 
+use consensus_bench_data::escape::as_typed;
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::output::as_typed;
 use consensus_bench_run::workloads::{COUNTS, CodePath};
 use consensus_bench_table::quantity;
 
@@ -122,6 +122,16 @@ fn cause_rank(metric: &str) -> Option<usize> {
 impl Cause<'_> {
     fn line(&self) -> String {
         let first = self.findings[0];
+        if let Some(headline) = wording::headline_of_story(first) {
+            // The remark has the violation, the command that repeats it, and how the base compares.
+            let remark = wording::remark(first);
+            let repeat = remark.split_once("; ").map_or("", |(_, rest)| rest);
+            let others = match self.findings.len() - 1 {
+                0 => String::new(),
+                count => format!(" The gate found {}.", quantity::counted(count, "more failing schedule")),
+            };
+            return wording::sanitize(&format!("{headline}{others} To repeat it, run {repeat}"));
+        }
         let what = if self.tier == Tier::Safety { "schedule" } else { "value" };
         let cause = self.findings.iter().copied().min_by_key(|finding| explains_key(finding));
         let cause = cause.filter(|cause| explains_key(cause) < explains_key(first));

@@ -17,7 +17,7 @@ pub const LONGEST_COMMENT: usize = 60_000;
 const MAX_ROWS: usize = 100;
 
 /// The longest cell or note, in characters.
-const MAX_TEXT_CHARS: usize = 400;
+const MAX_TEXT_CHARS: usize = 500;
 
 /// The longest command, in bytes. A longer one is omitted, because a truncated command is useless.
 const MAX_COMMAND_BYTES: usize = 4_000;
@@ -250,9 +250,18 @@ fn cell(text: &str) -> Cell {
     shortened(text).into()
 }
 
-/// Escapes text so that Markdown shows it literally, on one line.
+/// Escapes text so that Markdown shows it literally, on one line. Commands between backticks become code.
 pub(super) fn text(text: &str) -> String {
-    markdown_text(&shortened(text))
+    let text = shortened(text);
+    let parts = Vec::from_iter(text.split('`'));
+    // A mention is escaped with backticks, which must not touch those of a command.
+    if parts.len() % 2 == 0 || text.contains("``") || text.contains("`@") {
+        return markdown_text(&text);
+    }
+    let shown = |(index, part): (usize, &&str)| {
+        if index % 2 == 0 { markdown_text(part) } else { format!("`{part}`") }
+    };
+    parts.iter().enumerate().map(shown).collect()
 }
 
 fn shortened(text: &str) -> String {
@@ -319,14 +328,6 @@ mod tests {
         read
     }
 
-    fn cut(text: &str) -> String {
-        let text = wording::sanitize(text);
-        match text.char_indices().nth(MAX_TEXT_CHARS) {
-            Some((at, _)) => format!("{}…", &text[..at]),
-            None => text,
-        }
-    }
-
     /// Checks that rows and metrics appear unchanged in the tables, in the right columns.
     fn check(report: &GateReport) -> Result<(), TestCaseError> {
         let source = markdown(report);
@@ -348,12 +349,9 @@ mod tests {
         for tier in &report.tiers {
             let (measured, counted): (Vec<&Finding>, Vec<&Finding>) =
                 wording::table_findings(tier).into_iter().partition(|finding| finding.shift.is_some());
-            expected.extend(
-                counted
-                    .iter()
-                    .chain(&measured)
-                    .map(|finding| [cut(&finding.row), cut(&finding.metric), cut(&wording::remark(finding))]),
-            );
+            expected.extend(counted.iter().chain(&measured).map(|finding| {
+                [shortened(&finding.row), shortened(&finding.metric), shortened(&wording::remark(finding))]
+            }));
         }
         prop_assert_eq!(found, expected, "{}", source);
         let command = wording::reproduce_command(report);
@@ -420,7 +418,7 @@ mod tests {
         fn escaped_text_survives_markdown_parsing(text in any::<String>()) {
             let source = format!("| a | b |\n| --- | --- |\n| {} | x |\n", super::text(&text));
             let read = read(&source);
-            prop_assert_eq!(&read.tables[0][1], &[cut(&text), "x".to_string()], "{}", source);
+            prop_assert_eq!(&read.tables[0][1], &[shortened(&text), "x".to_string()], "{}", source);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The wording and number formats of findings, shared by all output formats.
 
-use consensus_bench_data::output::printable;
+use consensus_bench_data::escape::printable;
 use consensus_bench_explore::Promise;
 use consensus_bench_table::quantity::{self, NOTHING};
 
@@ -240,12 +240,17 @@ pub(super) fn remark(finding: &Finding) -> String {
     sanitize(&Vec::from_iter(reason.into_iter().chain(owner)).join("; "))
 }
 
-/// Returns the name and the story lines of each finding that has a story.
+/// Returns the name and the story lines, without the headline, of each finding that has a story.
 pub(super) fn stories(report: &GateReport) -> impl Iterator<Item = (String, Vec<String>)> {
     findings(report).filter_map(|finding| {
         let (_, story) = finding.reason.as_ref()?.split_once(STORY_MARKER)?;
-        Some((finding_name(finding), story.lines().map(printable).collect()))
+        Some((finding_name(finding), story.lines().skip(1).map(printable).collect()))
     })
+}
+
+/// Returns the sentences that say what went wrong, if the finding has a story.
+pub(super) fn headline_of_story(finding: &Finding) -> Option<&str> {
+    finding.reason.as_ref()?.split_once(STORY_MARKER)?.1.lines().next()
 }
 
 /// Returns each note of the report, with the entry that it offers for pasting.
@@ -380,7 +385,7 @@ mod tests {
         #[test]
         fn any_text_becomes_one_line(text in any::<String>()) {
             let clean = sanitize(&text);
-            prop_assert!(!clean.chars().any(consensus_bench_data::output::is_unseen));
+            prop_assert!(!clean.chars().any(consensus_bench_data::escape::is_unseen));
             prop_assert_eq!(&sanitize(&clean), &clean);
         }
     }

@@ -3,7 +3,6 @@
 
 use std::cmp::Ordering;
 
-use consensus_bench_data::child::{QUICK, ask};
 use consensus_bench_data::metric;
 use consensus_bench_data::plan::{Lifespan, Plan};
 use consensus_bench_data::results::Better;
@@ -13,6 +12,7 @@ use consensus_bench_paired::{
     BLOCK_SCENARIO, BlockQuantity, ComparisonLoad, GOSSIP_TIMING, PairedComparison, SATURATING_CLIENTS,
     SideSetup, tcp_and_log_variants,
 };
+use consensus_bench_process::child::{QUICK, ask};
 use consensus_bench_run::workloads::Workload;
 use protocol_core::{Descriptor, Order};
 

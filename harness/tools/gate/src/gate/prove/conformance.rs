@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use consensus_bench_data::child::run_for_answer;
+use consensus_bench_process::child::run_for_answer;
 use serde::Serialize;
 
 use super::{ProveError, first_error};

@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use consensus_bench_compare::{ExactValues, row_of};
-use consensus_bench_data::child::ChildError;
 use consensus_bench_data::metric::{self, Key, Part, Variant};
 use consensus_bench_data::results::{Better, Metric, Outcome};
 use consensus_bench_data::row::Row;
+use consensus_bench_process::child::ChildError;
 
 use super::{ProveError, unsafe_base_error};
 use crate::gate::counting::{Counts, counted_plans, runnable_plans};
@@ -207,8 +207,8 @@ fn below_floors(row: &str, base: &[Metric], head: &[Metric]) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::exit::EXIT_TOOL;
-    use consensus_bench_data::files::{SAMPLE, parse_results};
+
+    use consensus_bench_process::exit::EXIT_TOOL;
 
     use super::*;
 
@@ -241,7 +241,7 @@ mod tests {
 
     #[test]
     fn a_head_that_cannot_count_is_no_failure_of_the_base() {
-        let base = parse_results(Path::new("sample"), SAMPLE).unwrap().rows;
+        let base = consensus_bench_data::files::sample_run().rows;
         for ran in [Err(GateError::BaseCounts("it aborted".into())), Ok(Vec::new())] {
             let error = results_of_head(Path::new("program"), ran, &base).unwrap_err();
             let said = error.to_string();

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-use consensus_bench_data::child::{TOOL_TIMEOUT, output_of};
+use consensus_bench_process::child::{TOOL_TIMEOUT, output_of};
 use serde::Serialize;
 use thiserror::Error;
 

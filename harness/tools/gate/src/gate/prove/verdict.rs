@@ -1,8 +1,8 @@
 //! The data of a proof, and the rules for its verdict.
 
-use consensus_bench_data::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION, EXIT_UNSAFE};
 use consensus_bench_data::metric;
 use consensus_bench_data::results::Machine;
+use consensus_bench_process::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION, EXIT_UNSAFE};
 use serde::Serialize;
 
 use super::conformance::Conformance;

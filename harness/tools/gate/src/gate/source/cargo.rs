@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use consensus_bench_data::child::{TOOL_TIMEOUT, output_of, output_with_progress};
+use consensus_bench_process::child::{TOOL_TIMEOUT, output_of, output_with_progress};
 use serde::Deserialize;
 
 use super::environment::{self, checkout_root, configuration_files};

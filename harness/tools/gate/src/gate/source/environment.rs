@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::LazyLock;
 
-use consensus_bench_data::named_manifests;
+use consensus_bench_process::named_manifests;
 
 /// The prefixes of the variables that cargo, rustup and git export.
 const EXPORTED: [&str; 10] = [

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use consensus_bench_data::child::{ChildExit, TOOL_TIMEOUT, output_of};
+use consensus_bench_process::child::{ChildExit, TOOL_TIMEOUT, output_of};
 
 use super::{SourceError, environment};
 

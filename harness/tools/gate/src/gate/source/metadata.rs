@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use consensus_bench_data::child::{TOOL_TIMEOUT, output_of};
+use consensus_bench_process::child::{TOOL_TIMEOUT, output_of};
 use serde::Deserialize;
 
 use super::cargo::{configured_command, with_toolchain};

@@ -1,6 +1,6 @@
 //! Tests on temporary repositories, with the installed git and cargo.
 
-use consensus_bench_data::child::{TOOL_TIMEOUT, output_of};
+use consensus_bench_process::child::{TOOL_TIMEOUT, output_of};
 
 use super::git::git_error_message;
 use super::*;

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
-use consensus_bench_data::caller::variable;
-use consensus_bench_data::child::{TOOL_TIMEOUT, output_of};
+use consensus_bench_process::caller::variable;
+use consensus_bench_process::child::{TOOL_TIMEOUT, output_of};
 
 use super::environment::{checkout_root, command};
 use super::git::stdout_text;

@@ -1,9 +1,6 @@
-use std::path::Path;
-
 use crate::{Filter, History, Retention};
 use consensus_bench_data::files;
 use consensus_bench_data::results::Outcome;
-use consensus_bench_data::row::Run;
 
 use super::*;
 
@@ -13,7 +10,7 @@ const RECORDED_UNIX_MS: i64 = 1_795_261_560_000;
 /// Returns a history of hourly `high_load` runs. Response times double after run 15, one run is disturbed and one is
 /// interrupted. The last few runs use another payload.
 fn history(folder: &tempfile::TempDir) -> History {
-    let mut run: Run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
+    let mut run = files::sample_run();
     let mut history = History::open(&folder.path().join("history.sqlite")).unwrap();
     let pinned = Retention { pinned: true, ..Retention::default() };
     for hour in 0..32u32 {

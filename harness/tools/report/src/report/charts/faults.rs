@@ -34,7 +34,7 @@ const TIME_METRICS: [(&Key, &str); 2] = [
 pub(super) fn outage_card(material: &Material) -> Option<Card> {
     let mut views: Vec<View> = Vec::new();
     for rows in material.scenarios() {
-        let names = fault_names(&rows);
+        let names = measured_faults(&rows);
         views
             .extend(names.iter().map(|name| view(&rows.title, fault_label(name), outage_chart(&rows, name))));
     }
@@ -75,7 +75,7 @@ fn rate_points(CommitRates { timeline, per_s, .. }: &CommitRates) -> Vec<ChartPo
 pub(super) fn recovery_card(material: &Material) -> Option<Card> {
     let mut views = Vec::new();
     for rows in material.scenarios() {
-        let names = fault_names(&rows);
+        let names = measured_faults(&rows);
         for (metric, label) in TIME_METRICS {
             let series = rows.shown().map(|result| ChartSeries {
                 name: rows.name_of(result),
@@ -98,7 +98,7 @@ pub(super) fn recovery_card(material: &Material) -> Option<Card> {
         }
     }
     for rows in material.scenarios() {
-        let names = fault_names(&rows);
+        let names = measured_faults(&rows);
         views.extend(names.iter().map(|name| {
             view(&rows.title, format!("all outages, {}", fault_label(name)), outage_distribution(&rows, name))
         }));
@@ -163,13 +163,9 @@ fn measured_fault<'a>(row: &'a Row, name: &str) -> Option<&'a FaultResult> {
 }
 
 /// Returns the names of the faults that any row measured, in order of first appearance.
-fn fault_names<'a>(rows: &Rows<'a>) -> Vec<&'a str> {
-    let mut names: Vec<&str> = Vec::new();
-    for fault in rows.shown().flat_map(|result| &result.faults) {
-        if fault.not_measured.is_none() && !names.contains(&fault.fault.as_str()) {
-            names.push(&fault.fault);
-        }
-    }
+fn measured_faults<'a>(rows: &Rows<'a>) -> Vec<&'a str> {
+    let mut names = consensus_bench_table::fault_names(&Vec::from_iter(rows.shown()));
+    names.retain(|name| rows.shown().any(|row| measured_fault(row, name).is_some()));
     names
 }
 

@@ -21,17 +21,25 @@ const MARK_SPACING: f64 = 8.0;
 /// The approximate width of a character in a name.
 const CHAR_WIDTH: f64 = 6.9;
 
+/// Returns the height of a row's marks, and of the gap between two rows.
+fn spacing(chart: &ChartData) -> [f64; 2] {
+    let within = match chart.form {
+        ChartForm::Stacks => BAR_HEIGHT,
+        _ => (chart.series.len() as f64 * MARK_SPACING).max(BAR_HEIGHT - ROW_GAP),
+    };
+    [within, ROW_GAP.max(MIN_ROWS_HEIGHT / chart.y.categories.len().max(1) as f64 - within)]
+}
+
+/// Returns the height of the whole chart.
+pub(super) fn height(chart: &ChartData) -> f64 {
+    let [within, gap] = spacing(chart);
+    MARGIN_TOP + chart.y.categories.len() as f64 * (within + gap) + MARGIN_BOTTOM
+}
+
 /// Draws rows of marks or of stacked bars.
 pub(super) fn draw(chart: &ChartData, looks: &Appearances) -> Markup {
-    let stacked = chart.form == ChartForm::Stacks;
-    let names = &chart.y.categories;
-    let within = if stacked {
-        BAR_HEIGHT
-    } else {
-        (chart.series.len() as f64 * MARK_SPACING).max(BAR_HEIGHT - ROW_GAP)
-    };
-    let gap = ROW_GAP.max(MIN_ROWS_HEIGHT / names.len().max(1) as f64 - within);
-    let height = MARGIN_TOP + names.len() as f64 * (within + gap) + MARGIN_BOTTOM;
+    let (stacked, names) = (chart.form == ChartForm::Stacks, &chart.y.categories);
+    let ([within, gap], height) = (spacing(chart), height(chart));
     let longest = names.iter().map(|name| name.chars().count()).max().unwrap_or(0) as f64;
     let left = (longest * CHAR_WIDTH + 14.0).clamp(60.0, 210.0);
     let x = Ruler::lay(&chart.x, chart.held().x, left, WIDTH - MARGIN_RIGHT);

@@ -1,14 +1,14 @@
 //! Draws charts as SVG. The style sheet sets colours, text sizes and dash patterns, so that one picture works in light
 //! mode, dark mode and print. Each mark's title explains its value.
 
-use maud::{Markup, html};
+use maud::{Markup, PreEscaped, html};
 
 use super::axes::{Ruler, Tick};
 use super::chart::{Band, ChartData, ChartForm, ChartPoint, ChartSeries, ReferenceLine, Style};
 use super::marks::{coord, mark, svg_element, tooltip};
 pub use super::marks::{look_of, shown};
 use super::{map, rows};
-use crate::report::identity::{Appearance, Appearances};
+use crate::report::identity::{Appearance, Appearances, definitions};
 
 /// The size of a line chart. The page scales it.
 const WIDTH: f64 = 520.0;
@@ -28,6 +28,29 @@ pub fn draw(chart: &ChartData, looks: &Appearances) -> Markup {
         ChartForm::Dots | ChartForm::Stacks => rows::draw(chart, looks),
         ChartForm::Map => map::draw(chart),
     }
+}
+
+/// Draws a chart as an SVG file that needs no page: with its styles, and the names of its protocols above it.
+pub fn as_file(chart: &ChartData) -> String {
+    const LEGEND_HEIGHT: f64 = 24.0;
+    let looks = Appearances::of(chart.series.iter().filter_map(|series| series.protocol.as_deref()));
+    let (names, picture) = (looks.protocols(), draw(chart, &looks));
+    let top = if names.is_empty() { 0.0 } else { LEGEND_HEIGHT };
+    let height = if chart.form == ChartForm::Lines { HEIGHT } else { rows::height(chart) };
+    let file = html! {
+        svg xmlns="http://www.w3.org/2000/svg" viewBox={ "0 0 " (WIDTH) " " (top + height) } width=(1.3 * WIDTH)
+            font-family="system-ui, sans-serif" {
+            style { (PreEscaped(include_str!("chart.css"))) }
+            rect.hollow width="100%" height="100%" {}
+            (definitions())
+            @for (index, name) in names.iter().enumerate() {
+                @let x = LEFT + index as f64 * (WIDTH - LEFT) / names.len() as f64;
+                g.chart transform={ "translate(" (coord(x)) " 8)" } { (looks.get(name).key()) text x="32" y="10" { (name) } }
+            }
+            svg y=(top) height=(height) { (picture) }
+        }
+    };
+    file.into_string() + "\n"
 }
 
 fn draw_line_chart(chart: &ChartData, looks: &Appearances) -> Markup {

@@ -2,8 +2,8 @@
 
 use consensus_bench_data::metric;
 use consensus_bench_data::row::Run;
-use consensus_bench_data::store::Store;
 use consensus_bench_history::{History, Retention};
+use consensus_bench_store::Store;
 use maud::Render;
 use proptest::prelude::*;
 

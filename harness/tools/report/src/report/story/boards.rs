@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use consensus_bench_data::analysis::{UNEQUAL_TIMEOUTS, are_peer_rows};
+use consensus_bench_data::escape::printable;
 use consensus_bench_data::metric::{self, Key, Kind, part_of};
-use consensus_bench_data::output::printable;
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Better, Metric, guarantee_in_words, verdict_of};
 use consensus_bench_data::row::Row;

@@ -4,10 +4,10 @@
 use consensus_bench_advise::measured::{
     change_in_words, cpu_share, describe_hotspot, describe_trade_off, is_measured, is_own_setting,
 };
-use consensus_bench_data::findings::LONG_LIFE;
 use consensus_bench_data::metric;
-use consensus_bench_data::output::with_own_command;
 use consensus_bench_data::results::{Advice, Change, Recommendation, Status};
+use consensus_bench_process::output::with_own_command;
+use consensus_bench_run::findings::LONG_LIFE;
 use consensus_bench_table::quantity;
 
 use super::truncate;

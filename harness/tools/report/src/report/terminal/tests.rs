@@ -264,7 +264,7 @@ fn step_fits_its_line_and_keeps_its_function() {
         "mod.rs:33 (Authenticator::of) takes 20 % of the CPU time"
     );
     let pause = |place: &str| Recommendation {
-        rule: consensus_bench_data::findings::LONG_LIFE.into(),
+        rule: consensus_bench_run::findings::LONG_LIFE.into(),
         reason: "it pauses for 147 ms after 229k commands".into(),
         ..recommendation_for(at(place))
     };

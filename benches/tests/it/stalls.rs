@@ -1,0 +1,19 @@
+//! Tests how requests that meet a stall of the machine are counted.
+
+use consensus_bench::progress::Progress;
+use consensus_bench::run::Limits;
+use consensus_bench::scenario;
+
+#[test]
+fn every_request_is_counted_outside_stalls_or_left_out() {
+    let mut scenario = scenario::find(&scenario::profile("quick").unwrap(), "low_load").unwrap().brief();
+    scenario.arrivals = scenario::Arrivals::Constant;
+    let pair = consensus_bench_suite::suite().get("raft-rs").unwrap().pair(&scenario, Limits::default());
+    let result = pair.run(tempfile::tempdir().unwrap().path(), &Progress::default());
+    let all = result.metric("response_ns_p50").unwrap().n;
+    let outside = result.metric("response_ns_p50_outside_stalls").unwrap();
+    assert_eq!(result.metric("stalled_share").unwrap().n, all);
+    let left_out = result.left_out_share().unwrap_or(0.0);
+    assert_eq!(outside.n + (left_out * all as f64).round() as u64, all);
+    assert!(result.phases[0].histograms.contains_key("machine"), "{:?}", result.phases[0].histograms);
+}

@@ -1,0 +1,128 @@
+//! Diverts what a library prints, so that the standard streams carry only the harness's own output.
+//!
+//! The text is collected in an unnamed file. When the work ends, it is saved under a name that is reported, and a
+//! failure also shows its last lines.
+
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+
+use protocol_core::notices::{Stream, keep_streams};
+use rustix::fs::{OFlags, fcntl_setfl};
+use rustix::stdio::{dup2_stderr, dup2_stdout};
+
+use crate::output::note;
+use consensus_bench_data::escape::printable;
+use consensus_bench_data::files::write_atomically;
+
+/// The name of the file within the store's home.
+const FILE: &str = "printed.log";
+/// Only this many bytes from the end are saved.
+const MAX_SAVED_BYTES: u64 = 16 << 20;
+const LAST_LINES: usize = 10;
+const MAX_LINE_CHARACTERS: usize = 200;
+
+/// The unnamed file, and the function that returns the folder in which it is saved.
+static COLLECTED: OnceLock<(File, fn() -> PathBuf)> = OnceLock::new();
+static IS_DIVERTED: AtomicBool = AtomicBool::new(false);
+
+/// Starts to collect what is printed, to be saved in the folder `home`. If that fails, the streams stay as they are.
+pub fn divert(home: fn() -> PathBuf) {
+    let begin = || -> io::Result<()> {
+        let file = tempfile::tempfile()?;
+        fcntl_setfl(&file, OFlags::APPEND)?;
+        io::stdout().flush()?;
+        keep_streams()?;
+        let (file, _) = COLLECTED.get_or_init(|| (file, home));
+        IS_DIVERTED.store(true, SeqCst);
+        on_abort::install();
+        Ok(dup2_stdout(file).and_then(|()| dup2_stderr(file))?)
+    };
+    begin().ok();
+}
+
+/// Sends what is printed on standard output to standard error. A child process does so, because its standard output
+/// carries its answer, and its parent reads both.
+pub fn divert_to_parent() {
+    if keep_streams().is_ok() {
+        dup2_stdout(Stream::Errors).ok();
+    }
+}
+
+/// Adds what a child process has printed to the collected text.
+pub(crate) fn add(text: &str) {
+    if let Some((file, _)) = COLLECTED.get().filter(|_| IS_DIVERTED.load(SeqCst)) {
+        (&*file).write_all(text.as_bytes()).ok();
+    }
+}
+
+/// Ends the diversion, and returns whether there was one. Call this before the process is replaced by another program.
+pub fn restore() -> bool {
+    io::stdout().flush().ok();
+    IS_DIVERTED.swap(false, SeqCst) && dup2_stdout(Stream::Output).and(dup2_stderr(Stream::Errors)).is_ok()
+}
+
+/// Ends the diversion, and saves and reports what was printed, if anything.
+pub(crate) fn finish(has_failed: bool) {
+    let Some((file, home)) = COLLECTED.get().filter(|_| restore()) else { return };
+    let length = file.metadata().map_or(0, |file| file.len());
+    let mut text = vec![0; length.min(MAX_SAVED_BYTES) as usize];
+    if text.is_empty() || file.read_exact_at(&mut text, length.saturating_sub(MAX_SAVED_BYTES)).is_err() {
+        return;
+    }
+    file.set_len(0).ok();
+    let path = home().join(FILE);
+    path.parent().map(std::fs::create_dir_all);
+    let part = if length > MAX_SAVED_BYTES { "the last 16 MiB of what" } else { "what" };
+    let place = match write_atomically(&path, &text) {
+        Ok(()) => format!("{part} the library printed is in {}", path.display()),
+        Err(error) => format!("what the library printed was not saved: {error}"),
+    };
+    if !has_failed {
+        return note!("{}", printable(&place));
+    }
+    note!("{}; its last lines:", printable(&place));
+    last_lines(&String::from_utf8_lossy(&text)).iter().for_each(|line| note!("  {line}"));
+}
+
+fn last_lines(text: &str) -> Vec<String> {
+    let lines = text.lines().rev().filter(|line| !line.trim().is_empty()).take(LAST_LINES);
+    let shown = |line: &str| printable(&String::from_iter(line.chars().take(MAX_LINE_CHARACTERS)));
+    Vec::from_iter(lines).into_iter().rev().map(shown).collect()
+}
+
+/// Shows the end of the collected text if the process aborts. Rust reports a stack overflow or a failed allocation on
+/// standard error, where nobody would see it.
+#[expect(unsafe_code, reason = "only a signal handler runs after an abort")]
+mod on_abort {
+    use super::*;
+
+    /// The handler may run on a small stack.
+    const SHOWN_BYTES: usize = 800;
+
+    pub(super) fn install() {
+        let handler: extern "C" fn(libc::c_int) = show_end;
+        // SAFETY: the handler takes no lock, does not allocate, and makes only system calls that are safe in one.
+        unsafe { libc::signal(libc::SIGABRT, handler as libc::sighandler_t) };
+    }
+
+    extern "C" fn show_end(signal: libc::c_int) {
+        if let Some((file, _)) = COLLECTED.get().filter(|_| IS_DIVERTED.load(SeqCst)) {
+            let mut end = [0; SHOWN_BYTES];
+            let length = rustix::fs::fstat(file).map_or(0, |file| file.st_size.unsigned_abs());
+            let read = file.read_at(&mut end, length.saturating_sub(SHOWN_BYTES as u64)).unwrap_or(0);
+            end.iter_mut()
+                .filter(|byte| byte.is_ascii_control() && **byte != b'\n')
+                .for_each(|byte| *byte = b' ');
+            Stream::Errors.write_all(&end[..read]).ok();
+        }
+        // SAFETY: both calls are safe in a handler. The signal ends the process when the handler returns.
+        unsafe {
+            libc::signal(signal, libc::SIG_DFL);
+            libc::raise(signal);
+        }
+    }
+}

@@ -1,0 +1,338 @@
+//! Copies of the programs that measured baselines, so that a comparison can run the base and the head side by side.
+//!
+//! Each program is stored once for all baselines, named by a digest of its content and without debug sections. A record
+//! in the baseline's folder maps each row to its program. Committed baselines contain only numbers, and no programs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+
+use super::baselines::file_name;
+use super::strip::{Symbols, stripped};
+use super::{BaselineEntry, BaselineLocation, SaveReport, Store, list_names};
+use consensus_bench_data::files::{self, Document, FileError, hold, remove_leftovers, write_atomically};
+use consensus_bench_data::row::{Row, Run};
+use consensus_bench_data::text::parse_age;
+use consensus_bench_process::child::{ChildError, query_protocols};
+
+/// The environment variable that sets how long a program is kept after its last use, such as `30d`. The default is 90
+/// days.
+const KEEP_PROGRAMS_VARIABLE: &str = "CONSENSUS_BENCH_KEEP_PROGRAMS_FOR";
+const DEFAULT_MAX_AGE: Duration = Duration::from_secs(90 * 24 * 60 * 60);
+
+/// The folder of the programs, within the home folder.
+const PROGRAMS_FOLDER: &str = "programs";
+/// The name of the record in a baseline's folder. It lacks the extension that row files have.
+const RECORD_FILE: &str = "kept-programs";
+const RECORD_DOCUMENT: Document = Document { what: "record of kept programs", version: 1 };
+
+/// A stored copy of a program.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct KeptProgram {
+    /// The digest of the file, which is also the file's name.
+    pub(crate) digest: String,
+    /// Size of the file.
+    pub(crate) size_bytes: u64,
+    /// The commit from which it was built, with `+` if the working tree had changes; `None` outside git.
+    pub(crate) commit: Option<String>,
+    /// The time when it was stored, in seconds since 1970.
+    pub(crate) kept_unix_s: u64,
+}
+
+/// The list of a baseline's programs.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct ProgramRecord {
+    schema_version: u32,
+    programs: Vec<KeptProgram>,
+    /// The digest of each row's program, by the name of the row's file.
+    rows: BTreeMap<String, String>,
+}
+
+impl Default for ProgramRecord {
+    fn default() -> Self {
+        ProgramRecord { schema_version: RECORD_DOCUMENT.version, programs: Vec::new(), rows: BTreeMap::new() }
+    }
+}
+
+/// An error in storing or retrieving a program. The baseline's numbers are not affected.
+#[derive(Debug, Error)]
+#[allow(missing_docs)]
+pub enum ProgramError {
+    /// A file operation failed.
+    #[error("{}: {source}", path.display())]
+    Io { path: PathBuf, source: std::io::Error },
+    /// The record can't be read or written.
+    #[error(transparent)]
+    Record(#[from] FileError),
+    /// The program does not respond, so storing it would be useless.
+    #[error(transparent)]
+    NoAnswer(#[from] ChildError),
+    /// The variable does not hold an age.
+    #[error(
+        "`{KEEP_PROGRAMS_VARIABLE}={text}` is not an age: write a number with its unit, as in 90d or 3months"
+    )]
+    BadAge { text: String },
+    /// The baseline was saved without its program.
+    #[error("it was saved without its program; save it again with the build that you want to compare with")]
+    NeverKept,
+    /// The program was removed or has expired.
+    #[error("its program was removed ({}); save it again", path.display())]
+    Gone { path: PathBuf },
+    /// The program's content no longer matches its digest.
+    #[error("its program has changed since it was saved ({}); save it again", path.display())]
+    Changed { path: PathBuf },
+    /// The program of a run was rebuilt or removed. Unlike a baseline, a run records only its program's path.
+    #[error("its program has since been rebuilt or removed ({}); `run --save-baseline NAME` keeps a copy \
+        of the program", path.display())]
+    BuiltAgain { path: PathBuf },
+    /// There is no folder in which to run the programs.
+    #[error("can't create a folder for copies of the base and head programs: {reason}")]
+    NoStage { reason: String },
+    /// The run has no record of its program.
+    #[error(
+        "there is no record of the program that measured it; `run --save-baseline NAME` keeps a copy of the program"
+    )]
+    NoNote,
+}
+
+impl ProgramError {
+    /// Returns whether a program was stored but can't be used, as opposed to never having been stored.
+    pub fn is_of_a_kept_program(&self) -> bool {
+        matches!(self, ProgramError::Gone { .. } | ProgramError::Changed { .. } | ProgramError::Record(_))
+    }
+}
+
+impl Store {
+    /// Returns the program that measured a result, which [`Store::load`] found under `reference`.
+    pub fn program_of(&self, reference: &str, run: &Run, row: &Row) -> Result<PathBuf, ProgramError> {
+        match self.baseline_folder(reference).is_some() {
+            true => self.program_of_row(reference, &file_name(row)),
+            false => self.program_of_run(run),
+        }
+    }
+
+    /// Stores the program that measured a run, after the run was saved as a local baseline. Each bench target of a
+    /// `cargo bench` stores its own program, because code layout also affects speed. Programs that no row refers to any
+    /// more, or that have expired, are removed.
+    ///
+    /// An error leaves the saved numbers intact. Its message is one line for the user.
+    pub fn keep_program(
+        &self,
+        baseline: &str,
+        run: &Run,
+        saved: &SaveReport,
+        program: &Path,
+    ) -> Result<(), ProgramError> {
+        let Some(kept) =
+            (!saved.saved.is_empty()).then(|| self.keep_copy(run, program)).transpose()?.flatten()
+        else {
+            return Ok(());
+        };
+        let folder = self.local_baselines().join(baseline);
+        let mut record = ProgramRecord::read(&folder)?;
+        let names =
+            saved.saved.iter().filter_map(|path| Some(path.file_name()?.to_string_lossy().into_owned()));
+        let unused = record.assign(names.collect(), Some(&kept));
+        record.write(&folder)?;
+        self.remove_unused_programs(&unused)
+    }
+
+    /// Stores a copy of the program that measured a run, and removes the copies that have expired. Returns `None` for a
+    /// run of built-in scenarios in virtual time, whose counts are compared without a program.
+    pub(super) fn keep_copy(&self, run: &Run, program: &Path) -> Result<Option<KeptProgram>, ProgramError> {
+        if run.rows.iter().all(|row| row.plan.work.is_virtual() && !row.is_own_virtual_work()) {
+            return Ok(None);
+        }
+        let age = age_limit(consensus_bench_process::caller::variable(KEEP_PROGRAMS_VARIABLE))?;
+        let (digest, size_bytes) = self.add_program(program)?;
+        // Run the stored copy, so that any damage from stripping the debug sections is noticed now.
+        query_protocols(&self.program_path(&digest))?;
+        self.expire_programs(age)?;
+        let (commit, kept_unix_s) = (run.manifest.commit.clone(), unix_s(SystemTime::now()));
+        Ok(Some(KeptProgram { digest, size_bytes, commit, kept_unix_s }))
+    }
+
+    /// Returns the program that measured a row of a local baseline. `row` is the name of the row's file.
+    fn program_of_row(&self, baseline: &str, row: &str) -> Result<PathBuf, ProgramError> {
+        let record = ProgramRecord::read(&self.local_baselines().join(baseline))?;
+        let digest = record.rows.get(row).ok_or(ProgramError::NeverKept)?;
+        let path = self.program_path(digest);
+        verify_digest(&path, digest)?;
+        Ok(path)
+    }
+
+    /// Returns the total size of a baseline's programs in bytes. Other baselines may share these programs.
+    pub fn size_of_programs(&self, baseline: &BaselineEntry) -> u64 {
+        let record = ProgramRecord::read(&baseline.path).unwrap_or_default();
+        let there = record.programs.iter().filter(|kept| self.program_path(&kept.digest).is_file());
+        there.map(|kept| kept.size_bytes).sum()
+    }
+
+    /// Returns the programs of a local baseline that is about to be removed.
+    pub(super) fn kept_programs(&self, baseline: &str) -> Vec<KeptProgram> {
+        // An unreadable record must not prevent the removal of its baseline.
+        ProgramRecord::read(&self.local_baselines().join(baseline)).unwrap_or_default().programs
+    }
+
+    /// Removes the candidates that no baseline refers to.
+    pub(super) fn remove_unused_programs(&self, candidates: &[KeptProgram]) -> Result<(), ProgramError> {
+        if candidates.is_empty() {
+            return Ok(());
+        }
+        let mut in_use = BTreeSet::new();
+        for baseline in self.list_baselines().unwrap_or_default() {
+            if baseline.place == BaselineLocation::Local {
+                // An unreadable record might refer to any candidate, so the error stops the removal.
+                in_use.extend(ProgramRecord::read(&baseline.path)?.rows.into_values());
+            }
+        }
+        let unused = candidates.iter().filter(|kept| !in_use.contains(&kept.digest));
+        unused.map(|kept| self.program_path(&kept.digest)).try_for_each(|path| remove(&path))
+    }
+
+    /// Removes the programs that have been unused for longer than `age`.
+    fn expire_programs(&self, age: Duration) -> Result<(), ProgramError> {
+        let folder = self.home.join(PROGRAMS_FOLDER);
+        for name in list_names(&folder).unwrap_or_default() {
+            let path = folder.join(name);
+            let unused_for =
+                |path: &Path| path.metadata()?.modified()?.elapsed().map_err(std::io::Error::other);
+            // A time in the future means that the program was just used and the clock was then set back.
+            if unused_for(&path).is_ok_and(|unused| unused > age) {
+                remove(&path)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Stores a program atomically, and returns its digest and size.
+    fn add_program(&self, program: &Path) -> Result<(String, u64), ProgramError> {
+        let folder = self.home.join(PROGRAMS_FOLDER);
+        let io = |source| ProgramError::Io { path: folder.clone(), source };
+        fs::create_dir_all(&folder).map_err(io)?;
+        remove_leftovers(&folder);
+        let _held = hold(&folder);
+        let aside = tempfile::Builder::new().tempfile_in(&folder).map_err(io)?.into_temp_path();
+        let (digest, size) = write_with_symbols(program, &aside)?;
+        let path = self.program_path(&digest);
+        if !path.metadata().is_ok_and(|there| there.len() == size) {
+            File::open(&aside).and_then(|file| file.sync_all()).map_err(io)?;
+            aside.persist(&path).map_err(|error| io(error.error))?;
+        }
+        File::open(&path).and_then(|file| file.set_modified(SystemTime::now())).ok();
+        Ok((digest, size))
+    }
+
+    fn program_path(&self, digest: &str) -> PathBuf {
+        // The record may have been edited, so the digest must not be able to point outside the folder.
+        let name = Path::new(digest).file_name().unwrap_or(OsStr::new("none"));
+        self.home.join(PROGRAMS_FOLDER).join(name).with_extension(std::env::consts::EXE_EXTENSION)
+    }
+}
+
+impl ProgramRecord {
+    /// Reads the record in a baseline's folder. Baselines of earlier versions have none, and yield an empty record.
+    pub(super) fn read(folder: &Path) -> Result<ProgramRecord, FileError> {
+        match RECORD_DOCUMENT.read(&folder.join(RECORD_FILE)) {
+            Err(FileError::Missing { .. }) => Ok(ProgramRecord::default()),
+            read => read,
+        }
+    }
+
+    /// Sets the program of the rows with these file names, and returns the programs that no row refers to any more.
+    pub(super) fn assign(&mut self, rows: Vec<String>, program: Option<&KeptProgram>) -> Vec<KeptProgram> {
+        for row in rows {
+            self.rows.remove(&row);
+            self.rows.extend(program.map(|kept| (row, kept.digest.clone())));
+        }
+        self.programs.retain(|known| program.is_none_or(|kept| known.digest != kept.digest));
+        self.programs.extend(program.cloned());
+        let in_use: BTreeSet<&String> = self.rows.values().collect();
+        self.programs.extract_if(.., |known| !in_use.contains(&known.digest)).collect()
+    }
+
+    pub(super) fn write(&self, folder: &Path) -> Result<(), FileError> {
+        let path = folder.join(RECORD_FILE);
+        if self.rows.is_empty() && !path.exists() {
+            return Ok(());
+        }
+        let bytes = serde_json::to_vec_pretty(self)
+            .map_err(|error| FileError::NotReadableBack { path: path.clone(), reason: error.to_string() })?;
+        write_atomically(&path, &bytes)
+    }
+}
+
+/// Checks a stored program against its digest. Many rows share a program, so it is read again only after it has
+/// changed.
+fn verify_digest(path: &Path, digest: &str) -> Result<(), ProgramError> {
+    static CHECKED: Mutex<BTreeMap<PathBuf, SystemTime>> = Mutex::new(BTreeMap::new());
+    let mut checked = CHECKED.lock().unwrap_or_else(PoisonError::into_inner);
+    let modified = || path.metadata().and_then(|there| there.modified()).ok();
+    if modified().is_some_and(|time| checked.get(path) == Some(&time)) {
+        return Ok(());
+    }
+    let content = fs::read(path).map_err(|source| match source.kind() {
+        std::io::ErrorKind::NotFound => ProgramError::Gone { path: path.into() },
+        _ => ProgramError::Io { path: path.into(), source },
+    })?;
+    if files::digest(&content) != digest {
+        return Err(ProgramError::Changed { path: path.into() });
+    }
+    // An archive, such as the artifact of a CI run, loses the modes of its files.
+    #[cfg(unix)]
+    fs::set_permissions(path, std::os::unix::fs::PermissionsExt::from_mode(0o755)).ok();
+    // A program expires relative to its last use. Errors are ignored, because a read-only store is still usable.
+    File::open(path).and_then(|file| file.set_modified(SystemTime::now())).ok();
+    checked.extend(modified().map(|time| (path.into(), time)));
+    Ok(())
+}
+
+/// Copies a program without its debug sections and symbols, or unchanged if it can't be stripped. Returns the copy's
+/// digest and size.
+pub fn write_stripped(program: &Path, to: &Path) -> Result<(String, u64), ProgramError> {
+    copy_stripped(program, to, Symbols::Removed)
+}
+
+/// Copies a program like [`write_stripped`], but keeps the symbols.
+pub fn write_with_symbols(program: &Path, to: &Path) -> Result<(String, u64), ProgramError> {
+    copy_stripped(program, to, Symbols::Kept)
+}
+
+fn copy_stripped(program: &Path, to: &Path, symbols: Symbols) -> Result<(String, u64), ProgramError> {
+    let whole = fs::read(program).map_err(|source| ProgramError::Io { path: program.into(), source })?;
+    let less = stripped(&whole, symbols);
+    let written = match &less {
+        Some(less) => fs::write(to, less),
+        // A copy shares its blocks with the program where the file system can.
+        None => fs::copy(program, to).map(drop),
+    };
+    written
+        .and_then(|()| fs::set_permissions(to, program.metadata()?.permissions()))
+        .map_err(|source| ProgramError::Io { path: to.into(), source })?;
+    let content = less.unwrap_or(whole);
+    Ok((files::digest(&content), content.len() as u64))
+}
+
+fn age_limit(variable: Option<String>) -> Result<Duration, ProgramError> {
+    let Some(text) = variable.filter(|text| !text.is_empty()) else { return Ok(DEFAULT_MAX_AGE) };
+    parse_age(&text).ok_or(ProgramError::BadAge { text })
+}
+
+fn unix_s(time: SystemTime) -> u64 {
+    time.duration_since(UNIX_EPOCH).map_or(0, |time| time.as_secs())
+}
+
+fn remove(path: &Path) -> Result<(), ProgramError> {
+    match fs::remove_file(path) {
+        Err(source) if source.kind() != std::io::ErrorKind::NotFound => {
+            Err(ProgramError::Io { path: path.into(), source })
+        }
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,274 @@
+//! A run's folder. Its name begins with the UTC start time, so that names sort by time.
+
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use super::{RESULTS_FILE, StoreError, folder_error, list_names};
+use consensus_bench_data::files::{self, hold_until_the_end, remove_leftovers};
+use consensus_bench_data::inner::ToInner;
+use consensus_bench_data::quantity::counted;
+use consensus_bench_data::row::Run;
+use consensus_bench_process::output::note;
+
+/// Length of `20261121T114500.123Z`.
+const TIMESTAMP_LENGTH: usize = 20;
+
+/// The maximum number of attempts to find a free name for runs with the same label and millisecond.
+const MAX_NAME_ATTEMPTS: u32 = 1_000;
+
+/// The oldest runs are removed while all runs together take more than this many bytes.
+const MAX_BYTES_OF_RUNS: u64 = 1_000_000_000;
+/// This many of the newest runs are kept, whatever their size.
+const MIN_KEPT_RUNS: usize = 10;
+
+/// The folder of one run, with its results, histograms and reports.
+#[derive(Clone, Debug)]
+pub struct RunFolder {
+    /// The run's id, which is the folder's name.
+    pub id: String,
+    /// The folder.
+    pub path: PathBuf,
+    /// The start of the run, in seconds since 1970.
+    pub started_unix_s: u64,
+}
+
+impl RunFolder {
+    /// Creates a folder named after the time and a label. Two runs never share a folder. This process holds the folder
+    /// until it exits. Temporary files that killed runs left in their folders are removed, and so are the oldest runs
+    /// if the runs take too much space.
+    pub(super) fn create(home: &Path, label: &str) -> Result<RunFolder, StoreError> {
+        // A clock before 1970 is wrong, but that need not fail the run.
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let folder = RunFolder::create_at(home, label, now)?;
+        hold_until_the_end(home);
+        hold_until_the_end(&folder.path);
+        list_ids(home)?.iter().for_each(|id| remove_leftovers(&home.join(id)));
+        if let removed @ 1.. = remove_oldest(home, MAX_BYTES_OF_RUNS)? {
+            let (runs, gigabytes) = (counted(removed, "old run"), MAX_BYTES_OF_RUNS / 1_000_000_000);
+            note!(
+                "removed {runs}, because the runs in {} took more than {gigabytes} GB; baselines and the history stay",
+                home.display()
+            );
+        }
+        Ok(folder)
+    }
+
+    fn create_at(home: &Path, label: &str, now: Duration) -> Result<RunFolder, StoreError> {
+        std::fs::create_dir_all(home).map_err(|source| folder_error("make", home, source))?;
+        let first = format!("{}-{}", format_utc(now), sanitize_label(label));
+        let mut attempt = 1;
+        loop {
+            let id = if attempt == 1 { first.clone() } else { format!("{first}-{attempt}") };
+            let path = home.join(&id);
+            match std::fs::create_dir(&path) {
+                Ok(()) => return Ok(RunFolder { id, path, started_unix_s: now.as_secs() }),
+                Err(error) if error.kind() == ErrorKind::AlreadyExists && attempt < MAX_NAME_ATTEMPTS => {
+                    attempt += 1
+                }
+                Err(source) => return Err(folder_error("make", &path, source)),
+            }
+        }
+    }
+
+    /// Returns the start time of the run with this id, to the millisecond, or `None` if `id` is not a run id.
+    pub fn started(id: &str) -> Option<SystemTime> {
+        if !is_id(id) {
+            return None;
+        }
+        let (date, time) = id.split_at(8);
+        let (date, time) = ([&date[..4], &date[4..6], &date[6..]].join("-"), &time[1..]);
+        let time = [&time[..2], &time[2..4], &time[4..11]].join(":");
+        humantime::parse_rfc3339(&format!("{date}T{time}")).ok()
+    }
+
+    /// Returns the path of the results file.
+    pub fn results_path(&self) -> PathBuf {
+        self.path.join(RESULTS_FILE)
+    }
+
+    /// Writes the results so far, atomically.
+    pub fn write_results(&self, run: &impl ToInner<Run>) -> Result<(), StoreError> {
+        let run = &*run.to_inner();
+        Ok(files::write_results(&self.results_path(), run)?)
+    }
+}
+
+/// Removes the runs that are not among the newest `max_bytes`, unless a process holds them. Returns their number.
+fn remove_oldest(home: &Path, max_bytes: u64) -> Result<usize, StoreError> {
+    let (mut bytes, mut removed) = (0, 0);
+    for (newer, id) in list_ids(home)?.iter().rev().enumerate() {
+        let path = home.join(id);
+        bytes += size_of(&path);
+        let is_free = || std::fs::File::open(&path).is_ok_and(|folder| folder.try_lock().is_ok());
+        if bytes > max_bytes && newer >= MIN_KEPT_RUNS && is_free() {
+            removed += usize::from(std::fs::remove_dir_all(&path).is_ok());
+        }
+    }
+    Ok(removed)
+}
+
+/// Returns the bytes of the files in a folder and below it, without following links.
+fn size_of(path: &Path) -> u64 {
+    match path.symlink_metadata() {
+        Ok(found) if found.is_dir() => {
+            std::fs::read_dir(path).into_iter().flatten().flatten().map(|entry| size_of(&entry.path())).sum()
+        }
+        found => found.map_or(0, |found| found.len()),
+    }
+}
+
+/// Returns the ids of the runs in a folder, oldest first. Entries with other names are ignored.
+pub(super) fn list_ids(home: &Path) -> Result<Vec<String>, StoreError> {
+    let mut names = list_names(home)?;
+    names.retain(|name| is_id(name));
+    Ok(names)
+}
+
+/// Returns whether `name` has the form that [`RunFolder::create`] produces.
+pub(super) fn is_id(name: &str) -> bool {
+    let Some((time, label)) = name.split_at_checked(TIMESTAMP_LENGTH) else { return false };
+    let fits = |(expected, c): (char, char)| if expected == '0' { c.is_ascii_digit() } else { c == expected };
+    "00000000T000000.000Z".chars().zip(time.chars()).all(fits)
+        && label.strip_prefix('-').is_some_and(super::is_safe_name)
+}
+
+/// Makes a label safe for a folder's name by replacing special characters with `-`.
+fn sanitize_label(label: &str) -> String {
+    let plain = |c: char| if c.is_ascii_alphanumeric() || c == '_' { c } else { '-' };
+    let label: String = label.chars().take(60).map(plain).collect();
+    if label.is_empty() { "run".into() } else { label }
+}
+
+/// Formats a time in the basic ISO 8601 format with milliseconds: `20261121T114500.123Z`.
+fn format_utc(since_1970: Duration) -> String {
+    let seconds = since_1970.as_secs();
+    let (year, month, day) = civil_date(seconds / 86_400);
+    let (hour, minute, second) = (seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60);
+    let millis = since_1970.subsec_millis();
+    format!("{year:04}{month:02}{day:02}T{hour:02}{minute:02}{second:02}.{millis:03}Z")
+}
+
+/// Converts days since 1970-01-01 to a year, month and day in the Gregorian calendar.
+///
+/// Howard Hinnant's `civil_from_days`. Years are counted from March, so that the leap day is the
+/// last day of its year and every month starts at a fixed day of the year.
+fn civil_date(days: u64) -> (u64, u64, u64) {
+    // 719,468 days from 0000-03-01 to 1970-01-01; 146,097 days in 400 years.
+    let days = days + 719_468;
+    let (era, day_of_era) = (days / 146_097, days % 146_097);
+    let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
+    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
+    let month_from_march = (5 * day_of_year + 2) / 153;
+    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
+    let month = if month_from_march < 10 { month_from_march + 3 } else { month_from_march - 9 };
+    let year = era * 400 + year_of_era + u64::from(month <= 2);
+    (year, month, day)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn dates_are_those_of_the_calendar() {
+        // The expected values are those of `date -u -d @SECONDS`.
+        for (seconds, millis, expected) in [
+            (0, 0, "19700101T000000.000Z"),
+            (951_782_399, 999, "20000228T235959.999Z"),
+            (951_782_400, 0, "20000229T000000.000Z"),
+            (951_868_800, 1, "20000301T000000.001Z"),
+            (1_709_164_800, 0, "20240229T000000.000Z"),
+            (1_735_689_599, 0, "20241231T235959.000Z"),
+            (1_795_261_500, 123, "20261121T114500.123Z"),
+            (4_107_542_400, 0, "21000301T000000.000Z"),
+        ] {
+            assert_eq!(format_utc(Duration::new(seconds, millis * 1_000_000)), expected);
+        }
+    }
+
+    #[test]
+    fn runs_that_start_in_the_same_millisecond_get_folders_of_their_own() {
+        let home = tempfile::tempdir().unwrap();
+        let now = Duration::from_millis(1_795_261_500_123);
+        let create = || RunFolder::create_at(&home.path().join("new"), "low load/../x", now).unwrap();
+        let (first, second, third) = (create(), create(), create());
+        assert_eq!(first.id, "20261121T114500.123Z-low-load----x");
+        assert_eq!(second.id, "20261121T114500.123Z-low-load----x-2");
+        assert_eq!(third.started_unix_s, 1_795_261_500);
+        assert_eq!(list_ids(&home.path().join("new")).unwrap(), [first.id, second.id, third.id]);
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn new_run_removes_leftovers_of_killed_runs_only() {
+        let home = tempfile::tempdir().unwrap();
+        // No process holds the folder of a killed run.
+        let killed = RunFolder::create_at(home.path(), "killed", Duration::ZERO).unwrap();
+        let living = RunFolder::create(home.path(), "living").unwrap();
+        let logs = [&killed, &living].map(|run| tempfile::tempdir_in(&run.path).unwrap().keep());
+        std::fs::write(killed.results_path(), "{}").unwrap();
+        RunFolder::create(home.path(), "next").unwrap();
+        assert_eq!(logs.map(|folder| folder.exists()), [false, true]);
+        assert!(killed.results_path().exists());
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn the_oldest_runs_make_room_unless_they_are_in_use() {
+        let home = tempfile::tempdir().unwrap();
+        let runs =
+            Vec::from_iter((0..15).map(|second| {
+                RunFolder::create_at(home.path(), "run", Duration::from_secs(second)).unwrap()
+            }));
+        runs.iter().for_each(|run| std::fs::write(run.results_path(), [0; 100]).unwrap());
+        let _held = files::hold(&runs[0].path);
+        assert_eq!(
+            [1_500, 1_250, 0].map(|max_bytes| remove_oldest(home.path(), max_bytes).unwrap()),
+            [0, 2, 2]
+        );
+        assert_eq!(list_ids(home.path()).unwrap()[..2], [runs[0].id.clone(), runs[5].id.clone()]);
+    }
+
+    #[test]
+    fn other_folders_are_not_runs() {
+        for name in [
+            "baselines",
+            "20261121T114500.123Z",
+            "20261121T114500.123Z-",
+            "20261121-x",
+            "20261121T114500.123Z-a/b",
+        ] {
+            assert!(!is_id(name), "{name}");
+        }
+        assert!(is_id("20261121T114500.123Z-quick"));
+        let made = RunFolder::started("20261121T114500.123Z-quick").unwrap();
+        assert_eq!(made.duration_since(UNIX_EPOCH).unwrap(), Duration::from_millis(1_795_261_500_123));
+        assert_eq!(RunFolder::started("20261399T114500.123Z-quick"), None);
+        assert_eq!(RunFolder::started("report"), None);
+    }
+
+    proptest! {
+        #[test]
+        fn every_day_is_followed_by_the_next(day in 0u64..3_000_000) {
+            let ((y, m, d), next) = (civil_date(day), civil_date(day + 1));
+            let leap = y % 4 == 0 && (y % 100 != 0 || y % 400 == 0);
+            let last = match m { 4 | 6 | 9 | 11 => 30, 2 if leap => 29, 2 => 28, _ => 31 };
+            let expected = if d < last { (y, m, d + 1) } else if m < 12 { (y, m + 1, 1) } else { (y + 1, 1, 1) };
+            prop_assert_eq!(next, expected);
+        }
+
+        #[test]
+        fn every_label_yields_a_valid_run_id(label in any::<String>()) {
+            let id = format!("{}-{}", format_utc(Duration::ZERO), sanitize_label(&label));
+            prop_assert!(is_id(&id));
+        }
+
+        #[test]
+        fn no_name_makes_the_check_panic(name in any::<String>()) {
+            is_id(&name);
+        }
+    }
+}
