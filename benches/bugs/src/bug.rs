@@ -82,10 +82,10 @@ mod tests {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let bugs = Bug::all(&root).unwrap();
         let libraries = libraries(&root, &bugs).unwrap();
-        let record = fs::read_to_string(root.join("ci/studies/track-record.md")).unwrap();
+        let record = fs::read_to_string(root.join("docs/evidence/track-record.md")).unwrap();
         assert!(bugs.len() >= 24);
         for bug in bugs {
-            assert!(record.contains(&format!("(../planted/bugs/{}.toml)", bug.name)), "{}", bug.name);
+            assert!(record.contains(&format!("(../../ci/planted/bugs/{}.toml)", bug.name)), "{}", bug.name);
             for edit in bug.edit {
                 let folder = edit.package.as_ref().map_or(&root, |name| &libraries[name]);
                 edit.applied_to(&fs::read_to_string(folder.join(&edit.file)).unwrap()).unwrap();

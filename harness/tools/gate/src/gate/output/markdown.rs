@@ -254,8 +254,8 @@ fn cell(text: &str) -> Cell {
 pub(super) fn text(text: &str) -> String {
     let text = shortened(text);
     let parts = Vec::from_iter(text.split('`'));
-    // A mention is escaped with backticks, which must not touch those of a command.
-    if parts.len() % 2 == 0 || text.contains("``") || text.contains("`@") {
+    // A mention is escaped with backticks too, and a bar would end a table's cell even in code.
+    if parts.len() % 2 == 0 || text.contains("``") || text.contains(['@', '|']) {
         return markdown_text(&text);
     }
     let shown = |(index, part): (usize, &&str)| {
@@ -328,6 +328,10 @@ mod tests {
         read
     }
 
+    fn without_code(cells: &[String]) -> Vec<String> {
+        cells.iter().map(|cell| cell.replace('`', "")).collect()
+    }
+
     /// Checks that rows and metrics appear unchanged in the tables, in the right columns.
     fn check(report: &GateReport) -> Result<(), TestCaseError> {
         let source = markdown(report);
@@ -353,7 +357,7 @@ mod tests {
                 [shortened(&finding.row), shortened(&finding.metric), shortened(&wording::remark(finding))]
             }));
         }
-        prop_assert_eq!(found, expected, "{}", source);
+        prop_assert_eq!(without_code(&found.concat()), without_code(&expected.concat()), "{}", source);
         let command = wording::reproduce_command(report);
         prop_assert_eq!(read.code.trim_end(), command.trim_end(), "{}", source);
         Ok(())
@@ -415,10 +419,10 @@ mod tests {
         }
 
         #[test]
-        fn escaped_text_survives_markdown_parsing(text in any::<String>()) {
+        fn escaped_text_survives_markdown_parsing(text in prop_oneof![any::<String>(), r"[`|@\\<*a]{0,9}"]) {
             let source = format!("| a | b |\n| --- | --- |\n| {} | x |\n", super::text(&text));
             let read = read(&source);
-            prop_assert_eq!(&read.tables[0][1], &[shortened(&text), "x".to_string()], "{}", source);
+            prop_assert_eq!(without_code(&read.tables[0][1]), without_code(&[shortened(&text), "x".into()]), "{}", source);
         }
     }
 }

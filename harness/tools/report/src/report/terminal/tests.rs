@@ -119,7 +119,7 @@ fn summary_reports_missed_target_of_protocol_outside_family_table() {
     assert!(shown.contains("✗ swim misses") && shown.contains("17 % success"), "{shown}");
     material.runs[0].rows.last_mut().unwrap().disturbed = vec!["noise".into()];
     let shown = summary(&material, false);
-    assert!(shown.contains("? inconclusive") && !shown.contains('✓'), "{shown}");
+    assert!(shown.contains("? swim: this run can't tell") && !shown.contains('✓'), "{shown}");
 }
 
 #[test]
