@@ -26,6 +26,7 @@ mod flag_tests;
 mod tests;
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::path::Path;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -274,7 +275,23 @@ pub fn main_with_flags<Flags: clap::Args>(
 fn match_arguments(definition: &clap::Command) -> (clap::ArgMatches, Vec<String>) {
     let line = former::respell(definition, std::env::args_os())
         .unwrap_or_else(|failure| std::process::exit(report_failure(failure).into()));
-    (definition.clone().try_get_matches_from(line.words).unwrap_or_else(exit_with_message), line.notes)
+    let matches = definition.clone().try_get_matches_from(line.words).unwrap_or_else(exit_with_message);
+    if let Some(input) = replaced_input(definition, &matches) {
+        let why = format!("--output would replace the input {}: name another file", input.display());
+        std::process::exit(report_failure(Failure::usage(printable(&why))).into());
+    }
+    (matches, line.notes)
+}
+
+/// Returns the file that a subcommand is told both to read and to write.
+fn replaced_input<'a>(definition: &clap::Command, matches: &'a clap::ArgMatches) -> Option<&'a Path> {
+    if let Some((name, matches)) = matches.subcommand() {
+        return replaced_input(definition.find_subcommand(name)?, matches);
+    }
+    let paths = |id: &str| matches.try_get_raw(id).into_iter().flatten().flatten().map(Path::new);
+    let output = paths("output").next()?.canonicalize().ok().filter(|output| output.is_file())?;
+    let mut inputs = definition.get_positionals().flat_map(|input| paths(input.get_id().as_str()));
+    inputs.find(|input| input.canonicalize().is_ok_and(|input| input == output))
 }
 
 /// Prints the help, the version or a usage error, and exits. Clap's own `exit` ignores a failed write.

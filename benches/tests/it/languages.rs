@@ -268,7 +268,7 @@ fn shrunk_schedule_reproduces_the_same_crash_in_a_new_process() {
     skip::unless!(has_python());
     let (_, said) = failing_by("assert slot != 60, 'late'; assert not (slot == 30 and event.a % 2), 'early'");
     let causes = Vec::from_iter(
-        said.lines().filter(|line| line.starts_with("  health: ")).map(|line| line.contains("Error: late;")),
+        said.lines().filter(|line| line.contains(" health: ")).map(|line| line.contains("Error: late;")),
     );
     assert!(causes.len() >= 2 && causes[..causes.len() / 2] == causes[causes.len() / 2..], "{said}");
     let (place, said) = failing_by("assert len(PROPOSALS) < 50");

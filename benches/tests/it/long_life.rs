@@ -52,7 +52,7 @@ fn long_life_finds_the_configured_pause_and_retained_memory() {
 fn memory_that_never_settles_is_a_bound_and_meets_no_target() {
     let place = Place::with("s.toml", SCENARIOS);
     let said = place.says("run -q --file s.toml --scenario life --protocol reference --set kept_bytes=100");
-    assert!(said.contains("≥ memory was still growing") && said.contains("? inconclusive"), "{said}");
+    assert!(said.contains("≥ memory was still growing") && said.contains("can't tell whether"), "{said}");
 }
 
 #[test]

@@ -211,12 +211,18 @@ fn failure_detection_is_set_and_checked_in_the_simulator() {
 }
 
 #[test]
-fn a_rate_is_not_predicted_from_evenly_spaced_requests() {
-    let scenario = "[[scenario]]\nname = 'a'\narrivals = 'constant'\nmeasure = { kind = 'exact', replicas = [3], \
-                    clients = [1], rates_per_s = [500, 1000], commits = 500, recovery = false }";
-    let place = crate::place::Place::with("s.toml", scenario);
-    place.says("run --file s.toml --protocol raft-rs --save-baseline even");
-    let refused = place.run("model raft-rs even --simulate --predict rate=2000");
-    let said = crate::place::text(&refused.stderr);
-    assert!(!refused.status.success() && said.contains("arrivals = \"poisson\""), "{said}");
+fn a_rate_is_not_predicted_for_a_scenario_that_the_prediction_would_not_honour() {
+    for (key, remedy) in
+        [("arrivals = 'constant'", "arrivals = \"poisson\""), ("timeout_ms = 5", "longer `timeout_ms`")]
+    {
+        let measure = "{ kind = 'exact', replicas = [3], clients = [1], rates_per_s = [500, 1000], commits = 500, recovery = false }";
+        let place = crate::place::Place::with(
+            "s.toml",
+            format!("[[scenario]]\nname = 'a'\n{key}\nmeasure = {measure}"),
+        );
+        place.says("run --file s.toml --protocol raft-rs --save-baseline measured");
+        let refused = place.run("model raft-rs measured --simulate --predict rate=2000,delay=50ms");
+        let said = crate::place::text(&refused.stderr);
+        assert!(!refused.status.success() && said.contains(remedy), "{said}");
+    }
 }

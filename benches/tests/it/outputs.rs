@@ -27,6 +27,21 @@ fn standard_output_holds_the_file_alone() {
 }
 
 #[test]
+fn neither_an_input_nor_a_read_only_file_is_replaced() {
+    let place = place();
+    let (input, kept) = (place.path().join("results.json"), place.path().join("kept"));
+    std::fs::copy(&input, &kept).unwrap();
+    std::fs::set_permissions(&kept, std::os::unix::fs::PermissionsExt::from_mode(0o444)).unwrap();
+    for command in ["report results.json", "export results.json --format bencher", "receipt results.json"] {
+        assert!(
+            place.refuses(&format!("{command} --output ./results.json"), 2).contains("replace the input")
+        );
+        assert!(place.refuses(&format!("{command} --output kept"), 1).contains("it is read-only"));
+    }
+    assert_eq!([input, kept].map(|file| std::fs::read(file).unwrap()), [RUN, RUN]);
+}
+
+#[test]
 fn two_files_do_not_fit_one_output() {
     let place = place();
     let output = place.run("export results.json --format action-benchmark --output -");

@@ -276,3 +276,17 @@ fn time_and_memory_estimates_are_checked_against_limits() {
     place.says("receipt latest --output receipt.json");
     assert!(place.refuses("reproduce receipt.json --budget 1s", 2).contains("`--budget` is 1s"));
 }
+
+#[test]
+fn a_refusal_names_its_remedy_and_does_not_stop_other_protocols() {
+    let scenario = "[[scenario]]\nname = 'a'\nmeasure = { kind = 'exact', clients = [1], rates_per_s = [500], commits = 100 }";
+    let place = Place::with("s.toml", scenario);
+    for command in ["explore --seeds 1", "run --file s.toml"] {
+        let output = place.run(&format!("{command} --protocol pbft,abd --replicas 3"));
+        let [shown, noted] = [&output.stdout, &output.stderr].map(|bytes| text(bytes));
+        assert!(output.status.success() && shown.contains("abd"), "{noted}");
+        assert!((shown + &noted).contains("nearest valid size: 4"), "{noted}");
+    }
+    let place = Place::with("s.toml", format!("{scenario}\nmax_in_flight = 2"));
+    assert!(place.refuses("run --file s.toml --protocol abd", 2).contains("remove `max_in_flight`"));
+}

@@ -141,14 +141,24 @@ impl Run {
 
     fn jobs(&self, suite: &Suite, plans: &[Plan]) -> Result<Vec<Job>, Failure> {
         // A scenario's cluster grows to a size that the protocol supports, but a size given with `--replicas` does not.
+        let mut unfit = std::collections::BTreeMap::new();
         for plan in plans {
             let suite = suite_for(suite, plan)?;
-            for replicas in self.overrides.cluster.replicas.iter().filter(|&&replicas| replicas > 0) {
-                let sizes = suite.all().iter().map(|one| check_size(&one.protocol.descriptor(), *replicas));
-                sizes.collect::<Result<(), _>>().map_err(SuiteError::from)?;
+            let sizes = || self.overrides.cluster.replicas.iter().filter(|&&replicas| replicas > 0);
+            let refusals = suite.all().iter().filter_map(|one| {
+                Some((
+                    one.name.clone(),
+                    sizes().find_map(|&size| check_size(&one.protocol.descriptor(), size).err())?,
+                ))
+            });
+            let mut refusals = Vec::from_iter(refusals);
+            if !refusals.is_empty() && refusals.len() == suite.all().len() {
+                return Err(SuiteError::from(refusals.remove(0).1).into());
             }
+            unfit.extend(refusals);
             suite.sizes_left_out_of(plan).iter().for_each(|which| note!("{which}"));
         }
+        unfit.values().for_each(|why| note!("{why}"));
         let mut jobs = Vec::new();
         for plan in plans {
             jobs.extend(jobs_of(suite, std::slice::from_ref(plan), Limits::default())?);
@@ -158,6 +168,7 @@ impl Run {
                 floor_of(suite, plan).filter(|_| is_all).map(|floor| job_of(floor, plan, Limits::default())),
             );
         }
+        jobs.retain(|job| !unfit.contains_key(&job.name));
         let takes_hosts =
             |job: &Job| matches!(job.plan.placement.place, Some(Place::Ssh | Place::Kubernetes));
         if plans.iter().any(|plan| plan.placement.hosts.is_some()) && !jobs.iter().any(takes_hosts) {

@@ -1,5 +1,6 @@
 //! Finds a product's program and determines its version.
 
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -77,6 +78,26 @@ fn read_version_within(command: Command, limit: Duration) -> Result<String, Stri
     }
 }
 
+/// Fails if a script's first line keeps it from starting. The system would report that the script itself is missing.
+pub fn check_script(name: &str, file: &Path) -> Result<(), String> {
+    let mut start = Vec::new();
+    std::fs::File::open(file).and_then(|file| file.take(256).read_to_end(&mut start)).ok();
+    let start = String::from_utf8_lossy(&start);
+    let line = start.split('\n').next().unwrap_or_default();
+    let interpreter = line.strip_prefix("#!").and_then(|rest| rest.split_whitespace().next());
+    let why = match interpreter {
+        None if line.starts_with("\u{feff}#!") => "begins with a byte order mark: save it without one".into(),
+        Some(_) if line.ends_with('\r') => "has Windows line endings (CRLF): save it with LF".into(),
+        Some(program) if program.starts_with('/') && !Path::new(program).exists() => {
+            format!(
+                "needs the interpreter {program:?}, which is missing: install it, or change the first line"
+            )
+        }
+        _ => return Ok(()),
+    };
+    Err(format!("the script `{name}` {why}"))
+}
+
 fn parse_version(text: &str) -> Option<String> {
     let words = text.split(|letter: char| letter.is_whitespace() || matches!(letter, '=' | ',' | '"' | ':'));
     let version = words.map(|word| word.trim_start_matches('v')).find(|word| {
@@ -101,6 +122,19 @@ pub fn is_from(version: &str, (major, minor): (u64, u64)) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_script_that_cannot_start_gets_its_cause() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let cause = |text: &str| {
+            std::fs::write(&file, text).unwrap();
+            check_script("./a", file.path()).err().unwrap_or_default()
+        };
+        assert_eq!(cause("#!/bin/sh -e\ntrue\r\n"), "");
+        assert!(cause("#!/bin/sh\r\ntrue\r\n").contains("CRLF"));
+        assert!(cause("\u{feff}#!/bin/sh\n").contains("byte order mark"));
+        assert!(cause("#! /no/such/shell\n").contains("\"/no/such/shell\", which is missing"));
+    }
 
     #[test]
     fn versions_are_found_in_what_programs_print() {

@@ -54,6 +54,8 @@ impl Server {
     pub fn find(service: Arc<dyn Service>, chosen: Option<&Path>) -> Result<Server, String> {
         let product = service.product();
         let program = find_program(&product, chosen).map_err(|missing| missing.to_string())?;
+        crate::check_script(&program.to_string_lossy(), &program)
+            .map_err(|why| format!("{} is left out: {why}", product.name))?;
         let version = read_version(service.version(&program)).map_err(|why| {
             format!(
                 "{} is left out: {} does not report its version: it {why}",

@@ -1,12 +1,11 @@
 //! A manifest together with its folder. It runs the manifest's commands there, and builds the protocol.
 
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use protocol_core::{Protocol, patient};
-use protocol_live::{Ending, Server, Service, read_version, run_to_end, shortened_in_tests};
+use protocol_live::{Ending, Server, Service, check_script, read_version, run_to_end, shortened_in_tests};
 use protocol_program::{Abilities, Description, Invocation, Program};
 
 use crate::format::{
@@ -160,26 +159,6 @@ impl Located {
     }
 }
 
-/// Fails if a script's first line keeps it from starting. The system would report that the script itself is missing.
-fn check_script(name: &str, file: &Path) -> Result<(), String> {
-    let mut start = Vec::new();
-    std::fs::File::open(file).and_then(|file| file.take(256).read_to_end(&mut start)).ok();
-    let start = String::from_utf8_lossy(&start);
-    let line = start.split('\n').next().unwrap_or_default();
-    let interpreter = line.strip_prefix("#!").and_then(|rest| rest.split_whitespace().next());
-    let why = match interpreter {
-        None if line.starts_with("\u{feff}#!") => "begins with a byte order mark: save it without one".into(),
-        Some(_) if line.ends_with('\r') => "has Windows line endings (CRLF): save it with LF".into(),
-        Some(program) if program.starts_with('/') && !Path::new(program).exists() => {
-            format!(
-                "needs the interpreter {program:?}, which is missing: install it, or change the first line"
-            )
-        }
-        _ => return Ok(()),
-    };
-    Err(format!("the script `{name}` {why}"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -198,19 +177,6 @@ mod tests {
 
     fn tunable(name: &str, range: &str, default: &str) -> String {
         format!("[[tunable]]\nname = \"{name}\"\nabout = \"\"\nrange = {range}\ndefault = {default}\n")
-    }
-
-    #[test]
-    fn a_script_that_cannot_start_gets_its_cause() {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        let cause = |text: &str| {
-            std::fs::write(&file, text).unwrap();
-            check_script("./a", file.path()).err().unwrap_or_default()
-        };
-        assert_eq!(cause("#!/bin/sh -e\ntrue\r\n"), "");
-        assert!(cause("#!/bin/sh\r\ntrue\r\n").contains("CRLF"));
-        assert!(cause("\u{feff}#!/bin/sh\n").contains("byte order mark"));
-        assert!(cause("#! /no/such/shell\n").contains("\"/no/such/shell\", which is missing"));
     }
 
     #[test]

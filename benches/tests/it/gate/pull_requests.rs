@@ -19,7 +19,7 @@ fn committed_schedule_is_replayed_and_reported_in_the_comment() {
     assert!(said.starts_with("safety violation") && said.contains("then health"), "{said}");
     let comment = repository.read("target/comment.md");
     assert!(
-        comment.contains("```text\nintegrity: leader 4 counts") && comment.contains("MsgAppend of term"),
+        comment.contains("\nviolation: integrity: leader 4 counts") && comment.contains("MsgAppend of term"),
         "{comment}"
     );
     gate(&panics.replace("batch_append_flag=1", "batch_append_flag=0"), 0);

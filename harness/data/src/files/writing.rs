@@ -3,7 +3,7 @@
 use std::fs::{File, OpenOptions, Permissions};
 use std::io::{ErrorKind, Result as IoResult, Write};
 use std::os::fd::AsFd;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
@@ -154,6 +154,10 @@ impl Destination {
         builder.permissions(Permissions::from_mode(0o666));
         let file = builder.tempfile_in(folder)?;
         if let Some(replaced) = name.metadata().ok().filter(|there| there.is_file()) {
+            if replaced.permissions().readonly() {
+                return Err(std::io::Error::other("it is read-only; make it writable, or name another file"));
+            }
+            fchown(&file, Some(replaced.uid()), Some(replaced.gid())).ok();
             file.as_file().set_permissions(replaced.permissions()).ok();
         }
         Ok(Destination::Temporary { file, name, _held: held })

@@ -132,6 +132,13 @@ impl Job {
             return Ok(Some(why.into()));
         }
         if self.plan.work.is_virtual() {
+            let is_open = !matches!(&self.plan.work, Work::Exact(exact) if exact.rates_per_s.is_empty());
+            if is_open && self.plan.max_in_flight < consensus_bench_data::plan::Plan::named("").max_in_flight
+            {
+                return Ok(Some(
+                    "virtual time does not limit the requests in flight: remove `max_in_flight`".into(),
+                ));
+            }
             let smallest = SimulationSpec::uniform(protocol.descriptor().size_for(3), Duration::ZERO, 1);
             match try_launch(protocol, &smallest) {
                 Err(_) if self.plan.placement.place.is_some() && !is_server(protocol) => {

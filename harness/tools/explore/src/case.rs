@@ -179,8 +179,10 @@ impl Explained {
             // The other clauses follow from the first.
             None => format!("{}: {}", first.promise.violated_by(), first.what.split("; ").next()?),
         };
-        let others = Vec::from_iter(later.iter().map(|later| later.promise.name())).join(" and ");
-        let others = if later.is_empty() { others } else { format!(" It also violates {others}.") };
+        let others = String::from_iter(later.iter().map(|later| match later.promise.is_guarantee() {
+            true => format!(" It also violates {}.", later.promise.name()),
+            false => " A replica then failed.".into(),
+        }));
         Some(printable(&format!("{protocol} {}.{others}", what.trim_end_matches('.'))))
     }
 

@@ -18,17 +18,18 @@ use clap::builder::StringValueParser;
 use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
 use consensus_bench_load::progress::spinner;
 use consensus_bench_process::exit::{
-    EXIT_OK, EXIT_TOOL, EXIT_UNCHECKED, EXIT_UNSAFE, print_violations, record_violation, unless_interrupted,
+    EXIT_OK, EXIT_TOOL, EXIT_UNCHECKED, EXIT_UNSAFE, EXIT_USAGE, print_violations, record_violation,
+    unless_interrupted,
 };
 use consensus_bench_process::output::{note, report_error, say, with_own_command};
 use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_table::quantity;
 use indicatif::{ProgressBar, ProgressStyle};
-use protocol_core::{Descriptor, FaultModel, LaunchError, Settings, locked};
+use protocol_core::{Descriptor, FaultModel, Settings, locked};
 use serde::Serialize;
 
-use consensus_bench_command::failure::{Failure, NOT_SIMULATED};
+use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
 use consensus_bench_command::{Format, exit_codes, help, settings, values};
 
@@ -155,13 +156,25 @@ impl Explore {
             return findings::replay(suite, path, &self.protocol, &settings, self.format);
         }
         let suite = suite.select(&self.protocol)?.with_settings(&settings)?;
-        let mut all = Vec::new();
+        let (mut all, mut refused) = (Vec::new(), Vec::new());
         for registration in suite.all().iter().take_while(|_| !interrupt::requested()) {
             match self.explore(registration, violated) {
                 Ok(explored) => all.push(explored),
+                Err(failure) if failure.code == EXIT_USAGE => refused.push((&registration.name, failure)),
                 Err(failure) if locked(violated).is_empty() => return Err(failure),
                 Err(failure) => report_error(failure),
             }
+        }
+        if all.is_empty() && !refused.is_empty() {
+            return Err(refused.remove(0).1);
+        }
+        for (name, Failure { message, .. }) in refused {
+            self.print_text(&format!("not explored: {message}"));
+            all.push(ProtocolReport {
+                protocol: name.clone(),
+                not_simulated: Some(message),
+                ..ProtocolReport::default()
+            });
         }
         if self.format == Format::Json {
             say!("{}", serde_json::to_string_pretty(&all)?);
@@ -172,9 +185,6 @@ impl Explore {
         }
         if interrupt::requested() {
             return Ok(EXIT_INTERRUPTED);
-        }
-        if all.iter().all(|explored| explored.report.is_none()) {
-            return Err(Failure::usage(NOT_SIMULATED));
         }
         if all.iter().any(|explored| explored.not_deterministic.is_some()) {
             return Ok(EXIT_TOOL);
@@ -210,20 +220,7 @@ impl Explore {
             }
         });
         bar.finish_and_clear();
-        let mut survey = match swept {
-            // Without `--protocol`, a protocol that cannot be simulated is reported and skipped.
-            Err(ExploreError::Launch(error @ LaunchError::NotSimulated { .. }))
-                if self.protocol.is_empty() =>
-            {
-                self.print_text(&format!("not explored: {error}"));
-                return Ok(ProtocolReport {
-                    protocol: name,
-                    not_simulated: Some(error.to_string()),
-                    ..ProtocolReport::default()
-                });
-            }
-            swept => swept.map_err(failed)?,
-        };
+        let mut survey = swept.map_err(failed)?;
         let has_violation = locked(violated).contains_key(&name);
         // The findings must survive Ctrl-C and a failed repetition. A replay checks determinism by itself.
         let repeated =

@@ -261,8 +261,9 @@ impl FindingFiles {
     }
 
     fn describe(&self, protocol: &str, explained: &Explained) -> String {
-        let violation =
-            explained.violations.iter().take(1).map(|violation| format!("violation: {violation}"));
+        let violation = explained.violations.iter().map(|one| {
+            format!("{}: {one}", if one.promise.is_guarantee() { "violation" } else { "failure" })
+        });
         let paths = [("diagram", &self.diagram), ("trace", &self.trace)].into_iter();
         let paths = paths
             .filter_map(|(what, path)| Some(printable(&format!("{what}: {}", path.as_ref()?.display()))));

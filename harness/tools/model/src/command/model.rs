@@ -221,7 +221,23 @@ impl ModelCommand {
                     });
                     continue;
                 }
+                let rows = runs.iter().flat_map(|run| &run.rows);
+                let rows = rows.filter(|row| place.cells.iter().any(|cell| cell.scenario == row.plan.name));
+                let timeout = rows.map(|row| row.plan.timeout()).max().unwrap_or_default();
+                let is_late = |tail_ns: f64| tail_ns > timeout.as_nanos() as f64;
                 match self.predict_in(registration, (place, deployment), request, other_machine)? {
+                    Ok((place, late))
+                        if matches!(request.load, ModelledLoad::Rate(_))
+                            && late.p99_ns.is_some_and(|tail| is_late(tail.value)) =>
+                    {
+                        let missing =
+                            format!("this load exceeds {timeout:?}, so measure with a longer `timeout_ms`");
+                        first_error.get_or_insert(PredictError::NoLaw {
+                            place,
+                            loads: "requests that time out",
+                            missing,
+                        });
+                    }
                     Ok(prediction) => found.push(prediction),
                     Err(error) => {
                         first_error.get_or_insert(error);
