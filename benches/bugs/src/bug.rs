@@ -16,8 +16,6 @@ pub struct Bug {
     #[serde(skip)]
     pub name: String,
     pub protocol: String,
-    /// `safety`, `liveness` or `performance`.
-    pub kind: String,
     pub edit: Vec<Edit>,
 }
 
