@@ -89,7 +89,7 @@ mod tests {
         let copy = tempfile::NamedTempFile::new().unwrap().into_temp_path();
         std::fs::write(&copy, less).unwrap();
         std::fs::set_permissions(&copy, program.metadata().unwrap().permissions()).unwrap();
-        let listed = std::process::Command::new(&copy).args(["--list", "store::strip"]).output().unwrap();
+        let listed = std::process::Command::new(&copy).args(["--list", "strip::"]).output().unwrap();
         assert!(String::from_utf8_lossy(&listed.stdout).contains("still_runs: test"));
         assert_eq!(stripped(b"#!/bin/sh", Symbols::Kept), None);
     }
