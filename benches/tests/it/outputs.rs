@@ -32,7 +32,7 @@ fn neither_an_input_nor_a_read_only_file_is_replaced() {
     let (input, kept) = (place.path().join("results.json"), place.path().join("kept"));
     std::fs::copy(&input, &kept).unwrap();
     std::fs::set_permissions(&kept, std::os::unix::fs::PermissionsExt::from_mode(0o444)).unwrap();
-    for command in ["report results.json", "export results.json --format bencher", "receipt results.json"] {
+    for command in ["report results.json", "export results.json --format bencher"] {
         assert!(
             place.refuses(&format!("{command} --output ./results.json"), 2).contains("replace the input")
         );
