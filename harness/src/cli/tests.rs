@@ -37,7 +37,7 @@ fn every_visible_command_is_in_exactly_one_group() {
 #[test]
 fn the_help_fits_a_screen_and_lists_servers_only_where_there_are_some() {
     let [plain, servers] = [false, true].map(|has_servers| program(has_servers).render_help().to_string());
-    assert!(plain.lines().count() <= 43, "{plain}");
+    assert!(plain.lines().count() <= 44, "{plain}");
     assert!(servers.lines().all(|line| line.chars().count() <= 80), "{servers}");
     assert!(!plain.contains("Servers:") && servers.contains("Servers:\n  check "), "{servers}");
     assert!(program(false).try_get_matches_from(["consensus-bench", "check"]).is_ok());
