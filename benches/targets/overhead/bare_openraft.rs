@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::io;
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
@@ -57,29 +57,18 @@ impl Bare {
 
     /// Commits `commands` in a closed loop.
     pub fn commit(&self, commands: u64) -> Duration {
-        let clients = (self.clients as u64).min(commands);
         let (leader, payload) = (self.leader.clone(), self.payload);
-        self.runtime.run(async move {
-            let started = Instant::now();
-            let tasks: Vec<_> = (0..clients)
-                .map(|client| {
-                    let share = commands / clients + u64::from(client < commands % clients);
-                    let (leader, payload) = (leader.clone(), vec![7u8; payload]);
-                    tokio::spawn(async move {
-                        for number in 0..share {
-                            let command = Command::new(CommandId(number * clients + client), &payload);
-                            // Writes fail until the node knows that it is the leader.
-                            while leader.client_write(Proposal(command.clone())).await.is_err() {
-                                tokio::time::sleep(Duration::from_millis(1)).await;
-                            }
-                        }
-                    })
-                })
-                .collect();
-            for task in tasks {
-                task.await.expect("a client should not panic");
+        self.runtime.closed_loop((self.clients, commands), move |numbers| {
+            let (leader, payload) = (leader.clone(), vec![7u8; payload]);
+            async move {
+                for number in numbers {
+                    let command = Command::new(CommandId(number), &payload);
+                    // Writes fail until the node knows that it is the leader.
+                    while leader.client_write(Proposal(command.clone())).await.is_err() {
+                        tokio::time::sleep(Duration::from_millis(1)).await;
+                    }
+                }
             }
-            started.elapsed()
         })
     }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use raft::eraftpb::{ConfState, Entry, Message, MessageType};
@@ -57,34 +57,22 @@ impl Bare {
 
     /// Commits `commands` in a closed loop.
     pub fn commit(&self, commands: u64) -> Duration {
-        let clients = (self.clients as u64).min(commands);
         let (leader, payload) = (self.leader.clone(), self.payload);
-        self.runtime.run(async move {
-            let started = Instant::now();
-            let tasks: Vec<_> = (0..clients)
-                .map(|client| {
-                    let share = commands / clients + u64::from(client < commands % clients);
-                    let leader = leader.clone();
-                    tokio::spawn(async move {
-                        for _ in 0..share {
-                            // A node that does not lead yet drops the request.
-                            loop {
-                                let (done, committed) = oneshot::channel();
-                                let command = Bytes::from(vec![7u8; payload + 8]);
-                                leader.send(Event::Propose(command, done)).ok();
-                                if committed.await.is_ok() {
-                                    break;
-                                }
-                                tokio::time::sleep(Duration::from_millis(1)).await;
-                            }
+        self.runtime.closed_loop((self.clients, commands), move |numbers| {
+            let leader = leader.clone();
+            async move {
+                for _ in numbers {
+                    // A node that does not lead yet drops the request.
+                    loop {
+                        let (done, committed) = oneshot::channel();
+                        leader.send(Event::Propose(Bytes::from(vec![7u8; payload + 8]), done)).ok();
+                        if committed.await.is_ok() {
+                            break;
                         }
-                    })
-                })
-                .collect();
-            for task in tasks {
-                task.await.expect("a client should not panic");
+                        tokio::time::sleep(Duration::from_millis(1)).await;
+                    }
+                }
             }
-            started.elapsed()
         })
     }
 }

@@ -1,8 +1,11 @@
 //! A single-threaded runtime that runs continuously. A cluster that was suspended between two measurements would elect
 //! another leader.
 
+use std::iter::StepBy;
+use std::ops::Range;
 use std::sync::mpsc;
 use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
 
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
@@ -26,6 +29,23 @@ impl Driven {
     /// Returns the handle for spawning tasks.
     pub fn handle(&self) -> &Handle {
         &self.handle
+    }
+
+    /// Shares `commands` among `clients` tasks, and returns the time until all are done. `client` creates a task from
+    /// the numbers of its commands.
+    pub fn closed_loop<F: Future<Output = ()> + Send + 'static>(
+        &self,
+        (clients, commands): (usize, u64),
+        client: impl Fn(StepBy<Range<u64>>) -> F + Send + 'static,
+    ) -> Duration {
+        self.run(async move {
+            let started = Instant::now();
+            let start = move |first| tokio::spawn(client((first..commands).step_by(clients)));
+            for task in Vec::from_iter((0..commands).take(clients).map(start)) {
+                task.await.expect("a client should not panic");
+            }
+            started.elapsed()
+        })
     }
 
     /// Runs `work` on the runtime, and blocks until it completes.

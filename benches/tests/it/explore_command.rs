@@ -66,6 +66,7 @@ fn a_command_that_stays_unanswered_in_an_idle_cluster_is_a_stall() {
         Place::new().run("explore --protocol pbft --varied --first-seed 89 --seeds 1 --set tentative_flag=1");
     let said = text(&found.stdout);
     assert!(found.status.code() == Some(6) && said.contains("neither answered nor refused"), "{said}");
+    assert!(said.lines().any(|line| line.starts_with('>') && line.contains("from a client")), "{said}");
 }
 
 #[test]
@@ -144,7 +145,8 @@ fn an_interrupt_keeps_what_was_found() {
     let said = text(&ended.stdout);
     assert_eq!(ended.status.code(), Some(6), "{said}");
     assert!(said.contains("seed 251, not shrunk:") && said.contains("\n> "), "{said}");
-    assert!(said.contains(" of 100000000 seeds") && said.contains("seed 251\n  linearizability: "), "{said}");
+    let sentence = "seed 251: raft-rs answered reads and writes in an impossible order.\n  linearizability: ";
+    assert!(said.contains(" of 100000000 seeds") && said.contains(sentence), "{said}");
 }
 
 #[test]

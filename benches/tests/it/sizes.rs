@@ -188,3 +188,16 @@ fn a_payload_that_one_protocol_refuses_stops_no_other() {
     assert_eq!(results["results"].as_array().map(Vec::len), Some(1));
     assert_eq!(place.run("run --file s.toml --protocol plumtree").status.code(), Some(2));
 }
+
+#[test]
+fn reads_that_one_protocol_refuses_stop_no_other() {
+    let scenario =
+        "[[scenario]]\nname = 'a'\nphase = [{ kind = 'steady', duration_s = 0.2, rate_per_s = 50 }]";
+    let ran = crate::place::Place::with("s.toml", scenario)
+        .run("run --file s.toml --protocol plumtree,abd,raft-rs:log --reads 100");
+    let said = String::from_utf8_lossy(&ran.stderr);
+    assert!(
+        ran.status.success() && said.contains("for plumtree: reads") && said.contains("for abd"),
+        "{said}"
+    );
+}

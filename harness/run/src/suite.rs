@@ -303,7 +303,7 @@ impl Suite {
     }
 
     /// Returns the protocols that can read, once for [every read mode](read_modes), with names such as
-    /// `raft-rs:lease` and with `percent` of their commands as reads.
+    /// `raft-rs:lease` and with `percent` of their commands as reads. Fails if none of them accepts that share.
     pub fn reading(&self, percent: f64) -> Result<Suite, SuiteError> {
         let mut reading = Suite { registered: Vec::new(), ..self.clone() };
         for known in &self.registered {
@@ -316,9 +316,12 @@ impl Suite {
                 let Some(way) = &variant.way else { continue };
                 let mut one = variant.registration.clone();
                 one.settings.extend(way.with_reads(percent));
-                Settings::checked(one.settings.clone(), &one.protocol.descriptor())?;
                 reading.registered.push(one);
             }
+        }
+        let check = |one: &Registration| Settings::checked(one.settings.clone(), &one.protocol.descriptor());
+        if reading.registered.iter().all(|one| check(one).is_err()) {
+            reading.registered.first().map(check).transpose()?;
         }
         if reading.registered.is_empty() {
             let names: Vec<&str> = self.registered.iter().map(|known| known.name.as_str()).collect();

@@ -14,6 +14,7 @@ use consensus_bench_process::output::note;
 use consensus_bench_run::admission::{floor_of, jobs_of, suite_for};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::place::Place;
+use consensus_bench_run::reading::read_modes;
 use consensus_bench_run::run::{Limits, MOST_GENERATORS};
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::{Suite, SuiteError};
@@ -142,8 +143,14 @@ impl Run {
     fn jobs(&self, suite: &Suite, plans: &[Plan]) -> Result<Vec<Job>, Failure> {
         // A scenario's cluster grows to a size that the protocol supports, but a size given with `--replicas` does not.
         let mut unfit = std::collections::BTreeMap::new();
+        let is_all = empty_if_all(&self.protocol, |name| suite.get(name).is_ok()).is_empty();
         for plan in plans {
-            let suite = suite_for(suite, plan)?;
+            let (named, suite) = (suite.all(), suite_for(suite, plan)?);
+            for one in named.iter().filter(|_| !is_all && plan.read_percent.is_some()) {
+                if read_modes(&one.protocol.descriptor()).is_empty() {
+                    note!("{} does not run for {}: reads are not supported", plan.name, one.name);
+                }
+            }
             let sizes = || self.overrides.cluster.replicas.iter().filter(|&&replicas| replicas > 0);
             let refusals = suite.all().iter().filter_map(|one| {
                 Some((
@@ -163,7 +170,6 @@ impl Run {
         for plan in plans {
             jobs.extend(jobs_of(suite, std::slice::from_ref(plan), Limits::default())?);
             // The floor is added only when all protocols run. Users who name protocols can name the floor too.
-            let is_all = empty_if_all(&self.protocol, |name| suite.get(name).is_ok()).is_empty();
             jobs.extend(
                 floor_of(suite, plan).filter(|_| is_all).map(|floor| job_of(floor, plan, Limits::default())),
             );

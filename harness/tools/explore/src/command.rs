@@ -339,7 +339,8 @@ impl Explore {
         let (firsts, mut others) = (survey.first_of_each_kind(), Vec::new());
         for (index, finding) in report.findings.iter().enumerate() {
             if firsts.contains(&index) {
-                lines.push(format!("seed {}", finding.seed));
+                let what = finding.violations.first().map_or("failed", |first| first.promise.violated_by());
+                lines.push(format!("seed {}: {name} {what}.", finding.seed));
                 lines.extend(finding.violations.iter().map(|violation| format!("  {violation}")));
             } else {
                 others.push(finding.seed);

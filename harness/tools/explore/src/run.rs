@@ -177,8 +177,8 @@ struct ScheduleRun<'a> {
     ended: IdSet,
     /// Whether the cluster must recover without new commands.
     recovers_when_idle: bool,
-    /// The description of a stall that lasted until new commands came.
-    idle_stall: Option<String>,
+    /// The description and the cause of a stall that lasted until new commands came.
+    idle_stall: Option<(String, Blame)>,
     /// The history of client operations, if reads must be linearizable.
     registers: Option<Registers>,
     /// The command that was acknowledged in each slot.

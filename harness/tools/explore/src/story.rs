@@ -175,6 +175,9 @@ fn culprits(history: &[LinkedEntry], promise: Promise, blame: &Blame) -> Vec<usi
             steps.iter().rev().filter_map(place).collect()
         }
         (Blame::Replica(replica), _) => last_input(Some(*replica)),
+        (Blame::Unanswered(id), _) => {
+            latest(history, |one| one.step() == Some(&Step::Requested(*id))).take(MAX_PER_KIND).collect()
+        }
         (Blame::Nobody, Promise::Health) => last_input(None),
         (Blame::Nobody, Promise::Liveness) => stall_steps(history),
         (Blame::Nobody, Promise::Linearizability) => {

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use protocol_core::simulation::{Seen, Witness};
-use protocol_core::{ReplicaId, Time};
+use protocol_core::{CommandId, ReplicaId, Time};
 
 use super::event::ScheduleEvent;
 use super::history::{EntryKind, HistoryEntry};
@@ -26,6 +26,8 @@ pub(super) enum Blame {
     Replica(ReplicaId),
     /// These steps.
     Steps(Vec<Seen>),
+    /// This command, which was neither answered nor refused.
+    Unanswered(CommandId),
 }
 
 pub(super) struct Watch {

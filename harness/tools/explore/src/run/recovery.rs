@@ -8,6 +8,7 @@ use protocol_core::{CommandId, Fault, IdSet, Observation, Order, ReplicaId};
 use super::{BUDGET_PERIOD, OBSERVE_INTERVAL, ScheduleRun};
 use crate::outcome::{ExploreError, Promise};
 use crate::schedule::FaultSchedule;
+use crate::watch::Blame;
 
 /// Virtual time after the last fault within which every replica must have caught up and answer.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -126,9 +127,10 @@ impl ScheduleRun<'_> {
         Ok(())
     }
 
-    fn describe_idle_stall(&self, applied: &[u64]) -> String {
+    fn describe_idle_stall(&self, applied: &[u64]) -> (String, Blame) {
         let mut open = (0..self.submitted).map(CommandId).filter(|&id| !self.ended.contains(id));
-        let what = match open.next() {
+        let first = open.next();
+        let what = match first {
             Some(id) => {
                 let is_read = self.registers.as_ref().is_some_and(|registers| registers.is_read(id));
                 let kind = if is_read { "read" } else { "write" };
@@ -140,7 +142,8 @@ impl ScheduleRun<'_> {
             }
             None => format!("replicas did not catch up: they applied {applied:?} commands"),
         };
-        format!("in {RECOVERY_TIMEOUT:?} without faults and new commands, {what}")
+        let blame = first.map_or(Blame::Nobody, Blame::Unanswered);
+        (format!("in {RECOVERY_TIMEOUT:?} without faults and new commands, {what}"), blame)
     }
 
     /// Returns whether all honest replicas of a log have applied equally many commands.

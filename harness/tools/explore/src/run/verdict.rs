@@ -18,8 +18,8 @@ impl ScheduleRun<'_> {
         logs.retain(|(id, log)| !(byzantine.contains(id) && has_violations(log)));
         self.check_end(&logs, &observation, is_cut_off);
         // Any other violation may be the cause of this stall.
-        if let Some(what) = self.idle_stall.take().filter(|_| self.watch.violations.is_empty()) {
-            self.watch.add_violation(Promise::Liveness, what);
+        if let Some((what, blame)) = self.idle_stall.take().filter(|_| self.watch.violations.is_empty()) {
+            self.watch.add_blamed_violation(Promise::Liveness, what, blame);
         }
         let digest =
             |digest: u64, replica: &ReplicaStatus| digest.rotate_left(7) ^ replica.digest ^ replica.delivered;

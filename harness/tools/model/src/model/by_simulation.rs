@@ -320,6 +320,10 @@ pub fn predict(
     };
     let saturated = !simulated.keeps_up.ok_or_else(|| too_short_error(setting.load))?;
     let times = simulated.steady_quantiles_ns();
+    let (p50_ns, p99_ns) = super::in_order(
+        times.map(|times| estimate(PredictedQuantity::P50, times.0)),
+        times.map(|times| estimate(PredictedQuantity::P99, times.1)),
+    );
     let is_offered = matches!(setting.load, ModelledLoad::Rate(_)) && !saturated;
     Ok(Prediction {
         setting,
@@ -328,8 +332,8 @@ pub fn predict(
             true => Estimate { value: simulated.throughput_per_s, lower: None, upper: None },
             false => estimate(PredictedQuantity::Throughput, simulated.throughput_per_s),
         },
-        p50_ns: times.map(|times| estimate(PredictedQuantity::P50, times.0)),
-        p99_ns: times.map(|times| estimate(PredictedQuantity::P99, times.1)),
+        p50_ns,
+        p99_ns,
         saturated,
         beyond: Vec::new(),
         cost: None,

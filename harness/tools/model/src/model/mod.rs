@@ -296,7 +296,7 @@ impl PlaceModel {
         };
         let throughput_per_s =
             predict(PredictedQuantity::Throughput).ok_or_else(|| self.no_value_error(setting))?;
-        let (p50_ns, p99_ns) = (predict(PredictedQuantity::P50), predict(PredictedQuantity::P99));
+        let (p50_ns, p99_ns) = in_order(predict(PredictedQuantity::P50), predict(PredictedQuantity::P99));
         let by = chosen.candidate.clone();
         Ok(Prediction { setting, by, throughput_per_s, p50_ns, p99_ns, saturated: false, beyond, cost: None })
     }
@@ -322,7 +322,7 @@ impl PlaceModel {
         // Below saturation the throughput equals the offered rate, so it has no interval.
         let throughput_per_s =
             if saturated { throughput } else { Estimate { lower: None, upper: None, ..throughput } };
-        let (p50_ns, p99_ns) = (predict(PredictedQuantity::P50), predict(PredictedQuantity::P99));
+        let (p50_ns, p99_ns) = in_order(predict(PredictedQuantity::P50), predict(PredictedQuantity::P99));
         Ok(Prediction {
             setting,
             by: chosen.candidate.clone(),
@@ -369,6 +369,12 @@ impl PlaceModel {
     fn no_value_error(&self, setting: Setting) -> PredictError {
         PredictError::NoValue { place: self.surroundings.name(), replicas: setting.replicas }
     }
+}
+
+/// Returns a median and a 99th percentile that is no lower. The two are fitted separately, so they can cross.
+fn in_order(p50: Option<Estimate>, p99: Option<Estimate>) -> (Option<Estimate>, Option<Estimate>) {
+    let have_crossed = p50.zip(p99).is_some_and(|(p50, p99)| p99.value < p50.value);
+    (p50, if have_crossed { p50 } else { p99 })
 }
 
 #[cfg(test)]

@@ -179,3 +179,9 @@ fn the_text_says_what_was_fitted_how_wrong_it_is_and_what_is_predicted() {
     found[1].1.cost = Some(CommitCost::unknown("computation takes no time in this set-up"));
     insta::assert_snapshot!(format!("{}\n\n{}", text(&model), predictions(&found)));
 }
+
+#[test]
+fn a_predicted_tail_is_never_below_its_median() {
+    let [low, high] = [1.0, 2.0].map(|value| Some(Estimate { value, lower: None, upper: None }));
+    assert_eq!([in_order(low, high), in_order(high, low)], [(low, high), (high, high)]);
+}
