@@ -134,10 +134,12 @@ impl ScheduleRun<'_> {
             Some(id) => {
                 let is_read = self.registers.as_ref().is_some_and(|registers| registers.is_read(id));
                 let kind = if is_read { "read" } else { "write" };
+                let more =
+                    Some(open.count()).filter(|&more| more > 0).map(|more| format!(", and {more} more"));
                 format!(
-                    "a {kind} was neither answered nor refused: command {}, and {} more",
+                    "a {kind} was neither answered nor refused: command {}{}",
                     id.0,
-                    open.count()
+                    more.unwrap_or_default()
                 )
             }
             None => format!("replicas did not catch up: they applied {applied:?} commands"),
