@@ -58,8 +58,8 @@ fn order(libraries: Vec<Rates>) -> Option<String> {
         (!slower.is_empty()).then(|| format!("{name} commits more writes per second than {slower}. "))
     });
     Some(match String::from_iter(leads) {
-        none if none.is_empty() => "The rates support no ranking.".into(),
-        leads => leads + "The rates support no other ranking.",
+        none if none.is_empty() => "No two are a quarter apart in both columns of rates.".into(),
+        leads => leads + "No other two are a quarter apart in both columns of rates.",
     })
 }
 
@@ -91,10 +91,13 @@ mod tests {
         };
         assert_eq!(
             against_slow(150.0, 150.0, 0.01),
-            "fast commits more writes per second than slow. The rates support no other ranking."
+            "fast commits more writes per second than slow. No other two are a quarter apart in both columns of rates."
         );
         for (many, fewer, share) in [(120.0, 150.0, 0.01), (150.0, 150.0, 0.3), (150.0, 100.0, 0.01)] {
-            assert_eq!(against_slow(many, fewer, share), "The rates support no ranking.");
+            assert_eq!(
+                against_slow(many, fewer, share),
+                "No two are a quarter apart in both columns of rates."
+            );
         }
     }
 }

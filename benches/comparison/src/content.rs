@@ -99,7 +99,7 @@ const METHOD_ON_DISK: [&str; 5] = [
      its client.",
     "The libraries take short turns, so a slow period of the machine slows them all. One is ranked above another only if it \
      is a quarter faster and their ranges are apart, in both columns of rates. The median response time is that of 10,000 \
-     writes, and includes this machine's flushes. ZooKeeper warms up for 40 s before it.",
+     writes, less those that met a stall of the machine, and includes its flushes. ZooKeeper warms up for 40 s before it.",
     "An outage is the longest time without a commit under 50 writes/s, in seven faults of each kind. A killed process closes \
      its connections, on which zookeeper and rabbitmq elect before their time-out. A silent one is paused, while the sentinels \
      of redis keep running. Fourteen faults can show that a system loses writes, but not that it never does, and the number \
@@ -151,9 +151,8 @@ fn response_time(measured: &Measured) -> Option<Vec<Block>> {
     Some(vec![
         Picture("response-time", chart.into()),
         text(
-            "Measured medians without queueing, over TCP and with a flushed log. Gossip keeps no log, and swim waits for our \
-             gossip interval of 50 ms. abd and dynamo beat no-op because half of their requests are reads, which rarely need \
-             an fsync.",
+            "Measured medians of writes without queueing, over TCP and with a flushed log. Gossip keeps no log, and swim waits \
+             for our gossip interval of 50 ms. Half of the requests of abd and dynamo are reads, which their CPU time includes.",
         ),
         method(&[
             "Each median is of 4,000 requests at 200/s. Byzantine protocols get 1,500 requests at 50/s, because those that \

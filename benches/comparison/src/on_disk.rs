@@ -35,8 +35,9 @@ const COLUMNS: [Column; 6] = [RATE, WITH_FEWER, CPU_TIME, MEDIAN, KILLED, SILENT
 const TIME_OUT: &str = "election time-out";
 
 /// The cells that differ from the rest of their column: the system, the column's heading, and the difference.
-const CAVEATS: [(&str, &str, &str); 6] = [
+const CAVEATS: [(&str, &str, &str); 7] = [
     ("zookeeper", RATE.heading, "from a cold JVM"),
+    ("zookeeper", WITH_FEWER.heading, "from a cold JVM"),
     ("zookeeper", CPU_TIME.heading, "from a cold JVM"),
     ("zookeeper", TIME_OUT, "our setting"),
     ("rabbitmq", TIME_OUT, "our estimate"),
@@ -68,6 +69,8 @@ impl System<'_> {
     /// Formats the number in a column, or returns the reason why there is none.
     fn cell(&self, column: Column) -> String {
         let text = self.number(column).map(|number| self.with_caveat(column.heading, number.text_with("\n")));
+        let is_disturbed = self.row(column.scenario).is_some_and(|row| !row.disturbed.is_empty());
+        let text = text.map(|text| if is_disturbed { text + "\ndisturbed" } else { text });
         text.or_else(|| withheld(self.row(column.scenario)?)).unwrap_or(NOTHING.into())
     }
 }

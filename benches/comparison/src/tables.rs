@@ -39,20 +39,27 @@ pub fn format_number(row: &ScenarioResult, name: &str) -> String {
 
 /// Returns the point of a row's median response time, in the given line of a chart.
 pub fn median(row: &ScenarioResult, line: usize) -> Option<ChartPoint> {
-    let number =
-        row.number("response_ns_p50").filter(|number| number.follows.is_empty() && number.kind.is_value())?;
+    let number = row
+        .number(median_of_writes(row))
+        .filter(|number| number.follows.is_empty() && number.kind.is_value())?;
     let Metric { value, lower, upper, .. } = number.metric;
     Some(ChartPoint { lower, upper, ..ChartPoint::at(value, line as f64) })
 }
 
+/// Returns the metric of the median write. The median of a mix of reads and writes describes neither.
+fn median_of_writes(row: &ScenarioResult) -> &'static str {
+    const OF_WRITES: &str = "write_response_ns_p50";
+    if row.number(OF_WRITES).is_some() { OF_WRITES } else { "response_ns_p50" }
+}
+
 /// Returns the table of median response times and CPU time, grouped by guarantee.
 pub fn latency(groups: &[Vec<&ScenarioResult>]) -> Table {
-    let mut table = Table::new(&["system", "median", "CPU time per commit"]);
+    let mut table = Table::new(&["system", "median of writes", "CPU time per commit"]);
     for group in groups {
         table.add_heading(guarantee_in_words(&group[0].promise));
         table.add_rows(group.iter().map(|row| {
             let name = with_version(&row.protocol, &row.implementation);
-            vec![name, format_number(row, "response_ns_p50"), format_number(row, "cpu_ns_per_commit")]
+            vec![name, format_number(row, median_of_writes(row)), format_number(row, "cpu_ns_per_commit")]
         }));
     }
     table

@@ -145,8 +145,8 @@ fn an_interrupt_keeps_what_was_found() {
     let said = text(&ended.stdout);
     assert_eq!(ended.status.code(), Some(6), "{said}");
     assert!(said.contains("seed 251, not shrunk:") && said.contains("\n> "), "{said}");
-    let sentence = "seed 251: raft-rs answered reads and writes in an impossible order.\n  linearizability: ";
-    assert!(said.contains(" of 100000000 seeds") && said.contains(sentence), "{said}");
+    let (summary, _) = said.split_once("raft-rs returned a stale value: ").unwrap();
+    assert!(summary.contains(" of 100000000 seeds") && !summary.contains("linearizability"), "{said}");
 }
 
 #[test]

@@ -193,8 +193,10 @@ fn a_payload_that_one_protocol_refuses_stops_no_other() {
 fn reads_that_one_protocol_refuses_stop_no_other() {
     let scenario =
         "[[scenario]]\nname = 'a'\nphase = [{ kind = 'steady', duration_s = 0.2, rate_per_s = 50 }]";
-    let ran = crate::place::Place::with("s.toml", scenario)
-        .run("run --file s.toml --protocol plumtree,abd,raft-rs:log --reads 100");
+    let place = crate::place::Place::with("s.toml", scenario);
+    let alone = place.run("run --file s.toml --protocol abd --reads 100");
+    assert!(String::from_utf8_lossy(&alone.stderr).contains("abd:quorum: "), "{alone:?}");
+    let ran = place.run("run --file s.toml --protocol plumtree,abd,raft-rs:log --reads 100");
     let said = String::from_utf8_lossy(&ran.stderr);
     assert!(
         ran.status.success() && said.contains("for plumtree: reads") && said.contains("for abd"),

@@ -320,8 +320,10 @@ impl Suite {
             }
         }
         let check = |one: &Registration| Settings::checked(one.settings.clone(), &one.protocol.descriptor());
-        if reading.registered.iter().all(|one| check(one).is_err()) {
-            reading.registered.first().map(check).transpose()?;
+        if reading.registered.iter().all(|one| check(one).is_err())
+            && let Some((one, Err(error))) = reading.registered.first().map(|one| (one, check(one)))
+        {
+            return Err(LaunchError::Settings(format!("{}: {error}", one.name)).into());
         }
         if reading.registered.is_empty() {
             let names: Vec<&str> = self.registered.iter().map(|known| known.name.as_str()).collect();

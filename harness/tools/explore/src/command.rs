@@ -323,7 +323,7 @@ impl Explore {
         ))
     }
 
-    /// Returns a summary of all seeds, with the first finding of each kind.
+    /// Returns a summary of all seeds, with the first finding of each kind unless its story follows.
     fn summary(&self, name: &str, survey: &Survey, is_repeatable: bool) -> String {
         let Survey { report, undecided, .. } = survey;
         let of = if report.seeds < self.seeds { format!(" of {}", self.seeds) } else { String::new() };
@@ -338,16 +338,16 @@ impl Explore {
         )];
         let (firsts, mut others) = (survey.first_of_each_kind(), Vec::new());
         for (index, finding) in report.findings.iter().enumerate() {
-            if firsts.contains(&index) {
-                let what = finding.violations.first().map_or("failed", |first| first.promise.violated_by());
-                lines.push(format!("seed {}: {name} {what}.", finding.seed));
-                lines.extend(finding.violations.iter().map(|violation| format!("  {violation}")));
-            } else {
+            let has_story = finding.violations.iter().all(|one| one.promise.is_guarantee()) && is_repeatable;
+            if !firsts.contains(&index) {
                 others.push(finding.seed);
+            } else if !has_story {
+                lines.push(format!("seed {}", finding.seed));
+                lines.extend(finding.violations.iter().map(|violation| format!("  {violation}")));
             }
         }
         if !others.is_empty() {
-            lines.push(format!("more seeds with findings of these kinds: {}", format_seeds(&others)));
+            lines.push(format!("more seeds with findings of the same kinds: {}", format_seeds(&others)));
         }
         if !undecided.is_empty() {
             lines.push(format!(

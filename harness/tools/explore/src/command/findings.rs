@@ -71,7 +71,7 @@ pub(super) fn explain(
         match shrunk {
             Some((_, explained)) if explained.violations.is_empty() => print_text(&format!(
                 "\nseed {seed}, not shrunk: the smaller schedule passes in a new process, so the program keeps state between its \
-                 replicas or has damaged its memory. The file has the whole schedule, which may pass for the same reason"
+                 replicas or has damaged its memory. The file has the whole schedule, which may pass for the same reason.\n{last}"
             )),
             Some((case, explained)) => {
                 files = files.replace(&case, &explained);
