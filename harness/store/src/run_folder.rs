@@ -2,12 +2,13 @@
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::sync::Once;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use super::{RESULTS_FILE, StoreError, folder_error, list_names};
+use consensus_bench_data::escape::{as_typed, printable};
 use consensus_bench_data::files::{self, hold_until_the_end, remove_leftovers};
 use consensus_bench_data::inner::ToInner;
-use consensus_bench_data::quantity::counted;
 use consensus_bench_data::row::Run;
 use consensus_bench_process::output::note;
 
@@ -17,10 +18,8 @@ const TIMESTAMP_LENGTH: usize = 20;
 /// The maximum number of attempts to find a free name for runs with the same label and millisecond.
 const MAX_NAME_ATTEMPTS: u32 = 1_000;
 
-/// The oldest runs are removed while all runs together take more than this many bytes.
-const MAX_BYTES_OF_RUNS: u64 = 1_000_000_000;
-/// This many of the newest runs are kept, whatever their size.
-const MIN_KEPT_RUNS: usize = 10;
+/// Above this size of all runs together, the user is told how to prune them.
+const LARGE_STORE_BYTES: u64 = 1_000_000_000;
 
 /// The folder of one run, with its results, histograms and reports.
 #[derive(Clone, Debug)]
@@ -35,22 +34,22 @@ pub struct RunFolder {
 
 impl RunFolder {
     /// Creates a folder named after the time and a label. Two runs never share a folder. This process holds the folder
-    /// until it exits. Temporary files that killed runs left in their folders are removed, and so are the oldest runs
-    /// if the runs take too much space.
+    /// until it exits. Temporary files that killed runs left in their folders are removed. The first call of a
+    /// process prints a note if the runs take much space.
     pub(super) fn create(home: &Path, label: &str) -> Result<RunFolder, StoreError> {
         // A clock before 1970 is wrong, but that need not fail the run.
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let folder = RunFolder::create_at(home, label, now)?;
         hold_until_the_end(home);
         hold_until_the_end(&folder.path);
-        list_ids(home)?.iter().for_each(|id| remove_leftovers(&home.join(id)));
-        if let removed @ 1.. = remove_oldest(home, MAX_BYTES_OF_RUNS)? {
-            let (runs, gigabytes) = (counted(removed, "old run"), MAX_BYTES_OF_RUNS / 1_000_000_000);
-            note!(
-                "removed {runs}, because the runs in {} took more than {gigabytes} GB; baselines and the history stay",
-                home.display()
-            );
-        }
+        let ids = list_ids(home)?;
+        ids.iter().for_each(|id| remove_leftovers(&home.join(id)));
+        static SIZE_CHECK: Once = Once::new();
+        SIZE_CHECK.call_once(|| {
+            if let Some(advice) = pruning_advice(home, &ids) {
+                note!("{}", printable(&advice));
+            }
+        });
         Ok(folder)
     }
 
@@ -94,18 +93,20 @@ impl RunFolder {
     }
 }
 
-/// Removes the runs that are not among the newest `max_bytes`, unless a process holds them. Returns their number.
-fn remove_oldest(home: &Path, max_bytes: u64) -> Result<usize, StoreError> {
-    let (mut bytes, mut removed) = (0, 0);
-    for (newer, id) in list_ids(home)?.iter().rev().enumerate() {
-        let path = home.join(id);
-        bytes += size_of(&path);
-        let is_free = || std::fs::File::open(&path).is_ok_and(|folder| folder.try_lock().is_ok());
-        if bytes > max_bytes && newer >= MIN_KEPT_RUNS && is_free() {
-            removed += usize::from(std::fs::remove_dir_all(&path).is_ok());
-        }
+/// Returns a line that says how to prune these runs, or `None` if they take little space.
+fn pruning_advice(home: &Path, ids: &[String]) -> Option<String> {
+    let bytes: u64 = ids.iter().map(|id| size_of(&home.join(id))).sum();
+    if bytes <= LARGE_STORE_BYTES {
+        return None;
     }
-    Ok(removed)
+    // Cargo runs a bench target in another folder than the user's.
+    let home = std::path::absolute(home).ok()?;
+    Some(format!(
+        "the stored runs take {:.1} GB; to delete those older than a week, but no baseline or history: \
+         find -H {} -maxdepth 1 -name '????????T??????.???Z-*' -mtime +6 -exec rm -r {{}} +",
+        bytes as f64 / 1e9,
+        as_typed(&home.to_string_lossy())
+    ))
 }
 
 /// Returns the bytes of the files in a folder and below it, without following links.
@@ -217,19 +218,29 @@ mod tests {
 
     #[cfg(unix)]
     #[test]
-    fn the_oldest_runs_make_room_unless_they_are_in_use() {
-        let home = tempfile::tempdir().unwrap();
-        let runs =
-            Vec::from_iter((0..15).map(|second| {
-                RunFolder::create_at(home.path(), "run", Duration::from_secs(second)).unwrap()
-            }));
-        runs.iter().for_each(|run| std::fs::write(run.results_path(), [0; 100]).unwrap());
-        let _held = files::hold(&runs[0].path);
-        assert_eq!(
-            [1_500, 1_250, 0].map(|max_bytes| remove_oldest(home.path(), max_bytes).unwrap()),
-            [0, 2, 2]
-        );
-        assert_eq!(list_ids(home.path()).unwrap()[..2], [runs[0].id.clone(), runs[5].id.clone()]);
+    fn a_large_store_keeps_its_runs_until_the_user_follows_the_advice() {
+        let home = tempfile::Builder::new().prefix("my runs").tempdir().unwrap();
+        let home = home.path();
+        let make_old = |folder: &Path| std::fs::File::open(folder).unwrap().set_modified(UNIX_EPOCH).unwrap();
+        for second in 0..15 {
+            let run = RunFolder::create_at(home, "old", Duration::from_secs(second)).unwrap();
+            // The file is sparse, and so takes no space.
+            std::fs::File::create(run.results_path()).unwrap().set_len(LARGE_STORE_BYTES / 10).unwrap();
+            make_old(&run.path);
+        }
+        let baselines = home.join("baselines");
+        std::fs::create_dir(&baselines).unwrap();
+        make_old(&baselines);
+        let new = RunFolder::create(home, "new").unwrap();
+        let ids = list_ids(home).unwrap();
+        assert_eq!(ids.len(), 16);
+        assert_eq!(pruning_advice(home, &ids[..10]), None);
+
+        let advice = pruning_advice(home, &ids).unwrap();
+        let (_, command) = advice.split_once(": ").unwrap();
+        assert!(std::process::Command::new("sh").args(["-c", command]).status().unwrap().success());
+        assert_eq!(list_ids(home).unwrap(), [new.id]);
+        assert!(baselines.exists());
     }
 
     #[test]
