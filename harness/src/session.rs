@@ -245,8 +245,11 @@ impl Session {
     }
 
     /// Prints and records the refused jobs. A job that is too large for this machine fails the run, because its numbers
-    /// are missing.
+    /// are missing. Limits without effect get a note.
     fn record_refusals(&mut self, admission: &Admission) {
+        let unused: BTreeSet<String> =
+            admission.admitted.iter().filter_map(|(_, job)| job.unused_limit_note()).collect();
+        unused.iter().for_each(|line| note!("{}", printable(line)));
         admission.refusals().iter().for_each(|line| note!("{}", printable(line)));
         self.run_mut().refused.extend(admission.refused.iter().cloned());
         if admission.exceeds_machine {

@@ -1,4 +1,4 @@
-//! Tests that every flag which `cargo bench -- --help` lists acts or is refused, and that no run spoils a baseline.
+//! Tests that every flag which `cargo bench -- --help` lists acts or gets a note, and that no run spoils a baseline.
 //!
 //! The flags belong to a process, so this test is also a suite's program and its overview.
 #![allow(clippy::unwrap_used)]
@@ -121,7 +121,7 @@ impl Workspace {
 /// Tries one flag. A flag that this function does not know fails the test.
 fn try_flag(flag: &str, at: &Workspace) {
     let only_for_loops =
-        |value: &str| at.refuses(format!("cost {flag} {value}").trim(), "applies only to the closed loops");
+        |value: &str| at.says(format!("cost {flag} {value}").trim(), 0, "applies only to the closed loops");
     match flag {
         "--color" => assert_eq!(
             ["always", "never"].map(|when| at.bench(&format!("brief --color {when}"), 0).contains('\u{1b}')),
@@ -193,7 +193,7 @@ fn try_flag(flag: &str, at: &Workspace) {
             at.says(&format!("{LOOP} --noplot --output-format bencher"), 0, "ns/iter");
         }
         "--help" => {}
-        _ => panic!("Criterion has a new flag `{flag}`: make it act on the harness's rows, or refuse it"),
+        _ => panic!("Criterion has a new flag `{flag}`: make it act on the harness's rows, or print a note"),
     }
 }
 
@@ -207,7 +207,8 @@ fn only_a_real_run_that_passes_replaces_a_baseline() {
     at.says("cost --baseline main --save-baseline new", 3, "baseline `new`: 1 row saved");
     fs::write(at.path(LENIENT), "").unwrap();
     at.says("cost --baseline main --save-baseline main", 0, "is worse than that baseline");
-    at.refuses("cost --load-baseline main --save-baseline copy", "measures nothing that could be saved");
+    at.says("cost --load-baseline main --save-baseline measured", 0, "`--load-baseline` has no effect");
+    assert!(at.path("home/baselines/measured").is_dir());
     at.says("brief --save-baseline main", 0, "and 1 of earlier runs kept");
 }
 

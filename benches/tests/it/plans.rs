@@ -288,5 +288,8 @@ fn a_refusal_names_its_remedy_and_does_not_stop_other_protocols() {
         assert!((shown + &noted).contains("nearest valid size: 4"), "{noted}");
     }
     let place = Place::with("s.toml", format!("{scenario}\nmax_in_flight = 2"));
-    assert!(place.refuses("run --file s.toml --protocol abd", 2).contains("remove `max_in_flight`"));
+    let output = place.run("run --file s.toml --protocol abd,raft-rs");
+    let noted = text(&output.stderr);
+    assert!(output.status.success(), "{noted}");
+    assert_eq!(noted.matches("`max_in_flight` has no effect").count(), 1, "{noted}");
 }

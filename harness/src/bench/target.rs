@@ -52,11 +52,6 @@ impl BenchTarget {
         if let Some(Err(error)) = args.save_baseline.as_deref().map(check_name) {
             return report_error(&error, exit_code_of(&error));
         }
-        if args.save_baseline.is_some() && criterion_flags.load_baseline.is_some() {
-            return usage_error(
-                &"`--load-baseline` measures nothing that could be saved; copy a baseline with `cargo consensus-bench baseline save NEW OLD`",
-            );
-        }
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will lose results: {error}");
         }
@@ -67,7 +62,14 @@ impl BenchTarget {
         };
         let has_rows = scenarios.iter().any(TargetScenario::has_rows);
         // Stored rows are compared without Criterion.
-        let loaded = criterion_flags.load_baseline.clone().filter(|_| has_rows && is_measuring(&args));
+        let mut loaded = criterion_flags.load_baseline.clone().filter(|_| has_rows && is_measuring(&args));
+        if loaded.is_some() && args.save_baseline.is_some() {
+            note!(
+                "`--load-baseline` has no effect on the rows that `--save-baseline` measures; copy a baseline with \
+                 `cargo consensus-bench baseline save NEW OLD`"
+            );
+            loaded = None;
+        }
         if loaded.is_some() {
             scenarios.retain(TargetScenario::has_rows);
             scenarios.iter_mut().for_each(|scenario| scenario.closed = ClosedLoopMode::Off);
@@ -78,14 +80,9 @@ impl BenchTarget {
         if let Some(flag) =
             criterion_flags.for_closed_loops.as_ref().filter(|_| is_measuring(&args) && !times_loops)
         {
-            let why = format!(
+            note!(
                 "`{flag}` applies only to the closed loops that Criterion times, such as `commit`, and none runs here"
             );
-            // Cargo passes the same flags to every target, so only the overview knows that no other target uses them.
-            if self.label == OVERVIEW {
-                return usage_error(&format!("{why}; leave it out"));
-            }
-            note!("{why}");
         }
         let options = match session_options(&args, &criterion_flags, has_rows) {
             Ok(options) => options,

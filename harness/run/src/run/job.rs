@@ -124,6 +124,15 @@ impl Job {
         }
     }
 
+    /// Returns a note if the plan has a limit that has no effect on this job.
+    pub fn unused_limit_note(&self) -> Option<String> {
+        let plan = &self.plan;
+        let is_open = !matches!(&plan.work, Work::Exact(exact) if exact.rates_per_s.is_empty());
+        let is_lowered = plan.max_in_flight < consensus_bench_data::plan::Plan::named("").max_in_flight;
+        (plan.work.is_virtual() && is_open && is_lowered)
+            .then(|| format!("{}: `max_in_flight` has no effect in virtual time", plan.name))
+    }
+
     fn find_refusal(&self) -> Result<Option<String>, RunError> {
         let protocol = &*self.protocol;
         let is_placed = self.plan.placement.place.is_some() || self.plan.placement.generators.is_some();
@@ -132,13 +141,6 @@ impl Job {
             return Ok(Some(why.into()));
         }
         if self.plan.work.is_virtual() {
-            let is_open = !matches!(&self.plan.work, Work::Exact(exact) if exact.rates_per_s.is_empty());
-            if is_open && self.plan.max_in_flight < consensus_bench_data::plan::Plan::named("").max_in_flight
-            {
-                return Ok(Some(
-                    "virtual time does not limit the requests in flight: remove `max_in_flight`".into(),
-                ));
-            }
             let smallest = SimulationSpec::uniform(protocol.descriptor().size_for(3), Duration::ZERO, 1);
             match try_launch(protocol, &smallest) {
                 Err(_) if self.plan.placement.place.is_some() && !is_server(protocol) => {
