@@ -15,6 +15,14 @@ phase = [{ kind = "steady", duration_s = 0.1, rate_per_s = 100 }]
 measure = { kind = "throughput", start_per_s = 500, probe_s = 0.2, confirm_s = 0.2, precision = 0.3 }
 
 [[scenario]]
+name = "finer"
+replicas = 1
+timeout_ms = 60000
+target = { response_p99_ms = 30000 }
+phase = [{ kind = "steady", duration_s = 0.1, rate_per_s = 100 }]
+measure = { kind = "throughput", start_per_s = 500, probe_s = 0.1, confirm_s = 0.1, precision = 0.25 }
+
+[[scenario]]
 name = "memory"
 replicas = 1
 timeout_ms = 60000
@@ -58,6 +66,15 @@ fn a_generous_target_passes_no_rate_above_the_capacity() {
     let result = run("--scenario ladder --protocol reference --set work_us=500");
     assert!(value(&result, "sustainable_per_s") <= 2_000.0, "{:?}", result.throughput);
     assert!(value(&result, "saturated_cpu_ns_per_commit") >= 500e3);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_search_describes_the_harness_and_the_machine() {
+    let result = run("--scenario finer --protocol reference --set work_us=500");
+    assert!(value(&result, "harness_cpu_ns_per_commit") < value(&result, "saturated_cpu_ns_per_commit"));
+    assert!(value(&result, "fixed_computation_ns") > 0.0);
+    assert!(value(&result, "young_sustainable_per_s") > 0.0);
 }
 
 #[test]

@@ -92,8 +92,8 @@ declare! {
     OPTIMAL_PER_S = higher("optimal_per_s", "1/s");
     BREAKING_POINT_PER_S = higher("breaking_point_per_s", "1/s").form(Bracket);
     RECOVERY_NS = lower("recovery_ns", "ns").form(Bracket).head("recovery");
-    // Only results of earlier versions have these, which corrected the highest rate by formulas.
     YOUNG_SUSTAINABLE_PER_S = descriptive("young_sustainable_per_s", "1/s");
+    // Only results of earlier versions have this age, from which they corrected the highest rate.
     AGED_BY_COMMANDS = descriptive("aged_by_commands", "1");
     HARNESS_CPU_NS_PER_COMMIT = descriptive("harness_cpu_ns_per_commit", "ns").kind(Resource).cpu_class();
     FIXED_COMPUTATION_NS = descriptive("fixed_computation_ns", "ns").form(Bracket);

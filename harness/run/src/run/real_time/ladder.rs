@@ -40,7 +40,7 @@ const MIN_REQUESTS: f64 = 10.0;
 const MAX_ADDED_RUNGS: usize = 12;
 const MAX_ROUNDS: usize = 5;
 /// A search with a coarser precision than this repeats no probes, and its trials are as short as a confirming probe.
-const ROUGH_PRECISION: f64 = 0.25;
+pub(super) const ROUGH_PRECISION: f64 = 0.25;
 /// The rates of successive trials, as shares of the rate that the probes propose.
 const TRIAL_SHARES: [f64; 8] = [1.0, 0.9, 0.8, 0.65, 0.5, 0.3, 0.15, 0.05];
 /// A trial takes this many times as long as a confirming probe, up to `MAX_TRIAL_S`.
@@ -87,13 +87,24 @@ pub(super) struct Ladder {
     /// The trials by descending rate, each with one probe.
     trials: Vec<Rung>,
     steps: VecDeque<PlannedProbe>,
+    /// The time of a fixed computation before each probe.
+    pub(super) computations_ns: Vec<f64>,
 }
 
 impl Ladder {
     pub(super) fn new(limits: KneeSearch, target: Target, seed: u64) -> Ladder {
         let (estimate_rungs, rungs, trials, steps) = Default::default();
-        let mut ladder =
-            Ladder { limits, target, seed, estimate_rungs, rungs, added_rungs: 0, trials, steps };
+        let mut ladder = Ladder {
+            limits,
+            target,
+            seed,
+            estimate_rungs,
+            rungs,
+            added_rungs: 0,
+            trials,
+            steps,
+            computations_ns: Vec::new(),
+        };
         ladder.add_estimate_probe(limits.start_per_s);
         ladder
     }

@@ -7,6 +7,7 @@ mod first_commit;
 pub(crate) mod fixed_work;
 mod generator;
 mod generators;
+mod harness_cost;
 mod ladder;
 mod machine_record;
 pub(crate) mod open;

@@ -26,9 +26,9 @@ use super::generators::Generators;
 use super::ladder::{self, Ladder};
 use super::machine_record::{MachineRecord, outside_stalls};
 use super::open::OpenLoad;
-use super::own_memory;
 use super::probes::{ProbeRunner, RECOVERY_TIMEOUT};
 use super::stage::Stage;
+use super::{harness_cost, own_memory};
 use crate::histogram_log::{self, LogError};
 use crate::host::HostError;
 use crate::job::Job;
@@ -86,7 +86,15 @@ impl PhaseRunner<'_> {
             let probed = self.run_on_fresh_cluster(&scenario, turns, load.ladder.take(), row)?;
             (turns, load.ladder) = (probed.turns, probed.ladder);
         }
-        report(job, load, self.folder, row)
+        report(job, load, self.folder, row)?;
+        if search.precision > ladder::ROUGH_PRECISION
+            || !row.safety.violations.is_empty()
+            || interrupt::requested()
+        {
+            return Ok(());
+        }
+        turns.iter_mut().for_each(|turns| turns.wait());
+        harness_cost::measure(job, self.folder, row)
     }
 
     /// Launches a cluster, runs the phases and then the probes on it, and adds its safety check to the result.

@@ -7,7 +7,7 @@ use consensus_bench_data::plan::Plan;
 use consensus_bench_data::scenario::{Arrivals, Phase, PhaseKind, Ramp};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{ArrivalSchedule, OpenLoop, Pacer, Recorder, Turns, drain};
-use consensus_bench_load::machine::{CoresReading, allowed_cores};
+use consensus_bench_load::machine::{CoresReading, allowed_cores, fixed_computation_ns};
 use tokio::runtime::Handle;
 
 use super::super::RunError;
@@ -37,7 +37,7 @@ pub(super) struct ProbeRunner<'a> {
     pub(super) turns: Option<&'a mut (dyn Turns + Send)>,
     /// Whether probes read CPU time. It is `false` for a replica program, whose CPU time is known only by replay.
     pub(super) measures_cpu: bool,
-    /// The runtime of the cluster, whose core is watched for steal time.
+    /// The runtime of the cluster, on whose core the machine's speed and steal time are measured.
     pub(super) runtime: &'a Handle,
 }
 
@@ -57,6 +57,7 @@ impl ProbeRunner<'_> {
             if load.cluster.refuses().is_some() {
                 break;
             }
+            ladder.computations_ns.extend(self.fixed_computation_ns());
             let probe = self.probe(&load, step)?;
             if interrupt::requested() {
                 break;
@@ -68,6 +69,13 @@ impl ProbeRunner<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Returns the time of a fixed computation on the cluster's thread, or `None` if that thread does not answer.
+    fn fixed_computation_ns(&self) -> Option<f64> {
+        // The first runs wake the core and fill its caches.
+        const TIMES: usize = 20;
+        Some(self.on_cluster_thread(|| (0..TIMES).map(|_| fixed_computation_ns()).min())?? as f64)
     }
 
     fn on_cluster_thread<T: Send + 'static>(&self, work: fn() -> T) -> Option<T> {

@@ -23,7 +23,22 @@ impl Ladder {
             Some(cpu_of_rung(rung.rate_per_s, rung.cpu_ns_per_commit()?, rung.probes.len()))
         };
         result.metrics.extend(self.judged_rates().into_iter().filter_map(cpu));
+        result.metrics.extend(self.young_rate());
+        result.metrics.extend(self.fixed_computation());
         result.disturbed.extend(self.disturbance());
+    }
+
+    /// Returns the rate that the short probes proposed for the first trial.
+    pub(super) fn young_rate(&self) -> Option<Metric> {
+        let proposed_per_s = self.trials.first()?.rate_per_s;
+        Some(Metric::measured(metric::YOUNG_SUSTAINABLE_PER_S, proposed_per_s, None, 1))
+    }
+
+    fn fixed_computation(&self) -> Option<Metric> {
+        let mut times = self.computations_ns.clone();
+        let middle = consensus_bench_stats::median(&mut times)?;
+        let range = times.iter().copied().reduce(f64::min).zip(times.iter().copied().reduce(f64::max));
+        Some(Metric::measured(metric::FIXED_COMPUTATION_NS, middle, range, times.len() as u64))
     }
 
     /// Returns the measured rungs and trials by ascending rate, each with whether it held. A trial overrules the short

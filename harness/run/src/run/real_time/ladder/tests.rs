@@ -242,3 +242,13 @@ fn rates_stay_below_the_clusters_rate_limit() {
     apply_rate_limit(&mut search, &mut phases, 1e9);
     assert_eq!((search, phases), usual());
 }
+
+#[test]
+fn the_young_rate_is_that_of_the_short_probes() {
+    let ladder = climb(QUICK, Target::default(), 1, |step, seed| {
+        let capacity_per_s = if step.duration_s > QUICK.confirm_s { 1_200.0 } else { 2_000.0 };
+        Queue::with_capacity(capacity_per_s).probe(step, seed)
+    });
+    assert!((1_700.0..2_100.0).contains(&ladder.young_rate().unwrap().value));
+    assert!(highest(&ladder) <= 1_200.0);
+}
