@@ -257,7 +257,8 @@ declare! {
     BYTES_PER_CYCLE = lower("bytes_per_cycle", "bytes");
     MESSAGES_TO_DOWN = lower("messages_to_down", "1");
     BYTES_TO_DOWN = lower("bytes_to_down", "bytes");
-    COMMITS_DURING = higher("commits_during", "1").kind(Requests);
+    // A change of members that ends sooner leaves less time for commits, so fewer are not worse.
+    COMMITS_DURING = descriptive("commits_during", "1").kind(Requests);
     RECOVERED_BEFORE_ITS_END = higher("recovered_before_its_end", "1");
     // Dissemination of updates.
     SPREAD_50_NS_P50 = lower("spread_50_ns_p50", "ns").form(Percentile(5_000));

@@ -91,4 +91,11 @@ mod tests {
         assert!(beyond.iter().all(|metric| !metric.key.name().starts_with("response")));
         assert_eq!(virtual_fault_metrics(&[], true), []);
     }
+
+    #[test]
+    fn fewer_commits_during_an_event_are_not_worse() {
+        let metrics = virtual_fault_metrics(&[cycle(300, Some(300))], true);
+        let commits = metrics.iter().find(|one| one.key == metric::COMMITS_DURING).unwrap();
+        assert_eq!(commits.better, consensus_bench_data::results::Better::Neither);
+    }
 }
