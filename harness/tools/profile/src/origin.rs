@@ -1,6 +1,14 @@
 //! Determines a function's crate and file from its source path. Unlike the function's name, the path also shows where
 //! generic code was written.
 
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::{Mutex, PoisonError};
+
+use consensus_bench_data::text;
+use schemars::JsonSchema;
+use serde::Deserialize;
+
 use super::Frame;
 
 /// Crates of the standard library.
@@ -105,7 +113,36 @@ fn origin_from_path(path: &str) -> Origin<'_> {
         .iter()
         .find(|(folder, _)| path[..at].ends_with(folder))
         .map_or(package, |(_, name)| name);
+    let krate = top_package_name(&path[..at]).unwrap_or(krate);
     Origin { krate: crate_name(krate), file: &path[at + 1..], is_local: true }
+}
+
+/// Returns the name in the manifest if `folder` is the top of a repository, which each checkout names differently.
+fn top_package_name(folder: &str) -> Option<&'static str> {
+    // Every frame of a profile asks, so each folder is read once and its name is kept until the process ends.
+    static NAMES: Mutex<BTreeMap<String, Option<&'static str>>> = Mutex::new(BTreeMap::new());
+    let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(&known) = names.get(folder) {
+        return known;
+    }
+    let path = Path::new(folder);
+    let is_top = path.is_absolute() && path.join(".git").exists();
+    let name = is_top.then(|| read_package_name(path)).flatten().map(|name| &*name.leak());
+    names.insert(folder.into(), name);
+    name
+}
+
+fn read_package_name(folder: &Path) -> Option<String> {
+    #[derive(Deserialize, JsonSchema)]
+    struct Manifest {
+        package: Package,
+    }
+    #[derive(Deserialize, JsonSchema)]
+    struct Package {
+        name: String,
+    }
+    let manifest: Manifest = text::parse(&text::read(&folder.join("Cargo.toml")).ok()?).ok()?;
+    Some(manifest.package.name)
 }
 
 fn crate_name(package: &str) -> &str {
@@ -204,7 +241,7 @@ mod tests {
     /// A package missing from `PACKAGES_BY_FOLDER` would be mistaken for a protocol.
     #[test]
     fn the_folders_of_this_workspace_are_known() {
-        let workspace = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
+        let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
         let mut seen = 0;
         for folder in ["harness", "harness/tools", "benches"] {
             let inner = std::fs::read_dir(workspace.join(folder)).unwrap().map(|entry| entry.unwrap().path());
@@ -236,6 +273,19 @@ mod tests {
             ("", ""),
         ] {
             assert_eq!(crate_and_file(name, "").0, krate, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_package_at_the_top_of_a_repository_has_one_name_in_every_checkout() {
+        let gate = tempfile::tempdir().unwrap();
+        for side in ["base", "head"] {
+            let top = gate.path().join(side);
+            std::fs::create_dir(&top).unwrap();
+            std::fs::write(top.join(".git"), "gitdir: elsewhere").unwrap();
+            std::fs::write(top.join("Cargo.toml"), "[package]\nname = 'foca'\nversion = '1.0.0'\n").unwrap();
+            let file = top.join("src/lib.rs").display().to_string();
+            assert_eq!(crate_and_file("f", &file), ("foca".into(), "src/lib.rs".into()));
         }
     }
 }
