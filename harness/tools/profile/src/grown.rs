@@ -1,6 +1,7 @@
-//! Finds the functions that grew between two profiles by more than the sampling error.
+//! Finds the functions that explain why a cost grew between two profiles.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 
@@ -10,6 +11,11 @@ const MAX_NAMED_FUNCTIONS: usize = 3;
 /// A function is named only if its certainty is at least this fraction of the highest. This excludes callers, which
 /// grow with the function but less certainly.
 const MIN_RELATIVE_Z_SCORE: f64 = 0.8;
+/// The growth of a function that explains the whole growth, as a multiple of it. The upper end allows for errors of
+/// measurement; beyond it, most of the function's cost has come from elsewhere.
+const EXPLAINING_RATIO: RangeInclusive<f64> = 0.2..=2.0;
+/// A function's growth counts as moved or renamed code if another function has lost such a multiple of it.
+const MOVED_RATIO: RangeInclusive<f64> = 0.7..=1.4;
 
 /// The samples of a profile.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -22,40 +28,101 @@ pub struct FunctionSamples {
     pub(super) within: BTreeMap<String, u64>,
 }
 
-/// Returns the functions that grew, each with its added cost. `cpu_ns` is the whole cost on each side.
-/// Functions of the code under test are preferred over all others.
-pub(super) fn grown_functions([base, head]: [&FunctionSamples; 2], cpu_ns: [f64; 2]) -> Vec<(String, f64)> {
-    let among = |functions_of: fn(&FunctionSamples) -> &BTreeMap<String, u64>, is_complete: bool| {
-        // The cost and its variance. An unlisted function may have as many samples as the least sampled function in the
-        // list.
-        let cost = |samples: &FunctionSamples, seen: Option<u64>, cpu_ns: f64| {
-            let seen = seen.or(functions_of(samples).values().min().copied().filter(|_| !is_complete));
-            let (seen, per_sample) = (seen.unwrap_or(0) as f64, cpu_ns / samples.all.max(1) as f64);
-            (per_sample * seen, per_sample.powi(2) * seen.max(1.0))
-        };
-        // The type of an inlined function is read from its source file, which only one side may still match.
-        let is_same = |in_base: &str, function: &str| {
-            let is_namesake = in_base == without_type(function) || without_type(in_base) == function;
-            in_base == function || is_namesake && !functions_of(head).contains_key(in_base)
-        };
-        let growth = |(function, &seen): (&String, &u64)| {
-            let before = functions_of(base).iter().filter(|(name, _)| is_same(name, function));
-            let before = before.map(|(_, seen)| *seen).reduce(|a, b| a + b);
-            let (base, head) = (cost(base, before, cpu_ns[0]), cost(head, Some(seen), cpu_ns[1]));
-            (function.clone(), head.0 - base.0, (head.0 - base.0) / (base.1 + head.1).sqrt())
-        };
-        let mut grown = Vec::from_iter(functions_of(head).iter().map(growth));
-        grown.sort_by(|a, b| b.2.total_cmp(&a.2));
-        let least = MIN_Z_SCORE.max(MIN_RELATIVE_Z_SCORE * grown.first().map_or(0.0, |best| best.2));
-        let certain =
-            grown.into_iter().take(MAX_NAMED_FUNCTIONS).filter(|(.., certainty)| *certainty > least);
-        Vec::from_iter(certain.map(|(function, ns, _)| (function, ns)))
-    };
-    let of_author = if base.within.is_empty() { Vec::new() } else { among(|samples| &samples.within, true) };
-    if of_author.is_empty() { among(|samples| &samples.functions, false) } else { of_author }
+/// Returns the functions that explain the growth of a cost, each with its part of it. `totals` is the whole cost on each
+/// side. Functions of the code under test are preferred over all others.
+pub(super) fn grown_functions(sides: [&FunctionSamples; 2], totals: [f64; 2]) -> Vec<(String, f64)> {
+    let whole = totals[1] - totals[0];
+    if whole <= 0.0 || sides[0].all == 0 && totals[0] > 0.0 {
+        return Vec::new();
+    }
+    let own = [0, 1].map(|side| Costs::own(sides[side], totals[side]));
+    let within = [0, 1].map(|side| Costs::within(sides[side], totals[side]));
+    let views = if sides.iter().any(|side| side.within.is_empty()) { vec![own] } else { vec![within, own] };
+    let losses: Vec<Excess<'_>> = views.iter().flat_map(|[base, head]| base.excesses_over(head)).collect();
+    for [base, head] in &views {
+        let mut grown = head.excesses_over(base);
+        grown.retain(|one| EXPLAINING_RATIO.contains(&(one.cost / whole)));
+        grown.retain(|one| !losses.iter().any(|lost| MOVED_RATIO.contains(&(lost.cost / one.cost))));
+        grown.sort_by(|a, b| b.z_score.total_cmp(&a.z_score));
+        if let Some(best) = grown.first() {
+            let certain = grown.iter().filter(|one| one.z_score > MIN_RELATIVE_Z_SCORE * best.z_score);
+            return certain
+                .take(MAX_NAMED_FUNCTIONS)
+                .map(|one| (one.function.into(), one.cost.min(whole)))
+                .collect();
+        }
+    }
+    Vec::new()
 }
 
-/// Returns `step (raft)` for `Raft::step (raft)`.
+/// The costs of one side's functions.
+struct Costs<'a> {
+    samples: &'a BTreeMap<String, u64>,
+    /// The most samples that an unlisted function may have.
+    unlisted: u64,
+    per_sample: f64,
+}
+
+/// The cost that a function has on one side beyond that on the other.
+struct Excess<'a> {
+    function: &'a str,
+    cost: f64,
+    z_score: f64,
+}
+
+impl<'a> Costs<'a> {
+    fn own(side: &'a FunctionSamples, total: f64) -> Costs<'a> {
+        let unlisted = side.functions.values().min().copied().unwrap_or(0);
+        Costs { samples: &side.functions, unlisted, per_sample: total / side.all.max(1) as f64 }
+    }
+
+    fn within(side: &'a FunctionSamples, total: f64) -> Costs<'a> {
+        Costs { samples: &side.within, unlisted: 0, per_sample: total / side.all.max(1) as f64 }
+    }
+
+    /// Returns the functions that cost more than on the other side, beyond the sampling error.
+    fn excesses_over(&self, other: &Costs<'_>) -> Vec<Excess<'a>> {
+        let unmatched: Vec<_> =
+            other.samples.iter().filter(|(name, _)| !self.samples.contains_key(*name)).collect();
+        let mut excesses = Vec::new();
+        for (function, &here) in self.samples {
+            let namesakes = unmatched.iter().filter(|(name, _)| are_namesakes(name, function));
+            let there = namesakes.map(|&(_, seen)| seen).chain(other.samples.get(function));
+            let there = there.copied().reduce(|a, b| a + b).unwrap_or(other.unlisted);
+            let cost = self.per_sample * here as f64 - other.per_sample * there as f64;
+            let z_score = cost / (self.variance(here) + other.variance(there)).sqrt();
+            if z_score > MIN_Z_SCORE {
+                excesses.push(Excess { function, cost, z_score });
+            }
+        }
+        excesses
+    }
+
+    fn variance(&self, samples: u64) -> f64 {
+        self.per_sample.powi(2) * samples.max(1) as f64
+    }
+}
+
+/// Returns whether two names can mean one function. The package and the type of an inlined function are read from its
+/// sources, which only one side may still have.
+fn are_namesakes(one: &str, other: &str) -> bool {
+    let one = without_package(one);
+    let other = without_package(other);
+    one == other || one == without_type(other) || without_type(one) == other
+}
+
+/// Returns `step` for `step (raft)` and for `raft/src/raft.rs: step`.
+fn without_package(function: &str) -> &str {
+    match function.split_once(".rs: ") {
+        Some((_, name)) => name,
+        None => function
+            .strip_suffix(')')
+            .and_then(|rest| rest.rsplit_once(" ("))
+            .map_or(function, |(name, _)| name),
+    }
+}
+
+/// Returns `step` for `Raft::step`.
 fn without_type(function: &str) -> &str {
     function.rsplit("::").next().unwrap_or(function)
 }
@@ -100,5 +167,28 @@ mod tests {
         let [(name, ns)] = &grown_functions([&base, &head], [1_000.0, 1_100.0])[..] else { panic!() };
         assert_eq!((name.as_str(), ns.round()), ("audit", 97.0));
         assert_eq!(grown_functions([&base, &base], [1_000.0, 1_010.0]), []);
+    }
+
+    #[test]
+    fn a_function_is_named_only_if_its_growth_has_the_size_of_the_difference() {
+        let base = samples(&[("step", 500), ("send", 499), ("tick", 1)]);
+        let head = samples(&[("handle", 999), ("tick", 1)]);
+        for total in [3_900.0, 4_000.0, 4_005.0] {
+            assert_eq!(grown_functions([&base, &head], [4_000.0, total]), []);
+        }
+    }
+
+    #[test]
+    fn renamed_code_is_not_named_beside_a_real_growth() {
+        let base = samples(&[("old", 500), ("send", 499), ("tick", 1)]);
+        let head = samples(&[("new", 250), ("send", 749), ("tick", 1)]);
+        assert_eq!(grown_functions([&base, &head], [1_000.0, 2_000.0]), [("send".into(), 999.0)]);
+    }
+
+    #[test]
+    fn a_function_is_recognised_in_a_package_of_another_name() {
+        let base = samples(&[("step (base)", 900), ("send (base)", 100)]);
+        let head = samples(&[("step (foca)", 450), ("send (foca)", 550)]);
+        assert_eq!(grown_functions([&base, &head], [1_000.0, 2_000.0]), [("send (foca)".into(), 1_000.0)]);
     }
 }
