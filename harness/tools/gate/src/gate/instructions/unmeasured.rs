@@ -1,13 +1,15 @@
 //! Finds the changed functions that no workload has measured.
 //!
 //! An inlined function can run without leaving an instruction on any of its lines. So a function is named only if the
-//! program has a symbol for it, and neither that symbol nor any of its lines has run.
+//! program has a symbol for it, neither that symbol nor any of its lines has run, and no function of its name is inlined
+//! anywhere.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-use consensus_bench_profile::{function_symbols, implementing_type, short_name};
+use consensus_bench_profile::{function_symbols, implementing_type, inlined_functions, short_name};
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
 use super::callgrind::Executed;
@@ -31,6 +33,9 @@ struct Function {
 pub(super) fn note(commits: &Commits, program: &Path, executed: &[Executed]) -> Option<String> {
     let ((base, head), files) = (commits.both()?, commits.changed_code()?);
     let symbols = function_symbols(program)?;
+    // Reading the debug information is slow, and most changes leave no function to look up.
+    let inlined = LazyCell::new(|| inlined_functions(program));
+    let may_be_inlined = |name: &str| inlined.as_ref().is_none_or(|names| names.contains(name));
     let mut named = Vec::new();
     for file in
         files.into_iter().filter(|file| Path::new(file).extension().is_some_and(|ending| ending == "rs"))
@@ -40,7 +45,7 @@ pub(super) fn note(commits: &Commits, program: &Path, executed: &[Executed]) -> 
         });
         // The compiler names a file by its path in the workspace, or by its whole path.
         let path = Path::new(file).strip_prefix(&head.workspace_path).unwrap_or(Path::new(file));
-        let found = unmeasured(path, [&before, &after], &symbols, executed);
+        let found = unmeasured(path, [&before, &after], &symbols, executed, may_be_inlined);
         named.extend(found.iter().map(|one| format!("{} ({file}:{})", one.name, one.lines.start())));
     }
     let more = named.split_off(named.len().min(MAX_NAMED)).len();
@@ -55,6 +60,7 @@ fn unmeasured(
     [before, after]: [&str; 2],
     symbols: &[String],
     executed: &[Executed],
+    may_be_inlined: impl Fn(&str) -> bool,
 ) -> Vec<Function> {
     let files = || executed.iter().flat_map(|one| &one.lines).map(|(file, lines)| (Path::new(file), lines));
     // Without line tables, inlined code would seem not to run.
@@ -74,6 +80,7 @@ fn unmeasured(
             && lines.iter().all(|line| !one.lines.contains(line))
             && symbols.iter().any(is_it)
             && !executed.iter().any(|workload| workload.functions.keys().any(is_it))
+            && !may_be_inlined(last)
     });
     changed
 }
@@ -144,6 +151,7 @@ impl<T: Clone> Store for Log<T> {
 }
 fn repair() -> impl Sized { one() }
 fn untouched() { /* a comment */ }
+fn inlined_without_a_line() { one() }
 ";
 
     #[test]
@@ -152,13 +160,16 @@ fn untouched() { /* a comment */ }
         let method = |name: &str| format!("<mine::log::Log<T> as mine::Store>::{name}");
         let mut symbols = Vec::from(["compact", "append", "also_inlined"].map(method));
         symbols.extend(["mine::log::repair", "mine::log::untouched", "other::inlined"].map(String::from));
+        symbols.push("mine::log::inlined_without_a_line".into());
+        let is_inlined = |name: &str| name == "inlined_without_a_line";
         let named = |file: &str| {
             let ran = Executed {
                 total: 9,
                 functions: [(method("append"), 9)].into(),
                 lines: [(file.into(), [6].into())].into(),
             };
-            let found = unmeasured("mine/src/log.rs".as_ref(), [BEFORE, &after], &symbols, &[ran]);
+            let found =
+                unmeasured("mine/src/log.rs".as_ref(), [BEFORE, &after], &symbols, &[ran], is_inlined);
             Vec::from_iter(found.into_iter().map(|one| (one.name, *one.lines.start())))
         };
         assert_eq!(named("/gate/head/mine/src/log.rs"), [("Log::compact".into(), 3), ("repair".into(), 8)]);
