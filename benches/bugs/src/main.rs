@@ -1,8 +1,11 @@
-//! Measures the track record of the gate: it reintroduces real bugs into a checkout, and runs the gate on each.
-//! `ci/study bugs` calls it.
+//! Measures the track record of the gate: which real bugs it catches, and which harmless changes it blocks. `ci/study`
+//! calls it.
 
-mod bug;
+mod change;
+mod precision;
+mod programs;
 mod pull_request;
+mod report;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,18 +13,20 @@ use std::process::{Command, ExitCode};
 
 use anyhow::{Context, Result, bail, ensure};
 
-use bug::Bug;
+use change::Change;
+use programs::Builder;
 
 /// The exit codes that refuse a change: a regression, changed counts, or a violated guarantee.
 const REFUSED_BY_GATE: [i32; 3] = [3, 5, 6];
 /// The share of the bugs that the gate must catch.
 const WANTED_PERCENT: usize = 80;
+const USAGE: &str = "wrong arguments; see `ci/study --help`";
 
 fn main() -> ExitCode {
-    let arguments = Vec::from_iter(std::env::args().skip(1));
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
     let outcome = match &arguments[..] {
-        [tree, work, names @ ..] => run(tree.as_ref(), work.as_ref(), names),
-        _ => Err(anyhow::anyhow!("usage: `ci/study bugs gate [NAME…]`")),
+        [study, tree, work, operands @ ..] => run(study, tree.as_ref(), work.as_ref(), operands),
+        _ => Err(anyhow::anyhow!(USAGE)),
     };
     outcome.unwrap_or_else(|error| {
         eprintln!("error: {error:#}");
@@ -29,18 +34,51 @@ fn main() -> ExitCode {
     })
 }
 
-fn run(tree: &Path, work: &Path, names: &[String]) -> Result<ExitCode> {
-    let mut bugs = Bug::all(tree)?;
-    let libraries = bug::libraries(tree, &bugs)?;
-    if let Some(unknown) = names.iter().find(|name| bugs.iter().all(|bug| bug.name != **name)) {
-        bail!("no bug `{unknown}`; the names are those of the files in ci/planted/bugs");
-    }
-    bugs.retain(|bug| names.is_empty() || names.contains(&bug.name));
-    bugs.sort_by_key(|bug| names.iter().position(|name| *name == bug.name));
+fn run(study: &str, tree: &Path, work: &Path, operands: &[String]) -> Result<ExitCode> {
     fs::create_dir_all(work)?;
-    let caught = pull_request::judge_all(tree, work, &libraries, &bugs)?;
-    println!("{caught} of {} caught", bugs.len());
-    Ok(ExitCode::from(u8::from(100 * caught < WANTED_PERCENT * bugs.len())))
+    let succeeded = match (study, operands) {
+        ("gate", names) => {
+            let bugs = Change::bugs(tree)?;
+            let libraries = change::libraries(tree, &bugs)?;
+            let bugs = select(bugs, names)?;
+            let caught = pull_request::judge_all(tree, work, &libraries, &bugs)?;
+            println!("{caught} of {} caught", bugs.len());
+            100 * caught >= WANTED_PERCENT * bugs.len()
+        }
+        ("precision", names) => {
+            let changes = select(Change::of_costs(tree)?, names)?;
+            precision::judge_all(&mut Builder::new(tree, work, &changes)?, work, &changes)
+        }
+        ("programs", names) => {
+            let changes = select(Change::of_costs(tree)?, names)?;
+            let mut builder = Builder::new(tree, work, &changes)?;
+            for change in &changes {
+                builder.unchanged(&change.protocol)?;
+                println!("{}", builder.changed(change)?.display());
+            }
+            true
+        }
+        ("judge", [protocol]) => {
+            println!("{}", Builder::new(tree, work, &[])?.judge(protocol)?.display());
+            true
+        }
+        ("judge", [protocol, base, head]) => {
+            let judge = Builder::new(tree, work, &[])?.judge(protocol)?;
+            precision::judge_one(&precision::Pair { judge, base: base.into(), head: head.into() }, work)?
+        }
+        _ => bail!(USAGE),
+    };
+    Ok(ExitCode::from(u8::from(!succeeded)))
+}
+
+/// Returns the named changes in the order of `names`, or all if none is named.
+fn select(mut changes: Vec<Change>, names: &[String]) -> Result<Vec<Change>> {
+    if let Some(unknown) = names.iter().find(|name| changes.iter().all(|change| change.name != **name)) {
+        bail!("this study has no change `{unknown}`; the names are those of committed files in ci/planted");
+    }
+    changes.retain(|change| names.is_empty() || names.contains(&change.name));
+    changes.sort_by_key(|change| names.iter().position(|name| *name == change.name));
+    Ok(changes)
 }
 
 fn built_program() -> Result<PathBuf> {
