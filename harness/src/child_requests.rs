@@ -7,10 +7,10 @@ use consensus_bench_data::plan::Plan;
 use consensus_bench_explore::{ExploreError, ScheduleSeries, TraceRequest};
 use consensus_bench_gate::gate::instructions::count_work;
 use consensus_bench_gate::gate::run_schedules;
+use consensus_bench_paired::counted_side::{WorkloadsError, run_forked};
 use consensus_bench_paired::measure_row_block;
 use consensus_bench_paired::request::ChildRequest;
 use consensus_bench_paired::turns::run_as_child;
-use consensus_bench_paired::workloads::WorkloadsError;
 use consensus_bench_process::child::VARIABLE;
 use consensus_bench_process::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, refuse_aborting_panics};
 use consensus_bench_process::output::{note, say};
@@ -101,6 +101,11 @@ fn handle_request(suite: &Suite) -> Result<String, AnswerError> {
         }
         ChildRequest::Count(asked) => serde_json::to_string(&count_work(suite, &asked)?)?,
         ChildRequest::Workloads(asked) => serde_json::to_string(&asked.answer(suite)?)?,
+        ChildRequest::Seeds(asked) => serde_json::to_string(&asked.answer(suite)?)?,
+        ChildRequest::Forked { asked, seeds } => {
+            let (protocol, workloads) = asked.resolve(suite)?;
+            serde_json::to_string(&run_forked(&protocol, &workloads, &seeds)?)?
+        }
         ChildRequest::WorkloadProfile { asked, metric } => {
             let (protocol, workloads) = asked.resolve(suite)?;
             serde_json::to_string(&sample_workloads(&protocol, &workloads, &metric))?

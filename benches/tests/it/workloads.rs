@@ -14,7 +14,9 @@ fn lacking(protocol: &str) -> String {
     let mut lacking = Vec::new();
     for workload in Workload::paths() {
         let row = workload.row(protocol);
-        match workload.count(suite.get(protocol).unwrap()) {
+        // The first run allocates what a process needs only once.
+        workload.measure(suite.get(protocol).unwrap());
+        match workload.measure(suite.get(protocol).unwrap()) {
             WorkloadOutcome::Unsupported => lacking.push(workload.name().to_string()),
             WorkloadOutcome::Measured(costs) => {
                 for (metric, value) in costs.counts {
@@ -31,12 +33,15 @@ fn lacking(protocol: &str) -> String {
 
 #[test]
 fn raft_takes_every_path_of_a_log() {
-    assert_eq!(lacking("raft-rs"), "attack rejoin");
+    assert_eq!(lacking("raft-rs"), "attack rejoin many_members");
 }
 
 #[test]
 fn pbft_takes_the_path_of_an_attack() {
-    assert_eq!(lacking("pbft"), "quorum_reads lease_reads follower_reads snapshot member_change rejoin");
+    assert_eq!(
+        lacking("pbft"),
+        "quorum_reads lease_reads follower_reads snapshot member_change rejoin many_members"
+    );
 }
 
 #[test]

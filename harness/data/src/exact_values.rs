@@ -48,17 +48,12 @@ impl ExactValues {
     }
 
     /// Collects the exact metrics including zeros, so that a count that rises from zero is judged as worse rather than
-    /// as new. Ratios to floors are omitted, because they follow from the other metrics.
+    /// as new.
     pub fn with_zeros<'a, R: ToInner<Row> + 'a>(results: impl IntoIterator<Item = &'a R>) -> Self {
         let mut rows: BTreeMap<String, BTreeMap<String, f64>> = BTreeMap::new();
         for result in results {
             let result = &*result.to_inner();
-            let exact = result
-                .metrics
-                .iter()
-                .filter(|metric| metric.class == Class::Exact && metric.key.variant() != Variant::OverFloor);
-            let values: BTreeMap<String, f64> =
-                exact.map(|metric| (metric.key.to_string(), metric.value)).collect();
+            let values = exact_metrics(result);
             if !values.is_empty() {
                 rows.insert(row_of(result), values);
             }
@@ -156,6 +151,15 @@ impl FromIterator<(String, String, f64)> for ExactValues {
         }
         ExactValues::from(rows)
     }
+}
+
+/// Returns a row's exact metrics by name. Ratios to floors are omitted, because they follow from the other metrics.
+pub fn exact_metrics(row: &Row) -> BTreeMap<String, f64> {
+    row.metrics
+        .iter()
+        .filter(|metric| metric.class == Class::Exact && metric.key.variant() != Variant::OverFloor)
+        .map(|metric| (metric.key.to_string(), metric.value))
+        .collect()
 }
 
 /// Returns the name of a result's row.

@@ -96,6 +96,8 @@ pub enum ComparisonLoad {
         runs: u64,
         /// Whether an earlier run has made the change a suspect, so that all rounds are fresh.
         is_suspect: bool,
+        /// Whether each round has a seed of its own, because the sides behave differently.
+        is_reseeded: bool,
         /// The approximate duration of a block.
         seconds: f64,
     },

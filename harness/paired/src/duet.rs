@@ -12,7 +12,7 @@ use protocol_core::locked;
 const MAX_CONCURRENT_COMPARISONS: usize = 4;
 
 /// Calls `work` with each index below `count` and a core of its own, and returns the results in order.
-pub(super) fn on_all_cores<T: Send>(count: usize, work: impl Fn(usize, Option<usize>) -> T + Sync) -> Vec<T> {
+pub fn on_all_cores<T: Send>(count: usize, work: impl Fn(usize, Option<usize>) -> T + Sync) -> Vec<T> {
     let mut cores =
         Vec::from_iter(allowed_cores().into_iter().rev().take(MAX_CONCURRENT_COMPARISONS).map(Some));
     cores.resize(cores.len().max(1), None);
@@ -27,7 +27,7 @@ pub(super) fn on_all_cores<T: Send>(count: usize, work: impl Fn(usize, Option<us
 
 /// Calls `measure` for all sides concurrently, and returns the results in order. Any processes that it starts are
 /// pinned to `core`.
-pub(super) fn run_concurrently<T: Send>(
+pub fn run_concurrently<T: Send>(
     core: Option<usize>,
     sides: &[usize],
     measure: impl Fn(usize) -> T + Sync,

@@ -41,7 +41,7 @@ pub enum SideFailure {
 
 impl ComparisonError {
     /// Converts the error of a side's process.
-    pub(super) fn of_side(side: usize, error: ChildError) -> ComparisonError {
+    pub fn of_side(side: usize, error: ChildError) -> ComparisonError {
         let (how, reason) = match error {
             ChildError::Interrupted => return ComparisonError::Interrupted,
             ChildError::NotUnderstood { .. } => (SideFailure::Unsupported, error.reason()),
@@ -51,6 +51,12 @@ impl ComparisonError {
             }
         };
         if side == HEAD { ComparisonError::Head(how, reason) } else { ComparisonError::Base(how, reason) }
+    }
+
+    /// Returns whether a side's program does not know the request.
+    pub fn is_unsupported(&self) -> bool {
+        use ComparisonError::{Base, Head};
+        matches!(self, Base(SideFailure::Unsupported, _) | Head(SideFailure::Unsupported, _))
     }
 
     /// Returns the exit code that applies regardless of the verdicts. A program that is too old for one measurement

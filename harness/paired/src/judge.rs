@@ -13,8 +13,8 @@ pub const MIN_PAIRS: usize = 6;
 const RESAMPLES: usize = 400;
 /// Quantiles of the normal distribution: the value that a shift must exceed for a p below 0.01, and the margin above it
 /// that gives 80 % power.
-const Z_SIGNIFICANT: f64 = 2.576;
-const Z_POWER: f64 = 0.842;
+pub(crate) const Z_SIGNIFICANT: f64 = 2.576;
+pub(crate) const Z_POWER: f64 = 0.842;
 /// The efficiency of the Hodges-Lehmann estimate relative to the mean, which is 3/π for normally distributed
 /// differences (Hollander, Wolfe and Chicken, 3.7).
 const EFFICIENCY: f64 = 0.955;

@@ -3,13 +3,16 @@
 //! side, a byte-identical copy of the base, shows how much of a difference is noise.
 //!
 //! [`run_comparisons`] is the one runner, [`request`] defines what it asks of child processes, and the module `decision` is
-//! the one judge. [`replay`] and [`decide_fresh`] pass rounds to that judge that were measured in another way.
+//! the one judge of timings. [`replay`] and [`decide_fresh`] pass rounds to that judge that were measured in another way.
+//! [`counts`] is the one judge of counts.
 //!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
 mod block;
 pub mod command;
 mod comparison;
+pub mod counted_side;
+pub mod counts;
 mod decision;
 mod duet;
 mod error;
@@ -34,6 +37,7 @@ pub use comparison::{
 pub use consensus_bench_load::load::burn_ns;
 pub use consensus_bench_stats::order;
 pub use decision::{PairedResult, RoundReadings, decide_fresh, replay};
+pub use duet::{on_all_cores, run_concurrently};
 pub use error::{ComparisonError, PairError, SideFailure};
 pub use judge::{
     DecidingStage, FindingVerdict, Judgement, LogShift, MIN_PAIRS, Rules, Shift, is_change, judge, shift_of,

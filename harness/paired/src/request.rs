@@ -35,6 +35,12 @@ pub enum ChildRequest {
     /// Runs workloads, and returns a [`WorkloadOutcome`](consensus_bench_run::workloads::WorkloadOutcome) for each.
     /// Earlier versions refuse this.
     Workloads(Box<WorkloadsRequest>),
+    /// Runs workloads under several seeds, and returns an outcome for each run. Earlier versions refuse this.
+    Seeds(Box<SeedsRequest>),
+    /// Runs each workload under each seed in a copy of the process, for callgrind, and returns the ids of the copies.
+    /// Earlier versions refuse this.
+    #[allow(missing_docs)]
+    Forked { asked: Box<WorkloadsRequest>, seeds: Vec<u64> },
     /// Profiles a metric of a workload by function. Earlier versions refuse this.
     #[allow(missing_docs)]
     WorkloadProfile { asked: Box<WorkloadsRequest>, metric: String },
@@ -129,6 +135,15 @@ pub struct WorkloadsRequest {
     pub(crate) workloads: Vec<SentWorkload>,
     /// The number of timed runs that follow each workload's first.
     pub(crate) timed_runs: u64,
+}
+
+/// A request to run workloads under several seeds.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SeedsRequest {
+    pub(crate) asked: WorkloadsRequest,
+    pub(crate) seeds: Vec<u64>,
+    /// Whether a scenario gives the exact metrics of its row instead of a workload's costs.
+    pub(crate) of_rows: bool,
 }
 
 /// A workload as it is sent to programs.

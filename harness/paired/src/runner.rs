@@ -9,6 +9,7 @@ use consensus_bench_load::interrupt;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::machine::allowed_cores;
 use consensus_bench_process::child::{ChildError, ask};
+use consensus_bench_run::workloads::PLAIN_SEED;
 use consensus_bench_stats::{median, order};
 use protocol_core::locked;
 
@@ -102,7 +103,11 @@ fn run_until_decided(
         };
         progress(&format!("side by side: {}, {step}, pair {}", spec.name, rounds.count() + 1));
         let calibrate = || CalibratedBlocks::new(spec, plan, &[0.0, plan.injected_slowdown, 0.0]);
-        let blocks = one.blocks.get_or_insert_with(calibrate).as_ref().map_err(Clone::clone);
+        let blocks = one.blocks.get_or_insert_with(calibrate);
+        if let (Ok(blocks), ComparisonLoad::Workload { is_reseeded: true, .. }) = (&mut *blocks, spec.load) {
+            blocks.seed += 1;
+        }
+        let blocks = blocks.as_ref().map_err(Clone::clone);
         match blocks.and_then(|blocks| blocks.round_on(core, &order(sides, number, plan.seed))) {
             Ok(round) => rounds.record(round),
             Err(error) => rounds.failed = Some(error),
@@ -163,6 +168,8 @@ struct CalibratedBlocks<'a> {
     load: BlockLoad,
     /// The iterations of an empty loop that each side adds to a commit.
     burns: Vec<u64>,
+    /// The seed of a workload in the present round.
+    seed: u64,
 }
 
 impl<'a> CalibratedBlocks<'a> {
@@ -172,7 +179,7 @@ impl<'a> CalibratedBlocks<'a> {
         plan: &SamplingPlan,
         slowdowns: &[f64],
     ) -> Result<Self, ComparisonError> {
-        let with = |load| CalibratedBlocks { spec, load, burns: vec![0; slowdowns.len()] };
+        let with = |load| CalibratedBlocks { spec, load, burns: vec![0; slowdowns.len()], seed: PLAIN_SEED };
         let kind = match spec.load {
             ComparisonLoad::Timed(kind) => kind,
             ComparisonLoad::Saturated(clients) => LoadKind::Closed { clients },
@@ -258,7 +265,7 @@ impl<'a> CalibratedBlocks<'a> {
         let setup = if side == HEAD { &spec.head } else { &spec.base };
         let program = if side == COPY { &spec.copy } else { &setup.program };
         if let (ComparisonLoad::Workload { runs, .. }, Some(workload)) = (spec.load, spec.workload()) {
-            return workloads::request_block(program, setup, workload, runs);
+            return workloads::request_block(program, setup, &workload, runs, self.seed);
         }
         let block = RowBlock { burn, ..spec.block_request(setup, self.load) };
         match (ask(program, &ChildRequest::Block(Box::new(block)), ROW_BLOCK_TIMEOUT), self.load) {

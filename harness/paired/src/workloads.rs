@@ -4,24 +4,19 @@ use std::path::Path;
 use std::time::Duration;
 
 use consensus_bench_data::plan::Plan;
-use consensus_bench_data::stored::StoredWork;
 use consensus_bench_process::child::{ChildError, ask};
-use consensus_bench_run::resources::keep_free_pages;
-use consensus_bench_run::suite::{Registration, Suite, SuiteError};
-use consensus_bench_run::workloads::{CodePath, Costs, WORKLOADS_VERSION, Workload, WorkloadOutcome};
-use thiserror::Error;
+use consensus_bench_run::workloads::{CodePath, Costs, PLAIN_SEED, Workload, WorkloadOutcome};
 
 use crate::comparison::{BASE, ComparisonLoad, HEAD, PairedComparison, SideSetup};
-use crate::duet::run_concurrently;
+pub use crate::counted_side::SURVEY_TIMEOUT;
+use crate::counted_side::{Counted, CountedSide, single_run};
+use crate::duet::on_all_cores;
 use crate::error::{ComparisonError, SideFailure};
 use crate::quantity::BlockQuantity;
-use crate::request::{ChildRequest, SentWorkload, WorkloadsRequest};
 use crate::row_block::Readings;
 
-/// The name of the function that a program calls after each workload, for tools that need it.
-pub const END_OF_WORKLOAD: &str = "end_of_a_workload";
-/// The timeout of a program that runs all workloads of a protocol.
-pub const SURVEY_TIMEOUT: Duration = Duration::from_secs(3_600);
+/// The seeds of a survey. A workload whose counts are equal under both has not changed.
+const SURVEY_SEEDS: [u64; 2] = [PLAIN_SEED, 1];
 /// A block repeats its workload for about this long, and at most `MAX_RUNS` times.
 const BLOCK_TIME: Duration = Duration::from_millis(50);
 const MAX_RUNS: u64 = 8;
@@ -32,117 +27,70 @@ const SHORTEST_TIMED: Duration = Duration::from_millis(1);
 /// A workload that takes longer is only counted, because a verdict on its time needs dozens of runs.
 const LONGEST_TIMED: Duration = Duration::from_secs(3);
 
-/// The reason why a program cannot run the requested workloads.
-#[derive(Debug, Error)]
-pub enum WorkloadsError {
-    /// The program has no such protocol.
-    #[error(transparent)]
-    Suite(#[from] SuiteError),
-    /// The program's workloads do other work than the parent's.
-    #[error("it has version {WORKLOADS_VERSION} of the workloads, and not version {0}")]
-    Version(u32),
-}
-
-impl WorkloadsRequest {
-    /// Creates a request to run each workload once.
-    pub fn new(side: &SideSetup, workloads: &[Workload]) -> WorkloadsRequest {
-        let sent = |workload: &Workload| match workload {
-            Workload::Path(path) => SentWorkload::Path(path.name.into()),
-            Workload::Scenario(plan) => SentWorkload::Scenario {
-                scenario: plan.clone(),
-                work: StoredWork::from(&**plan),
-                read_percent: plan.read_percent,
-            },
-        };
-        let SideSetup { protocol, settings, .. } = side.clone();
-        WorkloadsRequest {
-            version: WORKLOADS_VERSION,
-            protocol,
-            settings,
-            workloads: workloads.iter().map(sent).collect(),
-            timed_runs: 0,
-        }
-    }
-
-    /// Returns the protocol with its settings, and the workloads.
-    pub fn resolve(&self, suite: &Suite) -> Result<(Registration, Vec<Workload>), WorkloadsError> {
-        let workload = |sent: &SentWorkload| match sent.clone() {
-            SentWorkload::Path(name) => CodePath::named(&name).map(Workload::Path),
-            SentWorkload::Scenario { mut scenario, work, read_percent } => {
-                scenario.read_percent = read_percent;
-                work.restore(&mut scenario).then_some(Workload::Scenario(scenario))
-            }
-        };
-        let workloads = self.workloads.iter().map(workload).collect::<Option<Vec<_>>>();
-        let workloads = workloads
-            .filter(|_| self.version == WORKLOADS_VERSION)
-            .ok_or(WorkloadsError::Version(self.version))?;
-        Ok((
-            Registration { settings: self.settings.clone(), ..suite.get(&self.protocol)?.clone() },
-            workloads,
-        ))
-    }
-
-    /// Runs the workloads in this process.
-    pub fn answer(&self, suite: &Suite) -> Result<Vec<WorkloadOutcome>, WorkloadsError> {
-        let (protocol, workloads) = self.resolve(suite)?;
-        keep_free_pages();
-        Ok(workloads.iter().map(|one| end_of_a_workload(timed(one, &protocol, self.timed_runs))).collect())
-    }
-}
-
-/// Runs a workload once. With `runs`, that run is the warm-up, and the CPU time is the mean of so many further runs.
-fn timed(workload: &Workload, protocol: &Registration, runs: u64) -> WorkloadOutcome {
-    let (mut outcome, mut cpu_ns) = (workload.measure(protocol), 0);
-    for _ in 0..runs {
-        if outcome.costs().is_some() {
-            outcome = workload.measure(protocol);
-            cpu_ns += outcome.costs().map_or(0, |costs| costs.cpu_ns);
-        }
-    }
-    if let (WorkloadOutcome::Measured(costs), Some(mean)) = (&mut outcome, cpu_ns.checked_div(runs)) {
-        costs.cpu_ns = mean;
-    }
-    outcome
-}
-
-/// Returns its argument. The function is never inlined, so that tools can find it by name.
-#[inline(never)]
-fn end_of_a_workload(outcome: WorkloadOutcome) -> WorkloadOutcome {
-    std::hint::black_box(outcome)
-}
-
-/// Runs each workload in a side's program, after a warm-up.
-pub fn outcomes_of(side: &SideSetup, workloads: &[Workload]) -> Result<Vec<WorkloadOutcome>, ChildError> {
-    let asked = WorkloadsRequest { timed_runs: 1, ..WorkloadsRequest::new(side, workloads) };
-    ask(&side.program, &ChildRequest::Workloads(Box::new(asked)), SURVEY_TIMEOUT)
-}
-
-/// A workload that ran once on both sides.
+/// A workload that ran on both sides.
 #[derive(Clone, Debug)]
 pub struct Surveyed {
     /// The workload.
     pub workload: Workload,
-    /// The outcomes of base and head.
+    /// The outcomes of base and head under the plain seed.
     pub outcomes: [WorkloadOutcome; 2],
+    /// Their outcomes under a second seed, or `None` for an earlier program, which has no other seeds.
+    pub reseeded: [Option<WorkloadOutcome>; 2],
 }
 
-/// Runs each workload on both sides.
-pub fn survey(sides: [&SideSetup; 2], workloads: &[Workload]) -> Result<Vec<Surveyed>, ComparisonError> {
-    let of_side =
-        |side| outcomes_of(sides[side], workloads).map_err(|error| ComparisonError::of_side(side, error));
-    let answers = run_concurrently(None, &[BASE, HEAD], of_side);
-    if let Some(error) = ComparisonError::first_of(answers.iter().filter_map(|one| one.clone().err())) {
-        return Err(error);
+/// Runs each workload on both sides. A workload that an earlier program does not know is left out, and it is an error
+/// if that leaves none.
+pub fn survey(sides: [CountedSide<'_>; 2], workloads: &[Workload]) -> Result<Vec<Surveyed>, ComparisonError> {
+    let answers = on_all_cores(2 * workloads.len(), |index, _| {
+        let side = index % 2;
+        let counted = Counted::Workload(&workloads[index / 2]);
+        match sides[side].count(counted, &SURVEY_SEEDS) {
+            Err(ChildError::NotUnderstood { .. }) => sides[side].count(counted, &[PLAIN_SEED]),
+            answer => answer,
+        }
+        .map_err(|error| ComparisonError::of_side(side, error))
+    });
+    let mut surveyed = Vec::new();
+    for (workload, both) in workloads.iter().zip(answers.chunks(2)) {
+        if let [Ok(base), Ok(head)] = both {
+            surveyed.push(Surveyed {
+                workload: workload.clone(),
+                outcomes: [base, head].map(|side| side[0].clone()),
+                reseeded: [base, head].map(|side| side.get(1).cloned()),
+            });
+        }
     }
-    let answers = Vec::from_iter(answers.into_iter().flatten());
-    let both = workloads.iter().zip(&answers[BASE]).zip(&answers[HEAD]);
-    Ok(both
-        .map(|((one, base), head)| Surveyed { workload: one.clone(), outcomes: [base.clone(), head.clone()] })
-        .collect())
+    let errors = answers.into_iter().filter_map(Result::err);
+    match ComparisonError::first_of(errors.filter(|error| surveyed.is_empty() || !error.is_unsupported())) {
+        Some(error) => Err(error),
+        None => Ok(surveyed),
+    }
 }
 
 impl Surveyed {
+    /// Returns whether the programs of base and head have seeds.
+    pub fn has_seeds(&self) -> [bool; 2] {
+        self.reseeded.each_ref().map(Option::is_some)
+    }
+
+    /// Returns whether all counts of the two sides are equal.
+    pub fn is_equal(&self) -> bool {
+        self.holds_under_each_seed(|base, head| base.counts == head.counts)
+    }
+
+    /// Returns whether both sides have the same history, so that one seed gives them the same work.
+    pub fn behaves_alike(&self) -> bool {
+        self.holds_under_each_seed(Costs::has_behaviour_of)
+    }
+
+    fn holds_under_each_seed(&self, holds: impl Fn(&Costs, &Costs) -> bool) -> bool {
+        let of_pair = |(base, head): (&WorkloadOutcome, &WorkloadOutcome)| {
+            base.costs().zip(head.costs()).is_some_and(|(base, head)| holds(base, head))
+        };
+        of_pair((&self.outcomes[BASE], &self.outcomes[HEAD]))
+            && self.reseeded[BASE].as_ref().zip(self.reseeded[HEAD].as_ref()).is_none_or(of_pair)
+    }
+
     /// Returns the costs of base and head, if both have them.
     pub fn costs(&self) -> Option<[&Costs; 2]> {
         Some([self.outcomes[BASE].costs()?, self.outcomes[HEAD].costs()?])
@@ -167,6 +115,13 @@ impl Surveyed {
         match &self.outcomes {
             [WorkloadOutcome::Unsupported, WorkloadOutcome::Unsupported] => None,
             _ if self.failure().is_some() => None,
+            [WorkloadOutcome::Measured(base), WorkloadOutcome::Measured(head)]
+                if !self.behaves_alike()
+                    && self.has_seeds().contains(&false)
+                    && !is_far_slower(base, head) =>
+            {
+                Some("the sides behave differently, and one of them has no seeds".into())
+            }
             [WorkloadOutcome::Measured(base), WorkloadOutcome::Measured(_)] => (u128::from(base.whole_ns)
                 > LONGEST_TIMED.as_nanos())
             .then(|| format!("one run takes more than {LONGEST_TIMED:?}")),
@@ -191,7 +146,7 @@ impl Surveyed {
         }
         let whole_ns = base.whole_ns.midpoint(head.whole_ns).max(1);
         // So large a change needs neither screening nor a warm-up, which would take long with the slower side.
-        let is_suspect = head.cpu_ns > SUSPECT_FACTOR * base.cpu_ns;
+        let is_suspect = is_far_slower(base, head);
         let runs =
             if is_suspect { 0 } else { (BLOCK_TIME.as_nanos() as u64).div_ceil(whole_ns).min(MAX_RUNS) };
         let (path, cluster) = match &self.workload {
@@ -205,6 +160,7 @@ impl Surveyed {
                 path,
                 runs,
                 is_suspect,
+                is_reseeded: !self.behaves_alike() && self.has_seeds() == [true; 2],
                 seconds: ((1 + runs) * whole_ns) as f64 / 1e9,
             },
             quantities: vec![quantity],
@@ -213,6 +169,10 @@ impl Surveyed {
             head: sides[HEAD].clone(),
         })
     }
+}
+
+fn is_far_slower(base: &Costs, head: &Costs) -> bool {
+    head.cpu_ns > SUSPECT_FACTOR * base.cpu_ns
 }
 
 impl PairedComparison {
@@ -232,18 +192,19 @@ impl PairedComparison {
 pub(super) fn request_block(
     program: &Path,
     side: &SideSetup,
-    workload: Workload,
+    workload: &Workload,
     timed_runs: u64,
+    seed: u64,
 ) -> Result<Readings, ChildError> {
-    let asked = WorkloadsRequest { timed_runs, ..WorkloadsRequest::new(side, &[workload]) };
     let outcomes: Vec<WorkloadOutcome> =
-        ask(program, &ChildRequest::Workloads(Box::new(asked)), SURVEY_TIMEOUT)?;
-    let failed = |reason: String| ChildError::Failed { program: program.into(), reason };
+        ask(program, &single_run(side, workload, seed, timed_runs), SURVEY_TIMEOUT)?;
+    let with_seed = |reason: String| format!("under seed {seed}: {reason}");
+    let failed = |reason: String| ChildError::Failed { program: program.into(), reason: with_seed(reason) };
     match outcomes.into_iter().next().unwrap_or(WorkloadOutcome::Unsupported) {
         WorkloadOutcome::Measured(costs) => {
             Ok(Readings::of([(BlockQuantity::WORKLOAD_CPU.metric, costs.cpu_ns as f64)]))
         }
-        WorkloadOutcome::Unsafe(reason) => Err(ChildError::Unsafe { reason }),
+        WorkloadOutcome::Unsafe(reason) => Err(ChildError::Unsafe { reason: with_seed(reason) }),
         WorkloadOutcome::Failed(reason) => Err(failed(reason)),
         WorkloadOutcome::Unsupported => Err(failed("it has no such workload".into())),
     }
@@ -252,6 +213,23 @@ pub(super) fn request_block(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn sides_that_behave_differently_are_timed_under_many_seeds_or_not_at_all() {
+        let side = SideSetup { program: "p".into(), protocol: "a".into(), settings: [].into() };
+        let is_reseeded = |metric: &str, has_seeds: bool| {
+            let outcomes = [1.0, 2.0].map(|value| {
+                let counts = [(metric.to_string(), value)].into();
+                WorkloadOutcome::Measured(Costs { cpu_ns: 5_000_000, whole_ns: 5_000_000, counts })
+            });
+            let reseeded = outcomes.clone().map(|outcome| has_seeds.then_some(outcome));
+            let one = Surveyed { workload: Workload::paths().next().unwrap(), outcomes, reseeded };
+            let load = one.comparison([&side; 2], "c".as_ref(), BlockQuantity::WORKLOAD_CPU)?.load;
+            Some(matches!(load, ComparisonLoad::Workload { is_reseeded: true, .. }))
+        };
+        assert_eq!([true, false].map(|seeds| is_reseeded("total_messages", seeds)), [Some(true), None]);
+        assert_eq!([true, false].map(|seeds| is_reseeded("total_allocations", seeds)), [Some(false); 2]);
+    }
 
     #[test]
     fn only_what_the_head_has_broken_is_a_failure() {
@@ -265,7 +243,8 @@ mod tests {
         };
         let side = SideSetup { program: "p".into(), protocol: "a".into(), settings: [].into() };
         let judged = |outcomes| {
-            let one = Surveyed { workload: Workload::paths().next().unwrap(), outcomes };
+            let one =
+                Surveyed { workload: Workload::paths().next().unwrap(), outcomes, reseeded: [None, None] };
             let is_timed = one.comparison([&side; 2], "c".as_ref(), BlockQuantity::WORKLOAD_CPU).is_some();
             (one.failure().map(|failure| failure.exit_code()), one.reason_not_timed().is_some(), is_timed)
         };

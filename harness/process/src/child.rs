@@ -4,6 +4,7 @@
 //! line of its standard output. A bench target, whose arguments belong to Criterion, can therefore answer just like the
 //! command-line program, and a program stored with a baseline can still answer years later.
 
+mod forked;
 mod interactive;
 mod waiting;
 
@@ -21,6 +22,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use thiserror::Error;
 
+pub use self::forked::in_forked_process;
 pub use self::interactive::InteractiveChild;
 use self::waiting::Running;
 pub use self::waiting::{ChildExit, output_of, output_with_progress};

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use consensus_bench_compare::{
-    Comparison, ExactComparison, compare_rows, compare_rows_exact, group_by_name, name_of, other_settings,
-    unique_pairs,
+    Comparison, ExactComparison, Verdict, compare_rows, compare_rows_exact, group_by_name, name_of,
+    other_settings, unique_pairs,
 };
 use consensus_bench_data::exact_values::ExactValues;
+use consensus_bench_data::results::Better;
 use consensus_bench_data::row;
 
 use crate::convert;
@@ -24,9 +25,16 @@ pub struct Row<'a> {
 }
 
 /// Compares the rows that both sides have, in the order of the base. Timelines are refused, because results alone do
-/// not contain their events.
+/// not contain their events. The verdict on an exact metric is the direction of its difference under one seed.
 pub fn compare(a: &Recorded, b: &Recorded) -> Comparison {
-    compare_rows(&a.into(), &b.into())
+    let mut comparison = compare_rows(&a.into(), &b.into());
+    for metric in comparison.rows.iter_mut().flat_map(|row| &mut row.metrics) {
+        if metric.verdict == Verdict::Differs && metric.better != Better::Neither {
+            let is_better = (metric.b.value > metric.a.value) == (metric.better == Better::Higher);
+            metric.verdict = if is_better { Verdict::Better } else { Verdict::Worse };
+        }
+    }
+    comparison
 }
 
 /// Returns the rows that each side has exactly once.

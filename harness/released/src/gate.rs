@@ -7,7 +7,9 @@ use consensus_bench_baseline::{self as baseline, RecordedSide, RerunOptions};
 use consensus_bench_compare::JudgedComparison;
 use consensus_bench_data::exact_values::ExactValues;
 use consensus_bench_data::scenario::ScenarioError;
-use consensus_bench_gate::gate::policy::{ExactPolicy, PairedPolicy, Policy, PolicyError};
+use consensus_bench_gate::gate::policy::{
+    ExactPolicy, PairedPolicy, Policy, PolicyError, with_former_scenarios,
+};
 use consensus_bench_gate::gate::report::{Finding, GateReport};
 use consensus_bench_gate::gate::{
     self, Counts, GateError, GateOptions, Programs, Proof, ProveError, ProveOptions,
@@ -36,7 +38,9 @@ impl From<&Counted> for Counts {
 impl Counted {
     /// Counts every row of the suite under a policy.
     pub fn all(suite: &Suite, policy: &Policy, progress: impl Fn(&str) + Sync) -> Result<Counted, GateError> {
-        Ok(Counted { results: convert(Counts::all(suite, policy, progress)?.rows) })
+        let mut policy = policy.clone();
+        policy.exact = with_former_scenarios(&policy.exact);
+        Ok(Counted { results: convert(Counts::all(suite, &policy, progress)?.rows) })
     }
 
     /// Returns the values of all complete and safe rows, including zeros.
@@ -68,7 +72,11 @@ pub fn count(
 /// Returns the built-in scenarios that the policy counts, some of them again under other seeds. A timeline is left out,
 /// because a scenario cannot hold it; [`Counted::all`] counts that too.
 pub fn scenarios_of(policy: &ExactPolicy) -> Result<Vec<Scenario>, ScenarioError> {
-    Ok(convert(gate::built_in_plans(policy)?.into_iter().filter(|plan| lost_part(plan).is_none())))
+    Ok(convert(
+        gate::built_in_plans(&with_former_scenarios(policy))?
+            .into_iter()
+            .filter(|plan| lost_part(plan).is_none()),
+    ))
 }
 
 /// Judges the counts against the committed counts, or against those of the base commit. `base_committed` are the base's

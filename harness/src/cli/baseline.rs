@@ -129,9 +129,13 @@ fn save(store: &Store, name: &str, reference: &str) -> Result<(), Failure> {
         )));
     }
     let with_programs = Vec::from_iter(runs.iter().map(|run| {
-        let timed = run.rows.iter().find(|row| !row.plan.work.is_virtual() || row.is_own_virtual_work());
-        let program = timed.map(|row| store.program_of(reference, run, row));
-        (run, program.and_then(|found| found.map_err(|error| missing.insert(error.to_string())).ok()))
+        let is_timed = run.rows.iter().any(|row| !row.plan.work.is_virtual() || row.is_own_virtual_work());
+        let program = run.rows.first().map(|row| store.program_of(reference, run, row));
+        (
+            run,
+            program
+                .and_then(|found| found.map_err(|error| is_timed && missing.insert(error.to_string())).ok()),
+        )
     }));
     match store.save_with_programs(name, &with_programs) {
         Ok(saved) => print_saved(store, name, &saved),

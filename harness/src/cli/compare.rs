@@ -15,7 +15,7 @@ use consensus_bench_data::row::{Row, RowOfRun};
 use consensus_bench_gate::gate::output::OutputFormat;
 use consensus_bench_gate::gate::{Programs, count_named};
 use consensus_bench_load::interrupt;
-use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION, unless_interrupted};
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, unless_interrupted};
 use consensus_bench_process::output::{note, say};
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::settle::job_of;
@@ -246,7 +246,7 @@ impl Compare {
             Format::Text => say!("{comparison}"),
             Format::Json => say!("{}", serde_json::to_string_pretty(&comparison)?),
         }
-        let is_worse = |change: &ExactChange| {
+        let is_suspect = |change: &ExactChange| {
             let of_row = recorded.rows().filter(|one| row_of(one.row) == change.row);
             let key = Key::parse(&change.metric);
             let better = of_row.filter_map(|one| one.row.metric(&key)).map(|metric| metric.better);
@@ -260,8 +260,10 @@ impl Compare {
             comparison.refused.is_empty() && comparison.rows_new.is_empty() && comparison.gone.is_empty();
         Ok(match comparison.compared {
             0 => EXIT_BASELINE,
-            _ if self.fail_on_regression && comparison.changed.iter().any(is_worse) => EXIT_REGRESSION,
-            _ if self.fail_on_regression && !is_whole => EXIT_BASELINE,
+            // One seed can neither show a regression nor rule it out.
+            _ if self.fail_on_regression && (!is_whole || comparison.changed.iter().any(is_suspect)) => {
+                EXIT_BASELINE
+            }
             _ => EXIT_OK,
         })
     }

@@ -42,6 +42,7 @@ pub use power_law::{PowerLaw, power_law};
 pub use quantiles::{Spread, nearest_rank};
 pub use queueing::{congestion, mg1_mean_wait, mm1_response_quantile};
 pub use ratio::{Estimate, ratio, relative_change};
+pub use student::Mean;
 pub use theil_sen::theil_sen;
 pub use usl::{BEYOND_DATA, Interval, LoadPoint, Usl, UslError, UslFit, UslIntervals, fit_usl};
 pub use wilson::wilson_interval;

@@ -1,10 +1,32 @@
-//! The quantiles of Student's t distribution that 95 % intervals of small samples need.
+//! The mean of a small sample, and the quantiles of Student's t distribution that its 95 % interval needs.
 
 /// The quantile of the normal distribution that leaves 2.5 % above it.
 pub(super) const Z: f64 = 1.959_963_984_540_054;
 
 /// The quantiles for one to four degrees of freedom, where the series below is not accurate.
 const SMALL_SAMPLE_QUANTILES: [f64; 4] = [12.706_205, 4.302_653, 3.182_446, 2.776_445];
+
+/// The mean of a sample, with its uncertainty.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Mean {
+    /// The arithmetic mean.
+    pub value: f64,
+    /// The standard error.
+    pub error: f64,
+    /// Half the width of the 95 % interval.
+    pub margin: f64,
+}
+
+impl Mean {
+    /// Returns the mean, or `None` for fewer than two values.
+    pub fn of(values: &[f64]) -> Option<Mean> {
+        let count = Some(values.len()).filter(|&count| count > 1)? as f64;
+        let value = values.iter().sum::<f64>() / count;
+        let squares: f64 = values.iter().map(|one| (one - value).powi(2)).sum();
+        let error = (squares / (count - 1.0) / count).sqrt();
+        Some(Mean { value, error, margin: t_quantile(values.len()) * error })
+    }
+}
 
 /// Returns the 97.5 % quantile for the mean of `count` observations (Abramowitz and Stegun 26.7.5).
 pub(super) fn t_quantile(count: usize) -> f64 {
@@ -23,6 +45,17 @@ pub(super) fn t_quantile(count: usize) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// R's `t.test` gives t = 4.0621 and the interval 0.7001 to 2.4599 for these differences of its data set `sleep`.
+    #[test]
+    fn the_mean_agrees_with_students_own_example() {
+        let mean = Mean::of(&[1.2, 2.4, 1.3, 1.3, 0.0, 1.0, 1.8, 0.8, 4.6, 1.4]).unwrap();
+        assert!(
+            (mean.value / mean.error - 4.0621).abs() < 1e-4 && (mean.margin - 0.8799).abs() < 1e-3,
+            "{mean:?}"
+        );
+        assert_eq!(Mean::of(&[1.0]), None);
+    }
 
     #[test]
     fn agrees_with_the_printed_tables() {

@@ -19,7 +19,7 @@ use super::{BaselineEntry, BaselineLocation, SaveReport, Store, list_names};
 use consensus_bench_data::files::{self, Document, FileError, hold, remove_leftovers, write_atomically};
 use consensus_bench_data::row::{Row, Run};
 use consensus_bench_data::text::parse_age;
-use consensus_bench_process::child::{ChildError, query_protocols};
+use consensus_bench_process::child::{ChildError, own_program, query_protocols};
 
 /// The environment variable that sets how long a program is kept after its last use, such as `30d`. The default is 90
 /// days.
@@ -143,19 +143,24 @@ impl Store {
         self.remove_unused_programs(&unused)
     }
 
-    /// Stores a copy of the program that measured a run, and removes the copies that have expired. Returns `None` for a
-    /// run of built-in scenarios in virtual time, whose counts are compared without a program.
+    /// Stores a copy of the program that measured a run, and removes the copies that have expired. Returns `None` if that
+    /// fails for a run of built-in scenarios in virtual time, whose counts can be compared without a program.
     pub(super) fn keep_copy(&self, run: &Run, program: &Path) -> Result<Option<KeptProgram>, ProgramError> {
-        if run.rows.iter().all(|row| row.plan.work.is_virtual() && !row.is_own_virtual_work()) {
-            return Ok(None);
+        match run.rows.iter().all(|row| row.plan.work.is_virtual() && !row.is_own_virtual_work()) {
+            // A caller that can't answer requests must not be started again.
+            true => Ok(own_program().and_then(|_| self.copy_program(run, program).ok())),
+            false => self.copy_program(run, program).map(Some),
         }
+    }
+
+    fn copy_program(&self, run: &Run, program: &Path) -> Result<KeptProgram, ProgramError> {
         let age = age_limit(consensus_bench_process::caller::variable(KEEP_PROGRAMS_VARIABLE))?;
         let (digest, size_bytes) = self.add_program(program)?;
         // Run the stored copy, so that any damage from stripping the debug sections is noticed now.
         query_protocols(&self.program_path(&digest))?;
         self.expire_programs(age)?;
         let (commit, kept_unix_s) = (run.manifest.commit.clone(), unix_s(SystemTime::now()));
-        Ok(Some(KeptProgram { digest, size_bytes, commit, kept_unix_s }))
+        Ok(KeptProgram { digest, size_bytes, commit, kept_unix_s })
     }
 
     /// Returns the program that measured a row of a local baseline. `row` is the name of the row's file.

@@ -1,7 +1,7 @@
 //! The one list of workloads, and their costs. A workload is short and deterministic, runs in virtual time with its
 //! messages and records encoded, and spends most of its time on one path through a library.
 //!
-//! The exact tier, callgrind, paired comparisons and Criterion all run workloads through [`Workload::measure`].
+//! The exact tier, callgrind, paired comparisons and Criterion all run workloads through [`Workload::measure_under`].
 
 mod paths;
 mod script;
@@ -10,9 +10,11 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::Path;
 
+use consensus_bench_data::exact_values::exact_metrics;
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::plan::Plan;
-use consensus_bench_data::results::Outcome;
+use consensus_bench_data::results::{Outcome, Safety};
+use consensus_bench_data::row::Row;
 use consensus_bench_load::progress::Progress;
 use protocol_core::LaunchError;
 use serde::{Deserialize, Serialize};
@@ -29,7 +31,7 @@ use crate::run::virtual_time::meter::{Spent, clock_ns, with_meter};
 use crate::run::{Limits, RunError, StopReason, isolated};
 use crate::settle::job_of;
 use crate::suite::Registration;
-pub use paths::{CodePath, PATHS};
+pub use paths::{CodePath, FAILOVER, PATHS};
 
 /// The version of the list. It must rise with every change to a path's script, because only programs of the same
 /// version do the same work.
@@ -47,8 +49,15 @@ pub const COUNTS: [&Key; 10] = [
     metric::HELD_HEAP_BYTES,
     metric::WAIT_NS_MEAN,
 ];
-/// The relative change of the held heap that is tolerated. The sizes of types vary with compilers and harmless edits.
+/// The relative difference from a committed held heap that is tolerated. The sizes of types vary with compilers.
 pub const HELD_HEAP_TOLERANCE: f64 = 0.02;
+/// The seed under which a workload runs just as it is written. Committed counts and earlier programs have only this one.
+pub const PLAIN_SEED: u64 = 0;
+/// The distance between the simulator's seeds for two seeds of a workload. A scenario counts up from its own seed.
+const SEED_STRIDE: u64 = 1 << 20;
+
+/// The last step of a path's script.
+type Check = fn(&mut Script) -> Result<Safety, RunError>;
 
 /// Deterministic work in virtual time.
 #[derive(Clone, Debug)]
@@ -103,30 +112,55 @@ impl Workload {
         format!("{}/{protocol}", self.name())
     }
 
-    /// Runs the workload once on a fresh thread, and checks its situation and its safety.
+    /// Runs the workload once under [`PLAIN_SEED`].
     pub fn measure(&self, protocol: &Registration) -> WorkloadOutcome {
-        isolated(&*protocol.protocol, || self.measure_on_this_thread(protocol))
+        self.measure_under(protocol, PLAIN_SEED)
     }
 
-    /// Runs the workload twice, and returns the second outcome. Its counts lack what a process allocates only once, so
-    /// they do not depend on what has run before.
-    pub fn count(&self, protocol: &Registration) -> WorkloadOutcome {
-        match self.measure(protocol) {
-            WorkloadOutcome::Measured(_) => self.measure(protocol),
-            other => other,
-        }
+    /// Runs the workload once on a fresh thread, and checks its situation and its safety. Each seed gives another history.
+    pub fn measure_under(&self, protocol: &Registration, seed: u64) -> WorkloadOutcome {
+        self.run(protocol, seed, Script::check)
     }
 
-    fn measure_on_this_thread(&self, protocol: &Registration) -> WorkloadOutcome {
-        if is_server(&*protocol.protocol) || protocol.place().is_some() {
-            return WorkloadOutcome::Unsupported;
-        }
+    /// Runs the workload for a tool that watches it. A path skips its safety check, which takes such a tool long, so the
+    /// caller must also measure the workload under this seed.
+    pub fn run_unchecked(&self, protocol: &Registration, seed: u64) {
+        self.run(protocol, seed, |_| Ok(Safety::default()));
+    }
+
+    fn run(&self, protocol: &Registration, seed: u64, check: Check) -> WorkloadOutcome {
+        outcome_of(protocol, || match self {
+            Workload::Path(path) => measure_path(path, protocol, seed, check),
+            Workload::Scenario(plan) => measure_scenario(&reseeded(plan, seed), protocol),
+        })
+    }
+}
+
+/// Runs a scenario as `run` does, under a workload's seed. The counts of the outcome are the exact metrics of its row.
+pub fn count_row(plan: &Plan, protocol: &Registration, seed: u64) -> WorkloadOutcome {
+    outcome_of(protocol, || {
+        let job = job_of(protocol, &reseeded(plan, seed), Limits::default());
+        let row = job.run_on_this_thread(Path::new("."), &Progress::default());
+        require_complete(&row)?;
+        Ok(Some(Costs { counts: exact_metrics(&row), ..Costs::default() }))
+    })
+}
+
+fn reseeded(plan: &Plan, seed: u64) -> Plan {
+    Plan { seed: plan.seed.wrapping_add(seed.wrapping_mul(SEED_STRIDE)), ..plan.clone() }
+}
+
+/// Calls `measure` on a fresh thread, and converts its result or its panic.
+fn outcome_of(
+    protocol: &Registration,
+    measure: impl FnOnce() -> Result<Option<Costs>, RunError> + Send,
+) -> WorkloadOutcome {
+    if is_server(&*protocol.protocol) || protocol.place().is_some() {
+        return WorkloadOutcome::Unsupported;
+    }
+    isolated(&*protocol.protocol, || {
         let started_ns = clock_ns();
-        let measured = catch_unwind(AssertUnwindSafe(|| match self {
-            Workload::Path(path) => measure_path(path, protocol),
-            Workload::Scenario(plan) => measure_scenario(plan, protocol),
-        }));
-        match measured {
+        match catch_unwind(AssertUnwindSafe(measure)) {
             Ok(Ok(Some(costs))) => {
                 WorkloadOutcome::Measured(Costs { whole_ns: clock_ns() - started_ns, ..costs })
             }
@@ -138,6 +172,15 @@ impl Workload {
             Err(panic) if StopReason::of(&*panic).is_some() => resume_unwind(panic),
             Err(panic) => WorkloadOutcome::Failed(panic_message(&*panic)),
         }
+    })
+}
+
+impl Costs {
+    /// Returns whether both runs sent, logged and answered the same, whatever they did on the heap.
+    pub fn has_behaviour_of(&self, other: &Costs) -> bool {
+        let of_heap = [metric::TOTAL_ALLOCATIONS, metric::HELD_HEAP_BYTES];
+        let mut others = COUNTS.iter().filter(|key| !of_heap.contains(key));
+        others.all(|key| self.counts.get(key.name()) == other.counts.get(key.name()))
     }
 }
 
@@ -148,14 +191,20 @@ impl WorkloadOutcome {
     }
 }
 
-fn measure_path(path: &CodePath, protocol: &Registration) -> Result<Option<Costs>, RunError> {
-    let Some(job) = path.job_for(protocol) else { return Ok(None) };
+fn measure_path(
+    path: &CodePath,
+    protocol: &Registration,
+    seed: u64,
+    check: Check,
+) -> Result<Option<Costs>, RunError> {
+    let Some(mut job) = path.job_for(protocol) else { return Ok(None) };
+    job.plan = reseeded(&job.plan, seed);
     let (ran, spent) = with_meter(false, || {
-        let mut script = Script::start(&job)?;
+        let mut script = Script::start(&job, path.site, seed != PLAIN_SEED)?;
         let played = (path.script)(&mut script);
         let wait_ns = script.mean_wait_ns();
         // A violation explains a failure, and so comes first.
-        match (script.check(), played) {
+        match (check(&mut script), played) {
             (Ok(safety), played) => require_safe(&safety).and(played),
             (Err(error), played) => played.and(Err(error)),
         }
@@ -178,11 +227,16 @@ fn measure_scenario(plan: &Plan, protocol: &Registration) -> Result<Option<Costs
         return Ok(None);
     }
     let (row, spent) = with_meter(true, || job.run_on_this_thread(Path::new("."), &Progress::default()));
+    require_complete(&row)?;
+    Ok(Some(costs_of(spent, None, &job)))
+}
+
+fn require_complete(row: &Row) -> Result<(), RunError> {
     require_safe(&row.safety)?;
-    match row.outcome {
-        Outcome::Failed { reason } => Err(RunError::Failed(reason)),
+    match &row.outcome {
+        Outcome::Failed { reason } => Err(RunError::Failed(reason.clone())),
         Outcome::Interrupted => resume_unwind(Box::new(StopReason::Interrupted)),
-        Outcome::Completed | Outcome::Unsafe => Ok(Some(costs_of(spent, None, &job))),
+        Outcome::Completed | Outcome::Unsafe => Ok(()),
     }
 }
 

@@ -7,7 +7,7 @@ use consensus_bench_data::plan::Plan;
 use consensus_bench_data::scenario::StorageConfig;
 use protocol_core::{Behaviour, Change, Descriptor, Fault, Members, Order, ReplicaId};
 
-use super::script::{Played, Script, require};
+use super::script::{Played, Script, Site, require};
 use crate::control::{can_change_members, live_leader};
 use crate::job::{Job, Limits};
 use crate::reading::read_modes;
@@ -15,9 +15,16 @@ use crate::run::RunError;
 use crate::settle::job_of;
 use crate::suite::Registration;
 
+/// The name of the path whose mean response time is the outage after a crash.
+pub const FAILOVER: &str = "failover";
+
+const DATA_CENTRE: Site = Site { topology: "lan", flush: Duration::from_micros(100) };
+/// Three continents, with flushes that are slow enough to show beside a round trip.
+const WIDE_AREA: Site = Site { topology: "wan3", flush: Duration::from_millis(20) };
 const SMALL_BYTES: usize = 128;
 const LARGE_BYTES: usize = 64 << 10;
 const STATE_BYTES: u64 = 2_000_000;
+const SMALL_STATE_BYTES: u64 = 100_000;
 /// The number of requests that are sent at once.
 const BURST: usize = 64;
 const READ_PERCENT: f64 = 90.0;
@@ -35,17 +42,18 @@ pub struct CodePath {
     pub name: &'static str,
     pub(super) replicas: usize,
     pub(super) payload_bytes: usize,
+    pub(super) site: Site,
     /// Adapts a job's settings to the path, and returns whether its protocol has the path.
     pub(super) fit: fn(&mut Job) -> bool,
     pub(super) script: fn(&mut Script) -> Played,
 }
 
 const fn path(name: &'static str, fit: fn(&mut Job) -> bool, script: fn(&mut Script) -> Played) -> CodePath {
-    CodePath { name, replicas: 3, payload_bytes: SMALL_BYTES, fit, script }
+    CodePath { name, replicas: 3, payload_bytes: SMALL_BYTES, site: DATA_CENTRE, fit, script }
 }
 
 /// All paths. docs/reference/workloads.md describes them.
-pub static PATHS: [CodePath; 17] = [
+pub static PATHS: [CodePath; 21] = [
     path("small_writes", writes_only, |script| steady(script, 32, BURST)),
     CodePath {
         payload_bytes: LARGE_BYTES,
@@ -65,6 +73,7 @@ pub static PATHS: [CodePath; 17] = [
         ..path("many_replicas", |job| job.plan.replicas > 4, |script| steady(script, 8, 16))
     },
     path("election", |job| survives_a_crash(job) && has_log(job), election),
+    path(FAILOVER, |job| survives_a_crash(job) && writes_only(job), failover),
     path("restart", survives_a_crash, restart),
     path("catch_up", |job| survives_a_crash(job) && has_log(job), catch_up),
     path("snapshot", |job| survives_a_crash(job) && takes_snapshots(job), snapshot),
@@ -74,8 +83,11 @@ pub static PATHS: [CodePath; 17] = [
     },
     path("loss", |_| true, loss),
     path("refused", survives_a_crash, refused),
+    path("absence", |job| survives_a_crash(job) && has_log(job), absence),
     path("attack", |job| survives_a_crash(job) && attack_of(&job.protocol.descriptor()).is_some(), attack),
-    CodePath { replicas: 8, ..path("rejoin", |job| job.protocol.descriptor().order == Order::Set, rejoin) },
+    CodePath { replicas: 8, ..path("rejoin", is_gossip, rejoin) },
+    CodePath { replicas: 64, ..path("many_members", is_gossip, |script| steady(script, 8, 16)) },
+    CodePath { site: WIDE_AREA, ..path("wide_area", writes_only, wide_area) },
 ];
 
 impl CodePath {
@@ -123,6 +135,10 @@ fn reads_at_followers(job: &mut Job) -> bool {
         && reads_in_mode(job, "quorum")
 }
 
+fn is_gossip(job: &mut Job) -> bool {
+    job.protocol.descriptor().order == Order::Set
+}
+
 fn has_log(job: &Job) -> bool {
     job.protocol.descriptor().order == Order::Total
 }
@@ -151,11 +167,7 @@ fn steady(script: &mut Script, rounds: usize, burst: usize) -> Played {
 /// Reads at a distant follower. A read after a write arrives when the others have decided the write without it.
 fn follower_reads(script: &mut Script) -> Played {
     let (follower, before) = (script.follower(), script.observe().resubmissions);
-    for other in script.replicas().into_iter().filter(|&id| id != follower) {
-        for (from, to) in [(other, follower), (follower, other)] {
-            script.inject(Fault::Degrade { from, to, extra_delay: FOLLOWER_DELAY, loss: 0.0 })?;
-        }
-    }
+    script.degrade_links_of(follower, FOLLOWER_DELAY, 0.0)?;
     script.measure(|script| {
         for _ in 0..512 {
             if script.write_or_read_at(follower)? {
@@ -216,6 +228,22 @@ fn election(script: &mut Script) -> Played {
     })
 }
 
+/// Crashes the leader, or any replica if there is none. Only the requests that are sent at that moment count in the mean
+/// response time, which is therefore the outage.
+fn failover(script: &mut Script) -> Played {
+    script.measure(|script| {
+        for _ in 0..8 {
+            script.pause();
+            let crashed = script.leader().unwrap_or(script.follower());
+            script.inject(Fault::Crash(crashed))?;
+            script.commit(1, script.replicas().len())?;
+            script.inject(Fault::Restart(crashed))?;
+            script.without_waits(|script| script.catch_up(crashed))?;
+        }
+        Ok(())
+    })
+}
+
 fn restart(script: &mut Script) -> Played {
     script.commit(32, BURST)?;
     let follower = script.follower();
@@ -254,20 +282,24 @@ fn snapshot(script: &mut Script) -> Played {
     let follower = crash_follower(script)?;
     script.commit(4, BURST)?;
     script.measure(|script| {
-        for id in script.replicas().into_iter().filter(|&id| id != follower) {
-            let before = script.standing(id).compactions;
-            script.change(id, Change::Compact { state_bytes: STATE_BYTES })?;
-            script.wait_under_load("no snapshot was taken", |script| {
-                script.standing(id).compactions > before
-            })?;
-            script.commit(3, 1)?;
-        }
+        compact_without(script, follower, STATE_BYTES)?;
         script.inject(Fault::Restart(follower))?;
         script.wait_under_load("no snapshot arrived", |script| {
             script.standing(follower).state_bytes == STATE_BYTES
         })?;
         script.catch_up(follower)
     })
+}
+
+/// Has every replica but `absent` take a snapshot.
+fn compact_without(script: &mut Script, absent: ReplicaId, state_bytes: u64) -> Played {
+    for id in script.replicas().into_iter().filter(|&id| id != absent) {
+        let before = script.standing(id).compactions;
+        script.change(id, Change::Compact { state_bytes })?;
+        script.wait_under_load("no snapshot was taken", |script| script.standing(id).compactions > before)?;
+        script.commit(3, 1)?;
+    }
+    Ok(())
 }
 
 /// Removes a follower and adds it again, several times.
@@ -319,11 +351,46 @@ fn refused(script: &mut Script) -> Played {
     let follower = script.follower();
     script.measure(|script| {
         script.inject(Fault::Crash(follower))?;
-        for _ in 0..64 {
-            script.commit(1, 4)?;
-            script.pass(Duration::from_millis(50));
+        light_load(script, 64)
+    })
+}
+
+fn light_load(script: &mut Script, rounds: usize) -> Played {
+    for _ in 0..rounds {
+        script.commit(1, 4)?;
+        script.pass(Duration::from_millis(50));
+    }
+    Ok(())
+}
+
+/// Serves requests while a follower is first silent and then down. Meanwhile the others drop the entries that it lacks.
+fn absence(script: &mut Script) -> Played {
+    script.commit(1, BURST)?;
+    let follower = script.follower();
+    script.measure(|script| {
+        script.degrade_links_of(follower, Duration::ZERO, 1.0)?;
+        script.commit(4, BURST)?;
+        light_load(script, 24)?;
+        if script.compacts {
+            compact_without(script, follower, SMALL_STATE_BYTES)?;
         }
-        Ok(())
+        light_load(script, 24)?;
+        script.inject(Fault::Crash(follower))?;
+        script.inject(Fault::Heal)?;
+        light_load(script, 24)
+    })
+}
+
+/// Sends writes one by one, and then so quickly that many are on their way at once.
+fn wide_area(script: &mut Script) -> Played {
+    script.commit(2, 4)?;
+    script.measure(|script| {
+        script.commit(32, 1)?;
+        for _ in 0..32 {
+            script.send(1);
+            script.pass(Duration::from_millis(7));
+        }
+        script.drain()
     })
 }
 

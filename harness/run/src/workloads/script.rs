@@ -6,6 +6,8 @@ use consensus_bench_data::results::Safety;
 use protocol_core::{
     Change, Costs, Descriptor, Fault, Members, Observation, Order, ReplicaId, SimulationSpec, Standing,
 };
+use rand::{Rng, SeedableRng};
+use rand_chacha::ChaCha8Rng;
 
 use crate::control::{live_leader, max_delivered};
 use crate::job::Job;
@@ -13,8 +15,11 @@ use crate::run::RunError;
 use crate::run::virtual_time::simulated::{NEVER, spec};
 use crate::run::virtual_time::{VirtualClients, meter};
 
-/// The duration of a flush. With it, replicas hold entries that are not durable yet, as they do on a real disk.
-const FLUSH_NS: f64 = 100_000.0;
+/// The jitter of every link in a varied run. Without it, the order in which a replica addresses its peers would decide
+/// every tie in the same way under all seeds.
+const JITTER: Duration = Duration::from_micros(25);
+/// The longest random pause. It is longer than the usual timers, so that a script meets them in every phase.
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 /// The first and the longest interval at which a wait checks its condition.
 const FIRST_POLL: Duration = Duration::from_millis(1);
 const LONGEST_POLL: Duration = Duration::from_millis(64);
@@ -26,24 +31,48 @@ const GOSSIP_TIMEOUT: Duration = Duration::from_secs(10);
 /// The result of a step.
 pub(super) type Played = Result<(), RunError>;
 
-/// A cluster on a local network with its clients.
+/// The network and the disks of a cluster.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Site {
+    pub(super) topology: &'static str,
+    /// The duration of a flush. With it, replicas hold entries that are not durable yet, as they do on a real disk.
+    pub(super) flush: Duration,
+}
+
+/// A cluster with its clients.
 pub(super) struct Script {
     clients: VirtualClients,
+    pauses: ChaCha8Rng,
     pub(super) descriptor: Descriptor,
+    /// Whether replicas compact their logs on request.
+    pub(super) compacts: bool,
     /// The requests that were acknowledged since `forget_answers`, and their total time.
     pub(super) acknowledged: u64,
     waited_ns: u64,
 }
 
 impl Script {
-    /// Launches the job's cluster, and waits until it serves.
-    pub(super) fn start(job: &Job) -> Result<Script, RunError> {
-        let costs = Costs { fsync_ns: FLUSH_NS, ..Costs::default() };
-        let spec = SimulationSpec { costs, ..spec(job, "lan", job.plan.replicas, job.plan.seed)? };
-        let clients = VirtualClients::start(&*job.protocol, &spec, job.plan.payload_bytes)?;
-        let mut script =
-            Script { clients, descriptor: job.protocol.descriptor(), acknowledged: 0, waited_ns: 0 };
+    /// Launches the job's cluster, and waits until it serves. A varied run has jitter, and begins after a random pause.
+    pub(super) fn start(job: &Job, site: Site, is_varied: bool) -> Result<Script, RunError> {
+        let costs = Costs { fsync_ns: site.flush.as_nanos() as f64, ..Costs::default() };
+        let mut spec =
+            SimulationSpec { costs, ..spec(job, site.topology, job.plan.replicas, job.plan.seed)? };
+        if is_varied {
+            let between_replicas = spec.links.iter_mut().flatten().filter(|link| !link.delay.is_zero());
+            between_replicas.for_each(|link| link.jitter += JITTER);
+        }
+        let mut script = Script {
+            clients: VirtualClients::start(&*job.protocol, &spec, job.plan.payload_bytes)?,
+            pauses: ChaCha8Rng::seed_from_u64(job.plan.seed),
+            descriptor: job.protocol.descriptor(),
+            compacts: job.protocol.supports(&Change::Compact { state_bytes: 0 }),
+            acknowledged: 0,
+            waited_ns: 0,
+        };
         script.pass(spec.timing.election_max);
+        if is_varied {
+            script.pause();
+        }
         script.wait_under_load("no request was acknowledged", |script| script.acknowledged > 0)?;
         script.drain()?;
         Ok(script)
@@ -55,6 +84,14 @@ impl Script {
         meter::switch_on(&*self.clients.simulation);
         let played = part(self);
         meter::switch_off(&*self.clients.simulation);
+        played
+    }
+
+    /// Runs a part of the script whose requests stay out of the mean response time.
+    pub(super) fn without_waits(&mut self, part: impl FnOnce(&mut Script) -> Played) -> Played {
+        let before = (self.acknowledged, self.waited_ns);
+        let played = part(self);
+        (self.acknowledged, self.waited_ns) = before;
         played
     }
 
@@ -132,6 +169,22 @@ impl Script {
             self.acknowledged += 1;
             self.waited_ns += answered.answered.0 - answered.submitted.0;
         }
+    }
+
+    /// Lets a random time pass, which depends only on the seed.
+    pub(super) fn pause(&mut self) {
+        let time = self.pauses.random_range(Duration::ZERO..LONGEST_PAUSE);
+        self.pass(time);
+    }
+
+    /// Adds a delay and a share of lost packets to all links from and to a replica.
+    pub(super) fn degrade_links_of(&mut self, id: ReplicaId, extra_delay: Duration, loss: f64) -> Played {
+        for other in self.replicas().into_iter().filter(|&other| other != id) {
+            for (from, to) in [(other, id), (id, other)] {
+                self.inject(Fault::Degrade { from, to, extra_delay, loss })?;
+            }
+        }
+        Ok(())
     }
 
     /// Sends `rounds` bursts of requests, each after the previous one was answered.

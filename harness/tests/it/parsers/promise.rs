@@ -48,8 +48,9 @@ pub fn noise(bytes: &[u8]) -> bool {
 
 /// Checks the parser of the gate's policy.
 pub fn policy(bytes: &[u8]) -> bool {
-    let read = |text: &str| Policy::parse(Path::new(FILE), text);
-    std::str::from_utf8(bytes).is_ok_and(|text| check(read(text), |policy| read(&toml_of(policy))).is_some())
+    // A policy that is written out states every tolerance, so only the texts are equal.
+    let read = |text: &str| Policy::parse(Path::new(FILE), text).map(|policy| toml_of(&policy));
+    std::str::from_utf8(bytes).is_ok_and(|text| check(read(text), |written| read(written)).is_some())
 }
 
 /// Checks the parser of scenarios.

@@ -13,13 +13,11 @@ mod subjects;
 mod verdicts;
 mod workloads;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use consensus_bench_compare::answer::{Answer, AnswerCell};
-use consensus_bench_compare::{
-    ComparedRow, Comparison, JudgedComparison, common_rows, compare_rows_to_rerun, name_of,
-};
+use consensus_bench_compare::{JudgedComparison, common_rows, compare_rows_to_rerun};
+use consensus_bench_data::metric::RECOVERY_NS;
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::{Row, RowOfRun};
 use consensus_bench_data::task::TaskDifference;
@@ -28,6 +26,7 @@ use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK};
 use consensus_bench_store::{NamedRuns, ProgramError, Store};
 use protocol_core::Descriptor;
 
+use counts::LineCounts;
 pub use questions::why_not_judged;
 use rerun::Rerun;
 pub use subjects::Deferred;
@@ -94,13 +93,16 @@ pub fn answer(
     };
     let (mut comparison, is_overview) =
         (compare_rows_to_rerun(base.recorded, head.recorded, can_rerun), !deferred.is_empty());
-    let (counts, outages) = virtual_time_cells(base.recorded, &comparison, is_overview);
+    let of_both = common_rows(base.recorded, head.recorded);
     let is_simulated = |protocol: &str| {
-        outages.iter().any(|cell| cell.line == protocol && cell.column == questions::OUTAGE_COLUMN)
+        let has_outage =
+            |row: &Row| row.plan.work.is_virtual() && row.metrics.iter().any(|one| one.key.is(RECOVERY_NS));
+        of_both.iter().any(|(_, base, head)| {
+            base.row.protocol == protocol && has_outage(base.row) && has_outage(head.row)
+        })
     };
     let (mut subjects, mut lacking) =
         subjects::from_deferred([base, whole_head], deferred, options.store, is_simulated);
-    let of_both = common_rows(base.recorded, head.recorded);
     let gutted = of_both.iter().filter(|(_, base, head)| has_lost_counts(base.row, head.row));
     lacking[0].extend(gutted.map(|(name, ..)| format!("the counts of {name}")));
     for (side, rows) in [base, head].iter().zip(&lacking).filter(|(_, rows)| !rows.is_empty()) {
@@ -149,15 +151,20 @@ pub fn answer(
         progress(&format!("workloads of {line}"));
         rerun.add_workloads(&line, &sides, &workloads);
     }
+    progress("counts");
+    let by_workloads = if is_overview { rerun.lines_with_seeds() } else { Vec::new() };
+    let lines = counts::judge_rows(&mut answer, [base, head], options.store, &policy, &by_workloads);
     rerun.run(&mut answer, is_overview, say, progress);
+    let outages = lines.iter().filter(|_| is_overview).flat_map(LineCounts::simulated_cells);
     // Insert the simulated outages after the real-time outages, or else after the memory column.
     let is_before = |cell: &AnswerCell| {
         [questions::MEMORY_COLUMN, questions::OUTAGE_COLUMN].contains(&cell.column.as_str())
+            && cell.subject.is_none()
     };
     let place = answer.cells.iter().rposition(is_before);
     let place = place.map_or(answer.cells.len(), |index| index + 1);
     answer.cells.splice(place..place, outages);
-    answer.cells.extend(counts);
+    answer.cells.extend(lines.iter().filter_map(LineCounts::cell));
     if lacks_program && answer.cells.is_empty() {
         answer.min_exit_code = answer.min_exit_code.max(EXIT_BASELINE);
     }
@@ -169,27 +176,6 @@ fn has_lost_counts(base: &Row, head: &Row) -> bool {
     let are_comparable =
         base.outcome == Outcome::Completed && base.plan.work.is_virtual() && base.plan.work == head.plan.work;
     are_comparable && 4 * base.metrics.len() < head.metrics.len()
-}
-
-/// Returns the cells for the counts and, in the overview, the cells for the outage and the flushes.
-fn virtual_time_cells(
-    base: &NamedRuns,
-    comparison: &Comparison,
-    is_overview: bool,
-) -> (Vec<AnswerCell>, Vec<AnswerCell>) {
-    let compared = BTreeMap::from_iter(comparison.rows.iter().map(|row| (row.name.as_str(), row)));
-    let mut lines: Vec<(String, Vec<(&Row, &ComparedRow)>)> = Vec::new();
-    for RowOfRun { row, .. } in base.rows().filter(|one| one.row.plan.work.is_virtual()) {
-        let Some(&found) = compared.get(name_of(row).as_str()) else { continue };
-        match lines.iter_mut().find(|(protocol, _)| *protocol == row.protocol) {
-            Some((_, rows)) => rows.push((row, found)),
-            None => lines.push((row.protocol.clone(), vec![(row, found)])),
-        }
-    }
-    let counts = lines.iter().filter_map(|(line, rows)| counts::counts_cell(line, rows)).collect();
-    let outages =
-        lines.iter().filter(|_| is_overview).flat_map(|(line, rows)| counts::simulated_cells(line, rows));
-    (counts, outages.collect())
 }
 
 /// Returns the reason why the timings of a baseline's `wanted` rows cannot be judged, with the remedy, or `None` if

@@ -110,6 +110,11 @@ impl<'a> Rerun<'a> {
         ));
     }
 
+    /// Returns the lines whose workloads were judged under the seeds of both sides.
+    pub(super) fn lines_with_seeds(&self) -> Vec<String> {
+        self.workloads.iter().filter(|one| one.has_seeds()).map(|one| one.line.clone()).collect()
+    }
+
     /// Returns the sides with programs that are ready to run, and whether they are the same.
     fn prepare(&mut self, [base, head]: &[SideSetup; 2]) -> Result<([SideSetup; 2], bool), ProgramError> {
         let mut ready = |one: &SideSetup| {

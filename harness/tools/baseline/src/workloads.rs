@@ -4,23 +4,23 @@ use std::path::Path;
 
 use consensus_bench_compare::answer::{Answer, AnswerCell, VerdictBasis, sort_by_importance};
 use consensus_bench_compare::{RanMetric, RanRow, RelativeChange, Verdict};
-use consensus_bench_data::metric::Key;
+use consensus_bench_data::metric::{Key, WAIT_NS_MEAN};
 use consensus_bench_gate::gate::output::{ALONE, command_of_path};
-use consensus_bench_gate::gate::{count_named, describe_unsupported, judge_surveyed_counts, size_of_change};
+use consensus_bench_gate::gate::{count_named, describe_unsupported, judge_workload_counts, size_of_change};
 use consensus_bench_gate::policy::{Policy, with_tolerance_of_row};
-use consensus_bench_gate::report::{Finding, FindingVerdict};
+use consensus_bench_gate::report::{Finding, FindingVerdict, TierReport};
+use consensus_bench_paired::counted_side::CountedSide;
 use consensus_bench_paired::workloads::{Surveyed, survey};
-use consensus_bench_paired::{
-    BlockQuantity, ComparisonError, PairedComparison, PairedResult, SideFailure, SideSetup,
-};
+use consensus_bench_paired::{BlockQuantity, ComparisonError, PairedComparison, PairedResult, SideSetup};
 use consensus_bench_profile::{causes_in_workload, find_causes, has_causes};
-use consensus_bench_run::workloads::{Workload, WorkloadOutcome};
+use consensus_bench_run::workloads::{FAILOVER, Workload, WorkloadOutcome};
 
 use super::RuleOverrides;
-use super::questions::QuantityColumn;
+use super::counts::{COUNTS_COLUMN, add_notes, enter_failure, verdict_of};
+use super::questions::{OUTAGE_COLUMN, QuantityColumn};
 use super::verdicts::cell_and_metric;
 
-/// The heading of the column with the worst of a protocol's paths.
+/// The heading of the column with the worst CPU time of a protocol's paths.
 const PATHS_COLUMN: &str = "other paths";
 const OLDER_NOTE: &str = "The workloads are not compared, because one program has none or other ones. If it is older, save the baseline again.";
 /// The most changes of counts that are shown for a protocol, and the most regressions that are profiled.
@@ -29,12 +29,13 @@ const MAX_PROFILED: usize = 6;
 
 /// The workloads of one line of the grid.
 pub(super) struct LineWorkloads {
-    line: String,
+    pub(super) line: String,
     sides: [SideSetup; 2],
     /// Each workload, with the index of its comparison if it is timed.
     surveyed: Vec<(Surveyed, Option<usize>)>,
     /// The counts that changed, the largest regression first.
     changed_counts: Vec<Finding>,
+    notes: Vec<String>,
     failure: Option<ComparisonError>,
 }
 
@@ -47,9 +48,12 @@ impl LineWorkloads {
         (policy, overrides): (&Policy, RuleOverrides),
         comparisons: &mut Vec<PairedComparison>,
     ) -> LineWorkloads {
-        let (protocol, found) = (&sides[1].protocol, survey(sides.each_ref(), workloads));
+        let protocol = &sides[1].protocol;
+        let counted = sides.each_ref().map(CountedSide::Program);
+        let found = survey(counted, workloads);
         let (failure, surveyed) = (found.as_ref().err().cloned(), found.unwrap_or_default());
-        let (_, mut changed_counts) = judge_surveyed_counts(protocol, &surveyed, policy);
+        let TierReport { findings: mut changed_counts, notes, .. } =
+            judge_workload_counts(protocol, counted, &surveyed, policy);
         let is_better = |finding: &Finding| finding.verdict != FindingVerdict::Regressed;
         changed_counts.sort_by(|a, b| {
             is_better(a).cmp(&is_better(b)).then(size_of_change(b).total_cmp(&size_of_change(a)))
@@ -68,7 +72,11 @@ impl LineWorkloads {
             (one, index)
         };
         let surveyed = surveyed.into_iter().map(timed).collect();
-        LineWorkloads { line: line.into(), sides, surveyed, changed_counts, failure }
+        LineWorkloads { line: line.into(), sides, surveyed, changed_counts, notes, failure }
+    }
+
+    pub(super) fn has_seeds(&self) -> bool {
+        self.surveyed.iter().any(|(one, _)| one.has_seeds() == [true; 2])
     }
 
     /// Returns the cell of a line whose sides are the same program.
@@ -116,7 +124,11 @@ impl LineWorkloads {
     /// Returns the cells of the counts that changed most, and enters all changes in the answer.
     fn counts<'a>(&'a self, answer: &mut Answer) -> Vec<Shown<'a>> {
         let (mut shown, protocol) = (Vec::<Shown<'_>>::new(), &self.sides[1].protocol);
+        add_notes(&mut answer.notes, &self.notes);
         for finding in &self.changed_counts {
+            if finding.metric.is_empty() {
+                enter_failure(answer, &finding.row, finding);
+            }
             let mut workloads = self.surveyed.iter().map(|(one, _)| &one.workload);
             let workload = workloads.find(|workload| workload.row(protocol) == finding.row);
             let (Some(workload), Some(key), Some((before, after))) =
@@ -124,24 +136,31 @@ impl LineWorkloads {
             else {
                 continue;
             };
-            let verdict =
-                if finding.verdict == FindingVerdict::Regressed { Verdict::Worse } else { Verdict::Better };
+            let verdict = verdict_of(finding);
             let (ratio, name) = (if before > 0.0 { after / before } else { 1.0 }, finding.metric.clone());
-            let change = RelativeChange { lower: ratio - 1.0, upper: ratio - 1.0 };
+            let [lower, upper] = finding.shift.map_or([ratio - 1.0; 2], |shift| [shift.lower, shift.upper]);
+            let change = RelativeChange { lower, upper };
+            let pairs = finding.shift.map_or(0, |shift| shift.pairs);
             enter(
                 answer,
                 format!("{} {protocol}", workload.name()),
-                vec![RanMetric { name, ratio, change, pairs: 0, verdict }],
+                vec![RanMetric { name, ratio, change, pairs, verdict }],
                 None,
             );
             // After the largest change, one whose functions can be named says most.
             let adds_cause = shown.len() < MAX_SHOWN_COUNTS
                 && has_causes(key)
                 && !shown.iter().any(|one| has_causes(one.key));
-            if shown.is_empty() || adds_cause {
+            let column = match workload {
+                Workload::Path(path) if path.name == FAILOVER && key == WAIT_NS_MEAN => OUTAGE_COLUMN,
+                Workload::Path(_) => COUNTS_COLUMN,
+                Workload::Scenario(_) => column_of(workload),
+            };
+            if shown.iter().all(|one| one.cell.verdict != verdict || one.cell.column != column) || adds_cause
+            {
                 let basis = VerdictBasis::Simulated { unit: key.quantity().unit, before, after };
                 shown.push(Shown::new(
-                    AnswerCell::new(&self.line, column_of(workload), verdict, basis),
+                    AnswerCell::new(&self.line, column, verdict, basis),
                     self,
                     workload,
                     key,
@@ -219,14 +238,7 @@ pub(super) fn add_to_answer(
     let mut shown = Vec::new();
     for line in lines {
         match &line.failure {
-            Some(
-                ComparisonError::Base(SideFailure::Unsupported, _)
-                | ComparisonError::Head(SideFailure::Unsupported, _),
-            ) => {
-                answer
-                    .notes
-                    .extend((!answer.notes.iter().any(|note| note == OLDER_NOTE)).then(|| OLDER_NOTE.into()));
-            }
+            Some(failure) if failure.is_unsupported() => add_notes(&mut answer.notes, &[OLDER_NOTE.into()]),
             Some(failure) => {
                 enter(answer, format!("workloads of {}", line.line), Vec::new(), Some(failure.clone()))
             }

@@ -58,8 +58,10 @@ pub enum VerdictBasis {
     Blocks { unit: &'static str, before: f64, change: f64, interval: RelativeChange, tolerance: f64 },
     /// A number from virtual time.
     Simulated { unit: &'static str, before: f64, after: f64 },
-    /// All exact counts. If any changed, `cause` names the most basic change.
+    /// All exact counts. If any changed, `cause` names the largest change.
     Counts { cause: Option<String> },
+    /// Counts differ under one seed, but fresh seeds show no change that matters.
+    Cleared,
     /// Both sides are one program with the same settings.
     SameProgram,
     /// There is no evidence, because the machine was busy.
@@ -141,7 +143,9 @@ impl AnswerCell {
     pub fn text(&self) -> String {
         match (&self.basis, self.verdict) {
             (VerdictBasis::Busy | VerdictBasis::LeftOut, _) => NOTHING.into(),
-            (VerdictBasis::Blocks { .. }, Verdict::Same) => self.verdict_label().into(),
+            (VerdictBasis::Blocks { .. } | VerdictBasis::Cleared, Verdict::Same) => {
+                self.verdict_label().into()
+            }
             (_, Verdict::Same) => "equal".into(),
             (VerdictBasis::Blocks { unit, before, change, .. }, _) if self.is_shown_whole(*change) => {
                 format!("+{} {}", quantity::in_unit(before * change, unit), self.verdict_label())
@@ -184,7 +188,10 @@ impl AnswerCell {
             VerdictBasis::Counts { cause, .. } => {
                 format!("counts: {}", cause.as_deref().unwrap_or(&self.line))
             }
-            VerdictBasis::SameProgram | VerdictBasis::Busy | VerdictBasis::LeftOut => String::new(),
+            VerdictBasis::Cleared
+            | VerdictBasis::SameProgram
+            | VerdictBasis::Busy
+            | VerdictBasis::LeftOut => String::new(),
         }
     }
 }
@@ -248,7 +255,11 @@ impl Answer {
     /// Returns the lines that explain the words in the grid.
     pub fn legend(&self) -> Vec<String> {
         let mut lines = Vec::new();
-        if self.cells.iter().any(|cell| matches!(cell.basis, VerdictBasis::Blocks { .. })) {
+        if self
+            .cells
+            .iter()
+            .any(|cell| matches!(cell.basis, VerdictBasis::Blocks { .. } | VerdictBasis::Cleared))
+        {
             lines.push("ok: not worse by more than the tolerance".into());
         }
         if self

@@ -1,5 +1,5 @@
-//! Compares exact metrics with the committed ones. Counts in virtual time are the same on every machine, so every
-//! difference is a real change.
+//! Compares exact metrics with the committed ones. A difference shows that the behaviour has changed, and not
+//! whether it is better or worse.
 
 use std::collections::BTreeMap;
 use std::fmt;

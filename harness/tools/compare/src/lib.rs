@@ -374,15 +374,13 @@ impl ServingSides {
     }
 }
 
-/// Judges a stored metric. Exact counts are compared for equality. Timings stored at different times get no verdict,
+/// Judges a stored metric. Exact counts are only equal or different, because one seed can't show that one is
+/// worse. Timings stored at different times get no verdict,
 /// unless one side served nothing. That side is then worse in every metric, however fast it failed.
 fn verdict(a: &Metric, b: &Metric, served: ServingSides) -> Verdict {
     match (a.class, served, a.better) {
         (Class::Exact, ..) if a.value == b.value => Verdict::Same,
-        (Class::Exact, _, Better::Neither) => Verdict::Differs,
-        (Class::Exact, _, Better::Higher) if b.value > a.value => Verdict::Better,
-        (Class::Exact, _, Better::Lower) if b.value < a.value => Verdict::Better,
-        (Class::Exact, ..) => Verdict::Worse,
+        (Class::Exact, ..) => Verdict::Differs,
         (_, ServingSides::Alike, _) | (_, _, Better::Neither) => Verdict::Unknown,
         (_, ServingSides::OnlyBase, _) => Verdict::Worse,
         (_, ServingSides::OnlyHead, _) => Verdict::Better,

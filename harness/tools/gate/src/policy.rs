@@ -1,10 +1,13 @@
 //! The policy that says which findings block a change. It is a committed TOML file, which is parsed and validated
 //! before anything runs.
 
+mod counts;
+mod legacy;
 mod paired;
 mod scenarios;
 mod workspace;
 
+pub use legacy::with_former_scenarios;
 pub use paired::with_tolerance_of_row;
 pub use paired::{row, sampling_plan, time_of, with_policy_tolerance};
 pub use workspace::workspace_policy;
@@ -30,6 +33,8 @@ use crate::report::{Tier, VerdictEffect};
 
 /// The policy that ships with the harness, for workspaces without one of their own.
 const SHIPPED: &str = include_str!("../policy.toml");
+/// The built-in scenario that counts the cost of a commit. Every release has it.
+pub(crate) const COST_SCENARIO: &str = "cost";
 /// A week, which is longer than any gate takes.
 const UNLIMITED_MINUTES: f64 = 10_080.0;
 
@@ -63,6 +68,9 @@ pub struct Policy {
     /// Whether the rules are the file's own. Shipped rules may name scenarios that a workspace does not run.
     #[serde(skip)]
     own_rules: bool,
+    /// The tiers whose section in the file states a tolerance.
+    #[serde(skip)]
+    own_tolerances: Vec<Tier>,
     /// The shard of the seeds that the command line selects.
     #[serde(skip)]
     pub(crate) shard: Option<Shard>,
@@ -282,20 +290,25 @@ impl Policy {
         );
         // A tolerance that the user sets for the whole tier also replaces the shipped tolerances of single metrics.
         let mut in_force = shipped.clone();
-        if own.get("paired").is_some_and(|paired| paired.get_ref().get("tolerance").is_some()) {
+        let states = |tier: Tier, key: &str| {
+            own.get(tier.name()).is_some_and(|table| table.get_ref().get(key).is_some())
+        };
+        policy.own_tolerances = Tier::ALL.into_iter().filter(|&tier| states(tier, "tolerance")).collect();
+        if states(Tier::Paired, "tolerance") {
             in_force.retain(|rule| rule.tolerance.is_none());
         }
         let own_rules = policy.rules != shipped && policy.rules != in_force;
         if !own.contains_key("rule") {
             policy.rules = in_force;
         }
+        legacy::restore_scenarios(&mut policy, |key| states(Tier::Exact, key));
         let policy = Policy { own_rules, scenarios: policy.scenarios.clone().relative_to(path), ..policy };
         policy.check(path)?;
         Ok(policy)
     }
 
-    /// Returns the policy for a proof with `schedules` schedules. It builds and counts the same as this policy, with no
-    /// tolerance for counts or CPU time, and no time limit.
+    /// Returns the policy for a proof with `schedules` schedules. It builds and counts the same as this policy, and the
+    /// scenario `cost` too. It has the default tolerance for counts, none for CPU time, and no time limit.
     pub(crate) fn for_proof(&self, schedules: u64) -> Result<Policy, PolicyError> {
         let shipped = Policy::shipped()?;
         let any_cpu_time = PolicyRule {
@@ -309,10 +322,19 @@ impl Policy {
             at_most: None,
             at_least: None,
         };
+        let mut exact = ExactPolicy {
+            effect: VerdictEffect::Block,
+            tolerance: shipped.exact.tolerance,
+            ..self.exact.clone()
+        };
+        // Only a scenario compares its counts with the protocol's minimum.
+        if exact.scenarios == [PATHS_NAME] {
+            exact.scenarios.push(COST_SCENARIO.into());
+        }
         Ok(Policy {
             build: self.build.clone(),
             scenarios: self.scenarios.clone(),
-            exact: ExactPolicy { effect: VerdictEffect::Block, tolerance: 0.0, ..self.exact.clone() },
+            exact,
             safety: SafetyPolicy { effect: VerdictEffect::Block, schedules },
             budget: BudgetPolicy { minutes: UNLIMITED_MINUTES },
             known: KnownPolicy { effect: VerdictEffect::Block },

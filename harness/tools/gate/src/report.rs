@@ -21,6 +21,9 @@ pub(crate) const STORY_MARKER: &str = "\n\nWhat happened:\n";
 /// The marker in a note after which an entry follows that users paste into a file.
 pub(crate) const ENTRY_MARKER: &str = ":\n\n";
 
+/// The row of the finding that says that no count could be compared with the base's.
+pub(crate) const UNJUDGED_ROW: &str = "base/counts";
+
 /// The gate's report on a change.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct GateReport {
@@ -123,6 +126,17 @@ pub struct TierReport {
 }
 
 impl TierReport {
+    /// Adds the judged metrics, the findings and the new notes of a part of the tier.
+    pub(crate) fn include(&mut self, part: TierReport) {
+        self.judged += part.judged;
+        self.findings.extend(part.findings);
+        for note in part.notes {
+            if !self.notes.contains(&note) {
+                self.notes.push(note);
+            }
+        }
+    }
+
     /// Returns the report for a tier that must give a verdict. If the tier judged nothing, it fails instead of passing.
     pub(crate) fn relied_on(self) -> TierReport {
         if self.judged > 0 || GateVerdict::of(std::slice::from_ref(&self)) != GateVerdict::Pass {

@@ -1,16 +1,19 @@
 //! The slow-downs and known findings that a project accepts in a committed file. Each entry excuses only the findings
 //! that it names.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod slowdown;
+
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use consensus_bench_data::escape::printable;
-use consensus_bench_data::{metric, text};
+use consensus_bench_data::text;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use toml::Spanned;
 
+use self::slowdown::{Slowdown, entry_for, is_slowdown};
 use crate::policy::PolicyError;
 use crate::report::{
     ENTRY_MARKER, Finding, FindingVerdict, STORY_MARKER, Tier, TierReport, TierStatus, VerdictEffect,
@@ -18,23 +21,6 @@ use crate::report::{
 
 /// The path of the file within a workspace.
 pub(super) const FILE: &str = "ci/accepted.toml";
-/// The name that stands for all counts of the exact tier. A project that commits its counts accepts them in that way.
-const COUNTS: &str = "counts";
-/// The metrics that can be accepted, with their tiers.
-const ACCEPTABLE_METRICS: [(&str, Tier); 12] = [
-    (COUNTS, Tier::Exact),
-    (metric::TOTAL_INSTRUCTIONS.name(), Tier::Instructions),
-    (metric::INSTRUCTIONS_PER_COMMIT.name(), Tier::Instructions),
-    (metric::ALLOCATIONS_PER_COMMIT.name(), Tier::Instructions),
-    (metric::ALLOCATED_BYTES_PER_COMMIT.name(), Tier::Instructions),
-    (metric::CPU_NS_PER_COMMIT.name(), Tier::Paired),
-    (metric::TOTAL_CPU_NS.name(), Tier::Paired),
-    (metric::THROUGHPUT_PER_S.name(), Tier::Paired),
-    (metric::RESPONSE_NS_P50.name(), Tier::Paired),
-    (metric::LONGEST_PAUSE_NS.name(), Tier::Paired),
-    (metric::AGED_NS_PER_COMMIT.name(), Tier::Paired),
-    (metric::SETTLED_HEAP_BYTES.name(), Tier::Paired),
-];
 /// The most violations for which an entry is printed.
 const MAX_PRINTED_FINDINGS: usize = 3;
 
@@ -47,16 +33,6 @@ struct Tables {
     #[serde(default)]
     #[schemars(with = "Vec<KnownFinding>")]
     finding: Vec<Spanned<KnownFinding>>,
-}
-
-/// An accepted slow-down of one protocol. It applies only to the change that adds it to the file.
-#[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-struct Slowdown {
-    protocol: String,
-    metrics: Vec<String>,
-    up_to_percent: f64,
-    reason: String,
 }
 
 /// An accepted violation. It applies until it is removed from the file.
@@ -76,8 +52,6 @@ struct KnownFinding {
 pub(super) struct Acceptances {
     slowdowns: Vec<(usize, Slowdown)>,
     findings: Vec<(usize, KnownFinding)>,
-    /// Whether counts can be accepted, which is so if they are compared with a run of the base.
-    pub(super) covers_counts: bool,
     /// Notes on the entries that are no longer in force.
     pub(super) notes: Vec<String>,
 }
@@ -133,16 +107,7 @@ impl Acceptances {
                 continue;
             }
             check(line, &one.protocol, &one.reason)?;
-            let names = ACCEPTABLE_METRICS.map(|(name, _)| name);
-            if one.metrics.is_empty() || one.metrics.iter().any(|metric| !names.contains(&metric.as_str())) {
-                return Err(format!("line {line}: `metrics` must list some of {}", names.join(", ")));
-            }
-            if !(one.up_to_percent > 0.0 && (one.up_to_percent.is_finite() || one.metrics == [COUNTS])) {
-                return Err(format!(
-                    "line {line}: up_to_percent = {}; expected a number above 0",
-                    one.up_to_percent
-                ));
-            }
+            one.check().map_err(|reason| format!("line {line}: {reason}"))?;
             accepted.slowdowns.push((line, one));
         }
         for table in tables.finding {
@@ -160,25 +125,11 @@ impl Acceptances {
                 let known = self.findings.iter().find(|(_, known)| known.matches(finding));
                 known.map(|(line, known)| (*line, known.reason.as_str()))
             }
-            _ if self.is_slowdown(tier, finding) => {
-                let covers = |one: &Slowdown| {
-                    one.worsening(tier, finding).is_some_and(|by| 100.0 * by <= one.up_to_percent)
-                };
-                let found = self.slowdowns.iter().find(|(_, one)| covers(one));
+            _ if is_slowdown(tier, finding) => {
+                let found = self.slowdowns.iter().find(|(_, one)| one.covers(tier, finding));
                 found.map(|(line, one)| (*line, one.reason.as_str()))
             }
             _ => None,
-        }
-    }
-
-    /// Returns whether a finding is of a kind that a `[[slowdown]]` can accept.
-    fn is_slowdown(&self, tier: Tier, finding: &Finding) -> bool {
-        match (tier, finding.verdict) {
-            (Tier::Instructions | Tier::Paired, FindingVerdict::Regressed) => true,
-            (Tier::Exact, FindingVerdict::Regressed | FindingVerdict::Missing) => {
-                self.covers_counts && !finding.metric.is_empty()
-            }
-            _ => false,
         }
     }
 
@@ -236,36 +187,25 @@ impl Acceptances {
             let [protocol, schedule, violation] = [protocol, schedule, violation_of(found)].map(quoted);
             entries.push(format!("[[finding]]\nprotocol = {protocol}\nschedule = {schedule}\nviolation = {violation}\nreason = \"\""));
         }
-        let mut slower = BTreeMap::<&str, (BTreeSet<&str>, f64)>::new();
-        for (tier, found) in blocking.filter(|(tier, found)| self.is_slowdown(*tier, found)) {
-            let Some((metric, by)) = change_of(tier, found) else { continue };
-            if ACCEPTABLE_METRICS.iter().all(|(name, _)| *name != metric)
-                || !by.is_finite() && metric != COUNTS
-            {
-                continue;
-            }
+        let mut slower = BTreeMap::<&str, Vec<(Tier, &Finding)>>::new();
+        for (tier, found) in blocking.filter(|(tier, found)| is_slowdown(*tier, found)) {
             for (line, one) in self.slowdowns.iter().filter(|(_, one)| one.protocol == protocol_of(found)) {
-                let why = match one.worsening(tier, found) {
-                    Some(_) => format!(
-                        "it accepts {} %, but {} got worse by {:.1} %",
-                        one.up_to_percent,
-                        found.metric,
-                        100.0 * by
-                    ),
-                    None => format!("its `metrics` lack {metric}"),
-                };
-                near.insert(*line, why);
+                near.insert(*line, one.describe_miss(tier, found));
             }
-            // A timing differs in the next run, by up to the width of its interval.
-            let margin = found.shift.map_or(0.0, |shift| shift.upper - shift.lower);
-            let (metrics, most) = slower.entry(protocol_of(found)).or_default();
-            metrics.insert(metric);
-            *most = most.max((100.0 * (by + margin) + 0.5).ceil());
+            slower.entry(protocol_of(found)).or_default().push((tier, found));
         }
-        entries.extend(slower.into_iter().map(|(protocol, (metrics, most))| {
-            let (protocol, metrics) = (quoted(protocol), Vec::from_iter(metrics.into_iter().map(quoted)).join(", "));
-            format!("[[slowdown]]\nprotocol = {protocol}\nmetrics = [{metrics}]\nup_to_percent = {most}\nreason = \"\"")
-        }));
+        for (protocol, mut found) in slower {
+            // A timing that is worse by about its tolerance may block in the next run.
+            let timings =
+                tiers.iter().filter(|tier| tier.tier == Tier::Paired).flat_map(|tier| &tier.findings);
+            let undecided = timings.filter(|one| {
+                let is_worse = one.worsening() > Some(0.0)
+                    && one.shift.is_some_and(|shift| shift.lower * shift.upper > 0.0);
+                one.verdict == FindingVerdict::Inconclusive && protocol_of(one) == protocol && is_worse
+            });
+            found.extend(undecided.map(|one| (Tier::Paired, one)));
+            entries.push(entry_for(protocol, &found));
+        }
         let to_paste = (!entries.is_empty()).then(|| {
             format!(
                 "to accept this, add to {FILE}, and give the reason{ENTRY_MARKER}{}",
@@ -292,46 +232,12 @@ impl Acceptances {
                 self.findings.iter().find(|(_, known)| is_judged(&known.protocol) && is_missed(known));
             return missed.map(|(line, _)| *line);
         }
-        // Counts are reproducible, so their tier checks an entry that names both counts and timings.
-        let is_of_tier = |one: &Slowdown| {
-            let named =
-                ACCEPTABLE_METRICS.iter().find(|(name, _)| one.metrics.iter().any(|metric| metric == name));
-            named.is_some_and(|(_, tier)| *tier == report.tier)
-        };
         // A timing near its tolerance regresses in one run and passes in the next, so any worsening is a match.
-        let is_missed = |one: &Slowdown| !findings().any(|found| one.worsening(report.tier, found).is_some());
-        let missed = self
-            .slowdowns
-            .iter()
-            .find(|(_, one)| is_judged(&one.protocol) && is_of_tier(one) && is_missed(one));
+        let is_missed = |one: &Slowdown| !findings().any(|found| one.names(report.tier, found));
+        let missed = self.slowdowns.iter().find(|(_, one)| {
+            is_judged(&one.protocol) && one.first_tier() == Some(report.tier) && is_missed(one)
+        });
         missed.map(|(line, _)| *line)
-    }
-}
-
-impl Slowdown {
-    /// Returns what the entry grants. Another reason or order of metrics does not make it a new entry.
-    fn grant(&self) -> (String, BTreeSet<String>, u64) {
-        (self.protocol.clone(), self.metrics.iter().cloned().collect(), self.up_to_percent.to_bits())
-    }
-
-    /// Returns the relative worsening of a finding, if this entry covers the finding and the value got worse.
-    fn worsening(&self, tier: Tier, finding: &Finding) -> Option<f64> {
-        let (metric, by) = change_of(tier, finding)?;
-        (protocol_of(finding) == self.protocol
-            && self.metrics.iter().any(|named| named == metric)
-            && by > 0.0)
-            .then_some(by)
-    }
-}
-
-/// Returns the name under which a finding is accepted, and its relative worsening. A count that is gone has worsened
-/// without limit, and one without a better direction by its distance.
-fn change_of(tier: Tier, finding: &Finding) -> Option<(&str, f64)> {
-    match (tier, finding.verdict) {
-        (Tier::Exact, FindingVerdict::Regressed | FindingVerdict::Missing) => {
-            Some((COUNTS, finding.worsening().map_or(f64::INFINITY, f64::abs)))
-        }
-        _ => Some((&finding.metric, finding.worsening()?)),
     }
 }
 
@@ -404,6 +310,58 @@ mod tests {
         let advice = judged("", "", &changes).1;
         let pasted = advice[0].split_once(ENTRY_MARKER).unwrap().1.replace("\"\"", "'checksums'");
         assert_eq!(judged(&pasted, "", &changes), (GateVerdict::Pass, Vec::new()));
+    }
+
+    #[test]
+    fn the_printed_entry_covers_each_finding_up_to_its_own_size_and_nothing_else() {
+        let report = |changes: &[(&str, &str, f64, Option<f64>)]| {
+            let finding = |&(row, metric, base, head): &(&str, &str, f64, Option<f64>)| Finding {
+                metric: metric.into(),
+                better: Better::Lower,
+                verdict: head.map_or(FindingVerdict::Missing, |_| FindingVerdict::Regressed),
+                base: Some(base),
+                head,
+                ..Finding::about(row, VerdictEffect::Block)
+            };
+            TierReport { findings: changes.iter().map(finding).collect(), ..empty_report(Tier::Exact) }
+        };
+        let found = [
+            ("idle/a", "total_messages", 100.0, Some(278.0)),
+            ("idle/a", "total_flushes", 0.0, Some(40.0)),
+            ("loss/a", "total_messages", 100.0, Some(105.0)),
+            ("my \"own\"/a:lease/seed=2", "held_heap_bytes", 100.0, None),
+        ];
+        let advice = Acceptances::default().advice(&[report(&found)], &["a"]);
+        let pasted =
+            advice[0].split_once(ENTRY_MARKER).unwrap().1.replace("reason = \"\"", "reason = 'a fix'");
+        assert!(
+            pasted.contains("up_to.idle = { total_flushes = \"41\", total_messages = \"179 %\" }"),
+            "{pasted}"
+        );
+        let accepted = Acceptances::parse(&pasted, "", &["a"]).unwrap();
+        let verdict = |changes| {
+            let mut report = report(changes);
+            accepted.apply(&mut report, |_| true);
+            GateVerdict::of(&[report])
+        };
+        assert_eq!(verdict(&found), GateVerdict::Pass);
+        let others = [
+            ("loss/a", "total_messages", 100.0, Some(110.0)),
+            ("loss/a", "total_flushes", 100.0, Some(103.0)),
+            ("idle/a", "total_flushes", 0.0, Some(50.0)),
+            ("restart/a", "total_messages", 100.0, Some(103.0)),
+        ];
+        for other in others.chunks(1) {
+            assert_eq!(verdict(other), GateVerdict::Regression, "{other:?}");
+        }
+        let error = Acceptances::parse(&pasted.replace("179 %", "inf %"), "", &["a"]).err().unwrap();
+        assert!(error.contains("up_to.idle.total_messages"), "{error}");
+    }
+
+    #[test]
+    fn an_entry_that_an_earlier_release_printed_is_read() {
+        let printed = SLOWER.replace("['", "['counts', '").replace("10", "inf");
+        assert_eq!(verdict(&printed, "", &[("a", "instructions", 300.0)]), GateVerdict::Pass);
     }
 
     #[test]

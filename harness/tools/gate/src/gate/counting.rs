@@ -1,4 +1,4 @@
-//! Runs the plans that a policy names for the exact tier, in this process.
+//! Counts the plans and the workloads that a policy names, in this program and under the plain seed.
 
 use std::num::NonZero;
 use std::path::Path;
@@ -16,12 +16,16 @@ use consensus_bench_data::topology;
 use consensus_bench_explore::{ExploreError, check_determinism_of};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
+use consensus_bench_paired::SideSetup;
+use consensus_bench_paired::counted_side::{Counted, CountedSide};
+use consensus_bench_process::child::own_program;
 use consensus_bench_run::admission::jobs_of;
 use consensus_bench_run::job::Job;
+use consensus_bench_run::place::is_server;
 use consensus_bench_run::reading::read_modes;
 use consensus_bench_run::run::{Limits, stoppable, time_limit};
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
-use consensus_bench_run::workloads::{Workload, WorkloadOutcome};
+use consensus_bench_run::workloads::{PLAIN_SEED, Workload, WorkloadOutcome};
 use protocol_core::{LaunchError, locked};
 
 use super::error::GateError;
@@ -173,12 +177,28 @@ fn count_workloads(
     let all = Vec::from_iter(
         suite.all().iter().flat_map(|one| workloads.iter().map(move |workload| (one, workload))),
     );
-    on_all_cores(&all, |&(protocol, workload), limit| {
-        let outcome = stoppable(limit, || workload.count(protocol));
+    on_all_cores(&all, |&(protocol, workload), _| {
+        let outcome = count_here(protocol, Counted::Workload(workload));
         progress(&workload.row(&protocol.name));
-        let outcome = outcome.unwrap_or_else(|_| WorkloadOutcome::Failed("it was stopped".into()));
         CountedWorkload { workload: workload.clone(), protocol: protocol.name.clone(), outcome }
     })
+}
+
+/// Counts a protocol of this program once, in a fresh process if it can.
+pub(super) fn count_here(protocol: &Registration, counted: Counted<'_>) -> WorkloadOutcome {
+    if protocol.place().is_some() || is_server(&*protocol.protocol) {
+        return WorkloadOutcome::Unsupported;
+    }
+    let setup = own_program().map(|program| SideSetup {
+        program,
+        protocol: protocol.name.clone(),
+        settings: protocol.settings.clone(),
+    });
+    let side = setup.as_ref().map_or(CountedSide::Here(protocol), CountedSide::Program);
+    match side.count(counted, &[PLAIN_SEED]) {
+        Ok(mut outcomes) => outcomes.remove(0),
+        Err(error) => WorkloadOutcome::Failed(error.reason()),
+    }
 }
 
 /// Returns the results of `run` in the order of `items`. It is also passed the caller's time limit. No item begins after

@@ -5,7 +5,7 @@
 //! | tier | module | judges |
 //! |---|---|---|
 //! | 0 safety | `safety` | seeded schedules of faults |
-//! | 1 exact | `exact` | counts of virtual time against the committed ones |
+//! | 1 exact | `exact` | counts of virtual time against the base's and the committed ones |
 //! | 1 instructions | `instructions` | instructions and allocations under callgrind |
 //! | 2 paired | `paired` | CPU and wall-clock time of base and head, interleaved |
 //! | 3 targets | `targets` | thresholds of real runs |
@@ -13,6 +13,7 @@
 //! [`prove`](prove()) uses some of these tiers to check that a change is faster and keeps its guarantees.
 
 mod accepted;
+mod against_base;
 mod base_schedules;
 mod batch;
 mod commits;
@@ -32,9 +33,11 @@ pub(crate) mod paired;
 mod program_counts;
 mod prove;
 mod reach;
+mod record;
 mod run;
 mod safety;
 mod schedule_files;
+mod seeds;
 mod sides;
 pub mod source;
 mod target_names;
@@ -52,7 +55,6 @@ pub use consensus_bench_paired::PAIRED_METRICS;
 pub use counting::{Counts, built_in_plans, count_rows, counted_plans, reason_not_countable};
 pub(crate) use coverage::{CoverageError, measure_coverage};
 pub use error::GateError;
-pub use exact::judge_counts;
 pub(crate) use named::compare_programs_on;
 pub use named::{false_verdicts, run_named_pair};
 pub use options::{GateOptions, head_target};
@@ -63,9 +65,11 @@ pub use prove::{
     Conformance, FailedTest, Library, PROOF_SCHEMA_VERSION, Patch, PatchError, Proof, ProofVerdict,
     ProveError, ProveOptions, SCHEDULES, prove,
 };
+pub use record::judge_counts;
 pub(crate) use run::hang_report;
-pub use run::{Programs, run_gate, run_pair};
+pub use run::{Programs, judge_built, run_gate, run_pair};
 pub use safety::judge_safety;
+pub use seeds::{judge_row_counts, judge_workload_counts};
 pub use targets::judge_targets;
 pub use values::{ReferenceSource, UnitAndDirection, judge_values, size_of_change};
-pub use workloads::{CountedWorkload, count_named, describe_unsupported, judge_surveyed_counts};
+pub use workloads::{CountedWorkload, count_named, describe_unsupported};

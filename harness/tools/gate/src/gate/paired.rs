@@ -149,8 +149,11 @@ impl Gate<'_> {
             None => comparisons.extend(others),
         }
         let first_other = results.len();
-        // Without commits there is no exact tier, so the counts are judged here.
-        let mut timed = TimedWorkloads::new(self.sides.commits.base.is_none(), self.tolerates_known());
+        // Two programs are compared without an exact tier, so their counts are judged here.
+        let mut timed = TimedWorkloads::new(
+            self.sides.commits.base.is_none() && !self.options.counts_of_base,
+            self.tolerates_known(),
+        );
         libraries.iter().for_each(|(sides, _)| timed.add(sides, &workloads, progress));
         comparisons.append(&mut timed.comparisons);
         results.extend(run(&mut comparisons[first_other..], 1.0));
@@ -267,6 +270,12 @@ impl Listings {
         self.0.each_ref().map(|side| {
             side.iter().filter(|one| one.closed_loop != Some(false)).map(|one| one.name.clone()).collect()
         })
+    }
+
+    /// Returns the names of the protocols that only the base has.
+    pub(super) fn removed(&self) -> impl Iterator<Item = &str> {
+        let [base, head] = &self.0;
+        base.iter().map(|one| one.name.as_str()).filter(|name| head.iter().all(|one| one.name != *name))
     }
 
     /// Returns a protocol that both programs have, each with its own settings. A program that does not list them gets

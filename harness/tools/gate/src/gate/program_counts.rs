@@ -3,72 +3,21 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use consensus_bench_compare::row_of;
 use consensus_bench_data::files;
 use consensus_bench_data::plan::Plan;
-use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::Row;
-use consensus_bench_paired::workloads::outcomes_of;
 use consensus_bench_process::child::{QUICK, output_of};
-use consensus_bench_run::workloads::Workload;
 
-use super::counting::Counts;
 use super::error::GateError;
-use super::options::BASE;
-use super::paired::Listings;
-use super::sides::{BuiltPrograms, io_error};
+use super::sides::io_error;
 use super::tiers::Gate;
-use super::workloads::CountedWorkload;
 
 /// The time in which another commit's program must have run all scenarios.
 const RUN_TIMEOUT: Duration = Duration::from_secs(3 * 3_600);
 
 impl Gate<'_> {
-    /// Returns the counts of the base's program.
-    pub(super) fn counts_of_base(
-        &mut self,
-        plans: &[Plan],
-        workloads: &[Workload],
-        progress: &impl Fn(&str),
-    ) -> Result<Counts, GateError> {
-        let started = Instant::now();
-        let base = self.sides.build_base(progress);
-        self.time.exclude_build(started);
-        let Some(base) = base? else {
-            return Err(GateError::BaseCounts("there is no base: give one with `--base`".into()));
-        };
-        let results = self.run_plans(&base, BASE, plans, progress)?;
-        let built = BuiltPrograms { copy: base.clone(), head: base.clone(), base };
-        if let Some(broken) = results
-            .iter()
-            .find(|result| result.outcome == Outcome::Unsafe)
-            .filter(|_| !self.tolerates_known())
-        {
-            return Err(GateError::BaseCounts(format!("it violated safety in {}", row_of(broken))));
-        }
-        let mut counted = Vec::new();
-        let listings = Listings::of(&built).ok().filter(|_| !workloads.is_empty());
-        for one in self.suite.all() {
-            let sides = listings
-                .as_ref()
-                .and_then(|listed| listed.sides(&one.name, Some(one), &built, &self.options.policy));
-            // An older program has no workloads.
-            let outcomes =
-                sides.and_then(|sides| outcomes_of(&sides.base, workloads).ok()).unwrap_or_default();
-            let named = |(workload, outcome): (&Workload, _)| CountedWorkload {
-                workload: workload.clone(),
-                protocol: one.name.clone(),
-                outcome,
-            };
-            counted.extend(workloads.iter().zip(outcomes).map(named));
-        }
-        let mut counts = Counts::from(results);
-        counts.workloads = counted;
-        Ok(counts)
-    }
-
     /// Returns the results of one side's program. Scenarios that it lacks, such as one that the change adds, are left
     /// out.
     pub(super) fn run_plans(
@@ -78,6 +27,9 @@ impl Gate<'_> {
         plans: &[Plan],
         progress: &impl Fn(&str),
     ) -> Result<Vec<Row>, GateError> {
+        if plans.is_empty() {
+            return Ok(Vec::new());
+        }
         let mut runs: BTreeMap<(Option<PathBuf>, u64), Vec<&str>> = BTreeMap::new();
         let files = self.options.policy.files_of_scenarios()?;
         for scenario in plans {

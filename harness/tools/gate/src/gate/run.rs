@@ -12,15 +12,16 @@ use consensus_bench_process::output::with_own_command;
 use consensus_bench_run::admission::jobs_of;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
+use consensus_bench_run::workloads::COUNTS;
 use consensus_bench_store::Store;
 
 use super::accepted::{self, Acceptances};
 use super::counting::counted_plans;
 use super::declared;
 use super::error::GateError;
-use super::exact::{EXACT_PATH, has_no_counts};
 use super::options::{BASE, GateOptions, HEAD};
 use super::paired::rows;
+use super::record::{EXACT_PATH, has_no_counts};
 use super::schedule_files::hang_finding;
 use super::sides::{BuiltPrograms, Checkouts, io_error};
 use super::tiers::{Gate, empty_report, is_certain_violation, mark_not_run_if_empty, not_run, unfinished};
@@ -51,14 +52,12 @@ pub fn run_gate(
     let mut gate = Gate::with_sides(suite, store, &strict, sides);
     let of_base = gate.sides.commits.file_before_change(accepted::FILE);
     gate.accepted = Acceptances::read(&project_folder(store), of_base.as_deref(), &names)?;
-    gate.accepted.covers_counts = strict.counts_of_base;
     gate.all_protocols = names.iter().map(ToString::to_string).collect();
     gate.sides.notes.append(&mut gate.accepted.notes);
     gate.restrict_to_reached();
     gate.sides.notes.extend(options.policy.ignored_placement_notes());
     let mut tiers = Vec::new();
-    let is_same_code =
-        !options.tiers_named && gate.sides.commits.changed_code().is_some_and(|files| files.is_empty());
+    let is_same_code = gate.is_same_code();
     for &tier in &options.tiers {
         if let Some(reason) = reason_to_skip(tier, &tiers, is_same_code).filter(|_| !options.tiers_named) {
             tiers.push(not_run(tier, reason, false));
@@ -129,9 +128,11 @@ pub(crate) fn hang_report(
     )
 }
 
-/// Returns the reason why a tier can no longer change the verdict, or `None` if it can.
+/// Returns the reason why a tier need not run, or `None` if it must. A cost that blocks does not stop the tiers
+/// that judge other costs, because they may show what the change gains in return.
 fn reason_to_skip(tier: Tier, earlier: &[TierReport], is_same_code: bool) -> Option<String> {
-    if matches!(GateVerdict::of(earlier), GateVerdict::Unsafe | GateVerdict::Regression) {
+    let verdict = GateVerdict::of(earlier);
+    if verdict == GateVerdict::Unsafe || verdict == GateVerdict::Regression && tier == Tier::Targets {
         return Some("an earlier tier blocks the change; `--tier` runs the named tiers in any case".into());
     }
     let is_measured = !matches!(tier, Tier::Safety | Tier::Exact);
@@ -147,6 +148,51 @@ pub struct Programs {
     pub head: PathBuf,
 }
 
+impl Programs {
+    /// Copies the programs to paths of equal length in a temporary folder.
+    fn copied(&self) -> Result<(tempfile::TempDir, BuiltPrograms), GateError> {
+        let folder = tempfile::tempdir().map_err(|source| io_error("folder for programs", source))?;
+        let copy = |from: &Path, name: &str| {
+            let to = folder.path().join(name);
+            std::fs::copy(from, &to).map(|_| to).map_err(|source| io_error(from, source))
+        };
+        let built = BuiltPrograms {
+            base: copy(&self.base, BASE)?,
+            copy: copy(&self.base, "copy")?,
+            head: copy(&self.head, HEAD)?,
+        };
+        Ok((folder, built))
+    }
+}
+
+fn side(path: &Path) -> SideDescription {
+    SideDescription { name: path.display().to_string(), commit: None }
+}
+
+/// Runs the tiers of `options` on programs that are already built. Only the tiers that judge costs use these programs.
+pub fn judge_built(
+    suite: &Suite,
+    store: &Store,
+    options: &GateOptions,
+    programs: &Programs,
+    progress: impl Fn(&str) + Sync,
+) -> Result<GateReport, GateError> {
+    let (_folder, built) = programs.copied()?;
+    let suite = &suite.select(&options.protocols)?;
+    let options = &GateOptions { counts_of_base: true, ..options.clone() };
+    let names: Vec<&str> = suite.all().iter().map(|one| one.name.as_str()).collect();
+    let mut gate = Gate::from_programs(suite, store, options, built);
+    gate.reached = Some(names.iter().map(ToString::to_string).collect());
+    let mut tiers = Vec::new();
+    for &tier in &options.tiers {
+        let started = Instant::now();
+        let report = gate.run_tier(tier, &progress)?;
+        tiers.push(TierReport { seconds: started.elapsed().as_secs_f64(), ..report });
+    }
+    gate.sides.notes.extend(gate.accepted.advice(&tiers, &names));
+    Ok(gate_report(options, tiers, Some(side(&programs.base)), side(&programs.head), gate.sides.notes))
+}
+
 /// Runs only the paired tier, on programs that are already built.
 pub fn run_pair(
     suite: &Suite,
@@ -155,17 +201,8 @@ pub fn run_pair(
     programs: &Programs,
     progress: impl Fn(&str),
 ) -> Result<GateReport, GateError> {
-    let folder = tempfile::tempdir().map_err(|source| io_error("folder for programs", source))?;
-    let copy = |from: &Path, name: &str| {
-        let to = folder.path().join(name);
-        std::fs::copy(from, &to).map(|_| to).map_err(|source| io_error(from, source))
-    };
-    let built = BuiltPrograms {
-        base: copy(&programs.base, BASE)?,
-        copy: copy(&programs.base, "copy")?,
-        head: copy(&programs.head, HEAD)?,
-    };
-    let side = |path: &Path| SideDescription { name: path.display().to_string(), commit: None };
+    let (_folder, built) = programs.copied()?;
+    let options = &GateOptions { counts_of_base: false, ..options.clone() };
     let mut gate = Gate::from_programs(suite, store, options, built.clone());
     let started = Instant::now();
     let mut paired = mark_not_run_if_empty(gate.compare_timings(&built, true, &progress)?.0);
@@ -248,7 +285,11 @@ pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
                     && own.contains_key(&scenario.name)
             };
             if !plans.iter().any(is_new) {
-                policy.check_names(path, Tier::Exact, committed.metrics())?;
+                let workloads = policy.workloads()?;
+                let rows: Vec<String> =
+                    names.iter().flat_map(|name| workloads.iter().map(|one| one.row(name))).collect();
+                let of_workloads = rows.iter().flat_map(|row| COUNTS.map(|key| (row.as_str(), key.name())));
+                policy.check_names(path, Tier::Exact, committed.metrics().chain(of_workloads))?;
             }
         }
     }

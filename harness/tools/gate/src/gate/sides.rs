@@ -251,8 +251,16 @@ impl<'a> Checkouts<'a> {
         Ok(Some(BuiltSide { made, program, manifests }))
     }
 
+    /// Returns whether the programs of both sides exist already.
+    pub(super) fn is_built(&self) -> bool {
+        self.built.is_some()
+    }
+
     /// Builds the base's program. Returns `None` without a base.
     pub(super) fn build_base(&mut self, progress: &impl Fn(&str)) -> Result<Option<PathBuf>, GateError> {
+        if let Some(built) = &self.built {
+            return Ok(Some(built.base.clone()));
+        }
         if self.base.is_none() {
             self.base = self.build_side(BASE, progress)?;
         }

@@ -101,6 +101,11 @@ impl<'a> Gate<'a> {
             && (commits.base.is_some() || commits.adds_workspace)
     }
 
+    /// Returns whether nothing needs to be measured, because only comments and documents have changed.
+    pub(super) fn is_same_code(&self) -> bool {
+        !self.options.tiers_named && self.sides.commits.changed_code().is_some_and(|files| files.is_empty())
+    }
+
     /// Returns whether a protocol gets seeds and timings.
     pub(super) fn is_reached(&self, protocol: &str) -> bool {
         self.is_selected(protocol)
@@ -183,9 +188,16 @@ impl<'a> Gate<'a> {
     pub(super) fn check_names<'n>(
         &mut self,
         tier: Tier,
-        known: impl Iterator<Item = (&'n str, &'n str)> + Clone,
+        known: impl Iterator<Item = (&'n str, &'n str)>,
     ) -> Result<(), GateError> {
-        self.record_names(tier, known.clone());
+        self.record_names(tier, known);
+        self.check_recorded_names(tier)
+    }
+
+    /// Refuses the rules of a tier that match none of its recorded rows and metrics.
+    pub(super) fn check_recorded_names(&self, tier: Tier) -> Result<(), GateError> {
+        let known =
+            self.known.get(&tier).into_iter().flatten().map(|(row, metric)| (row.as_str(), metric.as_str()));
         Ok(self.options.policy.check_names(&self.options.policy_path, tier, known)?)
     }
 

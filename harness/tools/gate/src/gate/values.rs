@@ -1,13 +1,12 @@
-//! Compares deterministic values with their reference, and reports the differences beyond the tolerance.
+//! Lists the differences between two tables of single values, such as the committed counts and the present ones. Counts
+//! that depend on a seed are judged in [`seeds`](super::seeds).
 
 use consensus_bench_compare::ExactValues;
 use consensus_bench_data::results::Better;
+use consensus_bench_paired::counts::CountRule;
 
 use crate::policy::Policy;
 use crate::report::{Finding, FindingVerdict, Tier, VerdictEffect};
-
-/// The allowance for rounding errors in a relative change. It is far below a difference of one in any count.
-const ROUNDING_TOLERANCE: f64 = 1e-12;
 
 /// The unit and direction of a metric.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,7 +67,8 @@ pub fn judge_values(
         }
         for finding in values.keys().map(|metric| blank(row, metric)) {
             judged += usize::from(finding.effect != VerdictEffect::Ignore);
-            findings.extend(judge_value(finding, reference));
+            let rule = policy.record_rule(tier, row, &finding.metric, finding.better);
+            findings.extend(judge_value(finding, rule, reference));
         }
         let others = new.row(row).into_iter().flatten().filter(|(metric, _)| !values.contains_key(*metric));
         findings.extend(
@@ -79,11 +79,12 @@ pub fn judge_values(
     (judged, findings)
 }
 
-/// Returns the logarithm of the factor by which a value got worse or better, or 0 if there is no such factor.
+/// Returns the logarithm of the factor by which a value got worse or better, or 0 if it has no direction. A change from
+/// or to zero is the largest.
 pub fn size_of_change(finding: &Finding) -> f64 {
     let ratio = finding.base.zip(finding.head).map(|(base, head)| head / base);
     let size = finding.shift.map(|shift| 1.0 + shift.relative).or(ratio).map(|ratio| ratio.ln().abs());
-    size.filter(|size| size.is_finite() && finding.better != Better::Neither).unwrap_or(0.0)
+    size.filter(|size| !size.is_nan() && finding.better != Better::Neither).unwrap_or(0.0)
 }
 
 /// Returns whether both sides record a row's task, and the tasks differ.
@@ -117,29 +118,20 @@ fn head_only_finding(finding: Finding, what: &str, reference: ReferenceSource<'_
 }
 
 /// Judges one value. Returns `None` if there is nothing to report.
-fn judge_value(finding: Finding, reference: ReferenceSource<'_>) -> Option<Finding> {
+fn judge_value(finding: Finding, rule: CountRule, reference: ReferenceSource<'_>) -> Option<Finding> {
     let Some((old, new)) = finding.base.zip(finding.head) else {
         let reason = Some("this metric no longer exists".to_string());
         return Some(Finding { verdict: FindingVerdict::Missing, reason, ..finding });
     };
-    // If the old value is zero, any change exceeds the tolerance.
-    if new == old || (new - old).abs() <= old.abs() * (finding.tolerance + ROUNDING_TOLERANCE) {
-        return None;
-    }
-    let worse = match finding.better {
-        Better::Lower => new > old,
-        Better::Higher => new < old,
-        Better::Neither => false,
-    };
-    let (verdict, reason) = match (worse, reference) {
-        (true, _) => (FindingVerdict::Regressed, None),
-        (false, ReferenceSource::Committed(command)) => {
+    let (verdict, reason) = match reference {
+        ReferenceSource::Committed(command) => {
             (FindingVerdict::Changed, Some(format!("not committed; `{command}` commits it")))
         }
-        (false, ReferenceSource::Base) if finding.better == Better::Neither => (FindingVerdict::New, None),
-        (false, ReferenceSource::Base) => (FindingVerdict::Improved, None),
+        ReferenceSource::Base => (rule.direction(old, new), None),
     };
-    Some(Finding { verdict, reason, ..finding })
+    // A reference is fixed, so the tolerance refers to it in both directions.
+    let differs = CountRule { better: Better::Neither, ..rule }.matters(old, new);
+    differs.then_some(Finding { verdict, reason, tolerance: rule.tolerance, ..finding })
 }
 
 #[cfg(test)]
@@ -179,14 +171,14 @@ mod tests {
     }
 
     #[test]
-    fn any_difference_from_committed_values_fails() {
-        use FindingVerdict::{Changed, Missing, Regressed};
+    fn a_difference_from_committed_values_fails_but_is_no_regression() {
+        use FindingVerdict::{Changed, Missing};
         let found = verdicts(ReferenceSource::Committed("cargo consensus-bench baseline exact"), "");
         let expected = [
             ("cost/b", Missing),
             ("cost/a gone", Missing),
             ("cost/a less", Changed),
-            ("cost/a more", Regressed),
+            ("cost/a more", Changed),
             ("cost/a odd", Changed),
             ("cost/a fresh", Missing),
             ("cost/c", Missing),

@@ -1,14 +1,12 @@
-//! The counts of workloads as values and findings, which the exact tier and comparisons of two programs share.
+//! The counts of workloads as values that can be committed, and their names.
 
 use consensus_bench_compare::ExactValues;
 use consensus_bench_data::metric::Key;
-use consensus_bench_paired::workloads::Surveyed;
 use consensus_bench_run::workloads::{COUNTS, Costs, Workload, WorkloadOutcome};
 use consensus_bench_table::distinct;
 
-use super::values::{ReferenceSource, UnitAndDirection, judge_values};
-use crate::policy::Policy;
-use crate::report::{Finding, FindingVerdict, Tier};
+use super::values::UnitAndDirection;
+use crate::report::FindingVerdict;
 
 /// A protocol's workload with its outcome.
 #[derive(Clone, Debug)]
@@ -65,23 +63,6 @@ pub(super) fn unit_of_count(metric: &str) -> Option<UnitAndDirection> {
     Some(UnitAndDirection { unit: quantity.unit.into(), better: quantity.better })
 }
 
-/// Judges the counts that both sides of a protocol's survey have. Returns their number, and the findings.
-pub fn judge_surveyed_counts(
-    protocol: &str,
-    surveyed: &[Surveyed],
-    policy: &Policy,
-) -> (usize, Vec<Finding>) {
-    let [base, head] = [0, 1].map(|side| {
-        let both = surveyed.iter().filter_map(|one| Some((one.workload.row(protocol), one.costs()?[side])));
-        ExactValues::from_iter(both.flat_map(|(row, costs)| named_counts(row, costs)))
-    });
-    let known = |_: &str, metric: &str| unit_of_count(metric);
-    let (judged, mut findings) =
-        judge_values(Tier::Exact, &base, &head, ReferenceSource::Base, known, policy);
-    findings.retain(|finding| finding.base.and(finding.head).is_some());
-    (judged, findings)
-}
-
 /// Returns one line that names the paths that protocols do not have, or `None` if they have all.
 pub fn describe_unsupported<'a>(
     all: impl Iterator<Item = (&'a str, &'a Workload, &'a WorkloadOutcome)>,
@@ -97,37 +78,4 @@ pub fn describe_unsupported<'a>(
     let lines =
         Vec::from_iter(distinct(lacking.iter().map(|(protocol, _)| *protocol)).into_iter().map(of_protocol));
     (!lines.is_empty()).then(|| format!("Of the workloads, {}.", lines.join("; ")))
-}
-
-#[cfg(test)]
-mod tests {
-    use consensus_bench_data::metric::{HELD_HEAP_BYTES, TOTAL_ALLOCATIONS};
-
-    use super::*;
-
-    #[test]
-    fn only_the_held_heap_has_a_tolerance() {
-        let regressed = |allocations: f64, held: f64| {
-            let side = |values: [f64; 2]| {
-                let counts = [TOTAL_ALLOCATIONS, HELD_HEAP_BYTES]
-                    .map(Key::to_string)
-                    .into_iter()
-                    .zip(values)
-                    .collect();
-                WorkloadOutcome::Measured(Costs { counts, ..Costs::default() })
-            };
-            let workload = Workload::paths().next().unwrap();
-            let surveyed = Surveyed { workload, outcomes: [side([1e3, 1e3]), side([allocations, held])] };
-            let (judged, findings) = judge_surveyed_counts("a", &[surveyed], &Policy::shipped().unwrap());
-            assert_eq!(judged, 2);
-            assert!(
-                findings
-                    .iter()
-                    .all(|one| one.verdict == FindingVerdict::Regressed && one.row == "small_writes/a")
-            );
-            Vec::from_iter(findings.into_iter().map(|finding| finding.metric))
-        };
-        assert_eq!(regressed(1_001.0, 1_019.0), ["total_allocations"]);
-        assert_eq!(regressed(1_000.0, 1_021.0), ["held_heap_bytes"]);
-    }
 }

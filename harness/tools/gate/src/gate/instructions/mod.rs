@@ -8,6 +8,7 @@
 mod callgrind;
 mod layout;
 mod program;
+mod runs;
 mod summary;
 mod unmeasured;
 mod workloads;

@@ -3,31 +3,32 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use consensus_bench_compare::ExactValues;
 use consensus_bench_data::metric::TOTAL_INSTRUCTIONS;
 use consensus_bench_load::quantity::{count, in_unit};
-use consensus_bench_paired::SideSetup;
-use consensus_bench_paired::request::{ChildRequest, WorkloadsRequest};
-use consensus_bench_paired::workloads::{END_OF_WORKLOAD, SURVEY_TIMEOUT, survey};
-use consensus_bench_process::child::{ChildError, ask_within};
+use consensus_bench_paired::counted_side::CountedSide;
+use consensus_bench_paired::counts::{CountComparison, Effort, Values};
+use consensus_bench_paired::workloads::{Surveyed, survey};
+use consensus_bench_paired::{BASE, ComparisonError, HEAD, SideSetup, run_concurrently};
 use consensus_bench_profile::short_name;
-use consensus_bench_run::workloads::{METERED_FUNCTION, Workload, WorkloadOutcome};
+use consensus_bench_run::workloads::{Costs, PLAIN_SEED, Workload, WorkloadOutcome};
 
-use super::callgrind::{self, Executed};
-use super::program::NO_SYMBOLS;
-use super::{InstructionsError, countable_protocols, judge, unmeasured};
+use super::callgrind::Executed;
+use super::runs::Runs;
+use super::{InstructionsError, ROW_PREFIX, countable_protocols, unmeasured};
 use crate::gate::error::GateError;
 use crate::gate::paired::Listings;
+use crate::gate::seeds::SeededRow;
 use crate::gate::tiers::{Gate, status_after_skipping};
-use crate::gate::values::ReferenceSource;
 use crate::policy::Policy;
-use crate::report::{Finding, FindingVerdict, Tier, TierReport, TierStatus, VerdictEffect};
+use crate::report::{FindingVerdict, Tier, TierReport, TierStatus, VerdictEffect};
 
 /// A workload that takes longer is left out, because callgrind slows it down about fifty times.
 const LONGEST_COUNTED_NS: u64 = 1_000_000_000;
 const MAX_NAMED_FUNCTIONS: usize = 3;
 /// A function is named if it has at least this share of the growth.
 const MIN_SHARE_OF_GROWTH: f64 = 0.15;
+/// The named functions together must have a share of the growth in this range. More means that code has only moved.
+const EXPLAINED_SHARE: std::ops::RangeInclusive<f64> = 0.5..=1.5;
 
 impl Gate<'_> {
     /// Adds the workloads to the tier's report. They are judged only against a base.
@@ -52,18 +53,21 @@ impl Gate<'_> {
             progress(&format!("instructions of the workloads of {protocol}"));
             let sides = [&sides.base, &sides.head];
             // The other tiers report a workload that fails.
-            let Ok(surveyed) = survey(sides, &workloads) else {
+            let Ok(surveyed) = survey(sides.map(CountedSide::Program), &workloads) else {
                 report.notes.push(format!(
                     "{protocol}: its workloads are not counted, because one of the programs can't run them"
                 ));
                 continue;
             };
+            if surveyed.iter().any(|one| one.costs().is_some() && !one.behaves_alike()) {
+                leave_to_workloads(&mut report, &format!("{ROW_PREFIX}{protocol}"));
+            }
             let mut counted = Vec::new();
             // A head that has become very slow is left to the paired tier, if that runs.
             let is_timed = self.options.tiers.contains(&Tier::Paired) && policy.runs(Tier::Paired);
             for (one, [base, head]) in surveyed.iter().filter_map(|one| Some((one, one.costs()?))) {
                 if base.whole_ns <= LONGEST_COUNTED_NS && (head.whole_ns <= LONGEST_COUNTED_NS || !is_timed) {
-                    counted.push(one.workload.clone());
+                    counted.push(one);
                     continue;
                 }
                 let [before, after] = [base, head].map(|costs| in_unit(costs.whole_ns as f64, "ns"));
@@ -72,10 +76,22 @@ impl Gate<'_> {
                     .notes
                     .push(format!("{row} is too long for callgrind: one run takes {before} → {after}"));
             }
-            let (judged, findings, executed) = judge_workloads(sides, &counted, policy)?;
-            report.judged += judged;
-            report.findings.extend(findings);
-            of_head.extend(executed);
+            let runs = first_runs(sides, &counted, policy)?;
+            for one in counted {
+                of_head.push(Executed::clone(&runs[HEAD].of(&one.workload)[&PLAIN_SEED]));
+                let row = SeededRow::of_workload(
+                    Tier::Instructions,
+                    protocol,
+                    sides.map(CountedSide::Program),
+                    one,
+                    policy,
+                );
+                if Instant::now() >= until && is_suspect(&row.name, one, &runs, policy) {
+                    out_of_time.push(row.name);
+                } else if row.effect_of(TOTAL_INSTRUCTIONS.name()) != VerdictEffect::Ignore {
+                    report.include(judge_workload(&row, one, &runs));
+                }
+            }
         }
         if out_of_time.is_empty() {
             report.notes.extend(unmeasured::note(&self.sides.commits, &built.head, &of_head));
@@ -84,89 +100,115 @@ impl Gate<'_> {
     }
 }
 
-/// Returns the number of counts judged, the findings, and what the head has executed.
-fn judge_workloads(
-    [base, head]: [&SideSetup; 2],
-    workloads: &[Workload],
+/// Withdraws the verdicts on a closed loop whose sides behave differently, because that loop has only one seed.
+fn leave_to_workloads(report: &mut TierReport, row: &str) {
+    let verdicts = [FindingVerdict::Regressed, FindingVerdict::Improved];
+    let withdrawn =
+        report.findings.extract_if(.., |found| found.row == row && verdicts.contains(&found.verdict)).count();
+    if withdrawn > 0 {
+        report.judged -= withdrawn;
+        report.notes.push(format!(
+            "{row} has one seed, and the sides behave differently, so the workloads decide instead"
+        ));
+    }
+}
+
+/// Counts all workloads under the plain seed, and then the suspects among them under their first fresh seeds.
+fn first_runs<'a>(
+    sides: [&'a SideSetup; 2],
+    counted: &[&Surveyed],
     policy: &Policy,
-) -> Result<(usize, Vec<Finding>, Vec<Executed>), GateError> {
-    let (of_base, of_head) = std::thread::scope(|scope| {
-        let other = scope.spawn(|| count_workloads(base, workloads));
-        let of_head = count_workloads(head, workloads);
-        (other.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), of_head)
+) -> Result<[Runs<'a>; 2], GateError> {
+    let has_seeds = [BASE, HEAD].map(|side| counted.iter().all(|one| one.has_seeds()[side]));
+    let runs = sides.map(|side| Runs::new(side, has_seeds.contains(&false)));
+    let all: Vec<Workload> = counted.iter().map(|one| one.workload.clone()).collect();
+    let mut ended = run_concurrently(None, &[BASE, HEAD], |side| {
+        runs[side].add(&all, &[PLAIN_SEED]).map_err(|error| InstructionsError::Failed {
+            command: format!("valgrind --tool=callgrind: the workloads of {}", sides[side].protocol),
+            source_folder: sides[side].program.clone(),
+            reason: error.reason(),
+        })
     });
-    let (of_base, of_head) = (of_base.map_err(GateError::InstructionsOfBase)?, of_head?);
-    let rows = Vec::from_iter(workloads.iter().map(|workload| workload.row(&head.protocol)));
-    let values = |all: &[Executed]| -> ExactValues {
-        let value = |(row, one): (&String, &Executed)| {
-            (row.clone(), TOTAL_INSTRUCTIONS.to_string(), one.total as f64)
+    ended.remove(0).map_err(GateError::InstructionsOfBase)?;
+    ended.remove(0)?;
+    let suspects: Vec<Workload> = counted
+        .iter()
+        .filter(|one| is_suspect(&one.workload.row(&sides[HEAD].protocol), one, &runs, policy))
+        .map(|one| one.workload.clone())
+        .collect();
+    let seeded: Vec<usize> = [BASE, HEAD].into_iter().filter(|&side| has_seeds[side]).collect();
+    // The judge asks again for a run that fails here, and reports it with its seed.
+    run_concurrently(None, &seeded, |side| {
+        runs[side].add(&suspects, &Effort::CALLGRIND.first_fresh_seeds()).ok()
+    });
+    Ok(runs)
+}
+
+fn is_suspect(row: &str, surveyed: &Surveyed, runs: &[Runs<'_>; 2], policy: &Policy) -> bool {
+    let [base, head] = runs.each_ref().map(|side| side.of(&surveyed.workload)[&PLAIN_SEED].total as f64);
+    policy.instructions_rule(row, surveyed.behaves_alike()).matters(base, head)
+}
+
+/// Judges the instructions of a workload, and names the functions behind a regression.
+fn judge_workload(row: &SeededRow<'_>, surveyed: &Surveyed, runs: &[Runs<'_>; 2]) -> TierReport {
+    let workload = &surveyed.workload;
+    let run = |side: usize, seeds: &[u64]| {
+        let checked = row.run(side, seeds)?;
+        if checked.iter().any(|outcome| outcome.costs().is_none()) {
+            return Ok(checked);
+        }
+        runs[side]
+            .add(std::slice::from_ref(workload), seeds)
+            .map_err(|error| ComparisonError::of_side(side, error))?;
+        let executed = runs[side].of(workload);
+        let outcome = |seed| {
+            WorkloadOutcome::Measured(Costs { counts: values_of(&executed[seed]), ..Costs::default() })
         };
-        rows.iter().zip(all).map(value).collect()
+        Ok(seeds.iter().map(outcome).collect())
     };
-    let (judged, mut findings) = judge(&values(&of_base), &values(&of_head), ReferenceSource::Base, policy);
-    if findings.iter().any(|finding| finding.verdict == FindingVerdict::Regressed) {
-        // A library may hash with random keys or run threads, so the base is counted again as a control.
-        let again = count_workloads(base, workloads).map_err(GateError::InstructionsOfBase)?;
-        for finding in findings.iter_mut().filter(|finding| finding.verdict == FindingVerdict::Regressed) {
-            let Some(index) = rows.iter().position(|row| *row == finding.row) else { continue };
-            explain(finding, [&of_base[index], &again[index], &of_head[index]]);
+    let plain = runs.each_ref().map(|side| values_of(&side.of(workload)[&PLAIN_SEED]));
+    let mut report = row.judge(&CountComparison {
+        plain: plain.each_ref(),
+        has_seeds: surveyed.has_seeds(),
+        rules: [(
+            TOTAL_INSTRUCTIONS.to_string(),
+            row.policy.instructions_rule(&row.name, surveyed.behaves_alike()),
+        )]
+        .into(),
+        effort: Effort::CALLGRIND,
+        run: &run,
+    });
+    for finding in report.findings.iter_mut().filter(|finding| finding.verdict == FindingVerdict::Regressed) {
+        let [base, head] = runs.each_ref().map(|side| side.of(workload));
+        let pairs: Vec<[&Executed; 2]> =
+            base.values().zip(head.values()).map(|(base, head)| [&**base, &**head]).collect();
+        // The verdict rests on the fresh seeds, if both sides have any.
+        finding.reason = grown_functions(&pairs[usize::from(pairs.len() > 1)..]);
+    }
+    report
+}
+
+fn values_of(executed: &Executed) -> Values {
+    [(TOTAL_INSTRUCTIONS.to_string(), executed.total as f64)].into()
+}
+
+/// Names the functions whose mean instructions grew most, or returns `None` if they do not explain the whole growth.
+fn grown_functions(pairs: &[[&Executed; 2]]) -> Option<String> {
+    let mut added = BTreeMap::<String, f64>::new();
+    for (side, sign) in [(BASE, -1.0), (HEAD, 1.0)] {
+        for (name, own) in pairs.iter().flat_map(|pair| &pair[side].functions) {
+            *added.entry(short_name(name)).or_default() += sign * *own as f64 / pairs.len() as f64;
         }
     }
-    Ok((judged, findings, of_head))
-}
-
-/// Names the functions that grew, or withdraws the regression if two counts of the base differ by a good part of it.
-fn explain(finding: &mut Finding, [base, again, head]: [&Executed; 3]) {
-    let growth = head.total.saturating_sub(base.total.max(again.total)) as f64;
-    if growth <= finding.tolerance * base.total as f64
-        || 3.0 * base.total.abs_diff(again.total) as f64 > growth
-    {
-        let [one, other] = [base.total, again.total].map(|total| count(total as f64));
-        (finding.verdict, finding.effect) = (FindingVerdict::Inconclusive, VerdictEffect::Warn);
-        finding.reason = Some(format!("two counts of the base differ too: {one} and {other}"));
-        return;
-    }
-    let mut added = BTreeMap::<String, f64>::new();
-    for (side, sign) in [(base, -1.0), (head, 1.0)] {
-        side.functions
-            .iter()
-            .for_each(|(name, own)| *added.entry(short_name(name)).or_default() += sign * *own as f64);
-    }
-    let mut grown =
-        Vec::from_iter(added.into_iter().filter(|(_, added)| *added >= MIN_SHARE_OF_GROWTH * growth));
+    let growth: f64 = added.values().sum();
+    let mut grown: Vec<_> =
+        added.into_iter().filter(|(_, added)| *added >= MIN_SHARE_OF_GROWTH * growth).collect();
     grown.sort_by(|a, b| b.1.total_cmp(&a.1));
-    let lines =
-        grown.iter().take(MAX_NAMED_FUNCTIONS).map(|(name, added)| format!("+{} in {name}", count(*added)));
-    finding.reason = Some(Vec::from_iter(lines).join("; ")).filter(|reason| !reason.is_empty());
-}
-
-/// Runs the workloads in one process under callgrind, which writes a file after each.
-fn count_workloads(side: &SideSetup, workloads: &[Workload]) -> Result<Vec<Executed>, InstructionsError> {
-    if workloads.is_empty() {
-        return Ok(Vec::new());
-    }
-    let failed = |reason: String| InstructionsError::Failed {
-        command: format!("valgrind --tool=callgrind: the workloads of {}", side.protocol),
-        source_folder: side.program.clone(),
-        reason,
-    };
-    let folder = tempfile::tempdir().map_err(|error| failed(error.to_string()))?;
-    let file = folder.path().join("counts");
-    let command = callgrind::command(
-        &side.program,
-        METERED_FUNCTION,
-        &file,
-        &[format!("--dump-before=*{END_OF_WORKLOAD}*")],
-    );
-    let request = ChildRequest::Workloads(Box::new(WorkloadsRequest::new(side, workloads)));
-    ask_within::<Vec<WorkloadOutcome>>(command, &side.program, &request, SURVEY_TIMEOUT)
-        .map_err(|error: ChildError| failed(error.reason()))?;
-    let read = |number: usize| {
-        let text =
-            std::fs::read(file.with_extension(number.to_string())).map_err(|_| failed(NO_SYMBOLS.into()))?;
-        Ok(Executed::parse(&String::from_utf8_lossy(&text)))
-    };
-    (1..=workloads.len()).map(read).collect()
+    grown.truncate(MAX_NAMED_FUNCTIONS);
+    let explained: f64 = grown.iter().map(|(_, added)| added).sum();
+    let lines: Vec<String> =
+        grown.iter().map(|(name, added)| format!("+{} in {name}", count(*added))).collect();
+    EXPLAINED_SHARE.contains(&(explained / growth)).then(|| lines.join("; "))
 }
 
 #[cfg(test)]
@@ -174,23 +216,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_regression_names_its_functions_unless_the_base_varies_as_much() {
+    fn a_function_is_named_only_if_it_explains_the_growth() {
         let executed = |step: u64, scan: u64| Executed {
             total: step + scan,
             functions: [("raft::Raft<T>::step".into(), step), ("raft::log::scan".into(), scan)].into(),
             ..Executed::default()
         };
-        let explained = |again: u64| {
-            let mut finding = Finding {
-                verdict: FindingVerdict::Regressed,
-                tolerance: 0.01,
-                ..Finding::about("idle/a", VerdictEffect::Block)
-            };
-            explain(&mut finding, [&executed(900, 100), &executed(again, 100), &executed(905, 195)]);
-            (finding.verdict, finding.effect, finding.reason.unwrap())
-        };
-        assert_eq!(explained(901), (FindingVerdict::Regressed, VerdictEffect::Block, "+95.0 in scan".into()));
-        let (verdict, effect, _) = explained(850);
-        assert_eq!((verdict, effect), (FindingVerdict::Inconclusive, VerdictEffect::Warn));
+        let named = |step, scan| grown_functions(&[[&executed(900, 100), &executed(step, scan)]]);
+        assert_eq!(named(905, 195).unwrap(), "+95.0 in scan");
+        assert_eq!(named(1_020, 0), None, "`scan` was inlined");
     }
 }

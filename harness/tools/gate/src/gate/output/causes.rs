@@ -1,24 +1,24 @@
-//! Summarises findings in one line per protocol and tier. One change affects hundreds of values, so a line has the
-//! largest change, and then the one that best explains it.
+//! Summarises findings in a few lines. One change affects a cost in many benchmarks, so each cost of a protocol gets one
+//! line with its largest change. Gains have lines of their own, so that losses never crowd them out.
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 
 use consensus_bench_data::escape::as_typed;
 use consensus_bench_data::metric::{self, Key};
+use consensus_bench_data::results::Better;
 use consensus_bench_run::workloads::{COUNTS, CodePath};
-use consensus_bench_table::quantity;
+use consensus_bench_table::{distinct, quantity};
 
 use super::wording;
 use crate::gate::values::size_of_change;
-use crate::report::{Finding, FindingVerdict, GateReport, Tier};
+use crate::report::{Finding, FindingVerdict, GateReport, Tier, VerdictEffect};
 
 /// The words before the command of a path.
 pub const ALONE: &str = "To measure that workload alone:";
-/// The most causes that are shown. The rest are only counted.
-const MAX_CAUSES: usize = 8;
-/// A smaller relative change is more often an effect than a cause.
-const MIN_NOTABLE_CHANGE: f64 = 0.05;
-/// Metrics ordered from causes to effects, each with its name and the words before and after its value.
+/// The most lines for losses, for gains, and for each other verdict. The rest are only counted.
+const MAX_LINES: usize = 4;
+/// Metrics with their names, and the words after their values.
 const CAUSE_METRICS: [(&Key, &str, &str); 18] = [
     (metric::SENT_PER_COMMIT, "", " per commit"),
     (metric::MESSAGES_PER_COMMIT, "messages", " per commit"),
@@ -40,38 +40,81 @@ const CAUSE_METRICS: [(&Key, &str, &str); 18] = [
     (metric::READS_UNAVAILABILITY_NS, "outage of reads", ""),
 ];
 
-/// The findings of one tier for one protocol.
+/// The findings that share a line, the most important first.
 struct Cause<'a> {
     tier: Tier,
     protocol: &'a str,
     findings: Vec<&'a Finding>,
 }
 
-/// Returns a line for each protocol and tier with a change, worst first.
+/// Returns the lines that summarise the findings, worst first. A timing that is merely undecided gets none.
 pub(super) fn causes(report: &GateReport) -> Vec<String> {
-    let mut causes: Vec<Cause<'_>> = Vec::new();
+    let is_shown = |finding: &&Finding| match finding.verdict {
+        FindingVerdict::Inconclusive => finding.shift.is_none() || finding.effect == VerdictEffect::Block,
+        verdict => verdict != FindingVerdict::Passed,
+    };
+    let mut groups = BTreeMap::<_, Vec<&Finding>>::new();
     for tier in &report.tiers {
-        for finding in tier.findings.iter().filter(|finding| finding.verdict != FindingVerdict::Passed) {
+        for finding in tier.findings.iter().filter(is_shown) {
             let protocol = finding.row.split('/').nth(1).unwrap_or(&finding.row);
-            match causes.iter_mut().find(|cause| (cause.tier, cause.protocol) == (tier.tier, protocol)) {
-                Some(cause) => cause.findings.push(finding),
-                None => causes.push(Cause { tier: tier.tier, protocol, findings: vec![finding] }),
-            }
+            let cost = direction(tier.tier, finding).map(|_| Key::parse(&finding.metric).quantity().name);
+            let key =
+                (tier.tier, protocol, wording::severity_key(finding), cost, is_of_record(tier.tier, finding));
+            groups.entry(key).or_default().push(finding);
         }
     }
-    causes.iter_mut().for_each(|cause| cause.findings.sort_by(|a, b| by_importance(a, b)));
+    let mut causes: Vec<Cause<'_>> = groups
+        .into_iter()
+        .map(|((tier, protocol, ..), findings)| Cause::new(tier, protocol, findings))
+        .collect();
     causes.sort_by(|a, b| by_importance(a.findings[0], b.findings[0]));
-    let left = causes.len().saturating_sub(MAX_CAUSES);
-    let more =
-        (left > 0).then(|| format!("and {} of other protocols or tiers", quantity::counted(left, "finding")));
-    causes.iter().take(MAX_CAUSES).map(Cause::line).chain(more).collect()
+    let severity = |cause: &Cause<'_>| wording::severity_key(cause.findings[0]);
+    causes.chunk_by(|a, b| severity(a) == severity(b)).flat_map(lines_of).collect()
 }
 
-/// Returns the line for a protocol's changed counts, or `None` if none has changed.
+/// Returns the first lines of causes with one verdict, and a line that counts the rest. Each protocol's largest change is
+/// preferred, and then the changes whose functions are known.
+fn lines_of(causes: &[Cause<'_>]) -> Vec<String> {
+    let mut ranked: Vec<(usize, &Cause<'_>)> = causes.iter().enumerate().collect();
+    ranked.sort_by_key(|&(index, cause)| {
+        let is_first = causes[..index].iter().all(|other| other.protocol != cause.protocol);
+        (!is_first, !is_first && cause.findings[0].reason.is_none())
+    });
+    let rest = if ranked.len() > MAX_LINES + 1 { ranked.split_off(MAX_LINES) } else { Vec::new() };
+    ranked.sort_by_key(|&(index, _)| index);
+    let more = rest.first().map(|(_, cause)| {
+        let values = rest.iter().map(|(_, cause)| cause.findings.len()).sum();
+        let protocols = distinct(rest.iter().map(|(_, cause)| cause.protocol)).join(", ");
+        wording::sanitize(&format!(
+            "{protocols} {}: {}",
+            cause.verdict(),
+            quantity::counted(values, "more value")
+        ))
+    });
+    ranked.iter().map(|(_, cause)| cause.line()).chain(more).collect()
+}
+
+/// Returns `worse` or `better` for a confirmed change of a cost.
+fn direction(tier: Tier, finding: &Finding) -> Option<&'static str> {
+    let word = if finding.verdict == FindingVerdict::Improved {
+        Some("better")
+    } else {
+        wording::is_loss(finding).then_some("worse")
+    };
+    word.filter(|_| wording::judges_costs(tier))
+}
+
+/// Returns whether a finding is a mere difference from a committed count.
+fn is_of_record(tier: Tier, finding: &Finding) -> bool {
+    let is_difference = matches!(finding.verdict, FindingVerdict::Changed | FindingVerdict::Declared);
+    tier == Tier::Exact && is_difference && finding.better == Better::Neither && !finding.metric.is_empty()
+}
+
+/// Returns the line for the largest change of a protocol's counts, or `None` if none has changed.
 pub fn describe_count_changes(protocol: &str, findings: &[Finding]) -> Option<String> {
-    let mut findings = Vec::from_iter(findings);
-    findings.sort_by(|a, b| by_importance(a, b));
-    (!findings.is_empty()).then(|| Cause { tier: Tier::Exact, protocol, findings }.line())
+    let first = findings.iter().min_by(|a, b| by_importance(a, b))?;
+    let alike = findings.iter().filter(|finding| finding.verdict == first.verdict);
+    Some(Cause::new(Tier::Exact, protocol, alike.collect()).line())
 }
 
 /// Returns the command that measures only the path with the largest regression, or `None` if no path has regressed.
@@ -92,26 +135,7 @@ pub fn command_of_path(row: &str) -> String {
 /// Orders findings by their severity, and then by their size.
 fn by_importance(a: &Finding, b: &Finding) -> Ordering {
     let by_size = size_of_change(b).total_cmp(&size_of_change(a));
-    wording::severity_key(a)
-        .cmp(&wording::severity_key(b))
-        .then(by_size)
-        .then(explains_key(a).cmp(&explains_key(b)))
-}
-
-/// Returns a sort key that puts the finding that explains the others first: one that names functions, or else the most
-/// basic.
-fn explains_key(finding: &Finding) -> ((bool, u8), bool, bool, usize) {
-    let names_functions = finding.verdict == FindingVerdict::Regressed && finding.reason.is_some();
-    let is_small = finding
-        .base
-        .zip(finding.head)
-        .is_some_and(|(base, head)| (head - base).abs() < MIN_NOTABLE_CHANGE * base.abs());
-    (
-        wording::severity_key(finding),
-        !names_functions,
-        is_small,
-        cause_rank(&finding.metric).unwrap_or(CAUSE_METRICS.len()),
-    )
+    wording::severity_key(a).cmp(&wording::severity_key(b)).then(by_size)
 }
 
 fn cause_rank(metric: &str) -> Option<usize> {
@@ -119,7 +143,22 @@ fn cause_rank(metric: &str) -> Option<usize> {
     CAUSE_METRICS.iter().position(|(cause, ..)| key.is(cause))
 }
 
-impl Cause<'_> {
+impl<'a> Cause<'a> {
+    fn new(tier: Tier, protocol: &'a str, mut findings: Vec<&'a Finding>) -> Self {
+        findings.sort_by(|a, b| by_importance(a, b));
+        Cause { tier, protocol, findings }
+    }
+
+    fn verdict(&self) -> String {
+        let first = self.findings[0];
+        match direction(self.tier, first) {
+            Some(word) if wording::is_warning(first) => format!("{word} (warning)"),
+            Some(word) if first.verdict == FindingVerdict::Declared => format!("{word} (declared)"),
+            Some(word) => word.into(),
+            None => wording::verdict(first),
+        }
+    }
+
     fn line(&self) -> String {
         let first = self.findings[0];
         if let Some(headline) = wording::headline_of_story(first) {
@@ -132,21 +171,29 @@ impl Cause<'_> {
             };
             return wording::sanitize(&format!("{headline}{others} To repeat it, run {repeat}"));
         }
-        let what = if self.tier == Tier::Safety { "schedule" } else { "value" };
-        let cause = self.findings.iter().copied().min_by_key(|finding| explains_key(finding));
-        let cause = cause.filter(|cause| explains_key(cause) < explains_key(first));
-        let others = match self.findings.len() - 1 - usize::from(cause.is_some()) {
-            0 => String::new(),
-            count => format!("; {} too", quantity::counted(count, &format!("other {what}"))),
+        let rows = distinct(self.findings.iter().map(|finding| finding.row.as_str()));
+        let what = match self.tier {
+            Tier::Safety => "schedule",
+            _ if rows.len() == self.findings.len() => "benchmark",
+            _ => "value",
         };
-        let cause =
-            cause.map_or_else(String::new, |cause| format!("; {}", describe_finding(self.tier, cause)));
-        wording::sanitize(&format!(
-            "{} {}: {}{cause}{others}",
-            self.protocol,
-            wording::verdict(first),
-            describe_finding(self.tier, first)
-        ))
+        let details = match self.findings.len() {
+            // The size of a difference under one seed would mislead.
+            count if is_of_record(self.tier, first) => {
+                format!(
+                    "{} under the recorded seed ({})",
+                    quantity::counted(count, "count"),
+                    wording::remark(first)
+                )
+            }
+            1 => describe_finding(self.tier, first),
+            count => format!(
+                "{}; {} too",
+                describe_finding(self.tier, first),
+                quantity::counted(count - 1, &format!("other {what}"))
+            ),
+        };
+        wording::sanitize(&format!("{} {}: {details}", self.protocol, self.verdict()))
     }
 }
 
@@ -179,7 +226,12 @@ pub(super) fn describe_finding(tier: Tier, finding: &Finding) -> String {
     let change = Some(wording::format_change(finding))
         .filter(|change| wording::has_base(tier) && change != quantity::NOTHING);
     let change = change.map_or_else(String::new, |change| format!(", {change}"));
-    let interval = finding.shift.as_ref().map(wording::format_interval).unwrap_or_default();
+    let interval = finding
+        .shift
+        .as_ref()
+        .filter(|_| tier == Tier::Paired)
+        .map(wording::format_interval)
+        .unwrap_or_default();
     let about = Vec::from_iter(
         [scenario, place.trim(), &interval, &remark].into_iter().filter(|part| !part.is_empty()),
     );
@@ -195,42 +247,48 @@ fn name_of_total(key: &Key) -> Option<&'static str> {
 
 #[cfg(test)]
 mod tests {
-    use consensus_bench_data::results::Better;
-
     use super::*;
     use crate::gate::output::samples;
     use crate::gate::tiers::empty_report;
-    use crate::report::{TierReport, VerdictEffect};
+    use crate::report::{GateVerdict, TierReport};
 
-    fn lines(changes: &[(&str, &str, f64, f64)]) -> Vec<String> {
-        let finding = |&(row, metric, base, head): &(&str, &str, f64, f64)| Finding {
-            metric: format!("lan_replicas_3_clients_1_{metric}"),
-            verdict: FindingVerdict::Regressed,
+    /// Returns the headline and the lines for counts that were 100.
+    fn lines(changes: &[(&str, &Key, f64)]) -> String {
+        let finding = |&(row, key, head): &(&str, &Key, f64)| Finding {
+            metric: key.to_string(),
+            verdict: if head > 100.0 { FindingVerdict::Regressed } else { FindingVerdict::Improved },
             better: Better::Lower,
-            base: Some(base),
+            base: Some(100.0),
             head: Some(head),
             ..Finding::about(row, VerdictEffect::Block)
         };
-        let tier =
-            TierReport { findings: changes.iter().map(finding).collect(), ..empty_report(Tier::Exact) };
-        causes(&GateReport { tiers: vec![tier], ..samples::pass() })
+        let findings = changes.iter().map(finding).collect();
+        let tiers = vec![TierReport { judged: 50, findings, ..empty_report(Tier::Exact) }];
+        let report = GateReport { verdict: GateVerdict::of(&tiers), tiers, ..samples::everything() };
+        [vec![wording::short_headline(&report)], causes(&report)].concat().join("\n")
     }
 
     #[test]
-    fn largest_change_comes_first_and_then_the_extra_message_type() {
-        let lines = lines(&[
-            ("cost/a", "bytes_per_commit", 300.0, 900.0),
-            ("cost/a", "messages_per_commit", 4.0, 6.0),
-            ("cost/a", "AppendEntriesCall_sent_per_commit", 2.0, 2.001),
-            ("cost/a", "AppendEntriesReply_sent_per_commit", 2.0, 4.0),
-            ("wan/a/seed=2", "client_latency_ns_p99", 1.0, 2.0),
-            ("cost/b", "syncs_per_commit", 9.0 / 11.0, 0.8183),
+    fn a_mixed_change_shows_its_gain_however_many_losses_it_has() {
+        let mut changes: Vec<_> =
+            COUNTS[..6].iter().zip(1..).map(|(&key, n)| ("idle/a", key, 200.0 - f64::from(n))).collect();
+        changes.extend([
+            ("loss/a", COUNTS[0], 110.0),
+            ("loss/b", COUNTS[0], 105.0),
+            ("restart/a", COUNTS[0], 90.0),
         ]);
-        assert_eq!(lines.len(), 2);
-        let (largest, basic) = lines[0].split_once("; AppendEntriesReply: ").unwrap();
-        assert!(largest.starts_with("a regressed: ") && largest.contains("300 → 900, +200 %"), "{largest}");
-        assert_eq!(basic, "2 → 4 per commit, +100 % (cost; lan replicas 3 clients 1); 3 other values too");
-        assert!(lines[1].starts_with("b regressed: fsyncs: 0.8182 → 0.8183 per commit"), "{}", lines[1]);
+        insta::assert_snapshot!(lines(&changes), @r"
+        mixed: 50 metrics judged
+        a worse: messages: 100 → 199, +99 % (idle); 1 other benchmark too
+        a worse: bytes sent: 100 → 198, +98 % (idle)
+        a worse: flushes: 100 → 197, +97 % (idle)
+        b worse: messages: 100 → 105, +5.0 % (loss)
+        a worse: 3 more values
+        a better: messages: 100 → 90, -10 % (restart)
+        ");
+        assert!(lines(&changes[..1]).starts_with("worse: "));
+        assert!(lines(&changes[8..]).starts_with("better: "));
+        assert_eq!(lines(&[]), "no relevant change: 50 metrics judged");
     }
 
     #[test]
@@ -248,7 +306,7 @@ mod tests {
             tiers: vec![TierReport { findings, ..empty_report(Tier::Exact) }],
             ..samples::pass()
         };
-        assert!(causes(&report)[0].starts_with("a regressed: allocations: 10 → 90, +800 % (own)"));
+        assert!(causes(&report)[0].starts_with("a worse: allocations: 10 → 90, +800 % (own)"));
         assert!(
             super::super::text::summary(&report)
                 .ends_with("\n  cargo bench --bench paths -- --exact snapshot/a")

@@ -55,12 +55,12 @@ fn render_within(report: &GateReport, longest: usize, max_rows: usize) -> String
     let mut page = Page { text: String::new(), max_bytes, max_rows, left_out: 0 };
     page.line(MARKER);
     page.line(&format!("## {}\n", text(&wording::short_headline(report))));
-    page.line(&format!("{}\n", text(&wording::describe_sides(report))));
     // The prefix is needed because a name may begin with Markdown syntax.
     page.list("", causes(report).iter().map(|cause| format!("Finding: {}", text(cause))));
     for (name, lines) in wording::stories(report) {
         page.line(&format!("What happened in {}:\n\n{}", text(&name), fenced("text", &lines.join("\n"))));
     }
+    page.line(&format!("{}\n", text(&wording::describe_sides(report))));
     add_tiers(&mut page, report);
     page.list("", wording::notes(report).map(|(note, _)| format!("Note: {}", text(&note))));
     for entry in wording::notes(report).filter_map(|(_, entry)| entry) {

@@ -25,6 +25,7 @@ pub use causes::{ALONE, command_of_path, describe_count_changes};
 pub use json::ReportError;
 pub use markdown::{LONGEST_COMMENT, MARKER};
 pub use proof::{ProofFormat, render_proof, write_proof};
+pub use wording::summary_of_costs;
 
 /// The output format of a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

@@ -1,12 +1,13 @@
 //! The wording and number formats of findings, shared by all output formats.
 
 use consensus_bench_data::escape::printable;
+use consensus_bench_data::results::Better;
 use consensus_bench_explore::Promise;
 use consensus_bench_table::quantity::{self, NOTHING};
 
 use crate::report::{
     Control, ENTRY_MARKER, Finding, FindingVerdict, GateReport, GateVerdict, STORY_MARKER, Shift,
-    SideDescription, Tier, TierReport, TierStatus, VerdictEffect,
+    SideDescription, Tier, TierReport, TierStatus, UNJUDGED_ROW, VerdictEffect,
 };
 
 /// The most metrics that are named among those that differ between identical programs.
@@ -57,8 +58,57 @@ fn describe_verdict(report: &GateReport) -> String {
             format!("no verdict on {}", names.join(", "))
         }
         GateVerdict::Unsafe if !findings(report).any(is_safety_violation) => "crash or stall".into(),
+        GateVerdict::Regression if costs(report).any(is_loss) => summary_of_costs(report).into(),
+        GateVerdict::Pass if costs(report).any(is_loss) => {
+            format!("{}, but not blocked", summary_of_costs(report))
+        }
+        GateVerdict::Pass if has_judged_costs(report) => summary_of_costs(report).into(),
+        GateVerdict::BaselineMissing
+            if has_judged_costs(report)
+                && names.is_empty()
+                && findings(report)
+                    .filter(|one| is_blocking(one))
+                    .all(|one| one.verdict == FindingVerdict::Changed) =>
+        {
+            format!("{}, but the committed counts are out of date", summary_of_costs(report))
+        }
         verdict => verdict.headline().into(),
     }
+}
+
+/// Returns `better`, `worse`, `mixed` or `no relevant change`, according to the confirmed changes of costs.
+pub fn summary_of_costs(report: &GateReport) -> &'static str {
+    let has_gain = costs(report).any(|finding| finding.verdict == FindingVerdict::Improved);
+    match (costs(report).any(is_loss), has_gain) {
+        (true, true) => "mixed",
+        (true, false) => "worse",
+        (false, true) => "better",
+        (false, false) => "no relevant change",
+    }
+}
+
+/// Returns whether a tier compares the costs of two sides.
+pub(super) fn judges_costs(tier: Tier) -> bool {
+    !matches!(tier, Tier::Safety | Tier::Targets)
+}
+
+fn has_judged_costs(report: &GateReport) -> bool {
+    let is_unjudged = |finding: &Finding| finding.row == UNJUDGED_ROW;
+    report.base.is_some()
+        && report.tiers.iter().any(|tier| judges_costs(tier.tier) && tier.judged > 0)
+        && !costs(report).any(is_unjudged)
+}
+
+fn costs(report: &GateReport) -> impl Iterator<Item = &Finding> {
+    report.tiers.iter().filter(|tier| judges_costs(tier.tier)).flat_map(|tier| &tier.findings)
+}
+
+/// Returns whether a finding is a confirmed loss, accepted or not. An edit of the committed counts has no direction.
+pub(super) fn is_loss(finding: &Finding) -> bool {
+    let is_accepted = finding.verdict == FindingVerdict::Declared
+        && finding.better != Better::Neither
+        && finding.worsening() > Some(0.0);
+    finding.verdict == FindingVerdict::Regressed || is_accepted
 }
 
 /// Returns whether a finding is a safety violation. Crashes and stalls are not, and have the name of their guarantee as

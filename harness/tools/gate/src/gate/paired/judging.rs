@@ -51,7 +51,12 @@ pub(in crate::gate) fn outcome_of(
                     .map(|judged| (*judged, Finding { base, ..finding(judged) })),
             );
         }
-        findings.extend(result.failure.iter().map(|failure| unfinished_finding(&spec.name, failure, policy)));
+        findings.extend(
+            result
+                .failure
+                .iter()
+                .map(|failure| unfinished_finding(Tier::Paired, &spec.name, failure, policy)),
+        );
         notes.extend(result.caveat.iter().map(|caveat| format!("{}: {caveat}", spec.name)));
         left_out.extend((result.failure == Some(ComparisonError::OutOfTime)).then(|| spec.name.clone()));
         busy.extend(result.was_busy.then_some(spec.head.protocol.as_str()));
@@ -165,11 +170,16 @@ fn paired_finding(policy: &Policy, row: &str, quantity: &BlockQuantity, judged: 
 }
 
 /// Returns the finding for a comparison that did not finish. It blocks if the head caused the failure.
-pub(super) fn unfinished_finding(row: &str, failure: &ComparisonError, policy: &Policy) -> Finding {
+pub(in crate::gate) fn unfinished_finding(
+    tier: Tier,
+    row: &str,
+    failure: &ComparisonError,
+    policy: &Policy,
+) -> Finding {
     let (verdict, effect) = match failure {
         ComparisonError::Head(SideFailure::Unsafe, _) => (FindingVerdict::Unsafe, policy.safety.effect),
         ComparisonError::Head(SideFailure::Failed, _) => {
-            (FindingVerdict::Missing, policy.ruling(Tier::Paired, row, "").effect)
+            (FindingVerdict::Missing, policy.ruling(tier, row, "").effect)
         }
         _ => (FindingVerdict::Inconclusive, VerdictEffect::Warn),
     };

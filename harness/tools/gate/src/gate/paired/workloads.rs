@@ -1,13 +1,15 @@
 //! The workloads in the paired tier.
 
+use consensus_bench_paired::counted_side::CountedSide;
 use consensus_bench_paired::workloads::{Surveyed, survey};
-use consensus_bench_paired::{BlockQuantity, ComparisonError, PairedComparison, SideFailure};
+use consensus_bench_paired::{BlockQuantity, PairedComparison};
 use consensus_bench_run::workloads::{Workload, WorkloadOutcome};
 
 use super::judging::unfinished_finding;
 use super::rows::{ProtocolSides, judged_quantities};
-use crate::gate::workloads::{describe_unsupported, judge_surveyed_counts};
-use crate::report::{Finding, TierReport};
+use crate::gate::seeds::judge_workload_counts;
+use crate::gate::workloads::describe_unsupported;
+use crate::report::{Finding, Tier, TierReport};
 
 /// The comparisons of workloads, and what their surveys have found.
 #[derive(Default)]
@@ -17,7 +19,7 @@ pub(super) struct TimedWorkloads {
     /// Whether a violation that the base has too leaves its workload out instead of blocking.
     tolerates_known: bool,
     surveys: Vec<(String, Vec<Surveyed>)>,
-    judged: usize,
+    counted: Vec<TierReport>,
     findings: Vec<Finding>,
     notes: Vec<String>,
 }
@@ -41,19 +43,21 @@ impl TimedWorkloads {
         let workloads = Vec::from_iter(workloads.iter().filter(|one| quantity(one).is_some()).cloned());
         let Some(first) = workloads.first() else { return };
         progress(&format!("workloads of {protocol}"));
-        let surveyed = match survey(both, &workloads) {
+        let surveyed = match survey(both.map(CountedSide::Program), &workloads) {
             Ok(surveyed) => surveyed,
-            Err(
-                ComparisonError::Base(SideFailure::Unsupported, _)
-                | ComparisonError::Head(SideFailure::Unsupported, _),
-            ) => {
+            Err(error) if error.is_unsupported() => {
                 let note = "the workloads are not timed, because one of the programs has none or other ones";
                 return self
                     .notes
                     .extend((!self.notes.iter().any(|known| known == note)).then(|| note.into()));
             }
             Err(failure) => {
-                return self.findings.push(unfinished_finding(&first.row(protocol), &failure, sides.policy));
+                return self.findings.push(unfinished_finding(
+                    Tier::Paired,
+                    &first.row(protocol),
+                    &failure,
+                    sides.policy,
+                ));
             }
         };
         for one in &surveyed {
@@ -64,16 +68,20 @@ impl TimedWorkloads {
                 self.notes.push(format!("{row} is not timed: it violates a guarantee on both sides"));
                 continue;
             }
-            self.findings
-                .extend(one.failure().map(|failure| unfinished_finding(&row, &failure, sides.policy)));
+            self.findings.extend(
+                one.failure().map(|failure| unfinished_finding(Tier::Paired, &row, &failure, sides.policy)),
+            );
             self.notes.extend(one.reason_not_timed().map(|reason| format!("{row} is not timed: {reason}")));
             self.comparisons
                 .extend(quantity(&one.workload).and_then(|cpu| one.comparison(both, sides.copy, cpu)));
         }
         if self.judges_counts {
-            let (judged, findings) = judge_surveyed_counts(protocol, &surveyed, sides.policy);
-            self.judged += judged;
-            self.findings.extend(findings);
+            self.counted.push(judge_workload_counts(
+                protocol,
+                both.map(CountedSide::Program),
+                &surveyed,
+                sides.policy,
+            ));
             self.surveys.push((protocol.clone(), surveyed));
         }
     }
@@ -83,7 +91,7 @@ impl TimedWorkloads {
             surveyed.iter().map(|one| (protocol.as_str(), &one.workload, &one.outcomes[1]))
         });
         report.notes.extend(self.notes.into_iter().chain(describe_unsupported(all)));
-        report.judged += self.judged;
         report.findings.extend(self.findings);
+        self.counted.into_iter().for_each(|part| report.include(part));
     }
 }

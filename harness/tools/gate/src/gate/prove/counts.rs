@@ -2,16 +2,15 @@
 
 use std::path::Path;
 
-use consensus_bench_compare::{ExactValues, row_of};
+use consensus_bench_compare::row_of;
 use consensus_bench_data::metric::{self, Key, Part, Variant};
 use consensus_bench_data::results::{Better, Metric, Outcome};
 use consensus_bench_data::row::Row;
 use consensus_bench_process::child::ChildError;
 
 use super::{ProveError, unsafe_base_error};
-use crate::gate::counting::{Counts, counted_plans, runnable_plans};
+use crate::gate::counting::{counted_plans, runnable_plans};
 use crate::gate::error::GateError;
-use crate::gate::exact::judge_counts;
 use crate::gate::options::{BASE, HEAD};
 use crate::gate::tiers::{Gate, empty_report};
 use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect};
@@ -98,7 +97,12 @@ pub(in crate::gate) fn changed_counts(counts: &TierReport) -> Vec<ChangedCount> 
 }
 
 fn role_of(metric: &str) -> Role {
-    if Key::parse(metric).is(metric::ALLOCATIONS_PER_READ) { Role::CpuTime } else { Role::Cost }
+    let key = Key::parse(metric);
+    if key.is(metric::ALLOCATIONS_PER_READ) || key.is(metric::TOTAL_ALLOCATIONS) {
+        Role::CpuTime
+    } else {
+        Role::Cost
+    }
 }
 
 /// Returns whether a finding counts a single message type. A change may send one type instead of another, so only their
@@ -157,12 +161,18 @@ impl Gate<'_> {
                 below_floors(&row, metrics_of_base(&row), &result.metrics)
             })
             .collect();
-        let counted = Counts::from(head);
-        let reference = ExactValues::with_zeros(&base);
-        let (judged, mut findings) = judge_counts(&counted, &reference, false, None, &self.options.policy);
-        findings.retain(|one| !below.iter().any(|two| (&two.row, &two.metric) == (&one.row, &one.metric)));
-        findings.extend(below);
-        Ok(TierReport { judged, findings, notes: counted.not_simulated(), ..empty_report(Tier::Exact) })
+        let programs = built.into();
+        let mut report = self.rows_against_base(&programs, [base, head])?;
+        report
+            .findings
+            .retain(|one| !below.iter().any(|two| (&two.row, &two.metric) == (&one.row, &one.metric)));
+        report.findings.extend(below);
+        let workloads = self.options.policy.workloads().map_err(GateError::from)?;
+        match self.workloads_against_base(self.suite, &programs, &workloads, progress)? {
+            Some(judged) => report.include(judged),
+            None => report.notes.push("the base's program has no workloads".into()),
+        }
+        Ok(report)
     }
 }
 

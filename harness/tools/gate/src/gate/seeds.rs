@@ -1,0 +1,211 @@
+//! Passes the differing counts of two sides to [the judge](consensus_bench_paired::counts) under a policy, and converts
+//! its results to findings. The gate, `prove` and all comparisons judge counts through this module.
+
+use std::collections::BTreeMap;
+
+use consensus_bench_data::exact_values::{exact_metrics, row_of};
+use consensus_bench_data::metric::{self, Key};
+use consensus_bench_data::results::Better;
+use consensus_bench_data::row::Row;
+use consensus_bench_paired::counted_side::{Counted, CountedSide};
+use consensus_bench_paired::counts::{CountComparison, CountError, CountRule, Effort, JudgedCount, Values};
+use consensus_bench_paired::workloads::Surveyed;
+use consensus_bench_paired::{BASE, ComparisonError, HEAD, on_all_cores};
+use consensus_bench_run::workloads::WorkloadOutcome;
+
+use super::paired::judging::unfinished_finding;
+use super::tiers::empty_report;
+use crate::policy::Policy;
+use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect};
+
+/// The number of seeds under which the head's failures are counted. The base gets four times as many.
+const FAILURE_SEEDS: u64 = 72;
+const NO_SEEDS_NOTE: &str = "A side has no seeds, because it is of an earlier release or its program was not kept. It lacks newer workloads, and only changes of counts that are far beyond the other side's variation are confirmed.";
+
+/// One row of two sides.
+pub(super) struct SeededRow<'a> {
+    pub(super) tier: Tier,
+    pub(super) name: String,
+    /// The base and the head, as far as they can run under other seeds.
+    pub(super) sides: [Option<CountedSide<'a>>; 2],
+    pub(super) counted: Counted<'a>,
+    pub(super) policy: &'a Policy,
+}
+
+/// Judges the counts of the workloads that both sides of a protocol's survey have completed.
+pub fn judge_workload_counts(
+    protocol: &str,
+    sides: [CountedSide<'_>; 2],
+    surveyed: &[Surveyed],
+    policy: &Policy,
+) -> TierReport {
+    let parts = on_all_cores(surveyed.len(), |index, _| {
+        let one = &surveyed[index];
+        let row = SeededRow::of_workload(Tier::Exact, protocol, sides, one, policy);
+        let plain = one.costs()?.map(|costs| &costs.counts);
+        let rules = row.rules(plain[BASE].keys().map(|metric| (metric.as_str(), Better::Lower)));
+        Some(if one.is_equal() { row.report(rules.len(), Vec::new()) } else { row.simulate(plain, rules) })
+    });
+    let mut report = empty_report(Tier::Exact);
+    parts.into_iter().flatten().for_each(|part| report.include(part));
+    report
+}
+
+/// Judges those exact metrics of two rows of a scenario for which `is_judged` holds. A side is `None` if its program is
+/// not at hand.
+pub fn judge_row_counts(
+    rows: [&Row; 2],
+    sides: [Option<CountedSide<'_>>; 2],
+    is_judged: impl Fn(&Key) -> bool,
+    policy: &Policy,
+) -> TierReport {
+    let counted = Counted::Row(&rows[HEAD].plan);
+    let mut row = SeededRow { tier: Tier::Exact, name: row_of(rows[HEAD]), sides, counted, policy };
+    let plain = rows.map(exact_metrics);
+    let directions: BTreeMap<&Key, Better> =
+        rows[HEAD].metrics.iter().map(|one| (&one.key, one.better)).collect();
+    // A change may send one type of message instead of another, so a type that is gone is no loss.
+    let is_kept = |key: &Key| !key.is(metric::SENT_PER_COMMIT) || directions.contains_key(key);
+    let metrics = rows[BASE]
+        .metrics
+        .iter()
+        .filter(|one| plain[BASE].contains_key(one.key.name()) && is_judged(&one.key) && is_kept(&one.key));
+    let rules =
+        row.rules(metrics.map(|one| (one.key.name(), *directions.get(&one.key).unwrap_or(&one.better))));
+    if rules.keys().all(|metric| plain[BASE].get(metric) == plain[HEAD].get(metric)) {
+        return TierReport { judged: rules.len(), ..empty_report(Tier::Exact) };
+    }
+    row.sides = sides.map(|side| side.filter(|side| side.count(counted, &[]).is_ok()));
+    row.simulate(plain.each_ref(), rules)
+}
+
+impl<'a> SeededRow<'a> {
+    pub(super) fn of_workload(
+        tier: Tier,
+        protocol: &str,
+        sides: [CountedSide<'a>; 2],
+        surveyed: &'a Surveyed,
+        policy: &'a Policy,
+    ) -> Self {
+        SeededRow {
+            tier,
+            name: surveyed.workload.row(protocol),
+            sides: [BASE, HEAD].map(|side| surveyed.has_seeds()[side].then_some(sides[side])),
+            counted: Counted::Workload(&surveyed.workload),
+            policy,
+        }
+    }
+
+    /// Returns the rules of the metrics that have a better direction, and that the policy does not ignore.
+    fn rules<'m>(&self, metrics: impl Iterator<Item = (&'m str, Better)>) -> BTreeMap<String, CountRule> {
+        metrics
+            .filter(|&(metric, better)| {
+                better != Better::Neither && self.effect_of(metric) != VerdictEffect::Ignore
+            })
+            .map(|(metric, better)| {
+                (metric.into(), self.policy.count_rule(self.tier, &self.name, metric, better))
+            })
+            .collect()
+    }
+
+    pub(super) fn effect_of(&self, metric: &str) -> VerdictEffect {
+        self.policy.ruling(self.tier, &self.name, metric).effect
+    }
+
+    fn simulate(&self, plain: [&Values; 2], rules: BTreeMap<String, CountRule>) -> TierReport {
+        if rules.is_empty() {
+            return empty_report(self.tier);
+        }
+        let has_seeds = self.sides.map(|side| side.is_some());
+        let run = |side, seeds: &[u64]| self.run(side, seeds);
+        self.judge(&CountComparison { plain, has_seeds, rules, effort: Effort::SIMULATION, run: &run })
+    }
+
+    /// Runs a side at full speed, with all checks.
+    pub(super) fn run(&self, side: usize, seeds: &[u64]) -> Result<Vec<WorkloadOutcome>, ComparisonError> {
+        let outcomes = self.sides[side].map_or(Ok(Vec::new()), |one| one.count(self.counted, seeds));
+        outcomes.map_err(|error| ComparisonError::of_side(side, error))
+    }
+
+    /// Runs the judge, and returns its results as a part of the tier's report.
+    pub(super) fn judge(&self, comparison: &CountComparison<'_>) -> TierReport {
+        let (counts, error) = comparison.judge();
+        let judged = if error.is_some() { counts.len() } else { comparison.rules.len() };
+        let findings = counts.into_iter().map(|count| self.finding(comparison.rules[&count.metric], count));
+        self.report(judged, findings.chain(error.map(|error| self.failure(error))).collect())
+    }
+
+    fn report(&self, judged: usize, findings: Vec<Finding>) -> TierReport {
+        let notes =
+            self.sides.iter().any(Option::is_none).then(|| NO_SEEDS_NOTE.into()).into_iter().collect();
+        TierReport { judged, findings, notes, ..empty_report(self.tier) }
+    }
+
+    fn finding(&self, rule: CountRule, count: JudgedCount) -> Finding {
+        let ruling = self.policy.ruling(self.tier, &self.name, &count.metric);
+        let effect =
+            if count.verdict == FindingVerdict::Inconclusive { VerdictEffect::Warn } else { ruling.effect };
+        Finding {
+            row: self.name.clone(),
+            unit: Key::parse(&count.metric).quantity().unit.into(),
+            metric: count.metric,
+            better: rule.better,
+            verdict: count.verdict,
+            effect,
+            base: count.base,
+            head: count.head,
+            shift: count.shift,
+            tolerance: rule.tolerance,
+            owner: ruling.owner,
+            reason: count.reason.map(String::from),
+        }
+    }
+
+    /// Returns the finding for a row whose judgement ended early. It blocks only if the change has caused the failure.
+    fn failure(&self, error: CountError) -> Finding {
+        let (side, seed, outcome) = match error {
+            CountError::Side(error) => return unfinished_finding(self.tier, &self.name, &error, self.policy),
+            CountError::Seed { side, seed, outcome } => (side, seed, outcome),
+        };
+        let is_violation = matches!(outcome, WorkloadOutcome::Unsafe(_));
+        let is_strict = is_violation && self.policy.known.effect == VerdictEffect::Block;
+        let excuse = match side {
+            BASE => Some(""),
+            _ if is_strict => None,
+            _ if self.sides[BASE].is_none() => (!is_violation).then_some(", which the base lacks"),
+            _ => self.fails_in_base_too(is_violation).then_some(", and the base fails about as often"),
+        };
+        let (verdict, effect) = match (excuse, is_violation) {
+            (Some(_), _) => (FindingVerdict::Inconclusive, VerdictEffect::Warn),
+            (None, true) => (FindingVerdict::Unsafe, self.policy.safety.effect),
+            (None, false) => (FindingVerdict::Missing, self.effect_of("")),
+        };
+        let cause = match &outcome {
+            WorkloadOutcome::Failed(cause) | WorkloadOutcome::Unsafe(cause) => cause,
+            _ => "no replica was leader",
+        };
+        let side = if side == HEAD { "head" } else { "base" };
+        let reason = format!("the {side} fails under seed {seed}{}: {cause}", excuse.unwrap_or_default());
+        Finding { verdict, reason: Some(reason), ..Finding::about(&self.name, effect) }
+    }
+
+    /// Returns whether the base fails at least a quarter as often as the head. A change of timing moves an old bug to
+    /// other seeds, so single seeds are not compared.
+    fn fails_in_base_too(&self, only_violations: bool) -> bool {
+        let failures = |side: usize, batch: u64| {
+            let seeds: Vec<u64> = (1..=FAILURE_SEEDS).map(|seed| batch * FAILURE_SEEDS + seed).collect();
+            let counts = |outcome: &&WorkloadOutcome| match outcome {
+                WorkloadOutcome::Measured(_) => false,
+                WorkloadOutcome::Unsafe(_) => true,
+                _ => !only_violations,
+            };
+            self.run(side, &seeds).unwrap_or_default().iter().filter(counts).count()
+        };
+        let of_head = std::cell::LazyCell::new(|| failures(HEAD, 0));
+        let mut of_base = 0;
+        (0..4).any(|batch| {
+            of_base += failures(BASE, batch);
+            of_base > 0 && of_base >= *of_head
+        })
+    }
+}

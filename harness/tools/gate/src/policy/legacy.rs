@@ -1,0 +1,67 @@
+//! Keeps policies and programs working that rely on the scenarios which the default policy of earlier releases counted.
+
+use consensus_bench_run::workloads::{COUNTS, PATHS};
+
+use super::{ExactPolicy, PATHS_NAME, Policy, PolicyRule, matches_pattern};
+use crate::report::Tier;
+
+const FORMER_SCENARIOS: [&str; 10] = [
+    "cost",
+    "wan",
+    "virtual_jitter",
+    "virtual_far_follower",
+    "virtual_scalability",
+    "virtual_fault_tolerance",
+    "virtual_byzantine",
+    "virtual_members",
+    "virtual_joining",
+    "virtual_absence",
+];
+const FORMER_SEEDED_SCENARIO: &str = "wan";
+
+/// Adds the former scenarios without which a rule or the file's seeds would have no effect. `states` returns whether the
+/// file's table `[exact]` has a key.
+pub(super) fn restore_scenarios(policy: &mut Policy, states: impl Fn(&str) -> bool) {
+    let is_needed = |name: &&str| policy.rules.iter().any(|rule| needs(rule, name));
+    if !states("scenarios") {
+        policy.exact.scenarios.extend(FORMER_SCENARIOS.into_iter().filter(is_needed).map(String::from));
+    }
+    if states("seeds") && !states("seeded_scenarios") {
+        policy.exact.seeded_scenarios.push(FORMER_SEEDED_SCENARIO.into());
+    }
+}
+
+/// Returns whether a rule is about the counts of this scenario, and about none of a workload.
+fn needs(rule: &PolicyRule, scenario: &str) -> bool {
+    let is_of_workloads = PATHS.iter().any(|path| matches_pattern(&rule.scenario, path.name))
+        && COUNTS.iter().any(|key| matches_pattern(&rule.metric, key.name()));
+    let is_of_counts = rule.tier.map_or(rule.scenario != "*", |tier| tier == Tier::Exact);
+    is_of_counts && !is_of_workloads && matches_pattern(&rule.scenario, scenario)
+}
+
+/// Returns the policy with the former scenarios if it has only workloads, which released types can't hold.
+pub fn with_former_scenarios(policy: &ExactPolicy) -> ExactPolicy {
+    let mut policy = policy.clone();
+    if policy.scenarios == [PATHS_NAME] && policy.seeded_scenarios.is_empty() {
+        policy.scenarios = FORMER_SCENARIOS.map(String::from).into();
+        policy.seeded_scenarios.push(FORMER_SEEDED_SCENARIO.into());
+    }
+    policy
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rule_for_a_former_scenario_keeps_that_scenario() {
+        let counted = |rule: &str| {
+            let text = format!("[[rule]]\ntolerance = 0.1\n{rule}");
+            Policy::parse("p".as_ref(), &text).unwrap().exact.scenarios
+        };
+        assert_eq!(counted("scenario = 'wan'"), ["paths", "wan"]);
+        assert_eq!(counted("tier = 'exact'\nmetric = '*_per_commit'").len(), 11);
+        assert_eq!(counted("tier = 'exact'\nmetric = '*bytes*'"), ["paths"]);
+        assert_eq!(counted("metric = 'cpu_ns_per_commit'"), ["paths"]);
+    }
+}
