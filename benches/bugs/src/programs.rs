@@ -135,8 +135,9 @@ impl Builder {
             copy(&self.tree.join(&place), place, &["workspace", "dependencies", adapter.package])?;
         }
         change.apply(&draft)?;
-        // Cargo would compile files with new times again.
-        if !Command::new("diff").arg("-rq").args([&draft, &folder]).output()?.status.success() {
+        // Cargo would compile files with new times again. The links to licences lead nowhere in a copy.
+        let mut diff = Command::new("diff");
+        if !diff.args(["-rq", "--no-dereference"]).args([&draft, &folder]).output()?.status.success() {
             remove_folder(&folder)?;
             fs::rename(&draft, &folder)?;
         }
