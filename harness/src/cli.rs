@@ -110,7 +110,6 @@ enum Subcommands {
     /// regression that blocks exits with 3. If a run or baseline has the name of a protocol, the run or baseline
     /// is used.
     #[command(after_help = "Examples:\n  cargo consensus-bench compare main latest\n  \
-                      cargo consensus-bench compare exact latest\n  \
                       cargo consensus-bench compare ./before ./after --protocol raft-rs\n  \
                       cargo consensus-bench compare raft-rs openraft")]
     Compare(compare::Compare),

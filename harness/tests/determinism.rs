@@ -86,7 +86,7 @@ fn main() -> ExitCode {
     // Counts that differ by chance must not be reported as a regression, or as a reason to commit new counts.
     assert!(call("baseline exact", "primary-backup").0);
     let of_other = std::fs::read_to_string(&counts).unwrap().replace("primary-backup", "per-process");
-    std::fs::write(&counts, of_other.replace("messages_per_commit", "former_name")).unwrap();
+    std::fs::write(&counts, of_other.replace("total_messages", "former_name")).unwrap();
     let (has_passed, printed) = call("gate --tier exact", "per-process");
     assert!(
         !has_passed && printed.contains("deterministic") && !printed.contains("former_name"),

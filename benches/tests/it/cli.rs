@@ -1,7 +1,6 @@
 //! End-to-end tests of the command line: exit codes, one-line errors and output files.
 
 use std::io::{BufRead, BufReader};
-use std::path::Path;
 use std::process::{Command, Stdio};
 
 use crate::place::{Place, text};
@@ -351,11 +350,10 @@ fn a_run_is_exported_for_other_tools() {
 #[test]
 fn a_run_in_virtual_time_is_compared_with_the_committed_counts() {
     let place = place();
-    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     // Use a temporary workspace, whose committed counts can be changed safely.
     std::fs::write(place.path().join("Cargo.toml"), "[workspace]\n").unwrap();
     std::fs::create_dir(place.path().join("baselines")).unwrap();
-    let committed = std::fs::read_to_string(workspace.join("baselines/exact.json")).unwrap();
+    let committed = crate::exact::counts_of_cost();
     let commit = |text: &str| std::fs::write(place.path().join("baselines/exact.json"), text).unwrap();
     let compare = |arguments: &str| {
         place.command(&format!("compare exact latest {arguments}")).env_remove("CARGO_MANIFEST_DIR").output()
@@ -366,7 +364,7 @@ fn a_run_in_virtual_time_is_compared_with_the_committed_counts() {
     let same = compare("").unwrap();
     assert_eq!(same.status.code(), Some(0), "{}", text(&same.stderr));
     assert!(text(&same.stdout).contains("no exact metric changed ("), "{}", text(&same.stdout));
-    assert!(text(&same.stdout).contains("rows of cost, virtual_absence"), "{}", text(&same.stdout));
+    assert!(text(&same.stdout).contains("10 rows of cost"), "{}", text(&same.stdout));
 
     let share = "\"lan_replicas_3_clients_1_rounds_per_commit\": 2.0";
     let (others, own) = committed.split_at(committed.find("\"cost/raft-rs\"").unwrap());

@@ -1,6 +1,4 @@
-//! Tests that the counts in virtual time equal the committed ones, in every run and on every machine. They cover one
-//! scenario for every protocol and further scenarios for one protocol. `consensus-bench gate --tier exact` compares all
-//! counts, in an optimised build.
+//! Tests the counts of scenarios in virtual time: one scenario for every protocol, and further ones for one protocol.
 
 use std::path::Path;
 use std::sync::LazyLock;
@@ -14,7 +12,6 @@ use consensus_bench::scenario::{self, Measure};
 
 use crate::place::{Place, text};
 
-const COMMITTED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../baselines/exact.json");
 const FOR_ALL: &str = "cost";
 const FOR_ONE: [&str; 2] = ["wan", "virtual_fault_tolerance"];
 const ONE: &str = "raft-rs";
@@ -47,19 +44,19 @@ pub static RESULTS: LazyLock<Vec<ScenarioResult>> = LazyLock::new(|| {
     })
 });
 
+/// Returns the file that `baseline exact` writes under a policy that counts only the scenario `cost`.
+pub fn counts_of_cost() -> String {
+    ExactValues::of(RESULTS.iter().filter(|result| result.scenario.name == FOR_ALL)).to_text().unwrap()
+}
+
 #[test]
-fn exact_counts_are_as_committed() {
-    let now = ExactValues::of(&*RESULTS);
-    let mut found = compare_exact(&ExactValues::read(Path::new(COMMITTED)).unwrap(), &now);
-    let counted = |row: &str| match row.split_once('/') {
-        Some((scenario, protocol)) => scenario == FOR_ALL || (protocol == ONE && FOR_ONE.contains(&scenario)),
-        None => false,
-    };
-    found.rows_gone.retain(|row| counted(row));
-    assert!(
-        found.is_same(),
-        "{found}\nIf the change is meant, refresh them with\n    cargo consensus-bench baseline exact\nand say why in the commit."
-    );
+fn another_process_repeats_the_counts() {
+    let ran = Place::with("unused", "")
+        .run(&format!("run -q --format json --protocol {ONE} --scenario {FOR_ALL},{}", FOR_ONE.join(",")));
+    let again = consensus_bench::files::parse_results(Path::new("output"), &ran.stdout).unwrap();
+    let here = ExactValues::of(RESULTS.iter().filter(|result| result.protocol == ONE));
+    let found = compare_exact(&here, &ExactValues::of(&again.results));
+    assert!(found.is_same() && found.compared > 100, "{found}");
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! End-to-end tests of the gate: verdicts, exit codes, one-line errors and leftover files.
 
 mod pull_requests;
+mod seeds;
 mod sides;
 
 use std::path::Path;
@@ -27,14 +28,13 @@ struct Repository(tempfile::TempDir);
 impl Repository {
     fn new() -> Self {
         let repository = Repository(tempfile::tempdir().unwrap());
-        let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
         for folder in ["baselines", "ci"] {
             std::fs::create_dir(repository.path().join(folder)).unwrap();
         }
         repository.write("Cargo.toml", "[workspace]\n");
         repository.write(".gitignore", "target\n");
         repository.write("ci/policy.toml", BRIEF_POLICY);
-        let counts = std::fs::read_to_string(workspace.join("baselines/exact.json")).unwrap();
+        let counts = crate::exact::counts_of_cost();
         repository.write("baselines/exact.json", &counts_of_one_row(&counts, "cost/raft-rs"));
         for arguments in [
             &["init", "--quiet", "--initial-branch", "main"][..],
@@ -113,15 +113,15 @@ fn gate_passes_only_if_counts_match_the_committed_ones() {
     repository.write("baselines/exact.json", &committed.replace(metric, &metric.replace('4', "3")));
     let (code, reported) =
         repository.gate("--tier exact --write junit=target/gate.xml --write markdown=target/gate.md");
-    assert_eq!(code, Some(3), "{reported}");
-    assert!(reported.contains("messages: 3.08 → 4.08 per commit"), "{reported}");
+    assert_eq!(code, Some(5), "{reported}");
+    assert!(reported.contains("raft-rs changed: 1 count ") && !reported.contains("regress"), "{reported}");
     assert!(
         repository.gate("--tier exact --details").1.contains("lan_replicas_3_clients_1_messages_per_commit")
     );
     assert!(repository.read("target/gate.xml").contains("<failure"));
     assert!(repository.read("target/gate.md").starts_with("<!-- consensus-bench gate -->"));
 
-    // The committed count is one higher. That is an improvement, but the stale count would hide the next regression.
+    // The committed count is one higher. The record is out of date in this direction too.
     repository.write("baselines/exact.json", &committed.replace(metric, &metric.replace('4', "5")));
     assert_eq!(repository.gate("--tier exact").0, Some(5));
     let output = repository.run("baseline exact --protocol raft-rs");
@@ -200,10 +200,9 @@ fn failing_tier_keeps_the_findings_of_other_tiers() {
     let (code, reported) = repository.gate(
         "--tier exact,paired --base HEAD --write markdown=target/gate.md --write json=target/gate.json",
     );
-    assert_eq!(code, Some(3), "{reported}");
+    assert_eq!(code, Some(5), "{reported}");
     assert!(
-        reported.contains("messages: 3.08 → 4.08 per commit")
-            && reported.contains("base HEAD does not build"),
+        reported.contains("raft-rs changed: 1 count ") && reported.contains("base HEAD does not build"),
         "{reported}"
     );
     assert!(repository.read("target/gate.md").contains("does not build"));
@@ -215,7 +214,7 @@ fn failing_tier_keeps_the_findings_of_other_tiers() {
 
 /// The test repository does not build, so any tier that needs programs would fail.
 #[test]
-fn nothing_is_built_for_a_comment_or_once_the_change_is_blocked() {
+fn nothing_is_built_for_a_comment_or_after_a_violation() {
     let repository = Repository::new();
     for text in ["fn f() {}", "/// Does nothing.\nfn f() {}"] {
         repository.write("a.rs", text);
@@ -223,13 +222,16 @@ fn nothing_is_built_for_a_comment_or_once_the_change_is_blocked() {
     }
     let (code, reported) = repository.gate("--base HEAD^");
     assert!(code == Some(0) && reported.contains("only comments and documents have changed"), "{reported}");
-    let metric = "\"lan_replicas_3_clients_1_messages_per_commit\": 4";
-    let fewer = repository.read("baselines/exact.json").replace(metric, &metric.replace('4', "3"));
-    repository.write("baselines/exact.json", &fewer);
+    std::fs::create_dir(repository.path().join("ci/schedules")).unwrap();
+    repository.write(
+        "ci/schedules/a.schedule",
+        include_str!("../../../protocols/protocol-raft-rs/batch-append.schedule"),
+    );
+    repository.write("ci/policy.toml", &format!("{BRIEF_POLICY}[known]\neffect = 'block'"));
     repository.commit();
     let (code, reported) = repository.gate("--base HEAD^");
-    assert!(code == Some(3) && reported.contains("an earlier tier blocks"), "{reported}");
-    assert!(!reported.contains("does not build") && reported.lines().count() <= 24, "{reported}");
+    assert!(code == Some(6) && reported.contains("an earlier tier blocks"), "{reported}");
+    assert!(!reported.contains("does not build"), "{reported}");
 }
 
 #[test]
@@ -436,7 +438,7 @@ fn workloads_are_judged_once_their_counts_are_committed() {
         (code, reported.split_whitespace().collect::<Vec<_>>().join(" "))
     };
     let (code, reported) = gate();
-    assert!(code == Some(0) && reported.contains("the workloads are not counted, because"), "{reported}");
+    assert!(code == Some(0) && reported.contains("lacks the workloads small_writes"), "{reported}");
 
     assert!(repository.run("baseline exact --protocol raft-rs").status.success());
     let mut counts: serde_json::Value =
@@ -450,14 +452,14 @@ fn workloads_are_judged_once_their_counts_are_committed() {
     scale("snapshot/raft-rs", "total_sent_bytes", 0.5);
     repository.write("baselines/exact.json", &counts.to_string());
     let (code, reported) = gate();
-    assert_eq!(code, Some(3), "{reported}");
-    assert!(
-        reported.contains("raft-rs regressed: bytes sent: ")
-            && reported.contains("+100 % (snapshot); 1 other value too"),
-        "{reported}"
-    );
+    assert!(code == Some(5) && reported.contains("raft-rs changed: 2 counts "), "{reported}");
     assert!(reported.contains("raft-rs has no attack, rejoin"), "{reported}");
-    assert!(reported.ends_with("--bench paths -- --exact snapshot/raft-rs"), "{reported}");
+
+    // The default policy has no scenario, and reads a file that has one.
+    assert!(repository.run("baseline exact --protocol raft-rs").status.success());
+    repository.write("ci/policy.toml", "");
+    let (code, reported) = gate();
+    assert!(code == Some(0) && reported.contains("the policy does not count, of cost"), "{reported}");
 }
 
 #[test]
@@ -487,7 +489,7 @@ fn a_base_that_lacks_a_scenario_is_compared_without_it() {
     repository.write("ci/policy.toml", policy);
     repository.commit();
     let (code, reported) = repository.gate("--tier exact --base HEAD --counts-of-base");
-    assert!(code == Some(0) && reported.starts_with("pass: "), "{reported}");
+    assert!(code == Some(0) && reported.starts_with("no relevant change: "), "{reported}");
     let reported = reported.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(reported.contains("the base's program can't run the scenario `cost`"), "{reported}");
     assert!(!reported.contains("scenario `mine`"), "{reported}");

@@ -118,8 +118,11 @@ fn the_gate_blocks_a_doubled_message_and_its_hint_names_the_manifest() {
     edit(&place, "main.py", reply, &[reply, reply].concat());
     edit(&place, "main.py", "== self.host.replicas - 1", "== 2 * (self.host.replicas - 1)");
     git("commit --quiet -am doubled");
-    // The second form builds and counts the base.
-    for arguments in [gate.clone(), format!("{gate} --base HEAD^ --counts-of-base")] {
+    assert_eq!(run(&gate).status.code(), Some(5), "without a base, the record is only out of date");
+    // Renewing the record does not excuse a regression.
+    assert!(run(&format!("baseline exact --protocol {MANIFEST}")).status.success());
+    git("commit --quiet --amend -am doubled");
+    for arguments in [format!("{gate} --base HEAD^"), format!("{gate} --base HEAD^ --counts-of-base")] {
         let output = run(&arguments);
         let said = text(&output.stdout);
         assert_eq!(output.status.code(), Some(3), "{said}{}", text(&output.stderr));

@@ -246,6 +246,11 @@ impl Compare {
             Format::Text => say!("{comparison}"),
             Format::Json => say!("{}", serde_json::to_string_pretty(&comparison)?),
         }
+        if comparison.compared == 0 && !comparison.rows_new.is_empty() {
+            note!(
+                "to commit a scenario's counts, add it to `scenarios` in [exact] of ci/policy.toml, and run `baseline exact`"
+            );
+        }
         let is_suspect = |change: &ExactChange| {
             let of_row = recorded.rows().filter(|one| row_of(one.row) == change.row);
             let key = Key::parse(&change.metric);

@@ -151,7 +151,7 @@ fn results() -> Parser {
     Parser::new(promise::results, &["data/results-v1.json", baseline])
 }
 
-/// Uses only the first rows of the committed counts, which already hold thousands of numbers.
+/// Uses only the first rows of the committed counts, because the others have the same form.
 fn exact() -> Parser {
     let mut parser = Parser::new(promise::exact, &["../baselines/exact.json"]);
     for text in &mut parser.files {

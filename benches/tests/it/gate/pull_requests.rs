@@ -100,9 +100,7 @@ fn only_the_protocols_that_a_change_reaches_get_seeds() {
     assert!(said.contains("reaches: raft-rs; unaffected"), "{said}");
 
     // A protocol is counted if the change reaches it, or edits its committed counts.
-    let mut counts: serde_json::Value =
-        serde_json::from_str(include_str!("../../../../baselines/exact.json")).unwrap();
-    counts["rows"].as_object_mut().unwrap().retain(|name, _| name.starts_with("cost/"));
+    let mut counts: serde_json::Value = serde_json::from_str(&crate::exact::counts_of_cost()).unwrap();
     let mut commit_wrong_count_of = |row: &str| {
         counts["rows"][row]["lan_replicas_3_clients_1_messages_per_commit"] = 99.into();
         repository.write("baselines/exact.json", &counts.to_string());

@@ -211,6 +211,7 @@ mod tests {
         }
         let counts = ExactValues::read(&top.join("baselines/exact.json")).unwrap();
         names.extend(counts.metrics().map(|(_, name)| name.to_string()));
+        names.extend(include_str!("../../released-counts.txt").lines().map(String::from));
         assert!(names.len() > 1_000, "{}", names.len());
         for name in names {
             let key = Key::parse(&name);

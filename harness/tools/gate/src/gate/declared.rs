@@ -69,8 +69,12 @@ fn excusing_edit(tier: Tier, finding: &Finding, own: &Policy) -> Option<String> 
     let timed = BlockQuantity::LIFE_QUANTITIES
         .into_iter()
         .find(|one| one.metric.name() == finding.metric && tier == Tier::Paired);
-    let tolerance =
-        timed.map_or(ruling.tolerance, |one| with_tolerance_of_row(one, own, &finding.row).tolerance);
+    let tolerance = match finding.verdict {
+        FindingVerdict::Changed => {
+            own.record_rule(tier, &finding.row, &finding.metric, finding.better).tolerance
+        }
+        _ => timed.map_or(ruling.tolerance, |one| with_tolerance_of_row(one, own, &finding.row).tolerance),
+    };
     let [before, now] = [finding.tolerance, tolerance].map(|share| (share * 1e6).round() / 1e4);
     (tolerance > finding.tolerance && finding.worsening()?.abs() <= tolerance)
         .then(|| format!("raises the tolerance from {before} % to {now} %"))

@@ -1,0 +1,110 @@
+//! Tests the judge of counts on the workloads of raft-rs, with changes that a wrapper makes.
+
+use std::sync::Arc;
+
+use consensus_bench::suite::Suite;
+use consensus_bench_gate::gate::instructions::has_valgrind;
+use consensus_bench_gate::gate::{GateOptions, Programs, judge_built, judge_workload_counts};
+use consensus_bench_gate::policy::Policy;
+use consensus_bench_gate::report::{Finding, FindingVerdict, Tier, VerdictEffect};
+use consensus_bench_paired::counted_side::CountedSide;
+use consensus_bench_paired::workloads::survey;
+use consensus_bench_run::workloads::{CodePath, Workload};
+use protocol_core::{ClusterSpec, Descriptor, LaunchError, Protocol, Replicas};
+use protocol_raft_rs::RaftRs;
+
+/// raft-rs, with an edit of each cluster's specification.
+struct Edited(fn(&mut ClusterSpec));
+
+impl Protocol for Edited {
+    fn descriptor(&self) -> Descriptor {
+        RaftRs.descriptor()
+    }
+
+    fn replicas(&self, mut spec: ClusterSpec) -> Result<Replicas, LaunchError> {
+        (self.0)(&mut spec);
+        RaftRs.replicas(spec)
+    }
+}
+
+/// Returns the findings on a workload whose counts differ between the two edits.
+fn findings(workload: &str, edits: [fn(&mut ClusterSpec); 2]) -> Vec<Finding> {
+    let suites = edits.map(|edit| Suite::of([Arc::new(Edited(edit)) as Arc<dyn Protocol>]).unwrap());
+    let sides = suites.each_ref().map(|suite| CountedSide::Here(&suite.all()[0]));
+    let surveyed = survey(sides, &[Workload::Path(CodePath::named(workload).unwrap())]).unwrap();
+    assert!(surveyed[0].costs().is_some() && !surveyed[0].is_equal(), "{surveyed:?}");
+    judge_workload_counts("raft-rs", sides, &surveyed, &Policy::shipped().unwrap()).findings
+}
+
+fn other_draws(spec: &mut ClusterSpec) {
+    spec.seed = !spec.seed;
+}
+
+#[test]
+fn other_random_draws_pass() {
+    for workload in ["election", "failover"] {
+        assert_eq!(findings(workload, [|_| (), other_draws]), []);
+    }
+}
+
+#[test]
+fn a_longer_outage_is_worse_and_its_repair_is_better() {
+    let later: fn(&mut ClusterSpec) = |spec| {
+        other_draws(spec);
+        spec.timing.election_min += spec.timing.heartbeat;
+        spec.timing.election_max += spec.timing.heartbeat;
+    };
+    let outage =
+        |edits| findings("failover", edits).into_iter().find(|one| one.metric == "wait_ns_mean").unwrap();
+    let worse = outage([|_| (), later]);
+    assert!((35e6..65e6).contains(&(worse.head.unwrap() - worse.base.unwrap())), "{worse:?}");
+    assert_eq!(
+        [worse.verdict, outage([later, |_| ()]).verdict],
+        [FindingVerdict::Regressed, FindingVerdict::Improved]
+    );
+}
+
+#[test]
+fn a_failure_under_a_fresh_seed_blocks_unless_the_base_fails_under_another() {
+    // A workload's seed is in the upper bits of the cluster's.
+    let head: fn(&mut ClusterSpec) = |spec| {
+        assert!(spec.seed >> 20 != 5, "a rare bug");
+        other_draws(spec);
+    };
+    let new = findings("election", [|_| (), head]).remove(0);
+    assert_eq!((new.verdict, new.effect), (FindingVerdict::Missing, VerdictEffect::Block));
+    assert!(new.reason.as_ref().unwrap().starts_with("the head fails under seed 5: "), "{new:?}");
+    let known = findings("election", [|spec| assert!(spec.seed >> 20 != 30), head]).remove(0);
+    assert_eq!((known.verdict, known.effect), (FindingVerdict::Inconclusive, VerdictEffect::Warn));
+}
+
+#[test]
+fn callgrind_counts_a_workload_in_a_process_of_its_own() {
+    if !has_valgrind() {
+        return skip::unavailable("it needs valgrind: `apt-get install valgrind`");
+    }
+    let place = crate::place::Place::with("own.toml", super::OWN_SCENARIOS);
+    let policy_path = place.path().join("policy.toml");
+    let options = GateOptions {
+        tiers: vec![Tier::Instructions],
+        tiers_named: true,
+        protocols: vec!["raft-rs".into()],
+        base: None,
+        counts_of_base: true,
+        policy: Policy::parse(&policy_path, "scenarios.files = ['own.toml']\nexact.scenarios = ['mine']")
+            .unwrap(),
+        policy_path,
+        reproduce: String::new(),
+    };
+    let store = consensus_bench::store::Store {
+        home: place.path().into(),
+        committed: None,
+        fingerprint: String::new(),
+    };
+    let program = env!("CARGO_BIN_EXE_consensus-bench");
+    let programs = Programs { base: program.into(), head: program.into() };
+    let report =
+        judge_built(&consensus_bench_suite::suite(), &(&store).into(), &options, &programs, |_| ()).unwrap();
+    // The closed loop has three counts, and the workload one.
+    assert_eq!((report.tiers[0].judged, &report.tiers[0].findings[..]), (4, &[][..]));
+}
