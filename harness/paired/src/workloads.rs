@@ -83,6 +83,13 @@ impl Surveyed {
         self.holds_under_each_seed(Costs::has_behaviour_of)
     }
 
+    /// Returns a count of base and head under the plain seed, which is the one that is profiled. Returns `None` unless
+    /// that seed shows about the confirmed growth.
+    pub fn values_that_show(&self, metric: &str, growth: f64) -> Option<[f64; 2]> {
+        let [base, head] = self.costs()?.map(|costs| costs.counts.get(metric).copied());
+        (0.25..=1.5).contains(&((head? - base?) / growth)).then_some([base?, head?])
+    }
+
     fn holds_under_each_seed(&self, holds: impl Fn(&Costs, &Costs) -> bool) -> bool {
         let of_pair = |(base, head): (&WorkloadOutcome, &WorkloadOutcome)| {
             base.costs().zip(head.costs()).is_some_and(|(base, head)| holds(base, head))

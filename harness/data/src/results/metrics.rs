@@ -298,6 +298,7 @@ declare! {
     TOTAL_ALLOCATIONS = lower("total_allocations", "1").head("allocations");
     HELD_HEAP_BYTES = lower("held_heap_bytes", "bytes").head("held heap");
     WAIT_NS_MEAN = lower("wait_ns_mean", "ns").head("mean response time");
+    CATCH_UP_NS_MEAN = lower("catch_up_ns_mean", "ns").head("time to catch up");
 }
 
 /// The percentiles of response times that every phase has, with their quantiles.

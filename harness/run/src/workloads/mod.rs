@@ -37,7 +37,7 @@ pub use paths::{CodePath, FAILOVER, PATHS};
 /// version do the same work.
 pub const WORKLOADS_VERSION: u32 = 1;
 /// The counts of a workload, from causes to effects.
-pub const COUNTS: [&Key; 10] = [
+pub const COUNTS: [&Key; 11] = [
     metric::TOTAL_MESSAGES,
     metric::TOTAL_SENT_BYTES,
     metric::TOTAL_FLUSHES,
@@ -48,6 +48,7 @@ pub const COUNTS: [&Key; 10] = [
     metric::TOTAL_ALLOCATIONS,
     metric::HELD_HEAP_BYTES,
     metric::WAIT_NS_MEAN,
+    metric::CATCH_UP_NS_MEAN,
 ];
 /// The relative difference from a committed held heap that is tolerated. The sizes of types vary with compilers.
 pub const HELD_HEAP_TOLERANCE: f64 = 0.02;
@@ -202,13 +203,13 @@ fn measure_path(
     let (ran, spent) = with_meter(false, || {
         let mut script = Script::start(&job, path.site, seed != PLAIN_SEED)?;
         let played = (path.script)(&mut script);
-        let wait_ns = script.mean_wait_ns();
+        let times = Times { wait_ns: script.mean_wait_ns(), catch_up_ns: script.mean_catch_up_ns() };
         // A violation explains a failure, and so comes first.
         match (check(&mut script), played) {
             (Ok(safety), played) => require_safe(&safety).and(played),
             (Err(error), played) => played.and(Err(error)),
         }
-        .map(|()| wait_ns)
+        .map(|()| times)
     });
     match ran {
         // Some paths need a leader, and only a running cluster shows whether it has one.
@@ -228,7 +229,7 @@ fn measure_scenario(plan: &Plan, protocol: &Registration) -> Result<Option<Costs
     }
     let (row, spent) = with_meter(true, || job.run_on_this_thread(Path::new("."), &Progress::default()));
     require_complete(&row)?;
-    Ok(Some(costs_of(spent, None, &job)))
+    Ok(Some(costs_of(spent, Times::default(), &job)))
 }
 
 fn require_complete(row: &Row) -> Result<(), RunError> {
@@ -240,7 +241,14 @@ fn require_complete(row: &Row) -> Result<(), RunError> {
     }
 }
 
-fn costs_of(spent: Spent, wait_ns: Option<u64>, job: &Job) -> Costs {
+/// The mean virtual times that a script has taken, as far as it has any.
+#[derive(Default)]
+struct Times {
+    wait_ns: Option<u64>,
+    catch_up_ns: Option<u64>,
+}
+
+fn costs_of(spent: Spent, times: Times, job: &Job) -> Costs {
     let Spent { cpu_ns, allocations, held_bytes, counters, log_writes } = spent;
     let counts_heap = ThreadHeapCounts::now().is_some() && !job.protocol.descriptor().particulars.heap_varies;
     let values = [
@@ -253,7 +261,8 @@ fn costs_of(spent: Spent, wait_ns: Option<u64>, job: &Job) -> Costs {
         Some(counters.verifications + counters.macs),
         counts_heap.then_some(allocations),
         counts_heap.then_some(held_bytes),
-        wait_ns,
+        times.wait_ns,
+        times.catch_up_ns,
     ];
     let counts = COUNTS.iter().zip(values).filter_map(|(key, value)| Some((key.to_string(), value? as f64)));
     Costs { cpu_ns, whole_ns: cpu_ns, counts: counts.collect() }

@@ -8,7 +8,7 @@ use consensus_bench_data::scenario::StorageConfig;
 use protocol_core::{Behaviour, Change, Descriptor, Fault, Members, Order, ReplicaId};
 
 use super::script::{Played, Script, Site, require};
-use crate::control::{can_change_members, live_leader};
+use crate::control::{can_change_members, live_leader, max_delivered};
 use crate::job::{Job, Limits};
 use crate::reading::read_modes;
 use crate::run::RunError;
@@ -313,7 +313,11 @@ fn member_change(script: &mut Script) -> Played {
             script.commit(1, 1)?;
             script.inject(Fault::Restart(follower))?;
             set_members(script, &all)?;
-            script.catch_up(follower)?;
+            // The window of `catch_up` would cost several times as much as the change.
+            let most = max_delivered(&script.observe());
+            script.wait_under_load("a replica did not catch up", |script| {
+                script.observe().replicas[follower.index()].delivered >= most
+            })?;
         }
         Ok(())
     })

@@ -23,6 +23,9 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 /// The first and the longest interval at which a wait checks its condition.
 const FIRST_POLL: Duration = Duration::from_millis(1);
 const LONGEST_POLL: Duration = Duration::from_millis(64);
+/// The least time for which a varied run watches a replica catch up. If the load ended with the catch-up, the phase of a
+/// timer would decide the number of requests, and so every count.
+const CATCH_UP_WINDOW: Duration = Duration::from_millis(350);
 /// The virtual time after which a wait fails.
 const WAIT_LIMIT: Duration = Duration::from_secs(120);
 /// The clients' timeout for gossip, which may miss a replica and then never answers.
@@ -42,6 +45,7 @@ pub(super) struct Site {
 /// A cluster with its clients.
 pub(super) struct Script {
     clients: VirtualClients,
+    is_varied: bool,
     pauses: ChaCha8Rng,
     pub(super) descriptor: Descriptor,
     /// Whether replicas compact their logs on request.
@@ -49,6 +53,9 @@ pub(super) struct Script {
     /// The requests that were acknowledged since `forget_answers`, and their total time.
     pub(super) acknowledged: u64,
     waited_ns: u64,
+    /// The number of catch-ups in a varied run, and their total time.
+    catch_ups: u64,
+    catch_ups_ns: u64,
 }
 
 impl Script {
@@ -68,6 +75,9 @@ impl Script {
             compacts: job.protocol.supports(&Change::Compact { state_bytes: 0 }),
             acknowledged: 0,
             waited_ns: 0,
+            catch_ups: 0,
+            catch_ups_ns: 0,
+            is_varied,
         };
         script.pass(spec.timing.election_max);
         if is_varied {
@@ -108,6 +118,11 @@ impl Script {
     /// Returns the mean response time of the answers that are not forgotten, or `None` if there are none.
     pub(super) fn mean_wait_ns(&self) -> Option<u64> {
         self.waited_ns.checked_div(self.acknowledged)
+    }
+
+    /// Returns the mean time that replicas took to catch up, or `None` unless a varied run has waited for any.
+    pub(super) fn mean_catch_up_ns(&self) -> Option<u64> {
+        self.catch_ups_ns.checked_div(self.catch_ups)
     }
 
     /// Checks the replicas' logs and the clients' reads. This must be the last call.
@@ -209,12 +224,28 @@ impl Script {
             return self.commit(1, 16);
         }
         let most = max_delivered(&self.observe());
-        let has_all = |script: &Script| script.observe().replicas[id.index()].delivered >= most;
-        self.wait_under_load("a replica did not catch up", has_all)
+        let began = self.clients.now();
+        let mut ended = None;
+        self.wait_under_load("a replica did not catch up", |script| {
+            let now = script.clients.now();
+            if script.observe().replicas[id.index()].delivered >= most {
+                ended.get_or_insert(now);
+            }
+            ended.is_some() && (!script.is_varied || now >= began + CATCH_UP_WINDOW)
+        })?;
+        if let Some(ended) = ended.filter(|_| self.is_varied) {
+            self.catch_ups += 1;
+            self.catch_ups_ns += ended.0 - began.0;
+        }
+        Ok(())
     }
 
     /// Waits like `wait`, and keeps one request open. Many protocols repair a replica only when there is new work.
-    pub(super) fn wait_under_load(&mut self, failure: &str, is_done: impl Fn(&Script) -> bool) -> Played {
+    pub(super) fn wait_under_load(
+        &mut self,
+        failure: &str,
+        mut is_done: impl FnMut(&Script) -> bool,
+    ) -> Played {
         self.wait(failure, |script| {
             let is_done = is_done(script);
             script.send(usize::from(!is_done && script.clients.open() == 0));

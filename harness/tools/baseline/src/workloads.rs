@@ -203,7 +203,13 @@ impl<'a> Shown<'a> {
                 find_causes(spec, &BlockQuantity::WORKLOAD_CPU, result, &spec.head.program)
             }
             (None, &VerdictBasis::Simulated { before, after, .. }) => {
-                causes_in_workload(self.of.sides.each_ref(), self.workload, self.key, [before, after])
+                let surveyed =
+                    self.of.surveyed.iter().find(|(one, _)| one.workload.name() == self.workload.name());
+                let values =
+                    surveyed.and_then(|(one, _)| one.values_that_show(self.key.name(), after - before));
+                values.map_or_else(Vec::new, |values| {
+                    causes_in_workload(self.of.sides.each_ref(), self.workload, self.key, values)
+                })
             }
             (None, _) => Vec::new(),
         }

@@ -37,7 +37,11 @@ pub(super) fn grown_functions(sides: [&FunctionSamples; 2], totals: [f64; 2]) ->
     }
     let own = [0, 1].map(|side| Costs::own(sides[side], totals[side]));
     let within = [0, 1].map(|side| Costs::within(sides[side], totals[side]));
-    let views = if sides.iter().any(|side| side.within.is_empty()) { vec![own] } else { vec![within, own] };
+    let views = if sides.iter().any(|side| side.within.is_empty() && side.all > 0) {
+        vec![own]
+    } else {
+        vec![within, own]
+    };
     let losses: Vec<Excess<'_>> = views.iter().flat_map(|[base, head]| base.excesses_over(head)).collect();
     for [base, head] in &views {
         let mut grown = head.excesses_over(base);

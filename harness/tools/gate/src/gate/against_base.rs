@@ -54,13 +54,7 @@ impl Gate<'_> {
         if workloads.is_empty() {
             return Ok(Some(report));
         }
-        let protocols = self.all_protocols.iter().chain(suite.all().iter().map(|one| &one.name));
-        let rows: Vec<String> =
-            protocols.flat_map(|name| workloads.iter().map(|one| one.row(name))).collect();
-        self.record_names(
-            Tier::Exact,
-            rows.iter().flat_map(|row| COUNTS.map(|key| (row.as_str(), key.name()))),
-        );
+        self.record_names_of_workloads(workloads);
         let head = programs.head.as_ref().unwrap_or(&programs.base).clone();
         let built = BuiltPrograms { base: programs.base.clone(), copy: programs.base.clone(), head };
         let Ok(listings) = Listings::of(&built) else { return Ok(None) };
@@ -100,7 +94,7 @@ impl Gate<'_> {
             };
             let mut judged = judge_workload_counts(name, sides, &surveyed, policy);
             if programs.head.is_some() {
-                add_causes(&mut judged.findings, [&setups.base, &setups.head], workloads);
+                add_causes(&mut judged.findings, [&setups.base, &setups.head], &surveyed);
             }
             judged.findings.extend(surveyed.iter().filter_map(|one| self.without_counts(name, one)));
             report.include(judged);
@@ -113,6 +107,17 @@ impl Gate<'_> {
         let outcomes = surveys.iter().map(|(name, one)| (*name, &one.workload, &one.outcomes[HEAD]));
         report.notes.extend(describe_unsupported(outcomes));
         Ok(Some(report))
+    }
+
+    /// Records the rows and counts of the workloads, which rules of the policy may name.
+    pub(super) fn record_names_of_workloads(&mut self, workloads: &[Workload]) {
+        let protocols = self.all_protocols.iter();
+        let rows: Vec<String> =
+            protocols.flat_map(|name| workloads.iter().map(|one| one.row(name))).collect();
+        self.record_names(
+            Tier::Exact,
+            rows.iter().flat_map(|row| COUNTS.map(|key| (row.as_str(), key.name()))),
+        );
     }
 
     /// Returns the finding for a path of which a side has no counts. A scenario has a row that says so.
@@ -199,15 +204,18 @@ impl Gate<'_> {
 }
 
 /// Names the functions behind the largest regression of each count.
-fn add_causes(findings: &mut [Finding], sides: [&SideSetup; 2], workloads: &[Workload]) {
+fn add_causes(findings: &mut [Finding], sides: [&SideSetup; 2], surveyed: &[Surveyed]) {
     findings.sort_by(|a, b| size_of_change(b).total_cmp(&size_of_change(a)));
     let mut profiled = BTreeSet::new();
     for finding in findings.iter_mut().filter(|finding| finding.verdict == FindingVerdict::Regressed) {
-        let workload = workloads.iter().find(|one| one.row(&sides[HEAD].protocol) == finding.row);
+        let Some(one) = surveyed.iter().find(|one| one.workload.row(&sides[HEAD].protocol) == finding.row)
+        else {
+            continue;
+        };
         let key = count_named(&finding.metric).filter(|key| has_causes(key) && profiled.insert(key.name()));
-        if let Some((workload, key)) = workload.zip(key) {
-            let values = [finding.base, finding.head].map(Option::unwrap_or_default);
-            let causes = causes_in_workload(sides, workload, key, values);
+        let growth = finding.head.unwrap_or_default() - finding.base.unwrap_or_default();
+        if let Some((key, values)) = key.zip(one.values_that_show(&finding.metric, growth)) {
+            let causes = causes_in_workload(sides, &one.workload, key, values);
             finding.reason = (!causes.is_empty()).then(|| causes.join("; "));
         }
     }

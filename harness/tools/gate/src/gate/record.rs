@@ -55,6 +55,7 @@ impl Gate<'_> {
         }
         let mut counts = Counts::count_plans(&suite, (&runnable, workloads), policy, progress)?;
         // A rule may name a metric that this change adds.
+        self.record_names_of_workloads(workloads);
         let named = self.check_names(Tier::Exact, record.metrics().chain(counts.values().metrics()));
         // A row with a violation has no metrics, and a rule that names one must not hide the violation.
         if failure_findings(&counts, policy).iter().all(|found| found.verdict != FindingVerdict::Unsafe) {

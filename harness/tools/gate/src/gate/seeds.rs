@@ -43,7 +43,12 @@ pub fn judge_workload_counts(
         let one = &surveyed[index];
         let row = SeededRow::of_workload(Tier::Exact, protocol, sides, one, policy);
         let plain = one.costs()?.map(|costs| &costs.counts);
-        let rules = row.rules(plain[BASE].keys().map(|metric| (metric.as_str(), Better::Lower)));
+        let varied = one.reseeded[BASE]
+            .iter()
+            .filter_map(WorkloadOutcome::costs)
+            .flat_map(|costs| costs.counts.keys());
+        let rules =
+            row.rules(plain[BASE].keys().chain(varied).map(|metric| (metric.as_str(), Better::Lower)));
         Some(if one.is_equal() { row.report(rules.len(), Vec::new()) } else { row.simulate(plain, rules) })
     });
     let mut report = empty_report(Tier::Exact);

@@ -11,7 +11,7 @@ use crate::report::Tier;
 const COUNT_TOLERANCE: f64 = 0.02;
 const INSTRUCTIONS_TOLERANCE: f64 = 0.0075;
 /// The change of a whole workload that is too small to matter. A log line on a rare path stays below it.
-const SLACK: [(&Key, f64); 10] = [
+const SLACK: [(&Key, f64); 11] = [
     (metric::TOTAL_MESSAGES, 4.0),
     (metric::TOTAL_SENT_BYTES, 1_024.0),
     (metric::TOTAL_FLUSHES, 2.0),
@@ -21,6 +21,8 @@ const SLACK: [(&Key, f64); 10] = [
     (metric::TOTAL_SIGNATURE_CHECKS, 4.0),
     (metric::TOTAL_ALLOCATIONS, 64.0),
     (metric::HELD_HEAP_BYTES, 4_096.0),
+    // A script looks at a replica only every 64 ms.
+    (metric::CATCH_UP_NS_MEAN, 64e6),
     (metric::TOTAL_INSTRUCTIONS, 50_000.0),
 ];
 
