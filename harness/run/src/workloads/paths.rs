@@ -86,7 +86,7 @@ pub static PATHS: [CodePath; 21] = [
     path("absence", |job| survives_a_crash(job) && has_log(job), absence),
     path("attack", |job| survives_a_crash(job) && attack_of(&job.protocol.descriptor()).is_some(), attack),
     CodePath { replicas: 8, ..path("rejoin", is_gossip, rejoin) },
-    CodePath { replicas: 64, ..path("many_members", is_gossip, |script| steady(script, 8, 16)) },
+    CodePath { replicas: 64, ..path("many_members", is_gossip, |script| steady(script, 48, 1)) },
     CodePath { site: WIDE_AREA, ..path("wide_area", writes_only, wide_area) },
 ];
 
