@@ -11,7 +11,7 @@ use consensus_bench_paired::counted_side::{WorkloadsError, run_forked};
 use consensus_bench_paired::measure_row_block;
 use consensus_bench_paired::request::ChildRequest;
 use consensus_bench_paired::turns::run_as_child;
-use consensus_bench_process::child::VARIABLE;
+use consensus_bench_process::child::{VARIABLE, enable_child_requests};
 use consensus_bench_process::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, refuse_aborting_panics};
 use consensus_bench_process::output::{note, say};
 use consensus_bench_process::printed;
@@ -60,7 +60,10 @@ impl AnswerError {
 /// Answers the parent's request and returns the exit code, or returns `None` if this process was not started as a
 /// child. Every entry point calls this with all its protocols before it parses its arguments.
 pub(crate) fn take_over(suite: &Suite) -> Option<ExitCode> {
-    std::env::var_os(VARIABLE)?;
+    if std::env::var_os(VARIABLE).is_none() {
+        enable_child_requests();
+        return None;
+    }
     if let Some(code) = refuse_aborting_panics() {
         return Some(code.into());
     }

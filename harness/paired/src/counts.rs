@@ -21,6 +21,8 @@ const SUSPECT_T: f64 = 1.5;
 const TIMES_UNREPEATED: f64 = 3.0;
 /// If only one side has seeds, a change must be this many times as large as the range of that side's values.
 const TIMES_RANGE: f64 = 2.0;
+/// A count is a spike if one side reaches this many times the highest value of the other side.
+const SPIKE_FACTOR: f64 = 2.0;
 
 /// The counts of one run, by metric.
 pub type Values = BTreeMap<String, f64>;
@@ -74,7 +76,7 @@ struct Look {
     seeds: u64,
     /// The t value that confirms a suspect. Chance exceeds it at most once in a thousand times.
     confirms: f64,
-    /// The t value below which a suspect is cleared.
+    /// The t value below which a suspect is cleared, unless it has a spike. It is infinite in the last usual look.
     clears: f64,
 }
 
@@ -86,7 +88,8 @@ impl Effort {
             Look { seeds: 8, confirms: 8.0, clears: 0.0 },
             Look { seeds: 16, confirms: 5.0, clears: 1.0 },
             Look { seeds: 32, confirms: 4.0, clears: 2.0 },
-            Look { seeds: 64, confirms: 3.75, clears: 3.75 },
+            Look { seeds: 64, confirms: 3.75, clears: f64::INFINITY },
+            Look { seeds: 256, confirms: 3.75, clears: f64::INFINITY },
         ],
         repeated: 2,
         of_one_side: 16,
@@ -98,7 +101,7 @@ impl Effort {
         looks: &[
             Look { seeds: 3, confirms: 23.0, clears: 1.5 },
             Look { seeds: 6, confirms: 8.0, clears: 2.5 },
-            Look { seeds: 12, confirms: 5.0, clears: 5.0 },
+            Look { seeds: 12, confirms: 5.0, clears: f64::INFINITY },
         ],
         repeated: 0,
         of_one_side: 6,
@@ -157,23 +160,34 @@ impl CountComparison<'_> {
         let mut found = Vec::new();
         let ended = match self.has_seeds {
             [true, true] => self.judge_by_means(&mut found),
-            _ => self.judge_by_range(&mut found),
+            has_seeds => self.judge_by_range(has_seeds.iter().position(|&has| has), &mut found),
         };
+        // A rare failure must not hide a large regression.
+        if let (Err(CountError::Seed { side, .. }), [true, true]) = (&ended, self.has_seeds) {
+            let mut large = Vec::new();
+            self.judge_by_range(Some(if *side == BASE { HEAD } else { BASE }), &mut large).ok();
+            large.retain(|one| {
+                one.verdict == FindingVerdict::Regressed
+                    && found.iter().all(|other| other.metric != one.metric)
+            });
+            found.extend(large);
+        }
         (found, ended.err())
     }
 
     fn judge_by_means(&self, found: &mut Vec<JudgedCount>) -> Result<(), CountError> {
-        let mut suspects = self.screen(found)?;
+        let screened = self.run_both(1..1 + self.effort.screening)?;
+        let mut suspects = self.screen(&screened, found);
         let first_fresh = 1 + self.effort.screening;
         let mut fresh = Runs::default();
         let mut repeated = None;
-        for (index, look) in self.effort.looks.iter().enumerate() {
+        for look in self.effort.looks {
             if suspects.is_empty() {
                 break;
             }
             fresh.0.extend(self.run_both(first_fresh + fresh.0.len() as u64..first_fresh + look.seeds)?.0);
             // A mean that is within its error of the tolerance gets more seeds, as long as there are any.
-            let doubt = if index + 1 < self.effort.looks.len() { 1.0 } else { 0.0 };
+            let doubt = if look.clears.is_finite() { 1.0 } else { 0.0 };
             for (metric, sign) in std::mem::take(&mut suspects) {
                 let Some(difference) = fresh.difference(metric) else {
                     found.push(self.undecided(metric, "some seeds do not give this metric"));
@@ -190,7 +204,9 @@ impl CountComparison<'_> {
                         true => difference.confirmed(metric, rule),
                         false => self.undecided(metric, "one program does not repeat this count"),
                     });
-                } else if exceeds(look.clears) && difference.matters(rule, 2.0) {
+                } else if exceeds(look.clears) && difference.matters(rule, 2.0)
+                    || self.spike(metric, &[&screened, &fresh]) == Some(sign)
+                {
                     suspects.push((metric, sign));
                 }
             }
@@ -199,14 +215,13 @@ impl CountComparison<'_> {
     }
 
     /// Returns the suspects, each with the sign of its difference. Adds the metrics that the head has lost to `found`.
-    fn screen(&self, found: &mut Vec<JudgedCount>) -> Result<Vec<(&str, f64)>, CountError> {
-        if self.effort.screening == 0 {
-            return Ok(self
+    fn screen(&self, runs: &Runs, found: &mut Vec<JudgedCount>) -> Vec<(&str, f64)> {
+        if runs.0.is_empty() {
+            return self
                 .plain_suspects()
                 .map(|(metric, [base, head])| (metric, (head - base).signum()))
-                .collect());
+                .collect();
         }
-        let runs = self.run_both(1..1 + self.effort.screening)?;
         let mut suspects = Vec::new();
         for (metric, rule) in &self.rules {
             let [in_base, in_head] =
@@ -214,9 +229,9 @@ impl CountComparison<'_> {
             match runs.difference(metric) {
                 Some(difference) => {
                     let Mean { value, error, .. } = difference.mean;
-                    if value.abs() > SUSPECT_T * error && difference.matters(rule, 1.0) {
-                        suspects.push((metric.as_str(), value.signum()));
-                    }
+                    let is_suspect = value.abs() > SUSPECT_T * error && difference.matters(rule, 1.0);
+                    let sign = is_suspect.then(|| value.signum()).or_else(|| self.spike(metric, &[runs]));
+                    suspects.extend(sign.map(|sign| (metric.as_str(), sign)));
                 }
                 None if in_base == runs.0.len() && in_head == 0 => found.push(self.gone(metric)),
                 None if in_head < in_base => {
@@ -225,18 +240,33 @@ impl CountComparison<'_> {
                 None => {}
             }
         }
-        Ok(suspects)
+        suspects
+    }
+
+    /// Returns the sign of the difference if one side has a spike. A large cost under few seeds brings its own variance, so
+    /// only many seeds can confirm it.
+    fn spike(&self, metric: &str, runs: &[&Runs]) -> Option<f64> {
+        let [base, head] = [BASE, HEAD].map(|side| {
+            let all = runs.iter().flat_map(|runs| &runs.0).map(|both| &both[side]).chain([self.plain[side]]);
+            all.filter_map(|run| run.get(metric).copied()).fold(0.0, f64::max)
+        });
+        let is_spike =
+            base.max(head) > SPIKE_FACTOR * base.min(head) && self.rules[metric].matters(base, head);
+        is_spike.then(|| (head - base).signum())
     }
 
     /// Judges the plain seed's differences by how far the seeds of one side move each count.
-    fn judge_by_range(&self, found: &mut Vec<JudgedCount>) -> Result<(), CountError> {
+    fn judge_by_range(&self, seeded: Option<usize>, found: &mut Vec<JudgedCount>) -> Result<(), CountError> {
         let is_gone = |metric: &&String| self.plain.map(|side| side.contains_key(*metric)) == [true, false];
         found.extend(self.rules.keys().filter(is_gone).map(|metric| self.gone(metric)));
-        let seeded = self.has_seeds.iter().position(|&has_seeds| has_seeds);
         let mut runs = Vec::new();
+        let mut failure = None;
         if let Some(side) = seeded.filter(|_| self.plain_suspects().next().is_some()) {
-            runs = self.run_side(side, &(1..=self.effort.of_one_side).collect::<Vec<_>>())?;
-            runs.push(self.plain[side].clone());
+            (runs, failure) = self.run_side(side, &(0..=self.effort.of_one_side).collect::<Vec<_>>());
+            // Too few values have no range worth the name.
+            if 2 * runs.len() as u64 <= self.effort.of_one_side {
+                return failure.map_or(Ok(()), Err);
+            }
         }
         for (metric, [base, head]) in self.plain_suspects() {
             let values: Option<Vec<f64>> = runs.iter().map(|run| run.get(metric).copied()).collect();
@@ -251,7 +281,7 @@ impl CountComparison<'_> {
                 false => open,
             });
         }
-        Ok(())
+        failure.map_or(Ok(()), Err)
     }
 
     /// Returns the counts whose difference under the plain seed would matter, with the values of base and head.
@@ -276,18 +306,22 @@ impl CountComparison<'_> {
     fn run_both(&self, seeds: std::ops::Range<u64>) -> Result<Runs, CountError> {
         let seeds: Vec<u64> = seeds.collect();
         let mut sides = run_concurrently(None, &[BASE, HEAD], |side| self.run_side(side, &seeds));
-        let head = sides.remove(HEAD)?;
-        let base = sides.remove(BASE)?;
-        Ok(Runs(base.into_iter().zip(head).map(Into::into).collect()))
+        let (head, failure_of_head) = sides.remove(HEAD);
+        let (base, failure_of_base) = sides.remove(BASE);
+        let runs = Runs(base.into_iter().zip(head).map(Into::into).collect());
+        failure_of_head.or(failure_of_base).map_or(Ok(runs), Err)
     }
 
-    fn run_side(&self, side: usize, seeds: &[u64]) -> Result<Vec<Values>, CountError> {
-        let outcomes = (self.run)(side, seeds).map_err(CountError::Side)?;
-        let counts = |(&seed, outcome)| match outcome {
-            WorkloadOutcome::Measured(costs) => Ok(costs.counts),
-            outcome => Err(CountError::Seed { side, seed, outcome }),
+    /// Returns the counts of the runs that have any, and the first violation or else the first failure.
+    fn run_side(&self, side: usize, seeds: &[u64]) -> (Vec<Values>, Option<CountError>) {
+        let outcomes = match if seeds.is_empty() { Ok(Vec::new()) } else { (self.run)(side, seeds) } {
+            Ok(outcomes) => outcomes,
+            Err(error) => return (Vec::new(), Some(CountError::Side(error))),
         };
-        seeds.iter().zip(outcomes).map(counts).collect()
+        let counts = outcomes.iter().filter_map(|outcome| Some(outcome.costs()?.counts.clone())).collect();
+        let failed = seeds.iter().zip(outcomes).filter(|(_, outcome)| outcome.costs().is_none());
+        let worst = failed.min_by_key(|(_, outcome)| !matches!(outcome, WorkloadOutcome::Unsafe(_)));
+        (counts, worst.map(|(&seed, outcome)| CountError::Seed { side, seed, outcome }))
     }
 }
 

@@ -16,7 +16,7 @@ use crate::quantity::BlockQuantity;
 use crate::row_block::Readings;
 
 /// The seeds of a survey. A workload whose counts are equal under both has not changed.
-const SURVEY_SEEDS: [u64; 2] = [PLAIN_SEED, 1];
+pub const SURVEY_SEEDS: [u64; 2] = [PLAIN_SEED, 1];
 /// A block repeats its workload for about this long, and at most `MAX_RUNS` times.
 const BLOCK_TIME: Duration = Duration::from_millis(50);
 const MAX_RUNS: u64 = 8;

@@ -102,3 +102,17 @@ fn a_base_without_seeds_is_judged_by_the_range_of_the_head() {
     assert_eq!(found, [None, Some(Inconclusive), Some(Regressed)]);
     assert_eq!(of([false; 2], 9_000.0), Some(Inconclusive));
 }
+
+#[test]
+fn a_rare_failure_hides_no_large_regression() {
+    let count = |side: usize, seed| if seed == 3 { f64::NAN } else { [1_000.0, 3_000.0][side] };
+    let (found, failure) = judged(BOTH, Effort::SIMULATION, count);
+    assert!(found[0].verdict == Regressed && found[0].shift.is_none() && failure.is_some());
+}
+
+#[test]
+fn a_large_cost_under_few_seeds_is_worse_unless_the_base_has_it_under_others() {
+    let spiky = |seed: u64| if seed.is_multiple_of(11) { 11_000.0 } else { 1_000.0 };
+    assert_eq!(verdict(BOTH, |side, seed| [1_000.0, spiky(seed)][side]), Some(Regressed));
+    assert_eq!(verdict(BOTH, |side, seed| [spiky(seed + 1), spiky(seed)][side]), None);
+}

@@ -74,7 +74,7 @@ fn exact_metrics_are_compared_for_equality_on_any_machine() {
         ["measured on different machines (0f3a9c21d4e7, another): only exact metrics are compared"]
     );
     let comparison = compare_rows(&side("a", vec![a]), &side("b", vec![other]));
-    assert_eq!(verdict_of(&comparison.rows[0], "bytes_per_commit"), Verdict::Worse);
+    assert_eq!(verdict_of(&comparison.rows[0], "bytes_per_commit"), Verdict::Differs);
 }
 
 #[test]

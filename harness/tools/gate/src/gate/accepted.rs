@@ -335,7 +335,7 @@ mod tests {
         let pasted =
             advice[0].split_once(ENTRY_MARKER).unwrap().1.replace("reason = \"\"", "reason = 'a fix'");
         assert!(
-            pasted.contains("up_to.idle = { total_flushes = \"41\", total_messages = \"179 %\" }"),
+            pasted.contains("up_to.idle = { total_flushes = \"50\", total_messages = \"179 %\" }"),
             "{pasted}"
         );
         let accepted = Acceptances::parse(&pasted, "", &["a"]).unwrap();
@@ -348,7 +348,7 @@ mod tests {
         let others = [
             ("loss/a", "total_messages", 100.0, Some(110.0)),
             ("loss/a", "total_flushes", 100.0, Some(103.0)),
-            ("idle/a", "total_flushes", 0.0, Some(50.0)),
+            ("idle/a", "total_flushes", 0.0, Some(51.0)),
             ("restart/a", "total_messages", 100.0, Some(103.0)),
         ];
         for other in others.chunks(1) {

@@ -8,9 +8,11 @@ use consensus_bench_compare::row_of;
 use consensus_bench_data::results::{Outcome, reason_not_to_compare};
 use consensus_bench_data::row::Row;
 use consensus_bench_paired::counted_side::CountedSide;
-use consensus_bench_paired::workloads::{Surveyed, survey};
+use consensus_bench_paired::counts::CountError;
+use consensus_bench_paired::workloads::{SURVEY_SEEDS, Surveyed, survey};
 use consensus_bench_paired::{ComparisonError, HEAD, SideSetup};
 use consensus_bench_profile::{causes_in_workload, has_causes};
+use consensus_bench_run::place::is_program;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_run::workloads::{COUNTS, Workload, WorkloadOutcome};
 
@@ -19,7 +21,7 @@ use super::error::GateError;
 use super::paired::Listings;
 use super::paired::judging::unfinished_finding;
 use super::record::judge_counts;
-use super::seeds::{judge_row_counts, judge_workload_counts};
+use super::seeds::{SeededRow, judge_row_counts, judge_workload_counts};
 use super::sides::BuiltPrograms;
 use super::tiers::{Gate, as_known, empty_report};
 use super::values::size_of_change;
@@ -93,10 +95,11 @@ impl Gate<'_> {
                 }
             };
             let mut judged = judge_workload_counts(name, sides, &surveyed, policy);
-            if programs.head.is_some() {
+            // A profile of a replica program would show only the harness.
+            if programs.head.is_some() && !is_program(&*protocol.protocol) {
                 add_causes(&mut judged.findings, [&setups.base, &setups.head], &surveyed);
             }
-            judged.findings.extend(surveyed.iter().filter_map(|one| self.without_counts(name, one)));
+            judged.findings.extend(surveyed.iter().filter_map(|one| self.without_counts(name, sides, one)));
             report.include(judged);
             match reason_not_simulated(protocol) {
                 Some(reason) => report.notes.push(reason),
@@ -121,14 +124,26 @@ impl Gate<'_> {
     }
 
     /// Returns the finding for a path of which a side has no counts. A scenario has a row that says so.
-    fn without_counts(&self, protocol: &str, surveyed: &Surveyed) -> Option<Finding> {
+    fn without_counts(
+        &self,
+        protocol: &str,
+        sides: [CountedSide<'_>; 2],
+        surveyed: &Surveyed,
+    ) -> Option<Finding> {
         use WorkloadOutcome::{Failed, Measured, Unsafe, Unsupported};
         let finding =
             |verdict, reason: &str| self.row_finding(&surveyed.workload.row(protocol), verdict, reason);
+        let row = SeededRow::of_workload(Tier::Exact, protocol, sides, surveyed, &self.options.policy);
+        let failure = |seed, outcome: &WorkloadOutcome| {
+            row.failure(CountError::Seed { side: HEAD, seed, outcome: outcome.clone() })
+        };
         Some(match &surveyed.outcomes {
             _ if matches!(surveyed.workload, Workload::Scenario(_)) => return None,
             [Unsafe(_), Unsafe(violations)] if self.tolerates_known() => {
                 as_known(finding(FindingVerdict::Unsafe, violations))
+            }
+            [Measured(_), outcome @ (Failed(_) | Unsafe(_))] if surveyed.has_seeds() == [true; 2] => {
+                failure(SURVEY_SEEDS[0], outcome)
             }
             [_, Unsafe(violations)] => finding(FindingVerdict::Unsafe, violations),
             [Measured(_), Failed(reason)] => {
@@ -140,9 +155,13 @@ impl Gate<'_> {
                 Finding { effect: VerdictEffect::Warn, ..finding(FindingVerdict::Inconclusive, &reason) }
             }
             [Measured(_), Measured(_)] | [_, Unsupported] => return None,
-            [Failed(reason) | Unsafe(reason), Measured(_)] => {
-                finding(FindingVerdict::Improved, &format!("it fails only in the base: {reason}"))
-            }
+            [Failed(reason) | Unsafe(reason), Measured(_)] => match &surveyed.reseeded[HEAD] {
+                Some(outcome @ (Failed(_) | Unsafe(_))) => failure(SURVEY_SEEDS[1], outcome),
+                _ => {
+                    let reason = format!("the base fails under seed {}: {reason}", SURVEY_SEEDS[0]);
+                    Finding { effect: VerdictEffect::Warn, ..finding(FindingVerdict::Inconclusive, &reason) }
+                }
+            },
             [Unsupported, Measured(_)] => finding(FindingVerdict::New, "the base has no such path"),
         })
     }

@@ -42,7 +42,7 @@ impl Gate<'_> {
         Ok(fail_if_uncountable(report, self.suite))
     }
 
-    /// Checks the committed counts, and counts the base too unless that would take a build only to find them equal.
+    /// Checks the committed counts, and counts the base too unless only comments and documents have changed.
     fn count_with_record(
         &mut self,
         plans: Vec<Plan>,
@@ -60,10 +60,9 @@ impl Gate<'_> {
             }
             record => record?,
         };
-        let (mut report, counts) = self.check_record(record, &plans, workloads, progress)?;
-        let is_as_in_base =
-            report.findings.is_empty() && report.judged > 0 && self.base_committed().is_some();
-        if self.sides.commits.base.is_none() || is_as_in_base && !self.builds_both_sides() {
+        let mut report = self.check_record(record, &plans, workloads, progress)?;
+        let is_same_code = self.sides.commits.changed_code().is_some_and(|files| files.is_empty());
+        if self.sides.commits.base.is_none() || is_same_code && report.findings.is_empty() {
             return Ok(report);
         }
         let mut of_base = match self.count_both_sides(plans, workloads, progress) {
@@ -78,9 +77,12 @@ impl Gate<'_> {
             judged => judged?,
         };
         // The record says which rows and metrics have come and gone, and the base which violations are known.
-        let values = counts.values();
+        let is_unreported = |row: &str| {
+            self.suite.all().iter().any(|one| is_row_of(row, &one.name))
+                && report.findings.iter().all(|found| found.row != row || !found.metric.is_empty())
+        };
         of_base.findings.retain(|found| match found.verdict {
-            FindingVerdict::Missing => found.metric.is_empty() && values.row(&found.row).is_some(),
+            FindingVerdict::Missing => found.metric.is_empty() && is_unreported(&found.row),
             verdict => verdict != FindingVerdict::New,
         });
         let is_violation = |found: &Finding| found.verdict == FindingVerdict::Unsafe;

@@ -31,14 +31,14 @@ pub(super) const EXACT_PATH: &str = "baselines/exact.json";
 const REPETITIONS: usize = 12;
 
 impl Gate<'_> {
-    /// Counts this program, and compares it with the committed counts. Returns the report and the counts.
+    /// Counts this program, and compares it with the committed counts.
     pub(super) fn check_record(
         &mut self,
         record: ExactValues,
         plans: &[Plan],
         workloads: &[Workload],
         progress: &(impl Fn(&str) + Sync),
-    ) -> Result<(TierReport, Counts), GateError> {
+    ) -> Result<TierReport, GateError> {
         let policy = &self.options.policy;
         let of_base = self.base_committed();
         let left_out = self.unreached_with_same_counts(&record, of_base.as_ref());
@@ -106,7 +106,7 @@ impl Gate<'_> {
         notes.extend(describe_unsupported(
             simulated.map(|one| (one.protocol.as_str(), &one.workload, &one.outcome)),
         ));
-        Ok((TierReport { judged, findings, notes, ..empty_report(Tier::Exact) }, counts))
+        Ok(TierReport { judged, findings, notes, ..empty_report(Tier::Exact) })
     }
 
     /// Withdraws a protocol's differences if all are on the heap, and this program does not repeat one of them. A hash
@@ -165,7 +165,7 @@ impl Gate<'_> {
     }
 
     /// Returns the base's committed counts, or `None` if there is no base or it has no counts.
-    pub(super) fn base_committed(&self) -> Option<ExactValues> {
+    fn base_committed(&self) -> Option<ExactValues> {
         let text = self
             .sides
             .commits

@@ -11,7 +11,7 @@ use consensus_bench_paired::counted_side::{Counted, CountedSide};
 use consensus_bench_paired::counts::{CountComparison, CountError, CountRule, Effort, JudgedCount, Values};
 use consensus_bench_paired::workloads::Surveyed;
 use consensus_bench_paired::{BASE, ComparisonError, HEAD, on_all_cores};
-use consensus_bench_run::workloads::WorkloadOutcome;
+use consensus_bench_run::workloads::{PLAIN_SEED, WorkloadOutcome};
 
 use super::paired::judging::unfinished_finding;
 use super::tiers::empty_report;
@@ -20,7 +20,7 @@ use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect};
 
 /// The number of seeds under which the head's failures are counted. The base gets four times as many.
 const FAILURE_SEEDS: u64 = 72;
-const NO_SEEDS_NOTE: &str = "A side has no seeds, because it is of an earlier release or its program was not kept. It lacks newer workloads, and only changes of counts that are far beyond the other side's variation are confirmed.";
+const NO_SEEDS_NOTE: &str = "A side has no seeds, because it is of an earlier release or can't be run again. Workloads that it lacks are left out, and only changes of counts that are far beyond the other side's variation are confirmed.";
 
 /// One row of two sides.
 pub(super) struct SeededRow<'a> {
@@ -80,7 +80,26 @@ pub fn judge_row_counts(
     if rules.keys().all(|metric| plain[BASE].get(metric) == plain[HEAD].get(metric)) {
         return TierReport { judged: rules.len(), ..empty_report(Tier::Exact) };
     }
-    row.sides = sides.map(|side| side.filter(|side| side.count(counted, &[]).is_ok()));
+    let again =
+        sides.map(|side| Some(side?.count(counted, &[PLAIN_SEED]).ok()?.first()?.costs()?.counts.clone()));
+    // A kept program no longer stands for its row if a file that it reads has changed, such as a replica program.
+    let reproduces = |side: usize| {
+        let is_nearer = |now: &Values, metric: &String| {
+            let distances =
+                plain.each_ref().map(|stored| Some((stored.get(metric)? - now.get(metric)?).abs()));
+            distances[side].zip(distances[HEAD - side]).is_none_or(|(own, other)| own <= other)
+        };
+        let values = |metric| plain[BASE].get(metric).zip(plain[HEAD].get(metric));
+        let mut suspects = rules
+            .iter()
+            .filter(|(metric, rule)| values(*metric).is_some_and(|(base, head)| rule.matters(*base, *head)));
+        again[side].as_ref().is_some_and(|now| suspects.all(|(metric, _)| is_nearer(now, metric)))
+    };
+    row.sides = match [BASE, HEAD].map(reproduces) {
+        // Any version of the protocol shows how far seeds move its counts.
+        [false, false] => [None, sides[HEAD].filter(|_| again[HEAD].is_some())],
+        usable => [BASE, HEAD].map(|side| sides[side].filter(|_| usable[side])),
+    };
     row.simulate(plain.each_ref(), rules)
 }
 
@@ -167,7 +186,7 @@ impl<'a> SeededRow<'a> {
     }
 
     /// Returns the finding for a row whose judgement ended early. It blocks only if the change has caused the failure.
-    fn failure(&self, error: CountError) -> Finding {
+    pub(super) fn failure(&self, error: CountError) -> Finding {
         let (side, seed, outcome) = match error {
             CountError::Side(error) => return unfinished_finding(self.tier, &self.name, &error, self.policy),
             CountError::Seed { side, seed, outcome } => (side, seed, outcome),
@@ -198,7 +217,7 @@ impl<'a> SeededRow<'a> {
     /// other seeds, so single seeds are not compared.
     fn fails_in_base_too(&self, only_violations: bool) -> bool {
         let failures = |side: usize, batch: u64| {
-            let seeds: Vec<u64> = (1..=FAILURE_SEEDS).map(|seed| batch * FAILURE_SEEDS + seed).collect();
+            let seeds: Vec<u64> = (0..FAILURE_SEEDS).map(|seed| batch * FAILURE_SEEDS + seed).collect();
             let counts = |outcome: &&WorkloadOutcome| match outcome {
                 WorkloadOutcome::Measured(_) => false,
                 WorkloadOutcome::Unsafe(_) => true,

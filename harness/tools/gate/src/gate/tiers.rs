@@ -32,6 +32,8 @@ pub(super) struct Gate<'a> {
     pub(super) accepted: Acceptances,
     /// The names of all protocols of the program, including those that are not selected.
     pub(super) all_protocols: Vec<String>,
+    /// The rows whose failures the exact tier has not blamed on the change.
+    failing_before: BTreeSet<String>,
     /// The rows and metrics that each tier has seen.
     known: BTreeMap<Tier, BTreeSet<(String, String)>>,
 }
@@ -71,6 +73,7 @@ impl<'a> Gate<'a> {
             reached: None,
             accepted: Acceptances::default(),
             all_protocols: Vec::new(),
+            failing_before: BTreeSet::new(),
             known: BTreeMap::new(),
         }
     }
@@ -139,6 +142,17 @@ impl<'a> Gate<'a> {
         if matches!(tier, Tier::Safety | Tier::Exact) && self.sides.commits.has_head_moved(self.store) {
             report =
                 unfinished(report, "the working tree changed while this tier read it; run the gate again");
+        }
+        for found in report.findings.iter_mut().filter(|found| found.metric.is_empty()) {
+            match (tier, found.verdict) {
+                (Tier::Exact, FindingVerdict::Inconclusive) => {
+                    _ = self.failing_before.insert(found.row.clone())
+                }
+                (Tier::Paired, FindingVerdict::Missing) if self.failing_before.contains(&found.row) => {
+                    found.effect = VerdictEffect::Warn
+                }
+                _ => {}
+            }
         }
         let is_whole = tier != Tier::Safety || self.options.policy.shard.is_none();
         self.accepted.apply(&mut report, |protocol| is_whole && self.is_reached(protocol));

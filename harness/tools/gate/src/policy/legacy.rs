@@ -1,5 +1,6 @@
 //! Keeps policies and programs working that rely on the scenarios which the default policy of earlier releases counted.
 
+use consensus_bench_data::metric::{self, Key, Quantity};
 use consensus_bench_run::workloads::{COUNTS, PATHS};
 
 use super::{ExactPolicy, PATHS_NAME, Policy, PolicyRule, matches_pattern};
@@ -18,6 +19,18 @@ const FORMER_SCENARIOS: [&str; 10] = [
     "virtual_absence",
 ];
 const FORMER_SEEDED_SCENARIO: &str = "wan";
+/// The metrics that a pattern is more likely meant for than for the counts of a scenario.
+const OF_OTHER_TIERS: [&Key; 9] = [
+    metric::INSTRUCTIONS_PER_COMMIT,
+    metric::TOTAL_INSTRUCTIONS,
+    metric::CPU_NS_PER_COMMIT,
+    metric::TOTAL_CPU_NS,
+    metric::THROUGHPUT_PER_S,
+    metric::RESPONSE_NS_P50,
+    metric::LONGEST_PAUSE_NS,
+    metric::AGED_NS_PER_COMMIT,
+    metric::SETTLED_HEAP_BYTES,
+];
 
 /// Adds the former scenarios without which a rule or the file's seeds would have no effect. `states` returns whether the
 /// file's table `[exact]` has a key.
@@ -35,7 +48,11 @@ pub(super) fn restore_scenarios(policy: &mut Policy, states: impl Fn(&str) -> bo
 fn needs(rule: &PolicyRule, scenario: &str) -> bool {
     let is_of_workloads = PATHS.iter().any(|path| matches_pattern(&rule.scenario, path.name))
         && COUNTS.iter().any(|key| matches_pattern(&rule.metric, key.name()));
-    let is_of_counts = rule.tier.map_or(rule.scenario != "*", |tier| tier == Tier::Exact);
+    // A scenario's metrics begin with their place, so no bare name matches them.
+    let names_only_counts = Quantity::named(&rule.metric).is_none()
+        && !OF_OTHER_TIERS.iter().any(|key| matches_pattern(&rule.metric, key.name()));
+    let is_of_counts =
+        rule.tier.map_or(rule.scenario != "*" || names_only_counts, |tier| tier == Tier::Exact);
     is_of_counts && !is_of_workloads && matches_pattern(&rule.scenario, scenario)
 }
 
@@ -62,6 +79,7 @@ mod tests {
         assert_eq!(counted("scenario = 'wan'"), ["paths", "wan"]);
         assert_eq!(counted("tier = 'exact'\nmetric = '*_per_commit'").len(), 11);
         assert_eq!(counted("tier = 'exact'\nmetric = '*bytes*'"), ["paths"]);
+        assert_eq!(counted("metric = '*messages_per_commit'").len(), 11);
         assert_eq!(counted("metric = 'cpu_ns_per_commit'"), ["paths"]);
     }
 }

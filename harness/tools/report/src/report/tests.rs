@@ -282,7 +282,10 @@ fn comparison_of_stored_runs_passes_only_if_everything_was_judged() {
     assert_eq!(title(true, |run| run.complete = false), "Incomplete");
     assert_eq!(title(true, |run| run.rows[0].protocol = "new".into()), "Incomplete");
     assert_eq!(title(true, |run| drop(run.rows[0].metrics.remove(0))), "Incomplete");
-    assert_eq!(title(true, |run| run.rows[0].metrics.iter_mut().for_each(|one| one.value *= 2.0)), "Worse");
+    assert_eq!(
+        title(true, |run| run.rows[0].metrics.iter_mut().for_each(|one| one.value *= 2.0)),
+        "Different"
+    );
     assert_eq!(title(true, |run| run.rows[0].outcome = Outcome::Failed { reason: "died".into() }), "Failed");
     assert_eq!(title(true, |run| run.rows[0].safety.violations.push("diverged".into())), "Unsafe");
 }

@@ -31,6 +31,8 @@ const ACCEPTABLE_METRICS: [(&str, Tier); 12] = [
 const GONE: &str = "gone";
 /// The relative room that an offered limit leaves for another compiler or a rebase.
 const ROOM: f64 = 0.005;
+/// The factor on the change of a timing, and on that of a count which has no interval.
+const WIDE_ROOM: f64 = 1.25;
 
 /// Limits as they are written, by benchmark and metric.
 type Limits = BTreeMap<String, BTreeMap<String, String>>;
@@ -177,11 +179,11 @@ pub(super) fn entry_for(protocol: &str, findings: &[(Tier, &Finding)]) -> String
     for &(tier, finding) in findings {
         // The next run differs by about the width of the interval, and a timing also with the machine.
         let width = finding.shift.map_or(0.0, |shift| shift.upper - shift.lower);
-        let by = percent_worse(finding) * if tier == Tier::Paired { 1.25 } else { 1.0 };
+        let by = percent_worse(finding) * if tier == Tier::Paired { WIDE_ROOM } else { 1.0 };
         let limit = match finding.head {
             None => GONE.into(),
             Some(_) if by.is_finite() => format!("{} %", (by + 100.0 * (width + ROOM)).ceil()),
-            Some(head) => (head * (1.0 + ROOM)).ceil().to_string(),
+            Some(head) => (head * WIDE_ROOM).ceil().to_string(),
         };
         limits.entry(benchmark_of(finding)).or_default().insert(finding.metric.clone(), limit);
     }

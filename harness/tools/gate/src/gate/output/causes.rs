@@ -179,7 +179,7 @@ impl<'a> Cause<'a> {
         };
         let details = match self.findings.len() {
             // The size of a difference under one seed would mislead.
-            count if is_of_record(self.tier, first) => {
+            count if is_of_record(self.tier, first) && first.reason.is_some() => {
                 format!(
                     "{} under the recorded seed ({})",
                     quantity::counted(count, "count"),

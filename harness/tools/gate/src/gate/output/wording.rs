@@ -62,7 +62,11 @@ fn describe_verdict(report: &GateReport) -> String {
         GateVerdict::Pass if costs(report).any(is_loss) => {
             format!("{}, but not blocked", summary_of_costs(report))
         }
-        GateVerdict::Pass if has_judged_costs(report) => summary_of_costs(report).into(),
+        GateVerdict::Pass if has_judged_costs(report) => {
+            let is_open = |one: &Finding| one.verdict == FindingVerdict::Inconclusive && one.shift.is_none();
+            let reservation = if costs(report).any(is_open) { ", but not all could be judged" } else { "" };
+            format!("{}{reservation}", summary_of_costs(report))
+        }
         GateVerdict::BaselineMissing
             if has_judged_costs(report)
                 && names.is_empty()
@@ -71,6 +75,12 @@ fn describe_verdict(report: &GateReport) -> String {
                     .all(|one| one.verdict == FindingVerdict::Changed) =>
         {
             format!("{}, but the committed counts are out of date", summary_of_costs(report))
+        }
+        GateVerdict::BaselineMissing
+            if report.base.is_some()
+                && findings(report).any(|one| is_blocking(one) && one.verdict == FindingVerdict::Missing) =>
+        {
+            "a benchmark fails or is missing".into()
         }
         verdict => verdict.headline().into(),
     }
