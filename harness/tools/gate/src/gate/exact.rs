@@ -17,7 +17,6 @@ use super::counting::{
 use super::error::GateError;
 use super::options::BASE;
 use super::record::{BASELINE_COMMAND, has_no_counts, is_row_of};
-use super::source::SourceError;
 use super::tiers::{Gate, empty_report, not_run};
 use crate::policy::COST_SCENARIO;
 use crate::report::{Finding, FindingVerdict, Tier, TierReport, TierStatus, UNJUDGED_ROW, VerdictEffect};
@@ -66,10 +65,12 @@ impl Gate<'_> {
             return Ok(report);
         }
         let mut of_base = match self.count_both_sides(plans, workloads, progress) {
-            Err(GateError::Source(SourceError::Build { name, .. })) => {
+            Err(GateError::Source(error)) => {
+                let error = error.to_string();
+                let cause = error.lines().next().unwrap_or_default().trim_end_matches(':');
                 report.findings.push(Finding {
                     verdict: FindingVerdict::Inconclusive,
-                    reason: Some(format!("{name} does not build, so no count is judged as better or worse")),
+                    reason: Some(format!("{cause}, so no count is judged as better or worse")),
                     ..Finding::about(UNJUDGED_ROW, VerdictEffect::Warn)
                 });
                 return Ok(report);
