@@ -13,8 +13,7 @@ use consensus_bench_paired::workloads::Surveyed;
 use consensus_bench_paired::{BASE, ComparisonError, HEAD, on_all_cores};
 use consensus_bench_run::workloads::{PLAIN_SEED, WorkloadOutcome};
 
-use super::paired::judging::unfinished_finding;
-use super::tiers::empty_report;
+use super::tiers::{empty_report, unfinished_finding};
 use crate::policy::Policy;
 use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect};
 

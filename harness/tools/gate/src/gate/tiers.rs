@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use consensus_bench_compare::ExactValues;
 use consensus_bench_explore::Promise;
+use consensus_bench_paired::{ComparisonError, SideFailure};
 use consensus_bench_run::suite::Suite;
 use consensus_bench_store::Store;
 
@@ -307,6 +308,23 @@ pub(super) fn as_known(finding: Finding) -> Finding {
 /// Returns the report of a tier that ended early, with the findings that it had by then.
 pub(super) fn unfinished(report: TierReport, reason: impl Display) -> TierReport {
     TierReport { status: TierStatus::Failed { reason: reason.to_string(), of_baseline: false }, ..report }
+}
+
+/// Returns the finding for a comparison that did not finish. It blocks if the head caused the failure.
+pub(super) fn unfinished_finding(
+    tier: Tier,
+    row: &str,
+    failure: &ComparisonError,
+    policy: &Policy,
+) -> Finding {
+    let (verdict, effect) = match failure {
+        ComparisonError::Head(SideFailure::Unsafe, _) => (FindingVerdict::Unsafe, policy.safety.effect),
+        ComparisonError::Head(SideFailure::Failed, _) => {
+            (FindingVerdict::Missing, policy.ruling(tier, row, "").effect)
+        }
+        _ => (FindingVerdict::Inconclusive, VerdictEffect::Warn),
+    };
+    Finding { verdict, reason: Some(failure.to_string()), ..Finding::about(row, effect) }
 }
 
 pub(super) fn not_run(tier: Tier, reason: String, forbidden: bool) -> TierReport {

@@ -8,6 +8,7 @@ use consensus_bench_paired::{
 
 use super::rows::ProtocolSides;
 use crate::gate::options::{BASE, HEAD};
+use crate::gate::tiers::unfinished_finding;
 use crate::noise::Noise;
 use crate::policy::{Policy, sampling_plan};
 use crate::report::{Control, Finding, FindingVerdict, Tier, VerdictEffect};
@@ -167,23 +168,6 @@ fn paired_finding(policy: &Policy, row: &str, quantity: &BlockQuantity, judged: 
         owner: ruling.owner,
         ..Finding::about(row, ruling.effect)
     }
-}
-
-/// Returns the finding for a comparison that did not finish. It blocks if the head caused the failure.
-pub(in crate::gate) fn unfinished_finding(
-    tier: Tier,
-    row: &str,
-    failure: &ComparisonError,
-    policy: &Policy,
-) -> Finding {
-    let (verdict, effect) = match failure {
-        ComparisonError::Head(SideFailure::Unsafe, _) => (FindingVerdict::Unsafe, policy.safety.effect),
-        ComparisonError::Head(SideFailure::Failed, _) => {
-            (FindingVerdict::Missing, policy.ruling(tier, row, "").effect)
-        }
-        _ => (FindingVerdict::Inconclusive, VerdictEffect::Warn),
-    };
-    Finding { verdict, reason: Some(failure.to_string()), ..Finding::about(row, effect) }
 }
 
 #[cfg(test)]

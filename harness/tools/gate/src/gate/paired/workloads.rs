@@ -5,9 +5,9 @@ use consensus_bench_paired::workloads::{Surveyed, survey};
 use consensus_bench_paired::{BlockQuantity, PairedComparison};
 use consensus_bench_run::workloads::{Workload, WorkloadOutcome};
 
-use super::judging::unfinished_finding;
 use super::rows::{ProtocolSides, judged_quantities};
 use crate::gate::seeds::judge_workload_counts;
+use crate::gate::tiers::unfinished_finding;
 use crate::gate::workloads::describe_unsupported;
 use crate::report::{Finding, Tier, TierReport};
 
