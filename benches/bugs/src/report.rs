@@ -1,4 +1,4 @@
-//! What the studies read of the gate's JSON report, and the rule for when it catches a change.
+//! The parts of the gate's JSON report that the studies read, and the rule for when a change is caught.
 
 use std::path::Path;
 use std::{fmt, fs};
