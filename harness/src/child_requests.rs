@@ -96,8 +96,10 @@ fn handle_request(suite: &Suite) -> Result<String, AnswerError> {
         ChildRequest::Life(asked) => {
             serde_json::to_string(&run_life_here(suite.get(&asked.protocol)?, &asked)?)?
         }
-        ChildRequest::Flushes { protocol } => {
-            let job = job_of(suite.get(&protocol)?, &Plan::named("flushes"), Limits::default());
+        ChildRequest::Flushes { protocol, settings } => {
+            let mut protocol = suite.get(&protocol)?.clone();
+            protocol.settings = settings.unwrap_or(protocol.settings);
+            let job = job_of(&protocol, &Plan::named("flushes"), Limits::default());
             serde_json::to_string(&consensus_bench_run::run::isolated(&*job.protocol, || {
                 count_flushes(&job)
             })?)?
@@ -109,9 +111,9 @@ fn handle_request(suite: &Suite) -> Result<String, AnswerError> {
             let (protocol, workloads) = asked.resolve(suite)?;
             serde_json::to_string(&run_forked(&protocol, &workloads, &seeds)?)?
         }
-        ChildRequest::WorkloadProfile { asked, metric } => {
+        ChildRequest::WorkloadProfile { asked, metric, cpu_s } => {
             let (protocol, workloads) = asked.resolve(suite)?;
-            serde_json::to_string(&sample_workloads(&protocol, &workloads, &metric))?
+            serde_json::to_string(&sample_workloads(&protocol, &workloads, &metric, cpu_s))?
         }
         ChildRequest::Schedules(asked) => serde_json::to_string(&run_schedules(
             suite.get(&asked.protocol)?,

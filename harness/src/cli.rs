@@ -73,13 +73,13 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Subcommands {
-    /// Lists protocols and scenarios, or the settings of a protocol
+    /// Lists protocols, scenarios and benchmarks, or the settings of a protocol
     #[command(
         after_help = "Examples: cargo consensus-bench list raft-rs, cargo consensus-bench list --format json"
     )]
     List {
-        /// Shows the settings, cluster sizes and quorums of these protocols
-        #[arg(value_name = "PROTOCOL")]
+        /// Shows the settings, cluster sizes and quorums of these protocols, or describes these benchmarks
+        #[arg(value_name = "NAME")]
         protocols: Vec<String>,
         #[command(flatten)]
         source: Source,

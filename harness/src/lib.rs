@@ -18,6 +18,7 @@ pub mod bench;
 mod call;
 mod child_requests;
 pub mod cli;
+mod named_plans;
 mod released;
 #[doc(hidden)]
 pub mod session;

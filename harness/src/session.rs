@@ -15,7 +15,7 @@ use std::path::Path;
 use std::sync::OnceLock;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use consensus_bench_baseline::RuleOverrides;
+pub(crate) use baseline::{COMPARISON_PAGE, fails_by_variable};
 use consensus_bench_data::analysis::analysis_of;
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::files::write_results;
@@ -24,6 +24,7 @@ use consensus_bench_data::results::{Knob, Manifest, Outcome, SCHEMA_VERSION};
 use consensus_bench_data::row::{Build, Row, Run};
 use consensus_bench_data::{machine, topology};
 use consensus_bench_history::{History, Retention};
+use consensus_bench_judge::RuleOverrides;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::{Progress, ProgressLine, Verbosity};
 use consensus_bench_load::quantity::counted;
@@ -135,6 +136,8 @@ pub struct Session {
     fails_on_regression: bool,
     /// Whether the comparison with a baseline found anything worse.
     has_regressed: bool,
+    /// Whether the rows are measured only for baselines, and so get neither tables nor a summary.
+    hides_rows: bool,
     /// Whether a comparison without any verdict is a failure.
     needs_a_verdict: bool,
     /// The knobs to double. Every row is run again for each knob.
@@ -201,6 +204,7 @@ impl Session {
             details: false,
             fails_on_regression: false,
             has_regressed: false,
+            hides_rows: false,
             needs_a_verdict: false,
             knobs: Vec::new(),
             overview: None,
@@ -214,6 +218,15 @@ impl Session {
     /// Sets whether every table is printed at the end, instead of one short table for each scenario.
     pub(crate) fn with_details(self, details: bool) -> Session {
         Session { details, ..self }
+    }
+
+    /// Sets whether the rows are measured only for baselines.
+    pub(crate) fn with_hidden_rows(self, hides_rows: bool) -> Session {
+        Session { hides_rows, ..self }
+    }
+
+    fn shows_rows(&self) -> bool {
+        !self.hides_rows && !self.only_compares()
     }
 
     pub(crate) fn with_preferences(self, preferences: Preferences) -> Session {
@@ -377,7 +390,7 @@ impl Session {
             self.results.complete = !self.is_over();
             self.results.analysis = Some(analysis_of(self.rows()));
             self.write("results", &folder);
-            if self.details || !self.only_compares() {
+            if self.details || self.shows_rows() {
                 self.show(&folder);
             }
             self.compare_and_save();
@@ -388,7 +401,7 @@ impl Session {
         } else if self.only_compares() {
             self.compare_and_save();
         }
-        if !self.only_compares() {
+        if self.shows_rows() {
             self.print_summary(reported);
         }
         unless_interrupted(if has_failed() { self.exit_code.max(EXIT_TOOL) } else { self.exit_code })

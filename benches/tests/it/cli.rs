@@ -187,11 +187,6 @@ fn bad_input_gets_one_line_and_its_exit_code() {
         ("compare latest exact", 2, "name the committed counts first: `compare exact latest`"),
         ("compare exact latest", 5, "no run with readable results"),
         ("recommend", 2, "no run with readable results"),
-        (
-            "prove --protocol swim",
-            2,
-            "`swim` disseminates commands without responding to clients, so it has no CPU time per commit",
-        ),
         ("prove --protocol raft", 2, "no protocol `raft`"),
         ("recommend nowhere", 2, "`nowhere` is not a results file"),
         ("explain everything", 2, "no rule `everything`; available: allocation-heavy, avoidable-copies"),

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::files::{self, Document, FileError};
 use crate::inner::ToInner;
 use crate::metric::Variant;
+use crate::plan::Work;
 use crate::results::Class;
 use crate::row::Row;
 use crate::scenario::USUAL_SEED;
@@ -165,8 +166,10 @@ pub fn exact_metrics(row: &Row) -> BTreeMap<String, f64> {
 /// Returns the name of a result's row.
 pub fn row_of(row: &Row) -> String {
     let (scenario, protocol) = (&row.plan, &row.protocol);
+    // The seeds of a workload count from 0.
+    let usual = if scenario.work == Work::Path { 0 } else { USUAL_SEED };
     match scenario.seed {
-        USUAL_SEED => format!("{}/{protocol}", scenario.name),
+        seed if seed == usual => format!("{}/{protocol}", scenario.name),
         seed => format!("{}/{protocol}/seed={seed}", scenario.name),
     }
 }

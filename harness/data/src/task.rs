@@ -170,6 +170,7 @@ fn canonical_events(work: &Work) -> Value {
     match work {
         Work::Groups { counts } => json!({ "groups": counts }),
         Work::LongLife(span) => json!({ "long_life": span }),
+        Work::Path => json!("path"),
         Work::FixedWork(work) => json!({ "fixed_work": work }),
         Work::Events { load, faults, timeline } => {
             let written_out = |event: &Event| Event {

@@ -130,8 +130,8 @@ pub(crate) const COMMANDS: [Command; 9] = [
     },
     Command {
         name: "prove",
-        about: "Proves that a change makes one protocol faster and keeps it safe, or says why not: CPU time per \
-                commit, counts, conformance tests and 10,000 fault schedules. Commit the change first, or name a \
+        about: "Proves that a change makes one protocol faster and keeps it safe, or says why not: the CPU time of \
+                every benchmark, counts, conformance tests and 10,000 fault schedules. Commit the change first, or name a \
                 changed library. Its text can be attached to a pull request. Takes many minutes.",
         leading_arguments: &["prove", "--format", "markdown"],
         arguments: &[

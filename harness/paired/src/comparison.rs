@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use consensus_bench_data::plan::{Lifespan, Plan};
-use consensus_bench_data::scenario::{StorageConfig, TimingConfig, TransportKind};
 use consensus_bench_load::load_kind::LoadKind;
 
 use crate::judge::Rules;
@@ -30,13 +29,12 @@ const SERVER_START_TIME: Duration = Duration::from_secs(3);
 const SERVER_BLOCK_MS: f64 = 1_500.0;
 const SERVER_CONFIRM_PAIRS: usize = 12;
 const SERVER_TOLERANCE: f64 = 0.1;
-/// CPU time gets up to this multiple of the usual fresh pairs. Its blocks are short, and more of them compensate for a
-/// busy machine.
-const MAX_CPU_PAIRS_FACTOR: usize = 10;
-/// The most screenings of a comparison that is neither clear nor a suspect. The second limit applies if its CPU time is
-/// undecided.
-const MAX_SCREENINGS: usize = 3;
-const MAX_CPU_SCREENINGS: usize = 7;
+/// A suspect whose estimate exceeds its tolerance gets up to this multiple of the usual fresh pairs.
+const MORE_PAIRS_FACTOR: usize = 3;
+/// The most screenings of a comparison that is neither clear nor a suspect.
+const SCREENINGS: usize = 2;
+/// The share of a block's length that is enough for the median of a single client.
+const SINGLE_CLIENT_SHARE: f64 = 0.25;
 /// A time limit leaves room for this multiple of the first screening.
 const MIN_LIMIT_FACTOR: u32 = 4;
 /// The approximate duration of a life, in seconds.
@@ -122,22 +120,6 @@ impl PairedComparison {
     }
 }
 
-/// The number of clients that keep a cluster as busy as its highest rate does.
-pub const SATURATING_CLIENTS: usize = 256;
-
-/// Returns two variants of a cluster, one with only sockets and one with only a log. Measured together, each cost would
-/// mask changes of the other.
-pub fn tcp_and_log_variants(cluster: &Plan) -> [Plan; 2] {
-    let mut over_tcp = Plan { storage: StorageConfig::Memory, ..cluster.clone() };
-    over_tcp.network.kind = TransportKind::Tcp;
-    [over_tcp, Plan { storage: StorageConfig::Wal, network: Default::default(), ..cluster.clone() }]
-}
-
-/// Short timers for gossip. An overlay forms in ten heartbeats, which would otherwise be most of a block's time.
-/// Without a fault, the timers hardly matter.
-pub const GOSSIP_TIMING: TimingConfig =
-    TimingConfig { heartbeat_ms: 10.0, election_min_ms: 300.0, election_max_ms: 600.0 };
-
 /// The numbers that a user's policy sets for all comparisons.
 #[derive(Clone, Copy, Debug)]
 pub struct SamplingPolicy {
@@ -168,6 +150,8 @@ pub struct SamplingPlan {
     pub(super) until: Option<Instant>,
     /// Whether any of the protocols is an external server.
     pub(super) has_servers: bool,
+    /// The number of quantities that share the significance level.
+    pub(super) quantities: usize,
 }
 
 impl SamplingPlan {
@@ -180,6 +164,7 @@ impl SamplingPlan {
             rescreen_budget: Duration::MAX,
             until: None,
             has_servers: false,
+            quantities: 1,
         }
     }
 
@@ -208,14 +193,13 @@ impl SamplingPlan {
     }
 
     /// Returns the most fresh pairs that a suspect gets.
-    pub(super) fn max_fresh_pairs(&self, is_cpu: bool) -> usize {
-        self.policy.confirm_pairs * if is_cpu && !self.has_servers { MAX_CPU_PAIRS_FACTOR } else { 1 }
+    pub(super) fn max_fresh_pairs(&self, looks_changed: bool) -> usize {
+        self.policy.confirm_pairs * if looks_changed { MORE_PAIRS_FACTOR } else { 1 }
     }
 
     /// Returns the most pairs with which a comparison is screened.
-    pub(super) fn max_screen_pairs(&self, is_cpu: bool) -> usize {
-        let screenings = if is_cpu && !self.has_servers { MAX_CPU_SCREENINGS } else { MAX_SCREENINGS };
-        screenings * self.policy.screen_pairs
+    pub(super) fn max_screen_pairs(&self) -> usize {
+        SCREENINGS * self.policy.screen_pairs
     }
 
     /// Widens the tolerances of the comparisons of servers, and adapts the plan if there are any. `is_server` is called
@@ -276,6 +260,11 @@ impl SamplingPlan {
         match spec.load {
             ComparisonLoad::Timed(LoadKind::Open { rate_per_s }) => {
                 usual.max(if has_p99 { MIN_P99_REQUESTS } else { MIN_REQUESTS } / rate_per_s)
+            }
+            ComparisonLoad::Timed(_)
+                if spec.quantities.iter().all(|one| one.metric == BlockQuantity::P50.metric) =>
+            {
+                SINGLE_CLIENT_SHARE * usual
             }
             ComparisonLoad::Timed(LoadKind::Closed { .. }) | ComparisonLoad::Saturated(_) => usual,
             ComparisonLoad::Life(_) => LIFE_S / self.policy.screen_pairs as f64,

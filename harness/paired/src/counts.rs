@@ -127,7 +127,7 @@ pub struct CountComparison<'a> {
     pub run: &'a RunSeeds<'a>,
 }
 
-/// A count that has changed, or whose difference could be neither confirmed nor cleared.
+/// The verdict on a count.
 #[derive(Clone, Debug, PartialEq)]
 pub struct JudgedCount {
     /// The name of the metric.
@@ -172,6 +172,9 @@ impl CountComparison<'_> {
             });
             found.extend(large);
         }
+        if ended.is_ok() {
+            found.extend(self.others_as_passed(&found, &Runs::default()));
+        }
         (found, ended.err())
     }
 
@@ -211,7 +214,21 @@ impl CountComparison<'_> {
                 }
             }
         }
+        fresh.0.extend(screened.0);
+        found.extend(self.others_as_passed(found, &fresh));
         Ok(())
+    }
+
+    /// Returns the counts that have no verdict in `found`, with their means in `runs` or else their plain values.
+    fn others_as_passed(&self, found: &[JudgedCount], runs: &Runs) -> Vec<JudgedCount> {
+        let others = self.rules.iter().filter(|(metric, _)| found.iter().all(|one| one.metric != **metric));
+        others
+            .map(|(metric, rule)| match runs.difference(metric) {
+                Some(difference) => difference.confirmed(metric, rule),
+                None => self.undecided(metric, ""),
+            })
+            .map(|count| JudgedCount { verdict: FindingVerdict::Passed, reason: None, ..count })
+            .collect()
     }
 
     /// Returns the suspects, each with the sign of its difference. Adds the metrics that the head has lost to `found`.

@@ -14,7 +14,7 @@ use crate::comparison::{BASE, COPY, HEAD, SamplingPlan};
 use crate::error::ComparisonError;
 use crate::judge::{
     DecidingStage, FindingVerdict, Judgement, MIN_PAIRS, Rules, Shift, is_change, shift_of, suggests_change,
-    suspicious, worsening,
+    worsening,
 };
 use crate::quantity::BlockQuantity;
 use crate::row_block::Readings;
@@ -24,8 +24,8 @@ use crate::verdicts::{BenchmarkPairs, has_low_run_delay, judge_all};
 const MIN_PAIRS_TO_CLEAR: usize = 8;
 /// With fewer fresh pairs, even a change in every one of them may not be significant after the correction.
 const MIN_PAIRS_TO_CONFIRM: usize = 14;
-/// Fresh rounds stop once a change would be significant among this many quantities. With so strict a bound, testing
-/// after every round adds little to the chance of a false alarm (Haybittle and Peto).
+/// Fresh rounds stop once a change would be significant among all quantities, or among this many if that is more.
+/// With so strict a bound, testing after every round adds little to the chance of a false alarm (Haybittle and Peto).
 const EARLY_STOP_FACTOR: f64 = 50.0;
 /// The same for a long life, which has only three quantities and takes seconds.
 const EARLY_STOP_FACTOR_OF_LIVES: f64 = 5.0;
@@ -69,6 +69,7 @@ pub fn replay(
     series: Vec<Vec<RoundReadings>>,
     plan: &SamplingPlan,
 ) -> Vec<PairedResult> {
+    let plan = &SamplingPlan { quantities: quantities.len() * series.len(), ..plan.clone() };
     let replayed = |recorded: Vec<RoundReadings>| {
         let mut rounds = MeasuredRounds::new(quantities.into());
         for mut round in recorded {
@@ -158,9 +159,9 @@ impl MeasuredRounds {
                 let factor =
                     match BlockQuantity::LIFE_QUANTITIES.iter().any(|of| of.metric == quantity.metric) {
                         true => EARLY_STOP_FACTOR_OF_LIVES,
-                        false => EARLY_STOP_FACTOR,
+                        false => EARLY_STOP_FACTOR.max(plan.quantities as f64),
                     };
-                count < plan.max_fresh_pairs(is_cpu(quantity))
+                count < plan.max_fresh_pairs(looks_changed(quantity, &shift))
                     && is_unsure(&shift, &plan.rules(quantity), factor)
             };
             let goes_on = count < MIN_PAIRS_TO_CLEAR || self.shifts(plan).into_iter().any(is_open);
@@ -171,18 +172,20 @@ impl MeasuredRounds {
             return Some(DecidingStage::Screened);
         }
         let mut doubts = self.shifts(plan);
-        doubts.retain(|(quantity, shift)| suspicious(shift, &plan.rules(quantity)));
-        // CPU time that still exceeds its tolerance after the second series is a suspect, however noisy it is.
+        doubts.retain(|(quantity, shift)| may_matter(shift, &plan.rules(quantity)));
         let is_suspect = |(quantity, shift): &(&BlockQuantity, Shift)| {
-            let stays_beyond = count > plan.policy.screen_pairs && shift.relative > quantity.tolerance;
-            suggests_change(shift, &plan.rules(quantity)) || is_cpu(quantity) && stays_beyond
+            let worse = worsening(shift, quantity.better);
+            let is_obvious = worse.lower > quantity.tolerance || worse.upper < -quantity.tolerance;
+            // An estimate that is still beyond the tolerance after the second series is a suspect, however noisy it is.
+            let stays_beyond = count > plan.policy.screen_pairs && worse.estimate > quantity.tolerance;
+            is_obvious || ends_series && (stays_beyond || suggests_change(shift, &plan.rules(quantity)))
         };
-        if ends_series && doubts.iter().any(is_suspect) {
+        if doubts.iter().any(is_suspect) {
             self.confirmed = Some(Vec::new());
             return Some(DecidingStage::Confirmed);
         }
         let is_open = |(quantity, _): &(&BlockQuantity, Shift)| {
-            !ends_series || (has_time || is_cpu(quantity)) && count < plan.max_screen_pairs(is_cpu(quantity))
+            !ends_series || (has_time || is_cpu(quantity)) && count < plan.max_screen_pairs()
         };
         doubts.iter().any(is_open).then_some(DecidingStage::Screened)
     }
@@ -254,6 +257,19 @@ impl MeasuredRounds {
             ..PairedResult::default()
         }
     }
+}
+
+/// Returns whether the interval leaves room for a loss beyond the tolerance, or suggests such a gain.
+fn may_matter(shift: &Shift, rules: &Rules) -> bool {
+    let worse = worsening(shift, rules.better);
+    worse.upper > rules.tolerance
+        || worse.estimate < -rules.tolerance
+        || worse.lower < -rules.tolerance && suggests_change(shift, rules)
+}
+
+/// Returns whether the estimate is beyond the tolerance, in either direction.
+fn looks_changed(quantity: &BlockQuantity, shift: &Shift) -> bool {
+    worsening(shift, quantity.better).estimate.abs() > quantity.tolerance
 }
 
 /// Returns whether a suspect's shift needs another round. A regression must exceed its tolerance by half the distance

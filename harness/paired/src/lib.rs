@@ -31,8 +31,7 @@ pub mod workloads;
 
 pub use block::{BLOCK_SCENARIO, BLOCK_VERSION, Block, BlockSpec, PAIRED_METRICS, measure_block};
 pub use comparison::{
-    BASE, COPY, ComparisonLoad, GOSSIP_TIMING, HEAD, PairedComparison, SATURATING_CLIENTS, SamplingPlan,
-    SamplingPolicy, SideSetup, tcp_and_log_variants,
+    BASE, COPY, ComparisonLoad, HEAD, PairedComparison, SamplingPlan, SamplingPolicy, SideSetup,
 };
 pub use consensus_bench_load::load::burn_ns;
 pub use consensus_bench_stats::order;

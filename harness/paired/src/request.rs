@@ -28,7 +28,7 @@ pub enum ChildRequest {
     Life(Box<LifeRequest>),
     /// Counts a protocol's sequential flushes, and returns an optional number. Earlier versions refuse this.
     #[allow(missing_docs)]
-    Flushes { protocol: String },
+    Flushes { protocol: String, settings: Option<BTreeMap<String, f64>> },
     /// Runs commits in virtual time under a counting tool, and returns
     /// [`CountedCommits`](consensus_bench_run::run::CountedCommits).
     Count(CountRequest),
@@ -43,7 +43,7 @@ pub enum ChildRequest {
     Forked { asked: Box<WorkloadsRequest>, seeds: Vec<u64> },
     /// Profiles a metric of a workload by function. Earlier versions refuse this.
     #[allow(missing_docs)]
-    WorkloadProfile { asked: Box<WorkloadsRequest>, metric: String },
+    WorkloadProfile { asked: Box<WorkloadsRequest>, metric: String, cpu_s: Option<f64> },
     /// Runs plain fault schedules, and returns their findings.
     Schedules(Schedules),
     /// Runs varied schedules. Earlier versions refuse this.

@@ -87,6 +87,8 @@ fn run_until_decided(
     plan: &SamplingPlan,
     progress: &impl Fn(&str),
 ) -> Vec<PairedResult> {
+    let quantities = comparisons.iter().map(|spec| spec.quantities.len()).sum();
+    let plan = &SamplingPlan { quantities, ..plan.clone() };
     // Screening is repeated only in the first half of the time, so that a late suspect still gets its fresh rounds.
     let (started, for_screening) = (Instant::now(), plan.first_half());
     let advance = |one: &mut Running<'_>, number: u64, core: Option<usize>, progress: &dyn Fn(&str)| {

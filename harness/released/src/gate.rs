@@ -8,7 +8,7 @@ use consensus_bench_compare::JudgedComparison;
 use consensus_bench_data::exact_values::ExactValues;
 use consensus_bench_data::scenario::ScenarioError;
 use consensus_bench_gate::gate::policy::{
-    ExactPolicy, PairedPolicy, Policy, PolicyError, with_former_scenarios,
+    ExactPolicy, PairedPolicy, Policy, PolicyError, with_former_scenarios, workspace_policy,
 };
 use consensus_bench_gate::gate::report::{Finding, GateReport};
 use consensus_bench_gate::gate::{
@@ -204,14 +204,24 @@ pub fn compare_side_by_side(
     let sides = [(&of_base, base), (&of_head, head)]
         .map(|(recorded, side)| RecordedSide { recorded, reference: side.reference });
     let Rematch { store, known, budget, planted } = *options;
-    let options =
-        RerunOptions { store: &store.into(), known, budget, planted, overrides: Default::default() };
-    Ok(baseline::answer(sides, &[], &options, say, progress)?.judged)
+    let store = &store.into();
+    let (policy, path) = workspace_policy(store, None)?;
+    let options = RerunOptions {
+        store,
+        policy: &policy,
+        protocols: &[],
+        known,
+        budget,
+        planted,
+        overrides: Default::default(),
+    };
+    let outcome = baseline::compare_recorded(sides, &Default::default(), &options, say, progress);
+    Ok(outcome.map_err(|error| PolicyError::NotUnderstood { path, reason: error.to_string() })?.judged)
 }
 
 /// Returns the reason why a comparison cannot judge a scenario, with the remedy, or `None` if it can. Virtual time is
 /// compared exactly. In real time both programs run again in short blocks of load on one cluster, which cannot
 /// represent other kinds of work.
 pub fn why_not_judged(scenario: &Scenario) -> Option<&'static str> {
-    baseline::why_not_judged(&scenario.into())
+    consensus_bench_judge::why_not_judged(&scenario.into())
 }

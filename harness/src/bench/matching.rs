@@ -3,13 +3,16 @@
 //! A bench target cannot know whether cargo will run another target after it. The first target without a match of its
 //! own therefore searches all scenarios, runs those that match, and fails if none does.
 
+use consensus_bench_data::text::did_you_mean;
+use consensus_bench_judge::benchmark::{COMMIT, split_row};
 use consensus_bench_run::suite::Suite;
 use consensus_bench_store::Store;
 
 use super::args::BenchArgs;
 use super::environment::configured_plans;
-use super::target_scenario::{ClosedLoopMode, SetupError, TargetScenario};
+use super::target_scenario::{ClosedLoopMode, SetupError, TargetScenario, selects_whole};
 use crate::call::Call;
+use crate::named_plans::plans_beside;
 
 /// The reason why a target runs nothing.
 pub(super) enum Unmatched {
@@ -33,11 +36,13 @@ pub(super) fn match_filter(
         (true, Some(_)) => Err(Unmatched::AlreadyRun),
         (true, None) => {
             let names = Vec::from_iter(suite.all().iter().map(|protocol| protocol.name.as_str()));
+            let all = all_scenarios(suite, args).unwrap_or_default();
+            let benchmarks: Vec<&str> = all.iter().map(|one| one.plan.name.as_str()).collect();
             Err(Unmatched::NoBenchmark(match args.profile {
                 true => format!(
-                    "`--profile-time` samples only closed loops, and none matches `{pattern}`; try `--bench commit`, or `cargo consensus-bench profile`"
+                    "`--profile-time` samples only closed loops and paths, and none matches `{pattern}`; try `--bench commit`, or `cargo consensus-bench profile`"
                 ),
-                false => describe_no_match(pattern, &names),
+                false => describe_no_match(pattern, &benchmarks, &names),
             }))
         }
         (false, earlier) => {
@@ -65,15 +70,23 @@ fn select_scenarios(
     if !own.is_empty() || earlier.is_some() {
         return (own, Vec::new());
     }
-    let others = Vec::from_iter(all_scenarios(suite).unwrap_or_default().into_iter().filter(is_open));
+    let others = Vec::from_iter(all_scenarios(suite, args).unwrap_or_default().into_iter().filter(is_open));
     let ids = others.iter().flat_map(|scenario| scenario.matching_ids(args)).collect();
     (others, ids)
 }
 
-/// Returns the closed loops of `commit` and every scenario, as their own targets run them.
-pub(super) fn all_scenarios(suite: &Suite) -> Result<Vec<TargetScenario>, SetupError> {
-    let plans = configured_plans()?.all.into_iter();
-    let scenarios = plans.filter_map(|plan| TargetScenario::new(plan, suite, ClosedLoopMode::Scenario).ok());
+/// Returns the closed loops of `commit` and every scenario, as their own targets run them. The other benchmarks follow
+/// in a list, and where the filter names them.
+pub(super) fn all_scenarios(suite: &Suite, args: &BenchArgs) -> Result<Vec<TargetScenario>, SetupError> {
+    let file = configured_plans()?;
+    let in_part = suite.all().iter().filter(|one| args.list || !selects_whole(one, args));
+    let in_part: Vec<String> = in_part.map(|one| one.name.clone()).collect();
+    let others = if in_part.is_empty() { Vec::new() } else { plans_beside(&file) };
+    let in_part = suite.select(&in_part)?;
+    let others = others.into_iter().filter(|plan| plan.name != COMMIT).map(|plan| (plan, &in_part));
+    let plans = file.all.into_iter().map(|plan| (plan, suite)).chain(others);
+    let scenarios =
+        plans.filter_map(|(plan, suite)| TargetScenario::new(plan, suite, ClosedLoopMode::Scenario).ok());
     Ok([TargetScenario::commit(suite)?].into_iter().chain(scenarios).collect())
 }
 
@@ -84,14 +97,20 @@ pub(super) fn required_filter(args: &BenchArgs) -> Option<&str> {
     pattern.filter(|pattern| !pattern.is_empty() && !args.list)
 }
 
-fn describe_no_match(pattern: &str, protocols: &[&str]) -> String {
-    let letters = |name: &str| -> String {
-        name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
-    };
-    let meant = protocols.iter().find(|name| letters(name) == letters(pattern) && **name != pattern);
-    let hint = match meant {
-        Some(name) => format!("did you mean `{name}`?"),
-        None => {
+fn describe_no_match(pattern: &str, benchmarks: &[&str], protocols: &[&str]) -> String {
+    let known = [benchmarks, protocols].concat();
+    let typed = pattern.trim_matches(['^', '$']);
+    let mut unknown = typed.split('/').filter(|part| !known.contains(part));
+    let hint = match (unknown.find_map(|part| did_you_mean(part, known.iter().copied())), split_row(typed)) {
+        (Some(question), _) => question,
+        (_, (benchmark, Some(protocol)))
+            if typed == format!("{benchmark}/{protocol}")
+                && benchmarks.contains(&benchmark)
+                && protocols.contains(&protocol) =>
+        {
+            format!("{protocol} has no `{benchmark}`;")
+        }
+        _ => {
             format!("names have the form SCENARIO/PROTOCOL/…, with the protocols {}:", protocols.join(", "))
         }
     };
@@ -104,7 +123,10 @@ mod tests {
 
     #[test]
     fn mistyped_filter_gets_a_suggestion() {
-        let describe_no_match = |pattern| describe_no_match(pattern, &["openraft", "raft-rs"]);
+        let describe_no_match =
+            |pattern| describe_no_match(pattern, &["snapshot", "attack"], &["openraft", "raft-rs"]);
+        assert!(describe_no_match("^snapshots/raft-rs").contains("did you mean `snapshot`?"));
+        assert!(describe_no_match("attack/raft-rs").contains("raft-rs has no `attack`"));
         assert_eq!(
             describe_no_match("raft_rs"),
             "no benchmark matches `raft_rs`, so nothing ran; did you mean `raft-rs`? `-- --list` lists all benchmarks"

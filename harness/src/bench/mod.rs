@@ -25,11 +25,13 @@ pub use args::BenchArgs;
 pub use closed::{criterion, with_criterion};
 use consensus_bench_command::chosen_plans;
 use consensus_bench_data::plan::Plan;
+use consensus_bench_judge::benchmark::{self, PATHS_NAME};
 use consensus_bench_process::exit::with_final_code;
 use consensus_bench_process::output::note;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_run::workloads::{CodePath, PATHS};
 use criterion::BenchmarkGroup;
 use criterion::measurement::WallTime;
 pub use environment::{FILE_VARIABLE, PRESET_VARIABLE, PROFILE_VARIABLE, PROTOCOLS_VARIABLE};
@@ -37,7 +39,7 @@ use environment::{chosen_protocols, configured_plans};
 pub use overhead::{Bare, Commit, overhead};
 pub use profiler::PprofProfiler;
 use target::{BenchTarget, usage_error};
-use target_scenario::{ClosedLoopMode, SetupError, TargetScenario, commit_scenario};
+use target_scenario::{ClosedLoopMode, SetupError, TargetScenario};
 
 /// Runs the overview of these protocols: the main scenarios in a short form, then one summary with measured advice.
 ///
@@ -70,8 +72,7 @@ pub fn commit_closed_loop(
     protocol: &Registration,
     clients: usize,
 ) -> Result<(), String> {
-    let scenario = commit_scenario().map_err(|error| error.to_string())?;
-    let scenario = Plan { name: name.into(), ..scenario };
+    let scenario = Plan { name: name.into(), ..benchmark::commit() };
     closed::closed_loop(group, args, &job_of(protocol, &scenario, Limits::default()), clients, true).map(drop)
 }
 
@@ -105,9 +106,14 @@ pub fn reads(percent: f64, suite: &Suite) -> ExitCode {
 /// Runs the target `paths`, in which Criterion times each workload of these protocols, unless a filter or
 /// [`PROTOCOLS_VARIABLE`] selects others. An empty list means all protocols.
 pub fn paths_of(protocols: &[&str], suite: &Suite) -> ExitCode {
-    let selected = || select_protocols("paths", protocols, suite);
-    let measure = || selected().map_or_else(|error| usage_error(&error), |suite| paths::run(&suite));
-    take_over(suite).unwrap_or_else(|| with_final_code(measure))
+    run(suite, || {
+        let selected = select_protocols(PATHS_NAME, protocols, suite)?;
+        let plans = PATHS.iter().map(CodePath::plan).collect();
+        Ok(BenchTarget::new(
+            PATHS_NAME,
+            TargetScenario::from_plans(plans, &selected, ClosedLoopMode::Scenario)?,
+        ))
+    })
 }
 
 /// Runs every scenario of the preset for every protocol, without Criterion.

@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime};
 
 use consensus_bench_data::machine::file_system::log_folder;
 use consensus_bench_data::plan::Plan;
+use consensus_bench_judge::benchmark::commit;
 use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, with_final_code};
 use consensus_bench_process::output::say;
 use consensus_bench_run::job::Job;
@@ -28,8 +29,7 @@ use super::closed::{
     run_captured, shows_output, time_rounds,
 };
 use super::samples::{SampleStore, TimeEstimate};
-use super::target::{report_error, usage_error};
-use super::target_scenario::commit_scenario;
+use super::target::report_error;
 use super::times::{LoopTiming, format_timing};
 
 /// The number of blocks that Criterion requests for each side, and their total duration. Blocks are short enough that
@@ -63,12 +63,12 @@ fn measure_overhead(suite: &Suite, clients: usize, bare: &[Bare]) -> u8 {
         criterion.sample_size(BLOCKS).measurement_time(MEASUREMENT_TIME).warm_up_time(WARM_UP_TIME)
     });
     let (args, criterion_flags) = (BenchArgs::from_env(), CriterionFlags::from_env());
-    let scenario = match commit_scenario() {
-        Ok(scenario) => Plan { name: GROUP.into(), ..scenario },
-        Err(error) => return usage_error(&error),
-    };
+    let scenario = Plan { name: GROUP.into(), ..commit() };
     let samples = SampleStore::new(&args, &criterion_flags);
-    if let Some(missing) = samples.missing_baseline_error(&args, GROUP) {
+    let mut needed = args.baseline.iter().filter(|_| !args.lenient).chain(&criterion_flags.load_baseline);
+    if let Some(name) = needed.find(|name| !samples.has_baseline(GROUP, name)) {
+        let missing =
+            format!("Criterion has no baseline `{name}` for `{GROUP}`; `--save-baseline` saves one");
         return report_error(&missing, EXIT_BASELINE);
     }
     let shows_output = shows_output(&args, &criterion_flags);

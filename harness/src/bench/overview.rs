@@ -1,6 +1,7 @@
 //! The overview, which answers the main questions for one protocol of each family. It omits measurements that another
 //! scenario or the gate's exact tier already covers.
 
+use consensus_bench_judge::benchmark::commit;
 use consensus_bench_process::caller::variable;
 use consensus_bench_run::settle::shorten::for_overview;
 use consensus_bench_run::suite::Suite;
@@ -10,7 +11,7 @@ use super::args::BenchArgs;
 use super::environment::{FILE_VARIABLE, chosen_protocols, configured_plans, has_quick_loads};
 use super::matching::all_scenarios;
 use super::target::{BenchTarget, OVERVIEW};
-use super::target_scenario::{ClosedLoopMode, SetupError, TargetScenario, commit_scenario};
+use super::target_scenario::{ClosedLoopMode, SetupError, TargetScenario, selects_whole};
 
 /// The client counts that Criterion times. Fixed work measures more clients.
 const COMMIT_CLIENTS: [usize; 2] = [1, 64];
@@ -24,18 +25,18 @@ const SUMMARISED_SCENARIOS: [&str; 5] =
 /// scenarios.
 pub(super) fn target(usual: &[&str], suite: &Suite, args: &BenchArgs) -> Result<BenchTarget, SetupError> {
     let suite = suite.select(&chosen_protocols(usual, args))?;
-    if args.list || variable(FILE_VARIABLE).is_some() {
-        return Ok(BenchTarget::new(OVERVIEW, all_scenarios(&suite)?));
-    }
-    let Some(named) = named_protocols(&scenarios(&suite)?, &suite, args) else {
-        return Ok(BenchTarget::new(OVERVIEW, all_scenarios(&suite)?));
+    let all = all_scenarios(&suite, args)?;
+    let Some(named) =
+        named_protocols(&all, &suite, args).filter(|_| !args.list && variable(FILE_VARIABLE).is_none())
+    else {
+        return Ok(BenchTarget::new(OVERVIEW, all));
     };
     let scenarios = scenarios(&suite.select(&named)?)?;
     Ok(BenchTarget { summarised: Some(&SUMMARISED_SCENARIOS), ..BenchTarget::new(OVERVIEW, scenarios) })
 }
 
 fn scenarios(suite: &Suite) -> Result<Vec<TargetScenario>, SetupError> {
-    let commit = TargetScenario::new(commit_scenario()?, suite, ClosedLoopMode::CommitOnly(&COMMIT_CLIENTS))?;
+    let commit = TargetScenario::new(commit(), suite, ClosedLoopMode::Commit(&COMMIT_CLIENTS))?;
     let (file, mut scenarios) = (configured_plans()?, vec![commit]);
     for name in SCENARIOS_WITH_TABLES.iter().chain(&SUMMARISED_SCENARIOS) {
         let plan = if has_quick_loads() { for_overview(file.take(name)?) } else { file.take(name)? };
@@ -64,17 +65,13 @@ fn applies(scenario: &str, family: Family) -> bool {
 /// Returns the protocols that the filter selects, or `None` if it selects no benchmark or only some of a protocol's
 /// benchmarks.
 fn named_protocols(scenarios: &[TargetScenario], suite: &Suite, args: &BenchArgs) -> Option<Vec<String>> {
-    let mut named = Vec::new();
-    for protocol in suite.all() {
-        let ids =
-            Vec::from_iter(scenarios.iter().flat_map(|scenario| scenario.benchmark_ids(protocol, args)));
-        match ids.iter().filter(|id| args.wants(id)).count() {
-            0 => {}
-            wanted if wanted == ids.len() => named.push(protocol.name.clone()),
-            _ => return None,
-        }
-    }
-    (!named.is_empty()).then_some(named)
+    let (named, others): (Vec<_>, Vec<_>) =
+        suite.all().iter().partition(|protocol| selects_whole(protocol, args));
+    let is_wanted = |protocol| {
+        scenarios.iter().any(|one| one.wants_row(protocol, args) || !one.timed_ids(protocol, args).is_empty())
+    };
+    (!named.is_empty() && !others.into_iter().any(is_wanted))
+        .then(|| named.iter().map(|one| one.name.clone()).collect())
 }
 
 #[cfg(test)]

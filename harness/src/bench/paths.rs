@@ -1,70 +1,69 @@
 //! The workloads as Criterion's benchmarks, named `workload/protocol`.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
-use consensus_bench_command::store;
-use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, print_violations};
-use consensus_bench_process::output::note;
-use consensus_bench_process::printed;
+use consensus_bench_load::quantity::in_unit;
+use consensus_bench_process::exit::{EXIT_UNSAFE, print_violations};
+use consensus_bench_process::output::{note, say};
 use consensus_bench_run::resources::keep_free_pages;
-use consensus_bench_run::suite::{Registration, Suite};
-use consensus_bench_run::workloads::{PATHS, Workload, WorkloadOutcome};
+use consensus_bench_run::suite::Registration;
+use consensus_bench_run::workloads::{Workload, WorkloadOutcome};
 use criterion::measurement::WallTime;
-use criterion::{BenchmarkGroup, SamplingMode};
+use criterion::{BenchmarkFilter, BenchmarkGroup, SamplingMode};
 
-use super::args::BenchArgs;
 use super::aside::OutputCapture;
-use super::closed::{criterion, run_captured};
-use super::matching::required_filter;
-use super::target::report_error;
+use super::closed::{ClosedLoops, criterion, is_measuring, run_captured};
+use super::target_scenario::TargetScenario;
+use crate::session::Session;
 
-/// Times the workloads that match the filter, and returns the exit code. The time is the cluster's CPU time.
-pub(super) fn run(suite: &Suite) -> u8 {
-    let (args, mut code, mut has_matched) = (BenchArgs::from_env(), EXIT_OK, false);
-    keep_free_pages();
-    let mut criterion = criterion();
-    printed::divert(|| store().home);
-    for workload in Workload::paths() {
+impl ClosedLoops<'_> {
+    /// Times the scenario's path, if it is one, for the protocols that match the filter. The time is the cluster's CPU
+    /// time.
+    pub(super) fn run_path(&mut self, session: &mut Session, scenario: &TargetScenario) {
+        let Some(workload) = scenario.timed_path().map(Workload::Path) else { return };
+        keep_free_pages();
+        // Criterion's filter does not know the name that stands for all paths.
+        let mut criterion =
+            self.samples.configure(criterion()).with_benchmark_filter(BenchmarkFilter::AcceptAll);
         let mut group = criterion.benchmark_group(workload.name());
         group.sampling_mode(SamplingMode::Flat);
-        for protocol in suite.all().iter().filter(|one| args.wants(&workload.row(&one.name))) {
-            let row = workload.row(&protocol.name);
+        for protocol in scenario.suite.all() {
+            let Some(row) = scenario.timed_ids(protocol, self.args).pop().filter(|_| !session.is_over())
+            else {
+                continue;
+            };
+            let started = SystemTime::now();
             // Criterion has no way for a benchmark to fail, so a first run decides whether there is one.
             match workload.measure(protocol) {
-                WorkloadOutcome::Unsupported if args.list => continue,
-                WorkloadOutcome::Unsupported => {
-                    note!("{row}: the protocol has no such path");
-                    continue;
-                }
+                WorkloadOutcome::Unsupported if self.args.list => {}
+                WorkloadOutcome::Unsupported => note!("{row}: the protocol has no such path"),
                 WorkloadOutcome::Measured(_) if time(&mut group, &workload, protocol) => {}
-                WorkloadOutcome::Measured(_) => code = code.max(EXIT_BASELINE),
-                WorkloadOutcome::Failed(reason) => {
-                    code = code.max(report_error(&format!("{row}: {reason}"), EXIT_TOOL))
+                WorkloadOutcome::Measured(_) => {
+                    session.failed(&row, "Criterion could not time it; the reason is above")
                 }
+                WorkloadOutcome::Failed(reason) => session.failed(&row, &reason),
                 WorkloadOutcome::Unsafe(violations) => {
                     print_violations(&row, &[violations]);
-                    code = EXIT_UNSAFE;
+                    session.set_exit_code(EXIT_UNSAFE);
                 }
             }
-            has_matched = true;
+            let id = [workload.name(), &protocol.name, ""];
+            if is_measuring(self.args) && self.samples.measured_time(id, started).is_some() {
+                self.measured.push(id.map(String::from));
+                for name in self.samples.shown_baseline.iter().filter(|_| !self.criterion_flags.has_format) {
+                    let stored = self.samples.stored_time(id, name).map(|time| in_unit(time.ns, "ns"));
+                    stored
+                        .iter()
+                        .for_each(|time| say!("{row}: `{name}` stored {time}, which gets no verdict"));
+                }
+            }
         }
         run_captured(true, || group.finish());
     }
-    run_captured(true, || criterion.final_summary());
-    match required_filter(&args).filter(|_| !has_matched) {
-        Some(pattern) => {
-            let names = Vec::from_iter(PATHS.iter().map(|path| path.name)).join(", ");
-            let why = format!(
-                "nothing ran for `{pattern}`; names have the form WORKLOAD/PROTOCOL, with the workloads {names}"
-            );
-            report_error(&why, EXIT_BASELINE)
-        }
-        None => code,
-    }
 }
 
-/// Lets Criterion time a workload. Returns `false` if Criterion panicked, as it does for a missing baseline.
+/// Lets Criterion time a workload. Returns `false` if Criterion or the workload panicked.
 fn time(group: &mut BenchmarkGroup<'_, WallTime>, workload: &Workload, protocol: &Registration) -> bool {
     let cpu_ns = || match workload.measure(protocol) {
         WorkloadOutcome::Measured(costs) => costs.cpu_ns,

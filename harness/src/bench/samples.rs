@@ -130,25 +130,14 @@ impl SampleStore {
             .map_err(|error| format!("can't save Criterion's baseline `{name}` in {}: {error}", to.display()))
     }
 
-    /// Returns an error message if no benchmark of `group` has a baseline that is compared or loaded.
-    pub(super) fn missing_baseline_error(&self, args: &BenchArgs, group: &str) -> Option<String> {
-        let below = |folders: Vec<PathBuf>| -> Vec<PathBuf> {
-            let entries = folders.iter().filter_map(|folder| std::fs::read_dir(folder).ok());
-            entries.flatten().flatten().map(|entry| entry.path()).filter(|path| path.is_dir()).collect()
+    /// Returns whether any benchmark of `group` has samples under the name `baseline`.
+    pub(super) fn has_baseline(&self, group: &str, baseline: &str) -> bool {
+        let below = |folder: &PathBuf| {
+            std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path())
         };
-        let saved = below(below(below(vec![self.home.join(group)])));
-        let mut known: Vec<String> = saved
-            .iter()
-            .filter_map(|path| Some(path.file_name()?.to_str()?.to_string()))
-            .filter(|known| !["report", "change"].contains(&known.as_str()))
-            .collect();
-        known.sort();
-        known.dedup();
-        let mut needed = args.baseline.iter().filter(|_| !args.lenient).chain(&self.load_baseline);
-        needed.find(|name| !known.contains(name)).map(|name| {
-            let known = if known.is_empty() { "there are none yet".into() } else { known.join(", ") };
-            format!("Criterion has no baseline `{name}` for `{group}`; baselines: {known}")
-        })
+        let of_protocols: Vec<PathBuf> = below(&self.home.join(group)).collect();
+        let mut benchmarks = of_protocols.iter().flat_map(below).chain(of_protocols.iter().cloned());
+        benchmarks.any(|folder| folder.join(baseline).join("estimates.json").is_file())
     }
 
     /// Returns `home/group/function/parameter`, with each part sanitized as Criterion does for folder names.
@@ -255,19 +244,12 @@ mod tests {
     }
 
     #[test]
-    fn missing_baseline_error_lists_existing_baselines() {
+    fn only_a_saved_baseline_is_found() {
         let folder = tempfile::tempdir().unwrap();
         let samples = samples(folder.path(), Some("main"));
-        let asked = |name: &str| BenchArgs { baseline: Some(name.into()), ..BenchArgs::default() };
-        let missing = samples.missing_baseline_error(&asked("main"), "commit").unwrap();
-        assert!(missing.ends_with("there are none yet"), "{missing}");
+        assert!(!samples.has_baseline("commit", "main"));
         measure(&samples, ID);
         samples.save(ID).unwrap();
-        assert_eq!(samples.missing_baseline_error(&asked("main"), "commit"), None);
-        let missing = samples.missing_baseline_error(&asked("old"), "commit").unwrap();
-        assert!(
-            missing.contains("no baseline `old`") && missing.ends_with("baselines: main, new"),
-            "{missing}"
-        );
+        assert_eq!(["main", "old"].map(|name| samples.has_baseline("commit", name)), [true, false]);
     }
 }

@@ -3,6 +3,7 @@
 use consensus_bench_command::{step_line, store};
 use consensus_bench_data::row::Row;
 use consensus_bench_history::{HistoryError, Retention};
+use consensus_bench_judge::benchmark::is_standard;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Verbosity;
 use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, EXIT_USAGE};
@@ -12,7 +13,7 @@ use consensus_bench_run::admission::{Admission, floor_of};
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::settle::shorten::for_test;
-use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_run::suite::Suite;
 use consensus_bench_store::{check_name, exit_code_of};
 use consensus_bench_table::fit_terminal;
 
@@ -21,9 +22,9 @@ use super::closed::{ClosedLoops, criterion, is_measuring};
 use super::environment::has_quick_loads;
 use super::matching::{self, Unmatched};
 use super::samples::{SampleStore, have_a_reader};
-use super::target_scenario::{ClosedLoopMode, TargetScenario};
+use super::target_scenario::TargetScenario;
 use crate::call::Call;
-use crate::session::{Baselines, Session, SessionError, SessionOptions};
+use crate::session::{Baselines, Session, SessionError, SessionOptions, fails_by_variable};
 
 /// The label of the one target that a plain `cargo bench` runs.
 pub(super) const OVERVIEW: &str = "overview";
@@ -55,14 +56,28 @@ impl BenchTarget {
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will lose results: {error}");
         }
-        let (mut scenarios, is_served) = match matching::match_filter(self.scenarios, suite, &args) {
+        let (scenarios, is_served) = match matching::match_filter(self.scenarios, suite, &args) {
             Ok(matched) => matched,
             Err(Unmatched::AlreadyRun) => return EXIT_OK,
             Err(Unmatched::NoBenchmark(why)) => return report_error(&why, EXIT_BASELINE),
         };
-        let has_rows = scenarios.iter().any(TargetScenario::has_rows);
+        let mut samples = SampleStore::new(&args, &criterion_flags);
+        let only_samples = baseline_of_criterion(&scenarios, &samples, &args, &criterion_flags);
+        if let Some(name) = &only_samples {
+            note!(
+                "only Criterion has a baseline `{name}`, without its program, so there is no verdict; `--save-baseline` keeps both"
+            );
+        } else {
+            samples.shown_baseline.take_if(|_| scenarios.iter().all(TargetScenario::is_for_criterion));
+        }
+        let args = BenchArgs { baseline: args.baseline.filter(|_| only_samples.is_none()), ..args };
+        // The overview's baseline gets its program from the other rows.
+        let has_rows = |one: &TargetScenario| {
+            one.has_rows(&args) && !(self.summarised.is_some() && one.is_for_criterion())
+        };
         // Stored rows are compared without Criterion.
-        let mut loaded = criterion_flags.load_baseline.clone().filter(|_| has_rows && is_measuring(&args));
+        let mut loaded =
+            criterion_flags.load_baseline.clone().filter(|_| only_samples.is_none() && is_measuring(&args));
         if loaded.is_some() && args.save_baseline.is_some() {
             note!(
                 "`--load-baseline` has no effect on the rows that `--save-baseline` measures; copy a baseline with \
@@ -70,13 +85,10 @@ impl BenchTarget {
             );
             loaded = None;
         }
-        if loaded.is_some() {
-            scenarios.retain(TargetScenario::has_rows);
-            scenarios.iter_mut().for_each(|scenario| scenario.closed = ClosedLoopMode::Off);
-        }
-        let times_loops = scenarios
-            .iter()
-            .any(|scenario| scenario.matching_ids(&args).iter().any(|id| id.contains("/clients=")));
+        let is_timed = |one: &TargetScenario| {
+            one.suite.all().iter().any(|protocol| !one.timed_ids(protocol, &args).is_empty())
+        };
+        let times_loops = loaded.is_none() && scenarios.iter().any(is_timed);
         if let Some(flag) =
             criterion_flags.for_closed_loops.as_ref().filter(|_| is_measuring(&args) && !times_loops)
         {
@@ -84,7 +96,7 @@ impl BenchTarget {
                 "`{flag}` applies only to the closed loops that Criterion times, such as `commit`, and none runs here"
             );
         }
-        let options = match session_options(&args, &criterion_flags, has_rows) {
+        let options = match session_options(&args, &criterion_flags) {
             Ok(options) => options,
             Err(error) => return usage_error(&error),
         };
@@ -93,6 +105,10 @@ impl BenchTarget {
                 .with_details(criterion_flags.verbose)
                 .with_preferences(criterion_flags.preferences)
                 .with_fail_on_regression(false)
+                .with_hidden_rows(
+                    (times_loops || args.baseline.is_some())
+                        && scenarios.iter().all(TargetScenario::is_for_criterion),
+                )
                 .with_verdict_required()
                 .with_suite(suite),
             Err(SessionError::Baseline(error) | SessionError::Folder(error)) => {
@@ -100,27 +116,24 @@ impl BenchTarget {
             }
         };
         if let Some(summarised) = self.summarised.filter(|_| !(args.test || args.list || args.profile))
-            && let Err(why) = session.become_overview(suite, summarised)
+            && let Some(first) = scenarios.first()
+            && let Err(why) = session.become_overview(suite, &first.suite, summarised)
         {
             return report_error(&why, EXIT_BASELINE);
         }
         let is_wanted = |row: &Row| {
-            let is_of =
-                |one: &TargetScenario| one.plan.name == row.plan.name && one.suite.get(&row.protocol).is_ok();
-            scenarios.iter().any(is_of)
-                && args.wants(&format!("{}/{}/{}", row.plan.name, row.protocol, row.plan.work.id()))
+            let is_wanted_in = |one: &TargetScenario| {
+                one.suite.get(&row.protocol).is_ok_and(|protocol| one.wants_row(protocol, &args))
+            };
+            self.summarised.is_some()
+                || scenarios.iter().any(|one| one.plan.name == row.plan.name && is_wanted_in(one))
         };
         if let Some(Err(error)) = loaded.as_ref().map(|name| session.load_instead(name, is_wanted)) {
             return report_error(&error, exit_code_of(&error));
         }
         // The comparison replaces Criterion's closed loops, unless a flag or a program asks for them.
-        let needs_loops =
-            !session.only_compares() || criterion_flags.for_closed_loops.is_some() || have_a_reader();
-        scenarios.retain(|scenario| scenario.has_rows() || needs_loops);
-        let samples = SampleStore::new(&args, &criterion_flags);
-        if let Some(missing) = samples.missing_baseline_error(&args, "commit").filter(|_| !has_rows) {
-            return report_error(&missing, EXIT_BASELINE);
-        }
+        let has_loops = times_loops
+            && (!session.only_compares() || criterion_flags.for_closed_loops.is_some() || have_a_reader());
         // On a terminal, each measurement has a line of its own.
         let line = (!criterion_flags.quiet && !Stream::Errors.is_terminal()).then(step_line);
         let (criterion, measured) = (samples.configure(criterion), Vec::new());
@@ -128,16 +141,19 @@ impl BenchTarget {
         for scenario in &scenarios {
             line.iter().for_each(|line| line.set_message(scenario.plan.name.clone()));
             let clients = scenario.clients();
-            if !clients.is_empty() && !session.is_over() {
-                loops.run(&mut session, &scenario.suite, &scenario.plan, &clients);
+            if has_loops && !session.is_over() {
+                match clients.is_empty() {
+                    true => loops.run_path(&mut session, scenario),
+                    false => loops.run(&mut session, &scenario.suite, &scenario.plan, &clients),
+                }
             }
-            if scenario.has_rows() && !session.defer(&scenario.plan, &scenario.suite) && loaded.is_none() {
+            let is_needed = !session.only_compares() || session.compares_rows_of(&scenario.plan);
+            if has_rows(scenario) && is_needed && loaded.is_none() {
                 measure(&mut session, &args, scenario);
                 session.show_new_rows();
             }
         }
         drop(line);
-        let has_loops = scenarios.iter().any(|scenario| !scenario.clients().is_empty());
         if has_loops {
             loops.finish();
         }
@@ -154,20 +170,34 @@ impl BenchTarget {
                 &"every requested benchmark is refused, so nothing ran; choose other protocols",
                 EXIT_BASELINE,
             ),
+            EXIT_OK if only_samples.is_some() && fails_by_variable() && !args.lenient => EXIT_BASELINE,
             code => code,
         }
     }
 }
 
+/// Returns a baseline that is compared or loaded, and that has only Criterion's samples. Criterion's default baseline is
+/// one, and so are those that earlier releases saved for `commit` and `paths`.
+fn baseline_of_criterion(
+    scenarios: &[TargetScenario],
+    samples: &SampleStore,
+    args: &BenchArgs,
+    criterion_flags: &CriterionFlags,
+) -> Option<String> {
+    let mut names = args.baseline.iter().chain(&criterion_flags.load_baseline);
+    let has_samples = |name: &String| scenarios.iter().any(|one| samples.has_baseline(&one.plan.name, name));
+    let is_usable = scenarios.iter().all(TargetScenario::is_for_criterion) && names.clone().all(has_samples);
+    names.find(|name| is_usable && store().baseline_folder(name).is_none()).cloned()
+}
+
 fn session_options(
     args: &BenchArgs,
     criterion_flags: &CriterionFlags,
-    has_rows: bool,
 ) -> Result<SessionOptions, HistoryError> {
     // Without a terminal, each start would print a line, and cargo already names every target that it runs.
     let quiet = criterion_flags.quiet || !criterion_flags.verbose && !Stream::Errors.is_terminal();
     Ok(SessionOptions {
-        baselines: if has_rows { Baselines::from(args) } else { Baselines::default() },
+        baselines: Baselines::from(args),
         verbosity: if quiet { Verbosity::Quiet } else { Verbosity::Normal },
         // A test run is not recorded in the history.
         history: if args.test || criterion_flags.discards_samples {
@@ -182,22 +212,24 @@ fn session_options(
     })
 }
 
-fn measure(session: &mut Session, args: &BenchArgs, TargetScenario { plan, suite, .. }: &TargetScenario) {
-    if args.profile || session.is_over() {
+fn measure(session: &mut Session, args: &BenchArgs, scenario: &TargetScenario) {
+    let TargetScenario { plan, suite, .. } = scenario;
+    if session.is_over() {
         return;
     }
     let plan = if args.test { for_test(plan) } else { plan.clone() };
-    let id_of = |protocol: &Registration| format!("{}/{}/{}", plan.name, protocol.name, plan.work.id());
-    let mut wanted = Vec::from_iter(suite.all().iter().filter(|protocol| args.wants(&id_of(protocol))));
+    let id_of = |protocol| scenario.row_id(protocol);
+    let mut wanted: Vec<_> =
+        suite.all().iter().filter(|protocol| scenario.wants_row(protocol, args)).collect();
     if args.list {
         return wanted.iter().for_each(|protocol| say!("{}: benchmark", id_of(protocol)));
     }
     // The instrument's floor is part of every table, whichever protocols are selected. It is omitted for tools that run
     // single benchmarks.
-    if !(wanted.is_empty() || args.test || args.exact.is_some()) {
+    if !(wanted.is_empty() || args.test || args.exact.is_some() || is_standard(&plan)) {
         wanted.extend(floor_of(suite, &plan));
     }
-    let job = |protocol| match !args.test && has_quick_loads() {
+    let job = |protocol| match !args.test && has_quick_loads() && !is_standard(&plan) {
         true => session.scaled_job(protocol, &plan),
         false => job_of(protocol, &plan, Limits::default()),
     };
@@ -221,8 +253,7 @@ mod tests {
     #[test]
     fn test_mode_is_left_out_of_reports() {
         let options = |test| {
-            session_options(&BenchArgs { test, ..BenchArgs::default() }, &CriterionFlags::default(), true)
-                .unwrap()
+            session_options(&BenchArgs { test, ..BenchArgs::default() }, &CriterionFlags::default()).unwrap()
         };
         assert_eq!((options(true).is_test, options(true).call), (true, None));
         assert!(!options(false).is_test);

@@ -1,9 +1,11 @@
 //! The scenarios of a bench target, each with its protocols.
 
-use consensus_bench_data::plan::{Plan, Plans, Work};
+use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::scenario::ScenarioError;
+use consensus_bench_judge::benchmark::{PATHS_NAME, commit};
 use consensus_bench_run::admission::suite_for;
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
+use consensus_bench_run::workloads::CodePath;
 use protocol_core::Order;
 use thiserror::Error;
 
@@ -22,15 +24,15 @@ pub(super) enum SetupError {
     Suite(#[from] SuiteError),
 }
 
-/// The closed loops that Criterion times.
+/// The benchmarks that Criterion times.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum ClosedLoopMode {
     /// No closed loop.
     Off,
-    /// One closed loop with the scenario's clients, if it is a load scenario.
+    /// One closed loop with the scenario's clients if it is a load scenario, or the scenario itself if it is a path.
     Scenario,
-    /// The closed loops of `commit`, with these client counts. The harness measures no rows.
-    CommitOnly(&'static [usize]),
+    /// The closed loops of `commit`, with these client counts.
+    Commit(&'static [usize]),
 }
 
 /// A scenario of a target, with its protocols.
@@ -58,38 +60,81 @@ impl TargetScenario {
     }
 
     pub(super) fn commit(suite: &Suite) -> Result<TargetScenario, SetupError> {
-        TargetScenario::new(commit_scenario()?, suite, ClosedLoopMode::CommitOnly(&COMMIT_CLIENTS))
+        TargetScenario::new(commit(), suite, ClosedLoopMode::Commit(&COMMIT_CLIENTS))
     }
 
     /// Returns the client count of each closed loop.
     pub(super) fn clients(&self) -> Vec<usize> {
         match self.closed {
-            ClosedLoopMode::CommitOnly(clients) => clients.into(),
+            ClosedLoopMode::Commit(clients) => clients.into(),
             ClosedLoopMode::Scenario if self.plan.work == Work::Load => vec![self.plan.clients],
             ClosedLoopMode::Scenario | ClosedLoopMode::Off => Vec::new(),
         }
     }
 
-    /// Returns whether the harness measures rows for this scenario.
-    pub(super) fn has_rows(&self) -> bool {
-        !matches!(self.closed, ClosedLoopMode::CommitOnly(_))
+    /// Returns the path that Criterion times, if any.
+    pub(super) fn timed_path(&self) -> Option<&'static CodePath> {
+        CodePath::named(&self.plan.name)
+            .filter(|_| self.plan.work == Work::Path && self.closed != ClosedLoopMode::Off)
     }
 
-    /// Returns the ids of this scenario's benchmarks for one protocol.
-    pub(super) fn benchmark_ids(&self, protocol: &Registration, args: &BenchArgs) -> Vec<String> {
+    /// Returns whether Criterion's times are the result, so that only a baseline needs the scenario's rows.
+    pub(super) fn is_for_criterion(&self) -> bool {
+        matches!(self.closed, ClosedLoopMode::Commit(_)) || self.timed_path().is_some()
+    }
+
+    fn row_name(&self, protocol: &Registration) -> String {
+        format!("{}/{}", self.plan.name, protocol.name)
+    }
+
+    /// Returns the id of a protocol's row.
+    pub(super) fn row_id(&self, protocol: &Registration) -> String {
+        format!("{}/{}", self.row_name(protocol), self.plan.work.id())
+    }
+
+    /// Returns the ids that Criterion times for a protocol, as far as they match the filter.
+    pub(super) fn timed_ids(&self, protocol: &Registration, args: &BenchArgs) -> Vec<String> {
+        let name = self.row_name(protocol);
+        if let Some(path) = self.timed_path() {
+            let is_wanted = args.wants(&name) || args.wants(&format!("{PATHS_NAME}/{}", protocol.name));
+            return (is_wanted && path.is_taken_by(protocol)).then_some(name).into_iter().collect();
+        }
         let has_loops = protocol.protocol.descriptor().order != Order::Set;
-        let loops = self.clients().into_iter().filter(|_| has_loops).map(clients_parameter);
-        let row = (self.has_rows() && !args.profile).then(|| self.plan.work.id().to_string());
-        loops.chain(row).map(|last| format!("{}/{}/{last}", self.plan.name, protocol.name)).collect()
+        let ids = self.clients().into_iter().map(|clients| format!("{name}/{}", clients_parameter(clients)));
+        ids.filter(|id| has_loops && args.wants(id)).collect()
+    }
+
+    /// Returns whether the harness measures a protocol's row. The filter may match its id, or its name in reports.
+    pub(super) fn wants_row(&self, protocol: &Registration, args: &BenchArgs) -> bool {
+        let is_named = args.wants(&self.row_name(protocol));
+        let uses_baseline = args.baseline.is_some() || args.save_baseline.is_some();
+        match self.is_for_criterion() {
+            _ if args.profile => false,
+            false => is_named || args.wants(&self.row_id(protocol)),
+            true if args.list || args.test => false,
+            true if !self.timed_ids(protocol, args).is_empty() => uses_baseline,
+            true => {
+                is_named && self.timed_path().is_none() && (uses_baseline || !selects_whole(protocol, args))
+            }
+        }
+    }
+
+    /// Returns whether the harness measures any row of this scenario.
+    pub(super) fn has_rows(&self, args: &BenchArgs) -> bool {
+        self.suite.all().iter().any(|protocol| self.wants_row(protocol, args))
     }
 
     /// Returns the ids of this scenario's benchmarks that match the filter.
     pub(super) fn matching_ids(&self, args: &BenchArgs) -> Vec<String> {
-        let ids = self.suite.all().iter().flat_map(|protocol| self.benchmark_ids(protocol, args));
-        ids.filter(|id| args.wants(id)).collect()
+        let of_protocol = |protocol| {
+            let row = self.wants_row(protocol, args).then(|| self.row_id(protocol));
+            self.timed_ids(protocol, args).into_iter().chain(row)
+        };
+        self.suite.all().iter().flat_map(of_protocol).collect()
     }
 }
 
-pub(super) fn commit_scenario() -> Result<Plan, ScenarioError> {
-    Plans::parse("commit.toml", include_str!("commit.toml"))?.take("commit")
+/// Returns whether the filter selects a protocol as a whole, whatever the benchmark is.
+pub(super) fn selects_whole(protocol: &Registration, args: &BenchArgs) -> bool {
+    args.wants(&format!("_/{}/_", protocol.name))
 }

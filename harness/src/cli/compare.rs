@@ -1,37 +1,35 @@
 //! `consensus-bench compare`: compares two runs or baselines, a run with the committed counts, two programs, or two
 //! protocols.
 
-use std::path::Path;
-use std::time::Duration;
+mod committed;
 
-use clap::{Arg, Args};
-use consensus_bench_baseline::{RecordedSide, RerunOptions, USUAL_BUDGET, answer};
-use consensus_bench_compare::{ExactChange, compare_rows_exact, other_settings, row_of};
-use consensus_bench_data::exact_values::ExactValues;
-use consensus_bench_data::metric::Key;
-use consensus_bench_data::plan::Plans;
-use consensus_bench_data::results::Better;
-use consensus_bench_data::row::{Row, RowOfRun};
+use std::path::Path;
+
+use clap::Args;
+use consensus_bench_baseline::{
+    RecordedSide, RerunOptions, Selection, USUAL_BUDGET, Wanted, compare_recorded,
+};
+use consensus_bench_compare::answer::Answer;
+use consensus_bench_data::files::write_atomically;
+use consensus_bench_data::results::NO_OP;
+use consensus_bench_gate::gate::Programs;
 use consensus_bench_gate::gate::output::OutputFormat;
-use consensus_bench_gate::gate::{Programs, count_named};
+use consensus_bench_judge::benchmark::split_row;
+use consensus_bench_judge::policy::Policy;
 use consensus_bench_load::interrupt;
-use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, unless_interrupted};
+use consensus_bench_process::exit::{EXIT_INCONCLUSIVE, EXIT_OK, unless_interrupted};
 use consensus_bench_process::output::{note, say};
-use consensus_bench_run::run::Limits;
-use consensus_bench_run::settle::job_of;
+use consensus_bench_report::report::page::answer_page;
 use consensus_bench_run::suite::Suite;
-use consensus_bench_store::{EXACT_BASELINE, Store, StoreError};
-use protocol_core::Operation;
+use consensus_bench_store::{EXACT_BASELINE, NamedRuns, Store, StoreError};
+use consensus_bench_table::distinct;
 
 use super::failure::Failure;
-use super::gate::{ChosenCluster, Judging};
-use super::{Format, step_line, store, values};
-
-const RUNS_HEADING: &str = "For runs and baselines";
-const OTHERS_HEADING: &str = "For programs and protocols";
+use super::gate::{Chosen, Judging};
+use super::{help, step_line, store};
+use crate::session::COMPARISON_PAGE;
 
 #[derive(Args)]
-#[command(mut_args = assign_heading)]
 pub(super) struct Compare {
     /// A baseline, a run id, `latest` (the newest run; after `cargo bench`, its last target), the path of a run,
     /// `exact` for the committed virtual-time counts, the path of a build of this program, or a protocol
@@ -40,33 +38,17 @@ pub(super) struct Compare {
     /// The side to compare with the base, of the same kind
     #[arg(value_name = "HEAD")]
     pub(super) b: String,
-    /// Exits with 3 if anything is worse, and otherwise with 5 if a row of the head could not be compared
-    #[arg(long, help_heading = RUNS_HEADING)]
+    /// Exits with 3 if anything is worse, and otherwise with 5 if a row of the head could not be compared; programs and
+    /// protocols always fail on a regression
+    #[arg(long, help_heading = help::VERDICT)]
     fail_on_regression: bool,
-    /// Time for the first interleaved comparison of all rows, as in 30s or 5m; by default 2 minutes. Blocks are
-    /// shortened to fit, down to a minimum. With 0s, nothing is rerun
-    #[arg(long, value_name = "TIME", value_parser = values::time, help_heading = RUNS_HEADING)]
-    budget: Option<Duration>,
     /// Slows down commits of the second side by this share, for studies
-    #[arg(long, hide = true, value_name = "SHARE", help_heading = RUNS_HEADING)]
+    #[arg(long, hide = true, value_name = "SHARE", help_heading = help::VERDICT)]
     plant: Option<f64>,
     #[command(flatten)]
-    cluster: ChosenCluster,
+    chosen: Chosen,
     #[command(flatten)]
     pub(super) judging: Judging,
-}
-
-/// Moves the flags shared with the gate under the help heading of the operands that they apply to.
-fn assign_heading(flag: Arg) -> Arg {
-    if flag.get_id() == "format" {
-        flag.help("Output format; markdown and junit are only for programs and protocols")
-    } else if flag.get_id() == "verbose" {
-        flag.help("Also shows all stored numbers of runs and baselines, or every changed value of programs and protocols")
-    } else if flag.is_positional() || flag.get_help_heading() == Some(RUNS_HEADING) {
-        flag
-    } else {
-        flag.help_heading(OTHERS_HEADING)
-    }
 }
 
 /// The kind of an operand.
@@ -116,15 +98,33 @@ fn is_executable(path: &Path) -> bool {
 impl Compare {
     pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let (store, judging) = (store(), &self.judging);
-        match self.kind(&store, |name| suite.get(name).is_ok())? {
-            OperandKind::Run => self.compare_runs(suite, store),
+        let answer = match self.kind(&store, |name| suite.get(name).is_ok())? {
+            OperandKind::Run => return self.compare_runs(suite, store),
             OperandKind::Program => {
                 let programs = Programs { base: self.a.clone().into(), head: self.b.clone().into() };
-                judging.of_programs(&suite.select(&judging.protocol)?, &programs, self.cluster)
+                judging.of_programs(suite, &programs, &self.chosen)?
             }
             OperandKind::Protocol => {
-                judging.of_named([suite.get(&self.a)?, suite.get(&self.b)?], self.cluster)
+                judging.of_named(suite, [suite.get(&self.a)?, suite.get(&self.b)?], &self.chosen)?
             }
+        };
+        let is_brief = judging.format == OutputFormat::Text && !judging.verbose;
+        let code = judging.show_answer(&answer, is_brief.then(|| answer.screen()))?;
+        self.write_page(&store, &answer, if code == EXIT_INCONCLUSIVE { EXIT_OK } else { code });
+        Ok(code)
+    }
+
+    /// Writes the page that has what the screen leaves out.
+    fn write_page(&self, store: &Store, answer: &Answer, exit_code: u8) {
+        if self.judging.format != OutputFormat::Text {
+            return;
+        }
+        let path = store.home.join(COMPARISON_PAGE);
+        std::fs::create_dir_all(&store.home).ok();
+        match write_atomically(&path, answer_page(answer, exit_code).as_bytes()) {
+            Ok(()) => say!("report: {}", path.display()),
+            // A store that is only read can still be compared.
+            Err(error) => note!("no page was written: {error}"),
         }
     }
 
@@ -153,7 +153,12 @@ impl Compare {
         };
         match self.inapplicable_flag(kind) {
             Some(flag) => {
-                Err(Failure::usage(format!("`--{flag}` does not apply to {}: leave it out", kind.name())))
+                let operands = if self.a == EXACT_BASELINE {
+                    "the committed counts, which `gate --tier exact` judges"
+                } else {
+                    kind.name()
+                };
+                Err(Failure::usage(format!("`--{flag}` does not apply to {operands}: leave it out")))
             }
             None => Ok(kind),
         }
@@ -162,28 +167,19 @@ impl Compare {
     /// Returns the first given flag that does not apply to this kind of operand.
     fn inapplicable_flag(&self, kind: OperandKind) -> Option<&'static str> {
         let format = self.judging.format;
-        let mut flags = Vec::new();
-        if kind == OperandKind::Run {
+        let mut flags = vec![
+            ("network", kind == OperandKind::Run && self.chosen.network.is_some()),
+            ("storage", kind == OperandKind::Run && self.chosen.storage.is_some()),
+            ("plant", kind != OperandKind::Run && self.plant.is_some()),
+            ("protocol", kind == OperandKind::Protocol && !self.judging.protocol.is_empty()),
+        ];
+        if self.a == EXACT_BASELINE {
             flags.extend(self.judging.given());
-            flags.extend([
-                ("network", self.cluster.network.is_some()),
-                ("storage", self.cluster.storage.is_some()),
-            ]);
+            flags.push(("scenario", !self.chosen.scenario.is_empty()));
             flags.push(("format markdown", format == OutputFormat::Markdown));
             flags.push(("format junit", format == OutputFormat::Junit));
-        } else {
-            flags.extend([
-                ("fail-on-regression", self.fail_on_regression),
-                ("budget", self.budget.is_some()),
-                ("plant", self.plant.is_some()),
-                ("protocol", kind == OperandKind::Protocol && !self.judging.protocol.is_empty()),
-            ]);
         }
         flags.into_iter().find_map(|(flag, is_given)| is_given.then_some(flag))
-    }
-
-    fn format(&self) -> Format {
-        if self.judging.format == OutputFormat::Json { Format::Json } else { Format::Text }
     }
 
     fn compare_runs(&self, suite: &Suite, store: Store) -> Result<u8, Failure> {
@@ -198,108 +194,83 @@ impl Compare {
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will lose what was measured: {error}");
         }
-        let line = step_line();
-        let known = |name: &str| Some(suite.get(name).ok()?.protocol.descriptor());
-        let how = RerunOptions {
+        let policy = &self.judging.paired_options()?.policy;
+        let protocols: Vec<&str> = suite.all().iter().map(|one| one.name.as_str()).collect();
+        let options = RerunOptions {
             store: &store,
-            known: &known,
-            budget: self.budget.unwrap_or(USUAL_BUDGET),
+            policy,
+            protocols: &protocols,
+            known: &|name| Some(suite.get(name).ok()?.protocol.descriptor()),
+            budget: self.chosen.budget.unwrap_or(USUAL_BUDGET),
             planted: self.plant,
             overrides: Default::default(),
         };
+        let selection = Selection {
+            has_row: &|row| self.selects(&row.plan.name, &row.protocol),
+            wanted: self.wanted(suite, &b, policy)?,
+        };
         let sides = [(&a, &self.a), (&b, &self.b)]
             .map(|(recorded, name)| RecordedSide { recorded, reference: Some(name) });
-        let mut answer =
-            answer(sides, &[], &how, |text| note!("{text}"), |step| line.set_message(step.to_string()))?;
+        let line = step_line();
+        let outcome = compare_recorded(
+            sides,
+            &selection,
+            &options,
+            |text| note!("{text}"),
+            |step| line.set_message(step.to_string()),
+        )?;
         line.finish_and_clear();
-        match self.format() {
-            Format::Text => answer
-                .notes
-                .extend((!self.judging.verbose).then(|| "`--verbose` adds the stored numbers.".into())),
-            Format::Json => answer.notes.iter().for_each(|note| note!("{note}")),
-        }
-        let judged = &answer.judged;
-        match self.format() {
-            Format::Text => say!("{}", answer.shown(self.judging.verbose)),
-            Format::Json => say!("{}", serde_json::to_string_pretty(judged)?),
-        }
-        if let Some(line) =
-            judged.not_compared().filter(|_| self.fail_on_regression && !interrupt::requested())
-        {
+        let printed = match self.judging.format {
+            OutputFormat::Text if self.judging.verbose => Some(outcome.screen(true)),
+            OutputFormat::Text => Some(outcome.screen(false) + "\n`--verbose` adds the stored numbers."),
+            OutputFormat::Json => {
+                outcome.answer.notes.iter().for_each(|note| note!("{note}"));
+                Some(serde_json::to_string_pretty(&outcome.judged)?)
+            }
+            OutputFormat::Markdown | OutputFormat::Junit => None,
+        };
+        let of_report = self.judging.show_answer(&outcome.answer, printed)?;
+        self.write_page(&store, &outcome.answer, outcome.exit_code(true));
+        let fails = self.fail_on_regression || self.judging.strict;
+        if let Some(line) = outcome.judged.not_compared().filter(|_| fails && !interrupt::requested()) {
             note!("{line}");
         }
-        Ok(unless_interrupted(answer.exit_code(self.fail_on_regression)))
+        Ok(unless_interrupted(match outcome.exit_code(fails) {
+            EXIT_OK if of_report == EXIT_INCONCLUSIVE => EXIT_INCONCLUSIVE,
+            code => code,
+        }))
     }
 
-    fn compare_with_exact(&self, suite: &Suite, store: &Store) -> Result<u8, Failure> {
-        let (recorded, _) = store.locate(&self.b)?;
-        let (committed, built_in) = (store.exact_baseline()?, Plans::of_profile("quick")?);
-        let rows = recorded
-            .rows()
-            .map(|one| (one.row, difference_from_committed(one, &committed, &built_in, suite)));
-        // Runs have no counts of workloads.
-        let of_runs = committed.metrics().filter(|(_, metric)| count_named(metric).is_none());
-        let of_runs = of_runs
-            .filter_map(|(row, metric)| Some((row.into(), metric.into(), committed.get(row, metric)?)));
-        let comparison = compare_rows_exact(&of_runs.collect(), rows);
-        match self.format() {
-            Format::Text => say!("{comparison}"),
-            Format::Json => say!("{}", serde_json::to_string_pretty(&comparison)?),
-        }
-        if comparison.compared == 0 && !comparison.rows_new.is_empty() {
-            note!(
-                "to commit a scenario's counts, add it to `scenarios` in [exact] of ci/policy.toml, and run `baseline exact`"
-            );
-        }
-        let is_suspect = |change: &ExactChange| {
-            let of_row = recorded.rows().filter(|one| row_of(one.row) == change.row);
-            let key = Key::parse(&change.metric);
-            let better = of_row.filter_map(|one| one.row.metric(&key)).map(|metric| metric.better);
-            better.into_iter().any(|better| match better {
-                Better::Higher => change.new < change.old,
-                Better::Lower => change.new > change.old,
-                Better::Neither => false,
-            })
+    /// Returns whether the flags select a benchmark of a protocol.
+    fn selects(&self, benchmark: &str, protocol: &str) -> bool {
+        let is_named = |name: &String| {
+            let (named, of) = split_row(name);
+            named == benchmark && of.is_none_or(|of| of == protocol)
         };
-        let is_whole =
-            comparison.refused.is_empty() && comparison.rows_new.is_empty() && comparison.gone.is_empty();
-        Ok(match comparison.compared {
-            0 => EXIT_BASELINE,
-            // One seed can neither show a regression nor rule it out.
-            _ if self.fail_on_regression && (!is_whole || comparison.changed.iter().any(is_suspect)) => {
-                EXIT_BASELINE
-            }
-            _ => EXIT_OK,
-        })
+        (self.chosen.scenario.is_empty() || self.chosen.scenario.iter().any(is_named))
+            && (self.judging.protocol.is_empty() || self.judging.protocol.iter().any(|name| name == protocol))
     }
-}
 
-/// Describes how a row's conditions differ from those of its committed counts, or returns `None` if they match. Counts
-/// without a recorded task are assumed to come from a built-in scenario.
-fn difference_from_committed(
-    RowOfRun { run, row }: RowOfRun,
-    committed: &ExactValues,
-    built_in: &Plans,
-    suite: &Suite,
-) -> Option<String> {
-    let registration = suite.get(&row.protocol).ok();
-    let mut usual = registration.map(|one| one.settings.clone()).unwrap_or_default();
-    if let Some(task) = committed.task(&row_of(row)) {
-        if task != row.task_digest(|name| run.manifest.topologies.get(name).cloned()) {
-            return Some("its scenario differs from the scenario of the committed counts".into());
+    /// Returns the named benchmarks of which the head has no row.
+    fn wanted(&self, suite: &Suite, head: &NamedRuns, policy: &Policy) -> Result<Vec<Wanted>, Failure> {
+        let stored = distinct(head.rows().map(|one| one.row.protocol.as_str()));
+        let of_rows = self.chosen.scenario.iter().filter_map(|name| split_row(name).1);
+        let named: Vec<&str> = self.judging.protocol.iter().map(String::as_str).chain(of_rows).collect();
+        named.iter().filter(|name| !stored.contains(name)).try_for_each(|name| suite.get(name).map(drop))?;
+        let mut wanted = Vec::new();
+        for protocol in distinct(stored.iter().filter(|name| **name != NO_OP).chain(&named).copied()) {
+            let has_row =
+                |name: &str| head.rows().any(|one| one.row.plan.name == name && one.row.protocol == protocol);
+            let names = self.chosen.scenario.iter().map(|name| split_row(name).0);
+            let names: Vec<String> = names
+                .filter(|name| self.selects(name, protocol) && !has_row(name))
+                .map(String::from)
+                .collect();
+            if !names.is_empty() {
+                let benchmarks = Some(policy.benchmarks_named(&names)?);
+                wanted.push(Wanted { protocol: protocol.into(), settings: [].into(), benchmarks });
+            }
         }
-        // The share of reads is part of the task.
-        let reads = row.settings.get_key_value(Operation::READ_PERCENT.name);
-        usual.extend(reads.map(|(name, &percent)| (name.clone(), percent)));
-        return other_settings(row, &usual);
+        Ok(wanted)
     }
-    other_settings(row, &usual).or_else(|| {
-        let mut plan = built_in.all.iter().find(|plan| plan.name == row.plan.name)?.clone();
-        // Counts of other seeds are committed too, in rows of their own.
-        plan.seed = row.plan.seed;
-        // A protocol that does not support the scenario's cluster size runs with another size.
-        let plan = registration.map_or(plan.clone(), |one| job_of(one, &plan, Limits::default()).plan);
-        let expected = Row { plan, ..row.clone() };
-        Some(expected.task().difference(&row.task())?.to_string())
-    })
 }

@@ -1,16 +1,21 @@
-//! `consensus-bench list`: lists the protocols and scenarios.
+//! `consensus-bench list`: lists the protocols, the scenarios and the other benchmarks.
 
-use consensus_bench_data::plan::Plan;
+use consensus_bench_data::plan::{Plan, Plans, Work};
 use consensus_bench_data::results::{ClusterQuorums, guarantee_in_words, quorums_in_words};
+use consensus_bench_data::text::did_you_mean;
+use consensus_bench_judge::benchmark::split_row;
+use consensus_bench_judge::policy::with_all_paths;
 use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_process::output::{say, with_own_command};
 use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_run::workloads::CodePath;
 use consensus_bench_table::labelled;
 use protocol_core::{Operation, Order, Settings};
 
 use super::failure::Failure;
 use super::lists::empty_if_all;
 use super::{Format, Source};
+use crate::named_plans::plans_beside;
 
 pub(super) fn list(
     suite: &Suite,
@@ -18,11 +23,29 @@ pub(super) fn list(
     source: &Source,
     format: Format,
 ) -> Result<u8, Failure> {
-    let scenarios = source.plans()?.all;
+    let mut known = source.plans()?;
+    let scenarios = known.all.clone();
+    let others = plans_beside(&known);
+    known.all.extend(others.iter().cloned());
+    if let Some(plans) = named_benchmarks(suite, protocols, &known) {
+        match format {
+            Format::Json => say!("{}", serde_json::to_string_pretty(&benchmarks_json(suite, &plans))?),
+            Format::Text => plans.iter().for_each(|plan| print_benchmark(suite, plan)),
+        }
+        return Ok(EXIT_OK);
+    }
     let names = empty_if_all(protocols, |name| suite.get(name).is_ok());
-    let named = suite.select(names)?;
+    let named = suite.select(names).map_err(|error| {
+        let all = || known.all.iter().map(|plan| plan.name.as_str());
+        let mut unknown = names.iter().filter(|name| suite.get(name).is_err());
+        let offer = unknown.find_map(|name| did_you_mean(split_row(name).0, all()));
+        Failure::usage(format!(
+            "{error}{}",
+            offer.map(|question| format!("; {question}")).unwrap_or_default()
+        ))
+    })?;
     match format {
-        Format::Json => say!("{}", serde_json::to_string_pretty(&list_json(&named, &scenarios))?),
+        Format::Json => say!("{}", serde_json::to_string_pretty(&list_json(&named, &scenarios, &others))?),
         Format::Text if protocols.is_empty() => {
             say!(
                 "Protocols; {} shows the settings of one\n",
@@ -31,21 +54,53 @@ pub(super) fn list(
             print_names(
                 suite.all().iter().map(|one| (one.name.as_str(), one.protocol.descriptor().implementation)),
             );
-            print_scenarios(&scenarios);
+            print_scenarios(&scenarios, &others);
         }
         Format::Text => {
             named.all().iter().for_each(print_protocol);
             if names.is_empty() {
-                print_scenarios(&scenarios);
+                print_scenarios(&scenarios, &others);
             }
         }
     }
     Ok(EXIT_OK)
 }
 
-fn print_scenarios(plans: &[Plan]) {
-    say!("\nScenarios\n");
-    print_names(plans.iter().map(|one| (one.name.as_str(), one.about.as_str())));
+/// Returns the plans with these names, or `None` unless all names are those of benchmarks.
+fn named_benchmarks(suite: &Suite, names: &[String], known: &Plans) -> Option<Vec<Plan>> {
+    let benchmarks: Vec<String> = names.iter().map(|name| split_row(name).0.into()).collect();
+    names.first().filter(|name| suite.get(name).is_err())?;
+    with_all_paths(&benchmarks, known).iter().map(|name| known.take(name).ok()).collect()
+}
+
+fn print_scenarios(scenarios: &[Plan], others: &[Plan]) {
+    for (heading, plans) in
+        [("Scenarios", scenarios), ("Other benchmarks, which run when they are named or compared", others)]
+    {
+        say!("\n{heading}\n");
+        print_names(plans.iter().map(|one| (one.name.as_str(), one.about.as_str())));
+    }
+}
+
+/// Returns the protocols that have a workload's path, or `None` for other plans.
+fn protocols_with<'a>(suite: &'a Suite, plan: &Plan) -> Option<Vec<&'a str>> {
+    let path = CodePath::named(&plan.name).filter(|_| plan.work == Work::Path)?;
+    Some(suite.all().iter().filter(|one| path.is_taken_by(one)).map(|one| one.name.as_str()).collect())
+}
+
+fn print_benchmark(suite: &Suite, plan: &Plan) {
+    say!("{}", labelled(&format!("{}: ", plan.name), &plan.about));
+    if let Some(names) = protocols_with(suite, plan) {
+        say!(
+            "{}",
+            labelled("  protocols: ", &if names.is_empty() { "none".into() } else { names.join(", ") })
+        );
+    }
+}
+
+fn benchmarks_json(suite: &Suite, plans: &[Plan]) -> serde_json::Value {
+    let describe = |plan: &Plan| serde_json::json!({ "name": plan.name, "about": plan.about, "protocols": protocols_with(suite, plan) });
+    plans.iter().map(describe).collect()
 }
 
 /// Prints names with their descriptions in two columns.
@@ -95,7 +150,7 @@ fn listed_quorums(registration: &Registration) -> Vec<ClusterQuorums> {
     ClusterQuorums::of(&protocol, &registration.settings, [3, 5].map(|replicas| protocol.size_for(replicas)))
 }
 
-fn list_json(suite: &Suite, plans: &[Plan]) -> serde_json::Value {
+fn list_json(suite: &Suite, plans: &[Plan], others: &[Plan]) -> serde_json::Value {
     let protocols: Vec<_> = suite
         .all()
         .iter()
@@ -123,5 +178,6 @@ fn list_json(suite: &Suite, plans: &[Plan]) -> serde_json::Value {
             })
         })
         .collect();
-    serde_json::json!({ "protocols": protocols, "scenarios": plans })
+    let others: Vec<&str> = others.iter().map(|plan| plan.name.as_str()).collect();
+    serde_json::json!({ "protocols": protocols, "scenarios": plans, "other_benchmarks": others })
 }

@@ -12,6 +12,7 @@ use super::{BaselineCommand, CalibrateCommand, Subcommands};
 pub(super) fn normalize(command: &mut Subcommands, suite: &Suite) {
     if let Subcommands::Run(run) = command {
         remove_duplicates(&mut run.scenario);
+        run.select_protocols_of_rows();
     }
     let Some(protocols) = selected_protocols(command) else { return };
     remove_duplicates(protocols);

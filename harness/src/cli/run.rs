@@ -4,9 +4,11 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::StringValueParser;
-use consensus_bench_data::plan::{Placement, Plan};
+use consensus_bench_data::plan::{Placement, Plan, Work};
 use consensus_bench_data::results::Knob;
 use consensus_bench_history::Retention;
+use consensus_bench_judge::benchmark::split_row;
+use consensus_bench_judge::policy::with_all_paths;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Verbosity;
 use consensus_bench_model::calibration::check_costs;
@@ -25,6 +27,7 @@ use super::failure::Failure;
 use super::lists::{Trimmed, empty_if_all};
 use super::overrides::Overrides;
 use super::{Format, Source, age, help, live, settings, values};
+use crate::named_plans::plans_beside;
 use crate::session::{Baselines, Report, Session, SessionOptions};
 
 #[derive(Args)]
@@ -32,7 +35,7 @@ pub(super) struct Run {
     /// Protocols to run, by name or by the path of a manifest; all by default
     #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()), help_heading = help::SELECTION)]
     pub(super) protocol: Vec<String>,
-    /// Scenarios to run, by name; by default all in the preset
+    /// Scenarios or other benchmarks to run, as NAME or NAME/PROTOCOL; by default all in the preset
     #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()), help_heading = help::SELECTION)]
     pub(super) scenario: Vec<String>,
     /// Replica placement; by default all in this process
@@ -99,6 +102,7 @@ pub(super) struct Run {
 
 impl Run {
     pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+        let whole = suite;
         let suite = settings::applied(suite, &self.protocol, self.settings_file.as_deref(), &self.settings)?;
         let read_percent = Operation::READ_PERCENT.name;
         if self.reads.is_some() && settings::parse(&self.settings)?.contains_key(read_percent) {
@@ -121,7 +125,7 @@ impl Run {
                 note!("live: http://{address}/metrics");
             }
         }
-        let session = Session::start("run", options)?.with_details(self.verbose);
+        let session = Session::start("run", options)?.with_details(self.verbose).with_suite(whole);
         let knobs = self.double.as_deref().map(|knobs| if knobs.is_empty() { &Knob::ALL } else { knobs });
         let knobs = Knob::ALL.into_iter().filter(|knob| knobs.is_some_and(|knobs| knobs.contains(knob)));
         let mut session =
@@ -174,7 +178,7 @@ impl Run {
                 floor_of(suite, plan).filter(|_| is_all).map(|floor| job_of(floor, plan, Limits::default())),
             );
         }
-        jobs.retain(|job| !unfit.contains_key(&job.name));
+        jobs.retain(|job| !unfit.contains_key(&job.name) && self.names(job));
         let takes_hosts =
             |job: &Job| matches!(job.plan.placement.place, Some(Place::Ssh | Place::Kubernetes));
         if plans.iter().any(|plan| plan.placement.hosts.is_some()) && !jobs.iter().any(takes_hosts) {
@@ -183,6 +187,35 @@ impl Run {
             ));
         }
         Ok(jobs)
+    }
+
+    /// Selects the protocols of names such as `snapshot/raft-rs`, unless all protocols run in any case.
+    pub(super) fn select_protocols_of_rows(&mut self) {
+        let named: Vec<String> = self
+            .scenario
+            .iter()
+            .filter(|name| !name.ends_with(".toml"))
+            .filter_map(|name| split_row(name).1)
+            .map(String::from)
+            .collect();
+        if named.len() == self.scenario.len() || !self.protocol.is_empty() {
+            self.protocol.extend(named);
+        }
+    }
+
+    /// Returns whether a job is wanted, which it is unless its scenario was named only with other protocols.
+    fn names(&self, job: &Job) -> bool {
+        let mut rows = self
+            .scenario
+            .iter()
+            .map(|name| split_row(name))
+            .filter(|(name, _)| *name == job.plan.name)
+            .peekable();
+        // With reads or a place, the names of jobs are longer than those that were typed.
+        let is_renamed = self.reads.is_some() || job.plan.placement.place.is_some();
+        rows.peek().is_none()
+            || is_renamed
+            || rows.any(|(_, protocol)| protocol.is_none_or(|name| name == job.name))
     }
 
     fn session_options(&self) -> Result<SessionOptions, Failure> {
@@ -213,11 +246,18 @@ impl Run {
 
     /// Returns the chosen scenarios with the command line's overrides applied.
     fn plans(&self) -> Result<Vec<Plan>, Failure> {
-        let file = self.source.plans()?;
-        let is_known = |name: &str| file.all.iter().any(|plan| plan.name == name);
-        let mut chosen =
-            consensus_bench_command::chosen_plans(&file, empty_if_all(&self.scenario, is_known))?;
+        let mut file = self.source.plans()?;
+        let names = empty_if_all(&self.scenario, |name| file.take(name).is_ok());
+        let names: Vec<String> = names
+            .iter()
+            .map(|name| if name.ends_with(".toml") { name } else { split_row(name).0 }.into())
+            .collect();
+        if names.iter().any(|name| file.take(name).is_err()) {
+            file.all.extend(plans_beside(&file));
+        }
+        let mut chosen = consensus_bench_command::chosen_plans(&file, &with_all_paths(&names, &file))?;
         for plan in &mut chosen {
+            let written = plan.clone();
             self.overrides.apply(plan);
             let Placement { place, hosts, generators } = plan.placement.clone();
             plan.placement = Placement {
@@ -226,6 +266,12 @@ impl Run {
                 generators: self.generators.or(generators),
             };
             plan.read_percent = self.reads.or(plan.read_percent);
+            if plan.work == Work::Path && *plan != (Plan { seed: plan.seed, ..written }) {
+                let name = &plan.name;
+                return Err(Failure::usage(format!(
+                    "`{name}` is a workload with a fixed cluster and load: only `--seed` and `--set` apply to it"
+                )));
+            }
             plan.check("command line")?;
         }
         Ok(chosen)

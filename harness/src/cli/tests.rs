@@ -99,6 +99,8 @@ fn compare_tells_the_kind_of_its_operands() {
     for (words, kind) in [
         ("old new --verbose --budget 0s --format json", OperandKind::Run),
         ("exact latest --fail-on-regression", OperandKind::Run),
+        ("old new --policy p.toml --format markdown --strict --scenario loss", OperandKind::Run),
+        ("raft pbft --fail-on-regression --budget 1m --scenario loss", OperandKind::Protocol),
         ("latest latest", OperandKind::Run),
         ("PROGRAM PROGRAM --protocol raft --strict --format junit", OperandKind::Program),
         ("raft pbft --verbose --write markdown=x.md", OperandKind::Protocol),
@@ -111,9 +113,8 @@ fn compare_tells_the_kind_of_its_operands() {
 #[test]
 fn compare_rejects_mismatched_arguments_with_one_line_errors() {
     for (words, code, expected) in [
-        ("old new --strict", 2, "`--strict` does not apply to runs and baselines"),
-        ("old new --format junit", 2, "`--format junit` does not apply to runs and baselines"),
-        ("PROGRAM PROGRAM --budget 1m", 2, "`--budget` does not apply to programs"),
+        ("old new --network tcp", 2, "`--network` does not apply to runs and baselines"),
+        ("exact new --format junit", 2, "`--format junit` does not apply to the committed counts"),
         ("raft pbft --protocol raft", 2, "`--protocol` does not apply to protocols"),
         ("raft PROGRAM", 2, "`/bin/sh` is an executable program, but `raft` is not"),
         ("raft latest", 5, "`raft` is a protocol, but `latest` is not"),

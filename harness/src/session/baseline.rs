@@ -2,14 +2,21 @@
 //! running both.
 
 use consensus_bench_baseline::{
-    OVERVIEW_BUDGET, RecordedSide, RerunOptions, USUAL_BUDGET, answer, reason_unusable, why_not_judged,
+    OVERVIEW_BUDGET, Outcome, RecordedSide, RerunOptions, Selection, USUAL_BUDGET, compare_recorded,
+    reason_unusable,
 };
+use consensus_bench_command::failure::Failure;
 use consensus_bench_command::step_line;
-use consensus_bench_compare::answer::Answer;
 use consensus_bench_compare::{Verdict, common_rows};
+use consensus_bench_data::escape::as_typed;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::row::Row;
-use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_UNSAFE, EXIT_USAGE, record_violation};
+use consensus_bench_judge::benchmark::is_standard;
+use consensus_bench_judge::policy::workspace_policy;
+use consensus_bench_judge::why_not_judged;
+use consensus_bench_process::exit::{
+    EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION, EXIT_UNSAFE, EXIT_USAGE, record_violation,
+};
 use consensus_bench_process::output::{has_failed, note, say};
 use consensus_bench_report::report::page::answer_page;
 use consensus_bench_run::job::Job;
@@ -21,15 +28,18 @@ use super::{Report, Session, print_saved};
 /// The variable that replaces `--fail-on-regression` under `cargo bench`, which accepts only Criterion's flags.
 const FAIL_VARIABLE: &str = "CONSENSUS_BENCH_FAIL_ON_REGRESSION";
 /// The file name of a comparison's HTML page. The overview writes it to the store's home, and other runs to their folders.
-const COMPARISON_PAGE: &str = "compared.html";
+pub(crate) const COMPARISON_PAGE: &str = "compared.html";
+
+/// Returns whether the environment makes a regression fail.
+pub(crate) fn fails_by_variable() -> bool {
+    std::env::var_os(FAIL_VARIABLE).is_some_and(|value| !value.is_empty() && value != "0")
+}
 
 impl Session {
     /// Makes the run exit with 3 if anything is worse than in the baseline. `FAIL_VARIABLE` enables this even if
     /// `fails` is false.
     pub(crate) fn with_fail_on_regression(self, fails: bool) -> Session {
-        let from_environment =
-            std::env::var_os(FAIL_VARIABLE).is_some_and(|value| !value.is_empty() && value != "0");
-        Session { fails_on_regression: fails || from_environment, ..self }
+        Session { fails_on_regression: fails || fails_by_variable(), ..self }
     }
 
     /// Makes the run exit with 5 if a comparison yields no verdict. Bench targets always do this, because they have no
@@ -92,63 +102,93 @@ impl Session {
     }
 
     fn compare_with(&mut self, baseline: &NamedRuns) {
-        let deferred = self.overview.as_ref().map(|overview| overview.deferred.clone()).unwrap_or_default();
-        let loaded_name = self.loaded.as_ref().map(|loaded| loaded.name.clone());
         let own = || NamedRuns { name: "this run".into(), runs: vec![self.results.clone()] };
         let now = self.loaded.clone().unwrap_or_else(own);
         // The overview reports rows that the baseline lacks in its answer instead.
         let needs_a_row = !(self.options.baselines.lenient || self.is_overview());
-        if needs_a_row && common_rows(baseline, &now).is_empty() {
+        let has_program =
+            |row: &Row| is_standard(&row.plan) && baseline.rows().any(|one| one.row.protocol == row.protocol);
+        if needs_a_row
+            && !now.rows().any(|one| has_program(one.row))
+            && common_rows(baseline, &now).is_empty()
+        {
             note!("baseline `{}`: it has no row that {} can be compared with", baseline.name, now.name);
             self.set_exit_code(EXIT_BASELINE);
         }
         if self.is_over() {
             return note!("baseline `{}`: not compared, because the run was stopped", baseline.name);
         }
-        let known = |name: &str| self.descriptors.get(name).cloned();
-        let budget = if deferred.is_empty() { USUAL_BUDGET } else { OVERVIEW_BUDGET };
-        let how = RerunOptions {
+        match self.run_both(baseline, &now) {
+            Ok(outcome) => self.print_answer(outcome),
+            Err(failure) => self.failed("baseline", &failure.message),
+        }
+    }
+
+    fn run_both(&self, baseline: &NamedRuns, now: &NamedRuns) -> Result<Outcome, Failure> {
+        let protocols: Vec<&str> = self.descriptors.keys().map(String::as_str).collect();
+        let options = RerunOptions {
             store: &self.store,
-            known: &known,
-            budget,
+            policy: &workspace_policy(&self.store, None)?.0,
+            protocols: &protocols,
+            known: &|name| self.descriptors.get(name).cloned(),
+            budget: if self.is_overview() { OVERVIEW_BUDGET } else { USUAL_BUDGET },
             planted: None,
             overrides: self.preferences.rules,
         };
         let sides = [
             RecordedSide { recorded: baseline, reference: Some(&baseline.name) },
-            RecordedSide { recorded: &now, reference: loaded_name.as_deref() },
+            RecordedSide {
+                recorded: now,
+                reference: self.loaded.as_ref().map(|loaded| loaded.name.as_str()),
+            },
         ];
+        let selection = Selection {
+            has_row: &|row| self.compares_rows_of(&row.plan),
+            wanted: self.overview.as_ref().map(|overview| overview.wanted.clone()).unwrap_or_default(),
+        };
         let line = step_line();
-        let found =
-            answer(sides, &deferred, &how, |text| note!("{text}"), |step| line.set_message(step.to_string()));
+        let outcome = compare_recorded(
+            sides,
+            &selection,
+            &options,
+            |text| note!("{text}"),
+            |step| line.set_message(step.to_string()),
+        );
         line.finish_and_clear();
-        match found {
-            Ok(answer) => self.print_answer(&answer),
-            Err(error) => self.failed("baseline", &error.to_string()),
-        }
+        Ok(outcome?)
     }
 
-    fn print_answer(&mut self, answer: &Answer) {
-        match self.options.report {
-            Report::Tables => say!("\n{}", answer.shown(self.details)),
-            Report::Json => note!("{}", answer.shown(self.details)),
+    fn print_answer(&mut self, mut outcome: Outcome) {
+        if let Some(row) = outcome.answer.worst_row().filter(|_| self.is_overview()) {
+            let baseline = as_typed(&outcome.answer.sides[0]);
+            outcome.answer.notes.push(format!(
+                "To compare one benchmark alone: `cargo bench -- --baseline {baseline} --exact {row}`"
+            ));
         }
-        if let Some(line) = answer.judged.not_compared().filter(|_| self.fails_on_regression) {
+        match self.options.report {
+            Report::Tables => say!("\n{}", outcome.screen(self.details)),
+            Report::Json => note!("{}", outcome.screen(self.details)),
+        }
+        if let Some(line) = outcome.judged.not_compared().filter(|_| self.fails_on_regression) {
             note!("{line}");
         }
-        self.has_regressed = answer.cells.iter().any(|cell| cell.verdict == Verdict::Worse);
+        self.has_regressed = outcome.has_regressed();
         // An incomplete comparison fails the overview, even if regressions do not.
-        let has_none =
-            self.needs_a_verdict && answer.cells.iter().all(|cell| cell.verdict == Verdict::Unknown);
-        let is_incomplete = (self.is_overview() || has_none) && answer.exit_code(true) == EXIT_BASELINE;
-        let code = answer.exit_code(self.fails_on_regression || is_incomplete);
+        let has_none = self.needs_a_verdict
+            && outcome
+                .answer
+                .values()
+                .iter()
+                .all(|value| value.finding.base.is_none() && value.verdict() == Verdict::Unknown);
+        let is_incomplete = (self.is_overview() || has_none) && outcome.exit_code(true) == EXIT_BASELINE;
+        let code = outcome.exit_code(self.fails_on_regression || is_incomplete);
         if !(code == EXIT_BASELINE && self.options.baselines.lenient) {
             self.set_exit_code(code);
         }
-        self.write_answer_page(answer);
+        self.write_answer_page(&outcome);
     }
 
-    fn write_answer_page(&mut self, answer: &Answer) {
+    fn write_answer_page(&mut self, outcome: &Outcome) {
         let (label, folder) = match &self.folder {
             _ if self.preferences.has_no_pages => return,
             _ if self.is_overview() => ("report", &self.store.home),
@@ -157,7 +197,11 @@ impl Session {
             _ => return,
         };
         let path = folder.join(COMPARISON_PAGE);
-        match write_atomically(&path, answer_page(answer, self.exit_code).as_bytes()) {
+        // The outcome does not know of rows that failed before the comparison began.
+        let code = match (self.exit_code, outcome.exit_code(true)) {
+            (EXIT_OK, code) | (EXIT_BASELINE, code @ EXIT_REGRESSION) | (code, _) => code,
+        };
+        match write_atomically(&path, answer_page(&outcome.answer, code).as_bytes()) {
             Ok(()) if self.options.report == Report::Json => {}
             Ok(()) => say!("{label}: {}", path.display()),
             Err(error) => self.failed(label, &error.to_string()),
@@ -166,7 +210,7 @@ impl Session {
 
     /// Sets the exit code unless an earlier failure has set it, since that failure may have caused this one. A safety
     /// violation always takes precedence.
-    fn set_exit_code(&mut self, code: u8) {
+    pub(crate) fn set_exit_code(&mut self, code: u8) {
         if code == EXIT_UNSAFE {
             record_violation();
         }

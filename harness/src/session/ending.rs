@@ -47,7 +47,7 @@ impl Session {
     /// Prints the short tables of the rows that have not been shown yet. Notes printed with earlier tables are not
     /// repeated.
     pub(crate) fn show_new_rows(&mut self) {
-        if self.details || self.only_compares() || self.options.report != Report::Tables {
+        if self.details || !self.shows_rows() || self.options.report != Report::Tables {
             return;
         }
         let rows = self.rows()[self.shown_rows..].to_vec();

@@ -1,17 +1,15 @@
-//! The parts of a session that only the overview uses: deferring scenarios to the comparison with a baseline, and
+//! The parts of a session that only the overview uses: choosing what is compared with a baseline, and
 //! measuring advice at the end.
 
 use std::path::Path;
 
 use consensus_bench_advise::measured::is_measured;
-use consensus_bench_baseline::{Deferred, reason_unusable};
+use consensus_bench_baseline::{Wanted, has_seeds, reason_unusable};
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::plan::Plan;
 use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::page::page;
-use consensus_bench_run::run::Limits;
-use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::Suite;
 
 use super::Session;
@@ -22,12 +20,14 @@ pub(super) struct Overview {
     suite: Suite,
     /// The scenarios that the summary shows in place of their tables.
     pub(super) summarised: &'static [&'static str],
-    /// The real-time scenarios that are judged by short blocks of both programs.
-    pub(super) deferred: Vec<Deferred>,
+    /// The protocols that are compared with the baseline on the policy's benchmarks.
+    pub(super) wanted: Vec<Wanted>,
+    /// Whether the rows in virtual time are compared too, because the baseline's program has no seeds.
+    pub(super) needs_counts: bool,
 }
 
 impl Session {
-    /// Makes this session the overview.
+    /// Makes this session the overview of the `measured` protocols.
     ///
     /// # Errors
     ///
@@ -35,6 +35,7 @@ impl Session {
     pub(crate) fn become_overview(
         &mut self,
         suite: &Suite,
+        measured: &Suite,
         summarised: &'static [&'static str],
     ) -> Result<(), String> {
         if let Some(baseline) = &self.baseline
@@ -42,7 +43,17 @@ impl Session {
         {
             return Err(format!("baseline `{}`: {why}", baseline.name));
         }
-        self.overview = Some(Overview { suite: suite.clone(), summarised, deferred: Vec::new() });
+        let protocols = measured.all().iter();
+        let lacks_seeds =
+            |baseline| protocols.clone().any(|one| !has_seeds(&self.store, baseline, &one.name));
+        let needs_counts = self.baseline.as_ref().is_some_and(lacks_seeds);
+        let wanted = protocols.map(|one| Wanted {
+            protocol: one.name.clone(),
+            settings: one.settings.clone(),
+            benchmarks: None,
+        });
+        self.overview =
+            Some(Overview { suite: suite.clone(), summarised, wanted: wanted.collect(), needs_counts });
         Ok(())
     }
 
@@ -56,14 +67,10 @@ impl Session {
         self.loaded.is_some() || self.is_overview() && self.has_baseline && baselines.save.is_none()
     }
 
-    /// Defers a real-time plan to the overview's comparison. Returns whether the plan then needs no rows of its own.
-    pub(crate) fn defer(&mut self, plan: &Plan, suite: &Suite) -> bool {
-        let is_judged_by_blocks = self.has_baseline && !plan.work.is_virtual();
-        let Some(overview) = self.overview.as_mut().filter(|_| is_judged_by_blocks) else { return false };
-        let jobs = suite.all().iter().map(|protocol| job_of(protocol, plan, Limits::default()));
-        let protocols = jobs.filter(|job| job.refusal().is_none()).map(|job| (job.name, job.settings));
-        overview.deferred.push(Deferred { scenario: plan.name.clone(), protocols: protocols.collect() });
-        self.only_compares()
+    /// Returns whether a plan's rows are compared with those of the baseline. The overview compares the policy's
+    /// benchmarks instead.
+    pub(crate) fn compares_rows_of(&self, plan: &Plan) -> bool {
+        self.overview.as_ref().is_none_or(|overview| overview.needs_counts && plan.work.is_virtual())
     }
 
     /// Profiles each family, writes the HTML report to `path`, and returns the material with only the measured advice.

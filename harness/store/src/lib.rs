@@ -16,6 +16,7 @@ use consensus_bench_process::caller::folder_of_caller;
 use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE, exit_code_of_file};
 
 mod baselines;
+mod identical;
 mod made_by;
 mod programs;
 mod run_folder;
@@ -25,6 +26,7 @@ mod target;
 
 pub use baselines::{BaselineEntry, BaselineLocation, check_name};
 use consensus_bench_data::exact_values::ExactValues;
+pub use identical::are_stripped_identical;
 pub use made_by::{git_commit, lock_file_of, note_program};
 pub use programs::{ProgramError, write_stripped, write_with_symbols};
 pub use run_folder::RunFolder;

@@ -6,6 +6,7 @@ mod events;
 mod fixed_work;
 mod life;
 mod loads;
+mod path;
 mod sweep;
 
 use consensus_bench_data::metric::Key;
@@ -69,6 +70,7 @@ impl Layout {
             Work::LongLife(_) => life::layout(first, shown),
             Work::FixedWork(work) => fixed_work::layout(first, *work, shown),
             Work::Scalability(sweep) => sweep::layout(first, sweep, shown),
+            Work::Path => path::layout(first),
             Work::Exact(plan) => counts::layout(first, plan, shown),
             Work::Events { load, .. } => events::layout(load, rows, shown),
         }

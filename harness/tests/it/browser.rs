@@ -10,9 +10,9 @@ use consensus_bench::profile::{Frame, PROFILE_FOLDER, ProfileFiles, Profiled, Sa
 use consensus_bench::report::material::Material;
 use consensus_bench::report::page::{compare_page, page};
 use consensus_bench::store::{Recorded, Store};
-use consensus_bench_compare::answer::{Answer, AnswerCell, PairedCurve, PairedCurvePoint, VerdictBasis};
-use consensus_bench_compare::{Comparison, JudgedComparison, RanMetric, RanRow, RelativeChange, Verdict};
-use consensus_bench_process::exit::{EXIT_OK, EXIT_REGRESSION, EXIT_UNSAFE};
+use consensus_bench_compare::answer::Answer;
+use consensus_bench_judge::report::{Finding, FindingVerdict, Shift, VerdictEffect};
+use consensus_bench_process::exit::{EXIT_REGRESSION, EXIT_UNSAFE};
 use consensus_bench_report::report::page::answer_page;
 
 /// The names of Chromium's executable on different systems.
@@ -109,64 +109,48 @@ fn page_passes_browser_check_and_broken_page_fails() {
     }
 }
 
-/// Returns an answer with a cell of each kind, in which raft-rs takes 10 % more CPU time.
+/// Returns an answer with a value of each kind, in which raft-rs takes 10 % more CPU time.
 fn answer_with_regression() -> Answer {
-    let cells = [
-        ("raft-rs", "CPU/commit", Verdict::Worse, 0.1),
-        ("raft-rs", "over TCP", Verdict::Same, 0.0),
-        ("pbft", "CPU/commit", Verdict::Unknown, 0.02),
-        ("pbft", "over TCP", Verdict::Better, -0.2),
+    const CPU: &str = "cpu_ns_per_commit";
+    let changes = [
+        ("over_tcp/raft-rs", FindingVerdict::Passed, 0.007),
+        ("commit/raft-rs", FindingVerdict::Regressed, 0.1),
+        ("commit/pbft", FindingVerdict::Inconclusive, 0.02),
+        ("over_tcp/pbft", FindingVerdict::Improved, -0.2),
     ];
-    let interval = |change: f64| RelativeChange { lower: change - 0.02, upper: change + 0.02 };
-    let side_by_side = cells.map(|(line, column, verdict, change)| RanRow {
-        name: format!("{column} {line}"),
-        metrics: vec![RanMetric {
-            name: column.into(),
-            ratio: 1.0 + change,
-            change: interval(change),
+    let mut answer = Answer { sides: ["before".into(), "this run".into()], ..Answer::default() };
+    answer.findings.timings.findings.extend(changes.map(|(row, verdict, relative)| Finding {
+        metric: CPU.into(),
+        unit: "ns".into(),
+        verdict,
+        base: Some(2_600.0),
+        shift: Some(Shift {
+            relative,
+            lower: relative - 0.02,
+            upper: relative + 0.02,
+            p: 0.0,
             pairs: 10,
-            verdict,
-        }],
-        why_not: None,
-        lost_program: false,
-    });
-    let mut cells = cells.map(|(line, column, verdict, change)| {
-        let basis = VerdictBasis::Blocks {
-            unit: "ns",
-            before: 2_600.0,
-            change,
-            interval: interval(change),
-            tolerance: 0.03,
-        };
-        AnswerCell::new(line, column, verdict, basis)
-    });
-    cells[0].causes.push("+262 ns per commit in checksum".into());
-    let point = |rate_per_s: f64| {
-        let times = Some((rate_per_s * 10.0, rate_per_s * 11.0));
-        PairedCurvePoint { rate_per_s, p50_ns: times, p99_ns: times, cpu_ns: times }
-    };
-    let comparison = Comparison {
-        a: "before".into(),
-        b: "this run".into(),
-        rows: Vec::new(),
-        refused: Vec::new(),
-        only_in_a: Vec::new(),
-        only_in_b: Vec::new(),
-    };
-    Answer {
-        judged: JudgedComparison { comparison, side_by_side: side_by_side.into() },
-        cells: cells.into(),
-        curves: vec![PairedCurve { protocol: "raft-rs".into(), points: [1e4, 1e5].map(point).into() }],
-        notes: Vec::new(),
-        min_exit_code: EXIT_OK,
-    }
+            detectable: 0.0,
+        }),
+        tolerance: 0.03,
+        ..Finding::about(row, VerdictEffect::Block)
+    }));
+    answer
+        .findings
+        .causes
+        .insert(("commit/raft-rs".into(), CPU.into()), vec!["+262 ns per commit in checksum".into()]);
+    answer
 }
 
 #[test]
 fn baseline_page_is_titled_with_its_verdict_and_marks_what_is_worse() {
-    let (answer, title) = (answer_with_regression(), "<title>Worse: raft-rs in CPU/commit</title>");
-    assert_eq!(answer.exit_code(true), EXIT_REGRESSION);
-    let good = answer_page(&answer, EXIT_OK);
+    let answer = answer_with_regression();
+    let title = "<title>Mixed: worse for commit/raft-rs in CPU/commit, better for over_tcp/pbft in CPU/commit</title>";
+    let good = answer_page(&answer, EXIT_REGRESSION);
+    assert!(
+        good.contains("2.62 µs") && good.contains("[-1.3 %, +2.7 %]"),
+        "a value that is ok has its numbers"
+    );
     assert!(good.contains(title) && good.contains("+262 ns per commit in checksum"), "{good}");
     assert!(answer_page(&answer, EXIT_UNSAFE).contains("<title>Unsafe: "));
 

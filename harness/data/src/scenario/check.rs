@@ -61,7 +61,7 @@ impl Checker<'_> {
         self.check_target(&scenario.target)?;
         self.check_hooks(&scenario.hooks)?;
         match work {
-            Work::Load | Work::Latency | Work::Resources | Work::Groups { .. } => {}
+            Work::Load | Work::Latency | Work::Resources | Work::Groups { .. } | Work::Path => {}
             Work::LongLife(span) | Work::FixedWork(span) => {
                 self.check_range(
                     "measure.commands",

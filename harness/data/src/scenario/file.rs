@@ -95,7 +95,9 @@ pub(super) fn known_profiles() -> String {
 
 /// Returns the error for a name that is not among the `known` scenarios.
 pub fn unknown_scenario<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> ScenarioError {
-    let mut known = Vec::from_iter(known).join(", ");
+    let names: Vec<&str> = known.collect();
+    let mut known = names.join(", ");
+    known.extend(text::did_you_mean(name, names).map(|question| format!("; {question}")));
     // Users easily pass a file name in place of a scenario's name.
     if name.ends_with(".toml") {
         known += &format!("; for the scenarios of a file: --file {name}");

@@ -21,6 +21,7 @@ pub(super) fn reconstruct_work(row: &Row) -> Work {
             let commands = row.metric(metric::FIXED_COMMANDS).map(|done| done.value as u64);
             Work::FixedWork(Lifespan { commands, ..Lifespan::default() })
         }
+        Work::Resources if row.metric(metric::TOTAL_MESSAGES).is_some() => Work::Path,
         Work::Resources if row.plan.phases.is_empty() => Work::Groups { counts: groups_in(row) },
         Work::Events { load, faults: listed, .. } => {
             // Among events with the same name, the first one is kept.

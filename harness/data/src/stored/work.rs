@@ -32,6 +32,8 @@ pub enum StoredWork {
         /// The amount of work.
         span: Lifespan,
     },
+    /// The script of the workload that has the scenario's name runs in virtual time.
+    Path,
     /// Events happen under a constant load.
     Events {
         /// Events that each run on a separate cluster.
@@ -49,6 +51,7 @@ impl From<&Plan> for StoredWork {
         let deployment = plan.deployment.clone();
         match plan.work.clone() {
             Work::Groups { counts } => StoredWork::Groups { counts },
+            Work::Path => StoredWork::Path,
             Work::LongLife(span) => StoredWork::LongLife { span },
             Work::FixedWork(span) => StoredWork::FixedWork { span },
             Work::Events { faults, timeline, .. } => StoredWork::Events { faults, timeline, deployment },
@@ -71,13 +74,14 @@ impl StoredWork {
         }
         let is_resources = matches!(
             plan.work,
-            Work::Resources | Work::Groups { .. } | Work::LongLife(_) | Work::FixedWork(_)
+            Work::Resources | Work::Groups { .. } | Work::LongLife(_) | Work::FixedWork(_) | Work::Path
         );
         plan.work = match (self.clone(), plan.work.clone()) {
             (StoredWork::Events { faults, timeline, .. }, Work::Events { load, .. }) => {
                 Work::Events { load, faults, timeline }
             }
             (StoredWork::Groups { counts }, _) if is_resources => Work::Groups { counts },
+            (StoredWork::Path, _) if is_resources => Work::Path,
             (StoredWork::LongLife { span }, _) if is_resources => Work::LongLife(span),
             (StoredWork::FixedWork { span }, _) if is_resources => Work::FixedWork(span),
             (StoredWork::Loads { .. }, Work::Events { .. } | Work::Groups { .. }) => return false,

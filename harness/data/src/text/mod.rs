@@ -8,9 +8,11 @@ use std::path::Path;
 use std::time::Duration;
 
 mod lines;
+mod nearest;
 mod toml_file;
 
 pub use lines::Lines;
+pub use nearest::did_you_mean;
 pub(crate) use toml_file::explain_error;
 pub use toml_file::{at_key, parse, parse_over};
 

@@ -27,7 +27,11 @@ fn judged(
     };
     let plain = [BASE, HEAD].map(|side| values(count(side, PLAIN_SEED)));
     let rules = [("m".to_string(), RULE)].into();
-    CountComparison { plain: plain.each_ref(), has_seeds, rules, effort, run: &run }.judge()
+    let (mut counts, error) =
+        CountComparison { plain: plain.each_ref(), has_seeds, rules, effort, run: &run }.judge();
+    assert!(error.is_some() || counts.len() == 1, "every count gets one verdict");
+    counts.retain(|count| count.verdict != FindingVerdict::Passed);
+    (counts, error)
 }
 
 fn verdict(has_seeds: [bool; 2], count: impl Fn(usize, u64) -> f64 + Sync) -> Option<FindingVerdict> {

@@ -54,8 +54,8 @@ fn decided(quantity: BlockQuantity, recorded: &[Vec<RoundReadings>]) -> (Finding
 
 #[test]
 fn only_fresh_rounds_confirm_a_change() {
-    assert_eq!(replayed(&[rounds(10, 1.2)]), [Some(Inconclusive); 3]);
-    assert_eq!(replayed(&[rounds(10, 1.2), rounds(24, 1.0)]), [Some(Passed); 3]);
+    assert_eq!(replayed(&[rounds(6, 1.2)]), [Some(Inconclusive); 3]);
+    assert_eq!(replayed(&[rounds(6, 1.2), rounds(24, 1.0)]), [Some(Passed); 3]);
     assert_eq!(replayed(&[rounds(24, 1.2)]), [Some(Regressed); 3]);
     assert_eq!(replayed(&[rounds(24, 0.8)]), [Some(Improved); 3]);
 }
@@ -64,21 +64,36 @@ fn only_fresh_rounds_confirm_a_change() {
 fn each_stage_ends_once_it_is_certain() {
     let cpu = quantities()[0];
     assert_eq!(decided(cpu, &[rounds(99, 1.0)]), (Passed, 6));
-    assert_eq!(decided(cpu, &[rounds(10, 1.2), rounds(99, 1.0)]), (Passed, 8));
+    assert_eq!(decided(cpu, &[rounds(6, 1.2), rounds(99, 1.0)]), (Passed, 8));
     assert_eq!(decided(cpu, &[rounds(99, 1.2)]), (Regressed, 14));
-    let (verdict, pairs) = decided(cpu, &[rounds(20, 1.2), rounds(2, 0.7), rounds(99, 1.2)]);
+    let (verdict, pairs) = decided(cpu, &[rounds(16, 1.2), rounds(2, 0.7), rounds(99, 1.2)]);
     assert!(verdict == Regressed && pairs > 24, "{verdict:?} after {pairs}");
 }
 
 #[test]
-fn noisy_cpu_time_gets_more_rounds_than_other_quantities() {
-    let times = [0.7, 1.4, 0.8, 1.25, 0.9, 1.1].iter().cycle().take(400);
-    let varying = Vec::from_iter(times.flat_map(|&by| rounds(1, by)));
-    let [cpu, _, p50] = quantities();
-    assert_eq!([p50, cpu].map(|one| decided(one, std::slice::from_ref(&varying)).1), [30, 70]);
-    let of_suspect = [rounds(10, 1.2), varying];
-    assert_eq!(decided(p50, &of_suspect), (Inconclusive, 24));
-    assert!(decided(cpu, &of_suspect).1 > 24);
+fn only_a_noisy_quantity_that_looks_changed_gets_more_rounds() {
+    let varying = |mean: f64| -> Vec<RoundReadings> {
+        let times = [0.7, 1.4, 0.8, 1.25, 0.9, 1.1].iter().cycle().take(400);
+        times.flat_map(|&by| rounds(1, mean * by)).collect()
+    };
+    let cpu = quantities()[0];
+    assert_eq!(decided(cpu, &[varying(1.0)]), (Inconclusive, 20));
+    assert_eq!(decided(cpu, &[rounds(6, 1.2), varying(1.0)]), (Inconclusive, 24));
+    let (verdict, pairs) = decided(cpu, &[rounds(6, 1.2), varying(1.15)]);
+    assert!(verdict == Regressed && pairs > 24, "{verdict:?} after {pairs}");
+}
+
+#[test]
+fn a_certain_change_within_the_tolerance_needs_no_fresh_rounds() {
+    assert_eq!([0.98, 1.02].map(|by| decided(quantities()[0], &[rounds(99, by)])), [(Passed, 6); 2]);
+}
+
+#[test]
+fn any_number_of_regressions_is_found() {
+    for count in [1, 82, 300] {
+        let results = replay(&quantities(), vec![rounds(40, 2.0); count], &plan());
+        assert!(results.iter().all(|result| verdicts(result) == [Some(Regressed); 3]), "{count}");
+    }
 }
 
 #[test]
@@ -107,14 +122,14 @@ fn each_quantity_has_its_own_tolerance() {
 
 #[test]
 fn all_suspects_share_one_chance_of_a_false_alarm() {
-    let first = |suspects| verdicts(&replay(&quantities(), vec![rounds(20, 1.2); suspects], &plan())[0])[0];
+    let first = |suspects| verdicts(&replay(&quantities(), vec![rounds(16, 1.2); suspects], &plan())[0])[0];
     assert_eq!([1, 4].map(first), [Some(Regressed), Some(Inconclusive)]);
 }
 
 #[test]
 fn a_machine_that_is_busy_in_either_stage_leaves_only_cpu_time() {
     for [first, second] in [[0.3, 0.0], [0.0, 0.3]] {
-        let recorded = [rounds_with(10, [1.2, 1.0], first), rounds_with(24, [1.2, 1.0], second)];
+        let recorded = [rounds_with(6, [1.2, 1.0], first), rounds_with(24, [1.2, 1.0], second)];
         let result = &replay(&quantities(), vec![recorded.concat()], &plan())[0];
         assert_eq!((verdicts(result), result.was_busy), ([Some(Regressed), None, None], true));
     }

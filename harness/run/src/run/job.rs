@@ -56,6 +56,7 @@ impl Job {
             }
             Work::FixedWork(work) => real_time::fixed_work::run(self, *work, None, folder, progress, result),
             Work::Scalability(sweep) => real_time::sweep::run(self, sweep, folder, progress, result),
+            Work::Path => self.run_path(result),
             Work::Exact(plan) => virtual_time::exact::run(self, plan, progress, result),
             Work::Load | Work::Latency | Work::Resources | Work::Throughput(_) => {
                 PhaseRunner { job: self, folder, progress }.run(None, result)
@@ -154,6 +155,7 @@ impl Job {
             return Ok(Some(why.into()));
         }
         match &self.plan.work {
+            Work::Path => Ok(self.path_refusal().map(String::from)),
             Work::Groups { .. } => Ok(groups::refusal(self).map(String::from)),
             Work::Events { .. } if protocol.descriptor().name == NO_OP => Ok(Some(
                 "it can't run faults or membership changes; use `reference`, which has a configurable outage".into(),
@@ -267,6 +269,8 @@ impl Job {
         if is_real {
             let cores = std::thread::available_parallelism().map_or(1, usize::from);
             result.metrics.extend(cluster_cpu_share(&result, cores));
+        }
+        if is_real || self.plan.work == Work::Path {
             let is_piped = is_program(&*self.protocol);
             result.metrics.extend(is_piped.then(|| Metric::measured(metric::THROUGH_PIPE, 1.0, None, 1)));
         }

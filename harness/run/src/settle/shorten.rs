@@ -78,7 +78,7 @@ fn shorten_work(work: &mut Work) {
             }
         }
         Work::LongLife(span) | Work::FixedWork(span) => (span.commands, span.limit_s) = (Some(10_000), 1.0),
-        Work::Load | Work::Latency | Work::Resources | Work::Groups { .. } => {}
+        Work::Load | Work::Latency | Work::Resources | Work::Groups { .. } | Work::Path => {}
     }
 }
 

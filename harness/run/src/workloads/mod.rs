@@ -4,6 +4,7 @@
 //! The exact tier, callgrind, paired comparisons and Criterion all run workloads through [`Workload::measure_under`].
 
 mod paths;
+mod row;
 mod script;
 
 use std::collections::BTreeMap;
@@ -141,6 +142,9 @@ impl Workload {
 pub fn count_row(plan: &Plan, protocol: &Registration, seed: u64) -> WorkloadOutcome {
     outcome_of(protocol, || {
         let job = job_of(protocol, &reseeded(plan, seed), Limits::default());
+        if job.check_support().is_err() || job.refusal().is_some() {
+            return Ok(None);
+        }
         let row = job.run_on_this_thread(Path::new("."), &Progress::default());
         require_complete(&row)?;
         Ok(Some(Costs { counts: exact_metrics(&row), ..Costs::default() }))

@@ -40,6 +40,7 @@ const UNTIL_ACCEPTED: Duration = Duration::from_micros(700);
 pub struct CodePath {
     /// The name of its workload.
     pub name: &'static str,
+    pub(super) about: &'static str,
     pub(super) replicas: usize,
     pub(super) payload_bytes: usize,
     pub(super) site: Site,
@@ -48,46 +49,108 @@ pub struct CodePath {
     pub(super) script: fn(&mut Script) -> Played,
 }
 
-const fn path(name: &'static str, fit: fn(&mut Job) -> bool, script: fn(&mut Script) -> Played) -> CodePath {
-    CodePath { name, replicas: 3, payload_bytes: SMALL_BYTES, site: DATA_CENTRE, fit, script }
+const fn path(
+    name: &'static str,
+    about: &'static str,
+    fit: fn(&mut Job) -> bool,
+    script: fn(&mut Script) -> Played,
+) -> CodePath {
+    CodePath { name, about, replicas: 3, payload_bytes: SMALL_BYTES, site: DATA_CENTRE, fit, script }
 }
 
 /// All paths. docs/reference/workloads.md describes them.
 pub static PATHS: [CodePath; 21] = [
-    path("small_writes", writes_only, |script| steady(script, 32, BURST)),
+    path("small_writes", "bursts of small writes", writes_only, |script| steady(script, 32, BURST)),
     CodePath {
         payload_bytes: LARGE_BYTES,
         ..path(
             "large_commands",
+            "bursts of 64 KiB writes",
             |job| job.plan.payload_bytes > SMALL_BYTES && writes_only(job),
             |script| steady(script, 8, 8),
         )
     },
-    path("quorum_reads", |job| reads_in_mode(job, "quorum"), |script| steady(script, 128, 16)),
-    path("lease_reads", |job| reads_in_mode(job, "lease"), |script| steady(script, 128, 16)),
-    path("log_reads", |job| reads_in_mode(job, "log"), |script| steady(script, 64, 16)),
-    path("follower_reads", reads_at_followers, follower_reads),
-    CodePath { replicas: 5, ..path("idle", |_| true, idle) },
+    path(
+        "quorum_reads",
+        "reads that a quorum confirms",
+        |job| reads_in_mode(job, "quorum"),
+        |script| steady(script, 128, 16),
+    ),
+    path(
+        "lease_reads",
+        "reads under a lease",
+        |job| reads_in_mode(job, "lease"),
+        |script| steady(script, 128, 16),
+    ),
+    path(
+        "log_reads",
+        "reads that go through the log",
+        |job| reads_in_mode(job, "log"),
+        |script| steady(script, 64, 16),
+    ),
+    path("follower_reads", "reads at a follower", reads_at_followers, follower_reads),
+    CodePath { replicas: 5, ..path("idle", "five replicas without load", |_| true, idle) },
     CodePath {
         replicas: 13,
-        ..path("many_replicas", |job| job.plan.replicas > 4, |script| steady(script, 8, 16))
+        ..path(
+            "many_replicas",
+            "requests on 13 replicas",
+            |job| job.plan.replicas > 4,
+            |script| steady(script, 8, 16),
+        )
     },
-    path("election", |job| survives_a_crash(job) && has_log(job), election),
-    path(FAILOVER, |job| survives_a_crash(job) && writes_only(job), failover),
-    path("restart", survives_a_crash, restart),
-    path("catch_up", |job| survives_a_crash(job) && has_log(job), catch_up),
-    path("snapshot", |job| survives_a_crash(job) && takes_snapshots(job), snapshot),
+    path(
+        "election",
+        "a leader is cut off, is replaced, and returns",
+        |job| survives_a_crash(job) && has_log(job),
+        election,
+    ),
+    path(
+        FAILOVER,
+        "the outage after a crash of the leader",
+        |job| survives_a_crash(job) && writes_only(job),
+        failover,
+    ),
+    path("restart", "a follower restarts from its log", survives_a_crash, restart),
+    path(
+        "catch_up",
+        "a follower returns after 2,048 commands",
+        |job| survives_a_crash(job) && has_log(job),
+        catch_up,
+    ),
+    path(
+        "snapshot",
+        "a returning follower installs a snapshot",
+        |job| survives_a_crash(job) && takes_snapshots(job),
+        snapshot,
+    ),
     CodePath {
         replicas: 5,
-        ..path("member_change", |job| can_change_members(&*job.protocol), member_change)
+        ..path(
+            "member_change",
+            "a member is removed and added again",
+            |job| can_change_members(&*job.protocol),
+            member_change,
+        )
     },
-    path("loss", |_| true, loss),
-    path("refused", survives_a_crash, refused),
-    path("absence", |job| survives_a_crash(job) && has_log(job), absence),
-    path("attack", |job| survives_a_crash(job) && attack_of(&job.protocol.descriptor()).is_some(), attack),
-    CodePath { replicas: 8, ..path("rejoin", is_gossip, rejoin) },
-    CodePath { replicas: 64, ..path("many_members", is_gossip, |script| steady(script, 48, 1)) },
-    CodePath { site: WIDE_AREA, ..path("wide_area", writes_only, wide_area) },
+    path("loss", "every link loses a tenth of its packets", |_| true, loss),
+    path("refused", "a follower is down, and its links are closed", survives_a_crash, refused),
+    path("absence", "a follower is away for seconds", |job| survives_a_crash(job) && has_log(job), absence),
+    path(
+        "attack",
+        "the leader is Byzantine",
+        |job| survives_a_crash(job) && attack_of(&job.protocol.descriptor()).is_some(),
+        attack,
+    ),
+    CodePath { replicas: 8, ..path("rejoin", "a gossip member is down, and returns", is_gossip, rejoin) },
+    CodePath {
+        replicas: 64,
+        ..path("many_members", "gossip among 64 members", is_gossip, |script| steady(script, 48, 1))
+    },
+    CodePath {
+        site: WIDE_AREA,
+        ..path("wide_area", "writes across continents, with slow flushes", writes_only, wide_area)
+    },
 ];
 
 impl CodePath {

@@ -4,8 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use consensus_bench_gate::gate::are_stripped_identical;
-use consensus_bench_store::{ProgramError, Store, write_with_symbols};
+use consensus_bench_store::{ProgramError, Store, are_stripped_identical, write_with_symbols};
 use tempfile::TempDir;
 
 /// The prepared programs. Their folder is removed on drop.

@@ -1,213 +1,254 @@
-//! The rows that are run again, each with the programs of both sides and its questions.
+//! Turns stored rows and wanted benchmarks into the pairings of a comparison.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use consensus_bench_compare::{Comparison, common_rows, name_of};
+use consensus_bench_compare::{Comparison, RanRow, common_rows, name_of};
 use consensus_bench_data::metric;
-use consensus_bench_data::plan::Work;
+use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::row::{Row, RowOfRun};
-use consensus_bench_data::summary::is_durable;
-use consensus_bench_gate::policy::{Policy, paths_of};
-use consensus_bench_paired::SideSetup;
+use consensus_bench_data::summary::{OUTAGE, is_durable};
+use consensus_bench_judge::benchmark::{Benchmark, is_standard};
+use consensus_bench_judge::{Host, Pairing, why_not_judged};
+use consensus_bench_paired::{BASE, HEAD, SideSetup};
+use consensus_bench_run::place::are_servers;
 use consensus_bench_run::workloads::Workload;
-use consensus_bench_store::{ProgramError, Store};
+use consensus_bench_store::ProgramError;
+use protocol_core::Family;
 
-use super::questions::{self, Question, grid_position, is_in_one_process};
-use super::{RecordedSide, RerunOptions};
+use crate::options::{RerunOptions, Wanted};
+use crate::programs::PreparedPrograms;
+use crate::sides::{RecordedSide, current_program};
 
-/// The overview's scenarios of fixed work, each with the scenario of the same cluster that older baselines have instead.
-const FORMER_SCENARIOS: [(&str, &str); 2] = [("fixed_work", "throughput"), ("fixed_work_wal", "durable")];
+/// Both sides would run the current build of a replica program.
+const PIPED_REASON: &str =
+    "baselines do not store replica programs; use `gate --base`, or compare two manifests";
 
-/// A scenario that the overview does not measure itself, but leaves to the comparison.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Deferred {
-    /// The scenario's name.
-    pub scenario: String,
-    /// Its protocols, with their settings.
-    pub protocols: Vec<(String, BTreeMap<String, f64>)>,
+/// The pairings so far, and what could not be paired.
+pub(crate) struct Subjects<'a> {
+    sides: [RecordedSide<'a>; 2],
+    options: &'a RerunOptions<'a>,
+    /// The benchmarks of every comparison.
+    listed: Vec<Benchmark>,
+    programs: PreparedPrograms<'a>,
+    pub(crate) pairings: Vec<Pairing>,
+    /// The name of the stored row that each pairing judges, if it judges one.
+    pub(crate) stored_names: Vec<Option<String>>,
+    pub(crate) not_run: Vec<RanRow>,
+    /// The protocols of which a side has no row, each with the name of that side.
+    pub(crate) lacking: Vec<(&'a str, String)>,
+    pub(crate) lacks_program: bool,
+    pub(crate) notes: Vec<String>,
 }
 
-/// A row of the base, with everything needed to run it on both sides.
-pub(super) struct RerunRow<'a> {
-    pub(super) name: String,
-    /// The row's line in the grid.
-    pub(super) line: String,
-    pub(super) row: &'a Row,
-    /// The programs of both sides. An error names the side whose program is missing.
-    pub(super) sides: Result<[SideSetup; 2], (&'static str, ProgramError)>,
-    pub(super) questions: Result<Vec<Question>, &'static str>,
-}
-
-/// Returns the real-time rows that both sides have measured.
-pub(super) fn from_measured<'a>(
-    [base, head]: [RecordedSide<'a>; 2],
-    comparison: &Comparison,
-    options: &RerunOptions<'_>,
-) -> Vec<RerunRow<'a>> {
-    let compared = BTreeSet::from_iter(comparison.rows.iter().map(|row| &row.name));
-    let mut rows = common_rows(base.recorded, head.recorded);
-    rows.retain(|(name, base_row, _)| compared.contains(name) && !base_row.row.plan.work.is_virtual());
-    let subject = |(name, base_row, head_row): (String, RowOfRun<'a>, RowOfRun<'a>)| RerunRow {
-        line: name.clone(),
-        name,
-        row: base_row.row,
-        sides: side_setup(options.store, "base", base, base_row)
-            .and_then(|setup| Ok([setup, side_setup(options.store, "head", head, head_row)?])),
-        questions: questions::for_row(
-            base_row.row,
-            (options.known)(&base_row.row.protocol).map(|known| known.order),
-        ),
-    };
-    rows.into_iter().map(subject).collect()
-}
-
-/// Returns the baseline's rows for the deferred scenarios, in the order of the grid's columns, and the names of the
-/// rows that each side lacks.
-pub(super) fn from_deferred<'a>(
-    [baseline, head]: [RecordedSide<'a>; 2],
-    deferred: &[Deferred],
-    store: &Store,
-    has_simulated_outage: impl Fn(&str) -> bool,
-) -> (Vec<RerunRow<'a>>, [Vec<String>; 2]) {
-    let (mut subjects, mut lacking) = (Vec::new(), [Vec::new(), Vec::new()]);
-    for Deferred { scenario, protocols } in deferred {
-        for (protocol, settings) in protocols {
-            let former = FORMER_SCENARIOS.iter().find(|(name, _)| name == scenario);
-            let [base_row, head_row] = [baseline, head].map(|side| {
-                let row_of = |name: &str| {
-                    side.recorded
-                        .rows()
-                        .find(|one| one.row.plan.name == name && one.row.protocol == *protocol)
-                };
-                row_of(scenario).or_else(|| row_of(former?.1))
-            });
-            let is_lacking = [base_row.is_none(), head.reference.is_some() && head_row.is_none()];
-            for (rows, _) in lacking.iter_mut().zip(is_lacking).filter(|(_, is_lacking)| *is_lacking) {
-                rows.push(format!("{scenario} {protocol}"));
-            }
-            let Some(base_row) = base_row.filter(|_| !is_lacking.contains(&true)) else { continue };
-            let head_setup = || match head_row {
-                Some(row) => side_setup(store, "head", head, row),
-                None => {
-                    let program = current_program().map_err(|error| ("head", error))?;
-                    Ok(SideSetup { program, protocol: protocol.clone(), settings: settings.clone() })
-                }
-            };
-            subjects.push(RerunRow {
-                name: name_of(base_row.row),
-                line: protocol.clone(),
-                row: base_row.row,
-                sides: side_setup(store, "base", baseline, base_row)
-                    .and_then(|setup| Ok([setup, head_setup()?])),
-                questions: Ok(questions::for_overview(base_row.row, has_simulated_outage(protocol))),
-            });
+impl<'a> Subjects<'a> {
+    pub(crate) fn new(
+        sides: [RecordedSide<'a>; 2],
+        options: &'a RerunOptions<'a>,
+        listed: Vec<Benchmark>,
+    ) -> Self {
+        Subjects {
+            sides,
+            options,
+            listed,
+            programs: PreparedPrograms::new(options.store),
+            pairings: Vec::new(),
+            stored_names: Vec::new(),
+            not_run: Vec::new(),
+            lacking: Vec::new(),
+            lacks_program: false,
+            notes: Vec::new(),
         }
     }
-    subjects.sort_by_key(|subject| grid_position(subject.row));
-    (subjects, lacking)
-}
 
-/// Returns the lines of the grid that get workloads, each with its sides. A protocol's fixed work stands for all its
-/// paths, and a user's own scenario in virtual time is a workload itself.
-pub(super) fn with_workloads(
-    [base, head]: [RecordedSide<'_>; 2],
-    subjects: &[RerunRow<'_>],
-    comparison: &Comparison,
-    options: &RerunOptions<'_>,
-    (policy, notes): (&Policy, &mut Vec<String>),
-) -> Vec<(String, [SideSetup; 2], Vec<Workload>)> {
-    // A study can't inject its slow-down into a workload.
-    if options.budget.is_zero() || options.planted.is_some() {
-        return Vec::new();
-    }
-    let paths = paths_of(policy);
-    let stands_for_paths = |one: &&RerunRow<'_>| {
-        let is_of_overview = one.line == one.row.protocol && matches!(one.row.plan.work, Work::Throughput(_));
-        (is_of_overview || matches!(one.row.plan.work, Work::FixedWork(_)))
-            && !is_durable(one.row)
-            && is_in_one_process(one.row)
-    };
-    let of_paths = subjects.iter().filter(stands_for_paths).filter(|_| !paths.is_empty());
-    let mut lines = Vec::from_iter(
-        of_paths.filter_map(|one| Some((one.line.clone(), one.sides.as_ref().ok()?.clone(), paths.clone()))),
-    );
-    let mut protocols = BTreeSet::new();
-    lines.retain(|(_, [base, _], _)| protocols.insert(base.protocol.clone()));
-    for (name, base_row, head_row) in common_rows(base.recorded, head.recorded) {
-        if base_row.row.is_own_virtual_work()
-            && is_in_one_process(base_row.row)
-            && comparison.rows.iter().any(|row| row.name == name)
-        {
-            let sides = [
-                side_setup(options.store, "base", base, base_row),
-                side_setup(options.store, "head", head, head_row),
-            ];
-            match sides {
-                [Ok(base), Ok(head)] => {
-                    lines.push((
-                        name,
-                        [base, head],
-                        vec![Workload::Scenario(Box::new(head_row.row.plan.clone()))],
-                    ));
-                }
-                [Err((side, error)), _] | [_, Err((side, error))] => {
-                    notes.push(format!("The CPU time of {name} is not compared: {side}: {error}."));
-                }
+    /// Adds the rows of a comparison. A standard benchmark needs no row of its own in the base.
+    pub(crate) fn add_rows(&mut self, comparison: &mut Comparison, adds_listed: bool) {
+        let [base, head] = self.sides;
+        let compared: BTreeSet<&String> = comparison.rows.iter().map(|row| &row.name).collect();
+        let mut rows = common_rows(base.recorded, head.recorded);
+        rows.retain(|(name, ..)| compared.contains(name));
+        for of_head in head.recorded.rows().filter(|one| is_standard(&one.row.plan)) {
+            let place = comparison.only_in_b.iter().position(|name| *name == name_of(of_head.row));
+            let of_base =
+                base.row_for(self.options.store, &of_head.row.protocol).filter(|_| !is_piped(of_head.row));
+            rows.extend(
+                place
+                    .zip(of_base)
+                    .map(|(place, of_base)| (comparison.only_in_b.remove(place), of_base, of_head)),
+            );
+        }
+        let mut of_scenario = BTreeMap::<_, usize>::new();
+        for (_, _, RowOfRun { row, .. }) in &rows {
+            *of_scenario.entry((row.plan.name.as_str(), row.protocol.as_str())).or_default() += 1;
+        }
+        for (name, of_base, of_head) in &rows {
+            let is_ambiguous =
+                of_scenario[&(of_head.row.plan.name.as_str(), of_head.row.protocol.as_str())] > 1;
+            self.add_row(name, [*of_base, *of_head], is_ambiguous);
+        }
+        // Fixed work is the headline of a protocol, and so stands for all its benchmarks.
+        let mut protocols = BTreeSet::new();
+        for (_, of_base, of_head) in rows.iter().filter(|_| adds_listed) {
+            let Row { plan, protocol, .. } = of_head.row;
+            let is_headline =
+                matches!(plan.work, Work::FixedWork(_)) && !is_standard(plan) && !is_durable(of_head.row);
+            if is_headline
+                && !is_piped(of_head.row)
+                && protocols.insert(protocol)
+                && let Ok(pairing) = self.pair_rows([*of_base, *of_head])
+            {
+                let mut pairing = pairing.with_listed(&self.listed);
+                pairing.benchmarks.retain(|one| !of_scenario.contains_key(&(one.name(), protocol.as_str())));
+                self.push(pairing, None);
             }
         }
     }
-    lines
-}
 
-impl RerunRow<'_> {
-    /// Returns the rate up to which the row gets a latency curve, or `None` if it gets none.
-    pub(super) fn top_of_curve_per_s(&self) -> Option<f64> {
-        let rate = match self.row.plan.work {
-            _ if is_durable(self.row) => return None,
-            Work::FixedWork(_) => metric::THROUGHPUT_PER_S,
-            _ => metric::SUSTAINABLE_PER_S,
+    fn add_row(&mut self, name: &str, rows: [RowOfRun<'_>; 2], is_ambiguous: bool) {
+        let row = rows[HEAD].row;
+        let plan = if is_standard(&row.plan) { &row.plan } else { &rows[BASE].row.plan };
+        let is_timed = !plan.work.is_virtual();
+        let benchmark = match why_not_judged(plan).or(is_piped(row).then_some(PIPED_REASON)) {
+            Some(reason) => {
+                return self.not_run.extend(is_timed.then(|| not_run(name, reason.into(), false)));
+            }
+            None if is_standard(plan) => Benchmark::of(plan.clone()),
+            None if is_timed => {
+                Benchmark::Timed { plan: plan.clone().into(), stored: Some(rows[BASE].row.clone().into()) }
+            }
+            // A study can't inject its slow-down into a workload.
+            None if row.is_own_virtual_work() && self.options.planted.is_none() => {
+                Benchmark::Workload(Workload::Scenario(row.plan.clone().into()))
+            }
+            None => return,
         };
-        Some(self.row.metric(rate)?.value)
+        // The verdicts of another row in virtual time come from its stored counts.
+        let judges_row = is_timed || is_standard(plan);
+        match self.pair_rows(rows) {
+            Ok(pairing) if pairing.is_same && !judges_row => {}
+            Ok(mut pairing) => {
+                if is_ambiguous {
+                    pairing.name += &format!("/{}-{}", row.network_name(), plan.storage.name());
+                }
+                self.push(
+                    Pairing { benchmarks: vec![benchmark], ..pairing },
+                    judges_row.then(|| name.into()),
+                );
+            }
+            Err(error) if judges_row => self.add_lost(name, error),
+            Err(LostProgram { side, error }) => {
+                self.notes.push(format!("The CPU time of {name} is not compared: {side}: {error}."))
+            }
+        }
+    }
+
+    /// Adds benchmarks that need no rows of their own.
+    pub(crate) fn add_wanted(&mut self, wanted: &Wanted) {
+        let Wanted { protocol, settings, benchmarks } = wanted.clone();
+        let [base, head] = self.sides;
+        let store = self.options.store;
+        let Some(of_base) = base.row_for(store, &protocol) else {
+            return self.lacking.push((&base.recorded.name, protocol));
+        };
+        if is_piped(of_base.row) {
+            return self.not_run.push(not_run(&protocol, PIPED_REASON.into(), false));
+        }
+        let of_head = match (head.reference, head.row_for(store, &protocol)) {
+            (None, _) => {
+                current_program().map(|program| SideSetup { program, protocol: protocol.clone(), settings })
+            }
+            (_, Some(row)) => head.setup_of(store, row),
+            (_, None) => return self.lacking.push((&head.recorded.name, protocol)),
+        };
+        match (self.pair(of_base, of_head), benchmarks) {
+            (Ok(pairing), Some(benchmarks)) => self.push(Pairing { benchmarks, ..pairing }, None),
+            (Ok(pairing), None) => {
+                let mut pairing = pairing.with_listed(&self.listed);
+                let stand_ins: Vec<Benchmark> =
+                    base.recorded.rows().filter_map(|one| stand_in(one.row, &pairing)).collect();
+                pairing.benchmarks.extend(stand_ins);
+                self.push(pairing, None);
+            }
+            (Err(error), _) => self.add_lost(&protocol, error),
+        }
+    }
+
+    fn push(&mut self, pairing: Pairing, stored_name: Option<String>) {
+        self.pairings.push(pairing);
+        self.stored_names.push(stored_name);
+    }
+
+    fn add_lost(&mut self, name: &str, LostProgram { side, error }: LostProgram) {
+        self.lacks_program |= matches!(error, ProgramError::NeverKept);
+        self.not_run.push(not_run(name, format!("{side}: {error}"), error.is_of_a_kept_program()));
+    }
+
+    fn pair_rows(&mut self, rows: [RowOfRun<'_>; 2]) -> Result<Pairing, LostProgram> {
+        self.pair(rows[BASE], self.sides[HEAD].setup_of(self.options.store, rows[HEAD]))
+    }
+
+    /// Returns the pairing of a row's program with the head's, both ready to run.
+    fn pair(
+        &mut self,
+        of_base: RowOfRun<'_>,
+        head: Result<SideSetup, ProgramError>,
+    ) -> Result<Pairing, LostProgram> {
+        let lost = |side| move |error| LostProgram { side, error };
+        let mut base = self.sides[BASE].setup_of(self.options.store, of_base).map_err(lost("base"))?;
+        let mut head = head.map_err(lost("head"))?;
+        let debug_program = head.program.clone();
+        base.program = self.programs.prepare(&base.program).map_err(lost("base"))?;
+        head.program = self.programs.prepare(&head.program).map_err(lost("head"))?;
+        let host = match (self.options.known)(&base.protocol) {
+            Some(known) if are_servers(&known) => Host::Servers,
+            _ if of_base.row.plan.placement.place.is_some() => Host::Processes,
+            _ => Host::Library,
+        };
+        // A server is not part of the program, so it may differ even if the programs are the same.
+        let may_be_same =
+            host != Host::Servers && self.options.planted.is_none() && base.settings == head.settings;
+        let is_same = may_be_same && self.programs.are_identical(&base.program, &head.program);
+        let copy = if is_same {
+            base.program.clone()
+        } else {
+            self.programs.copy_of(&base.program).map_err(lost("base"))?
+        };
+        let is_gossip = of_base.row.family == Family::Gossip.name();
+        Ok(Pairing { debug_program, host, is_gossip, is_same, ..Pairing::new([base, head], &copy) })
     }
 }
 
-pub(super) fn side_setup(
-    store: &Store,
-    name: &'static str,
-    side: RecordedSide<'_>,
-    RowOfRun { run, row }: RowOfRun<'_>,
-) -> Result<SideSetup, (&'static str, ProgramError)> {
-    let program = match side.reference {
-        Some(reference) => store.program_of(reference, run, row),
-        None => current_program(),
+/// The reason why the program of a side can't run.
+struct LostProgram {
+    side: &'static str,
+    error: ProgramError,
+}
+
+/// Returns the benchmark by which a stored row replaces `failover` or `many_replicas`, for a protocol without that workload.
+fn stand_in(row: &Row, pairing: &Pairing) -> Option<Benchmark> {
+    let is_simulated = pairing.host == Host::Library;
+    let work = match row.plan.work.clone() {
+        work if row.protocol != pairing.name || work.is_virtual() => return None,
+        work @ Work::Events { .. }
+            if (pairing.is_gossip || !is_simulated) && row.metric(&OUTAGE).is_some() =>
+        {
+            work
+        }
+        Work::Scalability(mut sweep) if !is_simulated => {
+            sweep.replicas = vec![*sweep.replicas.last()?];
+            Work::Scalability(sweep)
+        }
+        _ => return None,
     };
-    let program = program.map_err(|error| (name, error))?;
-    Ok(SideSetup { program, protocol: row.protocol.clone(), settings: row.settings.clone() })
+    Some(Benchmark::Timed {
+        plan: Plan { work, ..row.plan.clone() }.into(),
+        stored: Some(row.clone().into()),
+    })
 }
 
-fn current_program() -> Result<std::path::PathBuf, ProgramError> {
-    std::env::current_exe().map_err(|source| ProgramError::Io { path: "this program".into(), source })
+fn is_piped(row: &Row) -> bool {
+    row.metric(metric::THROUGH_PIPE).is_some()
 }
 
-#[cfg(test)]
-mod tests {
-    use consensus_bench_data::files::read_results;
-    use consensus_bench_store::NamedRuns;
-
-    use super::*;
-
-    #[test]
-    fn the_search_of_an_older_baseline_stands_for_fixed_work() {
-        let stored = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/it/report-run/results.json");
-        let recorded = &NamedRuns { name: "old".into(), runs: vec![read_results(stored.as_ref()).unwrap()] };
-        let store = Store { home: "nowhere".into(), committed: None, fingerprint: String::new() };
-        let deferred = ["fixed_work", "fixed_work_wal"]
-            .map(|name| Deferred { scenario: name.into(), protocols: vec![("raft-rs".into(), [].into())] });
-        let (subjects, lacking) =
-            from_deferred([RecordedSide { recorded, reference: None }; 2], &deferred, &store, |_| true);
-        let questions = subjects[0].questions.as_ref().unwrap();
-        let columns = Vec::from_iter(questions[0].asked.iter().map(|asked| asked.column.as_str()));
-        assert_eq!(columns, ["commits/s", "CPU/commit"]);
-        assert_eq!(lacking.concat(), ["fixed_work_wal raft-rs"]);
-    }
+fn not_run(name: &str, reason: String, lost_program: bool) -> RanRow {
+    RanRow { name: name.into(), metrics: Vec::new(), why_not: Some(reason), lost_program }
 }

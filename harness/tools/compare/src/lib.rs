@@ -22,6 +22,7 @@ mod exact;
 mod judged;
 mod refusal;
 mod text;
+pub mod value;
 
 pub use exact::{ExactChange, ExactComparison, compare_exact, compare_rows_exact, other_settings};
 pub use judged::{JudgedComparison, RanMetric, RanRow};

@@ -5,5 +5,5 @@
 pub mod command;
 pub mod gate;
 pub mod noise;
-pub mod policy;
-pub mod report;
+
+pub use consensus_bench_judge::{policy, report};

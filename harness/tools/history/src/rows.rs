@@ -76,8 +76,8 @@ fn scenario_describes_work(row: &Row) -> bool {
             .iter()
             .map(|episode| &episode.name)
             .eq(row.faults.iter().map(|fault| &fault.fault)),
-        // Only groups, long lives and fixed work are measured without phases.
-        Work::Resources | Work::Groups { .. } | Work::LongLife(_) | Work::FixedWork(_) => {
+        // Only groups, long lives, fixed work and workloads are measured without phases.
+        Work::Resources | Work::Groups { .. } | Work::LongLife(_) | Work::FixedWork(_) | Work::Path => {
             !row.plan.phases.is_empty()
         }
         _ => true,

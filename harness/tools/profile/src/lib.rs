@@ -72,4 +72,4 @@ pub use take::{TakenProfile, stacks_of, take_profile};
 pub use text::{allocations_text, attribution_text, difference_text, profile_text};
 pub use waits::{PhaseWait, RuntimeUse, Waits};
 pub use work::FunctionWork;
-pub use workloads::{causes_in_workload, has_causes, sample_workloads};
+pub use workloads::{causes_in_workload, sample_workloads};

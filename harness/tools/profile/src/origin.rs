@@ -15,11 +15,12 @@ use super::Frame;
 const STANDARD_CRATES: [&str; 3] = ["alloc", "core", "std"];
 
 /// The packages whose folder has a different name, by the end of the folder's path.
-const PACKAGES_BY_FOLDER: [(&str, &str); 30] = [
+const PACKAGES_BY_FOLDER: [(&str, &str); 31] = [
     ("/harness", "consensus-bench"),
     ("/harness/command", "consensus-bench-command"),
     ("/harness/data", "consensus-bench-data"),
     ("/harness/features", "consensus-bench-features"),
+    ("/harness/judge", "consensus-bench-judge"),
     ("/harness/load", "consensus-bench-load"),
     ("/harness/mcp", "consensus-bench-mcp"),
     ("/harness/paired", "consensus-bench-paired"),

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use consensus_bench_data::plan::Lifespan;
+use consensus_bench_judge::Regression;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::quantity::{count, in_unit};
 use consensus_bench_paired::fresh_life::request_life;
@@ -44,9 +45,19 @@ pub fn sample_block(suite: &Suite, block: &RowBlock, seconds: f64) -> Result<Fun
     Ok(FunctionSamples { all: profile.sampling.samples, functions, within })
 }
 
-/// Returns the causes of a quantity that got worse, one per line. `debug_program` is the head's program with its debug
-/// sections.
-pub fn find_causes(
+/// Returns the causes of a regression, one per line.
+pub fn find_causes(regression: Regression<'_>) -> Vec<String> {
+    match regression {
+        Regression::Timing { spec, quantity, result, debug_program } => {
+            causes_of_timing(spec, quantity, result, debug_program)
+        }
+        Regression::Count { sides, workload, key, values } => {
+            causes_in_workload(sides, workload, key, values)
+        }
+    }
+}
+
+fn causes_of_timing(
     spec: &PairedComparison,
     quantity: &BlockQuantity,
     result: &PairedResult,

@@ -20,8 +20,10 @@ use crate::culprits::inclusive_samples;
 use crate::grown::{FunctionSamples, grown_functions};
 use crate::sampling::{Causes, CountedEvent, Sampling};
 
-/// The workload is repeated until its metered part has had this much CPU time, or `LONGEST` has passed.
-const SAMPLED_CPU: Duration = Duration::from_millis(1_500);
+/// The workload is repeated until its growth has had this many seconds of CPU time, its metered part
+/// `MAX_SAMPLED_CPU_S`, or `LONGEST` has passed.
+const SAMPLED_GROWTH_S: f64 = 0.25;
+const MAX_SAMPLED_CPU_S: f64 = 1.5;
 const LONGEST: Duration = Duration::from_secs(8);
 /// The time for which the workload is repeated while counted events are sampled.
 const SAMPLED_EVENTS: Duration = Duration::from_millis(300);
@@ -44,9 +46,11 @@ pub fn causes_in_workload(
     if !has_causes(key) {
         return Vec::new();
     }
+    let [before, after] = values;
+    let cpu_s = (after > before).then(|| SAMPLED_GROWTH_S * after / (after - before));
     let sample = |side: &SideSetup| {
         let asked = Box::new(WorkloadsRequest::new(side, std::slice::from_ref(workload)));
-        let request = ChildRequest::WorkloadProfile { asked, metric: key.to_string() };
+        let request = ChildRequest::WorkloadProfile { asked, metric: key.to_string(), cpu_s };
         ask::<FunctionSamples>(&side.program, &request, SURVEY_TIMEOUT).ok()
     };
     let (base, head) = std::thread::scope(|scope| {
@@ -63,7 +67,7 @@ pub fn causes_in_workload(
 }
 
 /// Returns whether functions can be named for a workload's metric.
-pub fn has_causes(key: &Key) -> bool {
+fn has_causes(key: &Key) -> bool {
     key == metric::TOTAL_CPU_NS || event_of(key.name()).is_some()
 }
 
@@ -73,14 +77,20 @@ fn event_of(metric: &str) -> Option<CountedEvent> {
 
 /// Repeats the workloads in this process, and samples the CPU time or the events that `metric` counts. The result is
 /// empty if this system cannot sample.
-pub fn sample_workloads(protocol: &Registration, workloads: &[Workload], metric: &str) -> FunctionSamples {
+pub fn sample_workloads(
+    protocol: &Registration,
+    workloads: &[Workload],
+    metric: &str,
+    cpu_s: Option<f64>,
+) -> FunctionSamples {
+    let wanted_ns = 1e9 * cpu_s.map_or(MAX_SAMPLED_CPU_S, |cpu_s| cpu_s.min(MAX_SAMPLED_CPU_S));
     keep_free_pages();
     let repeat = |longest: Duration| {
         let (started, mut cpu_ns) = (Instant::now(), 0);
         for workload in workloads.iter().cycle() {
             let Some(spent_ns) = workload.measure(protocol).costs().map(|costs| costs.cpu_ns) else { return };
             cpu_ns += spent_ns;
-            if Duration::from_nanos(cpu_ns) >= SAMPLED_CPU || started.elapsed() >= longest {
+            if cpu_ns as f64 >= wanted_ns || started.elapsed() >= longest {
                 return;
             }
         }

@@ -35,6 +35,8 @@ pub enum Work {
     LongLife(Lifespan),
     /// One cluster commits a fixed number of commands in a closed loop of the plan's clients.
     FixedWork(Lifespan),
+    /// The script of the workload that has the plan's name runs in virtual time.
+    Path,
     /// Events happen under a constant load, on either clock.
     Events {
         /// The load, and the times around the events.
@@ -89,6 +91,7 @@ impl Work {
             Work::Throughput(_) => "throughput",
             Work::Scalability(_) => "scalability",
             Work::Exact(_) => "exact",
+            Work::Path => "workload",
             Work::LongLife(_) => "long_life",
             Work::FixedWork(_) => "fixed_work",
             Work::Events { .. } if self.is_virtual() => "virtual_fault_tolerance",
@@ -103,7 +106,8 @@ impl Work {
 
     /// Returns whether the work runs in virtual time, over the links of a topology.
     pub fn is_virtual(&self) -> bool {
-        matches!(self, Work::Exact(_)) || self.event_load().is_some_and(|load| load.clock != Clock::Real)
+        matches!(self, Work::Exact(_) | Work::Path)
+            || self.event_load().is_some_and(|load| load.clock != Clock::Real)
     }
 
     /// Returns the load under which the events happen, or `None` for work without events.

@@ -147,7 +147,7 @@ impl From<Work> for Measure {
         match work {
             Work::Load => Measure::Load,
             Work::Latency => Measure::Latency,
-            Work::Resources | Work::Groups { .. } | Work::LongLife(_) | Work::FixedWork(_) => {
+            Work::Resources | Work::Groups { .. } | Work::LongLife(_) | Work::FixedWork(_) | Work::Path => {
                 Measure::Resources
             }
             Work::Throughput(search) => Measure::Throughput(search),

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::gate::paired::judging::pair_error;
-use crate::gate::paired::rows::ProtocolSides;
 use crate::gate::policy::{PairedPolicy, Policy, sampling_plan};
 use crate::gate::{false_verdicts, row};
 use crate::noise::{BenchNoise, NOISE_FILE, NOISE_SCHEMA_VERSION, Noise, NoiseError, RecordedSides};
@@ -14,6 +13,8 @@ use clap::builder::StringValueParser;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::machine;
 use consensus_bench_data::scenario::USUAL_SEED;
+use consensus_bench_judge::benchmark::{Benchmark, commit};
+use consensus_bench_judge::{CompareOptions, Findings, Pairing, Timing};
 use consensus_bench_load::interrupt;
 use consensus_bench_model::calibration::{make_room, reason_to_replace};
 use consensus_bench_paired::{NamedBlocks, PairError, record_rounds};
@@ -171,7 +172,9 @@ impl CalibrateGate {
         }
         let program = std::env::current_exe()
             .map_err(|error| Failure::tool(format!("can't find this program's path: {error}")))?;
-        let Some(spec) = ProtocolSides::within(&program, [registration; 2], policy).commit() else {
+        let pairing = Pairing::within(&program, [registration; 2]).with_listed(&[Benchmark::of(commit())]);
+        let timings = pairing.timings(&CompareOptions::new(policy), &mut Findings::default());
+        let Some(Timing { spec, .. }) = timings.into_iter().next() else {
             note!("{protocol}: not measured, because the policy ignores its timings");
             return Ok(Default::default());
         };

@@ -2,28 +2,31 @@
 
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
+use std::time::Duration;
 
 use crate::gate::output::{OutputFormat, render, render_details, write};
-use crate::gate::policy::PolicyError;
 use crate::gate::report::{GateReport, GateVerdict, Tier};
 use crate::gate::{
-    GateError, GateOptions, Programs, as_typed, compare_programs_on, hang_report, run_gate, run_named_pair,
-    run_pair,
+    Choice, GateError, GateOptions, Programs, as_typed, compare_programs, compare_protocols, hang_report,
+    report_of, run_gate,
 };
 use clap::builder::{EnumValueParser, StringValueParser};
 use clap::{Args, ValueEnum};
+use consensus_bench_compare::answer::Answer;
 use consensus_bench_data::machine;
 use consensus_bench_data::plan::{Plan, Plans};
 use consensus_bench_data::scenario::{self, ScenarioError, StorageConfig, TransportKind};
+use consensus_bench_judge::benchmark::{COMMIT, split_row};
 use consensus_bench_load::interrupt;
 use consensus_bench_process::output::{note, report_error, say, with_own_command};
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_store::{Store, git_commit};
+use consensus_bench_table::distinct;
 
 use crate::policy::{Shard, workspace_policy};
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
-use consensus_bench_command::{help, step_line};
+use consensus_bench_command::{help, step_line, store, values};
 use consensus_bench_explore::with_watchdog;
 use consensus_bench_process::exit::record_violation;
 use consensus_bench_profile::stack_of_thread;
@@ -88,7 +91,7 @@ pub struct Judging {
     policy: Option<PathBuf>,
     /// Also fails on inconclusive results (exit code 4) and on requested tiers that judged nothing (exit code 5)
     #[arg(long, help_heading = help::VERDICT)]
-    strict: bool,
+    pub strict: bool,
     /// Prints every value that changed, instead of one line for each cause
     #[arg(long, short, help_heading = help::OUTPUT)]
     pub verbose: bool,
@@ -100,21 +103,39 @@ pub struct Judging {
     write: Vec<OutputFile>,
 }
 
-/// The flags that choose the cluster on which two protocols or programs are compared.
-#[derive(Args, Clone, Copy, Default, PartialEq, Eq)]
-pub struct ChosenCluster {
-    /// Compares on this transport alone; by default protocols use channels, and programs are compared on both
-    #[arg(long, value_enum)]
+/// The flags that choose what `compare` measures.
+#[derive(Args, Clone, Default)]
+pub struct Chosen {
+    /// Benchmarks to judge, as NAME or NAME/PROTOCOL; by default those of the policy, or all rows of runs
+    #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()), conflicts_with_all = ["network", "storage"], help_heading = help::SELECTION)]
+    pub scenario: Vec<String>,
+    /// Time for the first pass over all timings, as in 30s or 5m; by default 2 minutes for runs. Blocks are shortened to
+    /// fit, down to a minimum. With 0s, runs are not run again
+    #[arg(long, value_name = "TIME", value_parser = values::time, help_heading = help::SELECTION)]
+    pub budget: Option<Duration>,
+    /// Compares programs or protocols only on `commit`, with this transport
+    #[arg(long, value_enum, help_heading = help::SELECTION)]
     pub network: Option<TransportKind>,
-    /// Compares with this log storage alone; `wal` waits for the disk
-    #[arg(long, value_enum)]
+    /// Compares programs or protocols only on `commit`, with this log storage; `wal` waits for the disk
+    #[arg(long, value_enum, help_heading = help::SELECTION)]
     pub storage: Option<StorageConfig>,
 }
 
-impl ChosenCluster {
-    fn apply_to(self, mut plan: Plan) -> Plan {
+impl Chosen {
+    fn choice(&self, suite: &Suite) -> Result<Choice, Failure> {
+        self.scenario
+            .iter()
+            .filter_map(|name| split_row(name).1)
+            .try_for_each(|protocol| suite.get(protocol).map(drop))?;
+        let mut plan = comparison_scenario()?;
         plan.network.kind = self.network.unwrap_or(plan.network.kind);
-        Plan { storage: self.storage.unwrap_or(plan.storage), ..plan }
+        plan.storage = self.storage.unwrap_or(plan.storage);
+        let names = if self.network.is_some() || self.storage.is_some() {
+            vec![COMMIT.into()]
+        } else {
+            self.scenario.clone()
+        };
+        Ok(Choice { names, cluster: Some(plan), budget: self.budget })
     }
 }
 
@@ -156,7 +177,9 @@ impl Gate {
         // Do this before reading the policy, which can fail too.
         prepare_outputs(&self.judging.write)?;
         if let (Some(base), Some(head)) = (&self.base, &self.head) {
-            return self.judging.of_named([suite.get(base)?, suite.get(head)?], ChosenCluster::default());
+            let answer =
+                self.judging.of_named(suite, [suite.get(base)?, suite.get(head)?], &Chosen::default())?;
+            return self.judging.show_answer(&answer, None);
         }
         let store = Store::from_environment(&machine::describe().fingerprint);
         let (mut policy, policy_path) = workspace_policy(&store, self.judging.policy.as_deref())?;
@@ -173,13 +196,16 @@ impl Gate {
             reproduce: reproduce_command(),
         };
         let commit = git_commit();
-        let report_hang = |hang| self.judging.show(&hang_report(&hang, &store, &options, commit.clone()));
-        self.judging.judge_and_show(|progress| {
-            let report =
-                with_watchdog(stack_of_thread, report_hang, || run_gate(suite, &store, &options, progress))?;
-            let relies_on_all = self.judging.strict && options.tiers_named;
-            Ok(if relies_on_all { report.relied_on() } else { report })
-        })
+        let report_hang =
+            |hang| self.judging.show(&hang_report(&hang, &store, &options, commit.clone()), None);
+        let report = self.judging.judge(
+            |progress| {
+                with_watchdog(stack_of_thread, report_hang, || run_gate(suite, &store, &options, progress))
+            },
+            |report| report.verdict == GateVerdict::Unsafe,
+        )?;
+        let relies_on_all = self.judging.strict && options.tiers_named;
+        Ok(self.judging.show(&if relies_on_all { report.relied_on() } else { report }, None))
     }
 }
 
@@ -192,15 +218,12 @@ impl PairPrograms {
 
     /// Runs the command and returns its exit code.
     pub fn run(&self, all: &Suite) -> Result<u8, Failure> {
-        let suite = all.select(&self.judging.protocol)?;
-        match self.named_protocols(all) {
-            Some(named) => self.judging.of_named(named, ChosenCluster::default()),
-            None => self.judging.of_programs(
-                &suite,
-                &Programs { base: self.base.clone(), head: self.head.clone() },
-                ChosenCluster::default(),
-            ),
-        }
+        let programs = Programs { base: self.base.clone(), head: self.head.clone() };
+        let answer = match self.named_protocols(all) {
+            Some(named) => self.judging.of_named(all, named, &Chosen::default())?,
+            None => self.judging.of_programs(all, &programs, &Chosen::default())?,
+        };
+        self.judging.show_answer(&answer, None)
     }
 }
 
@@ -212,8 +235,10 @@ pub(super) fn comparison_scenario() -> Result<Plan, ScenarioError> {
 }
 
 impl Judging {
-    fn paired_options(&self, store: &Store) -> Result<GateOptions, PolicyError> {
-        let (policy, policy_path) = workspace_policy(store, self.policy.as_deref())?;
+    /// Prepares the output files, and returns the options of a comparison with its policy.
+    pub fn paired_options(&self) -> Result<GateOptions, Failure> {
+        prepare_outputs(&self.write)?;
+        let (policy, policy_path) = workspace_policy(&store(), self.policy.as_deref())?;
         Ok(GateOptions {
             tiers: vec![Tier::Paired],
             tiers_named: true,
@@ -236,42 +261,60 @@ impl Judging {
         ]
     }
 
-    /// Judges one build against another, on the protocols of `suite`.
+    /// Judges one build against another.
     pub fn of_programs(
         &self,
         suite: &Suite,
         programs: &Programs,
-        chosen: ChosenCluster,
-    ) -> Result<u8, Failure> {
-        let store = Store::from_environment(&machine::describe().fingerprint);
-        let options = self.paired_options(&store)?;
-        if chosen != ChosenCluster::default() {
-            let scenario = chosen.apply_to(comparison_scenario()?);
-            return self.judge_and_show(|progress| {
-                compare_programs_on(suite, programs, &scenario, &options, progress)
-            });
-        }
-        self.judge_and_show(|progress| run_pair(suite, &store, &options, programs, progress))
+        chosen: &Chosen,
+    ) -> Result<Answer, Failure> {
+        let selected = suite.select(&self.protocol)?;
+        let choice = chosen.choice(suite)?;
+        self.answer(suite, |options, progress| {
+            compare_programs(&selected, &store(), options, programs, &choice, progress)
+        })
     }
 
     /// Judges the second of two protocols against the first.
-    pub fn of_named(&self, [base, head]: [&Registration; 2], chosen: ChosenCluster) -> Result<u8, Failure> {
+    pub fn of_named(
+        &self,
+        suite: &Suite,
+        [base, head]: [&Registration; 2],
+        chosen: &Chosen,
+    ) -> Result<Answer, Failure> {
         if is_program(&*base.protocol) != is_program(&*head.protocol) {
             return Err(Failure::usage(
                 "only one of these protocols runs through a pipe, so their times are not comparable; `run --scenario \
                  cost` compares their counts",
             ));
         }
-        let options = self.paired_options(&Store::from_environment(&machine::describe().fingerprint))?;
-        let scenario = chosen.apply_to(comparison_scenario()?);
-        self.judge_and_show(|progress| run_named_pair(base, head, &scenario, &options, progress))
+        let choice = chosen.choice(suite)?;
+        self.answer(suite, |options, progress| {
+            compare_protocols([base, head], &options.policy, &choice, progress)
+        })
     }
 
-    fn judge_and_show(
+    /// Runs a comparison, and adds the notes on the rules that it can't obey.
+    fn answer(
         &self,
-        judge: impl FnOnce(&(dyn Fn(&str) + Sync)) -> Result<GateReport, GateError>,
-    ) -> Result<u8, Failure> {
-        prepare_outputs(&self.write)?;
+        suite: &Suite,
+        compare: impl FnOnce(&GateOptions, &dyn Fn(&str)) -> Result<Answer, GateError>,
+    ) -> Result<Answer, Failure> {
+        let options = self.paired_options()?;
+        let is_unsafe =
+            |answer: &Answer| answer.findings.iter().any(|one| GateVerdict::from(one) == GateVerdict::Unsafe);
+        let mut answer = self.judge(|progress| compare(&options, progress), is_unsafe)?;
+        let compared = answer.findings.iter().filter_map(|one| split_row(&one.row).1);
+        let protocols = distinct(suite.all().iter().map(|one| one.name.as_str()).chain(compared));
+        answer.notes = options.policy.notes_on_rules(&options.policy.benchmarks()?, &protocols);
+        Ok(answer)
+    }
+
+    fn judge<T>(
+        &self,
+        judge: impl FnOnce(&(dyn Fn(&str) + Sync)) -> Result<T, GateError>,
+        is_unsafe: impl Fn(&T) -> bool,
+    ) -> Result<T, GateError> {
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will leave worktrees behind: {error}");
         }
@@ -279,13 +322,20 @@ impl Judging {
         let report = judge(&|what| line.set_message(what.to_string()));
         line.finish_and_clear();
         // Ctrl-C also ends the running block, which must not count as a failure of its program.
-        let is_unsafe = report.as_ref().is_ok_and(|report| report.verdict == GateVerdict::Unsafe);
-        let report = if interrupt::requested() && !is_unsafe { Err(GateError::Interrupted) } else { report }?;
-        Ok(self.show(&report))
+        if interrupt::requested() && !report.as_ref().is_ok_and(is_unsafe) {
+            Err(GateError::Interrupted)
+        } else {
+            report
+        }
+    }
+
+    /// Writes and prints an answer as a report, and returns that report's exit code. `printed` is printed in its place.
+    pub fn show_answer(&self, answer: &Answer, printed: Option<String>) -> Result<u8, Failure> {
+        Ok(self.show(&report_of(answer, &self.paired_options()?), printed))
     }
 
     /// Writes and prints a report, and returns its exit code. A report that can't be written does not prevent the others.
-    fn show(&self, report: &GateReport) -> u8 {
+    fn show(&self, report: &GateReport, printed: Option<String>) -> u8 {
         if report.verdict == GateVerdict::Unsafe {
             record_violation();
         }
@@ -295,7 +345,8 @@ impl Judging {
         // A report of the paired tier alone always shows its values.
         let is_whole = self.verbose || matches!(&report.tiers[..], [only] if only.tier == Tier::Paired);
         let is_detailed = is_whole && self.format == OutputFormat::Text;
-        match if is_detailed { Ok(render_details(report)) } else { render(report, self.format) } {
+        let printed = printed.or_else(|| is_detailed.then(|| render_details(report)));
+        match printed.map_or_else(|| render(report, self.format), Ok) {
             Ok(text) => say!("{}", text.trim_end()),
             Err(error) => {
                 report_error(error);

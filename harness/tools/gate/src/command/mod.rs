@@ -6,15 +6,13 @@ pub mod gate;
 pub mod prove;
 
 use consensus_bench_command::exit_codes;
-use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE, exit_code_of_file};
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_TOOL, exit_code_of_file};
 
 use crate::gate::output::OutputError;
 use crate::gate::{CoverageError, GateError, ProveError};
 use crate::noise::NoiseError;
-use crate::policy::PolicyError;
 
 exit_codes! {
-    PolicyError { _ => EXIT_USAGE }
     OutputError { _ => EXIT_TOOL }
     GateError { error => GateError::exit_code(error) }
     CoverageError { error => CoverageError::exit_code(error) }

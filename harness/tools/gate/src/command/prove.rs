@@ -33,7 +33,7 @@ pub struct Prove {
     /// Number of fault schedules of each kind: plain, varied, wide, and Byzantine if the protocol tolerates that
     #[arg(long, default_value_t = SCHEDULES, value_parser = clap::value_parser!(u64).range(1..))]
     seeds: u64,
-    /// Policy file that defines what is built and counted; by default `ci/policy.toml` of the workspace
+    /// Policy file that defines what is built, the benchmarks and their tolerances; by default `ci/policy.toml` of the workspace
     #[arg(long, value_name = "TOML")]
     policy: Option<PathBuf>,
     /// Output format

@@ -7,24 +7,21 @@ use std::path::PathBuf;
 use consensus_bench_compare::row_of;
 use consensus_bench_data::results::{Outcome, reason_not_to_compare};
 use consensus_bench_data::row::Row;
+use consensus_bench_judge::benchmark::Benchmark;
+use consensus_bench_judge::seeds::judge_row_counts;
+use consensus_bench_judge::{Pairing, describe_unsupported, row_finding};
 use consensus_bench_paired::counted_side::CountedSide;
-use consensus_bench_paired::counts::CountError;
-use consensus_bench_paired::workloads::{SURVEY_SEEDS, Surveyed, survey};
-use consensus_bench_paired::{ComparisonError, HEAD, SideSetup};
-use consensus_bench_profile::{causes_in_workload, has_causes};
-use consensus_bench_run::place::is_program;
+use consensus_bench_paired::{ComparisonError, SideSetup};
 use consensus_bench_run::suite::Suite;
-use consensus_bench_run::workloads::{COUNTS, Workload, WorkloadOutcome};
+use consensus_bench_run::workloads::{COUNTS, Workload};
 
 use super::counting::{Counts, reason_not_simulated};
 use super::error::GateError;
-use super::paired::Listings;
-use super::record::judge_counts;
-use super::seeds::{SeededRow, judge_row_counts, judge_workload_counts};
+use super::listings::Listings;
+use super::paired::compare_all;
+use super::record::{is_row_of, judge_counts};
 use super::sides::BuiltPrograms;
-use super::tiers::{Gate, as_known, empty_report, unfinished_finding};
-use super::values::size_of_change;
-use super::workloads::{count_named, describe_unsupported};
+use super::tiers::{Gate, as_known, empty_report};
 use crate::policy::PATHS_NAME;
 use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect};
 
@@ -60,54 +57,44 @@ impl Gate<'_> {
         let built = BuiltPrograms { base: programs.base.clone(), copy: programs.base.clone(), head };
         let Ok(listings) = Listings::of(&built) else { return Ok(None) };
         let about_all = |protocol: &str, verdict, reason| {
-            self.row_finding(&format!("{PATHS_NAME}/{protocol}"), verdict, reason)
+            row_finding(Tier::Exact, &format!("{PATHS_NAME}/{protocol}"), verdict, reason, policy)
         };
         let removed = listings.removed().filter(|name| self.is_selected(name));
         report.findings.extend(
             removed.map(|name| about_all(name, FindingVerdict::Missing, "this protocol no longer exists")),
         );
-        let mut surveys = Vec::new();
+        let mut pairings = Vec::new();
         for protocol in suite.all() {
-            let name = protocol.name.as_str();
-            let Some(setups) = listings.sides(name, Some(protocol), &built, policy) else {
-                report.findings.push(about_all(name, FindingVerdict::New, "the base has no such protocol"));
-                continue;
-            };
-            progress(&format!("counts of the workloads of {name}"));
-            let head = programs
-                .head
-                .as_ref()
-                .map_or(CountedSide::Here(protocol), |_| CountedSide::Program(&setups.head));
-            let sides = [CountedSide::Program(&setups.base), head];
-            let surveyed = match survey(sides, workloads) {
-                Ok(surveyed) => surveyed,
-                Err(error) if error.is_unsupported() && surveys.is_empty() => return Ok(None),
-                Err(ComparisonError::Base(_, reason)) => return Err(GateError::BaseCounts(reason)),
-                Err(error) => {
-                    report.findings.push(unfinished_finding(
-                        Tier::Exact,
-                        &format!("{PATHS_NAME}/{name}"),
-                        &error,
-                        policy,
-                    ));
-                    continue;
-                }
-            };
-            let mut judged = judge_workload_counts(name, sides, &surveyed, policy);
-            // A profile of a replica program would show only the harness.
-            if programs.head.is_some() && !is_program(&*protocol.protocol) {
-                add_causes(&mut judged.findings, [&setups.base, &setups.head], &surveyed);
-            }
-            judged.findings.extend(surveyed.iter().filter_map(|one| self.without_counts(name, sides, one)));
-            report.include(judged);
-            match reason_not_simulated(protocol) {
-                Some(reason) => report.notes.push(reason),
-                None => surveys.extend(surveyed.into_iter().map(|one| (name, one))),
+            match listings.pairing(&protocol.name, Some(protocol)) {
+                Some(pairing) => pairings.push(Pairing {
+                    head_here: programs.head.is_none().then(|| protocol.clone()),
+                    benchmarks: workloads.iter().cloned().map(Benchmark::Workload).collect(),
+                    ..pairing
+                }),
+                None => report.findings.push(about_all(
+                    &protocol.name,
+                    FindingVerdict::New,
+                    "the base has no such protocol",
+                )),
             }
         }
+        let mut found = compare_all(&pairings, &self.options_of(Tier::Exact), progress);
+        if found.lacks_workloads && found.counts.judged == 0 {
+            return Ok(None);
+        }
+        for (_, failure) in found.failures {
+            if let ComparisonError::Base(_, reason) = failure {
+                return Err(GateError::BaseCounts(reason));
+            }
+        }
+        report.include(found.counts.without_passed());
         report.findings.retain(|found| found.effect != VerdictEffect::Ignore);
-        let outcomes = surveys.iter().map(|(name, one)| (*name, &one.workload, &one.outcomes[HEAD]));
-        report.notes.extend(describe_unsupported(outcomes));
+        for (protocol, reason) in suite.all().iter().filter_map(|one| Some((one, reason_not_simulated(one)?)))
+        {
+            found.unsupported.retain(|row| !is_row_of(row, &protocol.name));
+            report.notes.push(reason);
+        }
+        report.notes.extend(describe_unsupported(&found.unsupported));
         Ok(Some(report))
     }
 
@@ -120,57 +107,6 @@ impl Gate<'_> {
             Tier::Exact,
             rows.iter().flat_map(|row| COUNTS.map(|key| (row.as_str(), key.name()))),
         );
-    }
-
-    /// Returns the finding for a path of which a side has no counts. A scenario has a row that says so.
-    fn without_counts(
-        &self,
-        protocol: &str,
-        sides: [CountedSide<'_>; 2],
-        surveyed: &Surveyed,
-    ) -> Option<Finding> {
-        use WorkloadOutcome::{Failed, Measured, Unsafe, Unsupported};
-        let finding =
-            |verdict, reason: &str| self.row_finding(&surveyed.workload.row(protocol), verdict, reason);
-        let row = SeededRow::of_workload(Tier::Exact, protocol, sides, surveyed, &self.options.policy);
-        let failure = |seed, outcome: &WorkloadOutcome| {
-            row.failure(CountError::Seed { side: HEAD, seed, outcome: outcome.clone() })
-        };
-        Some(match &surveyed.outcomes {
-            _ if matches!(surveyed.workload, Workload::Scenario(_)) => return None,
-            [Unsafe(_), Unsafe(violations)] if self.tolerates_known() => {
-                as_known(finding(FindingVerdict::Unsafe, violations))
-            }
-            [Measured(_), outcome @ (Failed(_) | Unsafe(_))] if surveyed.has_seeds() == [true; 2] => {
-                failure(SURVEY_SEEDS[0], outcome)
-            }
-            [_, Unsafe(violations)] => finding(FindingVerdict::Unsafe, violations),
-            [Measured(_), Failed(reason)] => {
-                finding(FindingVerdict::Missing, &format!("it failed: {reason}"))
-            }
-            [Measured(_), Unsupported] => finding(FindingVerdict::Missing, "this row no longer exists"),
-            [_, Failed(reason)] => {
-                let reason = format!("it failed, and has no counts in the base either: {reason}");
-                Finding { effect: VerdictEffect::Warn, ..finding(FindingVerdict::Inconclusive, &reason) }
-            }
-            [Measured(_), Measured(_)] | [_, Unsupported] => return None,
-            [Failed(reason) | Unsafe(reason), Measured(_)] => match &surveyed.reseeded[HEAD] {
-                Some(outcome @ (Failed(_) | Unsafe(_))) => failure(SURVEY_SEEDS[1], outcome),
-                _ => {
-                    let reason = format!("the base fails under seed {}: {reason}", SURVEY_SEEDS[0]);
-                    Finding { effect: VerdictEffect::Warn, ..finding(FindingVerdict::Inconclusive, &reason) }
-                }
-            },
-            [Unsupported, Measured(_)] => finding(FindingVerdict::New, "the base has no such path"),
-        })
-    }
-
-    fn row_finding(&self, row: &str, verdict: FindingVerdict, reason: &str) -> Finding {
-        let effect = match verdict {
-            FindingVerdict::Unsafe => self.options.policy.safety.effect,
-            _ => self.options.policy.ruling(Tier::Exact, row, "").effect,
-        };
-        Finding { verdict, reason: Some(reason.into()), ..Finding::about(row, effect) }
     }
 
     /// Judges the rows of scenarios, which base and head have run under the scenarios' own seeds.
@@ -215,26 +151,8 @@ impl Gate<'_> {
                     })
                 });
             let sides = setups.each_ref().map(|setup| setup.as_ref().map(CountedSide::Program));
-            report.include(judge_row_counts([of_base, of_head], sides, |_| true, policy));
+            report.include(judge_row_counts([of_base, of_head], sides, policy).without_passed());
         }
         Ok(report)
-    }
-}
-
-/// Names the functions behind the largest regression of each count.
-fn add_causes(findings: &mut [Finding], sides: [&SideSetup; 2], surveyed: &[Surveyed]) {
-    findings.sort_by(|a, b| size_of_change(b).total_cmp(&size_of_change(a)));
-    let mut profiled = BTreeSet::new();
-    for finding in findings.iter_mut().filter(|finding| finding.verdict == FindingVerdict::Regressed) {
-        let Some(one) = surveyed.iter().find(|one| one.workload.row(&sides[HEAD].protocol) == finding.row)
-        else {
-            continue;
-        };
-        let key = count_named(&finding.metric).filter(|key| has_causes(key) && profiled.insert(key.name()));
-        let growth = finding.head.unwrap_or_default() - finding.base.unwrap_or_default();
-        if let Some((key, values)) = key.zip(one.values_that_show(&finding.metric, growth)) {
-            let causes = causes_in_workload(sides, &one.workload, key, values);
-            finding.reason = (!causes.is_empty()).then(|| causes.join("; "));
-        }
     }
 }

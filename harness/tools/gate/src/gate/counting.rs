@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use consensus_bench_command::failure::Failure;
 use consensus_bench_compare::{ExactValues, row_of};
-use consensus_bench_data::plan::{Plan, Plans};
+use consensus_bench_data::plan::{Plan, Plans, Work};
 use consensus_bench_data::results::{ExactResult, reason_not_to_compare};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::ScenarioError;
@@ -25,7 +25,7 @@ use consensus_bench_run::place::is_server;
 use consensus_bench_run::reading::read_modes;
 use consensus_bench_run::run::{Limits, stoppable, time_limit};
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
-use consensus_bench_run::workloads::{PLAIN_SEED, Workload, WorkloadOutcome};
+use consensus_bench_run::workloads::{CodePath, PLAIN_SEED, Workload, WorkloadOutcome};
 use protocol_core::{LaunchError, locked};
 
 use super::error::GateError;
@@ -115,7 +115,11 @@ impl Counts {
 pub fn built_in_plans(policy: &ExactPolicy) -> Result<Vec<Plan>, ScenarioError> {
     let all = Plans::of_profile("quick")?;
     with_seeds(policy, |names| {
-        names.iter().filter(|name| *name != PATHS_NAME).map(|name| all.take(name)).collect()
+        names
+            .iter()
+            .filter(|name| *name != PATHS_NAME && CodePath::named(name).is_none())
+            .map(|name| all.take(name))
+            .collect()
     })
 }
 
@@ -133,6 +137,8 @@ fn with_seeds(
         let with_seed = |&seed| Plan { seed, ..plan.clone() };
         found.extend(policy.seeds.iter().map(with_seed));
     }
+    // Paths are counted as workloads.
+    found.retain(|plan| plan.work != Work::Path);
     Ok(found)
 }
 

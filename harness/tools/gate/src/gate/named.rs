@@ -1,30 +1,137 @@
-//! Compares two protocols of one program, such as two versions of a server or two settings. Two programs on a cluster
-//! that the user chose are judged in the same way.
+//! Compares two programs that are already built, or two protocols of one program, such as two versions of a server or
+//! two settings.
 
-use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
+use consensus_bench_compare::answer::Answer;
 use consensus_bench_data::plan::Plan;
-use consensus_bench_data::scenario::USUAL_SEED;
-use consensus_bench_paired::{
-    COPY, PairError, PairedComparison, Readings, SideSetup, is_change, record_rounds, replay, run_comparisons,
-};
+use consensus_bench_data::scenario::{ScenarioError, USUAL_SEED};
+use consensus_bench_judge::benchmark::{Benchmark, COMMIT, commit_on, split_row};
+use consensus_bench_judge::{CompareOptions, Findings, Pairing, describe_unsupported, row_finding};
+use consensus_bench_paired::{COPY, Readings, is_change, record_rounds, replay};
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_store::Store;
 use rand::SeedableRng;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 
 use super::error::GateError;
-use super::options::{GateOptions, HEAD};
-use super::paired::Listings;
-use super::paired::judging::{first_failure, outcome_of};
-use super::paired::rows::ProtocolSides;
+use super::listings::Listings;
+use super::options::GateOptions;
+use super::paired::judging::report_of_timings;
+use super::paired::{compare_all, require_commits};
 use super::run::{Programs, gate_report};
-use super::sides::{BuiltPrograms, io_error};
-use super::tiers::{mark_not_run_if_empty, unfinished};
+use super::sides::io_error;
+use super::tiers::{Gate, mark_not_run_if_empty};
 use crate::policy::{PairedPolicy, Policy, sampling_plan, time_of};
-use crate::report::{GateReport, SideDescription, TierReport};
+use crate::report::{FindingVerdict, GateReport, SideDescription, Tier};
+
+/// What the user has chosen of a comparison.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Choice {
+    /// The benchmarks, each with or without a protocol. None means those of the policy.
+    pub(crate) names: Vec<String>,
+    /// The scenario whose cluster and clients replace those of `commit`.
+    pub(crate) cluster: Option<Plan>,
+    /// The time for the first pass over all timings.
+    pub(crate) budget: Option<Duration>,
+}
+
+impl Choice {
+    /// Returns a function that gives a pairing the chosen benchmarks.
+    fn chooser(&self, policy: &Policy) -> Result<impl Fn(Pairing) -> Pairing, ScenarioError> {
+        let listed = policy.benchmarks()?;
+        let named = |name: &String| policy.benchmarks_named(&[split_row(name).0.into()]);
+        let named: Vec<Vec<Benchmark>> = self.names.iter().map(named).collect::<Result<_, _>>()?;
+        Ok(move |pairing: Pairing| {
+            let mut pairing = pairing.with_listed(if self.names.is_empty() { &listed } else { &[] });
+            for (name, mut more) in self.names.iter().zip(named.clone()) {
+                let is_meant = split_row(name)
+                    .1
+                    .is_none_or(|meant| pairing.sides.iter().any(|side| side.protocol == meant));
+                more.retain(|one| {
+                    is_meant && pairing.benchmarks.iter().all(|other| other.name() != one.name())
+                });
+                pairing.benchmarks.extend(more);
+            }
+            for (commit, cluster) in
+                pairing.benchmarks.iter_mut().filter(|one| one.name() == COMMIT).zip(&self.cluster)
+            {
+                *commit = Benchmark::of(commit_on(cluster));
+            }
+            pairing
+        })
+    }
+
+    fn options<'a>(&self, policy: &'a Policy) -> CompareOptions<'a> {
+        CompareOptions { budget: self.budget.unwrap_or(time_of(policy)), ..CompareOptions::new(policy) }
+    }
+}
+
+/// Judges one program against another, on the selected protocols.
+pub(crate) fn compare_programs(
+    suite: &Suite,
+    store: &Store,
+    options: &GateOptions,
+    programs: &Programs,
+    choice: &Choice,
+    progress: impl Fn(&str),
+) -> Result<Answer, GateError> {
+    let started = Instant::now();
+    let choose = choice.chooser(&options.policy)?;
+    let (_folder, built) = programs.copied()?;
+    let gate = Gate::from_programs(suite, store, options, built.clone());
+    let mut findings =
+        gate.compare_reached(&Listings::of(&built)?, choose, &choice.options(&options.policy), &progress)?;
+    findings.timings.seconds = started.elapsed().as_secs_f64();
+    Ok(Answer {
+        sides: [&programs.base, &programs.head].map(|path| path.display().to_string()),
+        findings,
+        ..Answer::default()
+    })
+}
+
+/// Judges the second of two protocols of this program against the first.
+pub(crate) fn compare_protocols(
+    protocols: [&Registration; 2],
+    policy: &Policy,
+    choice: &Choice,
+    progress: impl Fn(&str),
+) -> Result<Answer, GateError> {
+    let started = Instant::now();
+    let itself = std::env::current_exe().map_err(|source| io_error("this program", source))?;
+    let pairings = [choice.chooser(policy)?(Pairing::within(&itself, protocols))];
+    let mut findings = compare_all(&pairings, &choice.options(policy), &progress);
+    require_commits(&findings, &pairings)?;
+    findings.timings.seconds = started.elapsed().as_secs_f64();
+    let sides = protocols.map(|one| format!("{} ({})", one.name, one.protocol.descriptor().implementation));
+    Ok(Answer { sides, findings, ..Answer::default() })
+}
+
+/// Returns an answer as a report. Programs that read it expect all findings in the one tier `paired`.
+pub(crate) fn report_of(answer: &Answer, options: &GateOptions) -> GateReport {
+    let policy = &options.policy;
+    let mut tier = report_of_timings(&answer.findings, policy);
+    tier.include(answer.findings.counts.clone().without_passed());
+    tier.notes.extend(describe_unsupported(&answer.findings.unsupported));
+    for (row, reason) in &answer.not_judged {
+        tier.findings.push(row_finding(Tier::Paired, row, FindingVerdict::Inconclusive, reason, policy));
+    }
+    let [base, head] = answer.sides.clone().map(|name| SideDescription { name, commit: None });
+    gate_report(options, vec![mark_not_run_if_empty(tier)], Some(base), head, answer.notes.clone())
+}
+
+/// Compares programs that are already built, and reports the findings as the paired tier.
+pub fn run_pair(
+    suite: &Suite,
+    store: &Store,
+    options: &GateOptions,
+    programs: &Programs,
+    progress: impl Fn(&str),
+) -> Result<GateReport, GateError> {
+    Ok(report_of(&compare_programs(suite, store, options, programs, &Choice::default(), progress)?, options))
+}
 
 /// Runs both protocols interleaved on the scenario's cluster, with a second run of the base as the control, and judges
 /// the difference.
@@ -35,64 +142,8 @@ pub fn run_named_pair(
     options: &GateOptions,
     progress: impl Fn(&str),
 ) -> Result<GateReport, GateError> {
-    let itself = std::env::current_exe().map_err(|source| io_error("this program", source))?;
-    let comparison = closed_loop(&ProtocolSides::within(&itself, [base, head], &options.policy), scenario);
-    let side = |one: &Registration| SideDescription {
-        name: format!("{} ({})", one.name, one.protocol.descriptor().implementation),
-        commit: None,
-    };
-    let is_server = |_: &str| is_server(&*base.protocol);
-    run_and_report(Vec::from_iter(comparison), is_server, options, [base, head].map(side), progress)
-}
-
-/// Judges one program against another, with each protocol of the suite on the scenario's cluster.
-pub(crate) fn compare_programs_on(
-    suite: &Suite,
-    programs: &Programs,
-    scenario: &Plan,
-    options: &GateOptions,
-    progress: impl Fn(&str),
-) -> Result<GateReport, GateError> {
-    let whole = |path: &Path| path.canonicalize().map_err(|source| io_error(path, source));
-    let (base, head) = (whole(&programs.base)?, whole(&programs.head)?);
-    let built = BuiltPrograms { copy: base.clone(), base, head };
-    let listings = Listings::of(&built)?;
-    let known = listings.with_closed_loops();
-    let shared = suite.all().iter().filter(|one| known.iter().all(|side| side.contains(&one.name)));
-    let comparisons = shared.filter_map(|one| {
-        closed_loop(&listings.sides(&one.name, Some(one), &built, &options.policy)?, scenario)
-    });
-    let is_server = |name: &str| suite.get(name).is_ok_and(|one| is_server(&*one.protocol));
-    let side = |path: &PathBuf| SideDescription { name: path.display().to_string(), commit: None };
-    run_and_report(
-        comparisons.collect(),
-        is_server,
-        options,
-        [&programs.base, &programs.head].map(side),
-        progress,
-    )
-}
-
-fn run_and_report(
-    mut comparisons: Vec<PairedComparison>,
-    is_server: impl Fn(&str) -> bool,
-    options: &GateOptions,
-    [base, head]: [SideDescription; 2],
-    progress: impl Fn(&str),
-) -> Result<GateReport, GateError> {
-    let (started, policy) = (Instant::now(), &options.policy);
-    let plan = sampling_plan(&policy.paired, USUAL_SEED).adapted_to_servers(&mut comparisons, is_server);
-    let until = started + plan.time_limit(time_of(policy), &comparisons);
-    let results = run_comparisons(&comparisons, &plan.ending_at(until), progress);
-    let tier = outcome_of(&comparisons, &results, policy).report(policy);
-    let tier = match first_failure(&comparisons, &results) {
-        Some(PairError::Unsafe { arm, .. }) if arm == HEAD => TierReport { judged: tier.judged + 1, ..tier },
-        Some(error) if tier.judged == 0 => return Err(error.into()),
-        Some(error) => unfinished(tier, error),
-        None => tier,
-    };
-    let tier = TierReport { seconds: started.elapsed().as_secs_f64(), ..tier };
-    Ok(gate_report(options, vec![mark_not_run_if_empty(tier)], Some(base), head, Vec::new()))
+    let choice = Choice { names: vec![COMMIT.into()], cluster: Some(scenario.clone()), budget: None };
+    Ok(report_of(&compare_protocols([base, head], &options.policy, &choice, progress)?, options))
 }
 
 /// Compares a server with itself, in this many `comparisons`, resampled from `rounds` rounds on this machine. Returns
@@ -107,8 +158,9 @@ pub fn false_verdicts(
     let mut whole = Policy::shipped()?;
     (whole.paired, whole.rules) = (policy.clone(), Vec::new());
     let itself = std::env::current_exe()?;
-    let mut specs =
-        Vec::from_iter(closed_loop(&ProtocolSides::within(&itself, [server; 2], &whole), scenario));
+    let pairing = Pairing::within(&itself, [server; 2]).with_listed(&[Benchmark::of(commit_on(scenario))]);
+    let timings = pairing.timings(&CompareOptions::new(&whole), &mut Findings::default());
+    let mut specs: Vec<_> = timings.into_iter().map(|timing| timing.spec).collect();
     let plan =
         sampling_plan(policy, USUAL_SEED).adapted_to_servers(&mut specs, |_| is_server(&*server.protocol));
     let Some(spec) = specs.first() else { return Ok(0) };
@@ -124,20 +176,4 @@ pub fn false_verdicts(
         replay(&spec.quantities, vec![drawn.clone()], &plan)[0].metrics.values().any(is_change)
     };
     Ok((0..comparisons).filter(differs).count())
-}
-
-fn closed_loop(sides: &ProtocolSides<'_>, scenario: &Plan) -> Option<PairedComparison> {
-    sides.closed_loop(scenario.cluster("pair"), scenario.clients.max(1))
-}
-
-impl<'a> ProtocolSides<'a> {
-    /// Creates the sides for two protocols of one program.
-    pub(crate) fn within(program: &'a Path, protocols: [&Registration; 2], policy: &'a Policy) -> Self {
-        let [base, head] = protocols.map(|one| SideSetup {
-            program: program.into(),
-            protocol: one.name.clone(),
-            settings: one.settings.clone(),
-        });
-        ProtocolSides { base, head, copy: program, policy }
-    }
 }

@@ -8,6 +8,7 @@ mod counts;
 mod library;
 mod patches;
 mod schedules;
+mod speed;
 mod verdict;
 
 use std::path::PathBuf;
@@ -20,7 +21,7 @@ use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE};
 use consensus_bench_process::output::with_own_command;
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
 use consensus_bench_store::Store;
-use protocol_core::{LaunchError, Order};
+use protocol_core::LaunchError;
 use thiserror::Error;
 
 use self::conformance::Touched;
@@ -32,7 +33,7 @@ use super::run::check_policy;
 use super::source::{self, Repository, SourceError};
 use super::tiers::{Gate, is_certain_violation};
 use crate::policy::Policy;
-use crate::report::{SideDescription, Tier};
+use crate::report::{SideDescription, Tier, VerdictEffect};
 
 pub use conformance::{Conformance, FailedTest};
 pub(super) use counts::{ChangedCount, Role};
@@ -56,7 +57,7 @@ pub struct ProveOptions {
     pub patches: Vec<Patch>,
     /// The number of fault schedules of each kind.
     pub schedules: u64,
-    /// The policy that says what to build and count. A proof ignores its tolerances.
+    /// The policy that says what to build, and gives the benchmarks and their tolerances.
     pub policy: Policy,
     /// The path of the policy.
     pub policy_path: PathBuf,
@@ -77,7 +78,7 @@ pub enum ProveError {
     /// The protocol has no virtual time.
     #[error("{0}: nothing can be proven without fault schedules, which need virtual time")]
     NotSimulated(LaunchError),
-    /// The protocol has no clients that wait for answers.
+    /// Never returned, because every family can be proven. Released programs may name it.
     #[error(
         "`{0}` disseminates commands without responding to clients, so it has no CPU time per commit to compare"
     )]
@@ -131,14 +132,19 @@ pub fn prove(
         protocols: vec![options.protocol.clone()],
         base: Some(resolve_base(store, options)?),
         counts_of_base: true,
-        policy: options.policy.for_proof(options.schedules).map_err(GateError::from)?,
+        policy: options.policy.for_proof(options.schedules),
         policy_path: options.policy_path.clone(),
         reproduce: String::new(),
     };
-    check_policy(suite, store, &gate_options)?;
+    let protocols: Vec<&str> = suite.all().iter().map(|one| one.name.as_str()).collect();
+    // A rule that matches nothing gets a note, as in any comparison.
+    let mut without_rules = gate_options.clone();
+    without_rules.policy.rules.clear();
+    check_policy(suite, store, &without_rules)?;
     let suite = &suite.select(&gate_options.protocols)?;
     let mut gate = Gate::new(suite, store, &gate_options)?;
     let mut proof = empty_proof(registration, &gate, options)?;
+    proof.notes = notes_on_policy(&options.policy, &protocols);
     let ended = run_checks(&mut proof, &mut gate, registration, &options.patches, &progress);
     // A step that Ctrl-C interrupted must not count as a failure.
     if interrupt::requested() && !proof.violations().any(is_certain_violation) {
@@ -149,13 +155,27 @@ pub fn prove(
     Ok(proof.judged())
 }
 
+/// Returns the notes on those parts of a policy that a proof does not obey, or that limit what it shows.
+fn notes_on_policy(policy: &Policy, protocols: &[&str]) -> Vec<String> {
+    let of_costs =
+        policy.rules.iter().filter(|rule| matches!(rule.tier, None | Some(Tier::Exact | Tier::Paired)));
+    let effects: Vec<VerdictEffect> = of_costs.filter_map(|rule| rule.effect).collect();
+    let mut notes = policy.notes_on_rules(&policy.benchmarks().unwrap_or_default(), protocols);
+    if effects.contains(&VerdictEffect::Warn)
+        || [policy.exact.effect, policy.paired.effect] != [VerdictEffect::Block; 2]
+    {
+        notes.push("a proof also rejects the losses that the policy's effects let pass".into());
+    }
+    if effects.contains(&VerdictEffect::Ignore) {
+        notes.push("the costs that rules of the policy ignore were not compared".into());
+    }
+    notes
+}
+
 /// Refuses a protocol that a proof cannot judge, before minutes of building.
 fn check_protocol(registration: &Registration) -> Result<(), ProveError> {
-    if let Err(error @ LaunchError::NotSimulated { .. }) = registration.simulates() {
-        return Err(ProveError::NotSimulated(error));
-    }
-    match registration.protocol.descriptor().order {
-        Order::Set => Err(ProveError::NoCommits(registration.name.clone())),
+    match registration.simulates() {
+        Err(error @ LaunchError::NotSimulated { .. }) => Err(ProveError::NotSimulated(error)),
         _ => Ok(()),
     }
 }
@@ -250,10 +270,7 @@ fn run_checks(
         assertions::run(proof, &gate.sides, registration, count, progress)?;
     }
     if !proof.has_violation() {
-        let (mut speed, noise_of_cpu_time) = gate.compare_timings(&built, false, progress)?;
-        // Report only the noise of CPU time, which alone decides. Latency varies more.
-        speed.control.iter_mut().for_each(|control| control.largest_shift = noise_of_cpu_time);
-        proof.speed = Some(speed);
+        proof.speed = Some(gate.measure_speed(proof, &built, progress)?);
     }
     Ok(())
 }

@@ -9,9 +9,10 @@ use consensus_bench_data::metric::{HELD_HEAP_BYTES, Key, TOTAL_ALLOCATIONS};
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::{Better, Metric, Outcome};
 use consensus_bench_data::row::Row;
+use consensus_bench_judge::describe_unsupported;
 use consensus_bench_paired::counted_side::Counted;
 use consensus_bench_paired::on_all_cores;
-use consensus_bench_run::workloads::Workload;
+use consensus_bench_run::workloads::{Workload, WorkloadOutcome};
 use consensus_bench_store::{Store, StoreError};
 use consensus_bench_table::distinct;
 
@@ -19,7 +20,7 @@ use super::counting::{Counts, count_here, reason_not_simulated, runnable_plans};
 use super::error::GateError;
 use super::tiers::{Gate, empty_report};
 use super::values::{ReferenceSource, UnitAndDirection, has_task_changed, judge_values};
-use super::workloads::{CountedWorkload, describe_unsupported, unit_of_count};
+use super::workloads::{CountedWorkload, unit_of_count};
 use crate::policy::Policy;
 use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect};
 
@@ -103,9 +104,8 @@ impl Gate<'_> {
             .map(|one| &one.name)
             .collect();
         let simulated = counts.workloads.iter().filter(|one| simulated.contains(&&one.protocol));
-        notes.extend(describe_unsupported(
-            simulated.map(|one| (one.protocol.as_str(), &one.workload, &one.outcome)),
-        ));
+        let lacking = simulated.filter(|one| one.outcome == WorkloadOutcome::Unsupported);
+        notes.extend(describe_unsupported(&lacking.map(CountedWorkload::row).collect::<Vec<_>>()));
         Ok(TierReport { judged, findings, notes, ..empty_report(Tier::Exact) })
     }
 

@@ -20,12 +20,11 @@ use super::counting::counted_plans;
 use super::declared;
 use super::error::GateError;
 use super::options::{BASE, GateOptions, HEAD};
-use super::paired::rows;
 use super::record::{EXACT_PATH, has_no_counts};
 use super::schedule_files::hang_finding;
 use super::sides::{BuiltPrograms, Checkouts, io_error};
-use super::tiers::{Gate, empty_report, is_certain_violation, mark_not_run_if_empty, not_run, unfinished};
-use crate::policy::{PolicyError, project_folder};
+use super::tiers::{Gate, empty_report, is_certain_violation, not_run, unfinished};
+use crate::policy::{PolicyError, metric_names, project_folder};
 use crate::report::{
     GATE_SCHEMA_VERSION, GateReport, GateVerdict, SideDescription, Tier, TierReport, TierStatus,
     VerdictEffect,
@@ -150,7 +149,7 @@ pub struct Programs {
 
 impl Programs {
     /// Copies the programs to paths of equal length in a temporary folder.
-    fn copied(&self) -> Result<(tempfile::TempDir, BuiltPrograms), GateError> {
+    pub(super) fn copied(&self) -> Result<(tempfile::TempDir, BuiltPrograms), GateError> {
         let folder = tempfile::tempdir().map_err(|source| io_error("folder for programs", source))?;
         let copy = |from: &Path, name: &str| {
             let to = folder.path().join(name);
@@ -190,28 +189,6 @@ pub fn judge_built(
         tiers.push(TierReport { seconds: started.elapsed().as_secs_f64(), ..report });
     }
     gate.sides.notes.extend(gate.accepted.advice(&tiers, &names));
-    Ok(gate_report(options, tiers, Some(side(&programs.base)), side(&programs.head), gate.sides.notes))
-}
-
-/// Runs only the paired tier, on programs that are already built.
-pub fn run_pair(
-    suite: &Suite,
-    store: &Store,
-    options: &GateOptions,
-    programs: &Programs,
-    progress: impl Fn(&str),
-) -> Result<GateReport, GateError> {
-    let (_folder, built) = programs.copied()?;
-    let options = &GateOptions { counts_of_base: false, ..options.clone() };
-    let mut gate = Gate::from_programs(suite, store, options, built.clone());
-    let started = Instant::now();
-    let mut paired = mark_not_run_if_empty(gate.compare_timings(&built, true, &progress)?.0);
-    let flushes = Vec::from_iter(
-        suite.all().iter().filter_map(|one| rows::judge_flushes(&one.name, &built, &options.policy)),
-    );
-    paired.judged += flushes.len();
-    paired.findings.extend(flushes);
-    let tiers = vec![TierReport { seconds: started.elapsed().as_secs_f64(), ..paired }];
     Ok(gate_report(options, tiers, Some(side(&programs.base)), side(&programs.head), gate.sides.notes))
 }
 
@@ -294,9 +271,13 @@ pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
         }
     }
     if runs(Tier::Paired) {
-        let workloads = policy.workloads()?;
-        let known = Vec::from_iter(names.iter().flat_map(|name| rows::metric_names(name, &workloads)));
-        policy.check_names(path, Tier::Paired, known.iter().map(|(row, metric)| (row.as_str(), *metric)))?;
+        let known = metric_names(&policy.all_benchmarks()?, &names);
+        let timed = known.iter().filter(|(tier, ..)| *tier == Tier::Paired);
+        policy.check_names(
+            path,
+            Tier::Paired,
+            timed.map(|(_, row, metric)| (row.as_str(), metric.as_str())),
+        )?;
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use consensus_bench_compare::ExactValues;
 use consensus_bench_explore::Promise;
-use consensus_bench_paired::{ComparisonError, SideFailure};
+use consensus_bench_judge::Surveys;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_store::Store;
 
@@ -18,6 +18,7 @@ use super::sides::{BuiltPrograms, Checkouts};
 use super::time::TimeBudget;
 use crate::policy::{Policy, time_of};
 use crate::report::{Finding, FindingVerdict, Tier, TierReport, TierStatus, VerdictEffect};
+pub(super) use crate::report::{as_known, empty_report};
 
 /// The reason why a tier has no protocol to judge.
 pub(super) const UNREACHED_REASON: &str = "the change reaches no protocol";
@@ -33,6 +34,7 @@ pub(super) struct Gate<'a> {
     pub(super) accepted: Acceptances,
     /// The names of all protocols of the program, including those that are not selected.
     pub(super) all_protocols: Vec<String>,
+    pub(super) surveys: Surveys,
     /// The rows whose failures the exact tier has not blamed on the change.
     failing_before: BTreeSet<String>,
     /// The rows and metrics that each tier has seen.
@@ -74,6 +76,7 @@ impl<'a> Gate<'a> {
             reached: None,
             accepted: Acceptances::default(),
             all_protocols: Vec::new(),
+            surveys: Surveys::default(),
             failing_before: BTreeSet::new(),
             known: BTreeMap::new(),
         }
@@ -259,22 +262,8 @@ fn reason_nothing_judged(tier: Tier) -> &'static str {
         Tier::Safety => "none of these protocols runs in virtual time, which fault schedules need",
         Tier::Exact => "these protocols have no virtual-time counts, or the policy ignores all of them",
         Tier::Instructions => "no workload of these protocols is counted, or the policy ignores all of them",
-        Tier::Paired => {
-            "base and head have no benchmark in common that the policy covers; gossip has none with `--network` or `--storage`"
-        }
+        Tier::Paired => "base and head have no benchmark in common that the policy covers",
         Tier::Targets => "no measured metric has a target",
-    }
-}
-
-pub(super) fn empty_report(tier: Tier) -> TierReport {
-    TierReport {
-        tier,
-        status: TierStatus::Ran,
-        seconds: 0.0,
-        judged: 0,
-        findings: Vec::new(),
-        control: None,
-        notes: Vec::new(),
     }
 }
 
@@ -299,32 +288,9 @@ pub(super) fn is_certain_violation(finding: &Finding) -> bool {
     finding.verdict == FindingVerdict::Unsafe && finding.metric != Promise::Health.name()
 }
 
-/// Returns a violation as one that the change has not caused.
-pub(super) fn as_known(finding: Finding) -> Finding {
-    let reason = Some(format!("known: {}", finding.reason.as_deref().unwrap_or_default()));
-    Finding { effect: VerdictEffect::Warn, reason, ..finding }
-}
-
 /// Returns the report of a tier that ended early, with the findings that it had by then.
 pub(super) fn unfinished(report: TierReport, reason: impl Display) -> TierReport {
     TierReport { status: TierStatus::Failed { reason: reason.to_string(), of_baseline: false }, ..report }
-}
-
-/// Returns the finding for a comparison that did not finish. It blocks if the head caused the failure.
-pub(super) fn unfinished_finding(
-    tier: Tier,
-    row: &str,
-    failure: &ComparisonError,
-    policy: &Policy,
-) -> Finding {
-    let (verdict, effect) = match failure {
-        ComparisonError::Head(SideFailure::Unsafe, _) => (FindingVerdict::Unsafe, policy.safety.effect),
-        ComparisonError::Head(SideFailure::Failed, _) => {
-            (FindingVerdict::Missing, policy.ruling(tier, row, "").effect)
-        }
-        _ => (FindingVerdict::Inconclusive, VerdictEffect::Warn),
-    };
-    Finding { verdict, reason: Some(failure.to_string()), ..Finding::about(row, effect) }
 }
 
 pub(super) fn not_run(tier: Tier, reason: String, forbidden: bool) -> TierReport {

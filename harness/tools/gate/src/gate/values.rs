@@ -1,11 +1,12 @@
 //! Lists the differences between two tables of single values, such as the committed counts and the present ones. Counts
-//! that depend on a seed are judged in [`seeds`](super::seeds).
+//! that depend on a seed are judged in [`seeds`](consensus_bench_judge::seeds).
 
 use consensus_bench_compare::ExactValues;
 use consensus_bench_data::results::Better;
 use consensus_bench_paired::counts::CountRule;
 
 use crate::policy::Policy;
+pub(super) use crate::report::size_of_change;
 use crate::report::{Finding, FindingVerdict, Tier, VerdictEffect};
 
 /// The unit and direction of a metric.
@@ -77,14 +78,6 @@ pub fn judge_values(
     }
     findings.retain(|finding| finding.effect != VerdictEffect::Ignore);
     (judged, findings)
-}
-
-/// Returns the logarithm of the factor by which a value got worse or better, or 0 if it has no direction. A change from
-/// or to zero is the largest.
-pub fn size_of_change(finding: &Finding) -> f64 {
-    let ratio = finding.base.zip(finding.head).map(|(base, head)| head / base);
-    let size = finding.shift.map(|shift| 1.0 + shift.relative).or(ratio).map(|ratio| ratio.ln().abs());
-    size.filter(|size| !size.is_nan() && finding.better != Better::Neither).unwrap_or(0.0)
 }
 
 /// Returns whether both sides record a row's task, and the tasks differ.

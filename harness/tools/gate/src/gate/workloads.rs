@@ -3,7 +3,6 @@
 use consensus_bench_compare::ExactValues;
 use consensus_bench_data::metric::Key;
 use consensus_bench_run::workloads::{COUNTS, Costs, Workload, WorkloadOutcome};
-use consensus_bench_table::distinct;
 
 use super::values::UnitAndDirection;
 use crate::report::FindingVerdict;
@@ -61,21 +60,4 @@ pub fn count_named(metric: &str) -> Option<&'static Key> {
 pub(super) fn unit_of_count(metric: &str) -> Option<UnitAndDirection> {
     let quantity = count_named(metric)?.quantity();
     Some(UnitAndDirection { unit: quantity.unit.into(), better: quantity.better })
-}
-
-/// Returns one line that names the paths that protocols do not have, or `None` if they have all.
-pub fn describe_unsupported<'a>(
-    all: impl Iterator<Item = (&'a str, &'a Workload, &'a WorkloadOutcome)>,
-) -> Option<String> {
-    let lacking = all.filter(|(_, workload, outcome)| {
-        matches!(workload, Workload::Path(_)) && **outcome == WorkloadOutcome::Unsupported
-    });
-    let lacking = Vec::from_iter(lacking.map(|(protocol, workload, _)| (protocol, workload.name())));
-    let of_protocol = |protocol: &str| {
-        let names = lacking.iter().filter(|(other, _)| *other == protocol).map(|(_, name)| *name);
-        format!("{protocol} has no {}", Vec::from_iter(names).join(", "))
-    };
-    let lines =
-        Vec::from_iter(distinct(lacking.iter().map(|(protocol, _)| *protocol)).into_iter().map(of_protocol));
-    (!lines.is_empty()).then(|| format!("Of the workloads, {}.", lines.join("; ")))
 }

@@ -41,7 +41,7 @@ fn has_timeout(work: &Work) -> bool {
         Work::Load | Work::Latency | Work::Resources | Work::Throughput(_) => true,
         Work::Scalability(_) | Work::FixedWork(_) | Work::Events { .. } => true,
         Work::Exact(plan) => !plan.rates_per_s.is_empty(),
-        Work::Groups { .. } | Work::LongLife(_) => false,
+        Work::Groups { .. } | Work::LongLife(_) | Work::Path => false,
     }
 }
 
@@ -78,7 +78,8 @@ fn double_rate(plan: &mut Plan) {
         | Work::Scalability(_)
         | Work::Groups { .. }
         | Work::LongLife(_)
-        | Work::FixedWork(_) => {}
+        | Work::FixedWork(_)
+        | Work::Path => {}
     }
     for phase in phases_mut(plan) {
         phase.rate_per_s *= 2.0;
@@ -97,7 +98,12 @@ fn double_duration(plan: &mut Plan) {
         Work::FixedWork(work) => {
             (work.commands, work.limit_s) = (Some(2 * fixed_commands(*work)), 2.0 * work.limit_s)
         }
-        Work::Load | Work::Latency | Work::Resources | Work::Groups { .. } | Work::LongLife(_) => {}
+        Work::Load
+        | Work::Latency
+        | Work::Resources
+        | Work::Groups { .. }
+        | Work::LongLife(_)
+        | Work::Path => {}
     }
     for phase in phases_mut(plan) {
         phase.duration_s *= 2.0;

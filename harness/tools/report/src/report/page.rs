@@ -99,16 +99,15 @@ pub fn compare_page(a: &Material, b: &Material, comparison: &Comparison) -> Stri
     })
 }
 
-/// Renders the page of a comparison whose verdicts come from running both programs. `run_exit_code` is the code
-/// with which the run ends.
-pub fn answer_page(found: &Answer, run_exit_code: u8) -> String {
-    let looks = Appearances::of(found.cells.iter().map(|cell| cell.line.as_str()));
-    let cards = Vec::from_iter(charts::both::card(&found.curves));
+/// Renders the page of a comparison whose verdicts come from running both programs. `exit_code` is the code of a run
+/// that fails on regressions.
+pub fn answer_page(found: &Answer, exit_code: u8) -> String {
+    let looks = Appearances::of(found.values().iter().map(|value| value.protocol()));
     let sections = [
         section("differences", "What changed", answer::verdicts(found)),
-        section("charts", "Both curves", figures::render_cards(&cards, &looks, DETAIL_LEVELS[0])),
+        section("benchmarks", "Every benchmark", answer::benchmarks(found)),
     ];
-    verdict_document(&answer::conclusion(found, run_exit_code), answer::sides(found), &sections, &looks)
+    verdict_document(&answer::conclusion(found, exit_code), answer::sides(found), &sections, &looks)
 }
 
 /// Renders a page whose title and heading are a verdict.

@@ -36,7 +36,7 @@ pub(super) struct Conclusion {
 
 impl Conclusion {
     /// Summarizes the judgements, each of which the title calls a `noun`. `exit_code` is the code of a run that fails
-    /// on regressions. The title is a pass only if that code is 0 and every judgement has a verdict.
+    /// on regressions. The title is a pass only if that code is 0.
     pub(super) fn new(all: &[Judgement], noun: &str, exit_code: u8) -> Conclusion {
         let with = |verdict| Vec::from_iter(all.iter().filter(|one| one.verdict == verdict));
         let has = |verdict| all.iter().any(|one| one.verdict == verdict);
@@ -49,14 +49,19 @@ impl Conclusion {
             code if ![EXIT_OK, EXIT_REGRESSION, EXIT_BASELINE].contains(&code) => {
                 (Verdict::Worse, "Failed: the comparison did not run in full".into())
             }
+            _ if has(Verdict::Worse) && has(Verdict::Better) => {
+                let [worse, better] =
+                    [Verdict::Worse, Verdict::Better].map(|verdict| name_changes(&with(verdict), noun));
+                (Verdict::Worse, format!("Mixed: worse for {worse}, better for {better}"))
+            }
             _ if has(Verdict::Worse) => changed("Worse", Verdict::Worse),
             EXIT_REGRESSION => (Verdict::Worse, "Worse: a number outside the table regressed".into()),
             _ if undecided == all.len() => (Verdict::Unknown, "No verdict: nothing could be judged".into()),
             EXIT_BASELINE => (Verdict::Unknown, "Incomplete: a regression can't be ruled out".into()),
+            _ if has(Verdict::Better) => changed("Better", Verdict::Better),
             _ if undecided > 0 => {
                 (Verdict::Unknown, format!("Undecided: no verdict on {undecided} of {total}"))
             }
-            _ if has(Verdict::Better) => changed("Better", Verdict::Better),
             _ if has(Verdict::Differs) => changed("Different", Verdict::Differs),
             _ => (Verdict::Same, format!("No change was found in {total}")),
         };
@@ -130,11 +135,13 @@ mod tests {
             (&[Same, Same][..], 0, "No change was found in 2 cells"),
             (&[Same, Differs], 0, "Different: raft in p99"),
             (&[Better, Differs], 0, "Better: raft in p50"),
-            (&[Better, Unknown], 0, "Undecided: no verdict on 1 of 2 cells"),
+            (&[Better, Unknown], 0, "Better: raft in p50"),
+            (&[Same, Unknown], 0, "Undecided: no verdict on 1 of 2 cells"),
             (&[Better, Same], 5, "Incomplete: a regression can't be ruled out"),
             (&[Unknown, Unknown], 0, "No verdict: nothing could be judged"),
             (&[], 5, "No verdict: nothing could be judged"),
-            (&[Better, Worse, Unknown], 3, "Worse: raft in p99"),
+            (&[Better, Worse], 3, "Mixed: worse for raft in p99, better for raft in p50"),
+            (&[Same, Worse, Unknown], 3, "Worse: raft in p99"),
             (&[Same], 3, "Worse: a number outside the table regressed"),
             (&[Same], 1, "Failed: the comparison did not run in full"),
             (&[Same], 7, "Failed: some responses were not checked for safety"),

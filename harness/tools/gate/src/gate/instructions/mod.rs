@@ -29,7 +29,7 @@ use consensus_bench_process::exit::EXIT_UNSAFE;
 use consensus_bench_run::place::is_program;
 use consensus_bench_run::suite::Suite;
 
-use self::program::{CountRequests, TARGET_COUNT_TIME};
+use self::program::{CountRequests, Repeat, TARGET_COUNT_TIME};
 use self::summary::ROW_PREFIX;
 use super::error::GateError;
 use super::instructions_error::MANIFEST;
@@ -132,8 +132,8 @@ impl Gate<'_> {
             }
             asked => asked.map_err(InstructionsError::from_part_error)?,
         };
-        let count = |asked: &CountRequests, program: &Path, side: &str| {
-            asked.count(program, |what| progress(&format!("instructions of the {side}: {what}")))
+        let count = |asked: &CountRequests, program: &Path, side: &str, repeat: Repeat<'_>| {
+            asked.count(program, repeat, |what| progress(&format!("instructions of the {side}: {what}")))
         };
         let (old, reference) = match (committed, &built) {
             (Some(committed), _) => (committed, ReferenceSource::Committed(BASELINE_COMMAND)),
@@ -147,12 +147,12 @@ impl Gate<'_> {
                 }
                 known => {
                     let known = known.map_err(InstructionsError::from_part_error);
-                    let counted = known.and_then(|known| count(&known, &built.base, BASE));
+                    let counted = known.and_then(|known| count(&known, &built.base, BASE, Repeat::Never));
                     (counted.map_err(GateError::InstructionsOfBase)?, ReferenceSource::Base)
                 }
             },
         };
-        let new = count(&asked, head, HEAD);
+        let new = count(&asked, head, HEAD, Repeat::UnlessIn(&old));
         let report = self.judge_instructions(old, new, reference, asked.left_out)?;
         Ok(TierReport {
             status: status_after_skipping(Tier::Instructions, &asked.out_of_time, &self.options.policy),
@@ -203,7 +203,7 @@ pub fn measure_suite(suite: &Suite, progress: impl Fn(&str)) -> Result<ExactValu
     check_determinism(suite)?;
     CountRequests::calibrate(&own, &countable_protocols(suite), TARGET_COUNT_TIME)
         .map_err(InstructionsError::from_part_error)?
-        .count(&own, progress)
+        .count(&own, Repeat::UnlessIn(&ExactValues::default()), progress)
 }
 
 /// Refuses a protocol that is not deterministic or could not be checked. Counting itself reports a protocol that can't

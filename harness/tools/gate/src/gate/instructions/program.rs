@@ -55,6 +55,27 @@ pub fn count_work(suite: &Suite, work: &CountRequest) -> Result<CountResponse, R
     }
 }
 
+/// The counts that a second process must confirm.
+#[derive(Clone, Copy)]
+pub(super) enum Repeat<'a> {
+    Never,
+    /// Those that differ from this reference, or that it lacks.
+    UnlessIn(&'a ExactValues),
+}
+
+impl Repeat<'_> {
+    fn is_needed(self, row: &str, per_commit: f64) -> bool {
+        let Repeat::UnlessIn(reference) = self else { return false };
+        reference
+            .get(row, metric::INSTRUCTIONS_PER_COMMIT.name())
+            .is_none_or(|known| differ(known, per_commit))
+    }
+}
+
+fn differ(one: f64, other: f64) -> bool {
+    (one / other - 1.0).abs() > MAX_SPREAD
+}
+
 /// The counting requests in the order of protocols, kept so that both programs get the same requests.
 #[derive(Debug, Default)]
 pub(super) struct CountRequests {
@@ -107,6 +128,7 @@ impl CountRequests {
     pub(super) fn count(
         &self,
         program: &Path,
+        repeat: Repeat<'_>,
         progress: impl Fn(&str),
     ) -> Result<ExactValues, InstructionsError> {
         if !has_valgrind() {
@@ -116,7 +138,11 @@ impl CountRequests {
         for work in &self.work {
             progress(&work.protocol);
             let row = format!("{ROW_PREFIX}{}", work.protocol);
-            let Some((instructions, counted)) = count_twice(program, work)? else { continue };
+            let Some((instructions, counted)) = count_once(program, work)? else { continue };
+            let per_commit = instructions as f64 / counted.commits as f64;
+            if repeat.is_needed(&row, per_commit) {
+                require_again(program, work, per_commit)?;
+            }
             let mut add = |key: &Key, count: u64| {
                 values.push((row.clone(), key.to_string(), count as f64 / counted.commits as f64));
             };
@@ -142,27 +168,19 @@ fn commits_within(program: &Path, protocol: &str, time: Duration) -> Result<Resu
     Ok(Ok(within(TARGET_COUNT_TIME).clamp(MIN_COMMITS, MAX_COMMITS).min(within(time))))
 }
 
-/// Counts in two processes at once, and refuses counts that differ.
-fn count_twice(
-    program: &Path,
-    work: &CountRequest,
-) -> Result<Option<(u64, CountedCommits)>, InstructionsError> {
-    let (first, second) = std::thread::scope(|scope| {
-        let other = scope.spawn(|| count_once(program, work));
-        (count_once(program, work), other.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
-    });
-    let (first, second) = (first?, second?);
-    let per_commit =
-        |(instructions, counted): (u64, CountedCommits)| instructions as f64 / counted.commits as f64;
-    match first.map(per_commit).zip(second.map(per_commit)) {
-        Some((one, other)) if (one / other - 1.0).abs() > MAX_SPREAD => Err(InstructionsError::not_counted(
+/// Counts in another process, and refuses a count that differs from `one`.
+fn require_again(program: &Path, work: &CountRequest, one: f64) -> Result<(), InstructionsError> {
+    match count_once(program, work)?
+        .map(|(instructions, counted)| instructions as f64 / counted.commits as f64)
+    {
+        Some(other) if differ(one, other) => Err(InstructionsError::not_counted(
             &work.protocol,
             format!(
                 "two runs of one program took {one:.0} and {other:.0} instructions for each commit; the likely causes are hash \
                  tables with a random seed, and code that reads a clock"
             ),
         )),
-        _ => Ok(first),
+        _ => Ok(()),
     }
 }
 

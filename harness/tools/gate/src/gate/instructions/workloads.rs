@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use consensus_bench_data::metric::TOTAL_INSTRUCTIONS;
+use consensus_bench_judge::seeds::SeededRow;
 use consensus_bench_load::quantity::{count, in_unit};
 use consensus_bench_paired::counted_side::CountedSide;
 use consensus_bench_paired::counts::{CountComparison, Effort, Values};
-use consensus_bench_paired::workloads::{Surveyed, survey};
+use consensus_bench_paired::workloads::Surveyed;
 use consensus_bench_paired::{BASE, ComparisonError, HEAD, SideSetup, run_concurrently};
 use consensus_bench_profile::short_name;
 use consensus_bench_run::workloads::{Costs, PLAIN_SEED, Workload, WorkloadOutcome};
@@ -16,8 +17,7 @@ use super::callgrind::Executed;
 use super::runs::Runs;
 use super::{InstructionsError, ROW_PREFIX, countable_protocols, unmeasured};
 use crate::gate::error::GateError;
-use crate::gate::paired::Listings;
-use crate::gate::seeds::SeededRow;
+use crate::gate::listings::Listings;
 use crate::gate::tiers::{Gate, status_after_skipping};
 use crate::policy::Policy;
 use crate::report::{FindingVerdict, Tier, TierReport, TierStatus, VerdictEffect};
@@ -45,15 +45,16 @@ impl Gate<'_> {
         let (listings, until) = (Listings::of(&built)?, self.time.deadline_for(Tier::Instructions));
         let (mut out_of_time, mut of_head) = (Vec::new(), Vec::new());
         for protocol in countable_protocols(self.suite).iter().filter(|name| self.is_reached(name)) {
-            let Some(sides) = listings.sides(protocol, None, &built, policy) else { continue };
+            let Some(pairing) = listings.pairing(protocol, None) else { continue };
+            let pairing = pairing.with_listed(&policy.benchmarks()?);
             if Instant::now() >= until {
                 out_of_time.push(workloads[0].row(protocol));
                 continue;
             }
             progress(&format!("instructions of the workloads of {protocol}"));
-            let sides = [&sides.base, &sides.head];
+            let sides = pairing.sides.each_ref();
             // The other tiers report a workload that fails.
-            let Ok(surveyed) = survey(sides.map(CountedSide::Program), &workloads) else {
+            let Ok(surveyed) = self.surveys.of(&pairing) else {
                 report.notes.push(format!(
                     "{protocol}: its workloads are not counted, because one of the programs can't run them"
                 ));
@@ -89,7 +90,7 @@ impl Gate<'_> {
                 if Instant::now() >= until && is_suspect(&row.name, one, &runs, policy) {
                     out_of_time.push(row.name);
                 } else if row.effect_of(TOTAL_INSTRUCTIONS.name()) != VerdictEffect::Ignore {
-                    report.include(judge_workload(&row, one, &runs));
+                    report.include(judge_workload(&row, one, &runs).without_passed());
                 }
             }
         }

@@ -15,11 +15,11 @@ use crate::gate::values::size_of_change;
 use crate::report::{Finding, FindingVerdict, GateReport, Tier, VerdictEffect};
 
 /// The words before the command of a path.
-pub const ALONE: &str = "To measure that workload alone:";
+pub(super) const ALONE: &str = "To measure that workload alone:";
 /// The most lines for losses, for gains, and for each other verdict. The rest are only counted.
 const MAX_LINES: usize = 4;
 /// Metrics with their names, and the words after their values.
-const CAUSE_METRICS: [(&Key, &str, &str); 18] = [
+const CAUSE_METRICS: [(&Key, &str, &str); 19] = [
     (metric::SENT_PER_COMMIT, "", " per commit"),
     (metric::MESSAGES_PER_COMMIT, "messages", " per commit"),
     (metric::FLUSHES_IN_SEQUENCE, "flushes in sequence", ""),
@@ -33,6 +33,7 @@ const CAUSE_METRICS: [(&Key, &str, &str); 18] = [
     (metric::ALLOCATIONS_PER_READ, "allocations", " per read"),
     (metric::INSTRUCTIONS_PER_COMMIT, "instructions", " per commit"),
     (metric::CPU_NS_PER_COMMIT, "CPU time", " per commit"),
+    (metric::THROUGHPUT_PER_S, "throughput", ""),
     (metric::LONGEST_PAUSE_NS, "pause", ""),
     (metric::AGED_NS_PER_COMMIT, "CPU time", " per aged commit"),
     (metric::SETTLED_HEAP_BYTES, "settled memory", ""),
@@ -110,13 +111,6 @@ fn is_of_record(tier: Tier, finding: &Finding) -> bool {
     tier == Tier::Exact && is_difference && finding.better == Better::Neither && !finding.metric.is_empty()
 }
 
-/// Returns the line for the largest change of a protocol's counts, or `None` if none has changed.
-pub fn describe_count_changes(protocol: &str, findings: &[Finding]) -> Option<String> {
-    let first = findings.iter().min_by(|a, b| by_importance(a, b))?;
-    let alike = findings.iter().filter(|finding| finding.verdict == first.verdict);
-    Some(Cause::new(Tier::Exact, protocol, alike.collect()).line())
-}
-
 /// Returns the command that measures only the path with the largest regression, or `None` if no path has regressed.
 pub(super) fn command_of_worst_path(report: &GateReport) -> Option<String> {
     let findings = report.tiers.iter().flat_map(|tier| &tier.findings);
@@ -128,7 +122,7 @@ pub(super) fn command_of_worst_path(report: &GateReport) -> Option<String> {
 }
 
 /// Returns the command that measures only the path of this row.
-pub fn command_of_path(row: &str) -> String {
+fn command_of_path(row: &str) -> String {
     format!("cargo bench --bench paths -- --exact {}", as_typed(row))
 }
 

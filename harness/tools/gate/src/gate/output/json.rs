@@ -1,13 +1,8 @@
-//! Serializes and parses a report as JSON. The JSON Schema is committed as `harness/gate.schema.json`.
+//! Serializes a report as JSON. The JSON Schema is committed as `harness/gate.schema.json`.
 
-use std::path::Path;
-
-use consensus_bench_data::files::{Document, FileError};
 use thiserror::Error;
 
-use crate::report::{GATE_SCHEMA_VERSION, GateReport};
-
-const REPORT: Document = Document { what: "report of a gate", version: GATE_SCHEMA_VERSION };
+use crate::report::GateReport;
 
 /// The reason why a report can't be written as JSON.
 #[derive(Debug, Error)]
@@ -29,20 +24,10 @@ pub(super) fn json(report: &GateReport) -> Result<String, ReportError> {
     }
 }
 
-impl GateReport {
-    /// Reads a report from a JSON file.
-    pub fn read(path: &Path) -> Result<GateReport, FileError> {
-        REPORT.read(path)
-    }
-
-    /// Reads a report from text; `path` names it in errors.
-    pub fn parse(path: &Path, text: &[u8]) -> Result<GateReport, FileError> {
-        REPORT.parse(path, text)
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use proptest::prelude::*;
 
     use super::*;

@@ -21,7 +21,6 @@ use thiserror::Error;
 
 use crate::report::GateReport;
 
-pub use causes::{ALONE, command_of_path, describe_count_changes};
 pub use json::ReportError;
 pub use markdown::{LONGEST_COMMENT, MARKER};
 pub use proof::{ProofFormat, render_proof, write_proof};

@@ -98,7 +98,7 @@ fn counts_table(proof: &Proof) -> String {
             format!("{}{others}", sanitize(&count.location)),
         ]
     });
-    table(Table::new(&["counted per commit", "before → after", "scenario, cluster and load"]).with_rows(rows))
+    table(Table::new(&["counted", "before → after", "scenario, cluster and load"]).with_rows(rows))
 }
 
 fn table(table: Table) -> String {
@@ -156,9 +156,9 @@ fn describe_method(proof: &Proof) -> String {
             text(&machine.cpu_model),
             machine.cores
         );
-        if let Some(control) = &speed.control {
+        if let Some(control) = speed.control.as_ref().filter(|control| control.judged > 0) {
             method += &format!(
-                "; two identical copies of the old version, measured likewise, differed in CPU time by {}",
+                "; two identical copies of the old version, measured likewise, differed by at most {}",
                 format_percent(control.largest_shift)
             );
         }

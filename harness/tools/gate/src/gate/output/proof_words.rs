@@ -1,31 +1,39 @@
 //! The sentences of a proof, written for readers who have never seen one.
 
-use consensus_bench_data::metric::{self, Key, Kind};
-use consensus_bench_data::results::Better;
+use consensus_bench_compare::value::Value;
+use consensus_bench_data::metric;
+use consensus_bench_judge::benchmark::split_row;
 use consensus_bench_table::quantity;
 
 use super::causes::describe_finding;
 use super::wording::sanitize;
 use crate::gate::prove::{ChangedCount, Proof, ProofVerdict, Role};
-use crate::report::{Finding, FindingVerdict, Tier};
+use crate::report::{Finding, FindingVerdict, Tier, size_of_change};
 
 /// The most failed tests that are listed. One is enough to refuse a change.
 const MAX_FAILED_TESTS: usize = 3;
 /// The most files that are named.
 const MAX_FILES: usize = 5;
-/// The most changed counts in a sentence. The table has all of them.
+/// The most changed counts and timings in a sentence. The tables have all of them.
 const MAX_COUNTS: usize = 6;
+const MAX_TIMINGS: usize = 3;
 
 /// Returns the verdict in a few words.
 pub(super) fn headline(proof: &Proof) -> String {
-    let gain = proof.cpu_time().map(|(_, shift)| format_percent(shift.relative)).unwrap_or_default();
+    let describe = |gain: &Finding| {
+        let change = Value { finding: gain, is_count: false, causes: &[] }.change().unwrap_or_default();
+        format!("{} {}", measured_name(gain), format_signed_percent(change))
+    };
+    let gain = proof.gain().map(describe).unwrap_or_default();
     match proof.verdict {
-        ProofVerdict::Proven => format!(
-            "{gain} less CPU time per commit, and no violation in {} schedules",
-            format_thousands(proof.schedules)
-        ),
+        ProofVerdict::Proven => {
+            format!("{gain}, no loss, and no violation in {} schedules", format_thousands(proof.schedules))
+        }
         ProofVerdict::Unsafe => "it violates a guarantee".into(),
         ProofVerdict::Undecided if proof.same_program => "no executable code has changed".into(),
+        ProofVerdict::Undecided if proof.is_faster() && proof.possible_loss().is_some() => {
+            "faster, but a loss can't be ruled out".into()
+        }
         ProofVerdict::Undecided if proof.is_faster() => "faster, but not all checks were run".into(),
         ProofVerdict::Undecided => "not shown to be faster".into(),
         ProofVerdict::Worse if proof.is_faster() => "faster, but something else got worse".into(),
@@ -57,53 +65,37 @@ fn describe_cause(proof: &Proof) -> Option<String> {
         Some(_) => format!("{} ({})", describe_count(&worse), sanitize(&worse.location)),
         None => describe_count(&worse),
     });
-    let cause =
-        counted.or_else(|| Some(sanitize(&describe_finding(Tier::Paired, proof.worse_measurement()?))))?;
+    let cause = counted.or_else(|| {
+        Some(sanitize(&describe_finding(Tier::Paired, proof.worse_measurement().or(proof.possible_loss())?)))
+    })?;
     Some(format!("Reason: {cause}."))
 }
 
+/// Describes the timings that changed most, or else the CPU time per commit.
 fn describe_speed(proof: &Proof) -> Option<String> {
     let speed = proof.speed.as_ref()?;
-    let Some((_, shift)) = proof.cpu_time() else {
-        return Some("CPU time per commit could not be measured.".into());
+    let describe = |finding: &Finding| {
+        let shift = finding.shift?;
+        let [by, lower, upper] = [shift.relative, shift.lower, shift.upper].map(format_signed_percent);
+        Some(format!("{} {by} (95 % interval {lower} to {upper})", measured_name(finding)))
     };
-    let noise = speed.control.as_ref().map_or(0.0, |control| control.largest_shift.abs());
-    let pairs = format!("{} pairs of runs", shift.pairs);
-    let between = |least: f64, most: f64| {
-        format!("95 % interval {} to {}; {pairs}", format_percent(least), format_percent(most))
-    };
-    let by = format_percent(shift.relative);
-    let mut sentence = if proof.is_faster() {
-        format!("With the change a commit takes {by} less CPU time ({})", between(shift.upper, shift.lower))
-    } else if shift.lower > 0.0 {
-        format!("With the change a commit takes {by} more CPU time ({})", between(shift.lower, shift.upper))
-    } else {
-        format!(
-            "CPU time per commit changed by {} (95 % interval {} to {}; {pairs}), which may be chance",
-            format_signed_percent(shift.relative),
-            format_signed_percent(shift.lower),
-            format_signed_percent(shift.upper)
-        )
-    };
-    if !proof.is_faster() && shift.upper < 0.0 && noise >= -shift.upper {
-        sentence += &format!(": two copies of the same program differed by {} here", format_percent(noise));
-    }
-    let others = speed.findings.iter().filter_map(|finding| {
-        let shift = finding.shift.filter(|_| {
-            finding.better == Better::Higher || Key::parse(&finding.metric).quantity().kind == Kind::Response
-        })?;
-        Some(format!("{} {}", measured_name(finding), format_signed_percent(shift.relative)))
-    });
-    let others: Vec<String> = others.collect();
-    Some(match others.is_empty() {
-        true => format!(
-            "{sentence}; throughput and latency were not judged, as other programs kept the machine busy."
-        ),
-        false => format!("{sentence}; {}.", others.join(", ")),
+    let is_change =
+        |one: &&Finding| matches!(one.verdict, FindingVerdict::Improved | FindingVerdict::Regressed);
+    let mut changed: Vec<&Finding> = speed.findings.iter().filter(is_change).collect();
+    changed.sort_by(|a, b| size_of_change(b).total_cmp(&size_of_change(a)));
+    let told: Vec<String> = changed.iter().copied().filter_map(describe).take(MAX_TIMINGS).collect();
+    let all = quantity::counted(speed.judged, "timing");
+    Some(match (told.is_empty(), proof.cpu_time().and_then(describe)) {
+        (false, _) if told.len() < changed.len() => {
+            format!("Of {all}, {} changed, among them {}.", changed.len(), told.join("; "))
+        }
+        (false, _) => format!("Of {all}, {} changed: {}.", changed.len(), told.join("; ")),
+        (true, Some(cpu)) => format!("None of {all} was shown to change by more than its tolerance; {cpu}."),
+        (true, None) => "CPU time per commit could not be measured.".into(),
     })
 }
 
-/// Returns the plain name of a paired metric.
+/// Returns the plain name of a cost, with its benchmark.
 pub(super) fn measured_name(finding: &Finding) -> String {
     let labels = [
         (metric::CPU_NS_PER_COMMIT, "CPU time per commit"),
@@ -112,7 +104,9 @@ pub(super) fn measured_name(finding: &Finding) -> String {
         (metric::RESPONSE_NS_P99, "p99 latency"),
     ];
     let found = labels.into_iter().find(|(key, _)| key.name() == finding.metric);
-    found.map_or_else(|| sanitize(&finding.metric), |(_, label)| label.into())
+    let cost = found
+        .map_or_else(|| Value { finding, is_count: false, causes: &[] }.cost(), |(_, label)| label.into());
+    sanitize(&format!("{cost} in `{}`", split_row(&finding.row).0))
 }
 
 fn describe_counts(proof: &Proof) -> Option<String> {
@@ -120,8 +114,7 @@ fn describe_counts(proof: &Proof) -> Option<String> {
     let changed = proof.changed_counts();
     if changed.is_empty() {
         return Some(format!(
-            "All {} counts are equal, among them messages, bytes, rounds, flushes, signatures and allocations per \
-             commit.",
+            "None of {} counts changed by more than its tolerance, among them messages, bytes, flushes and allocations.",
             format_thousands(judged as u64)
         ));
     }
@@ -137,7 +130,7 @@ fn describe_counts(proof: &Proof) -> Option<String> {
             fewer.join(" and ")
         ),
     };
-    Some(format!("Per commit, these counts changed: {}{more}.{warning}", told.join("; ")))
+    Some(format!("These counts changed: {}{more}.{warning}", told.join("; ")))
 }
 
 fn describe_count(count: &ChangedCount) -> String {

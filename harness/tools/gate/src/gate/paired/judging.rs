@@ -1,17 +1,14 @@
-//! Converts the judge's results to the gate's findings. These are pure functions.
+//! Converts the findings on timings to the report and the errors of the tier. These are pure functions.
 
-use consensus_bench_data::scenario::USUAL_SEED;
-use consensus_bench_paired::{
-    BlockQuantity, ComparisonError, Judgement, PairError, PairedComparison, PairedResult, RoundReadings,
-    SideFailure, SideSetup, is_change, replay,
-};
+use consensus_bench_judge::Findings;
+use consensus_bench_judge::benchmark::split_row;
+use consensus_bench_paired::{ComparisonError, PairError, SideFailure};
 
-use super::rows::ProtocolSides;
 use crate::gate::options::{BASE, HEAD};
-use crate::gate::tiers::unfinished_finding;
+use crate::gate::tiers::status_after_skipping;
 use crate::noise::Noise;
-use crate::policy::{Policy, sampling_plan};
-use crate::report::{Control, Finding, FindingVerdict, Tier, VerdictEffect};
+use crate::policy::Policy;
+use crate::report::{Control, Finding, FindingVerdict, Tier, TierReport, VerdictEffect};
 
 /// The result of a comparison.
 #[derive(Clone, Debug, PartialEq)]
@@ -22,120 +19,78 @@ pub struct ComparisonOutcome {
     pub control: Control,
     /// Additional notes for the report.
     pub notes: Vec<String>,
-    /// The largest shift of CPU time between the base and its copy.
-    pub(in crate::gate) noise_of_cpu_time: f64,
-    /// The rows that there was no time to decide.
-    pub(in crate::gate) left_out: Vec<String>,
-}
-
-/// Returns the findings on the comparisons, whose names are their rows.
-pub(in crate::gate) fn outcome_of(
-    comparisons: &[PairedComparison],
-    results: &[PairedResult],
-    policy: &Policy,
-) -> ComparisonOutcome {
-    let (mut findings, mut controls, mut notes) = (Vec::new(), Vec::new(), Vec::new());
-    let (mut left_out, mut busy) = (Vec::new(), Vec::new());
-    for (spec, result) in comparisons.iter().zip(results) {
-        for quantity in &spec.quantities {
-            let finding = |judged: &Judgement| paired_finding(policy, &spec.name, quantity, *judged);
-            let (base, head) = result.medians.get(quantity.metric).copied().unzip();
-            findings.extend(result.metrics.get(quantity.metric).map(|judged| Finding {
-                base,
-                head,
-                ..finding(judged)
-            }));
-            controls.extend(
-                result
-                    .control
-                    .get(quantity.metric)
-                    .map(|judged| (*judged, Finding { base, ..finding(judged) })),
-            );
-        }
-        findings.extend(
-            result
-                .failure
-                .iter()
-                .map(|failure| unfinished_finding(Tier::Paired, &spec.name, failure, policy)),
-        );
-        notes.extend(result.caveat.iter().map(|caveat| format!("{}: {caveat}", spec.name)));
-        left_out.extend((result.failure == Some(ComparisonError::OutOfTime)).then(|| spec.name.clone()));
-        busy.extend(result.was_busy.then_some(spec.head.protocol.as_str()));
-    }
-    notes.extend((!busy.is_empty()).then(|| {
-        format!(
-            "only CPU time is judged for {}: threads waited for a core for {:.1} % of the time or more",
-            busy.join(", "),
-            100.0 * policy.paired.run_delay
-        )
-    }));
-    let largest_shift = |counts: &dyn Fn(&str) -> bool| {
-        let counted = controls.iter().filter(|(_, finding)| counts(&finding.metric));
-        counted.map(|(judged, _)| judged.shift.relative.abs()).fold(0.0, f64::max)
-    };
-    let alarms = controls.iter().filter(|(judged, _)| is_change(judged)).map(|(_, finding)| finding.clone());
-    ComparisonOutcome {
-        findings,
-        control: Control {
-            judged: controls.len(),
-            alarms: alarms.collect(),
-            largest_shift: largest_shift(&|_| true),
-        },
-        notes,
-        noise_of_cpu_time: largest_shift(&|metric| metric == BlockQuantity::CPU.metric.name()),
-        left_out,
-    }
-}
-
-/// Returns the findings on recorded rounds of a protocol's row `commit`, as if they were being measured.
-pub fn recorded_findings(protocol: &str, rounds: Vec<RoundReadings>, policy: &Policy) -> Vec<Finding> {
-    let side = SideSetup { program: "".into(), protocol: protocol.into(), settings: [].into() };
-    let sides = ProtocolSides { base: side.clone(), head: side, copy: "".as_ref(), policy };
-    let Some(spec) = sides.commit() else {
-        return Vec::new();
-    };
-    let results = replay(&spec.quantities, vec![rounds], &sampling_plan(&policy.paired, USUAL_SEED));
-    outcome_of(&[spec], &results, policy).findings
 }
 
 impl ComparisonOutcome {
-    /// Applies what `calibrate noise` has measured, which never changes whether a regression blocks. An inconclusive
-    /// value is only a warning, unless the machine is known to raise no false alarms.
-    pub(super) fn consider_noise(&mut self, noise: Option<&Noise>, policy: &Policy) {
-        if noise.is_some_and(|noise| !noise.is_of(&policy.paired)) {
-            self.notes.push(
+    pub(super) fn of(found: &Findings, policy: &Policy) -> ComparisonOutcome {
+        let is_change =
+            |one: &&Finding| matches!(one.verdict, FindingVerdict::Regressed | FindingVerdict::Improved);
+        let control = Control {
+            judged: found.controls.len(),
+            alarms: found.controls.iter().filter(is_change).cloned().collect(),
+            largest_shift: found
+                .controls
+                .iter()
+                .filter_map(|one| Some(one.shift?.relative.abs()))
+                .fold(0.0, f64::max),
+        };
+        let busy: Vec<String> = found.busy.iter().map(|one| format!("{} {}", one.row, one.metric)).collect();
+        let mut notes = found.timings.notes.clone();
+        notes.extend((!busy.is_empty()).then(|| {
+            let percent = 100.0 * policy.paired.run_delay;
+            format!(
+                "not judged, because threads waited for a core for {percent:.1} % of the time or more: {}",
+                busy.join(", ")
+            )
+        }));
+        ComparisonOutcome { findings: found.timings.findings.clone(), control, notes }
+    }
+}
+
+/// Returns the tier's report.
+pub(in crate::gate) fn report_of_timings(found: &Findings, policy: &Policy) -> TierReport {
+    let ComparisonOutcome { findings, control, notes } = ComparisonOutcome::of(found, policy);
+    let late = found.failures.iter().filter(|(_, error)| *error == ComparisonError::OutOfTime);
+    let late: Vec<String> = late.map(|(row, _)| row.clone()).collect();
+    let status = status_after_skipping(Tier::Paired, &late, policy);
+    TierReport { status, findings, control: Some(control), notes, ..found.timings.clone() }
+}
+
+/// Applies what `calibrate noise` has measured, which never changes whether a regression blocks. An inconclusive
+/// value is only a warning, unless the machine is known to raise no false alarms.
+pub(in crate::gate) fn consider_noise(timings: &mut TierReport, noise: Option<&Noise>, policy: &Policy) {
+    if noise.is_some_and(|noise| !noise.is_of(&policy.paired)) {
+        timings.notes.push(
                 "this machine's noise was measured with other settings for blocks, pairs or significance, and is not used; \
                  `cargo consensus-bench calibrate noise` measures it again"
                     .into(),
             );
-        }
-        for finding in &mut self.findings {
-            let known = noise
-                .filter(|noise| noise.is_of(&policy.paired))
-                .and_then(|noise| noise.of(&finding.row, &finding.metric));
-            match (finding.verdict, known) {
-                (FindingVerdict::Inconclusive, Some(known))
-                    if known.reason_not_to_block(finding.tolerance).is_none() => {}
-                (FindingVerdict::Inconclusive, _) => finding.effect = VerdictEffect::Warn,
-                (FindingVerdict::Regressed, Some(known))
-                    if known.false_alarms as f64 > policy.paired.significance * known.windows as f64 =>
-                {
-                    self.notes.push(format!(
-                        "{} {}: `calibrate noise` counted {} false alarms in {} comparisons on this machine",
-                        finding.row, finding.metric, known.false_alarms, known.windows
-                    ));
-                }
-                _ => {}
+    }
+    for finding in &mut timings.findings {
+        let known = noise
+            .filter(|noise| noise.is_of(&policy.paired))
+            .and_then(|noise| noise.of(&finding.row, &finding.metric));
+        match (finding.verdict, known) {
+            (FindingVerdict::Inconclusive, Some(known))
+                if known.reason_not_to_block(finding.tolerance).is_none() => {}
+            (FindingVerdict::Inconclusive, _) => finding.effect = VerdictEffect::Warn,
+            (FindingVerdict::Regressed, Some(known))
+                if known.false_alarms as f64 > policy.paired.significance * known.windows as f64 =>
+            {
+                timings.notes.push(format!(
+                    "{} {}: `calibrate noise` counted {} false alarms in {} comparisons on this machine",
+                    finding.row, finding.metric, known.false_alarms, known.windows
+                ));
             }
+            _ => {}
         }
     }
 }
 
-/// Returns the most important failure of any side as an error. A violation of the head comes first.
-pub(crate) fn first_failure(comparisons: &[PairedComparison], results: &[PairedResult]) -> Option<PairError> {
-    let failures = comparisons.iter().zip(results);
-    let errors =
-        failures.filter_map(|(spec, result)| pair_error(&spec.head.protocol, result.failure.as_ref()?));
+/// Returns the most important failure in the required rows as an error. A violation of the head comes first.
+pub(super) fn first_failure(found: &Findings, is_required: impl Fn(&str) -> bool) -> Option<PairError> {
+    let failures = found.failures.iter().filter(|(row, _)| is_required(row));
+    let errors = failures.filter_map(|(row, error)| pair_error(split_row(row).1?, error));
     errors.min_by_key(|error| !matches!(error, PairError::Unsafe { arm, .. } if arm == HEAD))
 }
 
@@ -154,20 +109,6 @@ pub(crate) fn pair_error(protocol: &str, failure: &ComparisonError) -> Option<Pa
         SideFailure::Unsafe => PairError::Unsafe { arm, protocol: protocol.into(), reason: cause },
         SideFailure::Failed => PairError::Failed { arm, protocol: protocol.into(), reason: reason.clone() },
     })
-}
-
-fn paired_finding(policy: &Policy, row: &str, quantity: &BlockQuantity, judged: Judgement) -> Finding {
-    let ruling = policy.ruling(Tier::Paired, row, quantity.metric.name());
-    Finding {
-        metric: quantity.metric.to_string(),
-        unit: quantity.unit.into(),
-        better: quantity.better,
-        verdict: judged.verdict,
-        shift: Some(judged.shift),
-        tolerance: quantity.tolerance,
-        owner: ruling.owner,
-        ..Finding::about(row, ruling.effect)
-    }
 }
 
 #[cfg(test)]
@@ -197,8 +138,8 @@ mod tests {
             benches: [("commit/a".into(), [(String::new(), known(count))].into())].into(),
         });
         let findings = vec![Finding { verdict, ..Finding::about("commit/a", VerdictEffect::Block) }];
-        let mut outcome = ComparisonOutcome { findings, ..outcome_of(&[], &[], &policy) };
-        outcome.consider_noise(noise.as_ref(), &policy);
+        let mut outcome = TierReport { findings, ..Findings::default().timings };
+        consider_noise(&mut outcome, noise.as_ref(), &policy);
         (outcome.findings[0].effect, outcome.notes.len())
     }
 

@@ -13,13 +13,19 @@ use crate::gate::counting::{counted_plans, runnable_plans};
 use crate::gate::error::GateError;
 use crate::gate::options::{BASE, HEAD};
 use crate::gate::tiers::{Gate, empty_report};
+use crate::policy::COST_SCENARIO;
 use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect};
 
 /// The allowance for rounding errors in a ratio.
 const ROUNDING_TOLERANCE: f64 = 1e-9;
 
 /// The known counts, with their plain names and their roles.
-const KNOWN_COUNTS: [(&str, &str, Role); 9] = [
+const KNOWN_COUNTS: [(&str, &str, Role); 14] = [
+    (metric::TOTAL_MESSAGES.name(), "messages", Role::Guarantee),
+    (metric::TOTAL_FLUSHES.name(), "flushes", Role::Guarantee),
+    (metric::TOTAL_LOG_WRITES.name(), "writes to the log", Role::Guarantee),
+    (metric::TOTAL_SIGNATURES.name(), "signatures", Role::Guarantee),
+    (metric::TOTAL_SIGNATURE_CHECKS.name(), "checks of signatures", Role::Guarantee),
     (metric::MESSAGES_PER_COMMIT.name(), "messages between replicas", Role::Guarantee),
     (metric::ROUNDS_PER_COMMIT.name(), "one-way delays", Role::Guarantee),
     (metric::SYNCS_PER_COMMIT.name(), "flushes to disk", Role::Guarantee),
@@ -27,8 +33,8 @@ const KNOWN_COUNTS: [(&str, &str, Role); 9] = [
     (metric::VERIFICATIONS_PER_COMMIT.name(), "signatures checked", Role::Guarantee),
     (metric::MACS_PER_COMMIT.name(), "MACs created and verified", Role::Guarantee),
     (metric::BYTES_PER_COMMIT.name(), "bytes between replicas", Role::Cost),
-    (metric::ALLOCATIONS_PER_COMMIT.name(), "allocations", Role::CpuTime),
-    (metric::ALLOCATED_BYTES_PER_COMMIT.name(), "bytes allocated", Role::CpuTime),
+    (metric::ALLOCATIONS_PER_COMMIT.name(), "allocations", Role::Cost),
+    (metric::ALLOCATED_BYTES_PER_COMMIT.name(), "bytes allocated", Role::Cost),
 ];
 
 /// The significance of a count in a proof.
@@ -37,10 +43,8 @@ pub(in crate::gate) enum Role {
     /// The protocol's guarantee depends on this count. If it falls, other checks must show that the guarantee still
     /// holds.
     Guarantee,
-    /// A cost that CPU time does not show.
+    /// Any other cost.
     Cost,
-    /// A cost that CPU time includes. An increase is accepted if CPU time falls.
-    CpuTime,
 }
 
 /// A changed count, with one place where it changed.
@@ -71,7 +75,7 @@ pub(in crate::gate) fn changed_counts(counts: &TierReport) -> Vec<ChangedCount> 
     for finding in counts.findings.iter().filter(is_told) {
         let (location, metric) = split_metric(&finding.metric);
         let known = KNOWN_COUNTS.iter().position(|(name, ..)| *name == metric);
-        let (name, role) = known.map_or((plain_name(&metric), role_of(&metric)), |index| {
+        let (name, role) = known.map_or((plain_name(&metric), Role::Cost), |index| {
             (KNOWN_COUNTS[index].1.to_string(), KNOWN_COUNTS[index].2)
         });
         let one = ChangedCount {
@@ -94,15 +98,6 @@ pub(in crate::gate) fn changed_counts(counts: &TierReport) -> Vec<ChangedCount> 
     }
     changed.sort_by_key(|(order, one)| (one.verdict != FindingVerdict::Unsafe, *order));
     changed.into_iter().map(|(_, one)| one).collect()
-}
-
-fn role_of(metric: &str) -> Role {
-    let key = Key::parse(metric);
-    if key.is(metric::ALLOCATIONS_PER_READ) || key.is(metric::TOTAL_ALLOCATIONS) {
-        Role::CpuTime
-    } else {
-        Role::Cost
-    }
 }
 
 /// Returns whether a finding counts a single message type. A change may send one type instead of another, so only their
@@ -138,7 +133,13 @@ impl Gate<'_> {
     /// Compares the counts of the head's program with those of the base's. A count below the theoretical minimum for
     /// the kind of protocol is always a violation.
     pub(super) fn compare_counts(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, ProveError> {
-        let plans = counted_plans(&self.options.policy).map_err(GateError::from)?;
+        let policy = &self.options.policy;
+        let mut plans = counted_plans(policy).map_err(GateError::from)?;
+        // Only a scenario compares its counts with the protocol's minimum.
+        let only_for_floors = plans.is_empty();
+        if only_for_floors {
+            plans = policy.plans_named(&[COST_SCENARIO.into()]).map_err(GateError::from)?;
+        }
         let (plans, _) = runnable_plans(self.suite, plans);
         let Some(built) = self.build_programs(progress)? else { return Ok(empty_report(Tier::Exact)) };
         let base = self.run_plans(&built.base, BASE, &plans, progress)?;
@@ -162,13 +163,18 @@ impl Gate<'_> {
             })
             .collect();
         let programs = built.into();
-        let mut report = self.rows_against_base(&programs, [base, head])?;
+        let workloads = policy.workloads().map_err(GateError::from)?;
+        let of_workloads = self.workloads_against_base(self.suite, &programs, &workloads, progress)?;
+        let has_completed = head.iter().all(|row| row.outcome == Outcome::Completed);
+        let mut report = match only_for_floors && of_workloads.is_some() && has_completed {
+            true => empty_report(Tier::Exact),
+            false => self.rows_against_base(&programs, [base, head])?,
+        };
         report
             .findings
             .retain(|one| !below.iter().any(|two| (&two.row, &two.metric) == (&one.row, &one.metric)));
         report.findings.extend(below);
-        let workloads = self.options.policy.workloads().map_err(GateError::from)?;
-        match self.workloads_against_base(self.suite, &programs, &workloads, progress)? {
+        match of_workloads {
             Some(judged) => report.include(judged),
             None => report.notes.push("the base's program has no workloads".into()),
         }

@@ -6,13 +6,12 @@ use consensus_bench_process::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION,
 use serde::Serialize;
 
 use super::conformance::Conformance;
-use super::counts::{ChangedCount, Role, changed_counts, is_worse};
+use super::counts::{ChangedCount, changed_counts, is_worse};
 use super::library::Library;
-use crate::report::{Finding, FindingVerdict, Shift, SideDescription, TierReport, VerdictEffect};
+use crate::report::{Finding, FindingVerdict, SideDescription, TierReport, VerdictEffect, size_of_change};
 
 /// Version of the schema of [`Proof`].
 pub const PROOF_SCHEMA_VERSION: u32 = 1;
-/// The metric that has to improve.
 const CPU_TIME: &str = metric::CPU_NS_PER_COMMIT.name();
 
 /// The results for a change to one protocol. A missing result was not checked, because an earlier check had decided.
@@ -46,7 +45,7 @@ pub struct Proof {
     pub schedules: u64,
     /// The number of plain schedules with a Byzantine replica, or zero if the protocol tolerates none.
     pub byzantine_schedules: u64,
-    /// CPU time, throughput and latency. The largest shift of its control is that of CPU time.
+    /// The timings of all benchmarks.
     pub speed: Option<TierReport>,
     /// Additional notes, one sentence each.
     pub notes: Vec<String>,
@@ -58,7 +57,7 @@ pub struct Proof {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ProofVerdict {
-    /// The change is faster, and no test or schedule found a violation.
+    /// A cost is lower, none is higher, and no test or schedule found a violation.
     Proven,
     /// The change was not shown to be faster, or not all checks were completed.
     Undecided,
@@ -87,7 +86,11 @@ impl Proof {
             ProofVerdict::Unsafe
         } else if self.costs_more() {
             ProofVerdict::Worse
-        } else if self.is_faster() && self.passed_all_checks() {
+        } else if self.is_faster()
+            && self.passed_all_checks()
+            && self.speed.is_some()
+            && self.possible_loss().is_none()
+        {
             ProofVerdict::Proven
         } else {
             ProofVerdict::Undecided
@@ -115,12 +118,9 @@ impl Proof {
         self.worse_count().is_some() || self.worse_measurement().is_some()
     }
 
-    /// Returns the first count that got worse and is not excused. Allocations may rise if CPU time, which includes
-    /// them, falls.
+    /// Returns the first count that got worse.
     pub(in crate::gate) fn worse_count(&self) -> Option<ChangedCount> {
-        let excuses_allocations = self.speed.is_none() || self.is_faster();
-        let is_excused = |count: &ChangedCount| count.role == Role::CpuTime && excuses_allocations;
-        self.changed_counts().into_iter().find(|count| is_worse(count.verdict) && !is_excused(count))
+        self.changed_counts().into_iter().find(|count| is_worse(count.verdict))
     }
 
     /// Returns the first measured value that got worse.
@@ -129,21 +129,32 @@ impl Proof {
         measured.find(|finding| finding.effect == VerdictEffect::Block && is_worse(finding.verdict))
     }
 
-    /// Returns the change of CPU time per commit.
-    pub(in crate::gate) fn cpu_time(&self) -> Option<(&Finding, Shift)> {
-        let findings = &self.speed.as_ref()?.findings;
-        let finding = findings.iter().find(|finding| finding.metric == CPU_TIME)?;
-        Some((finding, finding.shift?))
+    /// Returns the finding on the CPU time of `commit`, which is the first benchmark.
+    pub(in crate::gate) fn cpu_time(&self) -> Option<&Finding> {
+        self.speed.as_ref()?.findings.iter().find(|finding| finding.metric == CPU_TIME)
     }
 
-    /// Returns whether CPU time fell significantly, and by more than the difference between two copies of the same
-    /// program.
+    /// Returns the largest gain of a timing, or else of a count. A gain in the CPU time of `commit` comes first.
+    pub(in crate::gate) fn gain(&self) -> Option<&Finding> {
+        let is_gain = |finding: &&Finding| finding.verdict == FindingVerdict::Improved;
+        let mut largest = [&self.speed, &self.counts].into_iter().flatten().filter_map(|tier| {
+            tier.findings
+                .iter()
+                .filter(is_gain)
+                .max_by(|a, b| size_of_change(a).total_cmp(&size_of_change(b)))
+        });
+        self.cpu_time().filter(is_gain).or_else(|| largest.next())
+    }
+
+    /// Returns whether any cost of any benchmark is lower.
     pub(in crate::gate) fn is_faster(&self) -> bool {
-        let noise = self.speed.as_ref().and_then(|speed| speed.control.as_ref());
-        let noise = noise.map_or(0.0, |control| control.largest_shift.abs());
-        self.cpu_time().is_some_and(|(finding, shift)| {
-            finding.verdict == FindingVerdict::Improved && shift.upper < 0.0 && -shift.upper > noise
-        })
+        self.gain().is_some()
+    }
+
+    /// Returns a cost whose estimate is worse by more than its tolerance, but that has no verdict.
+    pub(in crate::gate) fn possible_loss(&self) -> Option<&Finding> {
+        let mut all = [&self.speed, &self.counts].into_iter().flatten().flat_map(|tier| &tier.findings);
+        all.find(|one| one.verdict == FindingVerdict::Inconclusive && one.worsening() > Some(one.tolerance))
     }
 
     /// Returns whether all schedules and tests were run without a violation.
@@ -184,19 +195,26 @@ mod tests {
         assert_eq!(messages.judged().verdict, ProofVerdict::Worse);
         let allocations =
             samples::with_count("allocations_per_commit", (8.0, 9.0), FindingVerdict::Regressed);
-        let not_faster = samples::with_cpu_time(FindingVerdict::Inconclusive, 0.001).speed;
-        assert_eq!(Proof { speed: not_faster, ..allocations.clone() }.judged().verdict, ProofVerdict::Worse);
-        assert_eq!(allocations.judged().verdict, ProofVerdict::Proven, "CPU time includes them");
+        assert_eq!(allocations.judged().verdict, ProofVerdict::Worse);
+    }
+
+    #[test]
+    fn a_gain_on_any_benchmark_is_proven_unless_another_may_have_a_loss() {
+        let verdict = |of_commit, change| {
+            let mut proof = samples::with_cpu_time(of_commit, change);
+            let gain = samples::proven().cpu_time().unwrap().clone();
+            let gain = Finding { row: "snapshot/raft-rs".into(), metric: "total_cpu_ns".into(), ..gain };
+            proof.speed.as_mut().unwrap().findings.push(gain);
+            proof.judged().verdict
+        };
+        assert_eq!(verdict(FindingVerdict::Passed, 0.0), ProofVerdict::Proven);
+        assert_eq!(verdict(FindingVerdict::Inconclusive, 0.1), ProofVerdict::Undecided);
+        assert_eq!(verdict(FindingVerdict::Regressed, 0.1), ProofVerdict::Worse);
     }
 
     #[test]
     fn insignificant_speedup_is_undecided() {
-        for (verdict, shift) in [
-            (FindingVerdict::Inconclusive, -0.01),
-            (FindingVerdict::Passed, -0.05),
-            // Two copies of the same program differ by as much.
-            (FindingVerdict::Improved, -0.01),
-        ] {
+        for (verdict, shift) in [(FindingVerdict::Inconclusive, -0.01), (FindingVerdict::Passed, -0.05)] {
             let proof = samples::with_cpu_time(verdict, shift).judged();
             assert_eq!((proof.verdict, proof.verdict.exit_code()), (ProofVerdict::Undecided, 4), "{shift}");
         }

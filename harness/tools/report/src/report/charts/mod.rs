@@ -1,7 +1,6 @@
 //! The charts of a report and their data, from which both the pictures and the exports are made.
 
 pub mod axes;
-pub(super) mod both;
 pub mod chart;
 mod cost;
 mod faults;

@@ -28,7 +28,8 @@ const SLACK: [(&Key, f64); 11] = [
 
 impl Policy {
     /// Returns the rule for a count that is compared with the base's.
-    pub(crate) fn count_rule(&self, tier: Tier, row: &str, metric: &str, better: Better) -> CountRule {
+    #[doc(hidden)]
+    pub fn count_rule(&self, tier: Tier, row: &str, metric: &str, better: Better) -> CountRule {
         let slack =
             SLACK.iter().find(|(key, _)| key.name() == metric && !self.states_tolerance(tier, row, metric));
         let tolerance = self.ruling(tier, row, metric).tolerance;
@@ -37,7 +38,8 @@ impl Policy {
 
     /// Returns the rule for the instructions of a workload. If the sides behave differently, the instructions follow the
     /// other counts, and so have their tolerance.
-    pub(crate) fn instructions_rule(&self, row: &str, behave_alike: bool) -> CountRule {
+    #[doc(hidden)]
+    pub fn instructions_rule(&self, row: &str, behave_alike: bool) -> CountRule {
         let metric = metric::TOTAL_INSTRUCTIONS.name();
         let rule = self.count_rule(Tier::Instructions, row, metric, Better::Lower);
         match behave_alike || self.states_tolerance(Tier::Instructions, row, metric) {
@@ -48,7 +50,8 @@ impl Policy {
 
     /// Returns the rule for a count that is compared with a committed one. Only those that depend on the compiler may
     /// differ by default.
-    pub(crate) fn record_rule(&self, tier: Tier, row: &str, metric: &str, better: Better) -> CountRule {
+    #[doc(hidden)]
+    pub fn record_rule(&self, tier: Tier, row: &str, metric: &str, better: Better) -> CountRule {
         let may_differ = tier != Tier::Exact
             || metric == metric::HELD_HEAP_BYTES.name()
             || self.states_tolerance(tier, row, metric);

@@ -3,19 +3,19 @@
 use std::collections::BTreeMap;
 
 use consensus_bench_advise::trial::{SIGNIFICANCE, TrialVerdict, verdict_on};
-use consensus_bench_compare::Verdict;
-use consensus_bench_gate::gate::recorded_findings;
-use consensus_bench_gate::noise::{RecordedSides, blocked_unmeasured};
-use consensus_bench_gate::policy::{Policy, sampling_plan};
+use consensus_bench_judge::benchmark::{Benchmark, commit};
+use consensus_bench_judge::{CompareOptions, Findings, Host, Pairing, RuleOverrides};
 use consensus_bench_paired::{
-    BLOCK_VERSION, Block, BlockQuantity, FindingVerdict, NamedBlocks, RoundReadings, pairs_of, replay,
+    BLOCK_VERSION, Block, BlockQuantity, FindingVerdict, NamedBlocks, RoundReadings, SideSetup, pairs_of,
+    replay,
 };
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use crate::RuleOverrides;
-use crate::verdicts::verdict_and_basis;
+use crate::noise::{RecordedSides, blocked_unmeasured};
+use crate::policy::{Policy, row, sampling_plan, with_tolerance_of_row};
+use crate::report::Finding;
 
 const SIDES: [&str; 3] = ["base", "head", "copy"];
 const CPU: BlockQuantity = BlockQuantity::CPU;
@@ -48,12 +48,16 @@ fn in_order(rounds: &[NamedBlocks]) -> Vec<RoundReadings> {
     rounds.iter().map(|round| SIDES.map(|side| round[side].clone().into()).into()).collect()
 }
 
-/// Returns the verdict of `--baseline` and of `compare` for runs, with the number of pairs behind it.
-fn of_baseline(rounds: &[NamedBlocks], policy: &Policy, overrides: RuleOverrides) -> (Verdict, usize) {
-    let quantities = BlockQuantity::LOAD_QUANTITIES.map(|one| overrides.quantity(one, policy, "p"));
-    let result = &replay(&quantities, vec![in_order(rounds)], &overrides.plan(policy))[0];
-    let (verdict, _, pairs) = verdict_and_basis(&quantities[0], result);
-    (verdict, pairs)
+/// Returns a comparison's finding on the CPU time of `commit`, as if these rounds were being measured.
+fn of_comparison(rounds: &[NamedBlocks], policy: &Policy, overrides: RuleOverrides) -> Finding {
+    let side = SideSetup { program: "".into(), protocol: "p".into(), settings: [].into() };
+    let pairing = Pairing { host: Host::Processes, ..Pairing::new([side.clone(), side], "".as_ref()) };
+    let options = &CompareOptions { overrides, ..CompareOptions::new(policy) };
+    let mut found = Findings::default();
+    let timing = pairing.with_listed(&[Benchmark::of(commit())]).timings(options, &mut found).remove(0);
+    let result = &replay(&timing.spec.quantities, vec![in_order(rounds)], &options.sampling_plan())[0];
+    timing.add_findings(&timing.spec.quantities, result, options, &mut found);
+    found.timings.findings.remove(0)
 }
 
 #[test]
@@ -72,20 +76,13 @@ fn all_callers_give_the_same_rounds_the_same_verdict() {
         let start = ChaCha8Rng::seed_from_u64(seed).random_range(0..rounds.len());
         let window = [&rounds[start..], &rounds[..start]].concat();
 
-        // The gate, and `compare` for programs and protocols.
-        let of_gate = recorded_findings("p", in_order(&window), policy).remove(0);
+        let of_gate = of_comparison(&window, policy, RuleOverrides::default());
         let (verdict, pairs) = (of_gate.verdict, of_gate.shift.unwrap().pairs);
         let expected = match verdict {
-            FindingVerdict::Regressed => (Verdict::Worse, TrialVerdict::Worse),
-            FindingVerdict::Improved => (Verdict::Better, TrialVerdict::Better),
-            FindingVerdict::Passed => (Verdict::Same, TrialVerdict::Undecided),
-            _ => (Verdict::Unknown, TrialVerdict::Undecided),
+            FindingVerdict::Regressed => TrialVerdict::Worse,
+            FindingVerdict::Improved => TrialVerdict::Better,
+            _ => TrialVerdict::Undecided,
         };
-        assert_eq!(
-            of_baseline(&window, policy, RuleOverrides::default()),
-            (expected.0, pairs),
-            "seed {seed}"
-        );
 
         let quantities = &[CPU.with_min_tolerance(of_gate.tolerance)];
         let sides =
@@ -95,16 +92,16 @@ fn all_callers_give_the_same_rounds_the_same_verdict() {
         assert_eq!([detected == 1.0, blocked == 1], [verdict == FindingVerdict::Regressed; 2], "seed {seed}");
 
         // A trial has no screening and no copy, so it gets the fresh rounds that confirmed a change.
-        if is_trial && expected.1 != TrialVerdict::Undecided {
+        if is_trial && expected != TrialVerdict::Undecided {
             let all = pairs_of(&window, CPU.metric.name(), "base", "head");
-            let mut stages = (10..=all.len() - pairs).step_by(10).map(|first| &all[first..first + pairs]);
+            let mut stages = (6..=all.len() - pairs).map(|first| &all[first..first + pairs]);
             let is_judged = |fresh: &&[(f64, f64)]| {
                 consensus_bench_paired::shift_of(fresh, 1).unwrap().relative
                     == of_gate.shift.unwrap().relative
             };
             assert_eq!(
                 verdict_on(CPU.metric.name(), stages.find(is_judged).unwrap()),
-                expected.1,
+                expected,
                 "seed {seed}"
             );
         }
@@ -118,10 +115,13 @@ fn the_flags_of_criterion_replace_the_tolerance_and_the_significance() {
     let (rounds, policy) =
         (recorded(1.1, 0.02, &mut ChaCha8Rng::seed_from_u64(1)), Policy::shipped().unwrap());
     let verdict = |(tolerance, significance)| {
-        of_baseline(&rounds, &policy, RuleOverrides { tolerance, significance }).0
+        of_comparison(&rounds, &policy, RuleOverrides { tolerance, significance }).verdict
     };
-    let flags = [(None, None), (Some(0.2), None), (None, Some(1e-15))];
-    assert_eq!(flags.map(verdict), [Verdict::Worse, Verdict::Same, Verdict::Unknown]);
+    let flags = [(None, None), (Some(0.2), None), (None, Some(1e-20))];
+    assert_eq!(
+        flags.map(verdict),
+        [FindingVerdict::Regressed, FindingVerdict::Passed, FindingVerdict::Inconclusive]
+    );
 }
 
 /// The number of comparisons in the overview that have a closed loop.
@@ -136,8 +136,7 @@ fn at_most_one_whole_comparison_in_a_hundred_raises_a_false_alarm() {
     let file = std::fs::read(std::env::var("BLOCKS").unwrap()).unwrap();
     let recorded: BTreeMap<String, Vec<NamedBlocks>> = serde_json::from_slice(&file).unwrap();
     let (recorded, policy) = (Vec::from_iter(recorded.into_values()), Policy::shipped().unwrap());
-    let quantities =
-        BlockQuantity::LOAD_QUANTITIES.map(|one| RuleOverrides::default().quantity(one, &policy, "p"));
+    let quantities = BlockQuantity::LOAD_QUANTITIES.map(|one| with_tolerance_of_row(one, &policy, &row("p")));
     let (plan, mut random) = (sampling_plan(&policy.paired, 1), ChaCha8Rng::seed_from_u64(1));
     let mut draw = |index: usize| -> Vec<RoundReadings> {
         let rounds = &recorded[index % recorded.len()];

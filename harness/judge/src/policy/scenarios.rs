@@ -1,23 +1,24 @@
 //! The scenarios that a policy names: those of its own files, and built-in ones.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use consensus_bench_data::plan::{Placement, Plan, Plans};
+use consensus_bench_data::plan::{Lifespan, Placement, Plan, Plans, Work};
 use consensus_bench_data::scenario::ScenarioError;
 use consensus_bench_run::workloads::Workload;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Policy;
+use crate::benchmark::{Benchmark, ClosedLoop, LONG_LIFE, LOOPS, PATHS_NAME, standard_plans};
 
-/// The name that stands for all paths among the scenarios of `[exact]`.
-pub(crate) const PATHS_NAME: &str = "paths";
+/// The time limit of the long life, as a multiple of a block's length.
+const BLOCKS_PER_LIFE: f64 = 80.0;
 
 /// The project's own scenarios.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
-pub(crate) struct ScenariosPolicy {
+pub struct ScenariosPolicy {
     /// The scenario files, as paths relative to the policy's folder.
     files: Vec<PathBuf>,
     /// The folder of the policy, or an empty path if no file is named.
@@ -32,42 +33,85 @@ impl ScenariosPolicy {
         ScenariosPolicy { folder: folder.map(Path::to_path_buf).unwrap_or_default(), ..self }
     }
 
-    pub(crate) fn paths(&self) -> impl Iterator<Item = PathBuf> {
+    #[doc(hidden)]
+    pub fn paths(&self) -> impl Iterator<Item = PathBuf> {
         self.files.iter().map(|file| self.folder.join(file))
     }
 }
 
 impl Policy {
-    /// Returns the plans of the named scenarios. The policy's own scenario overrides a built-in one, so that it is
-    /// unaffected when a later version ships a scenario of the same name.
-    pub(crate) fn plans_named(&self, names: &[String]) -> Result<Vec<Plan>, ScenarioError> {
+    /// Returns the policy's own scenarios, the preset `quick`, and the standard benchmarks. An own scenario overrides a
+    /// built-in one, so that it is unaffected when a later version ships a scenario of the same name.
+    fn known_plans(&self) -> Result<Plans, ScenarioError> {
         let mut known = Plans::of_profile("quick")?;
         let own = self.own_plans()?;
+        known.all.extend(standard_plans());
         known.all.retain(|plan| !own.contains_key(&plan.name));
-        known.all.splice(0..0, own.values().map(|(_, plan)| plan.clone()));
-        let named =
-            |name: &String| own.get(name).map_or_else(|| known.take(name), |(_, plan)| Ok(plan.clone()));
-        names.iter().filter(|name| *name != PATHS_NAME || own.contains_key(*name)).map(named).collect()
+        known.all.splice(0..0, own.into_values().map(|(_, plan)| plan));
+        Ok(known)
     }
 
-    /// Returns the workloads that all tiers judge: the paths and the policy's own scenarios, as far as `[exact]` lists
-    /// them. An own scenario replaces a path of the same name.
-    pub(crate) fn workloads(&self) -> Result<Vec<Workload>, ScenarioError> {
-        let (own, listed) = (self.own_plans()?, &self.exact.scenarios);
-        let has_paths = listed.iter().any(|name| name == PATHS_NAME) && !own.contains_key(PATHS_NAME);
-        let paths = Workload::paths().filter(|path| has_paths && !own.contains_key(path.name()));
-        let scenarios =
-            listed.iter().filter_map(|name| own.get(name)).filter(|(_, plan)| plan.work.is_virtual());
-        Ok(paths.chain(scenarios.map(|(_, plan)| Workload::Scenario(Box::new(plan.clone())))).collect())
+    /// Returns the scenarios that can be named besides those of `file`: the policy's own, and the standard benchmarks.
+    #[doc(hidden)]
+    pub fn plans_beside(&self, file: &Plans) -> Result<Vec<Plan>, ScenarioError> {
+        let mut names: BTreeSet<String> = file.all.iter().map(|plan| plan.name.clone()).collect();
+        let all = self.own_plans()?.into_values().map(|(_, plan)| plan).chain(standard_plans());
+        Ok(all.filter(|plan| names.insert(plan.name.clone())).collect())
+    }
+
+    /// Returns the plans of the named scenarios.
+    #[doc(hidden)]
+    pub fn plans_named(&self, names: &[String]) -> Result<Vec<Plan>, ScenarioError> {
+        let known = self.known_plans()?;
+        with_all_paths(names, &known).iter().map(|name| known.take(name)).collect()
+    }
+
+    /// Returns the benchmarks of every comparison: the closed loops, the long life, and those that `[exact]` lists.
+    #[doc(hidden)]
+    pub fn benchmarks(&self) -> Result<Vec<Benchmark>, ScenarioError> {
+        let span = Lifespan { commands: None, limit_s: BLOCKS_PER_LIFE * self.paired.block_ms / 1e3 };
+        let life = Plan { work: Work::LongLife(span), ..Plan::named(LONG_LIFE) };
+        let timed = LOOPS.iter().map(ClosedLoop::plan).chain([life]).map(Benchmark::of);
+        let listed = self.benchmarks_named(&self.exact.scenarios)?;
+        Ok(timed.chain(listed.into_iter().filter(|one| !matches!(one, Benchmark::Timed { .. }))).collect())
+    }
+
+    /// Returns the named benchmarks. An own scenario in virtual time is also a workload.
+    #[doc(hidden)]
+    pub fn benchmarks_named(&self, names: &[String]) -> Result<Vec<Benchmark>, ScenarioError> {
+        let own = self.own_plans()?;
+        let mut benchmarks = Vec::new();
+        for plan in self.plans_named(names)? {
+            if plan.work.is_virtual() && own.contains_key(&plan.name) {
+                benchmarks.push(Benchmark::Workload(Workload::Scenario(plan.clone().into())));
+            }
+            benchmarks.push(Benchmark::of(plan));
+        }
+        Ok(benchmarks)
+    }
+
+    /// Returns every benchmark that can be named.
+    #[doc(hidden)]
+    pub fn all_benchmarks(&self) -> Result<Vec<Benchmark>, ScenarioError> {
+        let names: Vec<String> = self.known_plans()?.all.into_iter().map(|plan| plan.name).collect();
+        Ok([self.benchmarks()?, self.benchmarks_named(&names)?].concat())
+    }
+
+    /// Returns the workloads among the benchmarks of every comparison.
+    #[doc(hidden)]
+    pub fn workloads(&self) -> Result<Vec<Workload>, ScenarioError> {
+        Ok(self.benchmarks()?.iter().filter_map(Benchmark::workload).cloned().collect())
     }
 
     /// Returns the file of each of the policy's own scenarios, by the scenario's name.
-    pub(crate) fn files_of_scenarios(&self) -> Result<BTreeMap<String, PathBuf>, ScenarioError> {
+    #[doc(hidden)]
+    pub fn files_of_scenarios(&self) -> Result<BTreeMap<String, PathBuf>, ScenarioError> {
         Ok(self.own_plans()?.into_iter().map(|(name, (file, _))| (name, file)).collect())
     }
 
     /// Returns a note for each file with placement settings, which the gate ignores.
-    pub(crate) fn ignored_placement_notes(&self) -> Vec<String> {
+    #[doc(hidden)]
+    pub fn ignored_placement_notes(&self) -> Vec<String> {
         let is_placed = |plans: Plans| plans.all.iter().any(|plan| plan.placement != Placement::default());
         let placed = self.scenarios.paths().filter(|path| Plans::read(path).is_ok_and(is_placed));
         placed
@@ -95,10 +139,15 @@ impl Policy {
     }
 }
 
-/// Returns the paths that a policy has judged.
-pub fn paths_of(policy: &Policy) -> Vec<Workload> {
-    let all = policy.workloads().unwrap_or_default();
-    all.into_iter().filter(|workload| matches!(workload, Workload::Path(_))).collect()
+/// Returns each name once, with the known paths in place of the name that stands for them all.
+pub fn with_all_paths(names: &[String], known: &Plans) -> Vec<String> {
+    let paths =
+        || known.all.iter().filter(|plan| plan.work == Work::Path).map(|plan| plan.name.clone()).collect();
+    let expand = |name: &String| {
+        if name == PATHS_NAME && known.take(name).is_err() { paths() } else { vec![name.clone()] }
+    };
+    let mut seen = BTreeSet::new();
+    names.iter().flat_map(expand).filter(|name| seen.insert(name.clone())).collect()
 }
 
 #[cfg(test)]

@@ -150,6 +150,7 @@ proptest! {
 
 #[test]
 fn shipped_policy_tolerates_less_for_cpu_time_than_for_other_timings() {
-    let tolerance = |quantity| with_policy_tolerance(quantity, &Policy::shipped().unwrap(), "p").tolerance;
-    assert_eq!(consensus_bench_paired::BlockQuantity::LOAD_QUANTITIES.map(tolerance), [0.03, 0.05, 0.05]);
+    let tolerance =
+        |quantity| with_tolerance_of_row(quantity, &Policy::shipped().unwrap(), "commit/p").tolerance;
+    assert_eq!(BlockQuantity::LOAD_QUANTITIES.map(tolerance), [0.03, 0.05, 0.05]);
 }

@@ -2,8 +2,10 @@
 //! rendered from it.
 
 use std::fmt;
+use std::path::Path;
 
 use clap::ValueEnum;
+use consensus_bench_data::files::{Document, FileError};
 use consensus_bench_data::results::{Better, Machine};
 pub use consensus_bench_paired::{FindingVerdict, Shift};
 use consensus_bench_process::exit::{
@@ -15,14 +17,16 @@ use serde::{Deserialize, Serialize};
 /// Version of the schema of [`GateReport`].
 pub const GATE_SCHEMA_VERSION: u32 = 1;
 
+const REPORT: Document = Document { what: "report of a gate", version: GATE_SCHEMA_VERSION };
+
 /// The marker in a finding's reason after which the steps that led to the finding are listed.
-pub(crate) const STORY_MARKER: &str = "\n\nWhat happened:\n";
+pub const STORY_MARKER: &str = "\n\nWhat happened:\n";
 
 /// The marker in a note after which an entry follows that users paste into a file.
-pub(crate) const ENTRY_MARKER: &str = ":\n\n";
+pub const ENTRY_MARKER: &str = ":\n\n";
 
 /// The row of the finding that says that no count could be compared with the base's.
-pub(crate) const UNJUDGED_ROW: &str = "base/counts";
+pub const UNJUDGED_ROW: &str = "base/counts";
 
 /// The gate's report on a change.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -125,9 +129,30 @@ pub struct TierReport {
     pub notes: Vec<String>,
 }
 
+/// Returns the report of a tier that has run and judged nothing yet.
+pub fn empty_report(tier: Tier) -> TierReport {
+    TierReport {
+        tier,
+        status: TierStatus::Ran,
+        seconds: 0.0,
+        judged: 0,
+        findings: Vec::new(),
+        control: None,
+        notes: Vec::new(),
+    }
+}
+
 impl TierReport {
+    /// Returns the report without the findings that have passed. Of counts, those are too many to list.
+    #[doc(hidden)]
+    pub fn without_passed(mut self) -> TierReport {
+        self.findings.retain(|finding| finding.verdict != FindingVerdict::Passed);
+        self
+    }
+
     /// Adds the judged metrics, the findings and the new notes of a part of the tier.
-    pub(crate) fn include(&mut self, part: TierReport) {
+    #[doc(hidden)]
+    pub fn include(&mut self, part: TierReport) {
         self.judged += part.judged;
         self.findings.extend(part.findings);
         for note in part.notes {
@@ -138,7 +163,8 @@ impl TierReport {
     }
 
     /// Returns the report for a tier that must give a verdict. If the tier judged nothing, it fails instead of passing.
-    pub(crate) fn relied_on(self) -> TierReport {
+    #[doc(hidden)]
+    pub fn relied_on(self) -> TierReport {
         if self.judged > 0 || GateVerdict::of(std::slice::from_ref(&self)) != GateVerdict::Pass {
             return self;
         }
@@ -152,6 +178,16 @@ impl TierReport {
 }
 
 impl GateReport {
+    /// Reads a report from a JSON file.
+    pub fn read(path: &Path) -> Result<GateReport, FileError> {
+        REPORT.read(path)
+    }
+
+    /// Reads a report from text; `path` names it in errors.
+    pub fn parse(path: &Path, text: &[u8]) -> Result<GateReport, FileError> {
+        REPORT.parse(path, text)
+    }
+
     /// Returns the report with every tier that judged nothing marked as failed. This is for tiers that were requested
     /// by name.
     pub fn relied_on(self) -> GateReport {
@@ -233,11 +269,26 @@ impl Finding {
     }
 
     /// Returns the relative change, which is positive if the value got worse.
-    pub(crate) fn worsening(&self) -> Option<f64> {
+    #[doc(hidden)]
+    pub fn worsening(&self) -> Option<f64> {
         let counted = self.base.zip(self.head).map(|(base, head)| head / base - 1.0);
         let change = self.shift.map(|shift| shift.relative).or(counted)?;
         Some(if self.better == Better::Higher { -change } else { change })
     }
+}
+
+/// Returns the logarithm of the factor by which a value got worse or better, or 0 if it has no direction. A change from
+/// or to zero is the largest.
+pub fn size_of_change(finding: &Finding) -> f64 {
+    let ratio = finding.base.zip(finding.head).map(|(base, head)| head / base);
+    let size = finding.shift.map(|shift| 1.0 + shift.relative).or(ratio).map(|ratio| ratio.ln().abs());
+    size.filter(|size| !size.is_nan() && finding.better != Better::Neither).unwrap_or(0.0)
+}
+
+/// Returns a violation as one that the change has not caused.
+pub fn as_known(finding: Finding) -> Finding {
+    let reason = Some(format!("known: {}", finding.reason.as_deref().unwrap_or_default()));
+    Finding { effect: VerdictEffect::Warn, reason, ..finding }
 }
 
 /// The effect of a finding on the overall verdict.

@@ -8,10 +8,10 @@ use consensus_bench_store::Store;
 use super::{Policy, PolicyError};
 
 /// The path of a workspace's own policy.
-pub(crate) const POLICY_PATH: &str = "ci/policy.toml";
+pub const POLICY_PATH: &str = "ci/policy.toml";
 
 /// Returns the folder that contains `ci`: the parent of the committed baselines, or else the current folder.
-pub(crate) fn project_folder(store: &Store) -> PathBuf {
+pub fn project_folder(store: &Store) -> PathBuf {
     store.committed.as_deref().and_then(Path::parent).map_or_else(folder_of_caller, Path::to_path_buf)
 }
 

@@ -4,6 +4,7 @@ use consensus_bench_data::metric::{self, Key, Quantity};
 use consensus_bench_run::workloads::{COUNTS, PATHS};
 
 use super::{ExactPolicy, PATHS_NAME, Policy, PolicyRule, matches_pattern};
+use crate::benchmark::split_row;
 use crate::report::Tier;
 
 const FORMER_SCENARIOS: [&str; 10] = [
@@ -53,7 +54,7 @@ fn needs(rule: &PolicyRule, scenario: &str) -> bool {
         && !OF_OTHER_TIERS.iter().any(|key| matches_pattern(&rule.metric, key.name()));
     let is_of_counts =
         rule.tier.map_or(rule.scenario != "*" || names_only_counts, |tier| tier == Tier::Exact);
-    is_of_counts && !is_of_workloads && matches_pattern(&rule.scenario, scenario)
+    is_of_counts && !is_of_workloads && matches_pattern(split_row(&rule.scenario).0, scenario)
 }
 
 /// Returns the policy with the former scenarios if it has only workloads, which released types can't hold.

@@ -3,38 +3,46 @@
 
 mod counts;
 mod legacy;
+mod names;
 mod paired;
 mod scenarios;
+mod target_names;
 mod workspace;
 
 pub use legacy::with_former_scenarios;
+pub use names::metric_names;
 pub use paired::with_tolerance_of_row;
-pub use paired::{row, sampling_plan, time_of, with_policy_tolerance};
+pub use paired::{row, sampling_plan, time_of};
 pub use workspace::workspace_policy;
-pub(crate) use workspace::{POLICY_PATH, project_folder};
+pub use workspace::{POLICY_PATH, project_folder};
 
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
+use consensus_bench_command::exit_codes;
 use consensus_bench_data::metric::HELD_HEAP_BYTES;
-use consensus_bench_data::metric::{self, Form, Key, Quantity};
+use consensus_bench_data::metric::{Form, Key, Quantity};
 use consensus_bench_data::text;
-use consensus_bench_run::workloads::HELD_HEAP_TOLERANCE;
+use consensus_bench_paired::BlockQuantity;
+use consensus_bench_process::exit::EXIT_USAGE;
+use consensus_bench_run::workloads::{CodePath, HELD_HEAP_TOLERANCE};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use toml::Spanned;
 use toml::de::DeTable;
 
-pub(crate) use self::scenarios::PATHS_NAME;
-use self::scenarios::ScenariosPolicy;
-pub use self::scenarios::paths_of;
+pub use self::scenarios::{ScenariosPolicy, with_all_paths};
+pub use crate::benchmark::PATHS_NAME;
+use crate::benchmark::split_row;
 use crate::report::{Tier, VerdictEffect};
 
 /// The policy that ships with the harness, for workspaces without one of their own.
 const SHIPPED: &str = include_str!("../policy.toml");
 /// The built-in scenario that counts the cost of a commit. Every release has it.
-pub(crate) const COST_SCENARIO: &str = "cost";
+pub const COST_SCENARIO: &str = "cost";
+/// The smallest tolerance of the tier `paired`.
+const MIN_TIMING_TOLERANCE: f64 = 0.001;
 /// A week, which is longer than any gate takes.
 const UNLIMITED_MINUTES: f64 = 10_080.0;
 
@@ -46,12 +54,15 @@ pub struct Policy {
     pub build: BuildPolicy,
     /// The project's own scenarios.
     #[serde(default)]
-    pub(crate) scenarios: ScenariosPolicy,
+    #[doc(hidden)]
+    pub scenarios: ScenariosPolicy,
     /// The time budget.
-    pub(crate) budget: BudgetPolicy,
+    #[doc(hidden)]
+    pub budget: BudgetPolicy,
     /// The violations that the base has too.
     #[serde(default)]
-    pub(crate) known: KnownPolicy,
+    #[doc(hidden)]
+    pub known: KnownPolicy,
     /// Tier 0.
     pub safety: SafetyPolicy,
     /// Tier 1, counts.
@@ -73,7 +84,8 @@ pub struct Policy {
     own_tolerances: Vec<Tier>,
     /// The shard of the seeds that the command line selects.
     #[serde(skip)]
-    pub(crate) shard: Option<Shard>,
+    #[doc(hidden)]
+    pub shard: Option<Shard>,
     /// The base's policy, if the change edits it. What blocks under that one blocks under this one too.
     #[serde(skip)]
     of_base: Option<Box<Policy>>,
@@ -81,9 +93,11 @@ pub struct Policy {
 
 /// One of several equal parts of the seeds, counted from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Shard {
-    pub(crate) number: u64,
-    pub(crate) of: u64,
+pub struct Shard {
+    /// The number of this part.
+    pub number: u64,
+    /// The number of parts.
+    pub of: u64,
 }
 
 /// The program to build from each commit.
@@ -99,17 +113,19 @@ pub struct BuildPolicy {
 /// The time budget of a gate.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct BudgetPolicy {
+pub struct BudgetPolicy {
     /// The minutes available to the tiers that measure, excluding builds.
-    pub(crate) minutes: f64,
+    #[doc(hidden)]
+    pub minutes: f64,
 }
 
 /// The violations that the base has too.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct KnownPolicy {
+pub struct KnownPolicy {
     /// Their effect.
-    pub(crate) effect: VerdictEffect,
+    #[doc(hidden)]
+    pub effect: VerdictEffect,
 }
 
 /// Tier 0: safety.
@@ -263,6 +279,10 @@ pub enum PolicyError {
     },
 }
 
+exit_codes! {
+    PolicyError { _ => EXIT_USAGE }
+}
+
 fn anything() -> String {
     "*".into()
 }
@@ -307,44 +327,27 @@ impl Policy {
         Ok(policy)
     }
 
-    /// Returns the policy for a proof with `schedules` schedules. It builds and counts the same as this policy, and the
-    /// scenario `cost` too. It has the default tolerance for counts, none for CPU time, and no time limit.
-    pub(crate) fn for_proof(&self, schedules: u64) -> Result<Policy, PolicyError> {
-        let shipped = Policy::shipped()?;
-        let any_cpu_time = PolicyRule {
-            tier: Some(Tier::Paired),
-            scenario: anything(),
-            protocol: anything(),
-            metric: metric::CPU_NS_PER_COMMIT.to_string(),
-            effect: None,
-            tolerance: Some(0.0),
-            owner: None,
-            at_most: None,
-            at_least: None,
-        };
-        let mut exact = ExactPolicy {
-            effect: VerdictEffect::Block,
-            tolerance: shipped.exact.tolerance,
-            ..self.exact.clone()
-        };
-        // Only a scenario compares its counts with the protocol's minimum.
-        if exact.scenarios == [PATHS_NAME] {
-            exact.scenarios.push(COST_SCENARIO.into());
-        }
-        Ok(Policy {
-            build: self.build.clone(),
-            scenarios: self.scenarios.clone(),
-            exact,
+    /// Returns the policy for a proof with `schedules` schedules. It has the same benchmarks and tolerances, but every
+    /// loss and every violation blocks, and there is no time limit.
+    #[doc(hidden)]
+    pub fn for_proof(&self, schedules: u64) -> Policy {
+        let mut policy = Policy {
             safety: SafetyPolicy { effect: VerdictEffect::Block, schedules },
             budget: BudgetPolicy { minutes: UNLIMITED_MINUTES },
             known: KnownPolicy { effect: VerdictEffect::Block },
-            rules: vec![any_cpu_time],
-            ..shipped
-        })
+            ..self.clone()
+        };
+        policy.exact.effect = VerdictEffect::Block;
+        policy.paired.effect = VerdictEffect::Block;
+        for rule in policy.rules.iter_mut().filter(|rule| rule.effect == Some(VerdictEffect::Warn)) {
+            rule.effect = Some(VerdictEffect::Block);
+        }
+        policy
     }
 
     /// Returns the policy under which everything blocks that blocks under this one or the base's.
-    pub(crate) fn and_that_of(&self, base: &Policy) -> Policy {
+    #[doc(hidden)]
+    pub fn and_that_of(&self, base: &Policy) -> Policy {
         let mut both = Policy { of_base: Some(Box::new(base.clone())), ..self.clone() };
         if base.safety.effect == VerdictEffect::Block {
             both.safety.effect = VerdictEffect::Block;
@@ -364,7 +367,7 @@ impl Policy {
         within("budget.minutes", budget.minutes, 0.1..=10_000.0, "0.1 to 10000")?;
         within("exact.tolerance", exact.tolerance, 0.0..=1.0, "0 to 1")?;
         within("instructions.tolerance", instructions.tolerance, 0.0..=1.0, "0 to 1")?;
-        within("paired.tolerance", paired.tolerance, 0.001..=1.0, "0.001 to 1")?;
+        within("paired.tolerance", paired.tolerance, MIN_TIMING_TOLERANCE..=1.0, "0.001 to 1")?;
         within("paired.significance", paired.significance, 1e-6..=0.1, "0.000001 to 0.1")?;
         within("paired.screen_pairs", paired.screen_pairs as f64, 5.0..=1_000.0, "5 to 1000")?;
         within("paired.confirm_pairs", paired.confirm_pairs as f64, 10.0..=1_000.0, "10 to 1000")?;
@@ -382,22 +385,32 @@ impl Policy {
 
     /// Returns the policy's settings for a row's metric in a tier.
     pub fn ruling(&self, tier: Tier, row: &str, metric: &str) -> Ruling {
+        self.ruling_with(tier, row, metric, None)
+    }
+
+    /// Returns the settings for a metric that `quantity` may represent in blocks. A rule may name either.
+    fn ruling_with(&self, tier: Tier, row: &str, metric: &str, quantity: Option<&BlockQuantity>) -> Ruling {
+        let own = quantity.map(|one| one.tolerance).filter(|own| *own > 0.0);
         let tolerance = match tier {
             Tier::Safety | Tier::Targets => 0.0,
             Tier::Exact if metric == HELD_HEAP_BYTES.name() => self.exact.tolerance.max(HELD_HEAP_TOLERANCE),
             Tier::Exact => self.exact.tolerance,
             Tier::Instructions => self.instructions.tolerance,
-            Tier::Paired => self.paired.tolerance,
+            Tier::Paired => own.unwrap_or(self.paired.tolerance),
         };
         let mut ruling = Ruling { effect: self.section_effect(tier), tolerance, ..Ruling::default() };
-        for rule in self.rules.iter().filter(|rule| rule.matches(tier, row, metric)) {
+        let names = [metric, quantity.map_or(metric, |one| one.metric.name())];
+        for rule in self.rules.iter().filter(|rule| names.iter().any(|name| rule.matches(tier, row, name))) {
+            // A rule for all timings is not meant for a quantity as noisy as a pause.
+            let is_general = rule.scenario == "*" && rule.metric == "*";
+            let least = own.map_or(0.0, |own| if is_general { own } else { MIN_TIMING_TOLERANCE });
             ruling.effect = rule.effect.unwrap_or(ruling.effect);
-            ruling.tolerance = rule.tolerance.unwrap_or(ruling.tolerance);
+            ruling.tolerance = rule.tolerance.map_or(ruling.tolerance, |stated| stated.max(least));
             ruling.at_most = rule.at_most.or(ruling.at_most);
             ruling.at_least = rule.at_least.or(ruling.at_least);
             ruling.owner = rule.owner.clone().or(ruling.owner);
         }
-        let of_base = self.of_base.as_ref().map(|base| base.ruling(tier, row, metric));
+        let of_base = self.of_base.as_ref().map(|base| base.ruling_with(tier, row, metric, quantity));
         if let Some(base) = of_base.filter(|base| base.effect == VerdictEffect::Block) {
             (ruling.effect, ruling.tolerance) = (base.effect, ruling.tolerance.min(base.tolerance));
             ruling.at_most = ruling.at_most.into_iter().chain(base.at_most).reduce(f64::min);
@@ -406,52 +419,9 @@ impl Policy {
         ruling
     }
 
-    /// Refuses rules for unknown metrics, because a rule with a typo would never apply. `known` are the rows and
-    /// metrics of the tier.
-    pub fn check_names<'a>(
-        &self,
-        path: &Path,
-        tier: Tier,
-        known: impl Iterator<Item = (&'a str, &'a str)> + Clone,
-    ) -> Result<(), PolicyError> {
-        for (number, rule) in self.numbered_own_rules().filter(|(_, rule)| rule.tier == Some(tier)) {
-            if known.clone().any(|(row, metric)| rule.matches(tier, row, metric)) {
-                continue;
-            }
-            let PolicyRule { scenario, protocol, metric, .. } = rule;
-            let reason = format!("tier {tier} has no metric `{metric}` for {scenario}/{protocol}");
-            return Err(PolicyError::Rule { path: path.into(), number, reason });
-        }
-        Ok(())
-    }
-
-    /// Refuses rules for unknown protocols.
-    pub fn check_protocols(&self, path: &Path, names: &[&str]) -> Result<(), PolicyError> {
-        for (number, rule) in self.numbered_own_rules() {
-            if !names.iter().any(|name| matches_pattern(&rule.protocol, name)) {
-                let reason =
-                    format!("no protocol is called `{}`; available: {}", rule.protocol, names.join(", "));
-                return Err(PolicyError::Rule { path: path.into(), number, reason });
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns the numbers of the rules without a tier that match nothing in `known`.
-    pub fn rules_without_effect(&self, known: &[(Tier, &str, &str)]) -> Vec<usize> {
-        let fits =
-            |rule: &PolicyRule| known.iter().any(|(tier, row, metric)| rule.matches(*tier, row, metric));
-        let without = self.numbered_own_rules().filter(|(_, rule)| rule.tier.is_none() && !fits(rule));
-        without.map(|(number, _)| number).collect()
-    }
-
-    /// Returns the file's own rules, numbered from 1.
-    fn numbered_own_rules(&self) -> impl Iterator<Item = (usize, &PolicyRule)> {
-        self.rules.iter().enumerate().filter(|_| self.own_rules).map(|(index, rule)| (index + 1, rule))
-    }
-
     /// Returns whether a rule sets a threshold for some metric of a row.
-    pub(crate) fn has_target(&self, row: &str) -> bool {
+    #[doc(hidden)]
+    pub fn has_target(&self, row: &str) -> bool {
         let is_target = |rule: &&PolicyRule| rule.at_most.is_some() || rule.at_least.is_some();
         self.rules.iter().filter(is_target).any(|rule| rule.matches_row(row))
             || self
@@ -461,7 +431,8 @@ impl Policy {
     }
 
     /// Returns whether any metric of a row can block a change.
-    pub(crate) fn may_block(&self, tier: Tier, row: &str) -> bool {
+    #[doc(hidden)]
+    pub fn may_block(&self, tier: Tier, row: &str) -> bool {
         let named = self.rules.iter().map(|rule| rule.metric.as_str());
         named.chain([""]).any(|metric| self.ruling(tier, row, metric).effect == VerdictEffect::Block)
     }
@@ -543,9 +514,12 @@ impl PolicyRule {
     /// Returns whether the rule matches a row. Rows are named `scenario/protocol`, with a further part if there are
     /// several seeds.
     fn matches_row(&self, row: &str) -> bool {
-        let mut parts = row.split('/');
-        let (scenario, protocol) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
-        matches_pattern(&self.scenario, scenario) && matches_pattern(&self.protocol, protocol)
+        let (scenario, protocol) = split_row(row);
+        let (wanted, of_protocol) = split_row(&self.scenario);
+        let is_wanted =
+            matches_pattern(wanted, scenario) || wanted == PATHS_NAME && CodePath::named(scenario).is_some();
+        let mut protocols = [self.protocol.as_str()].into_iter().chain(of_protocol);
+        is_wanted && protocols.all(|pattern| matches_pattern(pattern, protocol.unwrap_or_default()))
     }
 }
 

@@ -13,22 +13,26 @@ use consensus_bench_paired::workloads::Surveyed;
 use consensus_bench_paired::{BASE, ComparisonError, HEAD, on_all_cores};
 use consensus_bench_run::workloads::{PLAIN_SEED, WorkloadOutcome};
 
-use super::tiers::{empty_report, unfinished_finding};
+use crate::findings::unfinished_finding;
 use crate::policy::Policy;
-use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect};
+use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect, empty_report};
 
 /// The number of seeds under which the head's failures are counted. The base gets four times as many.
 const FAILURE_SEEDS: u64 = 72;
 const NO_SEEDS_NOTE: &str = "A side has no seeds, because it is of an earlier release or can't be run again. Workloads that it lacks are left out, and only changes of counts that are far beyond the other side's variation are confirmed.";
 
 /// One row of two sides.
-pub(super) struct SeededRow<'a> {
-    pub(super) tier: Tier,
-    pub(super) name: String,
+pub struct SeededRow<'a> {
+    /// The tier whose rules apply.
+    pub tier: Tier,
+    /// The name of the row.
+    pub name: String,
     /// The base and the head, as far as they can run under other seeds.
-    pub(super) sides: [Option<CountedSide<'a>>; 2],
-    pub(super) counted: Counted<'a>,
-    pub(super) policy: &'a Policy,
+    pub sides: [Option<CountedSide<'a>>; 2],
+    /// The work.
+    pub counted: Counted<'a>,
+    /// The policy.
+    pub policy: &'a Policy,
 }
 
 /// Judges the counts of the workloads that both sides of a protocol's survey have completed.
@@ -48,21 +52,15 @@ pub fn judge_workload_counts(
             .flat_map(|costs| costs.counts.keys());
         let rules =
             row.rules(plain[BASE].keys().chain(varied).map(|metric| (metric.as_str(), Better::Lower)));
-        Some(if one.is_equal() { row.report(rules.len(), Vec::new()) } else { row.simulate(plain, rules) })
+        Some(if one.is_equal() { row.equal(plain[BASE], &rules) } else { row.simulate(plain, rules) })
     });
     let mut report = empty_report(Tier::Exact);
     parts.into_iter().flatten().for_each(|part| report.include(part));
     report
 }
 
-/// Judges those exact metrics of two rows of a scenario for which `is_judged` holds. A side is `None` if its program is
-/// not at hand.
-pub fn judge_row_counts(
-    rows: [&Row; 2],
-    sides: [Option<CountedSide<'_>>; 2],
-    is_judged: impl Fn(&Key) -> bool,
-    policy: &Policy,
-) -> TierReport {
+/// Judges the exact metrics of two rows of a scenario. A side is `None` if its program is not at hand.
+pub fn judge_row_counts(rows: [&Row; 2], sides: [Option<CountedSide<'_>>; 2], policy: &Policy) -> TierReport {
     let counted = Counted::Row(&rows[HEAD].plan);
     let mut row = SeededRow { tier: Tier::Exact, name: row_of(rows[HEAD]), sides, counted, policy };
     let plain = rows.map(exact_metrics);
@@ -70,14 +68,12 @@ pub fn judge_row_counts(
         rows[HEAD].metrics.iter().map(|one| (&one.key, one.better)).collect();
     // A change may send one type of message instead of another, so a type that is gone is no loss.
     let is_kept = |key: &Key| !key.is(metric::SENT_PER_COMMIT) || directions.contains_key(key);
-    let metrics = rows[BASE]
-        .metrics
-        .iter()
-        .filter(|one| plain[BASE].contains_key(one.key.name()) && is_judged(&one.key) && is_kept(&one.key));
+    let metrics =
+        rows[BASE].metrics.iter().filter(|one| plain[BASE].contains_key(one.key.name()) && is_kept(&one.key));
     let rules =
         row.rules(metrics.map(|one| (one.key.name(), *directions.get(&one.key).unwrap_or(&one.better))));
     if rules.keys().all(|metric| plain[BASE].get(metric) == plain[HEAD].get(metric)) {
-        return TierReport { judged: rules.len(), ..empty_report(Tier::Exact) };
+        return TierReport { notes: Vec::new(), ..row.equal(&plain[BASE], &rules) };
     }
     let again =
         sides.map(|side| Some(side?.count(counted, &[PLAIN_SEED]).ok()?.first()?.costs()?.counts.clone()));
@@ -103,7 +99,8 @@ pub fn judge_row_counts(
 }
 
 impl<'a> SeededRow<'a> {
-    pub(super) fn of_workload(
+    /// Creates the row of a surveyed workload.
+    pub fn of_workload(
         tier: Tier,
         protocol: &str,
         sides: [CountedSide<'a>; 2],
@@ -120,7 +117,10 @@ impl<'a> SeededRow<'a> {
     }
 
     /// Returns the rules of the metrics that have a better direction, and that the policy does not ignore.
-    fn rules<'m>(&self, metrics: impl Iterator<Item = (&'m str, Better)>) -> BTreeMap<String, CountRule> {
+    pub(crate) fn rules<'m>(
+        &self,
+        metrics: impl Iterator<Item = (&'m str, Better)>,
+    ) -> BTreeMap<String, CountRule> {
         metrics
             .filter(|&(metric, better)| {
                 better != Better::Neither && self.effect_of(metric) != VerdictEffect::Ignore
@@ -131,11 +131,32 @@ impl<'a> SeededRow<'a> {
             .collect()
     }
 
-    pub(super) fn effect_of(&self, metric: &str) -> VerdictEffect {
+    /// Returns the effect of a finding on a metric.
+    pub fn effect_of(&self, metric: &str) -> VerdictEffect {
         self.policy.ruling(self.tier, &self.name, metric).effect
     }
 
-    fn simulate(&self, plain: [&Values; 2], rules: BTreeMap<String, CountRule>) -> TierReport {
+    /// Returns the report on counts that both sides have alike.
+    pub(crate) fn equal(&self, values: &Values, rules: &BTreeMap<String, CountRule>) -> TierReport {
+        let passed = rules.iter().filter_map(|(metric, rule)| {
+            let value = Some(*values.get(metric)?);
+            let verdict = FindingVerdict::Passed;
+            Some(self.finding(
+                *rule,
+                JudgedCount {
+                    metric: metric.clone(),
+                    verdict,
+                    base: value,
+                    head: value,
+                    shift: None,
+                    reason: None,
+                },
+            ))
+        });
+        self.report(rules.len(), passed.collect())
+    }
+
+    pub(crate) fn simulate(&self, plain: [&Values; 2], rules: BTreeMap<String, CountRule>) -> TierReport {
         if rules.is_empty() {
             return empty_report(self.tier);
         }
@@ -145,13 +166,13 @@ impl<'a> SeededRow<'a> {
     }
 
     /// Runs a side at full speed, with all checks.
-    pub(super) fn run(&self, side: usize, seeds: &[u64]) -> Result<Vec<WorkloadOutcome>, ComparisonError> {
+    pub fn run(&self, side: usize, seeds: &[u64]) -> Result<Vec<WorkloadOutcome>, ComparisonError> {
         let outcomes = self.sides[side].map_or(Ok(Vec::new()), |one| one.count(self.counted, seeds));
         outcomes.map_err(|error| ComparisonError::of_side(side, error))
     }
 
     /// Runs the judge, and returns its results as a part of the tier's report.
-    pub(super) fn judge(&self, comparison: &CountComparison<'_>) -> TierReport {
+    pub fn judge(&self, comparison: &CountComparison<'_>) -> TierReport {
         let (counts, error) = comparison.judge();
         let judged = if error.is_some() { counts.len() } else { comparison.rules.len() };
         let findings = counts.into_iter().map(|count| self.finding(comparison.rules[&count.metric], count));
@@ -185,7 +206,7 @@ impl<'a> SeededRow<'a> {
     }
 
     /// Returns the finding for a row whose judgement ended early. It blocks only if the change has caused the failure.
-    pub(super) fn failure(&self, error: CountError) -> Finding {
+    pub fn failure(&self, error: CountError) -> Finding {
         let (side, seed, outcome) = match error {
             CountError::Side(error) => return unfinished_finding(self.tier, &self.name, &error, self.policy),
             CountError::Seed { side, seed, outcome } => (side, seed, outcome),

@@ -1,0 +1,155 @@
+//! The list of benchmarks. Each has a scenario of its name, so every command that takes a scenario takes it.
+//!
+//! To add a benchmark to all comparisons, add a line to [`LOOPS`], or a script to [`PATHS`].
+
+use consensus_bench_data::plan::{Lifespan, Plan, Work};
+use consensus_bench_data::row::Row;
+use consensus_bench_data::scenario::{StorageConfig, TransportKind};
+use consensus_bench_paired::{BLOCK_SCENARIO, BlockQuantity};
+use consensus_bench_run::workloads::{CodePath, PATHS, Workload};
+
+/// The name of the closed loop in memory, which every kind of protocol has.
+pub const COMMIT: &str = BLOCK_SCENARIO;
+/// The name of the closed loop with a log.
+pub const WITH_LOG: &str = "with_log";
+/// The name of the long life.
+pub const LONG_LIFE: &str = "long_life";
+/// The name that stands for all paths.
+pub const PATHS_NAME: &str = "paths";
+/// Clients of the closed loop.
+pub const CLIENTS: usize = 64;
+/// The number of clients that keep a cluster as busy as its highest rate does.
+pub(crate) const SATURATING_CLIENTS: usize = 256;
+
+/// The work of a closed loop that runs alone, as under `run`.
+const LOOP_WORK: Lifespan = Lifespan { commands: Some(50_000), limit_s: 5.0 };
+const LOOP_TIMEOUT_MS: f64 = 10_000.0;
+
+/// A closed loop on a young cluster.
+pub struct ClosedLoop {
+    /// The name of the benchmark.
+    pub name: &'static str,
+    about: &'static str,
+    network: TransportKind,
+    pub(crate) storage: StorageConfig,
+    clients: usize,
+    pub(crate) quantities: &'static [BlockQuantity],
+}
+
+/// The closed loops. Sockets and the log are measured apart, because each cost would mask changes of the other.
+pub static LOOPS: [ClosedLoop; 3] = [
+    ClosedLoop {
+        name: COMMIT,
+        about: "a closed loop in memory",
+        network: TransportKind::Channel,
+        storage: StorageConfig::Memory,
+        clients: CLIENTS,
+        quantities: &BlockQuantity::LOAD_QUANTITIES,
+    },
+    ClosedLoop {
+        name: "over_tcp",
+        about: "a closed loop with sockets, and no log",
+        network: TransportKind::Tcp,
+        storage: StorageConfig::Memory,
+        clients: SATURATING_CLIENTS,
+        quantities: &[BlockQuantity::CPU],
+    },
+    ClosedLoop {
+        name: WITH_LOG,
+        about: "a closed loop with a log, and no sockets",
+        network: TransportKind::Channel,
+        storage: StorageConfig::Wal,
+        clients: SATURATING_CLIENTS,
+        quantities: &[BlockQuantity::CPU],
+    },
+];
+
+impl ClosedLoop {
+    /// Returns the loop that a plan runs, if any.
+    pub fn of(plan: &Plan) -> Option<&'static ClosedLoop> {
+        LOOPS.iter().find(|one| one.name == plan.name && plan.work == Work::FixedWork(LOOP_WORK))
+    }
+
+    /// Returns the loop as a scenario.
+    pub fn plan(&self) -> Plan {
+        let mut cluster = Plan { clients: self.clients, storage: self.storage, ..Plan::named(self.name) };
+        cluster.network.kind = self.network;
+        self.plan_on(&cluster)
+    }
+
+    fn plan_on(&self, scenario: &Plan) -> Plan {
+        Plan {
+            about: self.about.into(),
+            clients: scenario.clients.max(1),
+            timeout_ms: LOOP_TIMEOUT_MS,
+            work: Work::FixedWork(LOOP_WORK),
+            ..scenario.cluster(self.name)
+        }
+    }
+}
+
+/// Returns the scenario `commit`.
+pub fn commit() -> Plan {
+    LOOPS[0].plan()
+}
+
+/// Returns the scenario `commit` with the cluster and the clients of another scenario.
+pub fn commit_on(scenario: &Plan) -> Plan {
+    LOOPS[0].plan_on(scenario)
+}
+
+/// Returns the scenarios of the closed loops and the paths, which no preset has.
+pub fn standard_plans() -> impl Iterator<Item = Plan> {
+    LOOPS.iter().map(ClosedLoop::plan).chain(PATHS.iter().map(CodePath::plan))
+}
+
+/// Returns whether a plan is one of [`standard_plans`]. Every program can run those, whatever it has measured before.
+pub fn is_standard(plan: &Plan) -> bool {
+    plan.work == Work::Path || ClosedLoop::of(plan).is_some()
+}
+
+/// Returns the benchmark and the protocol of a name such as `snapshot/raft-rs`.
+pub fn split_row(row: &str) -> (&str, Option<&str>) {
+    let mut parts = row.split('/');
+    (parts.next().unwrap_or_default(), parts.next())
+}
+
+/// Work whose costs a comparison judges.
+#[derive(Clone, Debug)]
+pub enum Benchmark {
+    /// A scenario in real time, which short blocks represent.
+    Timed {
+        /// The scenario.
+        plan: Box<Plan>,
+        /// The base's row of it, which shows what load the cluster sustains and how long its outage is.
+        stored: Option<Box<Row>>,
+    },
+    /// A workload, with its counts and its CPU time.
+    Workload(Workload),
+    /// A scenario in virtual time, with the counts of its row.
+    Counted(Box<Plan>),
+}
+
+impl Benchmark {
+    /// Returns the benchmark of a scenario.
+    pub fn of(plan: Plan) -> Benchmark {
+        match CodePath::named(&plan.name).filter(|_| plan.work == Work::Path) {
+            Some(path) => Benchmark::Workload(Workload::Path(path)),
+            None if plan.work.is_virtual() => Benchmark::Counted(plan.into()),
+            None => Benchmark::Timed { plan: plan.into(), stored: None },
+        }
+    }
+
+    /// Returns the name, which is the first part of the benchmark's rows.
+    pub fn name(&self) -> &str {
+        match self {
+            Benchmark::Timed { plan, .. } | Benchmark::Counted(plan) => &plan.name,
+            Benchmark::Workload(workload) => workload.name(),
+        }
+    }
+
+    /// Returns the workload, if the benchmark is one.
+    pub fn workload(&self) -> Option<&Workload> {
+        if let Benchmark::Workload(workload) = self { Some(workload) } else { None }
+    }
+}

@@ -1,0 +1,98 @@
+//! Chooses the regressions whose causes are worth a profile.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use consensus_bench_data::metric::Key;
+use consensus_bench_paired::workloads::Surveyed;
+use consensus_bench_paired::{BlockQuantity, PairedComparison, PairedResult, SideSetup};
+use consensus_bench_run::workloads::{COUNTS, Workload};
+
+use crate::findings::Findings;
+use crate::pairing::{Host, Pairing};
+use crate::report::{FindingVerdict, Tier, size_of_change};
+
+/// The most timings that are profiled, and the most for one metric of one protocol.
+const MAX_TIMINGS: usize = 8;
+const MAX_TIMINGS_OF_METRIC: usize = 2;
+
+/// A confirmed regression, with what a profiler needs to repeat it.
+#[derive(Clone, Copy)]
+#[allow(missing_docs)]
+pub enum Regression<'a> {
+    /// A timing. `debug_program` is the head's program with its debug sections.
+    Timing {
+        spec: &'a PairedComparison,
+        quantity: &'a BlockQuantity,
+        result: &'a PairedResult,
+        debug_program: &'a Path,
+    },
+    /// A count of a workload, with the values of base and head under the plain seed.
+    Count { sides: [&'a SideSetup; 2], workload: &'a Workload, key: &'a Key, values: [f64; 2] },
+}
+
+/// A regression that can be profiled, with the place of its finding.
+pub(crate) struct Candidate<'a> {
+    pub(crate) pairing: usize,
+    pub(crate) tier: Tier,
+    pub(crate) finding: usize,
+    pub(crate) regression: Regression<'a>,
+}
+
+/// Returns the regressions of the counts of the pairing with this index.
+pub(crate) fn of_counts<'a>(
+    index: usize,
+    pairing: &'a Pairing,
+    surveyed: &'a [Surveyed],
+    found: &Findings,
+) -> Vec<Candidate<'a>> {
+    // A profile of a replica program would show only the harness.
+    if pairing.host != Host::Library || pairing.head_here.is_some() {
+        return Vec::new();
+    }
+    let regressed =
+        found.counts.findings.iter().enumerate().filter(|(_, one)| one.verdict == FindingVerdict::Regressed);
+    let candidates = regressed.filter_map(|(place, finding)| {
+        let one = surveyed.iter().find(|one| pairing.row(one.workload.name()) == finding.row)?;
+        let key = COUNTS.into_iter().find(|key| key.name() == finding.metric)?;
+        let values = one.values_that_show(&finding.metric, finding.head? - finding.base?)?;
+        let regression =
+            Regression::Count { sides: pairing.sides.each_ref(), workload: &one.workload, key, values };
+        Some(Candidate { pairing: index, tier: Tier::Exact, finding: place, regression })
+    });
+    candidates.collect()
+}
+
+/// Adds the causes that `profile` returns for the largest regressions. Each metric of each protocol gets a first
+/// profile before any gets a second.
+pub(crate) fn add_causes(
+    candidates: Vec<Candidate<'_>>,
+    pairings: &[Pairing],
+    found: &mut [Findings],
+    profile: impl Fn(&str, Regression<'_>) -> Vec<String>,
+) {
+    let mut sized: Vec<_> = candidates
+        .into_iter()
+        .map(|one| (found[one.pairing].of_tier(one.tier).findings[one.finding].clone(), one))
+        .collect();
+    sized.sort_by(|a, b| size_of_change(&b.0).total_cmp(&size_of_change(&a.0)));
+    let mut seen = BTreeMap::<_, usize>::new();
+    let mut ranked = Vec::new();
+    for (finding, one) in &sized {
+        let rank = seen.entry((&pairings[one.pairing].name, &finding.metric)).or_default();
+        *rank += 1;
+        ranked.push((*rank, one));
+    }
+    ranked.sort_by_key(|(rank, _)| *rank);
+    let counts = ranked.iter().filter(|(rank, one)| one.tier == Tier::Exact && *rank == 1);
+    let timings =
+        ranked.iter().filter(|(rank, one)| one.tier == Tier::Paired && *rank <= MAX_TIMINGS_OF_METRIC);
+    for (_, one) in counts.chain(timings.take(MAX_TIMINGS)) {
+        let found = &mut found[one.pairing];
+        let finding = &mut found.of_tier(one.tier).findings[one.finding];
+        let causes = profile(&finding.row, one.regression);
+        finding.reason = (!causes.is_empty()).then(|| causes.join("; "));
+        let key = (finding.row.clone(), finding.metric.clone());
+        found.causes.insert(key, causes);
+    }
+}

@@ -1,0 +1,197 @@
+//! The one comparison. It surveys the workloads, judges the counts, runs all timings interleaved, and has the largest
+//! regressions profiled.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use consensus_bench_data::quantity::counted;
+use consensus_bench_load::interrupt;
+use consensus_bench_paired::workloads::Surveyed;
+use consensus_bench_paired::{BASE, HEAD, PairedComparison, PairedResult, run_comparisons};
+use consensus_bench_run::workloads::WorkloadOutcome;
+
+use crate::benchmark::{Benchmark, PATHS_NAME};
+use crate::causes::{self, Candidate, Regression, add_causes};
+use crate::counts;
+use crate::findings::Findings;
+use crate::pairing::{CompareOptions, Host, Pairing, Surveys};
+use crate::policy::time_of;
+use crate::report::{Finding, FindingVerdict, Tier, VerdictEffect};
+use crate::timings::Timing;
+
+/// The share of the time limit that is kept for profiles.
+const PROFILES_SHARE: f64 = 0.1;
+const OLDER_NOTE: &str = "the workloads are not compared, because one of the programs has none or other ones";
+
+/// The caller's part in a comparison.
+#[derive(Clone, Copy)]
+pub struct Observer<'a> {
+    /// Is called once, with the size and the time limit of the timings.
+    pub announce: &'a dyn Fn(&str),
+    /// Is called with the current step.
+    pub progress: &'a dyn Fn(&str),
+    /// Returns the functions behind a regression, one per line.
+    pub explain: &'a dyn Fn(Regression<'_>) -> Vec<String>,
+}
+
+/// Compares the sides of each pairing on its benchmarks, and returns the findings of each. A benchmark that fails does
+/// not affect the others. An interrupt and the time limit keep the findings so far.
+pub fn compare(pairings: &[Pairing], options: &CompareOptions<'_>, observer: Observer<'_>) -> Vec<Findings> {
+    let mut found = vec![Findings::default(); pairings.len()];
+    let mut surveys = Vec::new();
+    let mut timings = Vec::new();
+    for (index, (pairing, found)) in pairings.iter().zip(&mut found).enumerate() {
+        if pairing.is_same {
+            pass_unmeasured(pairing, options, found);
+            continue;
+        }
+        (observer.progress)(&format!("counts of {}", pairing.name));
+        let surveyed = survey(pairing, options, found);
+        if options.judges(Tier::Exact) {
+            counts::judge(pairing, &surveyed, options, found);
+        }
+        if options.judges(Tier::Paired) {
+            let mut own = pairing.timings(options, found);
+            own.extend(surveyed.iter().filter_map(|one| pairing.timing_of(one, options, found)));
+            timings.extend(own.into_iter().map(|timing| (index, timing)));
+        }
+        surveys.push((index, surveyed));
+    }
+
+    let measured = Measured::run(&timings, pairings, options, observer);
+    let mut candidates = Vec::new();
+    for ((index, timing), &place) in timings.iter().zip(&measured.places) {
+        let spec = &measured.specs[place];
+        let result = &measured.results[place];
+        let first = found[*index].timings.findings.len();
+        timing.add_findings(&spec.quantities, result, options, &mut found[*index]);
+        let judged = spec.quantities.iter().filter_map(|one| Some((one, result.metrics.get(one.metric)?)));
+        for (finding, (quantity, judged)) in (first..).zip(judged) {
+            // Throughput and latency follow from the CPU time.
+            if judged.verdict == FindingVerdict::Regressed && !quantity.needs_quiet {
+                let regression = Regression::Timing {
+                    spec,
+                    quantity,
+                    result,
+                    debug_program: &pairings[*index].debug_program,
+                };
+                candidates.push(Candidate { pairing: *index, tier: Tier::Paired, finding, regression });
+            }
+        }
+    }
+    for (index, surveyed) in &surveys {
+        let pairing = &pairings[*index];
+        candidates.extend(causes::of_counts(*index, pairing, surveyed, &found[*index]));
+        if options.judges(Tier::Paired) {
+            found[*index].timings.findings.extend(pairing.judge_flushes(options));
+        }
+    }
+    add_causes(candidates, pairings, &mut found, |row, regression| {
+        (observer.progress)(&format!("profiles of {row}"));
+        let has_time = Instant::now() < measured.until && !interrupt::requested();
+        if has_time { (observer.explain)(regression) } else { Vec::new() }
+    });
+    for found in &mut found {
+        found.timings.judged = found.timings.findings.iter().filter(|one| !one.metric.is_empty()).count();
+    }
+    found
+}
+
+/// Adds a passed finding without values for each timing, and one for the counts of each benchmark that has any.
+fn pass_unmeasured(pairing: &Pairing, options: &CompareOptions<'_>, found: &mut Findings) {
+    let of_blocks = pairing.timings(options, found).into_iter().flat_map(|timing| timing.blanks);
+    found.timings.findings.extend(of_blocks);
+    for benchmark in pairing.benchmarks.iter().filter(|one| !matches!(one, Benchmark::Timed { .. })) {
+        let cpu = benchmark.workload().and_then(|workload| pairing.workload_cpu(workload, options));
+        found.timings.findings.extend(cpu.map(|(_, blank)| blank));
+        found.counts.findings.push(Finding::about(&pairing.row(benchmark.name()), VerdictEffect::Block));
+        found.counts.judged += 1;
+    }
+}
+
+/// Runs the workloads once on both sides, and records those that can't run.
+fn survey(pairing: &Pairing, options: &CompareOptions<'_>, found: &mut Findings) -> Vec<Surveyed> {
+    let is_timed =
+        || pairing.workloads().iter().any(|workload| pairing.workload_cpu(workload, options).is_some());
+    let tier = match options.judges(Tier::Exact) {
+        true => Tier::Exact,
+        false if is_timed() => Tier::Paired,
+        false => return Vec::new(),
+    };
+    match options.surveys.unwrap_or(&Surveys::default()).of(pairing) {
+        Ok(surveyed) => {
+            let lacking = surveyed.iter().filter(|one| one.outcomes[HEAD] == WorkloadOutcome::Unsupported);
+            found.unsupported.extend(lacking.map(|one| pairing.row(one.workload.name())));
+            return surveyed;
+        }
+        Err(error) if error.is_unsupported() => {
+            found.lacks_workloads = true;
+            found.of_tier(tier).notes.push(OLDER_NOTE.into());
+        }
+        Err(error) => found.add_failure(tier, &pairing.row(PATHS_NAME), &error, options.policy),
+    }
+    Vec::new()
+}
+
+/// The results of all timings. Timings with equal blocks share a result.
+struct Measured {
+    specs: Vec<PairedComparison>,
+    results: Vec<PairedResult>,
+    /// The index of each timing's result.
+    places: Vec<usize>,
+    /// The end of the time limit.
+    until: Instant,
+}
+
+impl Measured {
+    fn run(
+        timings: &[(usize, Timing)],
+        pairings: &[Pairing],
+        options: &CompareOptions<'_>,
+        observer: Observer<'_>,
+    ) -> Measured {
+        let mut specs = Vec::new();
+        let mut known = BTreeMap::new();
+        let mut places = Vec::new();
+        for (_, Timing { spec, .. }) in timings {
+            let blocks = format!("{:?}", PairedComparison { name: String::new(), ..spec.clone() });
+            places.push(*known.entry(blocks).or_insert_with(|| {
+                specs.push(spec.clone());
+                specs.len() - 1
+            }));
+        }
+        let is_server = |name: &str| {
+            pairings.iter().any(|one| one.host == Host::Servers && one.sides[BASE].protocol == name)
+        };
+        let plan = options
+            .sampling_plan()
+            .fit_to_budget(options.budget, &specs)
+            .adapted_to_servers(&mut specs, is_server);
+        let started = Instant::now();
+        let limit = match options.until {
+            Some(until) => until.saturating_duration_since(started),
+            None => plan.time_limit(time_of(options.policy), &specs),
+        };
+        if !specs.is_empty() {
+            let [time, limit] = [plan.estimated_duration(&specs), limit].map(format_time);
+            (observer.announce)(&format!(
+                "running both programs on {}: about {time} on one idle core if nothing has changed, and at most {limit}",
+                counted(specs.len(), "load")
+            ));
+        }
+        let plan = plan.ending_at(started + limit.mul_f64(1.0 - PROFILES_SHARE));
+        Measured {
+            results: run_comparisons(&specs, &plan, observer.progress),
+            specs,
+            places,
+            until: started + limit,
+        }
+    }
+}
+
+fn format_time(time: Duration) -> String {
+    match time.as_secs_f64() {
+        seconds if seconds < 90.0 => format!("{:.0} s", seconds.max(1.0)),
+        seconds => format!("{:.0} min", seconds / 60.0),
+    }
+}

@@ -1,0 +1,123 @@
+//! Judges the counts of a pairing: which of its benchmarks fail, which exist on one side only, and which counts have
+//! changed.
+
+use consensus_bench_data::metric::{self, Key};
+use consensus_bench_data::plan::Plan;
+use consensus_bench_paired::counted_side::Counted;
+use consensus_bench_paired::counts::CountError;
+use consensus_bench_paired::workloads::{SURVEY_SEEDS, Surveyed};
+use consensus_bench_paired::{BASE, ComparisonError, HEAD, run_concurrently};
+use consensus_bench_run::workloads::WorkloadOutcome::{self, Failed, Measured, Unsafe, Unsupported};
+use consensus_bench_run::workloads::{PLAIN_SEED, Workload};
+
+use crate::benchmark::Benchmark;
+use crate::findings::{Findings, row_finding};
+use crate::pairing::{CompareOptions, Pairing};
+use crate::report::{Finding, FindingVerdict, Tier, VerdictEffect, as_known};
+use crate::seeds::{SeededRow, judge_workload_counts};
+
+/// Adds the findings on a pairing's counts.
+pub(crate) fn judge(
+    pairing: &Pairing,
+    surveyed: &[Surveyed],
+    options: &CompareOptions<'_>,
+    found: &mut Findings,
+) {
+    let sides = pairing.counted_sides();
+    found.counts.include(judge_workload_counts(&pairing.name, sides, surveyed, options.policy));
+    // The failure of a scenario is reported with its row.
+    for one in surveyed.iter().filter(|one| matches!(one.workload, Workload::Path(_))) {
+        let row = SeededRow::of_workload(Tier::Exact, &pairing.name, sides, one, options.policy);
+        let is_expected = pairing.has_two_protocols()
+            && matches!(one.outcomes, [Measured(_), Unsupported] | [Unsupported, Measured(_)]);
+        if !is_expected {
+            found.counts.findings.extend(without_counts(
+                &row,
+                &one.outcomes,
+                one.reseeded[HEAD].as_ref(),
+                options,
+            ));
+        }
+    }
+    for benchmark in &pairing.benchmarks {
+        if let Benchmark::Counted(plan) = benchmark
+            && let Err(error) = judge_scenario(pairing, plan, options, found)
+        {
+            found.add_failure(Tier::Exact, &pairing.row(&plan.name), &error, options.policy);
+        }
+    }
+    found.counts.findings.retain(|finding| finding.effect != VerdictEffect::Ignore);
+}
+
+/// Runs a scenario in virtual time on both sides, and judges the counts of its rows.
+fn judge_scenario(
+    pairing: &Pairing,
+    plan: &Plan,
+    options: &CompareOptions<'_>,
+    found: &mut Findings,
+) -> Result<(), ComparisonError> {
+    let row = SeededRow {
+        tier: Tier::Exact,
+        name: pairing.row(&plan.name),
+        sides: pairing.counted_sides().map(Some),
+        counted: Counted::Row(plan),
+        policy: options.policy,
+    };
+    let mut answers = run_concurrently(None, &[BASE, HEAD], |side| row.run(side, &[PLAIN_SEED]));
+    let outcomes = [answers.remove(0)?.remove(0), answers.remove(0)?.remove(0)];
+    let [Measured(base), Measured(head)] = &outcomes else {
+        found.counts.findings.extend(without_counts(&row, &outcomes, None, options));
+        found.unsupported.extend((outcomes[HEAD] == Unsupported).then_some(row.name));
+        return Ok(());
+    };
+    // A change may send one type of message instead of another, so a type that is gone is no loss.
+    let is_kept = |name: &&String| {
+        head.counts.contains_key(*name)
+            || !(pairing.has_two_protocols() || Key::parse(name).is(metric::SENT_PER_COMMIT))
+    };
+    let rules = row.rules(
+        base.counts.keys().filter(is_kept).map(|name| (name.as_str(), Key::parse(name).quantity().better)),
+    );
+    found.counts.include(match base.counts == head.counts {
+        true => row.equal(&base.counts, &rules),
+        false => row.simulate([&base.counts, &head.counts], rules),
+    });
+    Ok(())
+}
+
+/// Returns the finding for a row of which a side has no counts. `reseeded` is the head's outcome under a second seed.
+fn without_counts(
+    row: &SeededRow<'_>,
+    outcomes: &[WorkloadOutcome; 2],
+    reseeded: Option<&WorkloadOutcome>,
+    options: &CompareOptions<'_>,
+) -> Option<Finding> {
+    let finding = |verdict, reason: &str| row_finding(Tier::Exact, &row.name, verdict, reason, row.policy);
+    let failure = |seed, outcome: &WorkloadOutcome| {
+        row.failure(CountError::Seed { side: HEAD, seed, outcome: outcome.clone() })
+    };
+    Some(match outcomes {
+        [Unsafe(_), Unsafe(violations)] if options.tolerates_known => {
+            as_known(finding(FindingVerdict::Unsafe, violations))
+        }
+        [Measured(_), outcome @ (Failed(_) | Unsafe(_))] if row.sides.iter().all(Option::is_some) => {
+            failure(SURVEY_SEEDS[0], outcome)
+        }
+        [_, Unsafe(violations)] => finding(FindingVerdict::Unsafe, violations),
+        [Measured(_), Failed(reason)] => finding(FindingVerdict::Missing, &format!("it failed: {reason}")),
+        [Measured(_), Unsupported] => finding(FindingVerdict::Missing, "this row no longer exists"),
+        [_, Failed(reason)] => finding(
+            FindingVerdict::Inconclusive,
+            &format!("it failed, and has no counts in the base either: {reason}"),
+        ),
+        [Measured(_), Measured(_)] | [_, Unsupported] => return None,
+        [Failed(reason) | Unsafe(reason), Measured(_)] => match reseeded {
+            Some(outcome @ (Failed(_) | Unsafe(_))) => failure(SURVEY_SEEDS[1], outcome),
+            _ => finding(
+                FindingVerdict::Inconclusive,
+                &format!("the base fails under seed {}: {reason}", SURVEY_SEEDS[0]),
+            ),
+        },
+        [Unsupported, Measured(_)] => finding(FindingVerdict::New, "the base has no such path"),
+    })
+}

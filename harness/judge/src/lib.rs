@@ -1,0 +1,24 @@
+//! The one list of benchmarks of consensus-bench, and the one comparison. [`compare`] takes two programs, a selection
+//! of [benchmarks](benchmark) and the [policy], and returns [`Findings`]. `--baseline`, `compare`, the gate and `prove`
+//! all call it.
+//!
+//! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
+
+pub mod benchmark;
+mod blocks;
+mod causes;
+mod comparison;
+mod counts;
+mod findings;
+mod pairing;
+pub mod policy;
+pub mod report;
+pub mod seeds;
+mod timings;
+
+pub use blocks::why_not_judged;
+pub use causes::Regression;
+pub use comparison::{Observer, compare};
+pub use findings::{Findings, describe_unsupported, row_finding, unfinished_finding};
+pub use pairing::{CompareOptions, Host, Pairing, RuleOverrides, Surveys};
+pub use timings::Timing;

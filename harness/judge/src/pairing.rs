@@ -1,0 +1,204 @@
+//! The inputs of a comparison: the sides of each protocol, and the options that all protocols share.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use consensus_bench_data::scenario::USUAL_SEED;
+use consensus_bench_paired::counted_side::CountedSide;
+use consensus_bench_paired::workloads::{Surveyed, survey};
+use consensus_bench_paired::{BASE, ComparisonError, HEAD, SamplingPlan, SideSetup};
+use consensus_bench_run::place::{is_program, is_server};
+use consensus_bench_run::suite::Registration;
+use consensus_bench_run::workloads::Workload;
+use protocol_core::{Order, locked};
+
+use crate::benchmark::{Benchmark, COMMIT};
+use crate::policy::{Policy, sampling_plan, time_of};
+use crate::report::{Tier, VerdictEffect};
+
+/// One protocol in the programs of base and head, with the benchmarks on which they are compared.
+#[derive(Clone)]
+pub struct Pairing {
+    /// The part of a row's name that follows the benchmark. It begins with the head's protocol.
+    pub name: String,
+    /// The base and the head.
+    pub sides: [SideSetup; 2],
+    /// A byte-identical copy of the base's program.
+    pub copy: PathBuf,
+    /// The head's program with its debug sections.
+    pub debug_program: PathBuf,
+    /// The head's protocol, if this process must count it because it can't be started as a child.
+    pub head_here: Option<Registration>,
+    /// The place of the replicas.
+    pub host: Host,
+    /// Whether the protocol is gossip.
+    pub is_gossip: bool,
+    /// Whether both sides are known to be the same, so that nothing needs to run.
+    pub is_same: bool,
+    /// The benchmarks.
+    pub benchmarks: Vec<Benchmark>,
+}
+
+/// The place of a protocol's replicas.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Host {
+    /// They are in the measuring process.
+    Library,
+    /// They are in a replica program, or in processes of their own.
+    Processes,
+    /// They are third-party servers.
+    Servers,
+}
+
+impl Host {
+    /// Returns the place of a protocol's replicas.
+    pub fn of(protocol: &Registration) -> Host {
+        match &*protocol.protocol {
+            behind if is_server(behind) => Host::Servers,
+            behind if is_program(behind) || protocol.place().is_some() => Host::Processes,
+            _ => Host::Library,
+        }
+    }
+}
+
+impl Pairing {
+    /// Creates the pairing of a library, without benchmarks.
+    pub fn new(sides: [SideSetup; 2], copy: &Path) -> Pairing {
+        Pairing {
+            name: sides[HEAD].protocol.clone(),
+            copy: copy.into(),
+            debug_program: sides[HEAD].program.clone(),
+            head_here: None,
+            host: Host::Library,
+            is_gossip: false,
+            is_same: false,
+            benchmarks: Vec::new(),
+            sides,
+        }
+    }
+
+    /// Creates the pairing of two protocols of one program, without benchmarks.
+    pub fn within(program: &Path, protocols: [&Registration; 2]) -> Pairing {
+        let sides = protocols.map(|one| SideSetup {
+            program: program.into(),
+            protocol: one.name.clone(),
+            settings: one.settings.clone(),
+        });
+        Pairing {
+            host: protocols
+                .map(Host::of)
+                .into_iter()
+                .find(|host| *host != Host::Library)
+                .unwrap_or(Host::Library),
+            is_gossip: protocols.iter().any(|one| one.protocol.descriptor().order == Order::Set),
+            ..Pairing::new(sides, program)
+        }
+    }
+
+    /// Returns the pairing with those of the policy's benchmarks that suit it. Of the timed ones, replicas outside the
+    /// measuring process have only `commit`.
+    pub fn with_listed(self, listed: &[Benchmark]) -> Pairing {
+        let suits = |one: &&Benchmark| match one {
+            Benchmark::Timed { .. } => self.host == Host::Library || one.name() == COMMIT,
+            _ => self.host != Host::Servers,
+        };
+        Pairing { benchmarks: listed.iter().filter(suits).cloned().collect(), ..self }
+    }
+
+    /// Returns the name of a benchmark's row.
+    pub fn row(&self, benchmark: &str) -> String {
+        format!("{benchmark}/{}", self.name)
+    }
+
+    /// Returns the sides for counting.
+    pub fn counted_sides(&self) -> [CountedSide<'_>; 2] {
+        let head = self.head_here.as_ref().map_or(CountedSide::Program(&self.sides[HEAD]), CountedSide::Here);
+        [CountedSide::Program(&self.sides[BASE]), head]
+    }
+
+    pub(crate) fn workloads(&self) -> Vec<Workload> {
+        self.benchmarks.iter().filter_map(Benchmark::workload).cloned().collect()
+    }
+
+    /// Returns whether the sides are two protocols, of which either may lack a benchmark.
+    pub(crate) fn has_two_protocols(&self) -> bool {
+        self.sides[BASE].protocol != self.sides[HEAD].protocol
+    }
+}
+
+/// The options of a comparison.
+#[derive(Clone, Copy)]
+pub struct CompareOptions<'a> {
+    /// The policy.
+    pub policy: &'a Policy,
+    /// The only tier that is judged, for a caller that judges counts and timings at different times.
+    pub only: Option<Tier>,
+    /// The rules that replace those of the policy.
+    pub overrides: RuleOverrides,
+    /// The time for the first pass over all timings. Blocks are shortened to fit.
+    pub budget: Duration,
+    /// The time after which nothing begins. Without one, the policy sets the limit.
+    pub until: Option<Instant>,
+    /// Whether a violation that the base has too is only a warning.
+    pub tolerates_known: bool,
+    /// The extra CPU time per commit that a study injects into the head, as a fraction.
+    pub injected_slowdown: f64,
+    /// The seed of the order of processes.
+    pub seed: u64,
+    /// The surveys of earlier calls.
+    pub surveys: Option<&'a Surveys>,
+}
+
+/// The rules of timings that Criterion's flags set.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct RuleOverrides {
+    /// The tolerance that replaces the policy's, and that quantities with their own have at least.
+    pub tolerance: Option<f64>,
+    /// The significance level.
+    pub significance: Option<f64>,
+}
+
+impl<'a> CompareOptions<'a> {
+    /// Creates the options under which the policy alone decides.
+    pub fn new(policy: &'a Policy) -> Self {
+        CompareOptions {
+            policy,
+            only: None,
+            overrides: RuleOverrides::default(),
+            budget: time_of(policy),
+            until: None,
+            tolerates_known: policy.known.effect != VerdictEffect::Block,
+            injected_slowdown: 0.0,
+            seed: USUAL_SEED,
+            surveys: None,
+        }
+    }
+
+    /// Returns the rules for running and judging timings.
+    pub fn sampling_plan(&self) -> SamplingPlan {
+        let mut plan = sampling_plan(&self.policy.paired, self.seed);
+        plan.policy.significance = self.overrides.significance.unwrap_or(plan.policy.significance);
+        plan.injected_slowdown = self.injected_slowdown;
+        plan
+    }
+
+    pub(crate) fn judges(&self, tier: Tier) -> bool {
+        self.only.is_none_or(|only| only == tier) && self.policy.runs(tier)
+    }
+}
+
+/// The surveys so far, so that the tiers of a gate run each only once.
+#[derive(Default)]
+pub struct Surveys(Mutex<BTreeMap<String, Result<Vec<Surveyed>, ComparisonError>>>);
+
+impl Surveys {
+    /// Returns the survey of a pairing's workloads.
+    pub fn of(&self, pairing: &Pairing) -> Result<Vec<Surveyed>, ComparisonError> {
+        let workloads = pairing.workloads();
+        let names: Vec<&str> = workloads.iter().map(Workload::name).collect();
+        let key = format!("{:?} {names:?}", pairing.sides);
+        locked(&self.0).entry(key).or_insert_with(|| survey(pairing.counted_sides(), &workloads)).clone()
+    }
+}

@@ -1,0 +1,64 @@
+//! Runs a path like any scenario, so that `run`, baselines and the history take its name.
+
+use consensus_bench_data::metric::TOTAL_CPU_NS;
+use consensus_bench_data::plan::{Plan, Work};
+use consensus_bench_data::results::Metric;
+use consensus_bench_data::row::Row;
+use consensus_bench_data::scenario::StorageConfig;
+
+use super::{COUNTS, CodePath, PLAIN_SEED, Workload, WorkloadOutcome};
+use crate::job::Job;
+use crate::run::RunError;
+use crate::suite::Registration;
+
+const NO_SUCH_PATH: &str = "the protocol has no such path";
+
+impl CodePath {
+    /// Returns the path as a scenario. Of that plan, only the seed may be changed.
+    pub fn plan(&self) -> Plan {
+        Plan {
+            about: self.about.into(),
+            replicas: self.replicas,
+            payload_bytes: self.payload_bytes,
+            storage: StorageConfig::Wal,
+            seed: PLAIN_SEED,
+            work: Work::Path,
+            ..Plan::named(self.name)
+        }
+    }
+}
+
+impl Job {
+    /// Returns the reason why the job's path can't run, or `None` if it can.
+    pub(crate) fn path_refusal(&self) -> Option<&'static str> {
+        (self.measure_path() == WorkloadOutcome::Unsupported).then_some(NO_SUCH_PATH)
+    }
+
+    /// Adds the costs of the job's path to its row. The check for a refusal has been the warm-up.
+    pub(crate) fn run_path(&self, row: &mut Row) -> Result<(), RunError> {
+        match self.measure_path() {
+            WorkloadOutcome::Measured(costs) => {
+                row.metrics.push(Metric::measured(TOTAL_CPU_NS, costs.cpu_ns as f64, None, 1));
+                row.metrics.extend(
+                    COUNTS.iter().filter_map(|key| Some(Metric::exact(key, *costs.counts.get(key.name())?))),
+                );
+            }
+            WorkloadOutcome::Unsafe(violations) => row.safety.violations.push(violations),
+            WorkloadOutcome::Failed(reason) => return Err(RunError::Failed(reason)),
+            WorkloadOutcome::Unsupported => return Err(RunError::Failed(NO_SUCH_PATH.into())),
+        }
+        row.safety.checked = true;
+        Ok(())
+    }
+
+    fn measure_path(&self) -> WorkloadOutcome {
+        let protocol = Registration {
+            name: self.name.clone(),
+            protocol: self.protocol.clone(),
+            settings: self.settings.clone(),
+            microbenchmarks: Default::default(),
+        };
+        let path = CodePath::named(&self.plan.name).map(Workload::Path);
+        path.map_or(WorkloadOutcome::Unsupported, |path| path.measure_under(&protocol, self.plan.seed))
+    }
+}

@@ -1,0 +1,96 @@
+//! `compare exact RUN`: lists the differences between a run and the committed counts.
+
+use consensus_bench_compare::{ExactChange, compare_rows_exact, other_settings, row_of};
+use consensus_bench_data::exact_values::ExactValues;
+use consensus_bench_data::metric::Key;
+use consensus_bench_data::plan::{Plans, Work};
+use consensus_bench_data::results::Better;
+use consensus_bench_data::row::{Row, RowOfRun};
+use consensus_bench_gate::gate::count_named;
+use consensus_bench_gate::gate::output::OutputFormat;
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK};
+use consensus_bench_process::output::{note, say};
+use consensus_bench_run::run::Limits;
+use consensus_bench_run::settle::job_of;
+use consensus_bench_run::suite::Suite;
+use consensus_bench_store::Store;
+use protocol_core::Operation;
+
+use super::{Compare, Failure};
+
+impl Compare {
+    pub(super) fn compare_with_exact(&self, suite: &Suite, store: &Store) -> Result<u8, Failure> {
+        let (recorded, _) = store.locate(&self.b)?;
+        let (committed, built_in) = (store.exact_baseline()?, Plans::of_profile("quick")?);
+        let rows = recorded
+            .rows()
+            .map(|one| (one.row, difference_from_committed(one, &committed, &built_in, suite)));
+        // Only the row of a path has the counts of a workload.
+        let is_path =
+            |row: &str| recorded.rows().any(|one| one.row.plan.work == Work::Path && row_of(one.row) == row);
+        let of_runs =
+            committed.metrics().filter(|(row, metric)| count_named(metric).is_none() || is_path(row));
+        let of_runs = of_runs
+            .filter_map(|(row, metric)| Some((row.into(), metric.into(), committed.get(row, metric)?)));
+        let comparison = compare_rows_exact(&of_runs.collect(), rows);
+        match self.judging.format {
+            OutputFormat::Json => say!("{}", serde_json::to_string_pretty(&comparison)?),
+            _ => say!("{comparison}"),
+        }
+        if comparison.compared == 0 && !comparison.rows_new.is_empty() {
+            note!(
+                "to commit a scenario's counts, add it to `scenarios` in [exact] of ci/policy.toml, and run `baseline exact`"
+            );
+        }
+        let is_suspect = |change: &ExactChange| {
+            let of_row = recorded.rows().filter(|one| row_of(one.row) == change.row);
+            let key = Key::parse(&change.metric);
+            let better = of_row.filter_map(|one| one.row.metric(&key)).map(|metric| metric.better);
+            better.into_iter().any(|better| match better {
+                Better::Higher => change.new < change.old,
+                Better::Lower => change.new > change.old,
+                Better::Neither => false,
+            })
+        };
+        let is_whole =
+            comparison.refused.is_empty() && comparison.rows_new.is_empty() && comparison.gone.is_empty();
+        Ok(match comparison.compared {
+            0 => EXIT_BASELINE,
+            // One seed can neither show a regression nor rule it out.
+            _ if self.fail_on_regression && (!is_whole || comparison.changed.iter().any(is_suspect)) => {
+                EXIT_BASELINE
+            }
+            _ => EXIT_OK,
+        })
+    }
+}
+
+/// Describes how a row's conditions differ from those of its committed counts, or returns `None` if they match. Counts
+/// without a recorded task are assumed to come from a built-in scenario.
+fn difference_from_committed(
+    RowOfRun { run, row }: RowOfRun,
+    committed: &ExactValues,
+    built_in: &Plans,
+    suite: &Suite,
+) -> Option<String> {
+    let registration = suite.get(&row.protocol).ok();
+    let mut usual = registration.map(|one| one.settings.clone()).unwrap_or_default();
+    if let Some(task) = committed.task(&row_of(row)) {
+        if task != row.task_digest(|name| run.manifest.topologies.get(name).cloned()) {
+            return Some("its scenario differs from the scenario of the committed counts".into());
+        }
+        // The share of reads is part of the task.
+        let reads = row.settings.get_key_value(Operation::READ_PERCENT.name);
+        usual.extend(reads.map(|(name, &percent)| (name.clone(), percent)));
+        return other_settings(row, &usual);
+    }
+    other_settings(row, &usual).or_else(|| {
+        let mut plan = built_in.all.iter().find(|plan| plan.name == row.plan.name)?.clone();
+        // Counts of other seeds are committed too, in rows of their own.
+        plan.seed = row.plan.seed;
+        // A protocol that does not support the scenario's cluster size runs with another size.
+        let plan = registration.map_or(plan.clone(), |one| job_of(one, &plan, Limits::default()).plan);
+        let expected = Row { plan, ..row.clone() };
+        Some(expected.task().difference(&row.task())?.to_string())
+    })
+}

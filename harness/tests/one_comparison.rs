@@ -1,0 +1,246 @@
+//! Tests that `--baseline`, `compare`, the gate and `prove` give one change the same findings, and that every name which
+//! they print can be typed.
+//!
+//! This test is also the program of both sides. They differ in the settings of the reference protocol, whose costs are
+//! known, and the workspace's own program only starts one of them.
+#![allow(clippy::unwrap_used)]
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::PathBuf;
+use std::process::{Command, ExitCode};
+use std::sync::Arc;
+
+use consensus_bench::suite::Suite;
+use consensus_bench::{bench, cli};
+use consensus_bench_judge::benchmark::LOOPS;
+use consensus_bench_load::reference::Reference;
+use serde_json::Value;
+
+/// The variable that makes this program a side, and the variable of a side's child processes.
+const SIDE: &str = "SIDE";
+const CHILD: &str = consensus_bench_process::child::VARIABLE;
+/// No timing decides anything here: CPU times have a wide tolerance, and the others are ignored.
+const POLICY: &str = r#"
+build = { arguments = [], program = "starter" }
+scenarios.files = ["own.toml"]
+exact.scenarios = ["small_writes", "wide_area", "mine"]
+paired = { block_ms = 10, screen_pairs = 6, tolerance = 1.0 }
+rule = [
+    { tier = "paired", effect = "ignore" },
+    { tier = "paired", metric = "cpu_ns_per_commit", effect = "block" },
+    { tier = "paired", metric = "flushes_in_sequence", effect = "block", tolerance = 0.25 },
+    { scenario = "over_tcp", tolerance = 0.95 },
+    { scenario = "small_writes", metric = "held_heap_bytes", tolerance = 0.125 },
+    { scenario = "wide_area", metric = "total_flushes", effect = "ignore" },
+]
+"#;
+const OWN_SCENARIO: &str = r#"
+[[scenario]]
+name = "mine"
+measure = { kind = "exact", topologies = ["lan"], replicas = [3], clients = [1], commits = 20, recovery = false }
+"#;
+const MANIFEST: &str = r#"
+package = { name = "starter", edition = "2024" }
+dev-dependencies.protocol-conformance.path = "conformance"
+[workspace]
+"#;
+
+#[global_allocator]
+static ALLOCATOR: consensus_bench::resources::CountingAllocator =
+    consensus_bench::resources::CountingAllocator;
+
+/// The tolerance and the verdict of each timing and each changed count, by row and metric.
+type Verdicts = BTreeMap<String, (f64, String)>;
+
+/// A repository whose branch `main` is the base, and whose checked-out commit is the head.
+struct Workspace(tempfile::TempDir);
+
+impl Workspace {
+    fn new() -> Workspace {
+        let at = Workspace(tempfile::tempdir().unwrap());
+        at.write("Cargo.toml", MANIFEST);
+        at.write("conformance/Cargo.toml", "package = { name = 'protocol-conformance', edition = '2024' }");
+        at.write("conformance/src/lib.rs", "");
+        at.write("ci/policy.toml", POLICY);
+        at.write("ci/own.toml", OWN_SCENARIO);
+        at.write(".gitignore", "target");
+        at.tool("git init --quiet --initial-branch main");
+        at.commit("base");
+        at.tool("git checkout --quiet -b change");
+        at.commit("head");
+        at
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    fn write(&self, file: &str, text: &str) {
+        fs::create_dir_all(self.path(file).parent().unwrap()).unwrap();
+        fs::write(self.path(file), text).unwrap();
+    }
+
+    fn tool(&self, line: &str) {
+        let words: Vec<&str> = line.split(' ').collect();
+        assert!(
+            Command::new(words[0]).args(&words[1..]).current_dir(&self.0).status().unwrap().success(),
+            "{line}"
+        );
+    }
+
+    /// Commits a program that starts a side, and builds it as `target/SIDE`.
+    fn commit(&self, side: &str) {
+        let start = format!(
+            "Command::new({:?}).args(std::env::args().skip(1)).env({SIDE:?}, {side:?})",
+            std::env::current_exe().unwrap()
+        );
+        let imports = "use std::{os::unix::process::CommandExt, process::Command};";
+        self.write(
+            "src/main.rs",
+            &format!("{imports} fn main() {{ drop({start}.exec()) }} #[test] fn builds() {{}}"),
+        );
+        self.write("target/empty", "");
+        self.tool(&format!("rustc src/main.rs -o target/{side}"));
+        self.tool("cargo generate-lockfile --quiet --offline");
+        self.tool("git add --all");
+        self.tool("git -c user.name=a -c user.email=a@example.org commit --quiet --message x");
+    }
+
+    /// Runs a side, checks its exit code, and returns its output and its errors.
+    fn call(&self, side: &str, arguments: &str, code: i32) -> [String; 2] {
+        let mut program = Command::new(self.path("target").join(side));
+        program
+            .args(arguments.split(' '))
+            .current_dir(&self.0)
+            .env("PWD", self.0.path())
+            .env_remove("CARGO_MANIFEST_DIR");
+        program
+            .env("CONSENSUS_BENCH_HOME", self.path("target/home"))
+            .env("CRITERION_HOME", self.path("target/criterion"));
+        let output = program.env("CONSENSUS_BENCH_FAIL_ON_REGRESSION", "1").output().unwrap();
+        let printed = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+        assert_eq!(output.status.code(), Some(code), "{arguments}:\n{}", printed.concat());
+        printed
+    }
+
+    fn says(&self, arguments: &str, code: i32, words: &str) {
+        let printed = self.call("head", arguments, code).concat();
+        assert!(printed.contains(words), "{arguments}: no `{words}` in:\n{printed}");
+    }
+
+    /// Returns the findings that a command writes as JSON.
+    fn verdicts(&self, arguments: &str) -> Verdicts {
+        self.call("head", &format!("{arguments} --write json=target/found.json"), 3);
+        let report: Value =
+            serde_json::from_slice(&fs::read(self.path("target/found.json")).unwrap()).unwrap();
+        let tiers = report["tiers"]
+            .as_array()
+            .cloned()
+            .unwrap_or(vec![report["counts"].clone(), report["speed"].clone()]);
+        let findings = tiers.iter().flat_map(|tier| tier["findings"].as_array().unwrap());
+        let entry = |finding: &Value| {
+            let [row, metric, verdict] =
+                ["row", "metric", "verdict"].map(|key| finding[key].as_str().unwrap());
+            let verdict = if metric == "cpu_ns_per_commit" { "timed" } else { verdict };
+            (format!("{row} {metric}"), (finding["tolerance"].as_f64().unwrap(), verdict.into()))
+        };
+        findings.map(entry).collect()
+    }
+
+    /// Returns the benchmark, the cost, the tolerance and the verdict of each line of the newest page's tables.
+    fn lines_of_page(&self) -> BTreeSet<[String; 4]> {
+        let page = fs::read_to_string(self.path("target/home/compared.html")).unwrap();
+        let tag = regex::Regex::new("<[^>]*>").unwrap();
+        let line = |row: &str| {
+            let cells: Vec<String> = row
+                .replace("</th>", "</td>")
+                .split("</td>")
+                .map(|cell| tag.replace_all(cell, "").into())
+                .collect();
+            let verdict = if cells[1] == "CPU/commit" { 1 } else { 8 };
+            [0, 1, 6, verdict].map(|index| cells[index].clone())
+        };
+        page.split("</tr>").filter(|row| row.contains("<svg class=\"bar ")).map(line).collect()
+    }
+}
+
+fn all_four_commands_agree(at: &Workspace) {
+    let of_gate = at.verdicts("gate --base main --tier exact,paired");
+    assert_eq!(of_gate["with_log/known flushes_in_sequence"], (0.25, "improved".into()));
+    assert_eq!(of_gate["small_writes/known held_heap_bytes"], (0.125, "regressed".into()));
+    assert_eq!(of_gate["small_writes/known total_flushes"], (0.02, "improved".into()));
+    assert_eq!(of_gate["over_tcp/known cpu_ns_per_commit"].0, 0.95);
+    assert!(!of_gate.contains_key("wide_area/known total_flushes"));
+    let benchmarks: BTreeSet<&str> = of_gate.keys().filter_map(|name| name.split('/').next()).collect();
+    assert_eq!(
+        benchmarks,
+        LOOPS.iter().map(|one| one.name).chain(["small_writes", "wide_area", "mine"]).collect()
+    );
+
+    assert_eq!(at.verdicts("prove --protocol known --base main --seeds 1"), of_gate);
+    assert_eq!(at.verdicts("compare target/base target/head"), of_gate);
+    // `cargo bench` writes no JSON, so its page is compared with that of `compare`.
+    let of_compare = at.lines_of_page();
+    assert!(of_compare.len() > of_gate.len());
+    at.says("--bench --baseline before", 3, "better: with_log/known flushes in sequence");
+    assert_eq!(at.lines_of_page(), of_compare);
+}
+
+fn every_name_can_be_typed(at: &Workspace) {
+    at.says("run --quiet --scenario idle --save-baseline after", 0, "1 row saved");
+    for (name, code) in [("small_writes", 3), ("mine", 3), ("with_log", 0)] {
+        at.says("list", 0, &format!("\n  {name} "));
+        at.says(&format!("list {name}/known"), 0, &format!("{name}: "));
+        at.says(&format!("run --quiet --scenario {name}/known"), 0, name);
+        at.says(&format!("--bench --list --exact {name}/known"), 0, &format!("{name}/known"));
+        for operands in ["target/base target/head", "before after"] {
+            let flags = "--fail-on-regression --policy ci/policy.toml --format markdown";
+            at.says(&format!("compare {operands} --scenario {name}/known {flags}"), code, name);
+        }
+    }
+    for (command, code) in
+        [("list", 2), ("run --scenario", 2), ("compare before after --scenario", 2), ("--bench", 5)]
+    {
+        at.says(&format!("{command} smal_writes"), code, "did you mean `small_writes`?");
+    }
+    at.says("run --scenario idle --replicas 7", 2, "only `--seed` and `--set` apply");
+}
+
+fn criterion_targets_follow_the_rules_of_baselines(at: &Workspace) {
+    for (id, code) in [("small_writes/known", 3), ("commit/known/clients=1", 0)] {
+        let bench = format!("--bench --noplot --warm-up-time 0.01 --measurement-time 0.02 --exact {id}");
+        let missing =
+            at.call("head", &format!("{bench} --baseline missing --save-baseline other"), 5).concat();
+        assert!(missing.contains("no baseline `missing`") && missing.lines().count() == 1, "{missing}");
+        at.says(&format!("{bench} --baseline before"), code, "base = before, head = this run");
+        at.says(&format!("{bench} --save-baseline own"), 0, "1 row saved");
+        at.says(&format!("{bench} --baseline own"), 0, "the same program, nothing was timed");
+        // Criterion's samples remain, as earlier releases have left them.
+        at.call("head", "baseline rm own", 0);
+        at.says(&format!("{bench} --baseline-lenient own"), 0, "only Criterion has a baseline `own`");
+    }
+}
+
+fn main() -> ExitCode {
+    if [SIDE, CHILD].iter().any(|name| std::env::var_os(name).is_some()) {
+        let values =
+            if std::env::var(SIDE).is_ok_and(|side| side == "head") { [1.0, 256.0] } else { [2.0, 1.0] };
+        let mut suite = Suite::default();
+        suite
+            .register(
+                "known",
+                Arc::new(Reference),
+                ["flushes", "kept_bytes"].map(String::from).into_iter().zip(values).collect(),
+            )
+            .unwrap();
+        let is_bench = std::env::args().any(|argument| argument == "--bench");
+        return if is_bench { bench::overview_of(&[], &suite) } else { cli::main(&suite) };
+    }
+    let at = Workspace::new();
+    at.call("base", "run --quiet --scenario idle --save-baseline before", 0);
+    all_four_commands_agree(&at);
+    every_name_can_be_typed(&at);
+    criterion_targets_follow_the_rules_of_baselines(&at);
+    ExitCode::SUCCESS
+}

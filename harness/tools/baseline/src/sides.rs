@@ -1,0 +1,68 @@
+//! Finds the programs behind stored results.
+
+use std::path::PathBuf;
+
+use consensus_bench_data::plan::Work;
+use consensus_bench_data::row::{Row, RowOfRun};
+use consensus_bench_paired::SideSetup;
+use consensus_bench_paired::counted_side::{Counted, CountedSide};
+use consensus_bench_run::workloads::{PATHS, Workload};
+use consensus_bench_store::{NamedRuns, ProgramError, Store};
+use protocol_core::Operation;
+
+/// One side of a comparison: its results, and the location of the programs that produced them.
+#[derive(Clone, Copy)]
+pub struct RecordedSide<'a> {
+    /// The measured results.
+    pub recorded: &'a NamedRuns,
+    /// The reference by which the store found the results, or `None` if this process measured them.
+    pub reference: Option<&'a str>,
+}
+
+impl<'a> RecordedSide<'a> {
+    /// Returns the program that measured a row, with the row's protocol and settings.
+    pub(crate) fn setup_of(
+        self,
+        store: &Store,
+        RowOfRun { run, row }: RowOfRun<'_>,
+    ) -> Result<SideSetup, ProgramError> {
+        let program =
+            self.reference.map_or_else(current_program, |reference| store.program_of(reference, run, row))?;
+        Ok(SideSetup { program, protocol: row.protocol.clone(), settings: row.settings.clone() })
+    }
+
+    /// Returns the row whose program and settings represent a protocol in benchmarks that have no row. That is the
+    /// newest one with a program, unless a scenario may have set its share of reads.
+    pub(crate) fn row_for(self, store: &Store, protocol: &str) -> Option<RowOfRun<'a>> {
+        let rows = self.recorded.rows().filter(|one| one.row.protocol == protocol);
+        rows.max_by_key(|one| {
+            let has_reads = one.row.settings.contains_key(Operation::READ_PERCENT.name);
+            (
+                self.setup_of(store, *one).is_ok(),
+                !has_reads,
+                one.run.started_unix_s,
+                matches!(one.row.plan.work, Work::FixedWork(_)),
+            )
+        })
+    }
+}
+
+pub(crate) fn current_program() -> Result<PathBuf, ProgramError> {
+    std::env::current_exe().map_err(|source| ProgramError::Io { path: "this program".into(), source })
+}
+
+/// Returns whether a baseline's program runs workloads under many seeds, so that its stored counts are not needed.
+pub fn has_seeds(store: &Store, baseline: &NamedRuns, protocol: &str) -> bool {
+    let side = RecordedSide { recorded: baseline, reference: Some(&baseline.name) };
+    let setup = side.row_for(store, protocol).and_then(|row| side.setup_of(store, row).ok());
+    setup.is_some_and(|setup| {
+        CountedSide::Program(&setup).count(Counted::Workload(&Workload::Path(&PATHS[0])), &[]).is_ok()
+    })
+}
+
+/// Returns the reason why the timings of a baseline's `wanted` rows cannot be judged, with the remedy, or `None` if
+/// they can.
+pub fn reason_unusable(store: &Store, baseline: &NamedRuns, wanted: impl Fn(&Row) -> bool) -> Option<String> {
+    let mut real = baseline.rows().filter(|one| !one.row.plan.work.is_virtual() && wanted(one.row));
+    real.find_map(|RowOfRun { run, row }| Some(store.program_of(&baseline.name, run, row).err()?.to_string()))
+}

@@ -1,0 +1,100 @@
+//! Asks the programs of both sides for their protocols, and pairs them.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::process::Command;
+
+use consensus_bench_judge::{Host, Pairing};
+use consensus_bench_paired::{PairError, SideSetup};
+use consensus_bench_process::child::{QUICK, output_of};
+use consensus_bench_run::suite::Registration;
+use consensus_bench_table::distinct;
+use serde::Deserialize;
+
+use super::options::{BASE, HEAD};
+use super::sides::BuiltPrograms;
+
+/// The protocols that the programs of base and head list.
+pub(super) struct Listings<'a> {
+    built: &'a BuiltPrograms,
+    listed: [Vec<ListedProtocol>; 2],
+}
+
+/// A protocol as its program lists it.
+#[derive(Deserialize)]
+struct ListedProtocol {
+    name: String,
+    /// Whether it can be measured in a long closed loop. The earliest programs have only such protocols.
+    closed_loop: Option<bool>,
+    /// The settings that it is registered with. Earlier programs do not list them.
+    settings: Option<BTreeMap<String, f64>>,
+}
+
+impl<'a> Listings<'a> {
+    pub(super) fn of(built: &'a BuiltPrograms) -> Result<Self, PairError> {
+        Ok(Listings {
+            built,
+            listed: [list_protocols(&built.base, BASE)?, list_protocols(&built.head, HEAD)?],
+        })
+    }
+
+    /// Returns the names of the protocols that either side has, in the head's order.
+    pub(super) fn names(&self) -> Vec<&str> {
+        distinct(self.listed.iter().rev().flatten().map(|one| one.name.as_str()))
+    }
+
+    /// Returns the names of the protocols of base and head that can be measured in a long closed loop.
+    pub(super) fn with_closed_loops(&self) -> [Vec<String>; 2] {
+        self.listed.each_ref().map(|side| {
+            side.iter().filter(|one| one.closed_loop != Some(false)).map(|one| one.name.clone()).collect()
+        })
+    }
+
+    /// Returns the names of the protocols that only the base has.
+    pub(super) fn removed(&self) -> impl Iterator<Item = &str> {
+        let [base, head] = &self.listed;
+        base.iter().map(|one| one.name.as_str()).filter(|name| head.iter().all(|one| one.name != *name))
+    }
+
+    /// Returns a protocol that both programs have, each with its own settings. A program that does not list them gets
+    /// those of the head, or else those of `own`, the protocol in this program.
+    pub(super) fn pairing(&self, name: &str, own: Option<&Registration>) -> Option<Pairing> {
+        let [base, head] = self.listed.each_ref().map(|side| side.iter().find(|one| one.name == name));
+        let (base, head) = base.zip(head)?;
+        let setup = |program: &Path, listed: &ListedProtocol| {
+            let settings =
+                listed.settings.as_ref().or(head.settings.as_ref()).or(own.map(|own| &own.settings));
+            SideSetup {
+                program: program.into(),
+                protocol: name.into(),
+                settings: settings.cloned().unwrap_or_default(),
+            }
+        };
+        Some(Pairing {
+            // The replicas of a protocol that this program does not know may be anywhere.
+            host: own.map_or(Host::Processes, Host::of),
+            is_gossip: head.closed_loop == Some(false),
+            ..Pairing::new([setup(&self.built.base, base), setup(&self.built.head, head)], &self.built.copy)
+        })
+    }
+}
+
+fn list_protocols(program: &Path, side: &str) -> Result<Vec<ListedProtocol>, PairError> {
+    #[derive(Deserialize)]
+    struct Listing {
+        protocols: Vec<ListedProtocol>,
+    }
+    let no_list = |reason: String| PairError::NoBlock { arm: side.into(), reason };
+    let output = output_of(Command::new(program).args(["list", "--format", "json"]), QUICK)
+        .map_err(|source| PairError::NotStarted { program: program.into(), source })?;
+    if output.status.code().is_none() {
+        let reason = format!("it crashed at startup ({}): build it again; {}", output.status, output.stderr);
+        return Err(PairError::NotStarted { program: program.into(), source: std::io::Error::other(reason) });
+    }
+    if !output.status.success() {
+        return Err(no_list(output.reason()));
+    }
+    let listing: Listing =
+        serde_json::from_slice(&output.stdout).map_err(|error| no_list(error.to_string()))?;
+    Ok(listing.protocols)
+}

@@ -1,0 +1,53 @@
+//! Times the benchmarks of a proof.
+
+use consensus_bench_data::metric::CPU_NS_PER_COMMIT;
+use consensus_bench_judge::benchmark::{Benchmark, commit};
+use consensus_bench_judge::{CompareOptions, Pairing, RuleOverrides};
+
+use super::verdict::Proof;
+use crate::gate::error::GateError;
+use crate::gate::listings::Listings;
+use crate::gate::paired::judging::report_of_timings;
+use crate::gate::sides::BuiltPrograms;
+use crate::gate::tiers::Gate;
+use crate::policy::row;
+use crate::report::{Finding, FindingVerdict, Tier, TierReport};
+
+/// The smallest gain of CPU time per commit that counts. Moved code alone causes smaller ones.
+const SMALLEST_GAIN: f64 = 0.01;
+
+impl Gate<'_> {
+    /// Compares the timings like the gate. If that shows no change at all, the CPU time of `commit` is measured again for
+    /// a gain below its tolerance, because every command has that gain.
+    pub(super) fn measure_speed(
+        &mut self,
+        proof: &Proof,
+        built: &BuiltPrograms,
+        progress: &impl Fn(&str),
+    ) -> Result<TierReport, GateError> {
+        let mut found = self.compare_timings(built, progress)?;
+        let is_change =
+            |one: &Finding| matches!(one.verdict, FindingVerdict::Improved | FindingVerdict::Regressed);
+        let is_cpu =
+            |one: &Finding| one.row == row(&proof.protocol) && one.metric == CPU_NS_PER_COMMIT.name();
+        let has_changed =
+            proof.counts.iter().flat_map(|counts| &counts.findings).chain(found.iter()).any(is_change);
+        if let Some(cpu) = found.timings.findings.iter_mut().find(|one| is_cpu(one) && !has_changed) {
+            let overrides = RuleOverrides { tolerance: Some(SMALLEST_GAIN), significance: None };
+            let options = CompareOptions { overrides, ..self.options_of(Tier::Paired) };
+            let choose = |pairing: Pairing| pairing.with_listed(&[Benchmark::of(commit())]);
+            let closer = self.compare_reached(&Listings::of(built)?, choose, &options, progress)?;
+            if let Some(gain) =
+                closer.iter().find(|one| is_cpu(one) && one.verdict == FindingVerdict::Improved)
+            {
+                cpu.clone_from(gain);
+                found.controls.extend(closer.controls.iter().cloned());
+            }
+            found
+                .timings
+                .findings
+                .extend(closer.iter().filter(|one| one.verdict == FindingVerdict::Unsafe).cloned());
+        }
+        Ok(report_of_timings(&found, &self.options.policy))
+    }
+}
