@@ -73,7 +73,7 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Subcommands {
-    /// Lists protocols, scenarios and benchmarks, or the settings of a protocol
+    /// Lists protocols and benchmarks, or the settings of a protocol
     #[command(
         after_help = "Examples: cargo consensus-bench list raft-rs, cargo consensus-bench list --format json"
     )]

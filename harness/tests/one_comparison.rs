@@ -15,6 +15,7 @@ use consensus_bench::suite::Suite;
 use consensus_bench::{bench, cli};
 use consensus_bench_judge::benchmark::LOOPS;
 use consensus_bench_load::reference::Reference;
+use protocol_core::{ClusterSpec, Descriptor, LaunchError, Protocol, Replicas};
 use serde_json::Value;
 
 /// The variable that makes this program a side, and the variable of a side's child processes.
@@ -49,6 +50,19 @@ dev-dependencies.protocol-conformance.path = "conformance"
 #[global_allocator]
 static ALLOCATOR: consensus_bench::resources::CountingAllocator =
     consensus_bench::resources::CountingAllocator;
+
+/// The reference protocol without its claim to tolerate faults, which a proof's schedules would refute.
+struct Known;
+
+impl Protocol for Known {
+    fn descriptor(&self) -> Descriptor {
+        Descriptor { tolerates: |_, _| 0, ..Reference.descriptor() }
+    }
+
+    fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
+        Reference.replicas(spec)
+    }
+}
 
 /// The tolerance and the verdict of each timing and each changed count, by row and metric.
 type Verdicts = BTreeMap<String, (f64, String)>;
@@ -204,6 +218,15 @@ fn every_name_can_be_typed(at: &Workspace) {
     {
         at.says(&format!("{command} smal_writes"), code, "did you mean `small_writes`?");
     }
+    at.says(
+        "compare target/base target/head --scenario attack/known,small_writes",
+        3,
+        "not judged: attack/known",
+    );
+    let [printed, _] = at.call("head", "run --quiet --scenario idle", 0);
+    let run = printed.rsplit('/').nth(1).unwrap();
+    at.says(&format!("compare after target/home/{run}"), 0, "No change was found");
+    at.says("compare before after --scenario small_writes", 0, "the settings of its row idle/known");
     at.says("run --scenario idle --replicas 7", 2, "only `--seed` and `--set` apply");
 }
 
@@ -230,7 +253,7 @@ fn main() -> ExitCode {
         suite
             .register(
                 "known",
-                Arc::new(Reference),
+                Arc::new(Known),
                 ["flushes", "kept_bytes"].map(String::from).into_iter().zip(values).collect(),
             )
             .unwrap();

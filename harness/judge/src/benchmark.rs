@@ -114,6 +114,11 @@ pub fn split_row(row: &str) -> (&str, Option<&str>) {
     (parts.next().unwrap_or_default(), parts.next())
 }
 
+/// Returns a protocol's name without its mode of reads, such as `raft-rs` for `raft-rs:quorum`.
+pub fn without_read_mode(protocol: &str) -> &str {
+    protocol.split_once(':').map_or(protocol, |(name, _)| name)
+}
+
 /// Work whose costs a comparison judges.
 #[derive(Clone, Debug)]
 pub enum Benchmark {

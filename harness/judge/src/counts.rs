@@ -25,6 +25,10 @@ pub(crate) fn judge(
 ) {
     let sides = pairing.counted_sides();
     found.counts.include(judge_workload_counts(&pairing.name, sides, surveyed, options.policy));
+    if pairing.has_two_protocols() {
+        // Two protocols need not have the same counts.
+        found.counts.findings.retain(|one| one.verdict != FindingVerdict::Missing || one.metric.is_empty());
+    }
     // The failure of a scenario is reported with its row.
     for one in surveyed.iter().filter(|one| matches!(one.workload, Workload::Path(_))) {
         let row = SeededRow::of_workload(Tier::Exact, &pairing.name, sides, one, options.policy);

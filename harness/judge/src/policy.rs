@@ -34,7 +34,7 @@ use toml::de::DeTable;
 
 pub use self::scenarios::{ScenariosPolicy, with_all_paths};
 pub use crate::benchmark::PATHS_NAME;
-use crate::benchmark::split_row;
+use crate::benchmark::{split_row, without_read_mode};
 use crate::report::{Tier, VerdictEffect};
 
 /// The policy that ships with the harness, for workspaces without one of their own.
@@ -519,7 +519,9 @@ impl PolicyRule {
         let is_wanted =
             matches_pattern(wanted, scenario) || wanted == PATHS_NAME && CodePath::named(scenario).is_some();
         let mut protocols = [self.protocol.as_str()].into_iter().chain(of_protocol);
-        is_wanted && protocols.all(|pattern| matches_pattern(pattern, protocol.unwrap_or_default()))
+        let protocol = protocol.unwrap_or_default();
+        let names = [protocol, without_read_mode(protocol)];
+        is_wanted && protocols.all(|pattern| names.iter().any(|name| matches_pattern(pattern, name)))
     }
 }
 

@@ -89,7 +89,7 @@ fn protocols_with<'a>(suite: &'a Suite, plan: &Plan) -> Option<Vec<&'a str>> {
 }
 
 fn print_benchmark(suite: &Suite, plan: &Plan) {
-    say!("{}", labelled(&format!("{}: ", plan.name), &plan.about));
+    say!("{}", labelled(&format!("{}: ", plan.name), description(&plan.about)));
     if let Some(names) = protocols_with(suite, plan) {
         say!(
             "{}",
@@ -103,10 +103,14 @@ fn benchmarks_json(suite: &Suite, plans: &[Plan]) -> serde_json::Value {
     plans.iter().map(describe).collect()
 }
 
+fn description(about: &str) -> &str {
+    if about.trim().is_empty() { "no description" } else { about }
+}
+
 /// Prints names with their descriptions in two columns.
 fn print_names<'a>(lines: impl Iterator<Item = (&'a str, &'a str)> + Clone) {
     let width = lines.clone().map(|(name, _)| name.chars().count()).max().unwrap_or(0);
-    lines.for_each(|(name, about)| say!("{}", labelled(&format!("  {name:width$}  "), about)));
+    lines.for_each(|(name, about)| say!("{}", labelled(&format!("  {name:width$}  "), description(about))));
 }
 
 fn print_protocol(registration: &Registration) {

@@ -20,13 +20,21 @@ use super::step_line;
 /// The file name of the manifest in a folder.
 const MANIFEST_FILE: &str = "protocol.toml";
 
+/// Returns whether a folder is a stored run or baseline, which `compare` takes in the place of a protocol.
+fn has_only_results(folder: &str) -> bool {
+    !Path::new(folder).join(MANIFEST_FILE).exists() && consensus_bench_command::store().locate(folder).is_ok()
+}
+
 /// Replaces each path of a manifest with the name of its protocol. If a manifest is new to this process, the program
 /// re-executes itself and this function does not return.
 pub(super) fn resolve_paths(protocols: Vec<&mut String>) -> Result<(), Failure> {
     let mut named = named_manifests::all();
     let known = named.len();
     for protocol in protocols {
-        if Referent::of(protocol) != Referent::Name && Path::new(protocol).is_dir() {
+        if Referent::of(protocol) != Referent::Name
+            && Path::new(protocol).is_dir()
+            && !has_only_results(protocol)
+        {
             *protocol = Path::new(protocol).join(MANIFEST_FILE).display().to_string();
         }
         let Referent::Manifest { path: typed, variant } = Referent::of(protocol) else { continue };

@@ -7,7 +7,7 @@ use clap::builder::StringValueParser;
 use consensus_bench_data::plan::{Placement, Plan, Work};
 use consensus_bench_data::results::Knob;
 use consensus_bench_history::Retention;
-use consensus_bench_judge::benchmark::split_row;
+use consensus_bench_judge::benchmark::{split_row, without_read_mode};
 use consensus_bench_judge::policy::with_all_paths;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Verbosity;
@@ -215,7 +215,9 @@ impl Run {
         let is_renamed = self.reads.is_some() || job.plan.placement.place.is_some();
         rows.peek().is_none()
             || is_renamed
-            || rows.any(|(_, protocol)| protocol.is_none_or(|name| name == job.name))
+            || rows.any(|(_, protocol)| {
+                protocol.is_none_or(|name| name == job.name || name == without_read_mode(&job.name))
+            })
     }
 
     fn session_options(&self) -> Result<SessionOptions, Failure> {

@@ -135,6 +135,13 @@ fn ignored_tier_runs_if_a_rule_enables_a_metric() {
     assert_eq!(policy.ruling(Tier::Exact, "cost/a", "lan_messages_per_commit").effect, VerdictEffect::Block);
 }
 
+#[test]
+fn rule_for_a_protocol_applies_to_its_modes_of_reads() {
+    let policy = parse("[[rule]]\nprotocol = 'a'\ntolerance = 0.5").unwrap();
+    let applies = |row| policy.ruling(Tier::Exact, row, "total_messages").tolerance == 0.5;
+    assert_eq!(["mine/a", "mine/a:quorum", "mine/ab"].map(applies), [true, true, false]);
+}
+
 proptest! {
     #[test]
     fn wildcard_matching_agrees_with_a_regex(pattern in "[ab*]{0,6}", name in "[ab]{0,8}") {

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::row::{Row, RowOfRun};
+use consensus_bench_judge::benchmark::is_standard;
 use consensus_bench_paired::SideSetup;
 use consensus_bench_paired::counted_side::{Counted, CountedSide};
 use consensus_bench_run::workloads::{PATHS, Workload};
@@ -32,7 +33,7 @@ impl<'a> RecordedSide<'a> {
     }
 
     /// Returns the row whose program and settings represent a protocol in benchmarks that have no row. That is the
-    /// newest one with a program, unless a scenario may have set its share of reads.
+    /// newest fixed work with a program, or else the newest row, unless a scenario may have set its share of reads.
     pub(crate) fn row_for(self, store: &Store, protocol: &str) -> Option<RowOfRun<'a>> {
         let rows = self.recorded.rows().filter(|one| one.row.protocol == protocol);
         rows.max_by_key(|one| {
@@ -40,10 +41,20 @@ impl<'a> RecordedSide<'a> {
             (
                 self.setup_of(store, *one).is_ok(),
                 !has_reads,
+                matches!(one.row.plan.work, Work::FixedWork(_)) && !is_standard(&one.row.plan),
                 one.run.started_unix_s,
-                matches!(one.row.plan.work, Work::FixedWork(_)),
             )
         })
+    }
+
+    /// Returns a benchmark's own row, if another program has measured it than the one that represents the protocol.
+    pub(crate) fn own_row(self, store: &Store, protocol: &str, benchmark: &str) -> Option<RowOfRun<'a>> {
+        let program_of = |row| self.setup_of(store, row).ok().map(|setup| setup.program);
+        let own = self
+            .recorded
+            .rows()
+            .find(|one| one.row.protocol == protocol && one.row.plan.name == benchmark)?;
+        (program_of(own) != self.row_for(store, protocol).and_then(program_of)).then_some(own)
     }
 }
 

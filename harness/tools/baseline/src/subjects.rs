@@ -126,6 +126,9 @@ impl<'a> Subjects<'a> {
         match self.pair_rows(rows) {
             Ok(pairing) if pairing.is_same && !judges_row => {}
             Ok(mut pairing) => {
+                if rows[BASE].row.plan.name != row.plan.name {
+                    self.note_borrowed_settings(rows[BASE].row, &pairing);
+                }
                 if is_ambiguous {
                     pairing.name += &format!("/{}-{}", row.network_name(), plan.storage.name());
                 }
@@ -159,16 +162,42 @@ impl<'a> Subjects<'a> {
             (_, Some(row)) => head.setup_of(store, row),
             (_, None) => return self.lacking.push((&head.recorded.name, protocol)),
         };
-        match (self.pair(of_base, of_head), benchmarks) {
-            (Ok(pairing), Some(benchmarks)) => self.push(Pairing { benchmarks, ..pairing }, None),
+        let mut pairing = match (self.pair(of_base, of_head), benchmarks) {
+            (Ok(pairing), Some(benchmarks)) => Pairing { benchmarks, ..pairing },
             (Ok(pairing), None) => {
                 let mut pairing = pairing.with_listed(&self.listed);
                 let stand_ins: Vec<Benchmark> =
                     base.recorded.rows().filter_map(|one| stand_in(one.row, &pairing)).collect();
                 pairing.benchmarks.extend(stand_ins);
-                self.push(pairing, None);
+                pairing
             }
-            (Err(error), _) => self.add_lost(&protocol, error),
+            (Err(error), _) => return self.add_lost(&protocol, error),
+        };
+        self.note_borrowed_settings(of_base.row, &pairing);
+        let usual_head = SideSetup { program: pairing.debug_program.clone(), ..pairing.sides[HEAD].clone() };
+        for benchmark in std::mem::take(&mut pairing.benchmarks) {
+            let own = self.sides.map(|side| side.own_row(store, &protocol, benchmark.name()));
+            if own.iter().all(Option::is_none) {
+                pairing.benchmarks.push(benchmark);
+                continue;
+            }
+            let of_head = own[HEAD].map_or_else(|| Ok(usual_head.clone()), |row| head.setup_of(store, row));
+            match self.pair(own[BASE].unwrap_or(of_base), of_head) {
+                Ok(apart) => self.push(Pairing { benchmarks: vec![benchmark], ..apart }, None),
+                Err(error) => self.add_lost(&format!("{}/{protocol}", benchmark.name()), error),
+            }
+        }
+        self.push(pairing, None);
+    }
+
+    /// Adds a note if the base of a pairing has taken settings from a row that the head does not share.
+    fn note_borrowed_settings(&mut self, row: &Row, pairing: &Pairing) {
+        let note = format!(
+            "The base runs with the settings of its row {}/{}, which differ from the head's.",
+            row.plan.name, row.protocol
+        );
+        if row.settings != pairing.sides[HEAD].settings && !self.notes.contains(&note) {
+            self.notes.push(note);
         }
     }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use consensus_bench_compare::answer::Answer;
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::scenario::{ScenarioError, USUAL_SEED};
-use consensus_bench_judge::benchmark::{Benchmark, COMMIT, commit_on, split_row};
+use consensus_bench_judge::benchmark::{Benchmark, COMMIT, PATHS_NAME, commit_on, split_row};
 use consensus_bench_judge::{CompareOptions, Findings, Pairing, describe_unsupported, row_finding};
 use consensus_bench_paired::{COPY, Readings, is_change, record_rounds, replay};
 use consensus_bench_run::place::is_server;
@@ -64,6 +64,24 @@ impl Choice {
         })
     }
 
+    /// Returns the named benchmarks that have no finding, each with the reason.
+    fn not_judged(&self, findings: &Findings) -> Vec<(String, String)> {
+        let with_reason = |name: &String| {
+            let benchmark = split_row(name).0;
+            let is_named = |row: &String| row == name || split_row(row).0 == name;
+            if benchmark == PATHS_NAME || findings.iter().chain(&findings.busy).any(|one| is_named(&one.row))
+            {
+                return None;
+            }
+            let reason = match findings.unsupported.iter().any(is_named) {
+                true => "the protocol has no such benchmark",
+                false => "the policy ignores it, or its protocol is not selected",
+            };
+            Some((name.clone(), reason.into()))
+        };
+        self.names.iter().filter_map(with_reason).collect()
+    }
+
     fn options<'a>(&self, policy: &'a Policy) -> CompareOptions<'a> {
         CompareOptions { budget: self.budget.unwrap_or(time_of(policy)), ..CompareOptions::new(policy) }
     }
@@ -87,6 +105,7 @@ pub(crate) fn compare_programs(
     findings.timings.seconds = started.elapsed().as_secs_f64();
     Ok(Answer {
         sides: [&programs.base, &programs.head].map(|path| path.display().to_string()),
+        not_judged: choice.not_judged(&findings),
         findings,
         ..Answer::default()
     })
@@ -106,7 +125,10 @@ pub(crate) fn compare_protocols(
     require_commits(&findings, &pairings)?;
     findings.timings.seconds = started.elapsed().as_secs_f64();
     let sides = protocols.map(|one| format!("{} ({})", one.name, one.protocol.descriptor().implementation));
-    Ok(Answer { sides, findings, ..Answer::default() })
+    // The rows bear the head's name, whichever of the two protocols was typed.
+    let names = choice.names.iter().map(|name| split_row(name).0.into()).collect();
+    let not_judged = Choice { names, ..Choice::default() }.not_judged(&findings);
+    Ok(Answer { sides, findings, not_judged, ..Answer::default() })
 }
 
 /// Returns an answer as a report. Programs that read it expect all findings in the one tier `paired`.

@@ -82,7 +82,13 @@ fn measurements_table(proof: &Proof) -> String {
         let [before, after] = values;
         let interval =
             format!("{} to {}", format_signed_percent(shift.lower), format_signed_percent(shift.upper));
-        Some([measured_name(finding), before, after, format_signed_percent(shift.relative), interval])
+        Some([
+            measured_name(finding).replace('`', ""),
+            before,
+            after,
+            format_signed_percent(shift.relative),
+            interval,
+        ])
     });
     table(Table::new(&["measured", "before", "after", "change", "95 % interval"]).with_rows(rows))
 }

@@ -136,9 +136,9 @@ impl Gate<'_> {
         let policy = &self.options.policy;
         let mut plans = counted_plans(policy).map_err(GateError::from)?;
         // Only a scenario compares its counts with the protocol's minimum.
-        let only_for_floors = plans.is_empty();
-        if only_for_floors {
-            plans = policy.plans_named(&[COST_SCENARIO.into()]).map_err(GateError::from)?;
+        let is_cost_listed = plans.iter().any(|plan| plan.name == COST_SCENARIO);
+        if !is_cost_listed {
+            plans.extend(policy.plans_named(&[COST_SCENARIO.into()]).map_err(GateError::from)?);
         }
         let (plans, _) = runnable_plans(self.suite, plans);
         let Some(built) = self.build_programs(progress)? else { return Ok(empty_report(Tier::Exact)) };
@@ -166,9 +166,13 @@ impl Gate<'_> {
         let workloads = policy.workloads().map_err(GateError::from)?;
         let of_workloads = self.workloads_against_base(self.suite, &programs, &workloads, progress)?;
         let has_completed = head.iter().all(|row| row.outcome == Outcome::Completed);
-        let mut report = match only_for_floors && of_workloads.is_some() && has_completed {
+        let mut rows = [base, head];
+        if !is_cost_listed && of_workloads.is_some() && has_completed {
+            rows.iter_mut().for_each(|side| side.retain(|row| row.plan.name != COST_SCENARIO));
+        }
+        let mut report = match rows.iter().all(Vec::is_empty) {
             true => empty_report(Tier::Exact),
-            false => self.rows_against_base(&programs, [base, head])?,
+            false => self.rows_against_base(&programs, rows)?,
         };
         report
             .findings

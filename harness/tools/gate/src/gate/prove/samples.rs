@@ -39,6 +39,7 @@ fn measured(metric: &str, unit: &str, (base, relative): (f64, f64), verdict: Fin
         verdict,
         base: Some(base),
         head: Some(base * (1.0 + relative)),
+        tolerance: 0.03,
         shift: Some(Shift {
             relative,
             lower: relative - 0.006,

@@ -151,10 +151,14 @@ impl Proof {
         self.gain().is_some()
     }
 
-    /// Returns a cost whose estimate is worse by more than its tolerance, but that has no verdict.
+    /// Returns a cost whose estimate is worse by more than its tolerance, but that has no verdict, or a benchmark
+    /// that could not be timed at all.
     pub(in crate::gate) fn possible_loss(&self) -> Option<&Finding> {
         let mut all = [&self.speed, &self.counts].into_iter().flatten().flat_map(|tier| &tier.findings);
-        all.find(|one| one.verdict == FindingVerdict::Inconclusive && one.worsening() > Some(one.tolerance))
+        let mut timings = self.speed.iter().flat_map(|tier| &tier.findings);
+        let is_open = |one: &Finding| one.verdict == FindingVerdict::Inconclusive;
+        all.find(|one| is_open(one) && one.worsening() > Some(one.tolerance))
+            .or_else(|| timings.find(|one| is_open(one) && one.metric.is_empty()))
     }
 
     /// Returns whether all schedules and tests were run without a violation.
@@ -210,6 +214,19 @@ mod tests {
         assert_eq!(verdict(FindingVerdict::Passed, 0.0), ProofVerdict::Proven);
         assert_eq!(verdict(FindingVerdict::Inconclusive, 0.1), ProofVerdict::Undecided);
         assert_eq!(verdict(FindingVerdict::Regressed, 0.1), ProofVerdict::Worse);
+    }
+
+    #[test]
+    fn benchmark_that_could_not_be_timed_prevents_a_proof() {
+        let mut proof = samples::proven();
+        let blank = Finding::about("long_life/raft-rs", proof.cpu_time().unwrap().effect);
+        proof
+            .speed
+            .as_mut()
+            .unwrap()
+            .findings
+            .push(Finding { verdict: FindingVerdict::Inconclusive, ..blank });
+        assert_eq!(proof.judged().verdict, ProofVerdict::Undecided);
     }
 
     #[test]
