@@ -75,7 +75,10 @@ fn a_baseline_finds_a_new_pause_and_says_where_it_is() {
     let compared = place.run(&format!("{life} --set pause_ms=300 --baseline before --fail-on-regression"));
     let said = text(&compared.stdout);
     assert_eq!(compared.status.code(), Some(3), "{said}{}", text(&compared.stderr));
-    assert!(said.contains("memory] longest pause ") && said.contains("after 100k commands"), "{said}");
+    assert!(
+        said.contains("worse: life/reference longest pause ") && said.contains("after 100k commands"),
+        "{said}"
+    );
     let page = said.lines().find_map(|line| line.strip_prefix("comparison: ")).unwrap();
     let page = std::fs::read_to_string(place.path().join(page)).unwrap();
     let (head, _) = page.split_once("</title>").unwrap();
