@@ -238,7 +238,7 @@ fn criterion_targets_follow_the_rules_of_baselines(at: &Workspace) {
         assert!(missing.contains("no baseline `missing`") && missing.lines().count() == 1, "{missing}");
         at.says(&format!("{bench} --baseline before"), code, "base = before, head = this run");
         at.says(&format!("{bench} --save-baseline own"), 0, "1 row saved");
-        at.says(&format!("{bench} --baseline own"), 0, "the same program, nothing was timed");
+        at.says(&format!("{bench} --baseline own"), 0, "No change was found");
         // Criterion's samples remain, as earlier releases have left them.
         at.call("head", "baseline rm own", 0);
         at.says(&format!("{bench} --baseline-lenient own"), 0, "only Criterion has a baseline `own`");

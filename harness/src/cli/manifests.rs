@@ -12,6 +12,7 @@ use consensus_bench_process::named_manifests::{self, NamedManifest, Referent};
 use consensus_bench_run::manifests::{self, read};
 use consensus_bench_run::place::start_again;
 use consensus_bench_run::suite::Suite;
+use consensus_bench_store::RESULTS_FILE;
 use protocol_program::Program;
 
 use super::failure::Failure;
@@ -20,9 +21,9 @@ use super::step_line;
 /// The file name of the manifest in a folder.
 const MANIFEST_FILE: &str = "protocol.toml";
 
-/// Returns whether a folder is a stored run or baseline, which `compare` takes in the place of a protocol.
+/// Returns whether a folder is a stored run, which `compare` takes in the place of a protocol.
 fn has_only_results(folder: &str) -> bool {
-    !Path::new(folder).join(MANIFEST_FILE).exists() && consensus_bench_command::store().locate(folder).is_ok()
+    !Path::new(folder).join(MANIFEST_FILE).exists() && Path::new(folder).join(RESULTS_FILE).is_file()
 }
 
 /// Replaces each path of a manifest with the name of its protocol. If a manifest is new to this process, the program

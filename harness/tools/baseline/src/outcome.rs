@@ -117,7 +117,7 @@ impl Outcome {
                     lost_program: false,
                 });
             }
-            Some(name) if rows.is_empty() => {
+            Some(name) if rows.is_empty() && found.counts.findings.is_empty() => {
                 self.judged.comparison.rows.retain(|row| row.name != name);
                 self.answer.notes.push(format!("The policy ignores {name}."));
             }
