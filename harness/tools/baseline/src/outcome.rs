@@ -121,6 +121,12 @@ impl Outcome {
                 self.judged.comparison.rows.retain(|row| row.name != name);
                 self.answer.notes.push(format!("The policy ignores {name}."));
             }
+            // The programs are the same and the policy ignores the timings, so the stored counts alone decide.
+            Some(name) if rows.is_empty() => {
+                for row in self.judged.comparison.rows.iter_mut().filter(|row| row.name == name) {
+                    row.metrics.retain(|metric| metric.class == Class::Exact);
+                }
+            }
             Some(name) if !found.counts.findings.is_empty() => self.set_verdicts_of_counts(name, &found),
             _ => {}
         }
