@@ -8,7 +8,7 @@ use crate::benchmark::split_row;
 use crate::policy::Policy;
 use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect, empty_report};
 
-/// What a comparison has found.
+/// The findings of a comparison.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Findings {
     /// The findings on counts, including those that have passed.

@@ -1,4 +1,4 @@
-//! What a comparison with stored results is asked to judge.
+//! The selection and the options of a comparison with stored results.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -27,7 +27,7 @@ use super::tiers::{Gate, mark_not_run_if_empty};
 use crate::policy::{PairedPolicy, Policy, sampling_plan, time_of};
 use crate::report::{FindingVerdict, GateReport, SideDescription, Tier};
 
-/// What the user has chosen of a comparison.
+/// The benchmarks, the cluster and the budget that the user has chosen for a comparison.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Choice {
     /// The benchmarks, each with or without a protocol. None means those of the policy.
