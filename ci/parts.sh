@@ -39,6 +39,8 @@ sum_up() {
     for part in $failed; do
         echo "=== the end of $part, which failed"
         grep -vE '^ *(Compiling|Checking|Downloaded) ' "$logs/$part.log" | tail -n 60 || true
+        # Later test programs push a failed test's message out of those lines.
+        grep -A 12 -E '^---- .* stdout ----$' "$logs/$part.log" | cut -c 1-500 | head -n 100 || true
     done
     echo "=== timings"
     cat "$logs/timings"
