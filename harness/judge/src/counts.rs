@@ -13,7 +13,7 @@ use consensus_bench_run::workloads::{PLAIN_SEED, Workload};
 use crate::benchmark::Benchmark;
 use crate::findings::{Findings, row_finding};
 use crate::pairing::{CompareOptions, Pairing};
-use crate::report::{Finding, FindingVerdict, Tier, VerdictEffect, as_known};
+use crate::report::{Finding, FindingVerdict, Tier, VerdictEffect, add_part, as_known};
 use crate::seeds::{SeededRow, judge_workload_counts};
 
 /// Adds the findings on a pairing's counts.
@@ -24,7 +24,7 @@ pub(crate) fn judge(
     found: &mut Findings,
 ) {
     let sides = pairing.counted_sides();
-    found.counts.include(judge_workload_counts(&pairing.name, sides, surveyed, options.policy));
+    add_part(&mut found.counts, judge_workload_counts(&pairing.name, sides, surveyed, options.policy));
     if pairing.has_two_protocols() {
         // Two protocols need not have the same counts.
         found.counts.findings.retain(|one| one.verdict != FindingVerdict::Missing || one.metric.is_empty());
@@ -82,10 +82,13 @@ fn judge_scenario(
     let rules = row.rules(
         base.counts.keys().filter(is_kept).map(|name| (name.as_str(), Key::parse(name).quantity().better)),
     );
-    found.counts.include(match base.counts == head.counts {
-        true => row.equal(&base.counts, &rules),
-        false => row.simulate([&base.counts, &head.counts], rules),
-    });
+    add_part(
+        &mut found.counts,
+        match base.counts == head.counts {
+            true => row.equal(&base.counts, &rules),
+            false => row.simulate([&base.counts, &head.counts], rules),
+        },
+    );
     Ok(())
 }
 

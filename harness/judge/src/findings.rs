@@ -6,7 +6,7 @@ use consensus_bench_paired::{ComparisonError, SideFailure};
 
 use crate::benchmark::split_row;
 use crate::policy::Policy;
-use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect, empty_report};
+use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect, add_part, empty_report};
 
 /// The findings of a comparison.
 #[derive(Clone, Debug, PartialEq)]
@@ -52,8 +52,8 @@ impl Findings {
 
     /// Adds the findings on other rows.
     pub fn include(&mut self, other: Findings) {
-        self.counts.include(other.counts);
-        self.timings.include(other.timings);
+        add_part(&mut self.counts, other.counts);
+        add_part(&mut self.timings, other.timings);
         self.controls.extend(other.controls);
         self.busy.extend(other.busy);
         self.causes.extend(other.causes);

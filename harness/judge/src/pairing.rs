@@ -15,8 +15,8 @@ use consensus_bench_run::workloads::Workload;
 use protocol_core::{Order, locked};
 
 use crate::benchmark::{Benchmark, COMMIT};
-use crate::policy::{Policy, sampling_plan, time_of};
-use crate::report::{Tier, VerdictEffect};
+use crate::policy::{Policy, sampling_plan, time_of, tolerates_known};
+use crate::report::Tier;
 
 /// One protocol in the programs of base and head, with the benchmarks on which they are compared.
 #[derive(Clone)]
@@ -169,7 +169,7 @@ impl<'a> CompareOptions<'a> {
             overrides: RuleOverrides::default(),
             budget: time_of(policy),
             until: None,
-            tolerates_known: policy.known.effect != VerdictEffect::Block,
+            tolerates_known: tolerates_known(policy),
             injected_slowdown: 0.0,
             seed: USUAL_SEED,
             surveys: None,

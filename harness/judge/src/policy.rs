@@ -1,5 +1,7 @@
 //! The policy that says which findings block a change. It is a committed TOML file, which is parsed and validated
 //! before anything runs.
+//!
+//! [`Policy`] is released with all its public members, so queries that only the harness needs are functions.
 
 mod counts;
 mod legacy;
@@ -9,12 +11,15 @@ mod scenarios;
 mod target_names;
 mod workspace;
 
+pub use counts::{count_rule, instructions_rule, record_rule};
 pub use legacy::with_former_scenarios;
-pub use names::metric_names;
-pub use paired::with_tolerance_of_row;
-pub use paired::{row, sampling_plan, time_of};
-pub use workspace::workspace_policy;
-pub use workspace::{POLICY_PATH, project_folder};
+pub use names::{metric_names, notes_on_rules, rules_for_other_timings};
+pub use paired::{row, sampling_plan, time_of, with_tolerance_of_row};
+pub use scenarios::{
+    all_benchmarks, benchmarks_named, files_of_scenarios, ignored_placement_notes, listed_benchmarks,
+    listed_workloads, plans_beside, plans_named, scenario_files, with_all_paths,
+};
+pub use workspace::{POLICY_PATH, project_folder, workspace_policy};
 
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -32,7 +37,7 @@ use thiserror::Error;
 use toml::Spanned;
 use toml::de::DeTable;
 
-pub use self::scenarios::{ScenariosPolicy, with_all_paths};
+use self::scenarios::ScenariosPolicy;
 pub use crate::benchmark::PATHS_NAME;
 use crate::benchmark::{split_row, without_read_mode};
 use crate::report::{Tier, VerdictEffect};
@@ -54,15 +59,12 @@ pub struct Policy {
     pub build: BuildPolicy,
     /// The project's own scenarios.
     #[serde(default)]
-    #[doc(hidden)]
-    pub scenarios: ScenariosPolicy,
+    scenarios: ScenariosPolicy,
     /// The time budget.
-    #[doc(hidden)]
-    pub budget: BudgetPolicy,
+    budget: BudgetPolicy,
     /// The violations that the base has too.
     #[serde(default)]
-    #[doc(hidden)]
-    pub known: KnownPolicy,
+    known: KnownPolicy,
     /// Tier 0.
     pub safety: SafetyPolicy,
     /// Tier 1, counts.
@@ -84,8 +86,7 @@ pub struct Policy {
     own_tolerances: Vec<Tier>,
     /// The shard of the seeds that the command line selects.
     #[serde(skip)]
-    #[doc(hidden)]
-    pub shard: Option<Shard>,
+    shard: Option<Shard>,
     /// The base's policy, if the change edits it. What blocks under that one blocks under this one too.
     #[serde(skip)]
     of_base: Option<Box<Policy>>,
@@ -113,19 +114,17 @@ pub struct BuildPolicy {
 /// The time budget of a gate.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct BudgetPolicy {
+struct BudgetPolicy {
     /// The minutes available to the tiers that measure, excluding builds.
-    #[doc(hidden)]
-    pub minutes: f64,
+    minutes: f64,
 }
 
 /// The violations that the base has too.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct KnownPolicy {
+struct KnownPolicy {
     /// Their effect.
-    #[doc(hidden)]
-    pub effect: VerdictEffect,
+    effect: VerdictEffect,
 }
 
 /// Tier 0: safety.
@@ -327,35 +326,6 @@ impl Policy {
         Ok(policy)
     }
 
-    /// Returns the policy for a proof with `schedules` schedules. It has the same benchmarks and tolerances, but every
-    /// loss and every violation blocks, and there is no time limit.
-    #[doc(hidden)]
-    pub fn for_proof(&self, schedules: u64) -> Policy {
-        let mut policy = Policy {
-            safety: SafetyPolicy { effect: VerdictEffect::Block, schedules },
-            budget: BudgetPolicy { minutes: UNLIMITED_MINUTES },
-            known: KnownPolicy { effect: VerdictEffect::Block },
-            ..self.clone()
-        };
-        policy.exact.effect = VerdictEffect::Block;
-        policy.paired.effect = VerdictEffect::Block;
-        for rule in policy.rules.iter_mut().filter(|rule| rule.effect == Some(VerdictEffect::Warn)) {
-            rule.effect = Some(VerdictEffect::Block);
-        }
-        policy
-    }
-
-    /// Returns the policy under which everything blocks that blocks under this one or the base's.
-    #[doc(hidden)]
-    pub fn and_that_of(&self, base: &Policy) -> Policy {
-        let mut both = Policy { of_base: Some(Box::new(base.clone())), ..self.clone() };
-        if base.safety.effect == VerdictEffect::Block {
-            both.safety.effect = VerdictEffect::Block;
-        }
-        both.paired.tolerance = self.paired.tolerance.min(base.paired.tolerance);
-        both
-    }
-
     fn check(&self, path: &Path) -> Result<(), PolicyError> {
         let within = |key: &str, value: f64, allowed: RangeInclusive<f64>, text: &'static str| {
             if allowed.contains(&value) {
@@ -419,24 +389,6 @@ impl Policy {
         ruling
     }
 
-    /// Returns whether a rule sets a threshold for some metric of a row.
-    #[doc(hidden)]
-    pub fn has_target(&self, row: &str) -> bool {
-        let is_target = |rule: &&PolicyRule| rule.at_most.is_some() || rule.at_least.is_some();
-        self.rules.iter().filter(is_target).any(|rule| rule.matches_row(row))
-            || self
-                .of_base
-                .as_ref()
-                .is_some_and(|base| base.has_target(row) && base.may_block(Tier::Targets, row))
-    }
-
-    /// Returns whether any metric of a row can block a change.
-    #[doc(hidden)]
-    pub fn may_block(&self, tier: Tier, row: &str) -> bool {
-        let named = self.rules.iter().map(|rule| rule.metric.as_str());
-        named.chain([""]).any(|metric| self.ruling(tier, row, metric).effect == VerdictEffect::Block)
-    }
-
     /// Returns whether a tier runs, which its section or any of its rules can require. For the safety tier only the
     /// section counts, because violations are not metrics.
     pub fn runs(&self, tier: Tier) -> bool {
@@ -463,6 +415,64 @@ impl Policy {
             Tier::Targets => self.targets.effect,
         }
     }
+}
+
+/// Returns the policy for a proof with `schedules` schedules. It has the same benchmarks and tolerances, but every
+/// loss and every violation blocks, and there is no time limit.
+pub fn policy_for_proof(policy: &Policy, schedules: u64) -> Policy {
+    let mut strict = Policy {
+        safety: SafetyPolicy { effect: VerdictEffect::Block, schedules },
+        budget: BudgetPolicy { minutes: UNLIMITED_MINUTES },
+        known: KnownPolicy { effect: VerdictEffect::Block },
+        ..policy.clone()
+    };
+    strict.exact.effect = VerdictEffect::Block;
+    strict.paired.effect = VerdictEffect::Block;
+    for rule in strict.rules.iter_mut().filter(|rule| rule.effect == Some(VerdictEffect::Warn)) {
+        rule.effect = Some(VerdictEffect::Block);
+    }
+    strict
+}
+
+/// Returns the policy under which everything blocks that blocks under either of these.
+pub fn stricter_of(policy: &Policy, base: &Policy) -> Policy {
+    let mut both = Policy { of_base: Some(Box::new(base.clone())), ..policy.clone() };
+    if base.safety.effect == VerdictEffect::Block {
+        both.safety.effect = VerdictEffect::Block;
+    }
+    both.paired.tolerance = policy.paired.tolerance.min(base.paired.tolerance);
+    both
+}
+
+/// Returns whether a rule sets a threshold for some metric of a row.
+pub fn has_target(policy: &Policy, row: &str) -> bool {
+    let is_target = |rule: &&PolicyRule| rule.at_most.is_some() || rule.at_least.is_some();
+    policy.rules.iter().filter(is_target).any(|rule| rule.matches_row(row))
+        || policy
+            .of_base
+            .as_ref()
+            .is_some_and(|base| has_target(base, row) && row_may_block(base, Tier::Targets, row))
+}
+
+/// Returns whether any metric of a row can block a change.
+pub fn row_may_block(policy: &Policy, tier: Tier, row: &str) -> bool {
+    let named = policy.rules.iter().map(|rule| rule.metric.as_str());
+    named.chain([""]).any(|metric| policy.ruling(tier, row, metric).effect == VerdictEffect::Block)
+}
+
+/// Returns whether a violation that the base has too is only a warning.
+pub fn tolerates_known(policy: &Policy) -> bool {
+    policy.known.effect != VerdictEffect::Block
+}
+
+/// Returns the policy for one shard of the seeds.
+pub fn with_shard(policy: Policy, shard: Option<Shard>) -> Policy {
+    Policy { shard, ..policy }
+}
+
+/// Returns the shard of the seeds, or `None` if all seeds run.
+pub fn shard_of(policy: &Policy) -> Option<Shard> {
+    policy.shard
 }
 
 impl Ruling {

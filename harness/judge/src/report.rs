@@ -142,39 +142,34 @@ pub fn empty_report(tier: Tier) -> TierReport {
     }
 }
 
-impl TierReport {
-    /// Returns the report without the findings that have passed. Of counts, those are too many to list.
-    #[doc(hidden)]
-    pub fn without_passed(mut self) -> TierReport {
-        self.findings.retain(|finding| finding.verdict != FindingVerdict::Passed);
-        self
-    }
+/// Returns the report without the findings that have passed. Of counts, those are too many to list.
+pub fn without_passed(mut report: TierReport) -> TierReport {
+    report.findings.retain(|finding| finding.verdict != FindingVerdict::Passed);
+    report
+}
 
-    /// Adds the judged metrics, the findings and the new notes of a part of the tier.
-    #[doc(hidden)]
-    pub fn include(&mut self, part: TierReport) {
-        self.judged += part.judged;
-        self.findings.extend(part.findings);
-        for note in part.notes {
-            if !self.notes.contains(&note) {
-                self.notes.push(note);
-            }
+/// Adds the judged metrics, the findings and the new notes of a part of the tier.
+pub fn add_part(report: &mut TierReport, part: TierReport) {
+    report.judged += part.judged;
+    report.findings.extend(part.findings);
+    for note in part.notes {
+        if !report.notes.contains(&note) {
+            report.notes.push(note);
         }
     }
+}
 
-    /// Returns the report for a tier that must give a verdict. If the tier judged nothing, it fails instead of passing.
-    #[doc(hidden)]
-    pub fn relied_on(self) -> TierReport {
-        if self.judged > 0 || GateVerdict::of(std::slice::from_ref(&self)) != GateVerdict::Pass {
-            return self;
-        }
-        let reason = match &self.status {
-            TierStatus::NotRun { reason, .. } => reason,
-            _ => "there was nothing to compare with",
-        };
-        let reason = format!("it judged nothing: {reason}");
-        TierReport { status: TierStatus::Failed { reason, of_baseline: true }, ..self }
+/// Returns the report for a tier that must give a verdict. If the tier judged nothing, it fails instead of passing.
+pub fn with_verdict_required(report: TierReport) -> TierReport {
+    if report.judged > 0 || GateVerdict::of(std::slice::from_ref(&report)) != GateVerdict::Pass {
+        return report;
     }
+    let reason = match &report.status {
+        TierStatus::NotRun { reason, .. } => reason,
+        _ => "there was nothing to compare with",
+    };
+    let reason = format!("it judged nothing: {reason}");
+    TierReport { status: TierStatus::Failed { reason, of_baseline: true }, ..report }
 }
 
 impl GateReport {
@@ -191,7 +186,7 @@ impl GateReport {
     /// Returns the report with every tier that judged nothing marked as failed. This is for tiers that were requested
     /// by name.
     pub fn relied_on(self) -> GateReport {
-        let tiers: Vec<TierReport> = self.tiers.into_iter().map(TierReport::relied_on).collect();
+        let tiers: Vec<TierReport> = self.tiers.into_iter().map(with_verdict_required).collect();
         GateReport { verdict: GateVerdict::of(&tiers), tiers, ..self }
     }
 }
@@ -267,14 +262,13 @@ impl Finding {
             reason: None,
         }
     }
+}
 
-    /// Returns the relative change, which is positive if the value got worse.
-    #[doc(hidden)]
-    pub fn worsening(&self) -> Option<f64> {
-        let counted = self.base.zip(self.head).map(|(base, head)| head / base - 1.0);
-        let change = self.shift.map(|shift| shift.relative).or(counted)?;
-        Some(if self.better == Better::Higher { -change } else { change })
-    }
+/// Returns the relative change, which is positive if the value got worse.
+pub fn worsening_of(finding: &Finding) -> Option<f64> {
+    let counted = finding.base.zip(finding.head).map(|(base, head)| head / base - 1.0);
+    let change = finding.shift.map(|shift| shift.relative).or(counted)?;
+    Some(if finding.better == Better::Higher { -change } else { change })
 }
 
 /// Returns the logarithm of the factor by which a value got worse or better, or 0 if it has no direction. A change from
@@ -460,16 +454,18 @@ mod tests {
             (judged(0, not_run()), GateVerdict::BaselineMissing),
         ] {
             let before = report.clone();
-            let after = report.relied_on();
+            let after = with_verdict_required(report);
             assert_eq!(GateVerdict::of(std::slice::from_ref(&after)), expected, "{before:?}");
-            // `relied_on` is idempotent.
-            assert_eq!(after.clone().relied_on(), after);
+            // The function is idempotent.
+            assert_eq!(with_verdict_required(after.clone()), after);
         }
-        let TierStatus::Failed { reason, .. } = judged(0, not_run()).relied_on().status else { panic!() };
+        let TierStatus::Failed { reason, .. } = with_verdict_required(judged(0, not_run())).status else {
+            panic!()
+        };
         assert_eq!(reason, "it judged nothing: no valgrind");
         // A skip that the policy forbids remains a tool failure.
         let forbidden = judged(0, TierStatus::NotRun { reason: "no valgrind".into(), forbidden: true });
-        assert_eq!(forbidden.clone().relied_on(), forbidden);
+        assert_eq!(with_verdict_required(forbidden.clone()), forbidden);
     }
 
     #[test]

@@ -14,8 +14,8 @@ use consensus_bench_paired::{BASE, ComparisonError, HEAD, on_all_cores};
 use consensus_bench_run::workloads::{PLAIN_SEED, WorkloadOutcome};
 
 use crate::findings::unfinished_finding;
-use crate::policy::Policy;
-use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect, empty_report};
+use crate::policy::{Policy, count_rule, tolerates_known};
+use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect, add_part, empty_report};
 
 /// The number of seeds under which the head's failures are counted. The base gets four times as many.
 const FAILURE_SEEDS: u64 = 72;
@@ -55,7 +55,7 @@ pub fn judge_workload_counts(
         Some(if one.is_equal() { row.equal(plain[BASE], &rules) } else { row.simulate(plain, rules) })
     });
     let mut report = empty_report(Tier::Exact);
-    parts.into_iter().flatten().for_each(|part| report.include(part));
+    parts.into_iter().flatten().for_each(|part| add_part(&mut report, part));
     report
 }
 
@@ -126,7 +126,7 @@ impl<'a> SeededRow<'a> {
                 better != Better::Neither && self.effect_of(metric) != VerdictEffect::Ignore
             })
             .map(|(metric, better)| {
-                (metric.into(), self.policy.count_rule(self.tier, &self.name, metric, better))
+                (metric.into(), count_rule(self.policy, self.tier, &self.name, metric, better))
             })
             .collect()
     }
@@ -212,7 +212,7 @@ impl<'a> SeededRow<'a> {
             CountError::Seed { side, seed, outcome } => (side, seed, outcome),
         };
         let is_violation = matches!(outcome, WorkloadOutcome::Unsafe(_));
-        let is_strict = is_violation && self.policy.known.effect == VerdictEffect::Block;
+        let is_strict = is_violation && !tolerates_known(self.policy);
         let excuse = match side {
             BASE => Some(""),
             _ if is_strict => None,

@@ -15,7 +15,7 @@ use consensus_bench_data::results::NO_OP;
 use consensus_bench_gate::gate::Programs;
 use consensus_bench_gate::gate::output::OutputFormat;
 use consensus_bench_judge::benchmark::split_row;
-use consensus_bench_judge::policy::Policy;
+use consensus_bench_judge::policy::{Policy, benchmarks_named};
 use consensus_bench_load::interrupt;
 use consensus_bench_process::exit::{EXIT_INCONCLUSIVE, EXIT_OK, unless_interrupted};
 use consensus_bench_process::output::{note, say};
@@ -267,7 +267,7 @@ impl Compare {
                 .map(String::from)
                 .collect();
             if !names.is_empty() {
-                let benchmarks = Some(policy.benchmarks_named(&names)?);
+                let benchmarks = Some(benchmarks_named(policy, &names)?);
                 wanted.push(Wanted { protocol: protocol.into(), settings: [].into(), benchmarks });
             }
         }

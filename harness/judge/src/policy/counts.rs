@@ -27,38 +27,6 @@ const SLACK: [(&Key, f64); 11] = [
 ];
 
 impl Policy {
-    /// Returns the rule for a count that is compared with the base's.
-    #[doc(hidden)]
-    pub fn count_rule(&self, tier: Tier, row: &str, metric: &str, better: Better) -> CountRule {
-        let slack =
-            SLACK.iter().find(|(key, _)| key.name() == metric && !self.states_tolerance(tier, row, metric));
-        let tolerance = self.ruling(tier, row, metric).tolerance;
-        CountRule { better, tolerance, slack: slack.map_or(0.0, |(_, slack)| *slack) }
-    }
-
-    /// Returns the rule for the instructions of a workload. If the sides behave differently, the instructions follow the
-    /// other counts, and so have their tolerance.
-    #[doc(hidden)]
-    pub fn instructions_rule(&self, row: &str, behave_alike: bool) -> CountRule {
-        let metric = metric::TOTAL_INSTRUCTIONS.name();
-        let rule = self.count_rule(Tier::Instructions, row, metric, Better::Lower);
-        match behave_alike || self.states_tolerance(Tier::Instructions, row, metric) {
-            true => rule,
-            false => CountRule { tolerance: COUNT_TOLERANCE, ..rule },
-        }
-    }
-
-    /// Returns the rule for a count that is compared with a committed one. Only those that depend on the compiler may
-    /// differ by default.
-    #[doc(hidden)]
-    pub fn record_rule(&self, tier: Tier, row: &str, metric: &str, better: Better) -> CountRule {
-        let may_differ = tier != Tier::Exact
-            || metric == metric::HELD_HEAP_BYTES.name()
-            || self.states_tolerance(tier, row, metric);
-        let tolerance = if may_differ { self.ruling(tier, row, metric).tolerance } else { 0.0 };
-        CountRule { better, tolerance, slack: 0.0 }
-    }
-
     /// Returns whether the file, one of its rules or a program has chosen a count's tolerance.
     fn states_tolerance(&self, tier: Tier, row: &str, metric: &str) -> bool {
         let is_shipped = match tier {
@@ -72,6 +40,35 @@ impl Policy {
     }
 }
 
+/// Returns the rule for a count that is compared with the base's.
+pub fn count_rule(policy: &Policy, tier: Tier, row: &str, metric: &str, better: Better) -> CountRule {
+    let slack =
+        SLACK.iter().find(|(key, _)| key.name() == metric && !policy.states_tolerance(tier, row, metric));
+    let tolerance = policy.ruling(tier, row, metric).tolerance;
+    CountRule { better, tolerance, slack: slack.map_or(0.0, |(_, slack)| *slack) }
+}
+
+/// Returns the rule for the instructions of a workload. If the sides behave differently, the instructions follow the
+/// other counts, and so have their tolerance.
+pub fn instructions_rule(policy: &Policy, row: &str, behave_alike: bool) -> CountRule {
+    let metric = metric::TOTAL_INSTRUCTIONS.name();
+    let rule = count_rule(policy, Tier::Instructions, row, metric, Better::Lower);
+    match behave_alike || policy.states_tolerance(Tier::Instructions, row, metric) {
+        true => rule,
+        false => CountRule { tolerance: COUNT_TOLERANCE, ..rule },
+    }
+}
+
+/// Returns the rule for a count that is compared with a committed one. Only those that depend on the compiler may
+/// differ by default.
+pub fn record_rule(policy: &Policy, tier: Tier, row: &str, metric: &str, better: Better) -> CountRule {
+    let may_differ = tier != Tier::Exact
+        || metric == metric::HELD_HEAP_BYTES.name()
+        || policy.states_tolerance(tier, row, metric);
+    let tolerance = if may_differ { policy.ruling(tier, row, metric).tolerance } else { 0.0 };
+    CountRule { better, tolerance, slack: 0.0 }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -80,13 +77,13 @@ mod tests {
     /// instructions of sides that behave differently.
     fn limits(text: &str) -> [f64; 4] {
         let policy = Policy::parse("p".as_ref(), text).unwrap();
-        let [of_base, of_record] = [Policy::count_rule, Policy::record_rule]
+        let [of_base, of_record] = [count_rule, record_rule]
             .map(|rule| rule(&policy, Tier::Exact, "idle/a", "total_allocations", Better::Lower));
         [
             of_base.tolerance,
             of_record.tolerance,
             of_base.slack,
-            policy.instructions_rule("idle/a", false).tolerance,
+            instructions_rule(&policy, "idle/a", false).tolerance,
         ]
     }
 

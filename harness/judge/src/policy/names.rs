@@ -6,6 +6,7 @@ use consensus_bench_data::metric::{FLUSHES_IN_SEQUENCE, TOTAL_CPU_NS};
 use consensus_bench_data::text::did_you_mean;
 use consensus_bench_run::workloads::COUNTS;
 
+use super::scenarios::all_benchmarks;
 use super::{Policy, PolicyError, PolicyRule, matches_pattern};
 use crate::benchmark::{Benchmark, WITH_LOG, split_row};
 use crate::blocks::TimedScenario;
@@ -56,54 +57,50 @@ impl Policy {
     fn numbered_own_rules(&self) -> impl Iterator<Item = (usize, &PolicyRule)> {
         self.rules.iter().enumerate().filter(|_| self.own_rules).map(|(index, rule)| (index + 1, rule))
     }
+}
 
-    /// Returns a note on each of the file's rules that a comparison outside the gate can't obey. `compared` are the
-    /// benchmarks that it was given, and `protocols` are all of the program. A rule for a benchmark that was merely not
-    /// selected gets no note.
-    #[doc(hidden)]
-    pub fn notes_on_rules(&self, compared: &[Benchmark], protocols: &[&str]) -> Vec<String> {
-        if !self.own_rules {
-            return Vec::new();
-        }
-        let benchmarks = [compared, &self.all_benchmarks().unwrap_or_default()].concat();
-        let known = metric_names(&benchmarks, protocols);
-        let mut of_gate = Vec::new();
-        let mut notes = Vec::new();
-        for (number, rule) in self.numbered_own_rules() {
-            // Only a run shows the metrics of a scenario in virtual time.
-            let may_be_counted = |one: &Benchmark| {
-                let is_meant =
-                    rule.scenario != "*" || compared.iter().any(|other| other.name() == one.name());
-                let has_row =
-                    protocols.iter().any(|name| rule.matches_row(&format!("{}/{name}", one.name())));
-                matches!(one, Benchmark::Counted(_)) && rule.tier != Some(Tier::Paired) && is_meant && has_row
-            };
-            if matches!(rule.tier, Some(Tier::Safety | Tier::Instructions | Tier::Targets)) {
-                of_gate.push(number.to_string());
-            } else if !known.iter().any(|(tier, row, metric)| rule.matches(*tier, row, metric))
-                && !benchmarks.iter().any(may_be_counted)
-            {
-                let offer = rule.offer(known.iter().map(|(_, row, metric)| (row.as_str(), metric.as_str())));
-                notes.push(format!("policy: rule {number} matches no count or timing{offer}"));
-            }
-        }
-        notes.extend(
-            (!of_gate.is_empty())
-                .then(|| format!("policy: only the gate runs the tier of rule {}", of_gate.join(", "))),
-        );
-        notes
+/// Returns a note on each of the file's rules that a comparison outside the gate can't obey. `compared` are the
+/// benchmarks that it was given, and `protocols` are all of the program. A rule for a benchmark that was merely not
+/// selected gets no note.
+pub fn notes_on_rules(policy: &Policy, compared: &[Benchmark], protocols: &[&str]) -> Vec<String> {
+    if !policy.own_rules {
+        return Vec::new();
     }
+    let benchmarks = [compared, &all_benchmarks(policy).unwrap_or_default()].concat();
+    let known = metric_names(&benchmarks, protocols);
+    let mut of_gate = Vec::new();
+    let mut notes = Vec::new();
+    for (number, rule) in policy.numbered_own_rules() {
+        // Only a run shows the metrics of a scenario in virtual time.
+        let may_be_counted = |one: &Benchmark| {
+            let is_meant = rule.scenario != "*" || compared.iter().any(|other| other.name() == one.name());
+            let has_row = protocols.iter().any(|name| rule.matches_row(&format!("{}/{name}", one.name())));
+            matches!(one, Benchmark::Counted(_)) && rule.tier != Some(Tier::Paired) && is_meant && has_row
+        };
+        if matches!(rule.tier, Some(Tier::Safety | Tier::Instructions | Tier::Targets)) {
+            of_gate.push(number.to_string());
+        } else if !known.iter().any(|(tier, row, metric)| rule.matches(*tier, row, metric))
+            && !benchmarks.iter().any(may_be_counted)
+        {
+            let offer = rule.offer(known.iter().map(|(_, row, metric)| (row.as_str(), metric.as_str())));
+            notes.push(format!("policy: rule {number} matches no count or timing{offer}"));
+        }
+    }
+    notes.extend(
+        (!of_gate.is_empty())
+            .then(|| format!("policy: only the gate runs the tier of rule {}", of_gate.join(", "))),
+    );
+    notes
+}
 
-    /// Returns the numbers of the file's rules for timings that match none of these benchmarks.
-    #[doc(hidden)]
-    pub fn rules_for_other_timings(&self, benchmarks: &[Benchmark], protocols: &[&str]) -> Vec<usize> {
-        let known = metric_names(benchmarks, protocols);
-        let is_unused =
-            |rule: &PolicyRule| !known.iter().any(|(tier, row, metric)| rule.matches(*tier, row, metric));
-        let unused =
-            self.numbered_own_rules().filter(|(_, rule)| rule.tier == Some(Tier::Paired) && is_unused(rule));
-        unused.map(|(number, _)| number).collect()
-    }
+/// Returns the numbers of the file's rules for timings that match none of these benchmarks.
+pub fn rules_for_other_timings(policy: &Policy, benchmarks: &[Benchmark], protocols: &[&str]) -> Vec<usize> {
+    let known = metric_names(benchmarks, protocols);
+    let is_unused =
+        |rule: &PolicyRule| !known.iter().any(|(tier, row, metric)| rule.matches(*tier, row, metric));
+    let unused =
+        policy.numbered_own_rules().filter(|(_, rule)| rule.tier == Some(Tier::Paired) && is_unused(rule));
+    unused.map(|(number, _)| number).collect()
 }
 
 impl PolicyRule {
@@ -161,7 +158,7 @@ mod tests {
     fn a_rule_that_no_comparison_obeys_gets_a_note() {
         let notes = |rule: &str| {
             let policy = Policy::parse("p".as_ref(), &format!("[[rule]]\ntolerance = 0.1\n{rule}")).unwrap();
-            policy.notes_on_rules(&[], &["raft-rs"]).concat()
+            notes_on_rules(&policy, &[], &["raft-rs"]).concat()
         };
         for name in ["snapshot", "snapshot/raft-rs", "paths", "over_tcp", "long_life", "low_load", "cost"] {
             assert_eq!(notes(&format!("scenario = '{name}'")), "", "{name}");

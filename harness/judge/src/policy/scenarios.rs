@@ -18,7 +18,7 @@ const BLOCKS_PER_LIFE: f64 = 80.0;
 /// The project's own scenarios.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
-pub struct ScenariosPolicy {
+pub(super) struct ScenariosPolicy {
     /// The scenario files, as paths relative to the policy's folder.
     files: Vec<PathBuf>,
     /// The folder of the policy, or an empty path if no file is named.
@@ -31,11 +31,6 @@ impl ScenariosPolicy {
     pub(super) fn relative_to(self, path: &Path) -> Self {
         let folder = if self.files.is_empty() { None } else { path.parent() };
         ScenariosPolicy { folder: folder.map(Path::to_path_buf).unwrap_or_default(), ..self }
-    }
-
-    #[doc(hidden)]
-    pub fn paths(&self) -> impl Iterator<Item = PathBuf> {
-        self.files.iter().map(|file| self.folder.join(file))
     }
 }
 
@@ -51,79 +46,9 @@ impl Policy {
         Ok(known)
     }
 
-    /// Returns the scenarios that can be named besides those of `file`: the policy's own, and the standard benchmarks.
-    #[doc(hidden)]
-    pub fn plans_beside(&self, file: &Plans) -> Result<Vec<Plan>, ScenarioError> {
-        let mut names: BTreeSet<String> = file.all.iter().map(|plan| plan.name.clone()).collect();
-        let all = self.own_plans()?.into_values().map(|(_, plan)| plan).chain(standard_plans());
-        Ok(all.filter(|plan| names.insert(plan.name.clone())).collect())
-    }
-
-    /// Returns the plans of the named scenarios.
-    #[doc(hidden)]
-    pub fn plans_named(&self, names: &[String]) -> Result<Vec<Plan>, ScenarioError> {
-        let known = self.known_plans()?;
-        with_all_paths(names, &known).iter().map(|name| known.take(name)).collect()
-    }
-
-    /// Returns the benchmarks of every comparison: the closed loops, the long life, and those that `[exact]` lists.
-    #[doc(hidden)]
-    pub fn benchmarks(&self) -> Result<Vec<Benchmark>, ScenarioError> {
-        let span = Lifespan { commands: None, limit_s: BLOCKS_PER_LIFE * self.paired.block_ms / 1e3 };
-        let life = Plan { work: Work::LongLife(span), ..Plan::named(LONG_LIFE) };
-        let timed = LOOPS.iter().map(ClosedLoop::plan).chain([life]).map(Benchmark::of);
-        let listed = self.benchmarks_named(&self.exact.scenarios)?;
-        Ok(timed.chain(listed.into_iter().filter(|one| !matches!(one, Benchmark::Timed { .. }))).collect())
-    }
-
-    /// Returns the named benchmarks. An own scenario in virtual time is also a workload.
-    #[doc(hidden)]
-    pub fn benchmarks_named(&self, names: &[String]) -> Result<Vec<Benchmark>, ScenarioError> {
-        let own = self.own_plans()?;
-        let mut benchmarks = Vec::new();
-        for plan in self.plans_named(names)? {
-            if plan.work.is_virtual() && own.contains_key(&plan.name) {
-                benchmarks.push(Benchmark::Workload(Workload::Scenario(plan.clone().into())));
-            }
-            benchmarks.push(Benchmark::of(plan));
-        }
-        Ok(benchmarks)
-    }
-
-    /// Returns every benchmark that can be named.
-    #[doc(hidden)]
-    pub fn all_benchmarks(&self) -> Result<Vec<Benchmark>, ScenarioError> {
-        let names: Vec<String> = self.known_plans()?.all.into_iter().map(|plan| plan.name).collect();
-        Ok([self.benchmarks()?, self.benchmarks_named(&names)?].concat())
-    }
-
-    /// Returns the workloads among the benchmarks of every comparison.
-    #[doc(hidden)]
-    pub fn workloads(&self) -> Result<Vec<Workload>, ScenarioError> {
-        Ok(self.benchmarks()?.iter().filter_map(Benchmark::workload).cloned().collect())
-    }
-
-    /// Returns the file of each of the policy's own scenarios, by the scenario's name.
-    #[doc(hidden)]
-    pub fn files_of_scenarios(&self) -> Result<BTreeMap<String, PathBuf>, ScenarioError> {
-        Ok(self.own_plans()?.into_iter().map(|(name, (file, _))| (name, file)).collect())
-    }
-
-    /// Returns a note for each file with placement settings, which the gate ignores.
-    #[doc(hidden)]
-    pub fn ignored_placement_notes(&self) -> Vec<String> {
-        let is_placed = |plans: Plans| plans.all.iter().any(|plan| plan.placement != Placement::default());
-        let placed = self.scenarios.paths().filter(|path| Plans::read(path).is_ok_and(is_placed));
-        placed
-            .map(|path| {
-                format!("{}: `place`, `hosts` and `generators` apply only to `run --file`", path.display())
-            })
-            .collect()
-    }
-
     fn own_plans(&self) -> Result<BTreeMap<String, (PathBuf, Plan)>, ScenarioError> {
         let mut all = BTreeMap::<String, (PathBuf, Plan)>::new();
-        for path in self.scenarios.paths() {
+        for path in scenario_files(self) {
             for plan in Plans::read(&path)?.all {
                 // Rows are identified by name, so only one of two scenarios with the same name would be judged.
                 let name = plan.name.clone();
@@ -137,6 +62,73 @@ impl Policy {
         }
         Ok(all)
     }
+}
+
+/// Returns the scenarios that can be named besides those of `file`: the policy's own, and the standard benchmarks.
+pub fn plans_beside(policy: &Policy, file: &Plans) -> Result<Vec<Plan>, ScenarioError> {
+    let mut names: BTreeSet<String> = file.all.iter().map(|plan| plan.name.clone()).collect();
+    let all = policy.own_plans()?.into_values().map(|(_, plan)| plan).chain(standard_plans());
+    Ok(all.filter(|plan| names.insert(plan.name.clone())).collect())
+}
+
+/// Returns the plans of the named scenarios.
+pub fn plans_named(policy: &Policy, names: &[String]) -> Result<Vec<Plan>, ScenarioError> {
+    let known = policy.known_plans()?;
+    with_all_paths(names, &known).iter().map(|name| known.take(name)).collect()
+}
+
+/// Returns the benchmarks of every comparison: the closed loops, the long life, and those that `[exact]` lists.
+pub fn listed_benchmarks(policy: &Policy) -> Result<Vec<Benchmark>, ScenarioError> {
+    let span = Lifespan { commands: None, limit_s: BLOCKS_PER_LIFE * policy.paired.block_ms / 1e3 };
+    let life = Plan { work: Work::LongLife(span), ..Plan::named(LONG_LIFE) };
+    let timed = LOOPS.iter().map(ClosedLoop::plan).chain([life]).map(Benchmark::of);
+    let listed = benchmarks_named(policy, &policy.exact.scenarios)?;
+    Ok(timed.chain(listed.into_iter().filter(|one| !matches!(one, Benchmark::Timed { .. }))).collect())
+}
+
+/// Returns the named benchmarks. An own scenario in virtual time is also a workload.
+pub fn benchmarks_named(policy: &Policy, names: &[String]) -> Result<Vec<Benchmark>, ScenarioError> {
+    let own = policy.own_plans()?;
+    let mut benchmarks = Vec::new();
+    for plan in plans_named(policy, names)? {
+        if plan.work.is_virtual() && own.contains_key(&plan.name) {
+            benchmarks.push(Benchmark::Workload(Workload::Scenario(plan.clone().into())));
+        }
+        benchmarks.push(Benchmark::of(plan));
+    }
+    Ok(benchmarks)
+}
+
+/// Returns every benchmark that can be named.
+pub fn all_benchmarks(policy: &Policy) -> Result<Vec<Benchmark>, ScenarioError> {
+    let names: Vec<String> = policy.known_plans()?.all.into_iter().map(|plan| plan.name).collect();
+    Ok([listed_benchmarks(policy)?, benchmarks_named(policy, &names)?].concat())
+}
+
+/// Returns the workloads among the benchmarks of every comparison.
+pub fn listed_workloads(policy: &Policy) -> Result<Vec<Workload>, ScenarioError> {
+    Ok(listed_benchmarks(policy)?.iter().filter_map(Benchmark::workload).cloned().collect())
+}
+
+/// Returns the file of each of the policy's own scenarios, by the scenario's name.
+pub fn files_of_scenarios(policy: &Policy) -> Result<BTreeMap<String, PathBuf>, ScenarioError> {
+    Ok(policy.own_plans()?.into_iter().map(|(name, (file, _))| (name, file)).collect())
+}
+
+/// Returns a note for each file with placement settings, which the gate ignores.
+pub fn ignored_placement_notes(policy: &Policy) -> Vec<String> {
+    let is_placed = |plans: Plans| plans.all.iter().any(|plan| plan.placement != Placement::default());
+    let placed = scenario_files(policy).filter(|path| Plans::read(path).is_ok_and(is_placed));
+    placed
+        .map(|path| {
+            format!("{}: `place`, `hosts` and `generators` apply only to `run --file`", path.display())
+        })
+        .collect()
+}
+
+/// Returns the paths of the policy's scenario files.
+pub fn scenario_files(policy: &Policy) -> impl Iterator<Item = PathBuf> {
+    policy.scenarios.files.iter().map(|file| policy.scenarios.folder.join(file))
 }
 
 /// Returns each name once, with the known paths in place of the name that stands for them all.
@@ -167,16 +159,16 @@ mod tests {
         write("own.toml", &(scenario("mine") + &scenario("wan")));
         write("policy.toml", "[scenarios]\nfiles = [\"own.toml\"]\n");
         let policy = Policy::read(&folder.path().join("policy.toml")).unwrap();
-        let found = policy.plans_named(&["mine", "wan", "cost"].map(String::from)).unwrap();
-        let built_in = Policy::shipped().unwrap().plans_named(&["wan", "cost"].map(String::from)).unwrap();
+        let found = plans_named(&policy, &["mine", "wan", "cost"].map(String::from)).unwrap();
+        let built_in = plans_named(&Policy::shipped().unwrap(), &["wan", "cost"].map(String::from)).unwrap();
         assert_eq!((found[0].name.as_str(), &found[2]), ("mine", &built_in[1]));
         assert_ne!(found[1], built_in[0]);
-        let (own, files) = (folder.path().join("own.toml"), policy.files_of_scenarios().unwrap());
+        let (own, files) = (folder.path().join("own.toml"), files_of_scenarios(&policy).unwrap());
         assert_eq!((files.get("wan"), files.get("cost")), (Some(&own), None));
 
         let error = |names: &[&str]| {
             let names: Vec<String> = names.iter().map(|name| name.to_string()).collect();
-            policy.plans_named(&names).unwrap_err().to_string()
+            plans_named(&policy, &names).unwrap_err().to_string()
         };
         assert!(error(&["mein"]).starts_with("no scenario `mein`; available: mine, wan, low_load"));
         write("own.toml", &scenario("mine").replace("lan", "nowhere"));
@@ -191,7 +183,7 @@ mod tests {
         }
         let text = "[scenarios]\nfiles = [\"a.toml\", \"b.toml\"]\n";
         let policy = Policy::parse(&folder.path().join("policy.toml"), text).unwrap();
-        let error = policy.plans_named(&[]).unwrap_err().to_string();
+        let error = plans_named(&policy, &[]).unwrap_err().to_string();
         assert!(
             error.contains("b.toml: ") && error.ends_with("has a scenario `mine` too: rename one of them")
         );

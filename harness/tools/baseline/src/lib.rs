@@ -20,6 +20,7 @@ use consensus_bench_data::row::{Row, RowOfRun};
 use consensus_bench_data::scenario::ScenarioError;
 use consensus_bench_data::task::TaskDifference;
 use consensus_bench_judge::benchmark::Benchmark;
+use consensus_bench_judge::policy::{listed_benchmarks, notes_on_rules};
 use consensus_bench_judge::{CompareOptions, Observer, compare};
 use consensus_bench_profile::find_causes;
 
@@ -47,7 +48,7 @@ pub fn compare_recorded(
             && head.setup_of(options.store, of_head).is_ok()
     };
     let mut comparison = compare_rows_to_rerun(base.recorded, &selected, can_rerun);
-    let mut subjects = Subjects::new(sides, options, options.policy.benchmarks()?);
+    let mut subjects = Subjects::new(sides, options, listed_benchmarks(options.policy)?);
     if !options.budget.is_zero() {
         subjects.add_rows(&mut comparison, selection.wanted.is_empty() && options.planted.is_none());
         selection.wanted.iter().for_each(|wanted| subjects.add_wanted(wanted));
@@ -97,10 +98,11 @@ pub fn compare_recorded(
         .map(|one| one.row.protocol.as_str())
         .chain(options.protocols.iter().copied())
         .collect();
-    outcome
-        .answer
-        .notes
-        .extend(options.policy.notes_on_rules(&compared, &protocols.into_iter().collect::<Vec<_>>()));
+    outcome.answer.notes.extend(notes_on_rules(
+        options.policy,
+        &compared,
+        &protocols.into_iter().collect::<Vec<_>>(),
+    ));
 
     // Two stored runs may come from different machines. But a baseline that cannot judge the current run must not let
     // it pass.

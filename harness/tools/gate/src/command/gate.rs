@@ -23,7 +23,7 @@ use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_store::{Store, git_commit};
 use consensus_bench_table::distinct;
 
-use crate::policy::{Shard, workspace_policy};
+use crate::policy::{Shard, listed_benchmarks, notes_on_rules, with_shard, workspace_policy};
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
 use consensus_bench_command::{help, step_line, store, values};
@@ -182,8 +182,8 @@ impl Gate {
             return self.judging.show_answer(&answer, None);
         }
         let store = Store::from_environment(&machine::describe().fingerprint);
-        let (mut policy, policy_path) = workspace_policy(&store, self.judging.policy.as_deref())?;
-        policy.shard = self.shard;
+        let (policy, policy_path) = workspace_policy(&store, self.judging.policy.as_deref())?;
+        let policy = with_shard(policy, self.shard);
         let tiers = if self.tier.is_empty() { Tier::ALL.to_vec() } else { self.tier.clone() };
         let options = GateOptions {
             tiers,
@@ -306,7 +306,7 @@ impl Judging {
         let mut answer = self.judge(|progress| compare(&options, progress), is_unsafe)?;
         let compared = answer.findings.iter().filter_map(|one| split_row(&one.row).1);
         let protocols = distinct(suite.all().iter().map(|one| one.name.as_str()).chain(compared));
-        answer.notes = options.policy.notes_on_rules(&options.policy.benchmarks()?, &protocols);
+        answer.notes = notes_on_rules(&options.policy, &listed_benchmarks(&options.policy)?, &protocols);
         Ok(answer)
     }
 

@@ -17,6 +17,7 @@ use self::slowdown::{Slowdown, entry_for, is_slowdown};
 use crate::policy::PolicyError;
 use crate::report::{
     ENTRY_MARKER, Finding, FindingVerdict, STORY_MARKER, Tier, TierReport, TierStatus, VerdictEffect,
+    worsening_of,
 };
 
 /// The path of the file within a workspace.
@@ -199,7 +200,7 @@ impl Acceptances {
             let timings =
                 tiers.iter().filter(|tier| tier.tier == Tier::Paired).flat_map(|tier| &tier.findings);
             let undecided = timings.filter(|one| {
-                let is_worse = one.worsening() > Some(0.0)
+                let is_worse = worsening_of(one) > Some(0.0)
                     && one.shift.is_some_and(|shift| shift.lower * shift.upper > 0.0);
                 one.verdict == FindingVerdict::Inconclusive && protocol_of(one) == protocol && is_worse
             });

@@ -23,7 +23,7 @@ use super::record::{is_row_of, judge_counts};
 use super::sides::BuiltPrograms;
 use super::tiers::{Gate, as_known, empty_report};
 use crate::policy::PATHS_NAME;
-use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect};
+use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect, add_part, without_passed};
 
 /// The programs whose counts are compared.
 pub(super) struct CountedPrograms {
@@ -87,7 +87,7 @@ impl Gate<'_> {
                 return Err(GateError::BaseCounts(reason));
             }
         }
-        report.include(found.counts.without_passed());
+        add_part(&mut report, without_passed(found.counts));
         report.findings.retain(|found| found.effect != VerdictEffect::Ignore);
         for (protocol, reason) in suite.all().iter().filter_map(|one| Some((one, reason_not_simulated(one)?)))
         {
@@ -151,7 +151,7 @@ impl Gate<'_> {
                     })
                 });
             let sides = setups.each_ref().map(|setup| setup.as_ref().map(CountedSide::Program));
-            report.include(judge_row_counts([of_base, of_head], sides, policy).without_passed());
+            add_part(&mut report, without_passed(judge_row_counts([of_base, of_head], sides, policy)));
         }
         Ok(report)
     }

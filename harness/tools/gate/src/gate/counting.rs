@@ -30,7 +30,7 @@ use protocol_core::{LaunchError, locked};
 
 use super::error::GateError;
 use super::workloads::{CountedWorkload, values_of};
-use crate::policy::{ExactPolicy, PATHS_NAME, Policy};
+use crate::policy::{ExactPolicy, PATHS_NAME, Policy, files_of_scenarios, listed_workloads, plans_named};
 
 /// The reason given for a row that was not counted because the caller's time limit had passed.
 const OUT_OF_TIME_REASON: &str =
@@ -57,7 +57,7 @@ impl Counts {
     /// Counts every row of the suite under a policy, as stored in `baselines/exact.json`.
     pub fn all(suite: &Suite, policy: &Policy, progress: impl Fn(&str) + Sync) -> Result<Counts, GateError> {
         let (plans, _) = runnable_plans(suite, counted_plans(policy)?);
-        Counts::count_plans(suite, (&plans, &policy.workloads()?), policy, progress)
+        Counts::count_plans(suite, (&plans, &listed_workloads(policy)?), policy, progress)
     }
 
     pub(super) fn count_plans(
@@ -66,7 +66,7 @@ impl Counts {
         policy: &Policy,
         progress: impl Fn(&str) + Sync,
     ) -> Result<Counts, GateError> {
-        let files = policy.files_of_scenarios()?;
+        let files = files_of_scenarios(policy)?;
         let rows = count_rows(suite, plans, &progress)?;
         let mut tasks = Vec::new();
         for of_scenario in rows.chunk_by(|a, b| a.plan.name == b.plan.name) {
@@ -125,7 +125,7 @@ pub fn built_in_plans(policy: &ExactPolicy) -> Result<Vec<Plan>, ScenarioError> 
 
 /// Returns the plans that the policy counts, from its own files and the built-in scenarios.
 pub fn counted_plans(policy: &Policy) -> Result<Vec<Plan>, ScenarioError> {
-    with_seeds(&policy.exact, |names| policy.plans_named(names))
+    with_seeds(&policy.exact, |names| plans_named(policy, names))
 }
 
 fn with_seeds(

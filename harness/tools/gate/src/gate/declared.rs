@@ -11,8 +11,10 @@ use toml::Value;
 use super::commits::Commits;
 use super::options::GateOptions;
 use super::tiers::not_run;
-use crate::policy::{Policy, with_tolerance_of_row};
-use crate::report::{Finding, FindingVerdict, GateVerdict, Tier, TierReport, TierStatus, VerdictEffect};
+use crate::policy::{Policy, record_rule, scenario_files, stricter_of, with_tolerance_of_row};
+use crate::report::{
+    Finding, FindingVerdict, GateVerdict, Tier, TierReport, TierStatus, VerdictEffect, worsening_of,
+};
 
 /// The most edits of one file that are listed.
 const MAX_LISTED_EDITS: usize = 8;
@@ -21,7 +23,7 @@ const MAX_LISTED_EDITS: usize = 8;
 /// tree with changes, so that is judged under its own policy.
 pub(super) fn under_both_policies(commits: &Commits, options: &GateOptions) -> GateOptions {
     let of_base = commits.both_if_clean().and_then(|(base, _)| base.policy.as_ref());
-    let policy = of_base.map_or_else(|| options.policy.clone(), |base| options.policy.and_that_of(base));
+    let policy = of_base.map_or_else(|| options.policy.clone(), |base| stricter_of(&options.policy, base));
     GateOptions { policy, ..options.clone() }
 }
 
@@ -71,12 +73,12 @@ fn excusing_edit(tier: Tier, finding: &Finding, own: &Policy) -> Option<String> 
         .find(|one| one.metric.name() == finding.metric && tier == Tier::Paired);
     let tolerance = match finding.verdict {
         FindingVerdict::Changed => {
-            own.record_rule(tier, &finding.row, &finding.metric, finding.better).tolerance
+            record_rule(own, tier, &finding.row, &finding.metric, finding.better).tolerance
         }
         _ => timed.map_or(ruling.tolerance, |one| with_tolerance_of_row(one, own, &finding.row).tolerance),
     };
     let [before, now] = [finding.tolerance, tolerance].map(|share| (share * 1e6).round() / 1e4);
-    (tolerance > finding.tolerance && finding.worsening()?.abs() <= tolerance)
+    (tolerance > finding.tolerance && worsening_of(finding)?.abs() <= tolerance)
         .then(|| format!("raises the tolerance from {before} % to {now} %"))
 }
 
@@ -105,7 +107,7 @@ pub(super) fn edits(commits: &Commits, options: &GateOptions) -> Vec<Finding> {
         )?;
         Some(differences("", Some(&before), parse(std::fs::read(path).ok()?).as_ref()))
     };
-    declare("scenarios", options.policy.scenarios.paths().filter_map(of_file).flatten().collect());
+    declare("scenarios", scenario_files(&options.policy).filter_map(of_file).flatten().collect());
     let folder = head.path_of("ci/schedules/");
     let schedules =
         base.changed_files.iter().filter(|file| file.starts_with(&folder) && file.ends_with(".schedule"));
@@ -166,7 +168,7 @@ mod tests {
     fn only_what_the_edited_policy_lets_pass_is_declared() {
         let judged = |tier, metric: &str, head, own: &str| {
             let (own, row) = (policy(own), "long_life/a");
-            let strict = own.and_that_of(&policy(""));
+            let strict = stricter_of(&own, &policy(""));
             assert!(strict.runs(tier));
             let ruling = strict.ruling(tier, row, metric);
             let finding = Finding {

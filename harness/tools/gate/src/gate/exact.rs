@@ -18,13 +18,15 @@ use super::error::GateError;
 use super::options::BASE;
 use super::record::{BASELINE_COMMAND, has_no_counts, is_row_of};
 use super::tiers::{Gate, empty_report, not_run};
-use crate::policy::COST_SCENARIO;
-use crate::report::{Finding, FindingVerdict, Tier, TierReport, TierStatus, UNJUDGED_ROW, VerdictEffect};
+use crate::policy::{COST_SCENARIO, listed_workloads, plans_named};
+use crate::report::{
+    Finding, FindingVerdict, Tier, TierReport, TierStatus, UNJUDGED_ROW, VerdictEffect, add_part,
+};
 
 impl Gate<'_> {
     pub(super) fn exact(&mut self, progress: &(impl Fn(&str) + Sync)) -> Result<TierReport, GateError> {
         let plans = counted_plans(&self.options.policy)?;
-        let workloads = self.options.policy.workloads()?;
+        let workloads = listed_workloads(&self.options.policy)?;
         if plans.is_empty() && workloads.is_empty() {
             let reason = "the policy names no scenario: `[exact]` has an empty `scenarios`";
             return Ok(not_run(Tier::Exact, reason.into(), false));
@@ -91,7 +93,7 @@ impl Gate<'_> {
             |row: &str| of_base.findings.iter().any(|found| is_violation(found) && found.row == row);
         report.findings.retain(|found| !(is_violation(found) && is_repeated(&found.row)));
         of_base.judged = of_base.judged.saturating_sub(report.judged);
-        report.include(of_base);
+        add_part(&mut report, of_base);
         Ok(report)
     }
 
@@ -112,13 +114,13 @@ impl Gate<'_> {
         let suite = self.suite.select(self.reached.as_deref().unwrap_or_default())?;
         let mut report = empty_report(Tier::Exact);
         match self.workloads_against_base(&suite, &programs, workloads, progress)? {
-            Some(judged) => report.include(judged),
+            Some(judged) => add_part(&mut report, judged),
             None => {
                 report
                     .notes
                     .push("the base's program has no workloads, so only scenarios are counted".into());
                 if plans.is_empty() {
-                    plans = self.options.policy.plans_named(&[COST_SCENARIO.into()])?;
+                    plans = plans_named(&self.options.policy, &[COST_SCENARIO.into()])?;
                 }
             }
         }
@@ -127,7 +129,7 @@ impl Gate<'_> {
         if !plans.is_empty() {
             let base = self.run_plans(&programs.base, BASE, &plans, progress)?;
             let head = count_rows(&suite, &plans, progress)?;
-            report.include(self.rows_against_base(&programs, [base, head])?);
+            add_part(&mut report, self.rows_against_base(&programs, [base, head])?);
         }
         let has_violation = report.findings.iter().any(|found| found.verdict == FindingVerdict::Unsafe);
         // A rule may name a row that was not counted, or one that has no metrics because of a violation.

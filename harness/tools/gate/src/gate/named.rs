@@ -24,8 +24,8 @@ use super::paired::{compare_all, require_commits};
 use super::run::{Programs, gate_report};
 use super::sides::io_error;
 use super::tiers::{Gate, mark_not_run_if_empty};
-use crate::policy::{PairedPolicy, Policy, sampling_plan, time_of};
-use crate::report::{FindingVerdict, GateReport, SideDescription, Tier};
+use crate::policy::{PairedPolicy, Policy, benchmarks_named, listed_benchmarks, sampling_plan, time_of};
+use crate::report::{FindingVerdict, GateReport, SideDescription, Tier, add_part, without_passed};
 
 /// The benchmarks, the cluster and the budget that the user has chosen for a comparison.
 #[derive(Clone, Debug, Default)]
@@ -41,8 +41,8 @@ pub(crate) struct Choice {
 impl Choice {
     /// Returns a function that gives a pairing the chosen benchmarks.
     fn chooser(&self, policy: &Policy) -> Result<impl Fn(Pairing) -> Pairing, ScenarioError> {
-        let listed = policy.benchmarks()?;
-        let named = |name: &String| policy.benchmarks_named(&[split_row(name).0.into()]);
+        let listed = listed_benchmarks(policy)?;
+        let named = |name: &String| benchmarks_named(policy, &[split_row(name).0.into()]);
         let named: Vec<Vec<Benchmark>> = self.names.iter().map(named).collect::<Result<_, _>>()?;
         Ok(move |pairing: Pairing| {
             let mut pairing = pairing.with_listed(if self.names.is_empty() { &listed } else { &[] });
@@ -135,7 +135,7 @@ pub(crate) fn compare_protocols(
 pub(crate) fn report_of(answer: &Answer, options: &GateOptions) -> GateReport {
     let policy = &options.policy;
     let mut tier = report_of_timings(&answer.findings, policy);
-    tier.include(answer.findings.counts.clone().without_passed());
+    add_part(&mut tier, without_passed(answer.findings.counts.clone()));
     tier.notes.extend(describe_unsupported(&answer.findings.unsupported));
     for (row, reason) in &answer.not_judged {
         tier.findings.push(row_finding(Tier::Paired, row, FindingVerdict::Inconclusive, reason, policy));

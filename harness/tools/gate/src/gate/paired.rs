@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use consensus_bench_judge::benchmark::{Benchmark, COMMIT, commit};
-use consensus_bench_judge::policy::metric_names;
+use consensus_bench_judge::policy::{listed_benchmarks, metric_names, rules_for_other_timings};
 use consensus_bench_judge::{CompareOptions, Findings, Observer, Pairing, compare, row_finding};
 use consensus_bench_paired::{PAIRED_METRICS, PairError};
 use consensus_bench_process::named_manifests;
@@ -85,14 +85,14 @@ impl Gate<'_> {
     ) -> Result<Findings, GateError> {
         let policy = &self.options.policy;
         let listings = Listings::of(built)?;
-        let benchmarks = policy.benchmarks()?;
+        let benchmarks = listed_benchmarks(policy)?;
         let protocols = listings.names();
         let names = metric_names(&benchmarks, &protocols);
         let timed = names.iter().filter(|(tier, ..)| *tier == Tier::Paired);
         self.record_names(Tier::Paired, timed.map(|(_, row, metric)| (row.as_str(), metric.as_str())));
         let choose = |pairing: Pairing| pairing.with_listed(&benchmarks);
         let mut found = self.compare_reached(&listings, choose, &self.options_of(Tier::Paired), progress)?;
-        for number in policy.rules_for_other_timings(&benchmarks, &protocols) {
+        for number in rules_for_other_timings(policy, &benchmarks, &protocols) {
             found.timings.notes.push(format!(
                 "rule {number} of the policy names a scenario that only `compare` and `--baseline` time"
             ));

@@ -13,6 +13,7 @@ use consensus_bench_process::child::{QUICK, output_of};
 use super::error::GateError;
 use super::sides::io_error;
 use super::tiers::Gate;
+use crate::policy::files_of_scenarios;
 
 /// The time in which another commit's program must have run all scenarios.
 const RUN_TIMEOUT: Duration = Duration::from_secs(3 * 3_600);
@@ -31,7 +32,7 @@ impl Gate<'_> {
             return Ok(Vec::new());
         }
         let mut runs: BTreeMap<(Option<PathBuf>, u64), Vec<&str>> = BTreeMap::new();
-        let files = self.options.policy.files_of_scenarios()?;
+        let files = files_of_scenarios(&self.options.policy)?;
         for scenario in plans {
             runs.entry((files.get(&scenario.name).cloned(), scenario.seed)).or_default().push(&scenario.name);
         }

@@ -32,7 +32,7 @@ use super::paired::is_same_program;
 use super::run::check_policy;
 use super::source::{self, Repository, SourceError};
 use super::tiers::{Gate, is_certain_violation};
-use crate::policy::Policy;
+use crate::policy::{Policy, listed_benchmarks, notes_on_rules, policy_for_proof};
 use crate::report::{SideDescription, Tier, VerdictEffect};
 
 pub use conformance::{Conformance, FailedTest};
@@ -132,7 +132,7 @@ pub fn prove(
         protocols: vec![options.protocol.clone()],
         base: Some(resolve_base(store, options)?),
         counts_of_base: true,
-        policy: options.policy.for_proof(options.schedules),
+        policy: policy_for_proof(&options.policy, options.schedules),
         policy_path: options.policy_path.clone(),
         reproduce: String::new(),
     };
@@ -160,7 +160,7 @@ fn notes_on_policy(policy: &Policy, protocols: &[&str]) -> Vec<String> {
     let of_costs =
         policy.rules.iter().filter(|rule| matches!(rule.tier, None | Some(Tier::Exact | Tier::Paired)));
     let effects: Vec<VerdictEffect> = of_costs.filter_map(|rule| rule.effect).collect();
-    let mut notes = policy.notes_on_rules(&policy.benchmarks().unwrap_or_default(), protocols);
+    let mut notes = notes_on_rules(policy, &listed_benchmarks(policy).unwrap_or_default(), protocols);
     if effects.contains(&VerdictEffect::Warn)
         || [policy.exact.effect, policy.paired.effect] != [VerdictEffect::Block; 2]
     {

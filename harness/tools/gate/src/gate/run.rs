@@ -24,10 +24,13 @@ use super::record::{EXACT_PATH, has_no_counts};
 use super::schedule_files::hang_finding;
 use super::sides::{BuiltPrograms, Checkouts, io_error};
 use super::tiers::{Gate, empty_report, is_certain_violation, not_run, unfinished};
-use crate::policy::{PolicyError, metric_names, project_folder};
+use crate::policy::{
+    PolicyError, all_benchmarks, files_of_scenarios, ignored_placement_notes, listed_workloads, metric_names,
+    plans_named, project_folder,
+};
 use crate::report::{
     GATE_SCHEMA_VERSION, GateReport, GateVerdict, SideDescription, Tier, TierReport, TierStatus,
-    VerdictEffect,
+    VerdictEffect, with_verdict_required,
 };
 
 /// Runs the tiers on the selected protocols of a suite, and returns the report. If one of several tiers fails, the
@@ -54,7 +57,7 @@ pub fn run_gate(
     gate.all_protocols = names.iter().map(ToString::to_string).collect();
     gate.sides.notes.append(&mut gate.accepted.notes);
     gate.restrict_to_reached();
-    gate.sides.notes.extend(options.policy.ignored_placement_notes());
+    gate.sides.notes.extend(ignored_placement_notes(&options.policy));
     let mut tiers = Vec::new();
     let is_same_code = gate.is_same_code();
     for &tier in &options.tiers {
@@ -202,7 +205,7 @@ pub(super) fn gate_report(
     // A gate that judged nothing must not pass.
     let tiers = match tiers.iter().any(|tier| tier.judged > 0) {
         true => tiers,
-        false => tiers.into_iter().map(TierReport::relied_on).collect(),
+        false => tiers.into_iter().map(with_verdict_required).collect(),
     };
     // Adapt every command in the report, so that it can be pasted as it is in this project.
     let (mut tiers, mut notes) = (tiers, notes);
@@ -234,7 +237,7 @@ pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
     policy.check_protocols(path, &names)?;
     let runs = |tier: Tier| options.tiers.contains(&tier) && policy.runs(tier);
     if runs(Tier::Targets) {
-        let plans = policy.plans_named(&policy.targets.scenarios)?;
+        let plans = plans_named(policy, &policy.targets.scenarios)?;
         let suite = suite
             .select(&policy.targets.protocols)
             .map_err(|source| GateError::PolicyProtocol { path: path.clone(), source })?;
@@ -256,13 +259,13 @@ pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
         // The tier itself reports an unreadable baseline, and checks the rules for a custom scenario that is not
         // committed yet.
         if let (false, Ok(committed)) = (options.counts_of_base, store.exact_baseline()) {
-            let own = policy.files_of_scenarios()?;
+            let own = files_of_scenarios(policy)?;
             let is_new = |scenario: &Plan| {
                 !committed.rows().any(|row| row.split('/').next() == Some(&scenario.name))
                     && own.contains_key(&scenario.name)
             };
             if !plans.iter().any(is_new) {
-                let workloads = policy.workloads()?;
+                let workloads = listed_workloads(policy)?;
                 let rows: Vec<String> =
                     names.iter().flat_map(|name| workloads.iter().map(|one| one.row(name))).collect();
                 let of_workloads = rows.iter().flat_map(|row| COUNTS.map(|key| (row.as_str(), key.name())));
@@ -271,7 +274,7 @@ pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
         }
     }
     if runs(Tier::Paired) {
-        let known = metric_names(&policy.all_benchmarks()?, &names);
+        let known = metric_names(&all_benchmarks(policy)?, &names);
         let timed = known.iter().filter(|(tier, ..)| *tier == Tier::Paired);
         policy.check_names(
             path,

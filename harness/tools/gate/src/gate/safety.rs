@@ -18,7 +18,7 @@ use super::error::GateError;
 use super::known::{Kind, KnownFailures};
 use super::schedule_files::{SafetyResults, replay_committed};
 use super::tiers::{Gate, UNREACHED_REASON, empty_report, is_certain_violation, not_run, unfinished};
-use crate::policy::{SafetyPolicy, Shard};
+use crate::policy::{SafetyPolicy, Shard, shard_of};
 use crate::report::{Finding, FindingVerdict, STORY_MARKER, Tier, TierReport, TierStatus, VerdictEffect};
 
 impl Gate<'_> {
@@ -48,7 +48,7 @@ impl Gate<'_> {
         found: &mut SafetyResults,
         progress: &impl Fn(&str),
     ) -> Result<Option<TierStatus>, ExploreError> {
-        let (policy, shard) = (&self.options.policy.safety, self.options.policy.shard);
+        let (policy, shard) = (&self.options.policy.safety, shard_of(&self.options.policy));
         let reached = Vec::from_iter(self.suite.all().iter().filter(|one| self.is_reached(&one.name)));
         let (tolerates_known, asked) = (self.tolerates_known(), &self.options.protocols);
         let mut base = tolerates_known.then_some(Base {

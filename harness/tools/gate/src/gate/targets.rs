@@ -16,14 +16,14 @@ use super::counting::runnable_plans;
 use super::error::GateError;
 use super::sides::io_error;
 use super::tiers::{Gate, empty_report, not_run, status_after_skipping};
-use crate::policy::Policy;
+use crate::policy::{Policy, has_target, plans_named};
 use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect};
 
 impl Gate<'_> {
     pub(super) fn targets(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, GateError> {
         let policy = &self.options.policy;
         let nothing = |reason: String| Ok(not_run(Tier::Targets, reason, false));
-        let plans = policy.plans_named(&policy.targets.scenarios)?;
+        let plans = plans_named(policy, &policy.targets.scenarios)?;
         if plans.is_empty() {
             return nothing("the policy names no scenario: `[targets]` has an empty `scenarios`".into());
         }
@@ -46,7 +46,7 @@ impl Gate<'_> {
         if jobs.is_empty() && !notes.is_empty() {
             return nothing(notes.join("; "));
         }
-        if !jobs.iter().any(|job| policy.has_target(&job.id())) {
+        if !jobs.iter().any(|job| has_target(policy, &job.id())) {
             return nothing("no rule of the policy sets a target for the scenarios that run".into());
         }
         let folder = tempfile::tempdir().map_err(|source| io_error("folder for logs", source))?;

@@ -16,7 +16,7 @@ use super::error::GateError;
 use super::options::GateOptions;
 use super::sides::{BuiltPrograms, Checkouts};
 use super::time::TimeBudget;
-use crate::policy::{Policy, time_of};
+use crate::policy::{Policy, row_may_block, shard_of, time_of, tolerates_known};
 use crate::report::{Finding, FindingVerdict, Tier, TierReport, TierStatus, VerdictEffect};
 pub(super) use crate::report::{as_known, empty_report};
 
@@ -104,8 +104,7 @@ impl<'a> Gate<'a> {
     /// Returns whether only the violations block that the change causes.
     pub(super) fn tolerates_known(&self) -> bool {
         let commits = &self.sides.commits;
-        self.options.policy.known.effect != VerdictEffect::Block
-            && (commits.base.is_some() || commits.adds_workspace)
+        tolerates_known(&self.options.policy) && (commits.base.is_some() || commits.adds_workspace)
     }
 
     /// Returns whether nothing needs to be measured, because only comments and documents have changed.
@@ -158,7 +157,7 @@ impl<'a> Gate<'a> {
                 _ => {}
             }
         }
-        let is_whole = tier != Tier::Safety || self.options.policy.shard.is_none();
+        let is_whole = tier != Tier::Safety || shard_of(&self.options.policy).is_none();
         self.accepted.apply(&mut report, |protocol| is_whole && self.is_reached(protocol));
         Ok(report)
     }
@@ -269,7 +268,7 @@ fn reason_nothing_judged(tier: Tier) -> &'static str {
 
 /// Returns the status of a tier that had no time for these rows. The tier fails if any of them could block.
 pub(super) fn status_after_skipping(tier: Tier, rows: &[String], policy: &Policy) -> TierStatus {
-    let rows = Vec::from_iter(rows.iter().filter(|row| policy.may_block(tier, row)).map(String::as_str));
+    let rows = Vec::from_iter(rows.iter().filter(|row| row_may_block(policy, tier, row)).map(String::as_str));
     match rows.is_empty() {
         true => TierStatus::Ran,
         false => TierStatus::Failed {

@@ -5,7 +5,7 @@ use consensus_bench_compare::ExactValues;
 use consensus_bench_data::results::Better;
 use consensus_bench_paired::counts::CountRule;
 
-use crate::policy::Policy;
+use crate::policy::{Policy, record_rule};
 pub(super) use crate::report::size_of_change;
 use crate::report::{Finding, FindingVerdict, Tier, VerdictEffect};
 
@@ -68,7 +68,7 @@ pub fn judge_values(
         }
         for finding in values.keys().map(|metric| blank(row, metric)) {
             judged += usize::from(finding.effect != VerdictEffect::Ignore);
-            let rule = policy.record_rule(tier, row, &finding.metric, finding.better);
+            let rule = record_rule(policy, tier, row, &finding.metric, finding.better);
             findings.extend(judge_value(finding, rule, reference));
         }
         let others = new.row(row).into_iter().flatten().filter(|(metric, _)| !values.contains_key(*metric));

@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::protocol_of;
-use crate::report::{Finding, FindingVerdict, Tier};
+use crate::report::{Finding, FindingVerdict, Tier, worsening_of};
 
 /// The name that stands for all counts of the exact tier.
 const COUNTS: &str = "counts";
@@ -198,7 +198,7 @@ pub(super) fn entry_for(protocol: &str, findings: &[(Tier, &Finding)]) -> String
 
 /// Returns the percentage by which a value got worse. A count that is gone or was zero has worsened without limit.
 fn percent_worse(finding: &Finding) -> f64 {
-    100.0 * finding.worsening().unwrap_or(f64::INFINITY)
+    100.0 * worsening_of(finding).unwrap_or(f64::INFINITY)
 }
 
 /// Returns a finding's row without its protocol. A read mode and a seed stay.

@@ -40,7 +40,7 @@ use super::source::cargo::BUILD_TIMEOUT;
 use super::source::{ALIGN_FUNCTIONS_FLAG, workspace};
 use super::tiers::{Gate, empty_report, not_run as tier_not_run, status_after_skipping, violation_report};
 use super::values::{ReferenceSource, UnitAndDirection, judge_values};
-use crate::policy::Policy;
+use crate::policy::{Policy, listed_workloads};
 use crate::report::{Finding, Tier, TierReport, TierStatus};
 
 /// The command that writes the committed counts for this machine.
@@ -183,7 +183,7 @@ impl Gate<'_> {
         };
         // A rule may name a row that this change does not reach.
         if self.reached.is_none() {
-            let (workloads, protocols) = (policy.workloads()?, countable_protocols(self.suite));
+            let (workloads, protocols) = (listed_workloads(policy)?, countable_protocols(self.suite));
             let rows =
                 Vec::from_iter(protocols.iter().flat_map(|name| workloads.iter().map(|one| one.row(name))));
             let of_workloads = rows.iter().map(|row| (row.as_str(), TOTAL_INSTRUCTIONS.name()));

@@ -19,8 +19,8 @@ use super::{InstructionsError, ROW_PREFIX, countable_protocols, unmeasured};
 use crate::gate::error::GateError;
 use crate::gate::listings::Listings;
 use crate::gate::tiers::{Gate, status_after_skipping};
-use crate::policy::Policy;
-use crate::report::{FindingVerdict, Tier, TierReport, TierStatus, VerdictEffect};
+use crate::policy::{Policy, instructions_rule, listed_benchmarks, listed_workloads};
+use crate::report::{FindingVerdict, Tier, TierReport, TierStatus, VerdictEffect, add_part, without_passed};
 
 /// A workload that takes longer is left out, because callgrind slows it down about fifty times.
 const LONGEST_COUNTED_NS: u64 = 1_000_000_000;
@@ -37,7 +37,7 @@ impl Gate<'_> {
         mut report: TierReport,
         progress: &impl Fn(&str),
     ) -> Result<TierReport, GateError> {
-        let (policy, workloads) = (&self.options.policy, self.options.policy.workloads()?);
+        let (policy, workloads) = (&self.options.policy, listed_workloads(&self.options.policy)?);
         if workloads.is_empty() || report.status != TierStatus::Ran {
             return Ok(report);
         }
@@ -46,7 +46,7 @@ impl Gate<'_> {
         let (mut out_of_time, mut of_head) = (Vec::new(), Vec::new());
         for protocol in countable_protocols(self.suite).iter().filter(|name| self.is_reached(name)) {
             let Some(pairing) = listings.pairing(protocol, None) else { continue };
-            let pairing = pairing.with_listed(&policy.benchmarks()?);
+            let pairing = pairing.with_listed(&listed_benchmarks(policy)?);
             if Instant::now() >= until {
                 out_of_time.push(workloads[0].row(protocol));
                 continue;
@@ -90,7 +90,7 @@ impl Gate<'_> {
                 if Instant::now() >= until && is_suspect(&row.name, one, &runs, policy) {
                     out_of_time.push(row.name);
                 } else if row.effect_of(TOTAL_INSTRUCTIONS.name()) != VerdictEffect::Ignore {
-                    report.include(judge_workload(&row, one, &runs).without_passed());
+                    add_part(&mut report, without_passed(judge_workload(&row, one, &runs)));
                 }
             }
         }
@@ -147,7 +147,7 @@ fn first_runs<'a>(
 
 fn is_suspect(row: &str, surveyed: &Surveyed, runs: &[Runs<'_>; 2], policy: &Policy) -> bool {
     let [base, head] = runs.each_ref().map(|side| side.of(&surveyed.workload)[&PLAIN_SEED].total as f64);
-    policy.instructions_rule(row, surveyed.behaves_alike()).matters(base, head)
+    instructions_rule(policy, row, surveyed.behaves_alike()).matters(base, head)
 }
 
 /// Judges the instructions of a workload, and names the functions behind a regression.
@@ -173,7 +173,7 @@ fn judge_workload(row: &SeededRow<'_>, surveyed: &Surveyed, runs: &[Runs<'_>; 2]
         has_seeds: surveyed.has_seeds(),
         rules: [(
             TOTAL_INSTRUCTIONS.to_string(),
-            row.policy.instructions_rule(&row.name, surveyed.behaves_alike()),
+            instructions_rule(row.policy, &row.name, surveyed.behaves_alike()),
         )]
         .into(),
         effort: Effort::CALLGRIND,

@@ -7,7 +7,7 @@ use consensus_bench_table::quantity::{self, NOTHING};
 
 use crate::report::{
     Control, ENTRY_MARKER, Finding, FindingVerdict, GateReport, GateVerdict, STORY_MARKER, Shift,
-    SideDescription, Tier, TierReport, TierStatus, UNJUDGED_ROW, VerdictEffect,
+    SideDescription, Tier, TierReport, TierStatus, UNJUDGED_ROW, VerdictEffect, worsening_of,
 };
 
 /// The most metrics that are named among those that differ between identical programs.
@@ -117,7 +117,7 @@ fn costs(report: &GateReport) -> impl Iterator<Item = &Finding> {
 pub(super) fn is_loss(finding: &Finding) -> bool {
     let is_accepted = finding.verdict == FindingVerdict::Declared
         && finding.better != Better::Neither
-        && finding.worsening() > Some(0.0);
+        && worsening_of(finding) > Some(0.0);
     finding.verdict == FindingVerdict::Regressed || is_accepted
 }
 

@@ -13,8 +13,8 @@ use crate::gate::counting::{counted_plans, runnable_plans};
 use crate::gate::error::GateError;
 use crate::gate::options::{BASE, HEAD};
 use crate::gate::tiers::{Gate, empty_report};
-use crate::policy::COST_SCENARIO;
-use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect};
+use crate::policy::{COST_SCENARIO, listed_workloads, plans_named};
+use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect, add_part};
 
 /// The allowance for rounding errors in a ratio.
 const ROUNDING_TOLERANCE: f64 = 1e-9;
@@ -138,7 +138,7 @@ impl Gate<'_> {
         // Only a scenario compares its counts with the protocol's minimum.
         let is_cost_listed = plans.iter().any(|plan| plan.name == COST_SCENARIO);
         if !is_cost_listed {
-            plans.extend(policy.plans_named(&[COST_SCENARIO.into()]).map_err(GateError::from)?);
+            plans.extend(plans_named(policy, &[COST_SCENARIO.into()]).map_err(GateError::from)?);
         }
         let (plans, _) = runnable_plans(self.suite, plans);
         let Some(built) = self.build_programs(progress)? else { return Ok(empty_report(Tier::Exact)) };
@@ -163,7 +163,7 @@ impl Gate<'_> {
             })
             .collect();
         let programs = built.into();
-        let workloads = policy.workloads().map_err(GateError::from)?;
+        let workloads = listed_workloads(policy).map_err(GateError::from)?;
         let of_workloads = self.workloads_against_base(self.suite, &programs, &workloads, progress)?;
         let has_completed = head.iter().all(|row| row.outcome == Outcome::Completed);
         let mut rows = [base, head];
@@ -179,7 +179,7 @@ impl Gate<'_> {
             .retain(|one| !below.iter().any(|two| (&two.row, &two.metric) == (&one.row, &one.metric)));
         report.findings.extend(below);
         match of_workloads {
-            Some(judged) => report.include(judged),
+            Some(judged) => add_part(&mut report, judged),
             None => report.notes.push("the base's program has no workloads".into()),
         }
         Ok(report)

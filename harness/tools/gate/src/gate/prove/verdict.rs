@@ -8,7 +8,9 @@ use serde::Serialize;
 use super::conformance::Conformance;
 use super::counts::{ChangedCount, changed_counts, is_worse};
 use super::library::Library;
-use crate::report::{Finding, FindingVerdict, SideDescription, TierReport, VerdictEffect, size_of_change};
+use crate::report::{
+    Finding, FindingVerdict, SideDescription, TierReport, VerdictEffect, size_of_change, worsening_of,
+};
 
 /// Version of the schema of [`Proof`].
 pub const PROOF_SCHEMA_VERSION: u32 = 1;
@@ -157,7 +159,7 @@ impl Proof {
         let mut all = [&self.speed, &self.counts].into_iter().flatten().flat_map(|tier| &tier.findings);
         let mut timings = self.speed.iter().flat_map(|tier| &tier.findings);
         let is_open = |one: &Finding| one.verdict == FindingVerdict::Inconclusive;
-        all.find(|one| is_open(one) && one.worsening() > Some(one.tolerance))
+        all.find(|one| is_open(one) && worsening_of(one) > Some(one.tolerance))
             .or_else(|| timings.find(|one| is_open(one) && one.metric.is_empty()))
     }
 
