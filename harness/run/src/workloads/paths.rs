@@ -223,7 +223,8 @@ fn attack_of(descriptor: &Descriptor) -> Option<Behaviour> {
 }
 
 fn steady(script: &mut Script, rounds: usize, burst: usize) -> Played {
-    script.commit(2, burst)?;
+    // Gossip may miss a member with each of the few updates of a warm-up, which is no failure.
+    script.send_bursts(2, burst)?;
     script.measure(|script| script.commit(rounds, burst))
 }
 
@@ -450,7 +451,7 @@ fn absence(script: &mut Script) -> Played {
 
 /// Sends writes one by one, and then so quickly that many are on their way at once.
 fn wide_area(script: &mut Script) -> Played {
-    script.commit(2, 4)?;
+    script.send_bursts(2, 4)?;
     script.measure(|script| {
         script.commit(32, 1)?;
         for _ in 0..32 {

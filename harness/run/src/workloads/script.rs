@@ -203,12 +203,18 @@ impl Script {
     }
 
     /// Sends `rounds` bursts of requests, each after the previous one was answered.
-    pub(super) fn commit(&mut self, rounds: usize, burst: usize) -> Played {
-        let before = self.acknowledged;
+    pub(super) fn send_bursts(&mut self, rounds: usize, burst: usize) -> Played {
         for _ in 0..rounds {
             self.send(burst);
             self.drain()?;
         }
+        Ok(())
+    }
+
+    /// Sends bursts like `send_bursts`, and fails if no request was acknowledged.
+    pub(super) fn commit(&mut self, rounds: usize, burst: usize) -> Played {
+        let before = self.acknowledged;
+        self.send_bursts(rounds, burst)?;
         require(self.acknowledged > before, "no request was acknowledged")
     }
 
