@@ -74,7 +74,7 @@ const STAGES: [(&str, &str); 14] = [
     ("build", "list commands.toml"),
     ("version", "list commands.toml"),
     ("list", "compare ./child ./child"),
-    ("block", "compare ./child ./child --protocol raft-rs --scenario commit"),
+    ("block", "compare ./child ./child --protocol raft-rs"),
 ];
 /// The time limit of a child that hangs, on an idle machine. It also applies to the healthy stages before, so it is
 /// close to their usual limit.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use consensus_bench_data::quantity::counted;
 use consensus_bench_load::interrupt;
 use consensus_bench_paired::workloads::Surveyed;
-use consensus_bench_paired::{BASE, HEAD, PairedComparison, PairedResult, run_comparisons};
+use consensus_bench_paired::{BASE, ComparisonError, HEAD, PairedComparison, PairedResult, run_comparisons};
 use consensus_bench_run::workloads::WorkloadOutcome;
 
 use crate::benchmark::{Benchmark, PATHS_NAME};
@@ -35,7 +35,8 @@ pub struct Observer<'a> {
 }
 
 /// Compares the sides of each pairing on its benchmarks, and returns the findings of each. A benchmark that fails does
-/// not affect the others. An interrupt and the time limit keep the findings so far.
+/// not affect the others, except that a protocol which hangs in its survey is not run again. An interrupt and the time
+/// limit keep the findings so far.
 pub fn compare(pairings: &[Pairing], options: &CompareOptions<'_>, observer: Observer<'_>) -> Vec<Findings> {
     let mut found = vec![Findings::default(); pairings.len()];
     let mut surveys = Vec::new();
@@ -47,6 +48,10 @@ pub fn compare(pairings: &[Pairing], options: &CompareOptions<'_>, observer: Obs
         }
         (observer.progress)(&format!("counts of {}", pairing.name));
         let surveyed = survey(pairing, options, found);
+        if let Some((_, error)) = found.failures.iter().find(|(_, error)| error.is_timeout()).cloned() {
+            fail_unmeasured(pairing, &error, options, found);
+            continue;
+        }
         if options.judges(Tier::Exact) {
             counts::judge(pairing, &surveyed, options, found);
         }
@@ -106,6 +111,21 @@ fn pass_unmeasured(pairing: &Pairing, options: &CompareOptions<'_>, found: &mut 
         found.timings.findings.extend(cpu.map(|(_, blank)| blank));
         found.counts.findings.push(Finding::about(&pairing.row(benchmark.name()), VerdictEffect::Block));
         found.counts.judged += 1;
+    }
+}
+
+/// Gives the error of a survey to the benchmarks that are no workloads.
+fn fail_unmeasured(
+    pairing: &Pairing,
+    error: &ComparisonError,
+    options: &CompareOptions<'_>,
+    found: &mut Findings,
+) {
+    for benchmark in pairing.benchmarks.iter().filter(|one| one.workload().is_none()) {
+        let tier = if matches!(benchmark, Benchmark::Timed { .. }) { Tier::Paired } else { Tier::Exact };
+        if options.judges(tier) {
+            found.add_failure(tier, &pairing.row(benchmark.name()), error, options.policy);
+        }
     }
 }
 

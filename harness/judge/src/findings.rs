@@ -110,7 +110,7 @@ pub fn row_finding(tier: Tier, row: &str, verdict: FindingVerdict, reason: &str,
 pub fn unfinished_finding(tier: Tier, row: &str, failure: &ComparisonError, policy: &Policy) -> Finding {
     let verdict = match failure {
         ComparisonError::Head(SideFailure::Unsafe, _) => FindingVerdict::Unsafe,
-        ComparisonError::Head(SideFailure::Failed, _) => FindingVerdict::Missing,
+        ComparisonError::Head(SideFailure::Failed | SideFailure::TimedOut, _) => FindingVerdict::Missing,
         _ => FindingVerdict::Inconclusive,
     };
     row_finding(tier, row, verdict, &failure.to_string(), policy)

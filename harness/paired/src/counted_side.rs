@@ -75,10 +75,12 @@ impl CountedSide<'_> {
                 }),
             },
             // Only a process for each seed shows under which one the program ended.
-            (Err(ChildError::Failed { .. }), [_, _, ..]) => {
+            (Err(ChildError::Failed { .. } | ChildError::TimedOut { .. }), [_, _, ..]) => {
                 seeds.iter().map(|&seed| Ok(self.count(counted, &[seed])?.remove(0))).collect()
             }
-            (Err(ChildError::Failed { reason, .. }), &[seed]) if seed != PLAIN_SEED => {
+            (Err(ChildError::Failed { reason, .. } | ChildError::TimedOut { reason, .. }), &[seed])
+                if seed != PLAIN_SEED =>
+            {
                 Ok(vec![WorkloadOutcome::Failed(reason)])
             }
             (Err(error), _) => Err(error),

@@ -35,6 +35,8 @@ pub enum SideFailure {
     Unsupported,
     /// The program or its cluster failed.
     Failed,
+    /// The program did not answer within its time limit.
+    TimedOut,
     /// The protocol violated a guarantee.
     Unsafe,
 }
@@ -46,6 +48,7 @@ impl ComparisonError {
             ChildError::Interrupted => return ComparisonError::Interrupted,
             ChildError::NotUnderstood { .. } => (SideFailure::Unsupported, error.reason()),
             ChildError::Unsafe { .. } => (SideFailure::Unsafe, error.reason()),
+            ChildError::TimedOut { .. } => (SideFailure::TimedOut, error.reason()),
             ChildError::Failed { .. } | ChildError::NotStarted { .. } => {
                 (SideFailure::Failed, error.reason())
             }
@@ -59,13 +62,21 @@ impl ComparisonError {
         matches!(self, Base(SideFailure::Unsupported, _) | Head(SideFailure::Unsupported, _))
     }
 
+    /// Returns whether a side's program hangs.
+    pub fn is_timeout(&self) -> bool {
+        use ComparisonError::{Base, Head};
+        matches!(self, Base(SideFailure::TimedOut, _) | Head(SideFailure::TimedOut, _))
+    }
+
     /// Returns the exit code that applies regardless of the verdicts. A program that is too old for one measurement
     /// fails nothing.
     pub fn exit_code(&self) -> u8 {
         match self {
             ComparisonError::Head(SideFailure::Unsafe, _) => EXIT_UNSAFE,
-            ComparisonError::Head(SideFailure::Failed, _) => EXIT_TOOL,
-            ComparisonError::Base(SideFailure::Failed | SideFailure::Unsafe, _) => EXIT_BASELINE,
+            ComparisonError::Head(SideFailure::Failed | SideFailure::TimedOut, _) => EXIT_TOOL,
+            ComparisonError::Base(SideFailure::Failed | SideFailure::TimedOut | SideFailure::Unsafe, _) => {
+                EXIT_BASELINE
+            }
             _ => EXIT_OK,
         }
     }

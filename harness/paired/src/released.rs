@@ -112,7 +112,9 @@ fn run_block(side: &BlockProgram, spec: &BlockSpec) -> Result<Block, PairError> 
             ChildError::NotStarted { program, source } => PairError::NotStarted { program, source },
             ChildError::NotUnderstood { reason, .. } => PairError::NoBlock { arm, reason },
             ChildError::Unsafe { reason } => PairError::Unsafe { arm, protocol, reason },
-            ChildError::Failed { reason, .. } => PairError::Failed { arm, protocol, reason },
+            ChildError::Failed { reason, .. } | ChildError::TimedOut { reason, .. } => {
+                PairError::Failed { arm, protocol, reason }
+            }
         }
     })
 }

@@ -193,12 +193,14 @@ impl<'a> CalibratedBlocks<'a> {
             ComparisonLoad::Life(_) => unreachable!("a long life is not measured in blocks"),
         };
         // Earlier versions can't share a core, so their sides take turns instead.
-        let supports_duets = |side| {
-            let answer = with(BlockLoad::Saturated { clients: 1, commits: 0 }).request(side);
-            !matches!(answer, Err(ChildError::NotUnderstood { .. }))
+        let supports_duets = |side| match with(BlockLoad::Saturated { clients: 1, commits: 0 }).request(side)
+        {
+            Err(error @ ChildError::TimedOut { .. }) => Err(ComparisonError::of_side(side, error)),
+            answer => Ok(!matches!(answer, Err(ChildError::NotUnderstood { .. }))),
         };
-        let is_duet =
-            matches!(spec.load, ComparisonLoad::Saturated(_)) && [BASE, HEAD].into_iter().all(supports_duets);
+        let is_duet = matches!(spec.load, ComparisonLoad::Saturated(_))
+            && supports_duets(BASE)?
+            && supports_duets(HEAD)?;
         let seconds = plan.block_s(spec);
         let of = |commits| match kind {
             LoadKind::Closed { clients } if is_duet => with(BlockLoad::Saturated { clients, commits }),

@@ -1,6 +1,7 @@
 //! Runs workloads in the programs of both sides. A survey gives the counts of each, and shows how to time it.
 
 use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use consensus_bench_data::plan::Plan;
@@ -39,20 +40,30 @@ pub struct Surveyed {
 }
 
 /// Runs each workload on both sides. A workload that an earlier program does not know is left out, and it is an error
-/// if that leaves none.
+/// if that leaves none. A program that gives no answer ends the survey.
 pub fn survey(sides: [CountedSide<'_>; 2], workloads: &[Workload]) -> Result<Vec<Surveyed>, ComparisonError> {
+    let first_failed = AtomicUsize::new(usize::MAX);
     let answers = on_all_cores(2 * workloads.len(), |index, _| {
         let side = index % 2;
-        let counted = Counted::Workload(&workloads[index / 2]);
-        match sides[side].count(counted, &SURVEY_SEEDS) {
+        let place = index / 2;
+        // The other side still runs the failed workload, because that shows whose failure it is.
+        if place > first_failed.load(Relaxed) {
+            return None;
+        }
+        let counted = Counted::Workload(&workloads[place]);
+        let answer = match sides[side].count(counted, &SURVEY_SEEDS) {
             Err(ChildError::NotUnderstood { .. }) => sides[side].count(counted, &[PLAIN_SEED]),
             answer => answer,
+        };
+        let answer = answer.map_err(|error| ComparisonError::of_side(side, error));
+        if answer.as_ref().is_err_and(|error| !error.is_unsupported()) {
+            first_failed.fetch_min(place, Relaxed);
         }
-        .map_err(|error| ComparisonError::of_side(side, error))
+        Some(answer)
     });
     let mut surveyed = Vec::new();
     for (workload, both) in workloads.iter().zip(answers.chunks(2)) {
-        if let [Ok(base), Ok(head)] = both {
+        if let [Some(Ok(base)), Some(Ok(head))] = both {
             surveyed.push(Surveyed {
                 workload: workload.clone(),
                 outcomes: [base, head].map(|side| side[0].clone()),
@@ -60,7 +71,7 @@ pub fn survey(sides: [CountedSide<'_>; 2], workloads: &[Workload]) -> Result<Vec
             });
         }
     }
-    let errors = answers.into_iter().filter_map(Result::err);
+    let errors = answers.into_iter().flatten().filter_map(Result::err);
     match ComparisonError::first_of(errors.filter(|error| surveyed.is_empty() || !error.is_unsupported())) {
         Some(error) => Err(error),
         None => Ok(surveyed),

@@ -56,6 +56,9 @@ pub enum ChildError {
     Unsafe { reason: String },
     #[error("{}: {reason}", program.display())]
     Failed { program: PathBuf, reason: String },
+    /// The program was ended at its time limit.
+    #[error("{}: {reason}", program.display())]
+    TimedOut { program: PathBuf, reason: String },
     #[error("interrupted")]
     Interrupted,
 }
@@ -66,7 +69,7 @@ impl ChildError {
         match self {
             ChildError::NotStarted { source, .. } => format!("its program can't be started: {source}"),
             ChildError::NotUnderstood { reason, .. } => format!("its program can't measure this: {reason}"),
-            ChildError::Failed { reason, .. } => reason.clone(),
+            ChildError::Failed { reason, .. } | ChildError::TimedOut { reason, .. } => reason.clone(),
             other => other.to_string(),
         }
     }
@@ -169,7 +172,13 @@ pub fn run_for_answer(
     if interrupt::requested() {
         return Err(ChildError::Interrupted);
     }
-    ended.map_err(|error| ChildError::Failed { program: program.into(), reason: format!("it {error}") })
+    ended.map_err(|error| {
+        let reason = format!("it {error}");
+        match error.kind() {
+            std::io::ErrorKind::TimedOut => ChildError::TimedOut { program: program.into(), reason },
+            _ => ChildError::Failed { program: program.into(), reason },
+        }
+    })
 }
 
 impl ChildExit {

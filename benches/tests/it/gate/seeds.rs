@@ -6,7 +6,7 @@ use consensus_bench::suite::Suite;
 use consensus_bench_gate::gate::instructions::has_valgrind;
 use consensus_bench_gate::gate::{GateOptions, Programs, judge_built};
 use consensus_bench_gate::policy::Policy;
-use consensus_bench_gate::report::{Finding, FindingVerdict, Tier, VerdictEffect};
+use consensus_bench_gate::report::{Finding, FindingVerdict, Tier, VerdictEffect, without_passed};
 use consensus_bench_judge::seeds::judge_workload_counts;
 use consensus_bench_paired::counted_side::CountedSide;
 use consensus_bench_paired::workloads::survey;
@@ -34,7 +34,7 @@ fn findings(workload: &str, edits: [fn(&mut ClusterSpec); 2]) -> Vec<Finding> {
     let sides = suites.each_ref().map(|suite| CountedSide::Here(&suite.all()[0]));
     let surveyed = survey(sides, &[Workload::Path(CodePath::named(workload).unwrap())]).unwrap();
     assert!(surveyed[0].costs().is_some() && !surveyed[0].is_equal(), "{surveyed:?}");
-    judge_workload_counts("raft-rs", sides, &surveyed, &Policy::shipped().unwrap()).without_passed().findings
+    without_passed(judge_workload_counts("raft-rs", sides, &surveyed, &Policy::shipped().unwrap())).findings
 }
 
 fn other_draws(spec: &mut ClusterSpec) {

@@ -107,7 +107,9 @@ pub(crate) fn pair_error(protocol: &str, failure: &ComparisonError) -> Option<Pa
     Some(match how {
         SideFailure::Unsupported => PairError::NoBlock { arm, reason: cause },
         SideFailure::Unsafe => PairError::Unsafe { arm, protocol: protocol.into(), reason: cause },
-        SideFailure::Failed => PairError::Failed { arm, protocol: protocol.into(), reason: reason.clone() },
+        SideFailure::Failed | SideFailure::TimedOut => {
+            PairError::Failed { arm, protocol: protocol.into(), reason: reason.clone() }
+        }
     })
 }
 
