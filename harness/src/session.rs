@@ -15,7 +15,7 @@ use std::path::Path;
 use std::sync::OnceLock;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-pub(crate) use baseline::{COMPARISON_PAGE, fails_by_variable};
+pub(crate) use baseline::{COMPARISON_PAGE, check_policy, fails_by_variable};
 use consensus_bench_data::analysis::analysis_of;
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::files::write_results;

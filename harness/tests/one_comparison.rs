@@ -223,6 +223,12 @@ fn every_name_can_be_typed(at: &Workspace) {
         3,
         "not judged: attack/known",
     );
+    for operands in ["target/base target/head", "before after"] {
+        let flags = "--scenario attack/known,with_log --fail-on-regression";
+        at.says(&format!("compare {operands} {flags}"), 5, "not judged: attack/known");
+    }
+    at.says("list idle/knwon", 2, "did you mean `known`?");
+    at.says("--bench --baseline before --exact mine/known", 3, "worse: mine/known");
     let [printed, _] = at.call("head", "run --quiet --scenario idle", 0);
     let run = printed.rsplit('/').nth(1).unwrap();
     at.says(&format!("compare after target/home/{run}"), 0, "No change was found");
@@ -242,6 +248,14 @@ fn criterion_targets_follow_the_rules_of_baselines(at: &Workspace) {
         // Criterion's samples remain, as earlier releases have left them.
         at.call("head", "baseline rm own", 0);
         at.says(&format!("{bench} --baseline-lenient own"), 0, "only Criterion has a baseline `own`");
+    }
+}
+
+fn a_broken_policy_is_refused_before_any_measurement(at: &Workspace) {
+    at.write("ci/policy.toml", "exact.tolerance = 5");
+    for command in ["--bench", "run --scenario idle"] {
+        let printed = at.call("head", &format!("{command} --baseline before"), 2).concat();
+        assert!(printed.contains("expected 0 to 1") && printed.lines().count() == 1, "{printed}");
     }
 }
 
@@ -265,5 +279,6 @@ fn main() -> ExitCode {
     all_four_commands_agree(&at);
     every_name_can_be_typed(&at);
     criterion_targets_follow_the_rules_of_baselines(&at);
+    a_broken_policy_is_refused_before_any_measurement(&at);
     ExitCode::SUCCESS
 }

@@ -3,8 +3,10 @@
 use std::path::Path;
 
 use consensus_bench_data::exact_values::ExactValues;
-use consensus_bench_run::workloads::{HELD_HEAP_TOLERANCE, Workload, WorkloadOutcome};
+use consensus_bench_run::workloads::{CodePath, HELD_HEAP_TOLERANCE, Workload, WorkloadOutcome};
 use consensus_bench_suite::suite;
+
+use crate::place::Place;
 
 const COMMITTED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../baselines/exact.json");
 
@@ -50,4 +52,25 @@ fn gossip_and_registers_take_no_path_that_needs_a_leader() {
     assert!(lacking("abd").contains(with_leader));
     let of_gossip = lacking("plumtree");
     assert!(of_gossip.contains(with_leader) && !of_gossip.contains("rejoin"), "{of_gossip}");
+}
+
+#[test]
+fn gossip_that_misses_a_member_in_its_warm_up_is_still_measured() {
+    let workload = Workload::Path(CodePath::named("many_members").unwrap());
+    let outcome = workload.measure_under(suite().get("swim").unwrap(), 7);
+    assert!(outcome.costs().is_some(), "{outcome:?}");
+}
+
+#[test]
+fn an_own_scenario_with_reads_is_run_and_compared_in_each_mode() {
+    let place = Place::with(
+        "own.toml",
+        "[[scenario]]\nname = 'mine'\nread_percent = 90\n[scenario.measure]\nkind = 'exact'\ntopologies = ['lan']\n\
+         replicas = [3]\nclients = [1]\ncommits = 20\nrecovery = false",
+    );
+    let policy = "scenarios.files = ['own.toml']\npaired.effect = 'ignore'";
+    std::fs::write(place.path().join("policy.toml"), policy).unwrap();
+    assert!(place.says("run --file own.toml --scenario mine/raft-rs").contains("raft-rs:lease"));
+    let grid = place.says("compare raft-rs raft-rs --scenario mine --policy policy.toml");
+    assert!(["raft-rs:quorum", "raft-rs:lease"].iter().all(|row| grid.contains(row)), "{grid}");
 }

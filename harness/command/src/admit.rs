@@ -28,6 +28,9 @@ pub fn estimate(admission: &Admission) -> String {
     let (time, bytes) = (time_of(admission), admission.needs.memory_bytes);
     let memory =
         if bytes < 1e6 { "little".into() } else { format!("at least {} of", in_unit(bytes, "bytes")) };
+    if time.is_zero() {
+        return format!("this takes {memory} memory");
+    }
     format!("this takes at least {} and {memory} memory", humantime::format_duration(time))
 }
 

@@ -44,10 +44,13 @@ pub(crate) fn judge(
         }
     }
     for benchmark in &pairing.benchmarks {
-        if let Benchmark::Counted(plan) = benchmark
-            && let Err(error) = judge_scenario(pairing, plan, options, found)
+        let Benchmark::Counted(plan) = benchmark else { continue };
+        for pairing in
+            plan.read_percent.map_or_else(|| vec![pairing.clone()], |percent| pairing.reading(percent))
         {
-            found.add_failure(Tier::Exact, &pairing.row(&plan.name), &error, options.policy);
+            if let Err(error) = judge_scenario(&pairing, plan, options, found) {
+                found.add_failure(Tier::Exact, &pairing.row(&plan.name), &error, options.policy);
+            }
         }
     }
     found.counts.findings.retain(|finding| finding.effect != VerdictEffect::Ignore);

@@ -10,11 +10,12 @@ use consensus_bench_paired::counted_side::CountedSide;
 use consensus_bench_paired::workloads::{Surveyed, survey};
 use consensus_bench_paired::{BASE, ComparisonError, HEAD, SamplingPlan, SideSetup};
 use consensus_bench_run::place::{is_program, is_server};
+use consensus_bench_run::reading::{ReadMode, read_modes};
 use consensus_bench_run::suite::Registration;
 use consensus_bench_run::workloads::Workload;
-use protocol_core::{Order, locked};
+use protocol_core::{Operation, Order, locked};
 
-use crate::benchmark::{Benchmark, COMMIT};
+use crate::benchmark::{Benchmark, COMMIT, without_read_mode};
 use crate::policy::{Policy, sampling_plan, time_of, tolerates_known};
 use crate::report::Tier;
 
@@ -35,6 +36,8 @@ pub struct Pairing {
     pub host: Host,
     /// Whether the protocol is gossip.
     pub is_gossip: bool,
+    /// The read modes, each of which has a row in a scenario with reads.
+    pub read_modes: Vec<ReadMode>,
     /// Whether both sides are known to be the same, so that nothing needs to run.
     pub is_same: bool,
     /// The benchmarks.
@@ -73,6 +76,7 @@ impl Pairing {
             head_here: None,
             host: Host::Library,
             is_gossip: false,
+            read_modes: Vec::new(),
             is_same: false,
             benchmarks: Vec::new(),
             sides,
@@ -86,7 +90,9 @@ impl Pairing {
             protocol: one.name.clone(),
             settings: one.settings.clone(),
         });
+        let [of_base, of_head] = protocols.map(|one| read_modes(&one.protocol.descriptor()));
         Pairing {
+            read_modes: of_head.into_iter().filter(|mode| of_base.contains(mode)).collect(),
             host: protocols
                 .map(Host::of)
                 .into_iter()
@@ -110,6 +116,24 @@ impl Pairing {
     /// Returns the name of a benchmark's row.
     pub fn row(&self, benchmark: &str) -> String {
         format!("{benchmark}/{}", self.name)
+    }
+
+    /// Returns the pairing once for each of its read modes, with `percent` of the commands as reads. A side whose name has
+    /// a mode keeps it.
+    pub(crate) fn reading(&self, percent: f64) -> Vec<Pairing> {
+        let mut reading = self.clone();
+        for side in &mut reading.sides {
+            side.settings.insert(Operation::READ_PERCENT.name.into(), percent);
+        }
+        if self.sides.iter().any(|side| without_read_mode(&side.protocol) != side.protocol) {
+            return vec![reading];
+        }
+        let in_mode = |mode: &ReadMode| {
+            let mut pairing = Pairing { name: mode.name_of(&self.name), ..reading.clone() };
+            pairing.sides.iter_mut().for_each(|side| side.settings.extend(mode.settings.clone()));
+            pairing
+        };
+        self.read_modes.iter().map(in_mode).collect()
     }
 
     /// Returns the sides for counting.

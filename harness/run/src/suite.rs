@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use consensus_bench_data::plan::Plan;
+use consensus_bench_data::text::did_you_mean;
 use consensus_bench_load::no_op::{NO_OP, NoOp};
 use consensus_bench_load::reference::{REFERENCE, Reference};
 use protocol_core::{LaunchError, Operation, Protocol, Settings, SimulationSpec};
@@ -54,7 +55,7 @@ pub struct Microbenchmark {
 #[allow(missing_docs)]
 pub enum SuiteError {
     /// No protocol has this name.
-    #[error("no protocol `{name}`; available: {known}")]
+    #[error("no protocol `{name}`; available: {known}{}", nearest(name, known))]
     UnknownProtocol { name: String, known: String },
     /// The name is taken.
     #[error("protocol `{0}` is registered already; register it under another name")]
@@ -69,6 +70,11 @@ pub enum SuiteError {
         /// The error that states the protocol's limit.
         source: LaunchError,
     },
+}
+
+/// Returns a clause that offers the names of a list that are nearest to an unknown one, or an empty string.
+fn nearest(name: &str, known: &str) -> String {
+    did_you_mean(name, known.split(", ")).map(|question| format!("; {question}")).unwrap_or_default()
 }
 
 /// The default percentage of reads for a protocol that is selected by its read mode.

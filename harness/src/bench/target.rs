@@ -24,7 +24,7 @@ use super::matching::{self, Unmatched};
 use super::samples::{SampleStore, have_a_reader};
 use super::target_scenario::TargetScenario;
 use crate::call::Call;
-use crate::session::{Baselines, Session, SessionError, SessionOptions, fails_by_variable};
+use crate::session::{Baselines, Session, SessionError, SessionOptions, check_policy, fails_by_variable};
 
 /// The label of the one target that a plain `cargo bench` runs.
 pub(super) const OVERVIEW: &str = "overview";
@@ -52,6 +52,9 @@ impl BenchTarget {
         // Criterion's samples are stored under this name too.
         if let Some(Err(error)) = args.save_baseline.as_deref().map(check_name) {
             return report_error(&error, exit_code_of(&error));
+        }
+        if let Some(Err(failure)) = args.baseline.as_ref().map(|_| check_policy(&store())) {
+            return usage_error(&failure.message);
         }
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will lose results: {error}");

@@ -14,10 +14,10 @@ use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::results::NO_OP;
 use consensus_bench_gate::gate::Programs;
 use consensus_bench_gate::gate::output::OutputFormat;
-use consensus_bench_judge::benchmark::split_row;
+use consensus_bench_judge::benchmark::{split_row, without_read_mode};
 use consensus_bench_judge::policy::{Policy, benchmarks_named};
 use consensus_bench_load::interrupt;
-use consensus_bench_process::exit::{EXIT_INCONCLUSIVE, EXIT_OK, unless_interrupted};
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_INCONCLUSIVE, EXIT_OK, unless_interrupted};
 use consensus_bench_process::output::{note, say};
 use consensus_bench_report::report::page::answer_page;
 use consensus_bench_run::suite::Suite;
@@ -110,6 +110,11 @@ impl Compare {
         };
         let is_brief = judging.format == OutputFormat::Text && !judging.verbose;
         let code = judging.show_answer(&answer, is_brief.then(|| answer.screen()))?;
+        let code = if code == EXIT_OK && self.fail_on_regression && !answer.not_judged.is_empty() {
+            EXIT_BASELINE
+        } else {
+            code
+        };
         self.write_page(&store, &answer, if code == EXIT_INCONCLUSIVE { EXIT_OK } else { code });
         Ok(code)
     }
@@ -212,7 +217,7 @@ impl Compare {
         let sides = [(&a, &self.a), (&b, &self.b)]
             .map(|(recorded, name)| RecordedSide { recorded, reference: Some(name) });
         let line = step_line();
-        let outcome = compare_recorded(
+        let mut outcome = compare_recorded(
             sides,
             &selection,
             &options,
@@ -220,6 +225,7 @@ impl Compare {
             |step| line.set_message(step.to_string()),
         )?;
         line.finish_and_clear();
+        outcome.require_rows(&self.chosen.scenario);
         let printed = match self.judging.format {
             OutputFormat::Text if self.judging.verbose => Some(outcome.screen(true)),
             OutputFormat::Text => Some(outcome.screen(false) + "\n`--verbose` adds the stored numbers."),
@@ -241,14 +247,15 @@ impl Compare {
         }))
     }
 
-    /// Returns whether the flags select a benchmark of a protocol.
+    /// Returns whether the flags select a benchmark of a protocol. `--protocol` applies to names without a protocol.
     fn selects(&self, benchmark: &str, protocol: &str) -> bool {
+        let is_chosen =
+            self.judging.protocol.is_empty() || self.judging.protocol.iter().any(|name| name == protocol);
         let is_named = |name: &String| {
             let (named, of) = split_row(name);
-            named == benchmark && of.is_none_or(|of| of == protocol)
+            named == benchmark && of.map_or(is_chosen, |of| of == protocol)
         };
-        (self.chosen.scenario.is_empty() || self.chosen.scenario.iter().any(is_named))
-            && (self.judging.protocol.is_empty() || self.judging.protocol.iter().any(|name| name == protocol))
+        self.chosen.scenario.is_empty() && is_chosen || self.chosen.scenario.iter().any(is_named)
     }
 
     /// Returns the named benchmarks of which the head has no row.
@@ -268,6 +275,9 @@ impl Compare {
                 .collect();
             if !names.is_empty() {
                 let benchmarks = Some(benchmarks_named(policy, &names)?);
+                // A scenario with reads runs in all modes, with the program of the plain protocol.
+                let protocol =
+                    if stored.contains(&protocol) { protocol } else { without_read_mode(protocol) };
                 wanted.push(Wanted { protocol: protocol.into(), settings: [].into(), benchmarks });
             }
         }

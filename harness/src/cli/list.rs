@@ -28,11 +28,20 @@ pub(super) fn list(
     let others = plans_beside(&known);
     known.all.extend(others.iter().cloned());
     if let Some(plans) = named_benchmarks(suite, protocols, &known) {
+        protocols
+            .iter()
+            .filter_map(|name| split_row(name).1)
+            .try_for_each(|name| suite.get(name).map(drop))?;
         match format {
             Format::Json => say!("{}", serde_json::to_string_pretty(&benchmarks_json(suite, &plans))?),
             Format::Text => plans.iter().for_each(|plan| print_benchmark(suite, plan)),
         }
         return Ok(EXIT_OK);
+    }
+    if let Some(name) = protocols.iter().find(|name| suite.get(name).is_err() && known.take(name).is_ok())
+        && protocols.iter().any(|name| suite.get(name).is_ok())
+    {
+        return Err(Failure::usage(format!("`{name}` is a benchmark: list either benchmarks or protocols")));
     }
     let names = empty_if_all(protocols, |name| suite.get(name).is_ok());
     let named = suite.select(names).map_err(|error| {

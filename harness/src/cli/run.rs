@@ -7,7 +7,7 @@ use clap::builder::StringValueParser;
 use consensus_bench_data::plan::{Placement, Plan, Work};
 use consensus_bench_data::results::Knob;
 use consensus_bench_history::Retention;
-use consensus_bench_judge::benchmark::{split_row, without_read_mode};
+use consensus_bench_judge::benchmark::{PATHS_NAME, split_row, without_read_mode};
 use consensus_bench_judge::policy::with_all_paths;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Verbosity;
@@ -26,9 +26,9 @@ use super::admit::{admit, estimate};
 use super::failure::Failure;
 use super::lists::{Trimmed, empty_if_all};
 use super::overrides::Overrides;
-use super::{Format, Source, age, help, live, settings, values};
+use super::{Format, Source, age, help, live, settings, store, values};
 use crate::named_plans::plans_beside;
-use crate::session::{Baselines, Report, Session, SessionOptions};
+use crate::session::{Baselines, Report, Session, SessionOptions, check_policy};
 
 #[derive(Args)]
 pub(super) struct Run {
@@ -107,6 +107,9 @@ impl Run {
         let read_percent = Operation::READ_PERCENT.name;
         if self.reads.is_some() && settings::parse(&self.settings)?.contains_key(read_percent) {
             note!("`--set {read_percent}` has no effect, because `--reads` sets the share of reads");
+        }
+        if self.baseline.is_some() {
+            check_policy(&store())?;
         }
         let plans = self.plans()?;
         let admission = admit(self.jobs(&suite, &plans)?)?;
@@ -209,7 +212,7 @@ impl Run {
             .scenario
             .iter()
             .map(|name| split_row(name))
-            .filter(|(name, _)| *name == job.plan.name)
+            .filter(|(name, _)| *name == job.plan.name || *name == PATHS_NAME && job.plan.work == Work::Path)
             .peekable();
         // With reads or a place, the names of jobs are longer than those that were typed.
         let is_renamed = self.reads.is_some() || job.plan.placement.place.is_some();

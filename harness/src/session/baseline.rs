@@ -11,8 +11,7 @@ use consensus_bench_compare::{Verdict, common_rows};
 use consensus_bench_data::escape::as_typed;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::row::Row;
-use consensus_bench_judge::benchmark::is_standard;
-use consensus_bench_judge::policy::workspace_policy;
+use consensus_bench_judge::policy::{listed_benchmarks, workspace_policy};
 use consensus_bench_judge::why_not_judged;
 use consensus_bench_process::exit::{
     EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION, EXIT_UNSAFE, EXIT_USAGE, record_violation,
@@ -21,7 +20,7 @@ use consensus_bench_process::output::{has_failed, note, say};
 use consensus_bench_report::report::page::answer_page;
 use consensus_bench_run::job::Job;
 use consensus_bench_run::suite::Suite;
-use consensus_bench_store::{NamedRuns, StoreError};
+use consensus_bench_store::{NamedRuns, Store, StoreError};
 
 use super::{Report, Session, print_saved};
 
@@ -29,6 +28,12 @@ use super::{Report, Session, print_saved};
 const FAIL_VARIABLE: &str = "CONSENSUS_BENCH_FAIL_ON_REGRESSION";
 /// The file name of a comparison's HTML page. The overview writes it to the store's home, and other runs to their folders.
 pub(crate) const COMPARISON_PAGE: &str = "compared.html";
+
+/// Refuses a policy that no comparison can use, so that no measurement is made in vain.
+pub(crate) fn check_policy(store: &Store) -> Result<(), Failure> {
+    listed_benchmarks(&workspace_policy(store, None)?.0)?;
+    Ok(())
+}
 
 /// Returns whether the environment makes a regression fail.
 pub(crate) fn fails_by_variable() -> bool {
@@ -104,24 +109,21 @@ impl Session {
     fn compare_with(&mut self, baseline: &NamedRuns) {
         let own = || NamedRuns { name: "this run".into(), runs: vec![self.results.clone()] };
         let now = self.loaded.clone().unwrap_or_else(own);
-        // The overview reports rows that the baseline lacks in its answer instead.
-        let needs_a_row = !(self.options.baselines.lenient || self.is_overview());
-        let has_program =
-            |row: &Row| is_standard(&row.plan) && baseline.rows().any(|one| one.row.protocol == row.protocol);
-        if needs_a_row
-            && !now.rows().any(|one| has_program(one.row))
-            && common_rows(baseline, &now).is_empty()
-        {
-            note!("baseline `{}`: it has no row that {} can be compared with", baseline.name, now.name);
-            self.set_exit_code(EXIT_BASELINE);
-        }
         if self.is_over() {
             return note!("baseline `{}`: not compared, because the run was stopped", baseline.name);
         }
-        match self.run_both(baseline, &now) {
-            Ok(outcome) => self.print_answer(outcome),
-            Err(failure) => self.failed("baseline", &failure.message),
+        let outcome = match self.run_both(baseline, &now) {
+            Ok(outcome) => outcome,
+            Err(failure) => return self.failed("baseline", &failure.message),
+        };
+        // The overview reports rows that the baseline lacks in its answer instead.
+        let needs_a_row = !(self.options.baselines.lenient || self.is_overview());
+        let has_none = outcome.judged.comparison.only_in_b.len() == now.rows().count();
+        if needs_a_row && has_none && common_rows(baseline, &now).is_empty() {
+            note!("baseline `{}`: it has no row that {} can be compared with", baseline.name, now.name);
+            self.set_exit_code(EXIT_BASELINE);
         }
+        self.print_answer(outcome);
     }
 
     fn run_both(&self, baseline: &NamedRuns, now: &NamedRuns) -> Result<Outcome, Failure> {

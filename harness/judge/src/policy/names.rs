@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use consensus_bench_data::metric::{FLUSHES_IN_SEQUENCE, TOTAL_CPU_NS};
+use consensus_bench_data::metric::{FLUSHES_IN_SEQUENCE, Key, Quantity, TOTAL_CPU_NS};
 use consensus_bench_data::text::did_you_mean;
 use consensus_bench_run::workloads::COUNTS;
 
-use super::scenarios::all_benchmarks;
-use super::{Policy, PolicyError, PolicyRule, matches_pattern};
+use super::scenarios::{all_benchmarks, benchmarks_named};
+use super::{ExactPolicy, Policy, PolicyError, PolicyRule, matches_pattern};
 use crate::benchmark::{Benchmark, WITH_LOG, split_row};
 use crate::blocks::TimedScenario;
 use crate::report::Tier;
@@ -63,19 +63,25 @@ impl Policy {
 /// benchmarks that it was given, and `protocols` are all of the program. A rule for a benchmark that was merely not
 /// selected gets no note.
 pub fn notes_on_rules(policy: &Policy, compared: &[Benchmark], protocols: &[&str]) -> Vec<String> {
+    let mut notes = notes_on_lists(policy);
     if !policy.own_rules {
-        return Vec::new();
+        return notes;
     }
     let benchmarks = [compared, &all_benchmarks(policy).unwrap_or_default()].concat();
     let known = metric_names(&benchmarks, protocols);
     let mut of_gate = Vec::new();
-    let mut notes = Vec::new();
     for (number, rule) in policy.numbered_own_rules() {
-        // Only a run shows the metrics of a scenario in virtual time.
+        // Only a run shows the metrics of a scenario in virtual time, but their quantities are known.
+        let has_quantity =
+            rule.metric.contains('*') || Quantity::named(Key::parse(&rule.metric).quantity().name).is_some();
         let may_be_counted = |one: &Benchmark| {
             let is_meant = rule.scenario != "*" || compared.iter().any(|other| other.name() == one.name());
             let has_row = protocols.iter().any(|name| rule.matches_row(&format!("{}/{name}", one.name())));
-            matches!(one, Benchmark::Counted(_)) && rule.tier != Some(Tier::Paired) && is_meant && has_row
+            matches!(one, Benchmark::Counted(_))
+                && rule.tier != Some(Tier::Paired)
+                && is_meant
+                && has_row
+                && has_quantity
         };
         if matches!(rule.tier, Some(Tier::Safety | Tier::Instructions | Tier::Targets)) {
             of_gate.push(number.to_string());
@@ -90,6 +96,20 @@ pub fn notes_on_rules(policy: &Policy, compared: &[Benchmark], protocols: &[&str
         (!of_gate.is_empty())
             .then(|| format!("policy: only the gate runs the tier of rule {}", of_gate.join(", "))),
     );
+    notes
+}
+
+/// Returns a note on each entry of `[exact]` that a comparison outside the gate leaves out.
+fn notes_on_lists(policy: &Policy) -> Vec<String> {
+    let ExactPolicy { scenarios, seeds, seeded_scenarios, .. } = &policy.exact;
+    let listed = benchmarks_named(policy, scenarios).unwrap_or_default();
+    let timed = listed.iter().filter(|one| matches!(one, Benchmark::Timed { .. }));
+    let mut notes: Vec<String> = timed
+        .map(|one| format!("policy: `{}` in [exact] runs in real time, and so has no counts", one.name()))
+        .collect();
+    if !seeds.is_empty() && !seeded_scenarios.is_empty() {
+        notes.push("policy: only the gate and `prove` count `seeded_scenarios`".into());
+    }
     notes
 }
 
@@ -163,11 +183,18 @@ mod tests {
         for name in ["snapshot", "snapshot/raft-rs", "paths", "over_tcp", "long_life", "low_load", "cost"] {
             assert_eq!(notes(&format!("scenario = '{name}'")), "", "{name}");
         }
+        assert_eq!(notes("scenario = 'cost'\nmetric = 'messages_per_commit'"), "");
         for (rule, end) in [
             ("scenario = 'snapshots'", "did you mean `snapshot`?"),
             ("protocol = 'raft_rs'", "did you mean `raft-rs`?"),
             ("tier = 'paired'\nmetric = 'total_cpu'", "did you mean `total_cpu_ns`?"),
             ("tier = 'paired'\nscenario = 'cost'", "matches no count or timing"),
+            ("scenario = 'cost'\nmetric = 'mesages'", "matches no count or timing"),
+            (
+                "scenario = 'cost'\n[exact]\nscenarios = ['low_load']",
+                "`low_load` in [exact] runs in real time",
+            ),
+            ("scenario = 'cost'\n[exact]\nseeded_scenarios = ['wan']", "count `seeded_scenarios`"),
             ("tier = 'instructions'", "only the gate runs the tier of rule 1"),
         ] {
             assert!(notes(rule).contains(end), "{rule}: {}", notes(rule));

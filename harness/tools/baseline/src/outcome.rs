@@ -109,13 +109,7 @@ impl Outcome {
         rows.retain(|row| !row.metrics.is_empty() || row.why_not.is_some());
         match stored_name {
             Some(name) if rows.is_empty() && (found.lacks_workloads || !found.unsupported.is_empty()) => {
-                let why_not = Some("one of the programs has no such workload".into());
-                self.add_not_run(RanRow {
-                    name: name.into(),
-                    metrics: Vec::new(),
-                    why_not,
-                    lost_program: false,
-                });
+                self.add_not_run(not_run(name, "one of the programs has no such workload".into(), false));
             }
             Some(name) if rows.is_empty() && found.counts.findings.is_empty() => {
                 self.judged.comparison.rows.retain(|row| row.name != name);
@@ -134,11 +128,25 @@ impl Outcome {
         self.answer.findings.include(found);
     }
 
+    /// Reports those of the named rows that their protocols lack as not compared.
+    pub fn require_rows(&mut self, names: &[String]) {
+        for name in names {
+            if self.answer.findings.unsupported.contains(name) {
+                self.add_not_run(not_run(name, "the protocol has no such benchmark".into(), false));
+            }
+        }
+    }
+
     /// Adds a row that could not be run.
     pub(crate) fn add_not_run(&mut self, row: RanRow) {
         self.answer.not_judged.extend(row.why_not.clone().map(|reason| (row.name.clone(), reason)));
         self.judged.enter(row);
     }
+}
+
+/// Returns a row without verdicts.
+pub(crate) fn not_run(name: &str, reason: String, lost_program: bool) -> RanRow {
+    RanRow { name: name.into(), metrics: Vec::new(), why_not: Some(reason), lost_program }
 }
 
 fn ran_metric(finding: &Finding) -> RanMetric {

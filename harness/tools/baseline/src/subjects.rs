@@ -7,15 +7,17 @@ use consensus_bench_data::metric;
 use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::row::{Row, RowOfRun};
 use consensus_bench_data::summary::{OUTAGE, is_durable};
-use consensus_bench_judge::benchmark::{Benchmark, is_standard};
+use consensus_bench_judge::benchmark::{Benchmark, is_standard, without_read_mode};
 use consensus_bench_judge::{Host, Pairing, why_not_judged};
 use consensus_bench_paired::{BASE, HEAD, SideSetup};
 use consensus_bench_run::place::are_servers;
+use consensus_bench_run::reading::read_modes;
 use consensus_bench_run::workloads::Workload;
 use consensus_bench_store::ProgramError;
 use protocol_core::Family;
 
 use crate::options::{RerunOptions, Wanted};
+use crate::outcome::not_run;
 use crate::programs::PreparedPrograms;
 use crate::sides::{RecordedSide, current_program};
 
@@ -60,7 +62,7 @@ impl<'a> Subjects<'a> {
         }
     }
 
-    /// Adds the rows of a comparison. A standard benchmark needs no row of its own in the base.
+    /// Adds the rows of a comparison. A benchmark of every comparison needs no row of its own in the base.
     pub(crate) fn add_rows(&mut self, comparison: &mut Comparison, adds_listed: bool) {
         let [base, head] = self.sides;
         let compared: BTreeSet<&String> = comparison.rows.iter().map(|row| &row.name).collect();
@@ -76,6 +78,7 @@ impl<'a> Subjects<'a> {
                     .map(|(place, of_base)| (comparison.only_in_b.remove(place), of_base, of_head)),
             );
         }
+        self.add_listed_scenarios(&mut comparison.only_in_b);
         let mut of_scenario = BTreeMap::<_, usize>::new();
         for (_, _, RowOfRun { row, .. }) in &rows {
             *of_scenario.entry((row.plan.name.as_str(), row.protocol.as_str())).or_default() += 1;
@@ -99,6 +102,33 @@ impl<'a> Subjects<'a> {
                 let mut pairing = pairing.with_listed(&self.listed);
                 pairing.benchmarks.retain(|one| !of_scenario.contains_key(&(one.name(), protocol.as_str())));
                 self.push(pairing, None);
+            }
+        }
+    }
+
+    /// Adds the scenarios that the policy lists, and of which only the head has a row. Removes them from `only_in_head`.
+    fn add_listed_scenarios(&mut self, only_in_head: &mut Vec<String>) {
+        let [base, head] = self.sides;
+        let mut added = BTreeSet::new();
+        for RowOfRun { row, .. } in head.recorded.rows().filter(|one| one.row.is_own_virtual_work()) {
+            let benchmarks: Vec<Benchmark> =
+                self.listed.iter().filter(|one| one.name() == row.plan.name).cloned().collect();
+            let protocol = without_read_mode(&row.protocol);
+            let name = name_of(row);
+            if benchmarks.is_empty()
+                || !only_in_head.contains(&name)
+                || base.row_for(self.options.store, protocol).is_none()
+            {
+                continue;
+            }
+            only_in_head.retain(|other| *other != name);
+            if added.insert((&row.plan.name, protocol)) {
+                let settings = row.settings.clone();
+                self.add_wanted(&Wanted {
+                    protocol: protocol.into(),
+                    settings,
+                    benchmarks: Some(benchmarks),
+                });
             }
         }
     }
@@ -227,7 +257,9 @@ impl<'a> Subjects<'a> {
         let debug_program = head.program.clone();
         base.program = self.programs.prepare(&base.program).map_err(lost("base"))?;
         head.program = self.programs.prepare(&head.program).map_err(lost("head"))?;
-        let host = match (self.options.known)(&base.protocol) {
+        let known = (self.options.known)(&base.protocol);
+        let read_modes = known.as_ref().map(read_modes).unwrap_or_default();
+        let host = match known {
             Some(known) if are_servers(&known) => Host::Servers,
             _ if of_base.row.plan.placement.place.is_some() => Host::Processes,
             _ => Host::Library,
@@ -242,7 +274,14 @@ impl<'a> Subjects<'a> {
             self.programs.copy_of(&base.program).map_err(lost("base"))?
         };
         let is_gossip = of_base.row.family == Family::Gossip.name();
-        Ok(Pairing { debug_program, host, is_gossip, is_same, ..Pairing::new([base, head], &copy) })
+        Ok(Pairing {
+            debug_program,
+            host,
+            is_gossip,
+            read_modes,
+            is_same,
+            ..Pairing::new([base, head], &copy)
+        })
     }
 }
 
@@ -276,8 +315,4 @@ fn stand_in(row: &Row, pairing: &Pairing) -> Option<Benchmark> {
 
 fn is_piped(row: &Row) -> bool {
     row.metric(metric::THROUGH_PIPE).is_some()
-}
-
-fn not_run(name: &str, reason: String, lost_program: bool) -> RanRow {
-    RanRow { name: name.into(), metrics: Vec::new(), why_not: Some(reason), lost_program }
 }

@@ -7,6 +7,7 @@ use std::process::Command;
 use consensus_bench_judge::{Host, Pairing};
 use consensus_bench_paired::{PairError, SideSetup};
 use consensus_bench_process::child::{QUICK, output_of};
+use consensus_bench_run::reading::read_modes;
 use consensus_bench_run::suite::Registration;
 use consensus_bench_table::distinct;
 use serde::Deserialize;
@@ -73,6 +74,7 @@ impl<'a> Listings<'a> {
         Some(Pairing {
             // The replicas of a protocol that this program does not know may be anywhere.
             host: own.map_or(Host::Processes, Host::of),
+            read_modes: own.map(|own| read_modes(&own.protocol.descriptor())).unwrap_or_default(),
             is_gossip: head.closed_loop == Some(false),
             ..Pairing::new([setup(&self.built.base, base), setup(&self.built.head, head)], &self.built.copy)
         })

@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 use consensus_bench_compare::answer::Answer;
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::scenario::{ScenarioError, USUAL_SEED};
-use consensus_bench_judge::benchmark::{Benchmark, COMMIT, PATHS_NAME, commit_on, split_row};
+use consensus_bench_judge::benchmark::{
+    Benchmark, COMMIT, PATHS_NAME, commit_on, split_row, without_read_mode,
+};
 use consensus_bench_judge::{CompareOptions, Findings, Pairing, describe_unsupported, row_finding};
 use consensus_bench_paired::{COPY, Readings, is_change, record_rounds, replay};
 use consensus_bench_run::place::is_server;
@@ -47,9 +49,12 @@ impl Choice {
         Ok(move |pairing: Pairing| {
             let mut pairing = pairing.with_listed(if self.names.is_empty() { &listed } else { &[] });
             for (name, mut more) in self.names.iter().zip(named.clone()) {
-                let is_meant = split_row(name)
-                    .1
-                    .is_none_or(|meant| pairing.sides.iter().any(|side| side.protocol == meant));
+                let is_meant = split_row(name).1.is_none_or(|meant| {
+                    pairing
+                        .sides
+                        .iter()
+                        .any(|side| [meant, without_read_mode(meant)].contains(&side.protocol.as_str()))
+                });
                 more.retain(|one| {
                     is_meant && pairing.benchmarks.iter().all(|other| other.name() != one.name())
                 });
