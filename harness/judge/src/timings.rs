@@ -6,7 +6,7 @@ use consensus_bench_paired::counts::CountRule;
 use consensus_bench_paired::request::ChildRequest;
 use consensus_bench_paired::workloads::Surveyed;
 use consensus_bench_paired::{
-    BASE, BlockQuantity, HEAD, Judgement, PairedComparison, PairedResult, SideSetup,
+    BASE, BlockQuantity, ComparisonError, HEAD, Judgement, PairedComparison, PairedResult, SideSetup,
 };
 use consensus_bench_process::child::{QUICK, ask};
 use consensus_bench_run::workloads::{Workload, WorkloadOutcome};
@@ -186,8 +186,12 @@ impl Timing {
                 ));
             }
         }
-        if let Some(failure) = &result.failure {
-            found.add_failure(Tier::Paired, row, failure, options.policy);
+        match &result.failure {
+            Some(stalls @ ComparisonError::Stalls) => {
+                found.timings.notes.push(format!("{row} is not timed: {stalls}"))
+            }
+            Some(failure) => found.add_failure(Tier::Paired, row, failure, options.policy),
+            None => {}
         }
         found.timings.notes.extend(result.caveat.iter().map(|caveat| format!("{row}: {caveat}")));
     }

@@ -31,7 +31,7 @@ const PARTS: usize = 5;
 const WARM_UP_DIVISOR: u64 = 5;
 const SINGLE_CLIENT_DIVISOR: u64 = 20;
 /// The timeout of a command. In a closed loop, a command times out only if the cluster hangs.
-const TIMEOUT_MS: f64 = 10_000.0;
+pub(super) const TIMEOUT_MS: f64 = 10_000.0;
 
 /// The specification of a block.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -23,6 +23,9 @@ pub enum ComparisonError {
     /// A long life ended before the cluster had aged.
     #[error("it commits too slowly to finish the long life within the time limit")]
     TooSlow,
+    /// Requests of the base have timed out, as they do if gossip misses a replica.
+    #[error("under this load the base leaves requests unanswered")]
+    Stalls,
     /// The time limit came before the rounds that a verdict needs.
     #[error("the time ran out; raise `minutes` in [budget] of the policy")]
     OutOfTime,

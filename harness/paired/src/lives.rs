@@ -71,7 +71,7 @@ fn run_both_lives(spec: &PairedComparison, span: Lifespan, core: Option<usize>) 
         let life = request_life(&setup.program, spec.life_request(setup, span, None))?.life;
         match life.safety.violations.first() {
             Some(reason) => Err(ChildError::Unsafe { reason: reason.clone() }),
-            None if life.was_overloaded => {
+            None if life.was_overloaded && side == HEAD => {
                 let reason = "it cannot keep up with the load of a simulated long life".into();
                 Err(ChildError::Failed { program: setup.program.clone(), reason })
             }
@@ -79,7 +79,8 @@ fn run_both_lives(spec: &PairedComparison, span: Lifespan, core: Option<usize>) 
         }
     };
     let lives = run_concurrently(core, &[BASE, HEAD], |side| {
-        live(side).map_err(|error| ComparisonError::of_side(side, error))
+        let life = live(side).map_err(|error| ComparisonError::of_side(side, error))?;
+        if life.was_overloaded { Err(ComparisonError::Stalls) } else { Ok(life) }
     });
     match ComparisonError::first_of(lives.iter().filter_map(|life| life.as_ref().err().cloned())) {
         Some(error) => Err(error),

@@ -13,7 +13,7 @@ use consensus_bench_run::workloads::PLAIN_SEED;
 use consensus_bench_stats::{median, order};
 use protocol_core::locked;
 
-use crate::block::{BLOCK_SCENARIO, Block, BlockSpec};
+use crate::block::{BLOCK_SCENARIO, Block, BlockSpec, TIMEOUT_MS};
 use crate::comparison::{
     BASE, CONFIRM_SIDES, COPY, ComparisonLoad, HEAD, PairedComparison, SCREEN_SIDES, SamplingPlan,
 };
@@ -110,7 +110,11 @@ fn run_until_decided(
             blocks.seed += 1;
         }
         let blocks = blocks.as_ref().map_err(Clone::clone);
-        match blocks.and_then(|blocks| blocks.round_on(core, &order(sides, number, plan.seed))) {
+        let measure = |blocks: &CalibratedBlocks<'_>| {
+            let round = blocks.round_on(core, &order(sides, number, plan.seed))?;
+            blocks.require_answers(&round[BASE].block, plan).map(|()| round)
+        };
+        match blocks.and_then(measure) {
             Ok(round) => rounds.record(round),
             Err(error) => rounds.failed = Some(error),
         }
@@ -208,7 +212,9 @@ impl<'a> CalibratedBlocks<'a> {
         };
         let mut blocks = of(MIN_COMMITS);
         for commits in PILOT_COMMITS.into_iter().filter(|_| matches!(kind, LoadKind::Closed { .. })) {
-            let per_s = of(commits).pilot()?.throughput_per_s;
+            let pilot = of(commits).pilot()?;
+            of(commits).require_answers(&pilot, plan)?;
+            let per_s = pilot.throughput_per_s;
             blocks = of(((per_s * seconds) as u64).max(MIN_COMMITS));
             if commits as f64 / per_s > MIN_PILOT_TIME.as_secs_f64() {
                 break;
@@ -228,6 +234,15 @@ impl<'a> CalibratedBlocks<'a> {
             blocks.burns = slowdowns.iter().map(|share| (share * iterations).round() as u64).collect();
         }
         Ok(blocks)
+    }
+
+    /// Fails if a saturating block was idle for about a whole timeout beyond its planned length.
+    fn require_answers(&self, block: &Block, plan: &SamplingPlan) -> Result<(), ComparisonError> {
+        let BlockLoad::Saturated { commits, .. } = self.load else { return Ok(()) };
+        let idle_s =
+            commits as f64 * (1.0 / block.throughput_per_s - block.cpu_ns_per_commit.unwrap_or(0.0) / 1e9);
+        let has_stalled = idle_s > 2.0 * plan.block_s(self.spec) + 0.8 * TIMEOUT_MS / 1e3;
+        if has_stalled { Err(ComparisonError::Stalls) } else { Ok(()) }
     }
 
     fn pilot(&self) -> Result<Block, ComparisonError> {
@@ -331,6 +346,21 @@ mod tests {
         let verdict = |index: usize| results[index].metrics[BlockQuantity::CPU.metric].verdict;
         assert_eq!([1, 2].map(verdict), [FindingVerdict::Passed, FindingVerdict::Regressed]);
         assert_eq!([1, 2].map(|index| results[index].control.len()), [0, 1]);
+    }
+
+    #[test]
+    fn a_loop_is_given_up_only_if_the_base_waits_for_timeouts() {
+        let folder = tempfile::tempdir().unwrap();
+        let stalls = "ANSWER 1000 | sed s/:9/:2/";
+        let comparisons =
+            [("base", [stalls, "ANSWER 1000"]), ("head", ["ANSWER 1000", stalls])].map(|(name, scripts)| {
+                PairedComparison {
+                    load: ComparisonLoad::Saturated(1),
+                    ..scripted(folder.path(), name, scripts)
+                }
+            });
+        let results = run_comparisons(&comparisons, &plan(), |_| ());
+        assert_eq!([&results[0].failure, &results[1].failure], [&Some(ComparisonError::Stalls), &None]);
     }
 
     #[test]

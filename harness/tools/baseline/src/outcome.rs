@@ -111,6 +111,9 @@ impl Outcome {
             Some(name) if rows.is_empty() && (found.lacks_workloads || !found.unsupported.is_empty()) => {
                 self.add_not_run(not_run(name, "one of the programs has no such workload".into(), false));
             }
+            Some(name) if rows.is_empty() && !found.timings.notes.is_empty() => {
+                self.judged.enter(not_run(name, found.timings.notes.join("; "), false));
+            }
             Some(name) if rows.is_empty() && found.counts.findings.is_empty() => {
                 self.judged.comparison.rows.retain(|row| row.name != name);
                 self.answer.notes.push(format!("The policy ignores {name}."));

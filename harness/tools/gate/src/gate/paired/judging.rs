@@ -100,7 +100,7 @@ pub(crate) fn pair_error(protocol: &str, failure: &ComparisonError) -> Option<Pa
         ComparisonError::Interrupted => return Some(PairError::Interrupted),
         ComparisonError::Base(how, reason) => (BASE.to_string(), how, reason),
         ComparisonError::Head(how, reason) => (HEAD.to_string(), how, reason),
-        ComparisonError::TooSlow | ComparisonError::OutOfTime => return None,
+        ComparisonError::TooSlow | ComparisonError::Stalls | ComparisonError::OutOfTime => return None,
     };
     // These errors name the kind of failure themselves.
     let cause = reason.split_once(": ").map_or(reason.as_str(), |(_, cause)| cause).to_string();
