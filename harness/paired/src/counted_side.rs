@@ -193,7 +193,8 @@ pub fn run_forked(
 ) -> std::io::Result<Vec<u32>> {
     keep_free_pages();
     let runs = workloads.iter().flat_map(|workload| seeds.iter().map(move |&seed| (workload, seed)));
-    runs.map(|(workload, seed)| in_forked_process(|| workload.run_unchecked(protocol, seed))).collect()
+    runs.map(|(workload, seed)| in_forked_process(|| drop(workload.run_unchecked(protocol, seed, || ()))))
+        .collect()
 }
 
 /// Calls `run` once. With `runs`, that call is the warm-up, and the CPU time is the mean of so many further calls.

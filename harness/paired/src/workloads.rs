@@ -238,7 +238,12 @@ mod tests {
         let is_reseeded = |metric: &str, has_seeds: bool| {
             let outcomes = [1.0, 2.0].map(|value| {
                 let counts = [(metric.to_string(), value)].into();
-                WorkloadOutcome::Measured(Costs { cpu_ns: 5_000_000, whole_ns: 5_000_000, counts })
+                WorkloadOutcome::Measured(Costs {
+                    cpu_ns: 5_000_000,
+                    whole_ns: 5_000_000,
+                    commits: 0,
+                    counts,
+                })
             });
             let reseeded = outcomes.clone().map(|outcome| has_seeds.then_some(outcome));
             let one = Surveyed { workload: Workload::paths().next().unwrap(), outcomes, reseeded };

@@ -25,6 +25,7 @@ pub mod life {
 }
 pub mod manifests;
 pub mod measure;
+pub mod measured_part;
 pub mod place;
 pub mod reading;
 pub mod released;

@@ -33,6 +33,7 @@ use crate::run::{Limits, RunError, StopReason, isolated};
 use crate::settle::job_of;
 use crate::suite::Registration;
 pub use paths::{CodePath, FAILOVER, PATHS};
+pub use row::protocol_of;
 
 /// The version of the list. It must rise with every change to a path's script, because only programs of the same
 /// version do the same work.
@@ -91,6 +92,9 @@ pub struct Costs {
     pub cpu_ns: u64,
     /// The CPU time of the whole run, with its preparation and its checks.
     pub whole_ns: u64,
+    /// The requests that were acknowledged in the measured part. Earlier programs report none.
+    #[serde(default)]
+    pub commits: u64,
     /// The values of [`COUNTS`] by name. Those of the heap are absent if they would vary from run to run.
     pub counts: BTreeMap<String, f64>,
 }
@@ -121,20 +125,29 @@ impl Workload {
 
     /// Runs the workload once on a fresh thread, and checks its situation and its safety. Each seed gives another history.
     pub fn measure_under(&self, protocol: &Registration, seed: u64) -> WorkloadOutcome {
-        self.run(protocol, seed, Script::check)
+        outcome_of(protocol, || self.run(protocol, seed, Script::check))
     }
 
-    /// Runs the workload for a tool that watches it. A path skips its safety check, which takes such a tool long, so the
-    /// caller must also measure the workload under this seed.
-    pub fn run_unchecked(&self, protocol: &Registration, seed: u64) {
-        self.run(protocol, seed, |_| Ok(Safety::default()));
+    /// Runs the workload for a tool that watches it. `watch` is called on the workload's thread, and its result is dropped
+    /// afterwards. A path skips its safety check, which takes such a tool long, so the caller must also measure the workload
+    /// under this seed.
+    pub fn run_unchecked<W>(
+        &self,
+        protocol: &Registration,
+        seed: u64,
+        watch: impl FnOnce() -> W + Send,
+    ) -> WorkloadOutcome {
+        outcome_of(protocol, || {
+            let _watching = watch();
+            self.run(protocol, seed, |_| Ok(Safety::default()))
+        })
     }
 
-    fn run(&self, protocol: &Registration, seed: u64, check: Check) -> WorkloadOutcome {
-        outcome_of(protocol, || match self {
+    fn run(&self, protocol: &Registration, seed: u64, check: Check) -> Result<Option<Costs>, RunError> {
+        match self {
             Workload::Path(path) => measure_path(path, protocol, seed, check),
             Workload::Scenario(plan) => measure_scenario(&reseeded(plan, seed), protocol),
-        })
+        }
     }
 }
 
@@ -253,7 +266,7 @@ struct Times {
 }
 
 fn costs_of(spent: Spent, times: Times, job: &Job) -> Costs {
-    let Spent { cpu_ns, allocations, held_bytes, counters, log_writes } = spent;
+    let Spent { cpu_ns, commits, allocations, held_bytes, counters, log_writes } = spent;
     let counts_heap = ThreadHeapCounts::now().is_some() && !job.protocol.descriptor().particulars.heap_varies;
     let values = [
         Some(counters.traffic.iter().map(|sent| sent.messages).sum()),
@@ -269,5 +282,5 @@ fn costs_of(spent: Spent, times: Times, job: &Job) -> Costs {
         times.catch_up_ns,
     ];
     let counts = COUNTS.iter().zip(values).filter_map(|(key, value)| Some((key.to_string(), value? as f64)));
-    Costs { cpu_ns, whole_ns: cpu_ns, counts: counts.collect() }
+    Costs { cpu_ns, whole_ns: cpu_ns, commits, counts: counts.collect() }
 }

@@ -52,13 +52,19 @@ impl Job {
     }
 
     fn measure_path(&self) -> WorkloadOutcome {
-        let protocol = Registration {
-            name: self.name.clone(),
-            protocol: self.protocol.clone(),
-            settings: self.settings.clone(),
-            microbenchmarks: Default::default(),
-        };
         let path = CodePath::named(&self.plan.name).map(Workload::Path);
-        path.map_or(WorkloadOutcome::Unsupported, |path| path.measure_under(&protocol, self.plan.seed))
+        path.map_or(WorkloadOutcome::Unsupported, |path| {
+            path.measure_under(&protocol_of(self), self.plan.seed)
+        })
+    }
+}
+
+/// Returns a job's protocol with the job's settings.
+pub fn protocol_of(job: &Job) -> Registration {
+    Registration {
+        name: job.name.clone(),
+        protocol: job.protocol.clone(),
+        settings: job.settings.clone(),
+        microbenchmarks: Vec::new(),
     }
 }

@@ -11,6 +11,7 @@ use super::super::RunError;
 use super::super::virtual_time::{VirtualClients, simulation_spec};
 use super::{BURST_SIZE, Life, default_commands};
 use crate::job::Job;
+use crate::measured_part::measured_part;
 
 /// The interval between bursts, which gives 3,200 commands per second.
 const BURST_INTERVAL: Duration = Duration::from_millis(20);
@@ -51,7 +52,8 @@ pub fn simulated_life(
         }
         life.computations_ns.push(fixed_computation_ns() as f64);
         before_slice(life.slices_ns.len());
-        let took_ns = clock.time(|| clients.simulation.run_until(start + BURST_INTERVAL * BURSTS_PER_SLICE));
+        let end = start + BURST_INTERVAL * BURSTS_PER_SLICE;
+        let took_ns = clock.time(|| measured_part(|| clients.simulation.run_until(end)));
         failed += clients.take_answers().iter().filter(|answer| answer.outcome.is_err()).count();
         life.was_overloaded = failed as f64 > (1.0 - job.plan.target.success) * clients.submitted() as f64;
         spent_ns += took_ns;

@@ -9,6 +9,7 @@ use protocol_core::{
 };
 
 use super::super::RunError;
+use super::meter;
 use super::simulated::SECOND_NS;
 use super::stoppable::simulate;
 use crate::resources::ThreadHeapCounts;
@@ -163,6 +164,7 @@ impl VirtualClients {
     /// Takes the answers since the last call.
     pub(crate) fn take_answers(&mut self) -> Vec<Answered> {
         let answers = self.simulation.take_answers();
+        meter::add_commits(|| answers.iter().filter(|answered| answered.outcome.is_ok()).count());
         for answered in &answers {
             // Answers to abandoned requests may still arrive.
             self.open = self.open.saturating_sub(1);

@@ -9,6 +9,8 @@ use consensus_bench_load::machine::process_cpu_ns;
 use consensus_bench_load::resources::{ThreadHeapCounts, thread_live_bytes};
 use protocol_core::{Counters, Simulation};
 
+use crate::measured_part::measured_part;
+
 /// The name of the only function in which a metered cluster works, for tools that need it.
 pub const METERED_FUNCTION: &str = "metered_work_of_a_cluster";
 
@@ -20,6 +22,7 @@ thread_local! {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Spent {
     pub(crate) cpu_ns: u64,
+    pub(crate) commits: u64,
     pub(crate) allocations: u64,
     /// The most heap that was held at the end of a metered period.
     pub(crate) held_bytes: u64,
@@ -78,11 +81,18 @@ pub(super) fn add_counts(simulation: &dyn Simulation) {
     METER.set(Some(meter));
 }
 
+/// Adds acknowledged requests, if the meter is on.
+pub(super) fn add_commits(count: impl FnOnce() -> usize) {
+    let Some(mut meter) = METER.get().filter(|meter| meter.is_on) else { return };
+    meter.spent.commits += count() as u64;
+    METER.set(Some(meter));
+}
+
 /// Runs a piece of a cluster's work, and adds its time and allocations if the meter is on.
 pub(super) fn metered<T>(work: impl FnOnce() -> T) -> T {
     let Some(mut meter) = METER.get().filter(|meter| meter.is_on) else { return work() };
     let (heap_before, started_ns) = (ThreadHeapCounts::now().unwrap_or_default(), clock_ns());
-    let done = metered_work_of_a_cluster(work);
+    let done = measured_part(|| metered_work_of_a_cluster(work));
     meter.spent.cpu_ns += clock_ns().saturating_sub(started_ns);
     meter.spent.allocations += (ThreadHeapCounts::now().unwrap_or_default() - heap_before).allocations;
     METER.set(Some(meter));
