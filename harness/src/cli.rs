@@ -366,7 +366,7 @@ fn run_command(suite: &Suite, mut command: Subcommands, definition: clap::Comman
         Subcommands::Coverage(coverage) => coverage.run(suite),
         Subcommands::Pair(pair) => pair.run(suite),
         Subcommands::CalibrateGate(calibrate) => calibrate.run(suite),
-        Subcommands::Profile(profile) => profile.run(suite),
+        Subcommands::Profile(profile) => profile.run(suite, crate::named_plans::plans_beside),
         Subcommands::Block(block) => block.run(suite),
     };
     match catch_unwind(AssertUnwindSafe(|| stoppable(None, run))) {

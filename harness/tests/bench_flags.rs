@@ -146,7 +146,10 @@ fn try_flag(flag: &str, at: &Workspace) {
         }
         "--ignored" => assert_eq!(at.bench("--list --ignored", 0).trim(), ""),
         "--exact" => at.says("--exact cost", 5, "no benchmark matches"),
-        "--profile-time" => at.says("cost --profile-time 1", 5, "samples only closed loops"),
+        "--profile-time" => {
+            at.says("^groups --profile-time 1", 5, "samples only closed loops");
+            at.says("^small_writes --profile-time 1", 0, "small_writes/primary-backup: profile in");
+        }
         "--load-baseline" => {
             at.save_cheaper("cheaper");
             at.bench("cost --save-baseline usual", 0);

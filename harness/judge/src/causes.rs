@@ -31,6 +31,15 @@ pub enum Regression<'a> {
     Count { sides: [&'a SideSetup; 2], workload: &'a Workload, key: &'a Key, values: [f64; 2] },
 }
 
+/// The result of profiling a regression.
+#[derive(Clone, Debug, Default)]
+pub struct Explanation {
+    /// The functions behind the regression, one per line.
+    pub causes: Vec<String>,
+    /// The differential flame graph as SVG, if both sides have reported their stacks.
+    pub graph: Option<String>,
+}
+
 /// A regression that can be profiled, with the place of its finding.
 pub(crate) struct Candidate<'a> {
     pub(crate) pairing: usize,
@@ -69,7 +78,7 @@ pub(crate) fn add_causes(
     candidates: Vec<Candidate<'_>>,
     pairings: &[Pairing],
     found: &mut [Findings],
-    profile: impl Fn(&str, Regression<'_>) -> Vec<String>,
+    profile: impl Fn(&str, Regression<'_>) -> Explanation,
 ) {
     let mut sized: Vec<_> = candidates
         .into_iter()
@@ -90,9 +99,10 @@ pub(crate) fn add_causes(
     for (_, one) in counts.chain(timings.take(MAX_TIMINGS)) {
         let found = &mut found[one.pairing];
         let finding = &mut found.of_tier(one.tier).findings[one.finding];
-        let causes = profile(&finding.row, one.regression);
+        let Explanation { causes, graph } = profile(&finding.row, one.regression);
         finding.reason = (!causes.is_empty()).then(|| causes.join("; "));
         let key = (finding.row.clone(), finding.metric.clone());
+        found.graphs.extend(graph.map(|graph| (key.clone(), graph)));
         found.causes.insert(key, causes);
     }
 }

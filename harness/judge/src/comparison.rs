@@ -11,7 +11,7 @@ use consensus_bench_paired::{BASE, ComparisonError, HEAD, PairedComparison, Pair
 use consensus_bench_run::workloads::WorkloadOutcome;
 
 use crate::benchmark::{Benchmark, PATHS_NAME};
-use crate::causes::{self, Candidate, Regression, add_causes};
+use crate::causes::{self, Candidate, Explanation, Regression, add_causes};
 use crate::counts;
 use crate::findings::Findings;
 use crate::pairing::{CompareOptions, Host, Pairing, Surveys};
@@ -30,8 +30,8 @@ pub struct Observer<'a> {
     pub announce: &'a dyn Fn(&str),
     /// Is called with the current step.
     pub progress: &'a dyn Fn(&str),
-    /// Returns the functions behind a regression, one per line.
-    pub explain: &'a dyn Fn(Regression<'_>) -> Vec<String>,
+    /// Profiles a regression.
+    pub explain: &'a dyn Fn(Regression<'_>) -> Explanation,
 }
 
 /// Compares the sides of each pairing on its benchmarks, and returns the findings of each. A benchmark that fails does
@@ -94,7 +94,7 @@ pub fn compare(pairings: &[Pairing], options: &CompareOptions<'_>, observer: Obs
     add_causes(candidates, pairings, &mut found, |row, regression| {
         (observer.progress)(&format!("profiles of {row}"));
         let has_time = Instant::now() < measured.until && !interrupt::requested();
-        if has_time { (observer.explain)(regression) } else { Vec::new() }
+        if has_time { (observer.explain)(regression) } else { Explanation::default() }
     });
     for found in &mut found {
         found.timings.judged = found.timings.findings.iter().filter(|one| !one.metric.is_empty()).count();

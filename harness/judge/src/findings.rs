@@ -21,6 +21,8 @@ pub struct Findings {
     pub busy: Vec<Finding>,
     /// The functions behind regressions, by row and metric. The reasons of the findings have them too, on one line.
     pub causes: BTreeMap<(String, String), Vec<String>>,
+    /// The differential flame graphs of regressions as SVG, by row and metric.
+    pub graphs: BTreeMap<(String, String), String>,
     /// The rows that did not finish, with their errors.
     pub failures: Vec<(String, ComparisonError)>,
     /// The rows that the head's protocol does not have.
@@ -37,6 +39,7 @@ impl Default for Findings {
             controls: Vec::new(),
             busy: Vec::new(),
             causes: BTreeMap::new(),
+            graphs: BTreeMap::new(),
             failures: Vec::new(),
             unsupported: Vec::new(),
             lacks_workloads: false,
@@ -57,6 +60,7 @@ impl Findings {
         self.controls.extend(other.controls);
         self.busy.extend(other.busy);
         self.causes.extend(other.causes);
+        self.graphs.extend(other.graphs);
         self.failures.extend(other.failures);
         self.unsupported.extend(other.unsupported);
         self.lacks_workloads |= other.lacks_workloads;

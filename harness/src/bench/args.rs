@@ -63,7 +63,7 @@ pub struct BenchArgs {
     pub test: bool,
     /// Whether to only list the benchmarks.
     pub list: bool,
-    /// Whether to only profile the benchmarks that Criterion times.
+    /// Whether to only profile the benchmarks.
     pub profile: bool,
 }
 
@@ -141,6 +141,8 @@ pub(super) struct CriterionFlags {
     pub(super) discards_samples: bool,
     /// The baseline that is compared instead of new measurements.
     pub(super) load_baseline: Option<String>,
+    /// The length of each profile, in seconds.
+    pub(super) profile_s: Option<f64>,
     /// The first flag that acts only on the closed loops that Criterion times.
     pub(super) for_closed_loops: Option<String>,
     pub(super) preferences: Preferences,
@@ -167,6 +169,7 @@ impl CriterionFlags {
                 "--output-format" => flags.has_format = true,
                 "--discard-baseline" => flags.discards_samples = true,
                 "--load-baseline" => flags.load_baseline = value,
+                "--profile-time" => flags.profile_s = number,
                 "--noise-threshold" => rules.tolerance = number,
                 "--significance-level" => rules.significance = number,
                 "-n" | "--noplot" => flags.preferences.has_no_pages = true,

@@ -12,6 +12,7 @@ use consensus_bench_process::exit::{EXIT_UNSAFE, final_code, print_violations};
 use consensus_bench_process::output::{say, write_stderr};
 use consensus_bench_run::block::CoreUse;
 use consensus_bench_run::job::Job;
+use consensus_bench_run::measured_part::measured_part;
 use consensus_bench_run::run::{ClosedStage, Limits};
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::Suite;
@@ -194,7 +195,7 @@ pub(super) fn checked_round(
     commands: u64,
     limit: Duration,
 ) -> Result<Duration, String> {
-    let took = closed.round(clients, commands, limit).map_err(|error| error.to_string())?;
+    let took = measured_part(|| closed.round(clients, commands, limit)).map_err(|error| error.to_string())?;
     count_commits(commands);
     let safety = closed.check().map_err(|error| error.to_string())?;
     if !safety.violations.is_empty() {

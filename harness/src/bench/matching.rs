@@ -40,7 +40,7 @@ pub(super) fn match_filter(
             let benchmarks: Vec<&str> = all.iter().map(|one| one.plan.name.as_str()).collect();
             Err(Unmatched::NoBenchmark(match args.profile {
                 true => format!(
-                    "`--profile-time` samples only closed loops and paths, and none matches `{pattern}`; try `--bench commit`, or `cargo consensus-bench profile`"
+                    "`--profile-time` samples only closed loops and virtual time, and no such benchmark matches `{pattern}`; try `--bench commit`, or `cargo consensus-bench profile`"
                 ),
                 false => describe_no_match(pattern, &benchmarks, &names),
             }))

@@ -12,6 +12,7 @@ mod overhead;
 mod overview;
 mod paths;
 mod profiler;
+mod profiles;
 mod samples;
 mod target;
 mod target_scenario;

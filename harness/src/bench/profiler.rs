@@ -5,8 +5,9 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use consensus_bench_data::machine;
 use consensus_bench_process::output::{note, report_error, say};
+use consensus_bench_profile::command::in_new_run;
 use consensus_bench_profile::{
-    EditablePackages, FunctionCosts, MeasuredLoad, ProfileError, ProfileFiles, ProfiledLoad,
+    EditablePackages, FunctionCosts, MeasuredLoad, PROFILE_FOLDER, ProfileError, ProfileFiles, ProfiledLoad,
     ProfiledWorkload, Sampling, ValueWithInterval, attribute,
 };
 use consensus_bench_store::git_commit;
@@ -21,7 +22,8 @@ pub(super) fn count_commits(commands: u64) {
     COMMITTED.fetch_add(commands, Relaxed);
 }
 
-/// A profiler that samples the whole process by CPU time, with pprof. It does not record time spent waiting.
+/// A profiler that samples the whole process by CPU time, with pprof unless the system has a better sampler. It does not
+/// record time spent waiting.
 #[derive(Default)]
 pub struct PprofProfiler {
     running: Option<(Sampling, u64)>,
@@ -29,7 +31,7 @@ pub struct PprofProfiler {
 
 impl Profiler for PprofProfiler {
     fn start_profiling(&mut self, id: &str, _folder: &Path) {
-        match Sampling::start_pprof() {
+        match Sampling::start() {
             Ok(sampling) => self.running = Some((sampling, COMMITTED.load(Relaxed))),
             Err(error) => note!("{id}: {error}"),
         }
@@ -62,9 +64,19 @@ fn write_profile(
         .cpu_s
         .zip(commits)
         .map(|(cpu_s, commits)| ValueWithInterval::exactly(cpu_s * 1e9 / commits as f64));
-    let files = ProfileFiles::write(folder, samples, &attribute(samples, profiled, cpu_ns))?;
+    let attribution = attribute(samples, profiled, cpu_ns);
     let measured = MeasuredLoad { cpu_ns_per_commit: cpu_ns, commits_of_halves: None };
-    files.write_places(&FunctionCosts::of(&sampled, &EditablePackages::of(&samples.stacks), measured))?;
+    let places = FunctionCosts::of(&sampled, &EditablePackages::of(&samples.stacks), measured);
+    let write = |folder: &Path| {
+        let files = ProfileFiles::write(folder, samples, &attribution)?;
+        files.write_places(&places).map(|()| files)
+    };
+    let files = write(folder)?;
+    if commits.is_some()
+        && let Err(failure) = in_new_run(|run| Ok(write(&run.join(PROFILE_FOLDER))?))
+    {
+        note!("{id}: `recommend` will not find this profile: {}", failure.message);
+    }
     Ok(files)
 }
 

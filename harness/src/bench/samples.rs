@@ -141,7 +141,7 @@ impl SampleStore {
     }
 
     /// Returns `home/group/function/parameter`, with each part sanitized as Criterion does for folder names.
-    fn folder(&self, id: [&str; 3]) -> PathBuf {
+    pub(super) fn folder(&self, id: [&str; 3]) -> PathBuf {
         let named = |part: &str| {
             let safe: String =
                 part.chars().map(|c| if r#"?"/\*<>:|^"#.contains(c) { '_' } else { c }).collect();

@@ -1,5 +1,7 @@
 //! Runs the scenarios of a target in one session.
 
+use std::time::Duration;
+
 use consensus_bench_command::{step_line, store};
 use consensus_bench_data::row::Row;
 use consensus_bench_history::{HistoryError, Retention};
@@ -145,7 +147,12 @@ impl BenchTarget {
             line.iter().for_each(|line| line.set_message(scenario.plan.name.clone()));
             let clients = scenario.clients();
             if has_loops && !session.is_over() {
+                let profile_s = loops.criterion_flags.profile_s.filter(|_| !(args.list || args.test));
+                if let Some(seconds) = profile_s {
+                    loops.profile(&mut session, scenario, Duration::from_secs_f64(seconds));
+                }
                 match clients.is_empty() {
+                    true if profile_s.is_some() => {}
                     true => loops.run_path(&mut session, scenario),
                     false => loops.run(&mut session, &scenario.suite, &scenario.plan, &clients),
                 }

@@ -3,7 +3,10 @@
 use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::scenario::ScenarioError;
 use consensus_bench_judge::benchmark::{PATHS_NAME, commit};
+use consensus_bench_profile::is_simulated;
 use consensus_bench_run::admission::suite_for;
+use consensus_bench_run::run::Limits;
+use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
 use consensus_bench_run::workloads::CodePath;
 use protocol_core::Order;
@@ -83,6 +86,14 @@ impl TargetScenario {
         matches!(self.closed, ClosedLoopMode::Commit(_)) || self.timed_path().is_some()
     }
 
+    /// Returns whether `--profile-time` runs the scenario for a protocol without Criterion's closed loops.
+    pub(super) fn is_profiled_by_harness(&self, protocol: &Registration) -> bool {
+        let has_loops = !self.clients().is_empty() && protocol.protocol.descriptor().order != Order::Set;
+        !has_loops
+            && (matches!(self.plan.work, Work::FixedWork(_))
+                || is_simulated(&job_of(protocol, &self.plan, Limits::default())))
+    }
+
     fn row_name(&self, protocol: &Registration) -> String {
         format!("{}/{}", self.plan.name, protocol.name)
     }
@@ -92,12 +103,18 @@ impl TargetScenario {
         format!("{}/{}", self.row_name(protocol), self.plan.work.id())
     }
 
-    /// Returns the ids that Criterion times for a protocol, as far as they match the filter.
+    /// Returns the ids that are timed or profiled for a protocol, as far as they match the filter.
     pub(super) fn timed_ids(&self, protocol: &Registration, args: &BenchArgs) -> Vec<String> {
         let name = self.row_name(protocol);
         if let Some(path) = self.timed_path() {
             let is_wanted = args.wants(&name) || args.wants(&format!("{PATHS_NAME}/{}", protocol.name));
             return (is_wanted && path.is_taken_by(protocol)).then_some(name).into_iter().collect();
+        }
+        if args.profile && self.is_profiled_by_harness(protocol) {
+            // A filter of whole protocols selects only what Criterion times.
+            let is_named =
+                (args.wants(&name) || args.wants(&self.row_id(protocol))) && !selects_whole(protocol, args);
+            return is_named.then_some(name).into_iter().collect();
         }
         let has_loops = protocol.protocol.descriptor().order != Order::Set;
         let ids = self.clients().into_iter().map(|clients| format!("{name}/{}", clients_parameter(clients)));

@@ -134,7 +134,7 @@ impl Answer {
             lines.push(format!("{NOTHING}: left out, because other programs used the cores"));
         }
         if values.iter().any(|value| !value.is_count && value.is_equal() && value.finding.base.is_none()) {
-            lines.push("Where both sides are the same program, nothing was timed.".into());
+            lines.push("Where both sides are the same program, nothing was timed. If you changed sources, they gave the same code.".into());
         }
         lines
     }

@@ -15,6 +15,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::rules::{is_general_purpose, kind_of};
+use super::work::clones_or_drops;
 use super::{Frame, Origin, RuntimeUse, Samples, Stack, Waits, WorkCategory};
 
 /// Version of the schema of [`Attribution`]. Files of a later version are refused.
@@ -247,9 +248,12 @@ pub(super) fn attribute_stack(stack: &Stack) -> StackOwner {
     // `saw_unlisted`: a library outside the table was seen before any frame in the table. `saw_specific`: such a
     // library is not one of the general-purpose ones.
     let (mut saw_unlisted, mut saw_specific) = (false, false);
-    for frame in &stack.frames {
+    // A message is not encoded when it is cloned or dropped, although its type belongs to an encoding library.
+    let cloned_at = stack.frames.iter().rposition(clones_or_drops);
+    for (depth, frame) in stack.frames.iter().enumerate() {
         let origin = Origin::of(frame);
-        let of_frame = kind_of(frame, origin);
+        let of_frame =
+            kind_of(frame, origin).filter(|kind| *kind != WorkCategory::Encoding || Some(depth) > cloned_at);
         let is_shared_code =
             origin.krate.is_empty() || origin.is_standard() || of_frame == Some(WorkCategory::Allocation);
         if owner.is_none() && !is_shared_code {
@@ -365,7 +369,7 @@ impl ProfiledLoad {
         match self.kind() {
             Some(load @ LoadKind::Closed { .. }) => format!("{} in a closed loop", load_kind::in_words(load)),
             Some(load @ LoadKind::Open { .. }) => format!("{} in an open loop", load_kind::in_words(load)),
-            None => "an unknown load".into(),
+            None => "the benchmark's own load".into(),
         }
     }
 }

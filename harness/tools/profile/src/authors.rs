@@ -103,10 +103,16 @@ impl EditablePackages {
         self.libraries.get(&with_dashes(&package)).cloned().unwrap_or(package)
     }
 
+    /// Returns whether a function is in a package that depends on the contract.
+    pub(super) fn is_of_adapter(&self, origin: Origin<'_>) -> bool {
+        self.adapters.contains(&with_dashes(&package_name(origin)))
+    }
+
     /// Returns whether a function is the author's.
     pub(super) fn owns(&self, frame: &Frame, origin: Origin<'_>) -> bool {
         if self.folders.iter().any(|folder| frame.file.starts_with(folder)) {
-            return true;
+            // The allocator's functions have the file that declares the allocator.
+            return kind_of(frame, origin) != Some(WorkCategory::Allocation);
         }
         let package = with_dashes(&package_name(origin));
         if package.is_empty() || origin.is_standard() || is_benchmark_package(&package) {
@@ -122,8 +128,10 @@ impl EditablePackages {
 }
 
 /// Returns whether a package belongs to the benchmark itself and implements no protocol.
-fn is_benchmark_package(package: &str) -> bool {
-    CONTRACT_PACKAGES.contains(&package) || package.starts_with("consensus-bench-")
+pub(super) fn is_benchmark_package(package: &str) -> bool {
+    CONTRACT_PACKAGES.contains(&package)
+        || package.starts_with("consensus-bench-")
+        || package == "protocol-tokio"
 }
 
 /// Replaces underscores with dashes, which package names may contain but crate names cannot.
@@ -159,6 +167,7 @@ mod tests {
         let authors = EditablePackages::of(&stack(std::slice::from_ref(&own)));
         for (function, file, expected) in [
             ("step", own.as_str(), true),
+            ("__rust_dealloc", own.as_str(), false),
             // Without debug information, only the name is available.
             ("hotstuff_rs::types::validators::ValidatorSet::get", "", true),
             ("get", "/c/registry/src/i/hotstuff_rs-0.4.0/src/types.rs", true),

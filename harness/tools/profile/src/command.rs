@@ -1,23 +1,31 @@
-//! `consensus-bench profile`: profiles a scenario's load, or compares two profiles.
+//! `consensus-bench profile`: profiles a benchmark, or compares two profiles.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::files::LIBRARY_GRAPH_FILE;
+use crate::text::owners_text;
 use crate::{
-    AllocationSites, Attribution, Causes, EditablePackages, FunctionCosts, HeapProfile, HeapProfileError,
-    PLACES_FILE, PROFILE_FOLDER, ProfileError, ProfileFiles, ProfiledWorkload, Sampling, SeenCauses,
-    Sensitivity, Size, ValueWithInterval, allocations_text, difference, difference_text, profile_text,
-    run_load, take_profile, watch_load,
+    AllocationSites, Attribution, Causes, EditablePackages, FEWEST_SAMPLES, FunctionCosts, HeapProfile,
+    HeapProfileError, Owners, PLACES_FILE, PROFILE_FOLDER, ProfileError, ProfileFiles, ProfiledBuild,
+    ProfiledWorkload, Sampling, SeenCauses, Sensitivity, Size, TakenProfile, ValueWithInterval,
+    allocations_text, difference, difference_text, is_simulated, profile_benchmark, profile_text, run_load,
+    take_profile, watch_load,
 };
 use clap::{Args, Subcommand};
 use consensus_bench_data::files::write_atomically;
+use consensus_bench_data::plan::{Plan, Plans, Work};
 use consensus_bench_data::scenario::Place;
+use consensus_bench_judge::benchmark::split_row;
+use consensus_bench_judge::policy::with_all_paths;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_process::output::{note, say, with_own_command};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::place::{is_program, is_server};
+use consensus_bench_run::run::Limits;
+use consensus_bench_run::settle::job_of;
 use consensus_bench_run::settle::resize::with_sweep_size;
 use consensus_bench_run::subject::single_load_refusal;
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
@@ -27,7 +35,7 @@ use serde::Serialize;
 use consensus_bench_command::admit::single_job;
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::overrides::ClusterOverrides;
-use consensus_bench_command::{Format, Source, help, settings, step_line, store, values};
+use consensus_bench_command::{Format, Source, chosen_plans, help, settings, step_line, store, values};
 
 /// The duration of the run that counts each function's allocations, messages, flushes and signatures.
 const CAUSES_DURATION: Duration = Duration::from_millis(300);
@@ -60,7 +68,7 @@ enum ProfileCommand {
 /// The arguments for recording a profile.
 #[derive(Args)]
 pub struct MakeProfile {
-    /// Scenario that defines the cluster and its commands
+    /// Scenario or other benchmark, as NAME or NAME/PROTOCOL; `paths` stands for all workloads
     scenario: Option<String>,
     /// Protocol to profile
     pub protocol: Option<String>,
@@ -115,61 +123,77 @@ struct ProfileDifference {
 }
 
 impl Profile {
-    /// Runs the command and returns its exit code.
-    pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
+    /// Runs the command and returns its exit code. `plans_beside` returns the benchmarks that a preset or file lacks.
+    pub fn run(&self, suite: &Suite, plans_beside: fn(&Plans) -> Vec<Plan>) -> Result<u8, Failure> {
         match &self.command {
             Some(ProfileCommand::Diff(compared)) => compared.run(),
-            None => self.make.run(suite),
+            None => self.make.run(suite, plans_beside),
         }
     }
 }
 
 impl MakeProfile {
-    fn run(&self, suite: &Suite) -> Result<u8, Failure> {
-        let time = self.duration;
-        let job = self.job(suite)?;
-        let load = self.load(&job)?;
+    fn run(&self, suite: &Suite, plans_beside: fn(&Plans) -> Vec<Plan>) -> Result<u8, Failure> {
+        let jobs = self.jobs(suite, plans_beside)?;
+        let loads: Vec<Option<LoadKind>> = jobs.iter().map(|job| self.load(job)).collect::<Result<_, _>>()?;
         if self.allocations && !HeapProfile::IS_BUILT {
             return Err(ProfileError::from(HeapProfileError::NotBuilt).into());
         }
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will lose the profile: {error}");
         }
-        let store = store();
-        let run_folder = store.create_run("profile")?.path;
-        let outcome = match self.allocations {
-            true => self.profile_heap(&job, load, time, &run_folder),
-            false => self.profile_cpu(&job, load, time, &run_folder),
-        };
-        if outcome.is_err() {
-            // `remove_dir` fails on a folder that is not empty, so any output is kept.
-            std::fs::remove_dir(run_folder.join(PROFILE_FOLDER)).ok();
-            std::fs::remove_dir(&run_folder).ok();
+        let time = self.duration;
+        match (&jobs[..], &loads[..]) {
+            ([job], &[Some(load)]) if self.allocations => {
+                in_new_run(|folder| self.profile_heap(job, load, time, folder))?
+            }
+            ([job], &[Some(load)]) => in_new_run(|folder| self.profile_cpu(job, load, time, folder))?,
+            _ => self.profile_simulated(&jobs)?,
         }
-        outcome?;
         Ok(if interrupt::requested() { interrupt::EXIT_INTERRUPTED } else { EXIT_OK })
     }
 
-    fn job(&self, suite: &Suite) -> Result<Job, Failure> {
-        let (Some(scenario), Some(protocol)) = (&self.scenario, &self.protocol) else {
+    /// Returns the job of the named benchmark, or for `paths` one for each workload that the protocol has.
+    fn jobs(&self, suite: &Suite, plans_beside: fn(&Plans) -> Vec<Plan>) -> Result<Vec<Job>, Failure> {
+        let typed = self.scenario.as_deref().unwrap_or_default();
+        let (name, Some(protocol)) =
+            self.protocol.as_deref().map_or(split_row(typed), |protocol| (typed, Some(protocol)))
+        else {
             return Err(Failure::usage(MISSING_ARGUMENTS));
         };
-        let mut plan = consensus_bench_command::chosen_plans(&self.source.plans()?, &[scenario])?.remove(0);
-        ClusterOverrides { replicas: self.replicas, ..ClusterOverrides::default() }.apply(&mut plan);
-        plan.read_percent = plan.read_percent.map(|own| self.reads.unwrap_or(own));
-        let scenario = &plan;
-        if plan.work.is_virtual() {
+        let mut known = self.source.plans()?;
+        if known.take(name).is_err() {
+            known.all.extend(plans_beside(&known));
+        }
+        let mut plans = chosen_plans(&known, &with_all_paths(&[name.into()], &known))?;
+        if plans.len() > 1 {
+            let registered = suite.get(protocol)?;
+            let is_taken = |plan: &Plan| job_of(registered, plan, Limits::default()).refusal().is_none();
+            // If the protocol has no workload, the first one gives the reason.
+            if plans.iter().any(is_taken) {
+                plans.retain(is_taken);
+            }
+        }
+        plans.into_iter().map(|plan| self.job(suite, plan, protocol)).collect()
+    }
+
+    fn job(&self, suite: &Suite, mut plan: Plan, protocol: &str) -> Result<Job, Failure> {
+        if plan.work == Work::Path && (self.replicas.is_some() || self.reads.is_some()) {
             return Err(Failure::usage(format!(
-                "scenario `{}` runs in virtual time, where nothing takes real CPU time: profile another one",
-                scenario.name
+                "`{}` is a workload with a fixed cluster and load: leave out `--replicas` and `--reads`",
+                plan.name
             )));
         }
-        if let Some(reason) = single_load_refusal(&plan.work, "a profile") {
-            return Err(Failure::usage(format!("{}: {reason}", scenario.name)));
+        ClusterOverrides { replicas: self.replicas, ..ClusterOverrides::default() }.apply(&mut plan);
+        plan.read_percent = plan.read_percent.map(|own| self.reads.unwrap_or(own));
+        if !is_simulated(&job_of(suite.get(protocol)?, &plan, Limits::default()))
+            && let Some(reason) = single_load_refusal(&plan.work, "a profile in real time")
+        {
+            return Err(Failure::usage(format!("{}: {reason}", plan.name)));
         }
         let suite = settings::applied(
             suite,
-            std::slice::from_ref(protocol),
+            &[protocol.into()],
             self.settings_file.as_deref(),
             &settings::with_reads(&self.settings, self.reads)?,
         )?;
@@ -186,15 +210,34 @@ impl MakeProfile {
     }
 
     /// Returns the load to profile: by default a closed loop with the scenario's clients, or an open loop with
-    /// `--rate`.
-    fn load(&self, job: &Job) -> Result<LoadKind, Failure> {
+    /// `--rate`. Returns `None` for a simulated benchmark, which has its own load.
+    fn load(&self, job: &Job) -> Result<Option<LoadKind>, Failure> {
+        if !is_simulated(job) {
+            return self.real_load(job).map(Some);
+        }
+        let flags = [
+            ("rate", self.rate.is_some()),
+            ("clients", self.clients.is_some()),
+            ("growth", self.growth),
+            ("allocations", self.allocations),
+        ];
+        match flags.iter().find(|(_, is_given)| *is_given) {
+            Some((flag, _)) => Err(Failure::usage(format!(
+                "`{}` runs in virtual time with its own load: leave out `--{flag}`",
+                job.plan.name
+            ))),
+            None => Ok(None),
+        }
+    }
+
+    fn real_load(&self, job: &Job) -> Result<LoadKind, Failure> {
         if let Some(rate_per_s) = self.rate {
             return match rate_per_s {
                 rate_per_s if (1.0..=1e7).contains(&rate_per_s) => Ok(LoadKind::Open { rate_per_s }),
                 _ => Err(Failure::usage(format!("`--rate {rate_per_s}` is outside 1 to 10000000"))),
             };
         }
-        if job.protocol.descriptor().order == Order::Set {
+        if job.protocol.descriptor().order == Order::Set && !matches!(job.plan.work, Work::FixedWork(_)) {
             return Err(Failure::usage(format!(
                 "{} has no closed loop, because gossip does not guarantee delivery: give a `--rate`",
                 job.name
@@ -206,6 +249,25 @@ impl MakeProfile {
         } else {
             Err(Failure::usage(format!("`--clients {clients}` is outside 1 to 100000")))
         }
+    }
+
+    /// Profiles benchmarks in virtual time, which share the duration. Of several, those that do too little are left out.
+    fn profile_simulated(&self, jobs: &[Job]) -> Result<(), Failure> {
+        let mut profiles = Vec::new();
+        for job in jobs.iter().take_while(|_| !interrupt::requested()) {
+            let line = step_line();
+            line.set_message(format!("profiling {}", job.id()));
+            let taken = profile_benchmark(job, self.duration / jobs.len() as u32, &store().home);
+            line.finish_and_clear();
+            let taken = taken?;
+            if jobs.len() > 1 && taken.attribution.sampling.samples < FEWEST_SAMPLES {
+                note!("{}: it does too little work for a profile", taken.attribution.name());
+                continue;
+            }
+            let files = in_new_run(|folder| Ok(taken.write(folder)?))?;
+            profiles.push((taken, files));
+        }
+        self.print(profiles)
     }
 
     fn profile_cpu(
@@ -240,7 +302,7 @@ impl MakeProfile {
             self.measure_growth(job, (load, messages), time, run_folder, &taken.authors, &mut taken.places)?;
         }
         let files = taken.write(run_folder)?;
-        self.print(&taken.attribution, &taken.places, &files)
+        self.print(vec![(taken, files)])
     }
 
     /// Records which functions cost more per commit with more replicas and with more clients.
@@ -273,7 +335,7 @@ impl MakeProfile {
                 "profiling {} with {clients} clients and {replicas} replicas",
                 job.id()
             ));
-            let larger = job.with_plan(consensus_bench_data::plan::Plan { replicas, ..job.plan.clone() });
+            let larger = job.with_plan(Plan { replicas, ..job.plan.clone() });
             let load = LoadKind::Closed { clients };
             let start = || Ok(Sampling::start()?);
             let watched =
@@ -317,26 +379,40 @@ impl MakeProfile {
         Ok((seen, counted.commits, sensitivity))
     }
 
-    fn print(
-        &self,
-        attribution: &Attribution,
-        places: &FunctionCosts,
-        files: &ProfileFiles,
-    ) -> Result<(), Failure> {
+    fn print(&self, profiles: Vec<(TakenProfile, ProfileFiles)>) -> Result<(), Failure> {
         #[derive(Serialize)]
         struct JsonOutput<'a> {
             #[serde(flatten)]
             attribution: &'a Attribution,
             places: &'a FunctionCosts,
+            owners: &'a Owners,
         }
+        let (profiles, files): (Vec<_>, Vec<_>) = profiles
+            .into_iter()
+            .map(|(taken, files)| ((taken, ProfiledBuild::read(&files.folder).owners), files))
+            .unzip();
         if self.format == Format::Json {
-            say!("{}", serde_json::to_string_pretty(&JsonOutput { attribution, places })?);
+            for (TakenProfile { attribution, places, .. }, owners) in &profiles {
+                say!("{}", serde_json::to_string_pretty(&JsonOutput { attribution, places, owners })?);
+            }
             return Ok(());
         }
-        say!("{}\n", profile_text(attribution, places));
+        if let [(taken, _)] = &profiles[..] {
+            say!("{}\n", profile_text(&taken.attribution, &taken.places));
+        }
+        say!("{}\n", owners_text(&profiles));
         say!("{}", with_own_command("hotspots, ranked: `cargo consensus-bench recommend`"));
-        say!("flame graph: {}", files.flame_graph().display());
-        say!("profile: {} with {PLACES_FILE}, {}", files.folder.display(), ProfileFiles::names());
+        if let [files] = &files[..] {
+            say!("flame graph: {}", files.flame_graph().display());
+            if let Some(graph) = Some(files.folder.join(LIBRARY_GRAPH_FILE)).filter(|graph| graph.exists()) {
+                say!("the library alone: {}", graph.display());
+            }
+            say!("profile: {} with {PLACES_FILE}, {}", files.folder.display(), ProfileFiles::names());
+            return Ok(());
+        }
+        for ((taken, _), files) in profiles.iter().zip(&files) {
+            say!("{}: {}", taken.attribution.name(), files.flame_graph().display());
+        }
         Ok(())
     }
 
@@ -368,9 +444,19 @@ impl MakeProfile {
     }
 }
 
+/// Calls `write` with the folder of a new run, which is removed again if `write` fails without any output.
+pub fn in_new_run<T>(write: impl FnOnce(&Path) -> Result<T, Failure>) -> Result<T, Failure> {
+    let folder = store().create_run("profile")?.path;
+    write(&folder).inspect_err(|_| {
+        // `remove_dir` fails on a folder that is not empty.
+        std::fs::remove_dir(folder.join(PROFILE_FOLDER)).ok();
+        std::fs::remove_dir(&folder).ok();
+    })
+}
+
 /// Returns advice on how to profile a protocol whose replicas run in other processes, or `None` if they run in this
 /// one.
-fn advice_if_out_of_process(protocol: &Registration, place_of_file: Option<Place>) -> Option<String> {
+pub fn advice_if_out_of_process(protocol: &Registration, place_of_file: Option<Place>) -> Option<String> {
     if is_server(&*protocol.protocol) {
         return Some("use the server's own profiler, or `perf record -p`, during a `run`".into());
     }

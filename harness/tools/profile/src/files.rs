@@ -12,10 +12,12 @@ use flate2::read::GzEncoder;
 use thiserror::Error;
 
 use super::difference::sample_weight;
-use super::flame_graph::{Labels, difference_graph, flame_graph};
+use super::flame_graph::{Labels, difference_graph, flame_graph, legend};
+use super::outline::Outline;
+use super::owners::{OwnedStacks, Owner};
 use super::{
     Attribution, ComparedCost, FEWEST_SAMPLES, FlameGraphError, FoldedError, FoldedStacks, FunctionCosts,
-    HeapProfileError, Samples, SamplingError,
+    HeapProfileError, ProfiledBuild, Samples, SamplingError,
 };
 
 /// The name of a profile's folder within its run's folder.
@@ -26,6 +28,10 @@ const ATTRIBUTION_FILE: &str = "profile.json";
 pub const PLACES_FILE: &str = "places.json";
 const PPROF_FILE: &str = "profile.pb";
 const FOLDED_FILE: &str = "stacks.folded";
+/// The stacks as the flame graph shows them. Earlier profiles lack this file.
+const OUTLINE_FILE: &str = "flamegraph.folded";
+/// The flame graph of the library alone, which is often too narrow to be read in the whole graph.
+pub(crate) const LIBRARY_GRAPH_FILE: &str = "library.svg";
 const FLAME_GRAPH_FILE: &str = "flamegraph.svg";
 
 /// An error while taking, writing or reading a profile.
@@ -96,8 +102,21 @@ impl ProfileFiles {
             Some(cpu_s) => format!("{} samples of {cpu_s:.2} CPU seconds", facts.samples),
             None => format!("{} samples", facts.samples),
         };
-        let labels = Labels { title: &title, subtitle: &subtitle, unit: "samples" };
-        write_atomically(&files.flame_graph(), &flame_graph(&folded, &labels)?)?;
+        let owned = OwnedStacks::of(&samples.stacks);
+        let owners = owned.owners();
+        let outline = Outline::of(&owned);
+        let labels =
+            Labels { title: &title, subtitle: &format!("{subtitle}: {}", legend(&owners)), unit: "samples" };
+        write_atomically(&files.flame_graph(), &flame_graph(&outline, &labels)?)?;
+        write_atomically(&files.folder.join(OUTLINE_FILE), outline.folded.text().as_bytes())?;
+        if owners.share(Owner::Library) > Some(0.0) {
+            let labels = Labels { title: &format!("{title}: the library alone"), ..labels };
+            write_atomically(
+                &folder.join(LIBRARY_GRAPH_FILE),
+                &flame_graph(&Outline::of_library(&owned), &labels)?,
+            )?;
+        }
+        ProfiledBuild::write(folder, owners)?;
         write_atomically(&files.folder.join(PPROF_FILE), &gzip(&samples.encoded))?;
         write_atomically(&files.folder.join(FOLDED_FILE), folded.text().as_bytes())?;
         attribution.write(&files.attribution_path())?;
@@ -161,8 +180,10 @@ impl ProfileFiles {
         before: &ProfileFiles,
         measured: ComparedCost,
     ) -> Result<Vec<u8>, ProfileError> {
+        let has_outlines = [before, self].iter().all(|files| files.folder.join(OUTLINE_FILE).is_file());
+        let file = if has_outlines { OUTLINE_FILE } else { FOLDED_FILE };
         let weighed = |files: &ProfileFiles| -> Result<FoldedStacks, ProfileError> {
-            Ok(files.folded()?.scaled(sample_weight(&files.attribution()?, measured)))
+            Ok(files.read_stacks(file)?.scaled(sample_weight(&files.attribution()?, measured)))
         };
         let (from, to) = (before.attribution()?.name(), self.attribution()?.name());
         let title = if from == to { to } else { format!("from {from} to {to}") };
@@ -187,7 +208,11 @@ impl ProfileFiles {
 
     /// Reads the collapsed stacks.
     pub fn folded(&self) -> Result<FoldedStacks, ProfileError> {
-        let path = self.folder.join(FOLDED_FILE);
+        self.read_stacks(FOLDED_FILE)
+    }
+
+    fn read_stacks(&self, file: &str) -> Result<FoldedStacks, ProfileError> {
+        let path = self.folder.join(file);
         let text = std::fs::read_to_string(&path).map_err(|source| match source.kind() {
             std::io::ErrorKind::NotFound => FileError::Missing { path: path.clone() },
             _ => FileError::Unreadable { path: path.clone(), source },

@@ -3,7 +3,13 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use consensus_bench_judge::Explanation;
 use serde::{Deserialize, Serialize};
+
+use crate::flame_graph::{Labels, difference_graph};
+use crate::outline::Outline;
+use crate::owners::OwnedStacks;
+use crate::{FoldedStacks, Stack};
 
 /// The number of standard errors by which a function's cost has to grow.
 const MIN_Z_SCORE: f64 = 3.0;
@@ -26,11 +32,48 @@ pub struct FunctionSamples {
     /// The samples within each function of the code under test, including its callees. Earlier versions report none.
     #[serde(default)]
     pub(super) within: BTreeMap<String, u64>,
+    /// The collapsed stacks as a flame graph shows them. Earlier versions report none.
+    #[serde(default)]
+    pub(super) outline: String,
+}
+
+/// Returns the collapsed stacks as a flame graph shows them.
+pub(super) fn outline_of(stacks: &[Stack]) -> String {
+    Outline::of(&OwnedStacks::of(stacks)).folded.text()
+}
+
+/// Explains the growth of a cost. `totals` is the whole cost on each side, and `amount` formats a part of it.
+pub(super) fn explain(
+    sides: [&FunctionSamples; 2],
+    totals: [f64; 2],
+    amount: impl Fn(f64) -> String,
+) -> Explanation {
+    let grown = grown_functions(sides, totals);
+    Explanation {
+        causes: grown
+            .into_iter()
+            .map(|(function, added)| format!("+{} in {function}", amount(added)))
+            .collect(),
+        graph: draw_growth(sides, totals),
+    }
+}
+
+fn draw_growth(sides: [&FunctionSamples; 2], totals: [f64; 2]) -> Option<String> {
+    let [base, head] = [0, 1].map(|side| {
+        let stacks = FoldedStacks::parse(&sides[side].outline).ok()?;
+        Some(stacks.scaled(1e6 * totals[side] / totals[1] / stacks.samples() as f64))
+    });
+    let labels = Labels {
+        title: "from base to head",
+        subtitle: "widths from the head; red grew, blue shrank",
+        unit: "ppm of the head's cost",
+    };
+    String::from_utf8(difference_graph(&base?, &head?, &labels).ok()?).ok()
 }
 
 /// Returns the functions that explain the growth of a cost, each with its part of it. `totals` is the whole cost on each
 /// side. Functions of the code under test are preferred over all others.
-pub(super) fn grown_functions(sides: [&FunctionSamples; 2], totals: [f64; 2]) -> Vec<(String, f64)> {
+fn grown_functions(sides: [&FunctionSamples; 2], totals: [f64; 2]) -> Vec<(String, f64)> {
     let whole = totals[1] - totals[0];
     if whole <= 0.0 || sides[0].all == 0 && totals[0] > 0.0 {
         return Vec::new();
@@ -139,8 +182,17 @@ mod tests {
         FunctionSamples {
             all: 1_000,
             functions: functions.iter().map(|&(name, count)| (name.into(), count)).collect(),
-            within: BTreeMap::new(),
+            ..FunctionSamples::default()
         }
+    }
+
+    #[test]
+    fn the_graph_weighs_each_side_by_its_cost() {
+        let [base, head] = ["t;a 10\nt;b 10", "t;a 5\nt;b 15"]
+            .map(|text| FunctionSamples { outline: text.into(), ..samples(&[]) });
+        let graph = draw_growth([&base, &head], [100.0, 200.0]).unwrap();
+        assert!(graph.contains("25.00%; 0.00%") && graph.contains("75.00%; +50.00%"), "{graph}");
+        assert_eq!(draw_growth([&samples(&[]), &head], [100.0, 200.0]), None);
     }
 
     #[test]

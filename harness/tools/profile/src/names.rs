@@ -22,7 +22,10 @@ pub fn function_symbols(program: &Path) -> Option<Vec<String>> {
 /// `step<protocol_raft_rs::LogStore>` becomes `step`.
 pub fn short_name(name: &str) -> String {
     let bare = strip_generics(name.trim_start_matches('_'));
-    let mut parts: Vec<&str> = bare.split("::").filter(|part| !part.starts_with("{{")).collect();
+    // A closure or an async body is `{{closure}}` in legacy symbols, and `{closure#0}` in those of version 0. It keeps that
+    // name only if it has no path.
+    let is_unnamed = |part: &&str| part.starts_with("{{") || part.starts_with('{') && *part != bare;
+    let mut parts: Vec<&str> = bare.split("::").filter(|part| !is_unnamed(part)).collect();
     // Keep the type, but not the crate and modules, which are shown separately.
     let is_type = |part: &str| part.starts_with(char::is_uppercase);
     let from = parts.len().saturating_sub(2);
@@ -137,6 +140,8 @@ mod tests {
                 "Entry::compute_size",
             ),
             ("<&mut a::B<fn() -> u8> as c::D<E>>::f::<u8>", "B::f"),
+            ("<openraft::core::RaftCore<a::B, a::C>>::run::{closure#0}::{closure#1}", "RaftCore::run"),
+            ("openraft::replicate::<a::B>::{closure#0}", "replicate"),
             ("hotstuff_rs::keys::decode", "decode"),
             ("{closure#0}<a::B>", "{closure#0}"),
             ("", "(unnamed)"),

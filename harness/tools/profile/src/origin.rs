@@ -104,7 +104,7 @@ fn origin_from_path(path: &str) -> Origin<'_> {
     {
         return Origin { krate, file, is_local: false };
     }
-    // A package in a workspace or a Git checkout is named after the folder that contains its source folder.
+    // Without its manifest, a package is named after the folder that contains its source folder.
     let Some(at) = ["/src/", "/tests/", "/benches/"].iter().filter_map(|folder| path.rfind(folder)).max()
     else {
         return Origin::default();
@@ -114,12 +114,12 @@ fn origin_from_path(path: &str) -> Origin<'_> {
         .iter()
         .find(|(folder, _)| path[..at].ends_with(folder))
         .map_or(package, |(_, name)| name);
-    let krate = top_package_name(&path[..at]).unwrap_or(krate);
+    let krate = name_in_manifest(&path[..at]).unwrap_or(krate);
     Origin { krate: crate_name(krate), file: &path[at + 1..], is_local: true }
 }
 
-/// Returns the name in the manifest if `folder` is the top of a repository, which each checkout names differently.
-fn top_package_name(folder: &str) -> Option<&'static str> {
+/// Returns the name in a folder's manifest. The folder's own name may differ with each checkout or copy.
+fn name_in_manifest(folder: &str) -> Option<&'static str> {
     // Every frame of a profile asks, so each folder is read once and its name is kept until the process ends.
     static NAMES: Mutex<BTreeMap<String, Option<&'static str>>> = Mutex::new(BTreeMap::new());
     let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
@@ -127,8 +127,7 @@ fn top_package_name(folder: &str) -> Option<&'static str> {
         return known;
     }
     let path = Path::new(folder);
-    let is_top = path.is_absolute() && path.join(".git").exists();
-    let name = is_top.then(|| read_package_name(path)).flatten().map(|name| &*name.leak());
+    let name = path.is_absolute().then(|| read_package_name(path)).flatten().map(|name| &*name.leak());
     names.insert(folder.into(), name);
     name
 }
@@ -255,7 +254,8 @@ mod tests {
                 if manifest.lines().any(|line| line == "[workspace]") {
                     continue;
                 }
-                let file = package.join("src/lib.rs").display().to_string();
+                // This checkout is gone, and so has no manifests.
+                let file = format!("/gone{}", package.join("src/lib.rs").display());
                 assert_eq!(crate_and_file("f", &file).0, name.trim_matches('"'), "{file}");
                 seen += 1;
             }
@@ -278,12 +278,11 @@ mod tests {
     }
 
     #[test]
-    fn a_package_at_the_top_of_a_repository_has_one_name_in_every_checkout() {
+    fn a_package_has_one_name_in_every_checkout() {
         let gate = tempfile::tempdir().unwrap();
         for side in ["base", "head"] {
             let top = gate.path().join(side);
             std::fs::create_dir(&top).unwrap();
-            std::fs::write(top.join(".git"), "gitdir: elsewhere").unwrap();
             std::fs::write(top.join("Cargo.toml"), "[package]\nname = 'foca'\nversion = '1.0.0'\n").unwrap();
             let file = top.join("src/lib.rs").display().to_string();
             assert_eq!(crate_and_file("f", &file), ("foca".into(), "src/lib.rs".into()));

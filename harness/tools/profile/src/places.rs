@@ -425,10 +425,11 @@ impl FunctionTable {
     }
 }
 
-/// Returns whether a function runs the load or is a client. The counting allocator is excluded, because it is
+/// Returns whether a function runs the load, or is a client or the application. The counting allocator is excluded, because it is
 /// attributed to its caller.
 pub(super) fn is_harness(frame: &Frame, origin: Origin<'_>) -> bool {
-    let is_client = origin.krate == "protocol-core" && origin.file.starts_with("src/client");
+    let is_client = origin.krate == "protocol-core"
+        && ["src/client", "src/applied"].iter().any(|file| origin.file.starts_with(file));
     (is_client || HARNESS_CRATES.contains(&package_name(origin).as_str()))
         && kind_of(frame, origin) != Some(WorkCategory::Allocation)
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use consensus_bench_data::plan::Lifespan;
-use consensus_bench_judge::Regression;
+use consensus_bench_judge::{Explanation, Regression};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::quantity::{count, in_unit};
 use consensus_bench_paired::fresh_life::request_life;
@@ -20,7 +20,7 @@ use consensus_bench_run::run::RunError;
 use consensus_bench_run::suite::Suite;
 
 use crate::culprits::inclusive_samples;
-use crate::grown::{FunctionSamples, grown_functions};
+use crate::grown::{FunctionSamples, explain, outline_of};
 use crate::sampling::ThreadSampling;
 use crate::take::{stacks_of, take_profile};
 use crate::workloads::causes_in_workload;
@@ -40,13 +40,15 @@ pub fn sample_block(suite: &Suite, block: &RowBlock, seconds: f64) -> Result<Fun
     let (pair, folder) = block.prepare(suite)?;
     let taken = take_profile(&pair, load.into(), Duration::from_secs_f64(seconds), folder.path());
     let taken = taken.map_err(|error| RunError::Failed(error.to_string()))?;
-    let (within, profile) = (inclusive_samples(stacks_of(&taken)), taken.attribution);
+    let within = inclusive_samples(stacks_of(&taken));
+    let outline = outline_of(stacks_of(&taken));
+    let profile = taken.attribution;
     let functions = profile.functions.into_iter().map(|share| (share.of, share.samples)).collect();
-    Ok(FunctionSamples { all: profile.sampling.samples, functions, within })
+    Ok(FunctionSamples { all: profile.sampling.samples, functions, within, outline })
 }
 
-/// Returns the causes of a regression, one per line.
-pub fn find_causes(regression: Regression<'_>) -> Vec<String> {
+/// Returns the causes of a regression.
+pub fn find_causes(regression: Regression<'_>) -> Explanation {
     match regression {
         Regression::Timing { spec, quantity, result, debug_program } => {
             causes_of_timing(spec, quantity, result, debug_program)
@@ -55,6 +57,7 @@ pub fn find_causes(regression: Regression<'_>) -> Vec<String> {
             causes_in_workload(sides, workload, key, values)
         }
     }
+    .unwrap_or_default()
 }
 
 fn causes_of_timing(
@@ -62,18 +65,21 @@ fn causes_of_timing(
     quantity: &BlockQuantity,
     result: &PairedResult,
     debug_program: &Path,
-) -> Vec<String> {
+) -> Option<Explanation> {
     if let (Some(workload), Some(judged), Some(&(base, _))) =
         (spec.workload(), result.metrics.get(quantity.metric), result.medians.get(quantity.metric))
     {
         let values = [base, base * (1.0 + judged.shift.relative)];
         return causes_in_workload([&spec.base, &spec.head], &workload, quantity.metric, values);
     }
-    let grown = match (spec.load, &result.head_life) {
+    match (spec.load, &result.head_life) {
         (ComparisonLoad::Life(span), Some((life, Some(pause))))
             if quantity.metric == BlockQuantity::PAUSE.metric =>
         {
-            return vec![describe_pause(pause, spec, (span, life), debug_program)];
+            Some(Explanation {
+                causes: vec![describe_pause(pause, spec, (span, life), debug_program)],
+                graph: None,
+            })
         }
         (ComparisonLoad::Life(span), Some((life, _)))
             if quantity.metric == BlockQuantity::AGED_CPU.metric =>
@@ -82,9 +88,11 @@ fn causes_of_timing(
         }
         _ if quantity.metric == BlockQuantity::CPU.metric => grown_in_blocks(spec, result),
         _ => None,
-    };
-    let line = |(function, ns): (String, f64)| format!("+{} per commit in {function}", in_unit(ns, "ns"));
-    grown.into_iter().flatten().map(line).collect()
+    }
+}
+
+fn per_commit(ns: f64) -> String {
+    format!("{} per commit", in_unit(ns, "ns"))
 }
 
 /// Returns a lifespan that ends after `commands` commands, even if sampling slows the life down.
@@ -112,7 +120,7 @@ fn describe_pause(
     )
 }
 
-fn grown_with_age(spec: &PairedComparison, span: Lifespan, life: &Life) -> Option<Vec<(String, f64)>> {
+fn grown_with_age(spec: &PairedComparison, span: Lifespan, life: &Life) -> Option<Explanation> {
     let aged = life.old_age()?;
     let commands = (life.slice_commands * aged.len() as u64) as f64;
     let sample = |setup: &SideSetup| {
@@ -126,11 +134,11 @@ fn grown_with_age(spec: &PairedComparison, span: Lifespan, life: &Life) -> Optio
     };
     // Run the sides one after the other, because these samples follow the wall clock.
     let ((base, base_ns), (head, head_ns)) = (sample(&spec.base)?, sample(&spec.head)?);
-    Some(grown_functions([&base, &head], [base_ns, head_ns]))
+    Some(explain([&base, &head], [base_ns, head_ns], per_commit))
 }
 
 /// Returns the functions that grew, or `None` if a side can't profile itself.
-fn grown_in_blocks(spec: &PairedComparison, result: &PairedResult) -> Option<Vec<(String, f64)>> {
+fn grown_in_blocks(spec: &PairedComparison, result: &PairedResult) -> Option<Explanation> {
     let (base, _) = *result.medians.get(BlockQuantity::CPU.metric)?;
     let cpu_ns = [base, base * (1.0 + result.metrics.get(BlockQuantity::CPU.metric)?.shift.relative)];
     let loads = match spec.load {
@@ -151,5 +159,5 @@ fn grown_in_blocks(spec: &PairedComparison, result: &PairedResult) -> Option<Vec
             .iter()
             .find_map(|load| ask::<FunctionSamples>(&setup.program, &part(load), ROW_BLOCK_TIMEOUT).ok())
     };
-    Some(grown_functions([&sample(BASE)?, &sample(HEAD)?], cpu_ns))
+    Some(explain([&sample(BASE)?, &sample(HEAD)?], cpu_ns, per_commit))
 }

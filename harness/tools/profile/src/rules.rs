@@ -25,9 +25,9 @@ pub enum WorkCategory {
     Network,
     /// Logs of replicas, in memory or on disk.
     Storage,
-    /// Tasks, channels and timers, and the loop that drives a state machine.
+    /// Tasks, channels and timers.
     Runtime,
-    /// The benchmark: load, clients, the application that is replicated, recording.
+    /// The benchmark: load, clients, the driver, the application that is replicated, recording.
     Harness,
     /// Work that no rule matches.
     Unknown,
@@ -96,7 +96,7 @@ const RULES: &[Rule] = &[
         "__rust_alloc*", "__rust_dealloc", "__rust_realloc", "__rdl_*", "__rg_*",
     ]),
     // These shims have the source file of the binary that chose the allocator.
-    Rule { kind: WorkCategory::Allocation, crates: &[], files: &[], functions: &["__rustc::__r*", "__rust_alloc*"] },
+    Rule { kind: WorkCategory::Allocation, crates: &[], files: &[], functions: &["__rustc::__r*", "__rust_alloc*", "__rust_dealloc", "__rust_realloc"] },
     files(WorkCategory::Allocation, &["alloc"], &["src/alloc.rs"]),
     files(WorkCategory::Allocation, &["std"], &["src/alloc.rs", "src/sys/alloc/*"]),
     files(WorkCategory::Allocation, &["consensus-bench-load"], &["src/resources/allocator.rs"]),
@@ -137,7 +137,6 @@ const RULES: &[Rule] = &[
     crates(WorkCategory::Network, &["socket2"]),
 
     // Tasks.
-    files(WorkCategory::Runtime, &["protocol-core"], &["src/replica_cluster/*", "src/timers.rs"]),
     crates(WorkCategory::Runtime, &[
         "async-channel", "crossbeam-channel", "flume", "futures-channel", "futures-core", "futures-executor",
         "futures-util", "mio", "openraft-rt", "openraft-rt-*", "signal-hook-registry", "smol", "tokio",
@@ -230,7 +229,7 @@ mod tests {
             ("/w/protocols/consensus-bench-protocol/src/wire.rs", WorkCategory::Encoding),
             ("/w/protocols/consensus-bench-protocol/src/network/tcp.rs", WorkCategory::Network),
             ("/w/protocols/consensus-bench-protocol/src/storage/wal.rs", WorkCategory::Storage),
-            ("/w/protocols/consensus-bench-protocol/src/replica_cluster/driver.rs", WorkCategory::Runtime),
+            ("/w/protocols/consensus-bench-protocol/src/replica_cluster/driver.rs", WorkCategory::Harness),
             ("/w/protocols/consensus-bench-protocol/src/applied.rs", WorkCategory::Harness),
             ("/w/protocols/protocol-pbft/src/authenticator/mac.rs", WorkCategory::HashingAndCrypto),
             ("/w/protocols/protocol-pbft/src/codec.rs", WorkCategory::Encoding),
@@ -286,7 +285,7 @@ mod tests {
                 "<consensus_bench_load::resources::allocator::CountingAllocator as GlobalAlloc>::alloc",
                 Some(WorkCategory::Allocation),
             ),
-            ("protocol_core::replica_cluster::driver::Driver<R>::run", Some(WorkCategory::Runtime)),
+            ("protocol_core::replica_cluster::driver::Driver<R>::run", Some(WorkCategory::Harness)),
             ("<protocol_core::wire::Reader as core::fmt::Debug>::fmt", Some(WorkCategory::Encoding)),
             ("protocol_core::applied::Applied::deliver", Some(WorkCategory::Harness)),
         ] {

@@ -17,6 +17,8 @@ use thiserror::Error;
 pub use causes::{Causes, CountedEvent, SeenCauses};
 use consensus_bench_data::machine::{CpuTimes, run_delay_ns};
 use consensus_bench_run::measure::RUN_DELAY_AT_MOST;
+use consensus_bench_run::measured_part;
+pub(crate) use ticks::{THREAD_TICKS_PER_S, tick_this_thread};
 use ticks::{Tick, Ticks};
 
 use super::lines::SourceCache;
@@ -26,6 +28,8 @@ use super::{Frame, Origin, SampledLines, Stack};
 const REQUESTED_SAMPLES_PER_S: i32 = 997;
 /// The crates that implement the signal handler, apart from this module.
 const PROFILER_CRATES: [&str; 2] = ["backtrace", "pprof"];
+const PPROF_WARNING: &str = "pprof takes no samples in the C library, so copies, allocations and system calls are missing, and \
+                             it also samples the checks around the measured work";
 
 /// An error while sampling.
 #[derive(Debug, Error)]
@@ -35,9 +39,13 @@ pub enum SamplingError {
     Profiler(#[from] pprof::Error),
 }
 
-/// Stack sampling that runs until it is stopped or dropped. A process can have only one at a time.
+/// Stack sampling that runs until it is stopped or dropped. A process can have only one at a time. If a benchmark marks
+/// its measured work meanwhile, the samples outside that work are left out.
 pub struct Sampling {
     ticks: Ticks,
+    asked_per_s: i32,
+    /// The number of measured parts before the start.
+    earlier_parts: u64,
     started: Instant,
     started_at: SystemTime,
     cpu: Option<CpuTimes>,
@@ -84,9 +92,21 @@ impl Sampling {
         Ok(Sampling::with(Ticks::start_pprof(REQUESTED_SAMPLES_PER_S)?))
     }
 
+    /// Starts sampling those threads that call [`tick_this_thread`].
+    pub(crate) fn start_for_threads() -> Result<Sampling, SamplingError> {
+        Ok(Sampling { asked_per_s: THREAD_TICKS_PER_S, ..Sampling::with(Ticks::start_for_threads()?) })
+    }
+
     fn with(ticks: Ticks) -> Sampling {
-        let (started, started_at) = (Instant::now(), SystemTime::now());
-        Sampling { ticks, started, started_at, cpu: CpuTimes::now(), run_delay_ns: run_delay_ns() }
+        Sampling {
+            ticks,
+            asked_per_s: REQUESTED_SAMPLES_PER_S,
+            earlier_parts: measured_part::count(),
+            started: Instant::now(),
+            started_at: SystemTime::now(),
+            cpu: CpuTimes::now(),
+            run_delay_ns: run_delay_ns(),
+        }
     }
 
     /// Stops sampling and resolves the function names.
@@ -101,20 +121,29 @@ impl Sampling {
         let wall_s = length.as_secs_f64();
         let waited =
             run_delay_ns().zip(self.run_delay_ns).map(|(after, before)| after.saturating_sub(before));
-        // pprof does not keep the order of its samples.
-        let is_ordered = !matches!(self.ticks, Ticks::Pprof(_));
-        let ticks: Vec<(Tick, u64)> = self.ticks.stop()?.into_iter().map(|tick| (tick, 1)).collect();
+        let is_pprof = matches!(self.ticks, Ticks::Pprof(_));
+        let has_parts = measured_part::count() > self.earlier_parts;
+        let all = self.ticks.stop()?;
+        let taken = all.len();
+        let ticks: Vec<(Tick, u64)> =
+            all.into_iter().filter(|tick| !(has_parts && tick.is_unmeasured)).map(|tick| (tick, 1)).collect();
+        let measured_share = if ticks.len() < taken { ticks.len() as f64 / taken as f64 } else { 1.0 };
         let mut symbolizer = Symbolizer::default();
-        let is_late = |index: usize| if is_ordered { index >= ticks.len() / 2 } else { index % 2 == 1 };
+        // pprof does not keep the order of its samples.
+        let is_late = |index: usize| if is_pprof { index % 2 == 1 } else { index >= ticks.len() / 2 };
         let late = ticks.iter().enumerate().filter(|(index, _)| is_late(*index));
         let (of_second_half, _) = symbolizer.stacks(late.map(|(_, tick)| tick.clone()));
         let (by_lines, their_lines): (Vec<_>, _) =
             symbolizer.stacks_by_line(ticks.clone()).into_iter().unzip();
         let (stacks, lines) = symbolizer.stacks(ticks);
         let disturbed = waited.and_then(|waited| run_delay_warning(waited as f64 / 1e9 / wall_s));
-        let process = cpu.map(|cpu| Duration::from_nanos(cpu.process_ns));
+        let process = cpu.map(|cpu| Duration::from_nanos(cpu.process_ns).mul_f64(measured_share));
         let samples = Samples {
-            disturbed: disturbed.into_iter().chain(line_tables_warning(&stacks)).collect(),
+            disturbed: disturbed
+                .into_iter()
+                .chain(line_tables_warning(&stacks))
+                .chain(is_pprof.then(|| PPROF_WARNING.into()))
+                .collect(),
             encoded: encoding::encode_pprof(
                 &by_lines,
                 &SampledLines::of(their_lines),
@@ -122,7 +151,7 @@ impl Sampling {
                 (self.started_at, length),
             ),
             stacks,
-            asked_per_s: f64::from(REQUESTED_SAMPLES_PER_S),
+            asked_per_s: f64::from(self.asked_per_s),
             cpu_s: process.map(|cpu| cpu.as_secs_f64()),
             wall_s,
         };
@@ -242,7 +271,7 @@ fn line_tables_warning(stacks: &[Stack]) -> Option<String> {
     let is_seen = !stacks.is_empty() && !stacks.iter().flat_map(|stack| &stack.frames).any(is_known);
     is_seen.then(|| {
         "this program was built without line tables, so inlined functions are missing: set `debug = \
-         \"line-tables-only\"` in [profile.release] of its workspace"
+         \"line-tables-only\"` and `strip = false` in [profile.release] of its workspace"
             .into()
     })
 }
@@ -263,6 +292,7 @@ fn strip_profiler_frames(calls: &mut Vec<Vec<FrameLine>>) {
 #[cfg(test)]
 #[cfg(target_os = "linux")]
 mod tests {
+    use std::hash::{BuildHasher, RandomState};
     use std::hint::black_box;
     use std::process::Command;
 
@@ -298,6 +328,59 @@ mod tests {
             return;
         }
         [Sampling::start, Sampling::start_pprof].into_iter().for_each(finds_the_busy_function);
+        finds_planted_shares(Sampling::start().unwrap(), || ());
+        finds_planted_shares(Sampling::start_for_threads().unwrap(), tick_this_thread);
+    }
+
+    #[inline(never)]
+    fn planted_copy(bytes: &mut [u8]) {
+        (0..64).for_each(|_| black_box(&mut *bytes).copy_within(64.., 0));
+    }
+
+    #[inline(never)]
+    fn planted_hash(bytes: &mut [u8]) {
+        black_box(RandomState::new().hash_one(bytes));
+    }
+
+    #[inline(never)]
+    fn planted_sum(bytes: &mut [u8]) {
+        black_box(bytes.iter().fold(0_u64, |sum, &byte| sum.wrapping_mul(31) ^ u64::from(byte)));
+    }
+
+    /// Repeats `work` for at least this much CPU time, and returns the time that it took.
+    fn repeat_for(cpu_ms: u64, work: fn(&mut [u8])) -> f64 {
+        let now_ns = || CpuTimes::now().unwrap().thread_ns;
+        let mut bytes = vec![1; 4 << 20];
+        let started_ns = now_ns();
+        while now_ns() < started_ns + cpu_ms * 1_000_000 {
+            work(&mut bytes);
+        }
+        (now_ns() - started_ns) as f64
+    }
+
+    fn finds_planted_shares<T>(sampling: Sampling, tick: fn() -> T) {
+        let ticking = tick();
+        let planted = measured_part::measured_part(|| {
+            [
+                ("planted_copy", repeat_for(1_000, planted_copy)),
+                ("planted_hash", repeat_for(600, planted_hash)),
+                ("planted_sum", repeat_for(400, planted_sum)),
+            ]
+        });
+        // This stands for a benchmark's check.
+        repeat_for(500, planted_sum);
+        drop(ticking);
+        let stacks = sampling.stop().unwrap().stacks;
+        let samples_in = |name: &str| {
+            let within =
+                stacks.iter().filter(|stack| stack.frames.iter().any(|frame| frame.function.contains(name)));
+            within.map(|stack| stack.samples as f64).sum::<f64>()
+        };
+        let all_ns: f64 = planted.iter().map(|(_, ns)| ns).sum();
+        for (name, ns) in planted {
+            let share = samples_in(name) / samples_in("");
+            assert!((share - ns / all_ns).abs() < 0.05, "{name}: {share} instead of {}", ns / all_ns);
+        }
     }
 
     fn finds_the_busy_function(start: fn() -> Result<Sampling, SamplingError>) {

@@ -10,8 +10,9 @@ use consensus_bench_store::git_commit;
 use protocol_core::Counters;
 
 use super::{
-    Attribution, EditablePackages, FunctionCosts, LoadRecord, PROFILE_FOLDER, ProfileError, ProfileFiles,
-    ProfiledLoad, ProfiledWorkload, Samples, Sampling, WatchedLoad, attribute, over_floor, watch_load,
+    Attribution, EditablePackages, FunctionCosts, LoadRecord, LocatableSamples, PROFILE_FOLDER, ProfileError,
+    ProfileFiles, ProfiledLoad, ProfiledWorkload, Samples, Sampling, WatchedLoad, attribute, over_floor,
+    simulated, watch_load,
 };
 
 /// A profile that has not been written yet.
@@ -37,6 +38,20 @@ pub fn take_profile(
 ) -> Result<TakenProfile, ProfileError> {
     let watched =
         watch_load(job, load, time, folder, || Ok(Sampling::start()?), |one| Ok(one.stop_with_details()?))?;
+    Ok(profile_of(job, load, watched))
+}
+
+/// Profiles a job's own work for about `time`. In real time that is a closed loop with its clients.
+pub fn profile_benchmark(job: &Job, time: Duration, folder: &Path) -> Result<TakenProfile, ProfileError> {
+    if !simulated::is_simulated(job) {
+        return take_profile(job, ProfiledLoad::Closed { clients: job.plan.clients }, time, folder);
+    }
+    let (seen, record) = simulated::sample(job, time)?;
+    let watched = WatchedLoad { record, parts: Vec::new(), counters: Counters::default(), seen };
+    Ok(profile_of(job, ProfiledLoad::Other, watched))
+}
+
+fn profile_of(job: &Job, load: ProfiledLoad, watched: WatchedLoad<LocatableSamples>) -> TakenProfile {
     let authors = EditablePackages::of(&watched.seen.samples.stacks);
     let mut places = FunctionCosts::of(&watched.seen, &authors, watched.measured());
     let WatchedLoad { record, counters, seen, .. } = watched;
@@ -47,7 +62,7 @@ pub fn take_profile(
         attribution.disturbed = record.disturbed;
     }
     (attribution.waits, attribution.runtime) = (record.waits, record.runtime);
-    Ok(TakenProfile { attribution, places, authors, counters, samples: seen.samples })
+    TakenProfile { attribution, places, authors, counters, samples: seen.samples }
 }
 
 /// Returns the stacks of a profile.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{
     AllocationSites, Attribution, CodePlace, ComparedCost, CostChange, CpuShare, Difference, FunctionCosts,
-    ValueWithInterval, Waits,
+    Owner, Owners, TakenProfile, ValueWithInterval, Waits,
 };
 use consensus_bench_table::{Table, quantity};
 
@@ -56,6 +56,23 @@ fn format_profile(attribution: &Attribution, places: Option<&FunctionCosts>) -> 
     }
     parts.extend(attribution.disturbed.iter().map(|reason| format!("DISTURBED: {reason}")));
     parts.join("\n\n")
+}
+
+/// Formats a line for each profile, with the shares of its owners and the library's costliest function.
+pub(crate) fn owners_text(profiles: &[(TakenProfile, Owners)]) -> String {
+    let mut table = Table::new(&["benchmark", "library", "adapter", "harness", "costliest in the library"])
+        .right_aligned(&[1, 2, 3]);
+    for (taken, owners) in profiles {
+        let shares = Owner::ALL.map(|owner| format_percent(owners.share(owner).unwrap_or(0.0)));
+        let costliest =
+            taken.places.to_change().into_iter().find(|place| !owners.adapters.contains(&place.krate));
+        let costliest =
+            costliest.map(|place| format!("{} {}", place.name, format_percent(place.alone.share.value)));
+        table.add_row(
+            [taken.attribution.name()].into_iter().chain(shares).chain([costliest.unwrap_or_default()]),
+        );
+    }
+    table.terminal()
 }
 
 /// Formats the author's functions, omitting those that only call another one.

@@ -69,6 +69,13 @@ pub(super) fn is_encoder(frame: &Frame) -> bool {
     ENCODER_FUNCTIONS.contains(&last_segment(frame).as_str())
 }
 
+/// Returns whether a function clones or drops a value.
+pub(super) fn clones_or_drops(frame: &Frame) -> bool {
+    ["clone", "drop_in_place"]
+        .iter()
+        .any(|name| frame.function.contains(name) && last_segment(frame) == *name)
+}
+
 fn last_segment(frame: &Frame) -> String {
     let short = short_name(&frame.function);
     short.rsplit("::").next().unwrap_or_default().into()

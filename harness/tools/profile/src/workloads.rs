@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use consensus_bench_data::metric::{self, Key};
+use consensus_bench_judge::Explanation;
 use consensus_bench_load::quantity::{count, in_unit};
 use consensus_bench_paired::SideSetup;
 use consensus_bench_paired::request::{ChildRequest, WorkloadsRequest};
@@ -17,13 +18,16 @@ use consensus_bench_run::workloads::{METERED_FUNCTION, Workload};
 use crate::Stack;
 use crate::attribution::attribute_stack;
 use crate::culprits::inclusive_samples;
-use crate::grown::{FunctionSamples, grown_functions};
-use crate::sampling::{Causes, CountedEvent, Sampling};
+use crate::grown::{FunctionSamples, explain, outline_of};
+use crate::sampling::{Causes, CountedEvent};
+use crate::simulated::{Enough, sample_workload};
 
-/// The workload is repeated until its growth has had this many seconds of CPU time, its metered part
+/// The workload is repeated until its growth has had the samples of this many seconds, its metered part those of
 /// `MAX_SAMPLED_CPU_S`, or `LONGEST` has passed.
 const SAMPLED_GROWTH_S: f64 = 0.25;
 const MAX_SAMPLED_CPU_S: f64 = 1.5;
+/// The samples that a second of a request stands for. Requests name seconds, because earlier programs need them.
+const SAMPLES_PER_S: f64 = 500.0;
 const LONGEST: Duration = Duration::from_secs(8);
 /// The time for which the workload is repeated while counted events are sampled.
 const SAMPLED_EVENTS: Duration = Duration::from_millis(300);
@@ -35,16 +39,16 @@ const EVENTS: [(&Key, CountedEvent); 4] = [
     (metric::TOTAL_SIGNATURE_CHECKS, CountedEvent::Signatures),
 ];
 
-/// Returns the functions in which a workload's metric grew from the base's value to the head's, one per line. The
-/// list is empty if the metric has no events to sample, or a side can't profile itself.
-pub fn causes_in_workload(
+/// Explains why a workload's metric grew from the base's value to the head's. Returns `None` if the metric has no events
+/// to sample, or a side can't profile itself.
+pub(crate) fn causes_in_workload(
     sides: [&SideSetup; 2],
     workload: &Workload,
     key: &Key,
     values: [f64; 2],
-) -> Vec<String> {
+) -> Option<Explanation> {
     if !has_causes(key) {
-        return Vec::new();
+        return None;
     }
     let [before, after] = values;
     let cpu_s = (after > before).then(|| SAMPLED_GROWTH_S * after / (after - before));
@@ -58,12 +62,10 @@ pub fn causes_in_workload(
         let head = sample(sides[1]);
         (base.join().ok().flatten(), head)
     });
-    let grown = base.zip(head).map(|(base, head)| grown_functions([&base, &head], values));
-    let line = |(function, added): (String, f64)| match key.quantity().unit {
-        "1" => format!("+{} in {function}", count(added)),
-        unit => format!("+{} in {function}", in_unit(added, unit)),
-    };
-    grown.into_iter().flatten().map(line).collect()
+    Some(explain([&base?, &head?], values, |added| match key.quantity().unit {
+        "1" => count(added),
+        unit => in_unit(added, unit),
+    }))
 }
 
 /// Returns whether functions can be named for a workload's metric.
@@ -75,7 +77,7 @@ fn event_of(metric: &str) -> Option<CountedEvent> {
     EVENTS.iter().find(|(key, _)| key.name() == metric).map(|(_, event)| *event)
 }
 
-/// Repeats the workloads in this process, and samples the CPU time or the events that `metric` counts. The result is
+/// Repeats the first workload in this process, and samples the CPU time or the events that `metric` counts. The result is
 /// empty if this system cannot sample.
 pub fn sample_workloads(
     protocol: &Registration,
@@ -83,33 +85,23 @@ pub fn sample_workloads(
     metric: &str,
     cpu_s: Option<f64>,
 ) -> FunctionSamples {
-    let wanted_ns = 1e9 * cpu_s.map_or(MAX_SAMPLED_CPU_S, |cpu_s| cpu_s.min(MAX_SAMPLED_CPU_S));
+    let Some(workload) = workloads.first() else { return FunctionSamples::default() };
     keep_free_pages();
-    let repeat = |longest: Duration| {
-        let (started, mut cpu_ns) = (Instant::now(), 0);
-        for workload in workloads.iter().cycle() {
-            let Some(spent_ns) = workload.measure(protocol).costs().map(|costs| costs.cpu_ns) else { return };
-            cpu_ns += spent_ns;
-            if cpu_ns as f64 >= wanted_ns || started.elapsed() >= longest {
-                return;
-            }
-        }
-    };
     let of_cpu = || {
-        let sampling = Sampling::start().ok()?;
-        repeat(LONGEST);
-        Some((sampling.stop().ok()?.stacks, 1.0))
+        let samples = SAMPLES_PER_S * cpu_s.map_or(MAX_SAMPLED_CPU_S, |cpu_s| cpu_s.min(MAX_SAMPLED_CPU_S));
+        let enough = Enough { samples, shortest: Duration::ZERO, longest: LONGEST };
+        Some((sample_workload(workload, protocol, enough).ok()?.0.samples.stacks, 1.0))
     };
     let of_events = |event| {
         let causes = Causes::start()?;
-        repeat(SAMPLED_EVENTS);
-        let seen = causes.stop().into_iter().find(|seen| seen.of == event)?;
+        let started = Instant::now();
+        while workload.measure(protocol).costs().is_some() && started.elapsed() < SAMPLED_EVENTS {}
+        let mut seen = causes.stop().into_iter().find(|seen| seen.of == event)?;
         let weight: u64 = seen.stacks.iter().map(|stack| stack.samples).sum();
+        seen.stacks.retain(is_metered);
         Some((seen.stacks, seen.looks as f64 / weight.max(1) as f64))
     };
-    let (mut stacks, samples_per_weight) =
-        event_of(metric).map_or_else(of_cpu, of_events).unwrap_or_default();
-    stacks.retain(is_metered);
+    let (stacks, samples_per_weight) = event_of(metric).map_or_else(of_cpu, of_events).unwrap_or_default();
     // The sampling error depends on the number of samples, and not on the events that each represents.
     let scaled = |weight: u64| (weight as f64 * samples_per_weight).round() as u64;
     let mut functions = BTreeMap::new();
@@ -118,7 +110,12 @@ pub fn sample_workloads(
         .for_each(|stack| *functions.entry(attribute_stack(stack).function).or_default() += stack.samples);
     let [functions, within] = [functions, inclusive_samples(&stacks)]
         .map(|all| all.into_iter().map(|(name, weight)| (name, scaled(weight))).collect());
-    FunctionSamples { all: scaled(stacks.iter().map(|stack| stack.samples).sum()), functions, within }
+    FunctionSamples {
+        all: scaled(stacks.iter().map(|stack| stack.samples).sum()),
+        functions,
+        within,
+        outline: outline_of(&stacks),
+    }
 }
 
 fn is_metered(stack: &Stack) -> bool {

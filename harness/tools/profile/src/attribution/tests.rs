@@ -78,7 +78,7 @@ fn the_innermost_function_that_is_known_decides_the_kind() {
     assert_eq!(
         owner_of(&in_a_replica(&[])),
         expected_owner(
-            WorkCategory::Runtime,
+            WorkCategory::Harness,
             "protocol-core",
             "protocol-core/src/replica_cluster/driver.rs: Driver::run"
         )
@@ -134,7 +134,7 @@ fn unlisted_library_takes_its_callers_kind_unless_polled_directly() {
     assert_eq!(owner_of(&called), expected_owner(WorkCategory::ProtocolLogic, "bytes", slice));
     // The driver calls libraries itself, whereas a runtime only polls the tasks that it is given.
     let driver = in_a_replica(std::slice::from_ref(&bytes));
-    assert_eq!(owner_of(&driver), expected_owner(WorkCategory::Runtime, "bytes", slice));
+    assert_eq!(owner_of(&driver), expected_owner(WorkCategory::Harness, "bytes", slice));
     let poll = ("poll", format!("{REGISTRY}/tokio-1.54.1/src/runtime/task/core.rs"));
     let polled = in_a_replica(&[bytes, poll]);
     assert_eq!(owner_of(&polled), expected_owner(WorkCategory::Unknown, "bytes", slice));
@@ -238,6 +238,17 @@ fn third_party_library_is_protocol_logic_despite_inlined_adapter() {
         named(&[("blake2::Blake2b::finalize", String::new()), library]),
         WorkCategory::HashingAndCrypto
     );
-    assert_eq!(named(&[copied]), WorkCategory::Runtime);
-    assert_eq!(named(&[]), WorkCategory::Runtime);
+    assert_eq!(named(&[copied]), WorkCategory::Harness);
+    assert_eq!(named(&[]), WorkCategory::Harness);
+}
+
+#[test]
+fn a_clone_of_a_message_is_no_encoding() {
+    let kind = |inner: &str| {
+        let frames =
+            [inner, "raft::raft::step"].map(|name| Frame { function: name.into(), file: String::new() });
+        attribute_stack(&Stack { thread: String::new(), frames: frames.into(), samples: 1 }).kind
+    };
+    assert_eq!(kind("<raft_proto::Entry as core::clone::Clone>::clone"), WorkCategory::ProtocolLogic);
+    assert_eq!(kind("<raft_proto::Entry as protobuf::Message>::compute_size"), WorkCategory::Encoding);
 }

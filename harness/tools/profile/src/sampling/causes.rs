@@ -163,6 +163,7 @@ impl Causes {
                         thread: String::new(),
                         addresses: sample.addresses.clone(),
                         starts_at_interrupt: false,
+                        is_unmeasured: false,
                     };
                     (tick, sample.weight * if is_bytes { sample.bytes } else { 1 })
                 })

@@ -8,6 +8,9 @@ use pprof::{Error, ProfilerGuard, ProfilerGuardBuilder};
 /// The libraries in which pprof takes no sample, because unwinding there could wait for a lock forever.
 const NOT_UNWOUND: [&str; 4] = ["libc", "libgcc", "pthread", "vdso"];
 
+/// The samples per second of a thread that only computes. The number is prime.
+pub(crate) const THREAD_TICKS_PER_S: i32 = 1_999;
+
 /// A stack captured at a tick.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Tick {
@@ -17,6 +20,8 @@ pub(super) struct Tick {
     pub(super) addresses: Vec<usize>,
     /// Whether the first address is the interrupted instruction, rather than one inside the profiler.
     pub(super) starts_at_interrupt: bool,
+    /// Whether the tick is known to lie outside every [measured part](consensus_bench_run::measured_part).
+    pub(super) is_unmeasured: bool,
 }
 
 /// Sampling that runs until it is stopped or dropped.
@@ -49,6 +54,14 @@ impl Ticks {
         Ticks::start_pprof(per_s)
     }
 
+    /// Starts sampling those threads that call [`tick_this_thread`]. Elsewhere than on Linux, pprof samples all threads.
+    pub(super) fn start_for_threads() -> Result<Ticks, Error> {
+        #[cfg(target_os = "linux")]
+        return system::Ticks::prepare().map(Ticks::Own);
+        #[cfg(not(target_os = "linux"))]
+        Ticks::start_pprof(THREAD_TICKS_PER_S)
+    }
+
     /// Stops sampling and returns the captured stacks.
     pub(super) fn stop(self) -> Result<Vec<Tick>, Error> {
         match self {
@@ -59,12 +72,20 @@ impl Ticks {
     }
 }
 
+/// Has the calling thread sampled by wall time until the result is dropped, which must happen before the sampling stops.
+/// Unlike a timer on CPU time, this one is not limited by the kernel's clock tick.
+pub(crate) fn tick_this_thread() -> impl Sized {
+    #[cfg(target_os = "linux")]
+    system::WallTimer::start(THREAD_TICKS_PER_S).ok()
+}
+
 fn ticks_of_pprof(guard: &ProfilerGuard<'_>) -> Result<Vec<Tick>, Error> {
     let ticks = guard.report().build_unresolved()?.data.into_iter().flat_map(|(stack, count)| {
         let tick = Tick {
             thread: String::from_utf8_lossy(&stack.thread_name[..stack.thread_name_length]).into_owned(),
             addresses: stack.frames.iter().map(|frame| frame.ip() as usize).collect(),
             starts_at_interrupt: false,
+            is_unmeasured: false,
         };
         std::iter::repeat_n(tick, usize::try_from(count).unwrap_or(0))
     });
@@ -83,6 +104,7 @@ mod system {
     use std::ptr::null_mut;
     use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicUsize, Ordering::SeqCst};
 
+    use consensus_bench_run::measured_part;
     use pprof::Error;
 
     use super::Tick;
@@ -94,8 +116,9 @@ mod system {
     const BUFFER_WORDS: usize = 8 << 20;
     /// The size of a thread's name in bytes, including the terminating zero.
     const THREAD_NAME_BYTES: usize = 16;
-    /// The words in a stack's header: the number of addresses, the interrupted address, and the thread's name.
-    const HEADER_WORDS: usize = 2 + THREAD_NAME_BYTES / size_of::<usize>();
+    /// The words in a stack's header: the number of addresses, the interrupted address, whether a measured part was
+    /// running, and the thread's name.
+    const HEADER_WORDS: usize = 3 + THREAD_NAME_BYTES / size_of::<usize>();
 
     /// Whether sampling is active in this process.
     static ACTIVE: AtomicBool = AtomicBool::new(false);
@@ -134,7 +157,8 @@ mod system {
             Ok(ticks)
         }
 
-        fn prepare() -> Result<Ticks, Error> {
+        /// Starts sampling without a timer.
+        pub(super) fn prepare() -> Result<Ticks, Error> {
             if ACTIVE.swap(true, SeqCst) {
                 return Err(Error::Running);
             }
@@ -173,17 +197,18 @@ mod system {
             let used = USED_WORDS.load(SeqCst).min(BUFFER_WORDS);
             let mut words = &self.0[..used];
             let mut seen = Vec::new();
-            while let [length, at, rest @ ..] = words
+            while let [length, at, is_measured, rest @ ..] = words
                 && *length > 0
-                && rest.len() >= HEADER_WORDS - 2 + length
+                && rest.len() >= HEADER_WORDS - 3 + length
             {
-                let (name, rest) = rest.split_at(HEADER_WORDS - 2);
+                let (name, rest) = rest.split_at(HEADER_WORDS - 3);
                 let (addresses, rest) = rest.split_at(*length);
                 let begin = addresses.iter().position(|address| address == at);
                 seen.push(Tick {
                     thread: decode_thread_name(name),
                     addresses: addresses[begin.unwrap_or(0)..].to_vec(),
                     starts_at_interrupt: begin.is_some(),
+                    is_unmeasured: *is_measured == 0,
                 });
                 words = rest;
             }
@@ -251,10 +276,10 @@ mod system {
         if length == 0 {
             return;
         }
-        (stack[0], stack[1]) = (length, at);
+        stack[..3].copy_from_slice(&[length, at, measured_part::is_running().into()]);
         // SAFETY: the buffer has room for a name, and a thread may query its own name.
         unsafe {
-            libc::pthread_getname_np(libc::pthread_self(), stack[2..].as_mut_ptr().cast(), THREAD_NAME_BYTES)
+            libc::pthread_getname_np(libc::pthread_self(), stack[3..].as_mut_ptr().cast(), THREAD_NAME_BYTES)
         };
         let size = HEADER_WORDS + length;
         let from = USED_WORDS.fetch_add(size, SeqCst);
@@ -453,10 +478,10 @@ mod system {
 
     /// A wall-clock timer that signals one thread until it is dropped. It also samples a sleeping thread, and is not
     /// limited by the kernel's clock tick.
-    struct WallTimer(usize);
+    pub(super) struct WallTimer(usize);
 
     impl WallTimer {
-        fn start(per_s: i32) -> io::Result<WallTimer> {
+        pub(super) fn start(per_s: i32) -> io::Result<WallTimer> {
             // SAFETY: an all-zero `sigevent` and `itimerspec` are valid and request nothing, and a thread may query its
             // own id.
             let (mut event, mut every, thread): (libc::sigevent, libc::itimerspec, _) =

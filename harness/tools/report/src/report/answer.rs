@@ -9,6 +9,7 @@ use consensus_bench_table::quantity::counted;
 use consensus_bench_table::{Cell, Table};
 use maud::{Markup, html};
 
+use super::profiles::sandboxed_frame;
 use super::verdict::{Conclusion, Judgement, class_of, marked_cell};
 
 /// The width of a bar's picture, and the distance of the tolerance from its middle, in pixels.
@@ -46,13 +47,22 @@ pub(super) fn sides(answer: &Answer) -> Markup {
 /// Renders the grid of verdicts, the losses whose causes are known, and the items without a verdict.
 pub(super) fn verdicts(answer: &Answer) -> Markup {
     let grid = answer.grid("protocol", marked_cell);
+    let graph_of = |value: &Value<'_>| {
+        answer.findings.graphs.get(&(value.finding.row.clone(), value.finding.metric.clone()))
+    };
     html! {
         @if !grid.is_empty() { (grid.of_class("numbers verdicts").scrolling("Verdicts by protocol and quantity").html()) }
         @for line in answer.legend() { p.about { (line) } }
-        @for value in answer.changed(Verdict::Worse).iter().filter(|value| !value.causes.is_empty()) {
+        @for value in answer.changed(Verdict::Worse).iter().filter(|value| !value.causes.is_empty() || graph_of(value).is_some()) {
             div.change.worse data-protocol=(value.protocol()) {
                 p { (value.describe()) }
                 ul { @for cause in value.causes { li { code { (cause) } } } }
+                @if let Some(graph) = graph_of(value) {
+                    details {
+                        summary { "Differential flame graph" }
+                        (sandboxed_frame(&value.describe(), graph))
+                    }
+                }
             }
         }
         @for line in answer.left_out().iter().chain(&answer.notes) { p.about { (with_code(line)) } }

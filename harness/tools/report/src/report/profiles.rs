@@ -153,7 +153,7 @@ fn row(name: &str, change: &CostChange, measured: ComparedCost) -> [Cell; 5] {
     ]
 }
 
-fn sandboxed_frame(title: &str, svg: &str) -> Markup {
+pub(super) fn sandboxed_frame(title: &str, svg: &str) -> Markup {
     html! {
         iframe.flame sandbox="allow-scripts" title=(title) loading="lazy"
             src={ "data:image/svg+xml;base64," (STANDARD.encode(svg)) } {}

@@ -1,0 +1,59 @@
+//! Records the build that a profile is of. A build is identified by its programs, because many working trees share a commit.
+
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+
+use consensus_bench_data::files::{Document, FileError, digest};
+use serde::{Deserialize, Serialize};
+
+use crate::Owners;
+
+const FILE: &str = "build.json";
+const DOCUMENT: Document = Document { what: "build of a profile", version: 1 };
+
+static OWN_DIGEST: LazyLock<Option<String>> = LazyLock::new(|| digest_of(&std::env::current_exe().ok()?));
+static DIGESTS_BESIDE: LazyLock<Vec<String>> =
+    LazyLock::new(|| programs_beside().iter().flatten().filter_map(|path| digest_of(path)).collect());
+
+/// The build of a profile: `build.json`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct ProfiledBuild {
+    /// The digests of the profiled program, and of those that cargo has built with it.
+    programs: Vec<String>,
+    /// The owners of the CPU time.
+    pub owners: Owners,
+}
+
+impl ProfiledBuild {
+    /// Writes the build of this program into a profile's folder.
+    pub(crate) fn write(folder: &Path, owners: Owners) -> Result<(), FileError> {
+        let programs = OWN_DIGEST.iter().chain(&*DIGESTS_BESIDE).cloned().collect();
+        DOCUMENT.write(&folder.join(FILE), &ProfiledBuild { programs, owners })
+    }
+
+    /// Reads the build in a profile's folder. Without a readable file, it has neither programs nor owners.
+    pub fn read(folder: &Path) -> ProfiledBuild {
+        DOCUMENT.read(&folder.join(FILE)).unwrap_or_default()
+    }
+
+    /// Returns whether the running program belongs to this build.
+    pub fn is_running(&self) -> bool {
+        OWN_DIGEST.as_ref().is_some_and(|own| self.programs.contains(own))
+    }
+}
+
+fn digest_of(program: &Path) -> Option<String> {
+    Some(digest(&std::fs::read(program).ok()?))
+}
+
+/// Returns the programs above the folder of a bench target. Cargo brings those of its package up to date before it runs the
+/// target, so the command line among them has the same protocols.
+fn programs_beside() -> Option<Vec<PathBuf>> {
+    let own = std::env::current_exe().ok()?;
+    let folder = own.parent().filter(|folder| folder.ends_with("deps"))?.parent()?;
+    let paths = folder.read_dir().ok()?.flatten().map(|entry| entry.path());
+    let is_program = |path: &PathBuf| {
+        path.extension().is_none() && path.metadata().is_ok_and(|file| file.is_file() && file.len() > 0)
+    };
+    Some(paths.filter(is_program).collect())
+}

@@ -1,0 +1,104 @@
+//! Profiles the benchmarks that run in virtual time: workloads, other scenarios and the long life. Their replicas never
+//! wait, so a timer on the wall clock can sample them, many times as often as one on CPU time.
+
+use std::time::{Duration, Instant};
+
+use consensus_bench_data::plan::{Lifespan, Work};
+use consensus_bench_load::interrupt;
+use consensus_bench_run::block::require_safe;
+use consensus_bench_run::job::Job;
+use consensus_bench_run::life::simulated_life;
+use consensus_bench_run::resources::keep_free_pages;
+use consensus_bench_run::run::{RunError, isolated};
+use consensus_bench_run::suite::Registration;
+use consensus_bench_run::workloads::{CodePath, Costs, PLAIN_SEED, Workload, WorkloadOutcome, protocol_of};
+
+use crate::sampling::{THREAD_TICKS_PER_S, tick_this_thread};
+use crate::{LoadRecord, LocatableSamples, ProfileError, Sampling, ValueWithInterval};
+
+/// A profile is extended until it has this many samples, or has taken `LONGEST_EXTENSION` more.
+const WANTED_SAMPLES: f64 = 600.0;
+const LONGEST_EXTENSION: Duration = Duration::from_secs(15);
+/// The CPU time for which a workload is timed without the sampler, after its first run.
+const TIMED_NS: u64 = 50_000_000;
+/// A workload with fewer commits, such as a catch-up, does not work for them, and so has no cost per commit.
+const MIN_COMMITS: u64 = 32;
+
+/// The condition for ending the repetitions of a workload.
+#[derive(Clone, Copy)]
+pub(crate) struct Enough {
+    /// The wanted samples of measured work.
+    pub(crate) samples: f64,
+    pub(crate) shortest: Duration,
+    pub(crate) longest: Duration,
+}
+
+/// Returns whether a job's replicas run in virtual time.
+pub fn is_simulated(job: &Job) -> bool {
+    job.plan.work.is_virtual() || job.has_simulated_life()
+}
+
+/// Samples a simulated job for about `time`. A long life runs once, however long it takes.
+pub(crate) fn sample(job: &Job, time: Duration) -> Result<(LocatableSamples, LoadRecord), ProfileError> {
+    let workload = match (&job.plan.work, CodePath::named(&job.plan.name)) {
+        (Work::LongLife(span), _) => return sample_life(job, *span),
+        (Work::Path, Some(path)) => Workload::Path(path),
+        _ => Workload::Scenario(job.plan.clone().into()),
+    };
+    let protocol = protocol_of(job);
+    keep_free_pages();
+    let mut fastest = costs_of(workload.measure(&protocol))?;
+    for _ in 0..TIMED_NS / fastest.whole_ns.max(1) {
+        fastest.cpu_ns = fastest.cpu_ns.min(costs_of(workload.measure(&protocol))?.cpu_ns);
+    }
+    let enough = Enough { samples: WANTED_SAMPLES, shortest: time, longest: time + LONGEST_EXTENSION };
+    let (sampled, runs) = sample_workload(&workload, &protocol, enough)?;
+    let cpu_ns = (fastest.commits >= MIN_COMMITS).then(|| fastest.cpu_ns as f64 / fastest.commits as f64);
+    Ok((sampled, record_of(runs * fastest.commits, cpu_ns)))
+}
+
+/// Repeats a workload without its check, and returns the samples and the number of runs.
+pub(crate) fn sample_workload(
+    workload: &Workload,
+    protocol: &Registration,
+    enough: Enough,
+) -> Result<(LocatableSamples, u64), ProfileError> {
+    let sampling = Sampling::start_for_threads()?;
+    let started = Instant::now();
+    let mut samples = 0.0;
+    let mut runs = 0;
+    loop {
+        let costs = costs_of(workload.run_unchecked(protocol, PLAIN_SEED, tick_this_thread))?;
+        samples += costs.cpu_ns as f64 / 1e9 * f64::from(THREAD_TICKS_PER_S);
+        runs += 1;
+        let length = if samples < enough.samples { enough.longest } else { enough.shortest };
+        if started.elapsed() >= length || interrupt::requested() {
+            return Ok((sampling.stop_with_details()?, runs));
+        }
+    }
+}
+
+fn sample_life(job: &Job, span: Lifespan) -> Result<(LocatableSamples, LoadRecord), ProfileError> {
+    let sampling = Sampling::start_for_threads()?;
+    let life = isolated(&*job.protocol, || {
+        let _ticking = tick_this_thread();
+        simulated_life(job, span, &mut |_| ())
+    })?;
+    require_safe(&life.safety)?;
+    let cpu_ns = life.slices_ns.iter().sum::<f64>() / life.commands().max(1) as f64;
+    Ok((sampling.stop_with_details()?, record_of(life.commands(), Some(cpu_ns))))
+}
+
+fn costs_of(outcome: WorkloadOutcome) -> Result<Costs, RunError> {
+    match outcome {
+        WorkloadOutcome::Measured(costs) => Ok(costs),
+        WorkloadOutcome::Unsafe(violations) => Err(RunError::Unsafe(violations)),
+        WorkloadOutcome::Failed(reason) => Err(RunError::Failed(reason)),
+        WorkloadOutcome::Unsupported => Err(RunError::Failed("the protocol has no such benchmark".into())),
+    }
+}
+
+fn record_of(commits: u64, cpu_ns_per_commit: Option<f64>) -> LoadRecord {
+    let cpu_ns_per_commit = cpu_ns_per_commit.map(ValueWithInterval::exactly);
+    LoadRecord { commits, cpu_ns_per_commit, waits: None, runtime: None, disturbed: Vec::new() }
+}
