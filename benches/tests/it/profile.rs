@@ -22,7 +22,9 @@ fn bad_input_gets_one_line_and_its_exit_code_and_leaves_nothing() {
         ("profile high_load", 2, "name a scenario and a protocol"),
         ("profile medium raft-rs", 2, "no scenario `medium`"),
         ("profile high_load zab", 2, "no protocol `zab`"),
-        ("profile cost raft-rs", 2, "scenario `cost` runs in virtual time"),
+        ("profile cost raft-rs --rate 5", 2, "with its own load: leave out `--rate`"),
+        ("profile idle/raft-rs --replicas 7", 2, "a fixed cluster and load"),
+        ("profile attack/raft-rs", 2, "no such path"),
         ("profile high_load swim", 2, "swim has no closed loop"),
         ("profile high_load raft-rs --clients 0", 2, "`--clients 0` is outside 1 to 100000"),
         ("profile high_load raft-rs --rate -5", 2, "`--rate -5` is outside 1 to 10000000"),
@@ -115,4 +117,22 @@ fn advice_on_a_protocol_is_found_after_a_run_of_another_one() {
     assert!(place.refuses("recommend --protocol pbft", 2).contains("no results of protocol `pbft`"));
     place.says("profile high_load pbft --time 1s");
     place.says("recommend --protocol pbft");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_workload_is_profiled_without_its_preparation_and_advised_on_only_for_its_program() {
+    let place = Place::new();
+    let profile = place.json("profile catch_up/raft-rs --duration 100ms --format json");
+    assert!(profile["owners"]["samples"]["library"].as_u64() > Some(0), "{}", profile["owners"]);
+    let folder = std::fs::read_dir(place.home())
+        .unwrap()
+        .map(|run| run.unwrap().path().join("profile"))
+        .find(|path| path.is_dir())
+        .unwrap();
+    let stacks = std::fs::read_to_string(folder.join("stacks.folded")).unwrap();
+    assert!(stacks.contains("catch_up") && !stacks.contains("crash_follower"));
+    assert!(!place.says("recommend").contains("another build"));
+    std::fs::remove_file(folder.join("build.json")).unwrap();
+    assert!(place.says("recommend").contains("raft-rs, catch_up: its newest profile is of another build"));
 }

@@ -1,6 +1,5 @@
 //! `consensus-bench recommend`: recommends changes based on a run's results, its profiles and the history.
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::builder::StringValueParser;
@@ -8,20 +7,20 @@ use clap::{Args, ValueEnum};
 use consensus_bench_advise::advice::{advise, carry_over, rank};
 use consensus_bench_advise::code_advice;
 use consensus_bench_advise::kept_advice::{background_of, on_code, read, write};
+use consensus_bench_advise::measured::cpu_share;
 use consensus_bench_advise::text::{markdown, text};
 use consensus_bench_advise::trial::{TrialLength, job_of_row, try_out};
 use consensus_bench_command::ExitCode;
-use consensus_bench_data::machine;
 use consensus_bench_data::results::{Advice, Outcome};
 use consensus_bench_data::row::{Row, Run};
 use consensus_bench_load::interrupt;
 use consensus_bench_process::exit::{EXIT_OK, EXIT_UNSAFE};
 use consensus_bench_process::output::{note, say};
 use consensus_bench_profile::ProfileFiles;
-use consensus_bench_run::findings::{Background, CODE_RULES};
+use consensus_bench_run::findings::Background;
 use consensus_bench_run::reading::names_in_modes;
 use consensus_bench_run::suite::Suite;
-use consensus_bench_store::{Store, git_commit};
+use consensus_bench_store::Store;
 
 use super::failure::Failure;
 use super::lists::Trimmed;
@@ -167,22 +166,15 @@ impl Recommend {
         self.protocol.is_empty() || self.protocol.iter().any(|name| is_row_of(suite, name, row))
     }
 
-    /// Adds advice on code from the newest profiles, for protocols that got no such advice from the runs.
+    /// Replaces the hotspots of the runs by those in all profiles of this build, unless the user has named a run.
     fn add_newest_profiles(&self, suite: &Suite, store: &Store, all: &mut Advice) {
         if self.run.is_some() {
             return;
         }
-        let advised: BTreeSet<String> = all
-            .recommendations
-            .iter()
-            .filter(|one| CODE_RULES.contains(&one.rule.as_str()))
-            .map(|one| one.protocol.clone())
-            .collect();
-        let is_asked = |protocol: &str| {
-            !advised.contains(protocol) && suite.get(protocol).is_ok() && self.is_selected(suite, protocol)
-        };
-        let build = (git_commit(), machine::describe().fingerprint);
-        let found = code_advice::of_newest(store, (build.0.as_deref(), &build.1), is_asked);
+        all.recommendations.retain(|one| cpu_share(one).is_none());
+        let is_asked = |protocol: &str| suite.get(protocol).is_ok() && self.is_selected(suite, protocol);
+        let mut found = code_advice::of_newest(store, code_advice::is_of_this_build, is_asked);
+        found.recommendations.retain(|one| !all.recommendations.contains(one));
         all.recommendations.extend(found.recommendations);
         all.withheld.extend(found.withheld);
     }

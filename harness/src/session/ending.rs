@@ -135,7 +135,6 @@ impl Session {
     /// Prints the most expensive location in the code, or how to find it. Only replicas in this process can be
     /// profiled.
     fn print_code_advice(&self) {
-        let manifest = &self.results.manifest;
         let rows = self.rows();
         let measured: Vec<(&str, &str)> = rows
             .iter()
@@ -147,8 +146,7 @@ impl Session {
             .filter(|one| self.descriptors.get(&one.protocol).is_some_and(|of| !are_servers(of)))
             .map(|one| (one.plan.name.as_str(), one.protocol.as_str()))
             .collect();
-        let build = (manifest.commit.as_deref(), manifest.machine.fingerprint.as_str());
-        if let Some(line) = code_advice::in_a_line(&self.store, build, &measured) {
+        if let Some(line) = code_advice::in_a_line(&self.store, code_advice::is_of_this_build, &measured) {
             say!("{line}");
         }
     }

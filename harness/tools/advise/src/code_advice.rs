@@ -1,11 +1,10 @@
-//! Advice on code, based on a profile: the functions in which a commit's CPU time is spent, and the kind of work that
-//! they do. A profile shows neither the inputs nor the possible savings, so the advice gives no remedy and predicts no
-//! gain. Advice on settings is based on a run's results instead; see [`crate::advice`].
+//! Advice on code, based on profiles: the library's functions in which CPU time is spent, their kind of work, and what to try.
+//! A profile does not show whether that work is needed, so the advice predicts no gain. Advice on settings is based on a run's
+//! results instead; see [`crate::advice`].
 
-use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::measured::{CPU_SHARE, WORK_SHARE_PREFIX, cpu_share};
-use consensus_bench_data::files::FileError;
 use consensus_bench_data::results::{
     Advice, Change, Confidence, Evidence, Recommendation, Severity, Status, Withheld,
 };
@@ -14,15 +13,24 @@ use consensus_bench_run::findings::CODE_RULES;
 use consensus_bench_store::Store;
 
 use consensus_bench_profile::{
-    Attribution, CodePlace, CountedEvent, FunctionCosts, FunctionWork, ProfileError, ProfileFiles,
-    ProfiledLoad, ValueWithInterval,
+    Attribution, CodePlace, CountedEvent, FoundProfile, FunctionCosts, FunctionWork, Owner, Owners,
+    ProfileFiles, ProfiledBuild, ProfiledLoad, ValueWithInterval,
 };
 use consensus_bench_table::quantity;
 
 /// The share of the CPU time from which a function is reported.
 pub const WORTH_A_LOOK: f64 = 0.05;
-/// The maximum number of functions reported for each protocol.
-const MAX_FUNCTIONS: usize = 5;
+/// A function of the library is also reported from this share of the library's own time, if it has `MIN_SAMPLES`.
+const MIN_SHARE_OF_LIBRARY: f64 = 0.1;
+const MIN_SAMPLES: u64 = 10;
+/// The number of functions reported for each protocol. A function of the adapter with `DOMINANT_SHARE` is added to them.
+const MAX_FUNCTIONS: usize = 3;
+const DOMINANT_SHARE: f64 = 0.3;
+/// The kinds of work that code can often do without, and that therefore count twice in the ranking.
+const AVOIDABLE_WORK: [FunctionWork; 3] =
+    [FunctionWork::Copies, FunctionWork::Allocation, FunctionWork::Lookups];
+/// The number of a function's callers that are named.
+const MAX_CALLERS: usize = 3;
 /// The share of a function's time from which a kind of work is named.
 const MIN_WORK_SHARE: f64 = 0.4;
 /// The factor from which a cost per commit counts as growing. Smaller growth may come from caches and tables that fill
@@ -34,8 +42,8 @@ const MIN_CPU_SENSITIVITY: f64 = 0.3;
 /// commits in separate messages.
 const MESSAGES_OVER_FLOOR: f64 = 2.5;
 const FLUSHES_OVER_FLOOR: f64 = 1.5;
-/// The maximum number of profiles that are searched for each protocol's newest one.
-const MAX_PROFILES_SEARCHED: usize = 100;
+/// The maximum number of profiles that are searched for each benchmark's newest one.
+const MAX_PROFILES_SEARCHED: usize = 500;
 
 /// A rule's finding about a function.
 struct Diagnosis {
@@ -48,14 +56,93 @@ struct Diagnosis {
     work: Option<(&'static str, f64)>,
 }
 
-/// Returns recommendations for the functions in a profile that are worth changing, the most expensive first.
+/// A profile with all that advice needs.
+pub(crate) struct ReadProfile {
+    profile: Attribution,
+    places: FunctionCosts,
+    owners: Owners,
+    source: String,
+}
+
+impl ReadProfile {
+    /// Reads the other files of a profile, or returns the reason why it gives no advice.
+    pub(crate) fn of(
+        FoundProfile { files, attribution: profile }: &FoundProfile,
+    ) -> Result<ReadProfile, String> {
+        let missing =
+            || format!("its profile has no per-function costs: {} makes one", profile_command(profile));
+        Ok(ReadProfile {
+            places: files.places().map_err(|error| error.to_string())?.ok_or_else(missing)?,
+            owners: ProfiledBuild::read(&files.folder).owners,
+            source: source(files, profile),
+            profile: profile.clone(),
+        })
+    }
+
+    fn is_of_adapter(&self, place: &CodePlace) -> bool {
+        self.owners.adapters.contains(&place.krate)
+    }
+
+    fn is_worth_a_look(&self, place: &CodePlace) -> bool {
+        let share = place.alone.share.value;
+        let of_library = self.owners.share(Owner::Library).filter(|_| !self.is_of_adapter(place));
+        share >= WORTH_A_LOOK
+            || place.alone.samples >= MIN_SAMPLES
+                && of_library.is_some_and(|all| share >= MIN_SHARE_OF_LIBRARY * all)
+    }
+}
+
+/// Returns recommendations for the functions in a profile that are worth changing, the most promising first.
 pub fn of_profile(profile: &Attribution, places: &FunctionCosts, source: &str) -> Vec<Recommendation> {
-    let mut spent = places.to_change();
-    spent.extend(places.with_spread_cost(WORTH_A_LOOK));
-    spent.sort_by_key(|place| Reverse(place.alone.samples));
-    let worth_it = spent.iter().filter(|place| place.alone.share.value >= WORTH_A_LOOK).take(MAX_FUNCTIONS);
-    let costly = worth_it.map(|place| advise_on_hotspot(place, (profile, places), source));
-    costly.chain(advise_on_excess(profile, places, source)).collect()
+    of_profiles(&[ReadProfile {
+        profile: profile.clone(),
+        places: places.clone(),
+        owners: Owners::default(),
+        source: source.into(),
+    }])
+}
+
+/// Returns recommendations from the profiles of one protocol. The library's functions come first, and each function is named
+/// once, with the benchmark in which it promises most.
+pub(crate) fn of_profiles(profiles: &[ReadProfile]) -> Vec<Recommendation> {
+    let hotspots = |places: fn(&FunctionCosts) -> Vec<CodePlace>| -> Vec<(CodePlace, &ReadProfile)> {
+        let all =
+            profiles.iter().flat_map(|read| places(&read.places).into_iter().map(move |place| (place, read)));
+        all.filter(|(place, read)| read.is_worth_a_look(place)).collect()
+    };
+    let mut found = hotspots(FunctionCosts::to_change);
+    if found.is_empty() {
+        found = hotspots(|places| places.with_spread_cost(WORTH_A_LOOK));
+    }
+    found.sort_by(|a, b| promise_of(&b.0).total_cmp(&promise_of(&a.0)));
+    found.sort_by_key(|(place, read)| read.is_of_adapter(place));
+    let mut named = BTreeSet::new();
+    found.retain(|(place, _)| named.insert((place.file.clone(), place.name.clone())));
+    let (first, others) = found.split_at(found.len().min(MAX_FUNCTIONS));
+    let dominant = others
+        .iter()
+        .find(|(place, read)| read.is_of_adapter(place) && place.alone.share.value >= DOMINANT_SHARE);
+    let mut advice: Vec<Recommendation> = Vec::new();
+    for (place, read) in first.iter().chain(dominant) {
+        let mut one = advise_on_hotspot(place, read);
+        // All advice is ranked by impact and confidence, which must keep this order.
+        if let Some(before) = advice.last() {
+            one.impact = one.impact.min(before.impact);
+            if before.confidence == Confidence::Low {
+                one.confidence = Confidence::Low;
+            }
+        }
+        advice.push(one);
+    }
+    advice
+        .extend(profiles.iter().flat_map(|read| advise_on_excess(&read.profile, &read.places, &read.source)));
+    advice
+}
+
+/// Returns a function's share of the CPU time, in which avoidable work counts twice.
+fn promise_of(place: &CodePlace) -> f64 {
+    place.alone.share.value
+        * (1.0 + AVOIDABLE_WORK.iter().filter_map(|work| place.work.get(work)).sum::<f64>())
 }
 
 /// Returns recommendations for the functions that cause the most messages or flushes, if the protocol uses more than it
@@ -98,66 +185,67 @@ fn advise_on_excess<'a>(
     })
 }
 
-/// Returns advice from the newest profile of each protocol that `is_asked` accepts. A profile of another build is
-/// withheld, with the command that makes a new one.
+/// Returns whether a profile is of the running program's build.
+pub fn is_of_this_build(found: &FoundProfile) -> bool {
+    ProfiledBuild::read(&found.files.folder).is_running()
+}
+
+/// Returns advice on each protocol that `is_asked` accepts, from the newest profile of each benchmark that `is_of_build`
+/// accepts. A protocol with only other profiles is withheld, with the command that makes a new one.
 pub fn of_newest(
     store: &Store,
-    (commit, machine): (Option<&str>, &str),
+    is_of_build: impl Fn(&FoundProfile) -> bool,
     is_asked: impl Fn(&str) -> bool,
 ) -> Advice {
-    let mut advice = Advice::default();
-    let mut seen: Vec<String> = Vec::new();
+    let mut by_protocol = BTreeMap::<String, Vec<FoundProfile>>::new();
     for files in ProfileFiles::all(store).take(MAX_PROFILES_SEARCHED) {
-        let Ok(profile) = files.attribution() else { continue };
-        let profiled = profile.profiled.clone();
-        if !is_asked(&profiled.protocol) || seen.contains(&profiled.protocol) {
-            continue;
+        if let Some(attribution) = files.attribution().ok().filter(|one| is_asked(&one.profiled.protocol)) {
+            by_protocol
+                .entry(attribution.profiled.protocol.clone())
+                .or_default()
+                .push(FoundProfile { files, attribution });
         }
-        seen.push(profiled.protocol.clone());
-        let is_of_this_build = profiled.commit.as_deref() == commit
-            && (profiled.machine.is_empty() || profiled.machine == machine);
-        let reason = match files.places() {
-            _ if !is_of_this_build => {
-                let other = profiled
-                    .commit
-                    .as_deref()
-                    .map_or("another build".into(), |commit| format!("commit {commit}"));
-                Some(format!(
-                    "its newest profile is of {other}: {} profiles this build",
-                    profile_command(&profile)
-                ))
-            }
-            Ok(Some(places)) => {
-                advice.recommendations.extend(of_profile(&profile, &places, &source(&files, &profile)));
-                None
-            }
-            Ok(None) => Some(format!(
-                "its profile has no per-function costs: {} makes one",
-                profile_command(&profile)
-            )),
-            Err(ProfileError::File(FileError::Missing { .. })) => None,
-            Err(error) => Some(error.to_string()),
+    }
+    let mut advice = Advice::default();
+    for (protocol, all) in by_protocol {
+        let mut withhold = |found: &FoundProfile, reason| {
+            let scenario = found.attribution.profiled.scenario.clone();
+            advice.withheld.push(Withheld { protocol: protocol.clone(), scenario, reason });
         };
-        advice.withheld.extend(reason.map(|reason| Withheld {
-            protocol: profiled.protocol,
-            scenario: profiled.scenario,
-            reason,
-        }));
+        let mut benchmarks = BTreeSet::new();
+        let newest =
+            all.iter().filter(|found| is_of_build(found) && benchmarks.insert(found.attribution.name()));
+        let read: Vec<ReadProfile> = newest
+            .filter_map(|found| ReadProfile::of(found).map_err(|reason| withhold(found, reason)).ok())
+            .collect();
+        if benchmarks.is_empty() {
+            let command = profile_command(&all[0].attribution);
+            withhold(
+                &all[0],
+                format!("its newest profile is of another build: {command} profiles this build"),
+            );
+        }
+        advice.recommendations.extend(of_profiles(&read));
     }
     advice
 }
 
 /// Returns one line on the code of the measured protocols: the top hotspot in this build's newest profile, or the
 /// command that makes a profile. Returns `None` if `measured` is empty.
-pub fn in_a_line(store: &Store, build: (Option<&str>, &str), measured: &[(&str, &str)]) -> Option<String> {
-    let found = of_newest(store, build, |name| measured.iter().any(|(_, protocol)| *protocol == name));
+pub fn in_a_line(
+    store: &Store,
+    is_of_build: impl Fn(&FoundProfile) -> bool,
+    measured: &[(&str, &str)],
+) -> Option<String> {
+    let found = of_newest(store, is_of_build, |name| measured.iter().any(|(_, protocol)| *protocol == name));
     let hotspots = found.recommendations.iter().filter_map(|one| Some((cpu_share(one)?, one)));
-    let first = hotspots.max_by(|a, b| a.0.total_cmp(&b.0));
+    let first = hotspots.min_by(|a, b| b.1.impact.total_cmp(&a.1.impact));
     if let Some((share, one @ Recommendation { change: Change::Code { place, .. }, .. })) = first {
         return Some(with_own_command(format!(
-            "code: {} of {}'s CPU time is spent in {place}; `cargo consensus-bench recommend` has the details",
+            "code: {} of {}'s CPU time in {} is spent in {place}; `cargo consensus-bench recommend` has the details",
             format_percent(share),
             one.protocol,
+            one.scenario,
         )));
     }
     let (scenario, protocol) = measured.first()?;
@@ -191,11 +279,8 @@ fn profile_command(profile: &Attribution) -> String {
     format!("`cargo consensus-bench profile {} {}{load}`", profiled.scenario, profiled.protocol)
 }
 
-fn advise_on_hotspot(
-    place: &CodePlace,
-    (profile, places): (&Attribution, &FunctionCosts),
-    source: &str,
-) -> Recommendation {
+fn advise_on_hotspot(place: &CodePlace, read: &ReadProfile) -> Recommendation {
+    let ReadProfile { profile, places, source, .. } = read;
     let share = place.alone.share;
     let Diagnosis { rule, explanation, action, work } = diagnose(place);
     let cost = place
@@ -204,15 +289,21 @@ fn advise_on_hotspot(
         .map_or(String::new(), |ns| format!(": {} per commit", quantity::in_unit(ns.value, "ns")));
     let path = match place.path.as_slice() {
         [] => String::new(),
-        path => format!(", called through {}", path.join(" → ")),
+        path => format!(", called through {}", path[path.len().saturating_sub(MAX_CALLERS)..].join(" → ")),
     };
     let inner =
         place.passes_on_to.as_ref().map_or(String::new(), |inner| format!(", nearly all of it in {inner}"));
-    let reason = format!("{} of the CPU time{cost}{path}{inner}{explanation}", format_percent(share.value));
+    let owner = match read.owners.share(Owner::Library) {
+        _ if read.is_of_adapter(place) => " (in the adapter)".into(),
+        Some(all) => format!(" (the whole library has {})", format_percent(all)),
+        None => String::new(),
+    };
+    let reason =
+        format!("{} of the CPU time{owner}{cost}{path}{inner}{explanation}", format_percent(share.value));
     let mut evidence = vec![Evidence {
         what: CPU_SHARE.into(),
         value: share.value,
-        threshold: Some(WORTH_A_LOOK),
+        threshold: (share.value >= WORTH_A_LOOK).then_some(WORTH_A_LOOK),
         unit: "1".into(),
         source: source.into(),
     }];
@@ -232,11 +323,7 @@ fn advise_on_hotspot(
     }));
     let worth = match places.sensitivity {
         Some(measured) if measured.throughput.value < MIN_CPU_SENSITIVITY => describe_longest_wait(profile),
-        Some(measured) => format!(
-            ". Without this cost, throughput would be {} higher, based on the measured sensitivity",
-            format_percent(measured.throughput_without(share.value).value - 1.0)
-        ),
-        None => String::new(),
+        _ => String::new(),
     };
     new_recommendation(place, profile, rule, share.value, (reason + &worth, action), evidence)
 }
@@ -309,22 +396,45 @@ fn diagnose(place: &CodePlace) -> Diagnosis {
             work: None,
         };
     }
-    let much = |work: FunctionWork| place.work.get(&work).copied().filter(|share| *share >= MIN_WORK_SHARE);
     let kinds = [
-        (FunctionWork::Copies, copies, "copies"),
-        (FunctionWork::Encoding, encoding, "encoding and decoding"),
-        (FunctionWork::Hashing, hashing, "hashes and signatures"),
-        (FunctionWork::Waking, waking, "locks, channels and wake-ups"),
-        (FunctionWork::Allocation, allocations, "allocations"),
-        (FunctionWork::Lookups, costly, "lookups in maps and sets"),
+        (FunctionWork::Copies, copies, "copies", "move or share the data instead of copying it"),
+        (
+            FunctionWork::Encoding,
+            encoding,
+            "encoding and decoding",
+            "encode or measure each value once, and keep the result",
+        ),
+        (
+            FunctionWork::Hashing,
+            hashing,
+            "hashes and signatures",
+            "hash or verify each value once, and keep the result",
+        ),
+        (FunctionWork::Waking, waking, "locks, channels and wake-ups", "lock or notify once for each batch"),
+        (FunctionWork::Allocation, allocations, "allocations", "reuse a buffer, or reserve its size at once"),
+        (
+            FunctionWork::Lookups,
+            costly,
+            "lookups in maps and sets",
+            "look each key up once, or index a vector instead",
+        ),
     ];
-    let found = kinds.into_iter().find_map(|(kind, rule, on)| Some((rule, on, much(kind)?)));
-    let Some((rule, on, share)) = found else {
-        let action = "look at what it does per commit".into();
-        return Diagnosis { rule: costly, explanation: String::new(), action, work: None };
-    };
-    let explanation = format!(". {} of that is spent on {on}", format_percent(share));
-    Diagnosis { rule, explanation, action: format!("look at its {on}"), work: Some((on, share)) }
+    let shares = kinds
+        .into_iter()
+        .filter_map(|(kind, rule, on, action)| Some((*place.work.get(&kind)?, rule, on, action)));
+    let largest = shares.max_by(|a, b| a.0.total_cmp(&b.0));
+    let explanation = largest
+        .map(|(share, _, on, _)| format!(". {} of that is spent on {on}", format_percent(share)))
+        .unwrap_or_default();
+    match largest.filter(|(share, ..)| *share >= MIN_WORK_SHARE) {
+        Some((share, rule, on, action)) => {
+            Diagnosis { rule, explanation, action: action.into(), work: Some((on, share)) }
+        }
+        None => {
+            let action = "skip its work when nothing has changed, or do it once for each batch".into();
+            Diagnosis { rule: costly, explanation, action, work: None }
+        }
+    }
 }
 
 fn counted_label(counted: CountedEvent) -> &'static str {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use crate::code_advice;
+use crate::code_advice::{self, ReadProfile};
 use crate::measured::without_disturbed_verdict;
 use consensus_bench_data::files::{Document, FileError};
 use consensus_bench_data::metric::{self, Key};
@@ -15,7 +15,7 @@ use consensus_bench_store::Store;
 
 use consensus_bench_history::{Filter, History, SeriesOptions};
 use consensus_bench_profile::{
-    AllocationSite, Attribution, CodePlace, CpuShare, FoundProfile, WorkCategory, allocations_of, profiles_of,
+    AllocationSite, Attribution, CodePlace, CpuShare, WorkCategory, allocations_of, profiles_of,
 };
 
 /// The number of functions that are named for each kind of work.
@@ -93,15 +93,8 @@ pub fn background_of(folder: &Path, run: &Run, store: &Store) -> Background {
 
 /// Returns advice on code, based on the profiles that match a run.
 pub fn on_code(folder: &Path, run: &Run, store: &Store) -> Vec<Recommendation> {
-    let of = |found: FoundProfile| {
-        let places = found.files.places().ok().flatten().unwrap_or_default();
-        code_advice::of_profile(
-            &found.attribution,
-            &places,
-            &code_advice::source(&found.files, &found.attribution),
-        )
-    };
-    profiles_of(run, folder, store).into_iter().flat_map(of).collect()
+    let read = profiles_of(run, folder, store).into_iter().filter_map(|found| ReadProfile::of(&found).ok());
+    read.flat_map(|read| code_advice::of_profiles(&[read])).collect()
 }
 
 /// Returns the author's most expensive functions, including the libraries that they call.

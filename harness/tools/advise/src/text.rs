@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use crate::advice::is_defect;
-use crate::measured::{change_in_words, describe_trade_off, is_measured};
+use crate::measured::{change_in_words, cpu_share, describe_trade_off, is_measured};
+use consensus_bench_data::escape::as_typed;
 use consensus_bench_data::results::{Advice, Confidence, Effect, Evidence, Recommendation, Status};
 use consensus_bench_process::output::with_own_command;
 
@@ -35,6 +36,11 @@ pub fn text(advice: &Advice) -> String {
             describe_confidence(one.confidence),
             describe_status(&one.status)
         );
+        if cpu_share(one).is_some() {
+            let command =
+                format!("`cargo consensus-bench prove --protocol {} --base HEAD^`", as_typed(&one.protocol));
+            let _ = writeln!(text, "   verify:   commit the change, and run {}", with_own_command(command));
+        }
     }
     if advice.recommendations.is_empty() {
         let _ = writeln!(text, "{}", no_advice_message(advice));

@@ -79,7 +79,10 @@ fn functions_kind_of_work_selects_the_rule() {
         assert_eq!(rules(vec![place]), [expected], "{name}");
     }
     assert_eq!(rules(vec![place("cheap", 0.049, &[])]), [""; 0], "nothing costs more than 5 %");
-    assert_eq!(rules((0..9).map(|_| place("f", 0.06, &[])).collect()).len(), MAX_FUNCTIONS);
+    assert_eq!(
+        rules((0..9).map(|index| place(&format!("f{index}"), 0.06, &[])).collect()).len(),
+        MAX_FUNCTIONS
+    );
 }
 
 #[test]
@@ -104,7 +107,6 @@ fn advice_says_where_and_what_it_costs() {
         text(&Advice { recommendations, ..Advice::default() })
     };
     insta::assert_snapshot!(told(0.9));
-    assert!(!told(0.1).contains("throughput would be"), "{}", told(0.1));
 }
 
 #[test]
@@ -117,7 +119,10 @@ fn hashing_hotspot_gets_its_share_but_no_prediction() {
     let place = "raft/src/raft.rs:812 (digest)";
     assert_eq!(
         one.change,
-        Change::Code { place: place.into(), action: "look at its hashes and signatures".into() }
+        Change::Code {
+            place: place.into(),
+            action: "hash or verify each value once, and keep the result".into()
+        }
     );
     assert_eq!((one.rule.as_str(), &one.expected), ("hashing-heavy", &None));
     assert_eq!(
@@ -130,12 +135,8 @@ fn hashing_hotspot_gets_its_share_but_no_prediction() {
 fn summary_line_names_top_hotspot_or_profile_command() {
     let home = tempfile::tempdir().unwrap();
     let store = Store { home: home.path().into(), committed: None, fingerprint: String::new() };
-    let told = |commit| in_a_line(&store, (commit, ""), &[("low_load", "raft-rs")]).unwrap();
-    assert!(
-        told(None).ends_with("profile low_load raft-rs` finds the functions that cost most"),
-        "{}",
-        told(None)
-    );
+    let told = || in_a_line(&store, is_of_this_build, &[("low_load", "raft-rs")]).unwrap();
+    assert!(told().ends_with("profile low_load raft-rs` finds the functions that cost most"), "{}", told());
     let folder = home.path().join("20261121T120000.000Z-profile").join(PROFILE_FOLDER);
     let samples = Samples {
         stacks: vec![Stack { thread: "cluster".into(), frames: Vec::new(), samples: 1_000 }],
@@ -146,13 +147,43 @@ fn summary_line_names_top_hotspot_or_profile_command() {
     let with =
         |share| FunctionCosts { functions: vec![place("step", share, &[])], ..FunctionCosts::default() };
     files.write_places(&with(0.04)).unwrap();
-    assert_eq!(told(None), "code: no function takes 5 % of the CPU time in its profile");
+    assert_eq!(told(), "code: no function takes 5 % of the CPU time in its profile");
     files.write_places(&with(0.3)).unwrap();
     assert!(
-        told(None).starts_with("code: 30 % of raft-rs's CPU time is spent in raft/src/raft.rs:812 (step);"),
+        told().starts_with(
+            "code: 30 % of raft-rs's CPU time in high_load is spent in raft/src/raft.rs:812 (step);"
+        ),
         "{}",
-        told(None)
+        told()
     );
-    // The profile is from another commit.
-    assert!(told(Some("b")).contains("finds the functions"), "{}", told(Some("b")));
+    // The profile is from another program of the same commit.
+    let other = r#"{"schema_version": 1, "programs": ["0"], "owners": {"samples": {}, "adapters": []}}"#;
+    std::fs::write(folder.join("build.json"), other).unwrap();
+    assert!(told().contains("finds the functions"), "{}", told());
+}
+
+#[test]
+fn the_library_comes_first_and_each_function_once() {
+    let read = |scenario: &str, functions| {
+        let mut profile = profile();
+        profile.profiled.scenario = scenario.into();
+        let owners = Owners {
+            samples: [(Owner::Library, 15), (Owner::Harness, 85)].into(),
+            adapters: ["mine".into()].into(),
+        };
+        ReadProfile {
+            profile,
+            places: FunctionCosts { functions, ..FunctionCosts::default() },
+            owners,
+            source: String::new(),
+        }
+    };
+    let of_adapter = CodePlace { krate: "mine".into(), ..place("entries", 0.2, &[]) };
+    let mut advice = of_profiles(&[
+        read("idle", vec![of_adapter, place("tick", 0.04, &[]), place("send", 0.02, &[])]),
+        read("loss", vec![place("send", 0.03, &[(FunctionWork::Copies, 0.9)]), place("rare", 0.01, &[])]),
+    ]);
+    crate::advice::rank(&mut advice);
+    let ranked: Vec<_> = advice.iter().map(|one| (one.scenario.as_str(), cpu_share(one).unwrap())).collect();
+    assert_eq!(ranked, [("loss", 0.03), ("idle", 0.04), ("idle", 0.2)]);
 }
