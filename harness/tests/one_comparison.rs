@@ -227,6 +227,12 @@ fn every_name_can_be_typed(at: &Workspace) {
         let flags = "--scenario attack/known,with_log --fail-on-regression";
         at.says(&format!("compare {operands} {flags}"), 5, "not judged: attack/known");
     }
+    at.says("run --scenario attack/known,idle --baseline after --fail-on-regression", 5, "no such path");
+    at.says(
+        "compare target/base target/head --scenario paths/no-op,with_log --fail-on-regression",
+        5,
+        "not judged: paths/no-op",
+    );
     at.says("list idle/knwon", 2, "did you mean `known`?");
     at.says("--bench --baseline before --exact mine/known", 3, "worse: mine/known");
     let [printed, _] = at.call("head", "run --quiet --scenario idle", 0);

@@ -118,7 +118,10 @@ pub(super) fn decide(all: &[MeasuredRounds], plan: &SamplingPlan) -> Vec<PairedR
             judged.verdict = FindingVerdict::Inconclusive;
         }
         // A side that failed or violated safety must not pass on its earlier rounds.
-        let broke_off = matches!(rounds.failed, Some(ComparisonError::Base(..) | ComparisonError::Head(..)));
+        let broke_off = matches!(
+            rounds.failed,
+            Some(ComparisonError::Base(..) | ComparisonError::Head(..) | ComparisonError::Stalls)
+        );
         if !broke_off || judged.verdict == FindingVerdict::Regressed {
             result.metrics.insert(quantity.metric, judged);
         }

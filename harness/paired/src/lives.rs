@@ -12,7 +12,7 @@ use consensus_bench_run::life::{Life, Pause};
 use crate::comparison::{BASE, HEAD, PairedComparison, SamplingPlan};
 use crate::decision::{MeasuredRounds, PairedResult, decide};
 use crate::duet::{on_all_cores, run_concurrently};
-use crate::error::ComparisonError;
+use crate::error::{ComparisonError, SideFailure};
 use crate::fresh_life::request_life;
 use crate::judge::{FindingVerdict, Judgement, Shift};
 use crate::pauses::{MIN_GROWTH_NS, Pauses};
@@ -71,20 +71,21 @@ fn run_both_lives(spec: &PairedComparison, span: Lifespan, core: Option<usize>) 
         let life = request_life(&setup.program, spec.life_request(setup, span, None))?.life;
         match life.safety.violations.first() {
             Some(reason) => Err(ChildError::Unsafe { reason: reason.clone() }),
-            None if life.was_overloaded && side == HEAD => {
-                let reason = "it cannot keep up with the load of a simulated long life".into();
-                Err(ChildError::Failed { program: setup.program.clone(), reason })
-            }
             None => Ok(life),
         }
     };
     let lives = run_concurrently(core, &[BASE, HEAD], |side| {
-        let life = live(side).map_err(|error| ComparisonError::of_side(side, error))?;
-        if life.was_overloaded { Err(ComparisonError::Stalls) } else { Ok(life) }
+        live(side).map_err(|error| ComparisonError::of_side(side, error))
     });
-    match ComparisonError::first_of(lives.iter().filter_map(|life| life.as_ref().err().cloned())) {
-        Some(error) => Err(error),
-        None => Ok([lives[BASE].clone()?, lives[HEAD].clone()?]),
+    ComparisonError::first_of(lives.iter().filter_map(|life| life.as_ref().err().cloned()))
+        .map_or(Ok(()), Err)?;
+    match [lives[BASE].clone()?, lives[HEAD].clone()?] {
+        [base, _] if base.was_overloaded => Err(ComparisonError::Stalls),
+        [_, head] if head.was_overloaded => Err(ComparisonError::Head(
+            SideFailure::Failed,
+            "it cannot keep up with the load of a simulated long life".into(),
+        )),
+        both => Ok(both),
     }
 }
 

@@ -213,7 +213,10 @@ impl<'a> CalibratedBlocks<'a> {
         let mut blocks = of(MIN_COMMITS);
         for commits in PILOT_COMMITS.into_iter().filter(|_| matches!(kind, LoadKind::Closed { .. })) {
             let pilot = of(commits).pilot()?;
-            of(commits).require_answers(&pilot, plan)?;
+            // The head runs once even so, because it may fail or violate a guarantee.
+            of(commits)
+                .require_answers(&pilot, plan)
+                .or_else(|stalls| of(commits).round(&[HEAD]).and(Err(stalls)))?;
             let per_s = pilot.throughput_per_s;
             blocks = of(((per_s * seconds) as u64).max(MIN_COMMITS));
             if commits as f64 / per_s > MIN_PILOT_TIME.as_secs_f64() {
@@ -352,15 +355,18 @@ mod tests {
     fn a_loop_is_given_up_only_if_the_base_waits_for_timeouts() {
         let folder = tempfile::tempdir().unwrap();
         let stalls = "ANSWER 1000 | sed s/:9/:2/";
-        let comparisons =
-            [("base", [stalls, "ANSWER 1000"]), ("head", ["ANSWER 1000", stalls])].map(|(name, scripts)| {
-                PairedComparison {
-                    load: ComparisonLoad::Saturated(1),
-                    ..scripted(folder.path(), name, scripts)
-                }
-            });
+        let comparisons = [
+            ("base", [stalls, "ANSWER 1000"]),
+            ("head", ["ANSWER 1000", stalls]),
+            ("unsafe", [stalls, "exit 6"]),
+        ]
+        .map(|(name, scripts)| PairedComparison {
+            load: ComparisonLoad::Saturated(1),
+            ..scripted(folder.path(), name, scripts)
+        });
         let results = run_comparisons(&comparisons, &plan(), |_| ());
         assert_eq!([&results[0].failure, &results[1].failure], [&Some(ComparisonError::Stalls), &None]);
+        assert!(matches!(results[2].failure, Some(ComparisonError::Head(SideFailure::Unsafe, _))));
     }
 
     #[test]

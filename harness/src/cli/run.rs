@@ -12,6 +12,7 @@ use consensus_bench_judge::policy::with_all_paths;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Verbosity;
 use consensus_bench_model::calibration::check_costs;
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK};
 use consensus_bench_process::output::note;
 use consensus_bench_run::admission::{floor_of, jobs_of, suite_for};
 use consensus_bench_run::job::Job;
@@ -144,7 +145,14 @@ impl Run {
             note!("{}", estimate(&admission));
         }
         session.run_admitted(&admission);
-        Ok(session.finish())
+        let lacks_named_row = admission
+            .refused
+            .iter()
+            .any(|one| self.scenario.contains(&format!("{}/{}", one.scenario, one.protocol)));
+        Ok(match session.finish() {
+            EXIT_OK if self.fail_on_regression && lacks_named_row => EXIT_BASELINE,
+            code => code,
+        })
     }
 
     fn jobs(&self, suite: &Suite, plans: &[Plan]) -> Result<Vec<Job>, Failure> {

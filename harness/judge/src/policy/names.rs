@@ -8,9 +8,10 @@ use consensus_bench_run::workloads::COUNTS;
 
 use super::scenarios::{all_benchmarks, benchmarks_named};
 use super::{ExactPolicy, Policy, PolicyError, PolicyRule, matches_pattern};
-use crate::benchmark::{Benchmark, WITH_LOG, split_row};
+use crate::benchmark::{Benchmark, WITH_LOG, split_row, without_read_mode};
 use crate::blocks::TimedScenario;
-use crate::report::Tier;
+use crate::findings::Findings;
+use crate::report::{Tier, VerdictEffect};
 
 impl Policy {
     /// Refuses rules for unknown metrics, because a rule with a typo would never apply. `known` are the rows and
@@ -62,7 +63,12 @@ impl Policy {
 /// Returns a note on each of the file's rules that a comparison outside the gate can't obey. `compared` are the
 /// benchmarks that it was given, and `protocols` are all of the program. A rule for a benchmark that was merely not
 /// selected gets no note.
-pub fn notes_on_rules(policy: &Policy, compared: &[Benchmark], protocols: &[&str]) -> Vec<String> {
+pub fn notes_on_rules(
+    policy: &Policy,
+    compared: &[Benchmark],
+    protocols: &[&str],
+    found: &Findings,
+) -> Vec<String> {
     let mut notes = notes_on_lists(policy);
     if !policy.own_rules {
         return notes;
@@ -72,10 +78,27 @@ pub fn notes_on_rules(policy: &Policy, compared: &[Benchmark], protocols: &[&str
     let mut of_gate = Vec::new();
     for (number, rule) in policy.numbered_own_rules() {
         // Only a run shows the metrics of a scenario in virtual time, but their quantities are known.
-        let has_quantity =
-            rule.metric.contains('*') || Quantity::named(Key::parse(&rule.metric).quantity().name).is_some();
+        let mut counts = found
+            .counts
+            .findings
+            .iter()
+            .filter(|one| !one.metric.is_empty() && rule.matches_row(&one.row))
+            .peekable();
+        let has_quantity = match rule.metric.contains('*') {
+            true => {
+                rule.effect == Some(VerdictEffect::Ignore)
+                    || counts.peek().is_none()
+                    || counts.any(|one| matches_pattern(&rule.metric, &one.metric))
+            }
+            false => Quantity::named(Key::parse(&rule.metric).quantity().name).is_some(),
+        };
+        let [scenario, protocol] =
+            [&rule.scenario, &rule.protocol].map(|name| without_read_mode(name).into());
+        let for_all_modes = PolicyRule { scenario, protocol, ..rule.clone() };
         let may_be_counted = |one: &Benchmark| {
             let is_meant = rule.scenario != "*" || compared.iter().any(|other| other.name() == one.name());
+            let has_reads = matches!(one, Benchmark::Counted(plan) if plan.read_percent.is_some());
+            let rule = if has_reads { &for_all_modes } else { rule };
             let has_row = protocols.iter().any(|name| rule.matches_row(&format!("{}/{name}", one.name())));
             matches!(one, Benchmark::Counted(_))
                 && rule.tier != Some(Tier::Paired)
@@ -178,7 +201,7 @@ mod tests {
     fn a_rule_that_no_comparison_obeys_gets_a_note() {
         let notes = |rule: &str| {
             let policy = Policy::parse("p".as_ref(), &format!("[[rule]]\ntolerance = 0.1\n{rule}")).unwrap();
-            notes_on_rules(&policy, &[], &["raft-rs"]).concat()
+            notes_on_rules(&policy, &[], &["raft-rs"], &Findings::default()).concat()
         };
         for name in ["snapshot", "snapshot/raft-rs", "paths", "over_tcp", "long_life", "low_load", "cost"] {
             assert_eq!(notes(&format!("scenario = '{name}'")), "", "{name}");

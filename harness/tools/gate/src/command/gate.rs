@@ -306,7 +306,12 @@ impl Judging {
         let mut answer = self.judge(|progress| compare(&options, progress), is_unsafe)?;
         let compared = answer.findings.iter().filter_map(|one| split_row(&one.row).1);
         let protocols = distinct(suite.all().iter().map(|one| one.name.as_str()).chain(compared));
-        answer.notes = notes_on_rules(&options.policy, &listed_benchmarks(&options.policy)?, &protocols);
+        answer.notes = notes_on_rules(
+            &options.policy,
+            &listed_benchmarks(&options.policy)?,
+            &protocols,
+            &answer.findings,
+        );
         Ok(answer)
     }
 

@@ -13,6 +13,7 @@ use consensus_bench_judge::{CompareOptions, Findings, Pairing, describe_unsuppor
 use consensus_bench_paired::{COPY, Readings, is_change, record_rounds, replay};
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_run::workloads::CodePath;
 use consensus_bench_store::Store;
 use rand::SeedableRng;
 use rand::seq::SliceRandom;
@@ -27,7 +28,7 @@ use super::run::{Programs, gate_report};
 use super::sides::io_error;
 use super::tiers::{Gate, mark_not_run_if_empty};
 use crate::policy::{PairedPolicy, Policy, benchmarks_named, listed_benchmarks, sampling_plan, time_of};
-use crate::report::{FindingVerdict, GateReport, SideDescription, Tier, add_part, without_passed};
+use crate::report::{Finding, FindingVerdict, GateReport, SideDescription, Tier, add_part, without_passed};
 
 /// The benchmarks, the cluster and the budget that the user has chosen for a comparison.
 #[derive(Clone, Debug, Default)]
@@ -69,18 +70,23 @@ impl Choice {
         })
     }
 
-    /// Returns the named benchmarks that have no finding, each with the reason.
+    /// Returns the named benchmarks that have no verdict, each with the reason.
     fn not_judged(&self, findings: &Findings) -> Vec<(String, String)> {
         let with_reason = |name: &String| {
-            let benchmark = split_row(name).0;
-            let is_named = |row: &String| row == name || split_row(row).0 == name;
-            if benchmark == PATHS_NAME || findings.iter().chain(&findings.busy).any(|one| is_named(&one.row))
-            {
+            let (benchmark, protocol) = split_row(name);
+            let is_named = |row: &String| {
+                let (of_row, owner) = split_row(row);
+                (of_row == benchmark || benchmark == PATHS_NAME && CodePath::named(of_row).is_some())
+                    && (protocol.is_none() || [owner, owner.map(without_read_mode)].contains(&protocol))
+            };
+            let is_judged =
+                |one: &&Finding| !one.metric.is_empty() || one.verdict != FindingVerdict::Inconclusive;
+            if findings.iter().chain(&findings.busy).filter(is_judged).any(|one| is_named(&one.row)) {
                 return None;
             }
             let reason = match findings.unsupported.iter().any(is_named) {
                 true => "the protocol has no such benchmark",
-                false => "the policy ignores it, or its protocol is not selected",
+                false => "the policy or `--protocol` leaves it out, or a side can't measure it",
             };
             Some((name.clone(), reason.into()))
         };
