@@ -38,12 +38,12 @@ pub(super) fn match_filter(
             let names = Vec::from_iter(suite.all().iter().map(|protocol| protocol.name.as_str()));
             let all = all_scenarios(suite, args).unwrap_or_default();
             let benchmarks: Vec<&str> = all.iter().map(|one| one.plan.name.as_str()).collect();
-            Err(Unmatched::NoBenchmark(match args.profile {
-                true => format!(
-                    "`--profile-time` samples only closed loops and virtual time, and no such benchmark matches `{pattern}`; try `--bench commit`, or `cargo consensus-bench profile`"
-                ),
-                false => describe_no_match(pattern, &benchmarks, &names),
-            }))
+            let limit = if args.profile {
+                ", and `--profile-time` samples only closed loops and virtual time"
+            } else {
+                ""
+            };
+            Err(Unmatched::NoBenchmark(describe_no_match(pattern, &benchmarks, &names) + limit))
         }
         (false, earlier) => {
             // If this cannot be recorded, a later target merely repeats the same benchmarks.

@@ -13,8 +13,8 @@ use consensus_bench_run::findings::CODE_RULES;
 use consensus_bench_store::Store;
 
 use consensus_bench_profile::{
-    Attribution, CodePlace, CountedEvent, FoundProfile, FunctionCosts, FunctionWork, Owner, Owners,
-    ProfileFiles, ProfiledBuild, ProfiledLoad, ValueWithInterval,
+    Attribution, CodePlace, CountedEvent, FoundProfile, FunctionCosts, FunctionWork, NO_LINE_TABLES, Owner,
+    Owners, ProfileFiles, ProfiledBuild, ProfiledLoad, ValueWithInterval,
 };
 use consensus_bench_table::quantity;
 
@@ -69,6 +69,9 @@ impl ReadProfile {
     pub(crate) fn of(
         FoundProfile { files, attribution: profile }: &FoundProfile,
     ) -> Result<ReadProfile, String> {
+        if profile.disturbed.iter().any(|reason| reason == NO_LINE_TABLES) {
+            return Err(NO_LINE_TABLES.into());
+        }
         let missing =
             || format!("its profile has no per-function costs: {} makes one", profile_command(profile));
         Ok(ReadProfile {
@@ -213,8 +216,10 @@ pub fn of_newest(
             advice.withheld.push(Withheld { protocol: protocol.clone(), scenario, reason });
         };
         let mut benchmarks = BTreeSet::new();
-        let newest =
-            all.iter().filter(|found| is_of_build(found) && benchmarks.insert(found.attribution.name()));
+        let newest = all.iter().filter(|found| {
+            is_of_build(found)
+                && benchmarks.insert((found.attribution.name(), settings_of(&found.attribution)))
+        });
         let read: Vec<ReadProfile> = newest
             .filter_map(|found| ReadProfile::of(found).map_err(|reason| withhold(found, reason)).ok())
             .collect();
@@ -227,6 +232,7 @@ pub fn of_newest(
         }
         advice.recommendations.extend(of_profiles(&read));
     }
+    advice.withheld.dedup_by(|a, b| a.protocol == b.protocol && a.reason == b.reason);
     advice
 }
 
@@ -269,6 +275,13 @@ pub fn source(files: &ProfileFiles, profile: &Attribution) -> String {
     format!("profile {}{disturbed}", run.to_string_lossy())
 }
 
+/// Returns a clause with a profile's settings, or an empty string for the defaults.
+fn settings_of(profile: &Attribution) -> String {
+    let settings: Vec<String> =
+        profile.profiled.settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    if settings.is_empty() { String::new() } else { format!(" with {}", settings.join(" ")) }
+}
+
 /// Returns the command that repeats a profile.
 fn profile_command(profile: &Attribution) -> String {
     let profiled = &profile.profiled;
@@ -293,13 +306,16 @@ fn advise_on_hotspot(place: &CodePlace, read: &ReadProfile) -> Recommendation {
     };
     let inner =
         place.passes_on_to.as_ref().map_or(String::new(), |inner| format!(", nearly all of it in {inner}"));
+    let settings = settings_of(profile);
     let owner = match read.owners.share(Owner::Library) {
         _ if read.is_of_adapter(place) => " (in the adapter)".into(),
         Some(all) => format!(" (the whole library has {})", format_percent(all)),
         None => String::new(),
     };
-    let reason =
-        format!("{} of the CPU time{owner}{cost}{path}{inner}{explanation}", format_percent(share.value));
+    let reason = format!(
+        "{} of the CPU time{settings}{owner}{cost}{path}{inner}{explanation}",
+        format_percent(share.value)
+    );
     let mut evidence = vec![Evidence {
         what: CPU_SHARE.into(),
         value: share.value,

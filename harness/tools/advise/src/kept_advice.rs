@@ -15,7 +15,7 @@ use consensus_bench_store::Store;
 
 use consensus_bench_history::{Filter, History, SeriesOptions};
 use consensus_bench_profile::{
-    AllocationSite, Attribution, CodePlace, CpuShare, WorkCategory, allocations_of, profiles_of,
+    AllocationSite, Attribution, CodePlace, CpuShare, FoundProfile, WorkCategory, allocations_of, profiles_of,
 };
 
 /// The number of functions that are named for each kind of work.
@@ -49,7 +49,7 @@ pub fn read(folder: &Path) -> Result<Option<Advice>, FileError> {
 /// Gathers the context of a run from its profiles and the history. Disturbed profiles are ignored.
 pub fn background_of(folder: &Path, run: &Run, store: &Store) -> Background {
     let mut background = Background::default();
-    for found in profiles_of(run, folder, store) {
+    for found in usable_profiles(run, folder, store) {
         let profile = found.attribution;
         if profile.disturbed.is_empty() {
             let key = (profile.profiled.protocol.clone(), profile.profiled.scenario.clone());
@@ -93,8 +93,25 @@ pub fn background_of(folder: &Path, run: &Run, store: &Store) -> Background {
 
 /// Returns advice on code, based on the profiles that match a run.
 pub fn on_code(folder: &Path, run: &Run, store: &Store) -> Vec<Recommendation> {
-    let read = profiles_of(run, folder, store).into_iter().filter_map(|found| ReadProfile::of(&found).ok());
-    read.flat_map(|read| code_advice::of_profiles(&[read])).collect()
+    let mut by_protocol = BTreeMap::<String, Vec<ReadProfile>>::new();
+    for found in usable_profiles(run, folder, store) {
+        by_protocol
+            .entry(found.attribution.profiled.protocol.clone())
+            .or_default()
+            .extend(ReadProfile::of(&found));
+    }
+    by_protocol.values().flat_map(|read| code_advice::of_profiles(read)).collect()
+}
+
+/// Returns those profiles of a run that are of the running program, or of the run's commit without any changes.
+fn usable_profiles(run: &Run, folder: &Path, store: &Store) -> Vec<FoundProfile> {
+    let is_clean = run.manifest.commit.as_ref().is_some_and(|commit| !commit.ends_with('+'));
+    let mut all = profiles_of(run, folder, store);
+    all.retain(|found| {
+        is_clean && found.attribution.profiled.commit == run.manifest.commit
+            || code_advice::is_of_this_build(found)
+    });
+    all
 }
 
 /// Returns the author's most expensive functions, including the libraries that they call.

@@ -121,9 +121,11 @@ impl EditablePackages {
         // A helper library in the table of rules, such as one for signatures, is never the library under test.
         let is_helper = !matches!(kind_of(frame, origin), None | Some(WorkCategory::ProtocolLogic))
             || is_general_purpose(origin);
+        // Any other kind means a local package or a known protocol library, which may be an indirect dependency.
         let is_known = !self.adapters.is_empty();
         self.adapters.contains(&package)
-            || (!is_helper && (origin.is_local || !is_known || self.libraries.contains_key(&package)))
+            || (!is_helper
+                && (kind_of(frame, origin).is_some() || !is_known || self.libraries.contains_key(&package)))
     }
 }
 
@@ -172,6 +174,7 @@ mod tests {
             ("hotstuff_rs::types::validators::ValidatorSet::get", "", true),
             ("get", "/c/registry/src/i/hotstuff_rs-0.4.0/src/types.rs", true),
             ("<hot_bench::Mine as protocol_core::Replica>::step", "", true),
+            ("arc_malachitebft_core_driver::Driver::process", "", true),
             ("ed25519_dalek::VerifyingKey::from_bytes", "", false),
             ("curve25519_dalek::field::pow2k", "", false),
             ("bytes::Bytes::slice", "", false),

@@ -364,7 +364,10 @@ impl MakeProfile {
         cpu_ns_per_commit: Option<ValueWithInterval>,
         run_folder: &Path,
     ) -> Result<(Vec<SeenCauses>, u64, Option<Sensitivity>), ProfileError> {
-        if interrupt::requested() {
+        // In a closed loop of gossip, each of the many short rounds may wait for a timeout.
+        let may_stall =
+            job.protocol.descriptor().order == Order::Set && matches!(load, LoadKind::Closed { .. });
+        if may_stall || interrupt::requested() {
             return Ok((Vec::new(), 0, None));
         }
         let start = || Ok(Causes::start());

@@ -14,10 +14,10 @@ use thiserror::Error;
 use super::difference::sample_weight;
 use super::flame_graph::{Labels, difference_graph, flame_graph, legend};
 use super::outline::Outline;
-use super::owners::{OwnedStacks, Owner};
+use super::owners::{OwnedStacks, Owner, Owners};
 use super::{
     Attribution, ComparedCost, FEWEST_SAMPLES, FlameGraphError, FoldedError, FoldedStacks, FunctionCosts,
-    HeapProfileError, ProfiledBuild, Samples, SamplingError,
+    HeapProfileError, NO_LINE_TABLES, ProfiledBuild, Samples, SamplingError,
 };
 
 /// The name of a profile's folder within its run's folder.
@@ -103,7 +103,8 @@ impl ProfileFiles {
             None => format!("{} samples", facts.samples),
         };
         let owned = OwnedStacks::of(&samples.stacks);
-        let owners = owned.owners();
+        let has_lines = !samples.disturbed.iter().any(|reason| reason == NO_LINE_TABLES);
+        let owners = if has_lines { owned.owners() } else { Owners::default() };
         let outline = Outline::of(&owned);
         let labels =
             Labels { title: &title, subtitle: &format!("{subtitle}: {}", legend(&owners)), unit: "samples" };

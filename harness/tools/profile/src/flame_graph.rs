@@ -43,6 +43,9 @@ pub fn flame_graph(outline: &Outline, labels: &Labels<'_>) -> Result<Vec<u8>, Fl
 
 /// Returns the shares of the owners, each with its colour.
 pub fn legend(owners: &Owners) -> String {
+    if owners.samples.is_empty() {
+        return "the owners are unknown without line tables".into();
+    }
     let shares = Owner::ALL.map(|owner| format!("{} ({})", owners.describe(owner), colour_of(Some(owner)).0));
     format!("{}; {} counts for its caller", shares.join(", "), colour_of(None).0)
 }

@@ -68,7 +68,8 @@ pub use profiled_build::ProfiledBuild;
 pub use regression::{find_causes, sample_block};
 pub use rules::WorkCategory;
 pub use sampling::{
-    Causes, CountedEvent, LocatableSamples, Samples, Sampling, SamplingError, SeenCauses, ThreadSampling,
+    Causes, CountedEvent, LocatableSamples, NO_LINE_TABLES, Samples, Sampling, SamplingError, SeenCauses,
+    ThreadSampling,
 };
 pub use sensitivity::Sensitivity;
 pub use simulated::is_simulated;

@@ -28,6 +28,9 @@ use super::{Frame, Origin, SampledLines, Stack};
 const REQUESTED_SAMPLES_PER_S: i32 = 997;
 /// The crates that implement the signal handler, apart from this module.
 const PROFILER_CRATES: [&str; 2] = ["backtrace", "pprof"];
+/// The warning in the profile of a program without line tables.
+pub const NO_LINE_TABLES: &str = "this program was built without line tables, so inlined functions and the owners of costs are \
+                                  missing: set `debug = \"line-tables-only\"` and `strip = false` in [profile.release] of its workspace";
 const PPROF_WARNING: &str = "pprof takes no samples in the C library, so copies, allocations and system calls are missing, and \
                              it also samples the checks around the measured work";
 
@@ -269,11 +272,7 @@ fn run_delay_warning(run_delay: f64) -> Option<String> {
 fn line_tables_warning(stacks: &[Stack]) -> Option<String> {
     let is_known = |frame: &Frame| Origin::of(frame).is_local;
     let is_seen = !stacks.is_empty() && !stacks.iter().flat_map(|stack| &stack.frames).any(is_known);
-    is_seen.then(|| {
-        "this program was built without line tables, so inlined functions are missing: set `debug = \
-         \"line-tables-only\"` and `strip = false` in [profile.release] of its workspace"
-            .into()
-    })
+    is_seen.then(|| NO_LINE_TABLES.into())
 }
 
 /// Removes the profiler's own frames. They are at the top of a stack whose interrupted address is unknown.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{
     AllocationSites, Attribution, CodePlace, ComparedCost, CostChange, CpuShare, Difference, FunctionCosts,
-    Owner, Owners, TakenProfile, ValueWithInterval, Waits,
+    NO_LINE_TABLES, Owner, Owners, TakenProfile, ValueWithInterval, Waits,
 };
 use consensus_bench_table::{Table, quantity};
 
@@ -63,6 +63,9 @@ pub(crate) fn owners_text(profiles: &[(TakenProfile, Owners)]) -> String {
     let mut table = Table::new(&["benchmark", "library", "adapter", "harness", "costliest in the library"])
         .right_aligned(&[1, 2, 3]);
     for (taken, owners) in profiles {
+        if owners.samples.is_empty() {
+            return NO_LINE_TABLES.into();
+        }
         let shares = Owner::ALL.map(|owner| format_percent(owners.share(owner).unwrap_or(0.0)));
         let costliest =
             taken.places.to_change().into_iter().find(|place| !owners.adapters.contains(&place.krate));
