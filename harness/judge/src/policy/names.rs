@@ -10,8 +10,7 @@ use super::scenarios::{all_benchmarks, benchmarks_named};
 use super::{ExactPolicy, Policy, PolicyError, PolicyRule, matches_pattern};
 use crate::benchmark::{Benchmark, WITH_LOG, split_row, without_read_mode};
 use crate::blocks::TimedScenario;
-use crate::findings::Findings;
-use crate::report::{Tier, VerdictEffect};
+use crate::report::{Finding, Tier, VerdictEffect};
 
 impl Policy {
     /// Refuses rules for unknown metrics, because a rule with a typo would never apply. `known` are the rows and
@@ -62,12 +61,12 @@ impl Policy {
 
 /// Returns a note on each of the file's rules that a comparison outside the gate can't obey. `compared` are the
 /// benchmarks that it was given, and `protocols` are all of the program. A rule for a benchmark that was merely not
-/// selected gets no note.
+/// selected gets no note. `counted` are its findings on counts.
 pub fn notes_on_rules(
     policy: &Policy,
     compared: &[Benchmark],
     protocols: &[&str],
-    found: &Findings,
+    counted: &[Finding],
 ) -> Vec<String> {
     let mut notes = notes_on_lists(policy);
     if !policy.own_rules {
@@ -78,13 +77,9 @@ pub fn notes_on_rules(
     let mut of_gate = Vec::new();
     for (number, rule) in policy.numbered_own_rules() {
         // Only a run shows the metrics of a scenario in virtual time, but their quantities are known.
-        let mut counts = found
-            .counts
-            .findings
-            .iter()
-            .filter(|one| !one.metric.is_empty() && rule.matches_row(&one.row))
-            .peekable();
-        let has_quantity = match rule.metric.contains('*') {
+        let mut counts =
+            counted.iter().filter(|one| !one.metric.is_empty() && rule.matches_row(&one.row)).peekable();
+        let has_quantity = match has_wildcard(&rule.metric) {
             true => {
                 rule.effect == Some(VerdictEffect::Ignore)
                     || counts.peek().is_none()
@@ -120,6 +115,10 @@ pub fn notes_on_rules(
             .then(|| format!("policy: only the gate runs the tier of rule {}", of_gate.join(", "))),
     );
     notes
+}
+
+fn has_wildcard(pattern: &str) -> bool {
+    pattern.contains('*')
 }
 
 /// Returns a note on each entry of `[exact]` that a comparison outside the gate leaves out.
@@ -201,7 +200,7 @@ mod tests {
     fn a_rule_that_no_comparison_obeys_gets_a_note() {
         let notes = |rule: &str| {
             let policy = Policy::parse("p".as_ref(), &format!("[[rule]]\ntolerance = 0.1\n{rule}")).unwrap();
-            notes_on_rules(&policy, &[], &["raft-rs"], &Findings::default()).concat()
+            notes_on_rules(&policy, &[], &["raft-rs"], &[]).concat()
         };
         for name in ["snapshot", "snapshot/raft-rs", "paths", "over_tcp", "long_life", "low_load", "cost"] {
             assert_eq!(notes(&format!("scenario = '{name}'")), "", "{name}");

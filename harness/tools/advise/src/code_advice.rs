@@ -88,7 +88,8 @@ impl ReadProfile {
 
     fn is_worth_a_look(&self, place: &CodePlace) -> bool {
         let share = place.alone.share.value;
-        let of_library = self.owners.share(Owner::Library).filter(|_| !self.is_of_adapter(place));
+        let of_library =
+            self.owners.share(Owner::Library).filter(|all| *all > 0.0 && !self.is_of_adapter(place));
         share >= WORTH_A_LOOK
             || place.alone.samples >= MIN_SAMPLES
                 && of_library.is_some_and(|all| share >= MIN_SHARE_OF_LIBRARY * all)

@@ -102,7 +102,7 @@ pub fn compare_recorded(
         options.policy,
         &compared,
         &protocols.into_iter().collect::<Vec<_>>(),
-        &outcome.answer.findings,
+        &outcome.answer.findings.counts.findings,
     ));
 
     // Two stored runs may come from different machines. But a baseline that cannot judge the current run must not let

@@ -206,7 +206,10 @@ mod tests {
         let new = find_change(&difference.crates, "protobuf");
         assert_eq!((new.before.value, new.after.value), (0.0, 0.2));
         assert!(new.is_certain());
-        assert_eq!(difference.notes, ["the load differs: an unknown load and 8 clients in a closed loop"]);
+        assert_eq!(
+            difference.notes,
+            ["the load differs: the benchmark's own load and 8 clients in a closed loop"]
+        );
     }
 
     #[test]

@@ -346,39 +346,40 @@ mod tests {
         black_box(bytes.iter().fold(0_u64, |sum, &byte| sum.wrapping_mul(31) ^ u64::from(byte)));
     }
 
-    /// Repeats `work` for at least this much CPU time, and returns the time that it took.
-    fn repeat_for(cpu_ms: u64, work: fn(&mut [u8])) -> f64 {
-        let now_ns = || CpuTimes::now().unwrap().thread_ns;
-        let mut bytes = vec![1; 4 << 20];
-        let started_ns = now_ns();
-        while now_ns() < started_ns + cpu_ms * 1_000_000 {
-            work(&mut bytes);
-        }
-        (now_ns() - started_ns) as f64
+    /// Calls `work` so many times, and returns the CPU time in nanoseconds. The clock is not read in between.
+    fn repeat(times: u64, work: fn(&mut [u8])) -> u64 {
+        let mut bytes = vec![1; 256 << 10];
+        let started_ns = CpuTimes::now().unwrap().thread_ns;
+        (0..times).for_each(|_| work(&mut bytes));
+        CpuTimes::now().unwrap().thread_ns - started_ns
     }
 
     fn finds_planted_shares<T>(sampling: Sampling, tick: fn() -> T) {
+        const NAMES: [&str; 3] = ["planted_copy", "planted_hash", "planted_sum"];
+        const TURNS_NS: [u64; 3] = [150_000_000, 90_000_000, 60_000_000];
+        let works: [fn(&mut [u8]); 3] = [planted_copy, planted_hash, planted_sum];
+        let times = [0, 1, 2].map(|kind| 1 + 16 * TURNS_NS[kind] / repeat(16, works[kind]).max(1));
         let ticking = tick();
-        let planted = measured_part::measured_part(|| {
-            [
-                ("planted_copy", repeat_for(1_000, planted_copy)),
-                ("planted_hash", repeat_for(600, planted_hash)),
-                ("planted_sum", repeat_for(400, planted_sum)),
-            ]
-        });
+        let mut spent_ns = [0.0; 3];
+        // The kinds take turns, so that a change of the machine's load meets all alike.
+        for kind in (0..3).cycle().take(30) {
+            spent_ns[kind] += measured_part::measured_part(|| repeat(times[kind], works[kind])) as f64;
+        }
         // This stands for a benchmark's check.
-        repeat_for(500, planted_sum);
+        repeat(15 * times[2], planted_sum);
         drop(ticking);
-        let stacks = sampling.stop().unwrap().stacks;
+        let Samples { stacks, disturbed, .. } = sampling.stop().unwrap();
+        // On a shared core, the kernel's ticks meet a thread less evenly.
+        let tolerance = if disturbed.is_empty() { 0.05 } else { 0.12 };
         let samples_in = |name: &str| {
             let within =
                 stacks.iter().filter(|stack| stack.frames.iter().any(|frame| frame.function.contains(name)));
             within.map(|stack| stack.samples as f64).sum::<f64>()
         };
-        let all_ns: f64 = planted.iter().map(|(_, ns)| ns).sum();
-        for (name, ns) in planted {
+        let all_ns: f64 = spent_ns.iter().sum();
+        for (name, ns) in NAMES.into_iter().zip(spent_ns) {
             let share = samples_in(name) / samples_in("");
-            assert!((share - ns / all_ns).abs() < 0.05, "{name}: {share} instead of {}", ns / all_ns);
+            assert!((share - ns / all_ns).abs() < tolerance, "{name}: {share} instead of {}", ns / all_ns);
         }
     }
 

@@ -310,7 +310,7 @@ impl Judging {
             &options.policy,
             &listed_benchmarks(&options.policy)?,
             &protocols,
-            &answer.findings,
+            &answer.findings.counts.findings,
         );
         Ok(answer)
     }

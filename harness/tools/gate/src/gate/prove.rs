@@ -160,12 +160,7 @@ fn notes_on_policy(policy: &Policy, protocols: &[&str]) -> Vec<String> {
     let of_costs =
         policy.rules.iter().filter(|rule| matches!(rule.tier, None | Some(Tier::Exact | Tier::Paired)));
     let effects: Vec<VerdictEffect> = of_costs.filter_map(|rule| rule.effect).collect();
-    let mut notes = notes_on_rules(
-        policy,
-        &listed_benchmarks(policy).unwrap_or_default(),
-        protocols,
-        &Default::default(),
-    );
+    let mut notes = notes_on_rules(policy, &listed_benchmarks(policy).unwrap_or_default(), protocols, &[]);
     if effects.contains(&VerdictEffect::Warn)
         || [policy.exact.effect, policy.paired.effect] != [VerdictEffect::Block; 2]
     {
