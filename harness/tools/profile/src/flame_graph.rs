@@ -35,6 +35,7 @@ pub fn flame_graph(outline: &Outline, labels: &Labels<'_>) -> Result<Vec<u8>, Fl
     // This is the box below all stacks.
     colours.insert("", Color::from(colour_of(None).1));
     let mut options = options(labels);
+    options.bgcolors = Some(BackgroundColor::Flat(Color::from([255; 3])));
     options.palette_map = Some(&mut colours);
     let mut svg = Vec::new();
     flamegraph::from_reader(&mut options, outline.folded.text().as_bytes(), &mut svg)?;
@@ -84,7 +85,6 @@ fn options<'a>(labels: &Labels<'_>) -> Options<'a> {
     options.title = labels.title.into();
     options.subtitle = Some(labels.subtitle.into());
     options.count_name = labels.unit.into();
-    options.bgcolors = Some(BackgroundColor::Flat(Color::from([255; 3])));
     // The same stacks give the same picture.
     options.deterministic = true;
     options
