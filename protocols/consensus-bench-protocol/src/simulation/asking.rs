@@ -3,6 +3,7 @@
 use super::client::Pending;
 use super::cluster::{SimEvent, SimulatedCluster};
 use super::node::InboxItem;
+use super::retries::BACKOFF_NS;
 use super::{Answered, Cards, Clients, Events, Packet};
 use crate::client_rule::ClientRule;
 use crate::cluster::SubmitError;
@@ -132,7 +133,35 @@ impl<R: Replica> SimulatedCluster<R> {
             return self.answers.extend(self.clients.record_answer(answered));
         }
         let (to, pause) = self.clients.refused(by, &mut pending, hint);
-        self.send_request_at(self.now.saturating_add(pause), to, pending);
+        if pause == 0 {
+            return self.send_request_at(self.now, to, pending);
+        }
+        let at = self.now.saturating_add(pause);
+        let is_first = self.clients.retries.is_empty();
+        match self.clients.retries.offer(self.now, (to, pending)) {
+            Some((to, pending)) => self.send_request_at(at, to, pending),
+            None if is_first => self.events.push(at, SimEvent::PollRetries),
+            None => {}
+        }
+    }
+
+    /// Sends the retries whose turn has come, unless their deadline has passed.
+    #[cold]
+    pub(super) fn poll_retries(&mut self) {
+        while let Some((to, pending)) =
+            self.clients.retries.pop_ready(self.now, |(_, pending)| self.now >= pending.deadline)
+        {
+            match self.clients.rule {
+                _ if self.now >= pending.deadline => self.on_refused(to, pending, None),
+                ClientRule::Leader => {
+                    self.send_request_at(self.now, self.clients.believed(pending.command.id()), pending)
+                }
+                _ => self.send_request_at(self.now, to, pending),
+            }
+        }
+        if !self.clients.retries.is_empty() {
+            self.events.push(self.now.saturating_add(BACKOFF_NS), SimEvent::PollRetries);
+        }
     }
 }
 

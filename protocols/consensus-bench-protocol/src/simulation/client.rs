@@ -1,9 +1,10 @@
 //! The clients of a simulated cluster. They follow redirects, collect answers and retry by the same rules as
-//! [`SharedClient`](crate::SharedClient).
+//! [`SharedClient`](crate::SharedClient), except that their retries take turns during a long outage.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::retries::{BACKOFF_NS, Retries};
 use super::{Answered, Spread};
 use crate::backlog::Backlog;
 use crate::client::{Verdict, Votes};
@@ -11,9 +12,6 @@ use crate::client_rule::ClientRule;
 use crate::cluster::SubmitError;
 use crate::command::{Command, CommandId};
 use crate::replica::{ReplicaId, Slot, Time};
-
-/// The delay before a retry when no leader is known.
-const BACKOFF_NS: u64 = 5_000_000;
 
 /// A command that has not been answered yet. Times are in nanoseconds.
 #[derive(Clone, Debug)]
@@ -90,6 +88,7 @@ pub struct Clients {
     pub resubmissions: u64,
     tallies: BTreeMap<CommandId, Tally>,
     pub(super) backlog: Backlog<Pending>,
+    pub(super) retries: Retries<(ReplicaId, Pending)>,
     /// The routes of commands, or `None` unless they are recorded.
     pub(super) routes: Option<BTreeMap<CommandId, Route>>,
 }
@@ -105,6 +104,7 @@ impl Clients {
             resubmissions: 0,
             tallies: BTreeMap::new(),
             backlog: Backlog::default(),
+            retries: Retries::new(),
             routes: None,
         }
     }
@@ -204,6 +204,9 @@ impl Clients {
     pub(super) fn record_answer(&mut self, answered: Answered) -> Option<Answered> {
         let answered = if self.gathers_answers() { self.tally(answered)? } else { answered };
         self.backlog.record(answered.id, answered.answered.0, answered.outcome.as_ref().err());
+        if answered.outcome.is_ok() {
+            self.retries.record_commit(answered.answered.0);
+        }
         Some(answered)
     }
 

@@ -63,6 +63,8 @@ pub(super) enum SimEvent<M> {
     GivenUp(CommandId),
     /// The clients check whether commands can leave their backlog.
     PollBacklog,
+    /// The clients send the retries whose turn has come.
+    PollRetries,
     /// The deadline of a command that became stale in the backlog has passed.
     Expired(Pending),
 }
@@ -284,6 +286,7 @@ impl<R: Replica> SimulatedCluster<R> {
             SimEvent::Answered(answered) => self.answers.extend(self.clients.record_answer(answered)),
             SimEvent::GivenUp(id) => self.give_up(id),
             SimEvent::PollBacklog => self.poll_backlog(),
+            SimEvent::PollRetries => self.poll_retries(),
             SimEvent::Expired(pending) => {
                 self.answers.push_back(pending.answer(self.now, self.now, Err(SubmitError::TimedOut)));
             }

@@ -23,6 +23,7 @@ mod fresh_thread;
 mod links;
 mod machines;
 mod node;
+mod retries;
 mod round;
 mod sent;
 mod stopwatch;
