@@ -340,31 +340,38 @@ impl RegisterReplica {
     /// Resends requests whose answer seems lost: the peer has answered a later request, or none for a while. A peer
     /// that is only slow still answers earlier requests, and must not get more load. If no quorum answers any more,
     /// this replica may be cut off, and it rejects the commands that the client can safely retry.
+    ///
+    /// A peer that has long been silent gets only young requests again, and the newest. An answer releases the others.
     fn retry(&mut self, now: Time, effects: &mut Effects<Self>) {
         let Timing { heartbeat, election_min, .. } = self.setup.timing;
         let (me, peers) = (self.me, &self.peers);
         let others = || ReplicaId::all(self.replicas).filter(|&peer| peer != me);
         let answering = others().filter(|peer| now < peers[peer.index()].at + election_min).count();
         let is_cut_off = 1 + answering < self.setup.rules.read_quorum;
-        self.trips.retain(|&name, trip| {
+        self.trips.retain(|_, trip| {
             if is_cut_off && now >= trip.begun + election_min {
                 let reject = |command: CommandId| effects.reject(Rejection { command, leader: None });
                 trip.take_retryable().into_iter().for_each(reject);
             }
-            if trip.is_over() {
-                return false;
-            }
-            if now >= trip.retry_at {
-                trip.retry_interval = (trip.retry_interval * 2).min(heartbeat * MAX_RETRY_HEARTBEATS);
-                trip.retry_at = now + trip.retry_interval;
-                let seems_lost = |&peer: &ReplicaId| {
-                    let Peer { at, trip: latest } = peers[peer.index()];
-                    !trip.has_answered(peer) && (latest > name || now >= at + heartbeat)
-                };
-                others().filter(seems_lost).for_each(|peer| effects.send(peer, trip.ask.clone()));
-            }
-            true
+            !trip.is_over()
         });
+        for peer in others() {
+            let Peer { at, trip: latest } = peers[peer.index()];
+            let is_overdue =
+                |trip: &RoundTrip| now >= at.max(trip.begun) + heartbeat * 2 * MAX_RETRY_HEARTBEATS;
+            let unanswered = self.trips.iter().filter(|(_, trip)| !trip.has_answered(peer));
+            let newest = unanswered.clone().next_back().map(|(&name, _)| name);
+            for (&name, trip) in unanswered.filter(|(_, trip)| now >= trip.retry_at) {
+                let seems_lost = latest > name || now >= at + heartbeat;
+                if seems_lost && (Some(name) == newest || !is_overdue(trip)) {
+                    effects.send(peer, trip.ask.clone());
+                }
+            }
+        }
+        for trip in self.trips.values_mut().filter(|trip| now >= trip.retry_at) {
+            trip.retry_interval = (trip.retry_interval * 2).min(heartbeat * MAX_RETRY_HEARTBEATS);
+            trip.retry_at = now + trip.retry_interval;
+        }
         self.retry_is_set = !self.trips.is_empty();
         if self.retry_is_set {
             effects.set_timer(RETRY, heartbeat);
