@@ -18,7 +18,7 @@ use openraft::impls::TokioRuntime;
 use openraft::raft::AppendEntriesRequest;
 use openraft::type_config::TypeConfigExt;
 use openraft::{Instant, OptionalSend, RPCTypes};
-use protocol_core::ReplicaId;
+use protocol_core::{ReplicaId, locked};
 use tokio::sync::mpsc;
 
 use crate::network::{CallError, Endpoint, timed_out};
@@ -54,6 +54,9 @@ pub(crate) struct Outgoing<S> {
     /// The numbers of sent and of answered requests.
     sent: u64,
     answered: u64,
+    /// Whether only one request may be in flight, because the previous stream got no response. Otherwise each new stream would
+    /// send a silent follower all that it lacks.
+    is_probing: bool,
     /// The time when the oldest unanswered request was sent, or when the latest response arrived.
     progress: Moment,
     /// The size of the entries in the largest request since the stream last had no unanswered requests.
@@ -72,7 +75,9 @@ where
         input: S,
     ) -> BoxStream<'static, Result<AppendResult, CallError>> {
         let (stream, replies) = endpoint.open_stream();
+        let is_probing = locked(&endpoint.silent).remove(&to);
         let outgoing = Outgoing {
+            is_probing,
             endpoint,
             to,
             stream,
@@ -97,6 +102,8 @@ where
     async fn next_result(&mut self) -> Option<Result<AppendResult, CallError>> {
         loop {
             let waiting = self.sent - self.answered;
+            let window =
+                if self.is_probing && self.answered == 0 { 1 } else { self.endpoint.transport.window };
             if waiting == 0 && self.input_ended {
                 return None;
             }
@@ -116,7 +123,7 @@ where
                         return Some(Err(error.into()));
                     }
                 },
-                request = self.input.next(), if !self.input_ended && waiting < self.endpoint.transport.window => {
+                request = self.input.next(), if !self.input_ended && waiting < window => {
                     match request {
                         Some(request) => self.send(request),
                         None => self.input_ended = true,
@@ -125,6 +132,7 @@ where
                 () = &mut self.alarm, if waiting > 0 => {
                     let response_timeout = self.response_timeout();
                     if self.progress.elapsed() >= response_timeout {
+                        locked(&self.endpoint.silent).extend((self.answered == 0).then_some(self.to));
                         let timeout = timed_out(self.endpoint.id, self.to, RPCTypes::AppendEntries, response_timeout);
                         return Some(Err(timeout.into()));
                     }

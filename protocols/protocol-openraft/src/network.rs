@@ -4,7 +4,7 @@
 //! replica to the network: it numbers calls, matches responses to them, times out calls without a response, and serves
 //! the calls of other replicas. A crash destroys the replica's endpoint.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -68,6 +68,8 @@ pub(crate) struct Endpoint {
     raft: OnceLock<Raft>,
     /// The times at which entries were first sent to any peer.
     pub(crate) sent: Arc<EntryTimes>,
+    /// The followers whose latest stream has timed out without any response.
+    pub(crate) silent: Mutex<BTreeSet<ReplicaId>>,
     open: AtomicBool,
     asked: Mutex<BTreeMap<u64, oneshot::Sender<Answer>>>,
     outgoing: Mutex<BTreeMap<u64, mpsc::UnboundedSender<Reply>>>,
@@ -91,6 +93,7 @@ impl Endpoint {
             backlog: Mutex::default(),
             raft: OnceLock::new(),
             sent: Arc::default(),
+            silent: Mutex::default(),
             open: AtomicBool::new(true),
             asked: Mutex::default(),
             outgoing: Mutex::default(),
