@@ -55,6 +55,20 @@ pub const KEPT_COMMANDS: Tunable = Tunable::logarithmic("kept_commands", (0.0, 1
 pub const FLUSHES: Tunable = Tunable::linear("flushes", (0.0, 10.0), 0.0)
     .about("the number of sequential flushes of the leader's log that a command waits for");
 
+/// The law by which the work for a command follows the number of pending commands.
+pub const GROWTH: Tunable = Tunable::linear("growth_law", (0.0, 3.0), 0.0)
+    .about("added CPU time for each command: 1 for a constant, 2 for the logarithm of the pending commands, 3 for their number");
+
+/// Returns the CPU time that a value of [`GROWTH`] adds to a command if it is one of so many pending ones.
+pub fn growing_work_ns(law: u8, pending: usize) -> u64 {
+    match law {
+        0 => 0,
+        1 => 50_000,
+        2 => (5_000.0 * (pending as f64).log2()) as u64,
+        _ => 200 * pending as u64,
+    }
+}
+
 /// The protocol with planted properties.
 pub struct Reference;
 
@@ -76,6 +90,7 @@ impl Protocol for Reference {
                 AGEING,
                 KEPT_COMMANDS,
                 FLUSHES,
+                GROWTH,
             ],
             ..Descriptor::new(REFERENCE, Family::Quorum)
         }
@@ -92,6 +107,7 @@ impl Protocol for Reference {
         let planted = PlantedProperties {
             work_ns: [work_ns, (work_ns as f64 * (1.0 + ageing)) as u64],
             computes: spec.virtual_time,
+            growth_law: spec.settings.get(&GROWTH) as u8,
             pause_ns: ns(&PAUSE, 1e6),
             flushes: spec.settings.get(&FLUSHES) as u64,
             kept_commands: Some(spec.settings.get(&KEPT_COMMANDS) as u64)

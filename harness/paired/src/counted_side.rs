@@ -177,8 +177,7 @@ impl SeedsRequest {
                 _ => Counted::Workload(workload),
             };
             for &seed in &self.seeds {
-                outcomes
-                    .push(end_of_a_workload(timed(|| counted.run(&protocol, seed), self.asked.timed_runs)));
+                outcomes.push(end_of_a_workload(timed(counted, &protocol, seed, self.asked.timed_runs)));
             }
         }
         Ok(outcomes)
@@ -197,9 +196,14 @@ pub fn run_forked(
         .collect()
 }
 
-/// Calls `run` once. With `runs`, that call is the warm-up, and the CPU time is the mean of so many further calls.
-fn timed(run: impl Fn() -> WorkloadOutcome, runs: u64) -> WorkloadOutcome {
-    let mut outcome = run();
+/// Runs the work once. With `runs`, that is the warm-up, and the CPU time is the mean of so many further runs. Those have the same
+/// history, and so need no check.
+fn timed(counted: Counted<'_>, protocol: &Registration, seed: u64, runs: u64) -> WorkloadOutcome {
+    let mut outcome = counted.run(protocol, seed);
+    let run = || match counted {
+        Counted::Workload(workload) => workload.run_unchecked(protocol, seed, || ()),
+        Counted::Row(_) => counted.run(protocol, seed),
+    };
     let mut cpu_ns = 0;
     for _ in 0..runs {
         if outcome.costs().is_some() {

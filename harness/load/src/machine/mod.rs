@@ -95,7 +95,7 @@ impl Sub for CpuTimes {
 }
 
 /// Returns the CPU time of the calling thread, or `None` if the system does not report it.
-pub(crate) fn thread_cpu_ns() -> Option<u64> {
+pub fn thread_cpu_ns() -> Option<u64> {
     #[cfg(target_os = "linux")]
     {
         let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);

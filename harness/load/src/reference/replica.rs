@@ -10,7 +10,7 @@ use protocol_core::{
     locked,
 };
 
-use super::{AGEING_START_COMMANDS, PAUSE_EVERY};
+use super::{AGEING_START_COMMANDS, PAUSE_EVERY, growing_work_ns};
 use crate::machine::{fixed_computation_ns, thread_cpu_ns};
 use crate::no_op::RoundTrip;
 
@@ -32,6 +32,7 @@ pub(super) struct PlantedProperties {
     /// Whether the work is a fixed computation instead of a fixed time. A computation scales with the machine's speed,
     /// which a long-life run expects.
     pub(super) computes: bool,
+    pub(super) growth_law: u8,
     pub(super) pause_ns: u64,
     pub(super) flushes: u64,
     pub(super) kept_commands: u64,
@@ -155,6 +156,7 @@ impl ReferenceReplica {
             let class = (in_tail(self.accepted + 1) - in_tail(self.accepted)).min(1);
             self.held[class].push_back((now.0 + self.planted.delays_ns[class], flushes, command));
             self.accepted += 1;
+            burn_cpu(growing_work_ns(self.planted.growth_law, self.held[class].len()));
         }
     }
 

@@ -3,9 +3,12 @@
 //!
 //! The exact tier, callgrind, paired comparisons and Criterion all run workloads through [`Workload::measure_under`].
 
+pub mod growth;
 mod paths;
 mod row;
 mod script;
+mod situations;
+mod sized;
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -17,7 +20,8 @@ use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::{Outcome, Safety};
 use consensus_bench_data::row::Row;
 use consensus_bench_load::progress::Progress;
-use protocol_core::LaunchError;
+use consensus_bench_load::quantity::in_unit;
+use protocol_core::{LaunchError, Traffic};
 use serde::{Deserialize, Serialize};
 
 use self::script::Script;
@@ -28,7 +32,7 @@ use crate::resources::ThreadHeapCounts;
 use crate::run::block::require_safe;
 use crate::run::job::panic_message;
 pub use crate::run::virtual_time::meter::METERED_FUNCTION;
-use crate::run::virtual_time::meter::{Spent, clock_ns, with_meter};
+use crate::run::virtual_time::meter::{Budget, Exceeded, Spent, clock_ns, with_meter, within_budget};
 use crate::run::{Limits, RunError, StopReason, isolated};
 use crate::settle::job_of;
 use crate::suite::Registration;
@@ -59,8 +63,23 @@ pub const PLAIN_SEED: u64 = 0;
 /// The distance between the simulator's seeds for two seeds of a workload. A scenario counts up from its own seed.
 const SEED_STRIDE: u64 = 1 << 20;
 
-/// The last step of a path's script.
-type Check = fn(&mut Script) -> Result<Safety, RunError>;
+/// The budget of one run of a path that has sizes.
+const BUDGET: Budget = Budget { cpu_ns: 60_000_000_000, heap_bytes: 2_000_000_000 };
+
+/// The way in which a path is run.
+#[derive(Clone, Copy)]
+struct Manner {
+    seed: u64,
+    is_checked: bool,
+    budget: Option<Budget>,
+}
+
+/// What a run of a path shows beside its outcome.
+#[derive(Default)]
+struct Details {
+    traffic: BTreeMap<&'static str, Traffic>,
+    exceeded: Option<Exceeded>,
+}
 
 /// Deterministic work in virtual time.
 #[derive(Clone, Debug)]
@@ -125,7 +144,8 @@ impl Workload {
 
     /// Runs the workload once on a fresh thread, and checks its situation and its safety. Each seed gives another history.
     pub fn measure_under(&self, protocol: &Registration, seed: u64) -> WorkloadOutcome {
-        outcome_of(protocol, || self.run(protocol, seed, Script::check))
+        let budget = matches!(self, Workload::Path(CodePath { sizes: Some(_), .. })).then_some(BUDGET);
+        outcome_of(protocol, || self.run(protocol, Manner { seed, is_checked: true, budget }))
     }
 
     /// Runs the workload for a tool that watches it. `watch` is called on the workload's thread, and its result is dropped
@@ -139,14 +159,14 @@ impl Workload {
     ) -> WorkloadOutcome {
         outcome_of(protocol, || {
             let _watching = watch();
-            self.run(protocol, seed, |_| Ok(Safety::default()))
+            self.run(protocol, Manner { seed, is_checked: false, budget: None })
         })
     }
 
-    fn run(&self, protocol: &Registration, seed: u64, check: Check) -> Result<Option<Costs>, RunError> {
+    fn run(&self, protocol: &Registration, manner: Manner) -> Result<Option<Costs>, RunError> {
         match self {
-            Workload::Path(path) => measure_path(path, protocol, seed, check),
-            Workload::Scenario(plan) => measure_scenario(&reseeded(plan, seed), protocol),
+            Workload::Path(path) => measure_path(path, protocol, manner, &mut Details::default()),
+            Workload::Scenario(plan) => measure_scenario(&reseeded(plan, manner.seed), protocol),
         }
     }
 }
@@ -212,27 +232,54 @@ impl WorkloadOutcome {
 fn measure_path(
     path: &CodePath,
     protocol: &Registration,
-    seed: u64,
-    check: Check,
+    manner: Manner,
+    details: &mut Details,
 ) -> Result<Option<Costs>, RunError> {
     let Some(mut job) = path.job_for(protocol) else { return Ok(None) };
-    job.plan = reseeded(&job.plan, seed);
-    let (ran, spent) = with_meter(false, || {
-        let mut script = Script::start(&job, path.site, seed != PLAIN_SEED)?;
-        let played = (path.script)(&mut script);
-        let times = Times { wait_ns: script.mean_wait_ns(), catch_up_ns: script.mean_catch_up_ns() };
-        // A violation explains a failure, and so comes first.
-        match (check(&mut script), played) {
-            (Ok(safety), played) => require_safe(&safety).and(played),
-            (Err(error), played) => played.and(Err(error)),
-        }
-        .map(|()| times)
-    });
+    job.plan = reseeded(&job.plan, manner.seed);
+    let (ran, spent) =
+        with_meter(false, || within_budget(manner.budget, || play(path, &job, manner, details)));
     match ran {
         // Some paths need a leader, and only a running cluster shows whether it has one.
-        Err(RunError::NoLeader(_)) => Ok(None),
-        ran => Ok(Some(costs_of(spent, ran?, &job))),
+        Ok(Err(RunError::NoLeader(_))) => Ok(None),
+        Ok(ran) => Ok(ran?.map(|times| costs_of(spent, times, &job))),
+        Err(exceeded) => {
+            details.exceeded = Some(exceeded);
+            let Budget { cpu_ns, heap_bytes } = manner.budget.unwrap_or(BUDGET);
+            Err(RunError::Failed(match exceeded {
+                Exceeded::Time => {
+                    format!("it was stopped after {} of CPU time", in_unit(cpu_ns as f64, "ns"))
+                }
+                Exceeded::Heap => {
+                    format!("it was stopped at {} of heap", in_unit(heap_bytes as f64, "bytes"))
+                }
+            }))
+        }
     }
+}
+
+/// Plays a path's script. Returns `None` if the situation did not reach its size.
+fn play(
+    path: &CodePath,
+    job: &Job,
+    manner: Manner,
+    details: &mut Details,
+) -> Result<Option<Times>, RunError> {
+    let mut script = Script::start(job, path.site, manner.seed != PLAIN_SEED)?;
+    script.size = path.size;
+    let played = match (path.script)(&mut script) {
+        Err(_) if script.misses_size => return Ok(None),
+        played => played,
+    };
+    let times = Times { wait_ns: script.mean_wait_ns(), catch_up_ns: script.mean_catch_up_ns() };
+    details.traffic = std::mem::take(&mut script.traffic);
+    let checked = if manner.is_checked { script.check() } else { Ok(Safety::default()) };
+    // A violation explains a failure, and so comes first.
+    match checked {
+        Ok(safety) => require_safe(&safety).and(played)?,
+        Err(error) => played.and(Err(error))?,
+    }
+    Ok(Some(times))
 }
 
 fn measure_scenario(plan: &Plan, protocol: &Registration) -> Result<Option<Costs>, RunError> {

@@ -1,10 +1,12 @@
 //! The steps from which the script of a path is made.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use consensus_bench_data::results::Safety;
 use protocol_core::{
-    Change, Costs, Descriptor, Fault, Members, Observation, Order, ReplicaId, SimulationSpec, Standing,
+    Change, Costs, Descriptor, DiskFault, Fault, Members, MessageKind, Observation, Order, ReplicaId,
+    SimulationSpec, Standing, Traffic,
 };
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -48,6 +50,7 @@ pub(super) struct Script {
     is_varied: bool,
     pauses: ChaCha8Rng,
     pub(super) descriptor: Descriptor,
+    pub(super) payload_bytes: usize,
     /// Whether replicas compact their logs on request.
     pub(super) compacts: bool,
     /// The requests that were acknowledged since `forget_answers`, and their total time.
@@ -56,6 +59,12 @@ pub(super) struct Script {
     /// The number of catch-ups in a varied run, and their total time.
     catch_ups: u64,
     catch_ups_ns: u64,
+    /// The size at which the path is taken, or 0 if it has none.
+    pub(super) size: usize,
+    /// Whether the protocol has kept the situation from reaching that size.
+    pub(super) misses_size: bool,
+    /// The traffic of the measured part by kind of message, if the path has a size.
+    pub(super) traffic: BTreeMap<&'static str, Traffic>,
 }
 
 impl Script {
@@ -78,6 +87,10 @@ impl Script {
             catch_ups: 0,
             catch_ups_ns: 0,
             is_varied,
+            payload_bytes: job.plan.payload_bytes,
+            size: 0,
+            misses_size: false,
+            traffic: BTreeMap::new(),
         };
         script.pass(spec.timing.election_max);
         if is_varied {
@@ -91,10 +104,63 @@ impl Script {
     /// Runs the part of the script whose costs count.
     pub(super) fn measure(&mut self, part: impl FnOnce(&mut Script) -> Played) -> Played {
         self.forget_answers();
+        let before = self.traffic_so_far();
         meter::switch_on(&*self.clients.simulation);
         let played = part(self);
         meter::switch_off(&*self.clients.simulation);
+        self.traffic = self.traffic_so_far();
+        for (kind, sent) in &mut self.traffic {
+            let earlier = before.get(kind).copied().unwrap_or_default();
+            sent.messages -= earlier.messages;
+            sent.bytes -= earlier.bytes;
+        }
         played
+    }
+
+    fn traffic_so_far(&self) -> BTreeMap<&'static str, Traffic> {
+        if self.size == 0 {
+            return BTreeMap::new();
+        }
+        let all = self.observe().total();
+        let mut traffic: BTreeMap<_, _> =
+            self.clients.simulation.sent().by_variant().iter().copied().collect();
+        if traffic.is_empty() {
+            traffic.insert("protocol", all.of(MessageKind::Protocol));
+        }
+        traffic.insert("heartbeat", all.of(MessageKind::Heartbeat));
+        traffic.insert("state transfer", all.of(MessageKind::StateTransfer));
+        traffic.insert("control", all.of(MessageKind::Control));
+        traffic
+    }
+
+    /// Ends the script unless its situation has reached its size. That is no failure, because a protocol may bound it.
+    pub(super) fn require_size(&mut self, is_reached: bool) -> Played {
+        self.misses_size = !is_reached;
+        require(is_reached, "the size was not reached")
+    }
+
+    /// Returns the number of unanswered requests.
+    pub(super) fn open(&self) -> usize {
+        self.clients.open()
+    }
+
+    /// Injects a fault into a disk. Returns `false` if the simulation has no such faults.
+    pub(super) fn break_disk(&mut self, id: ReplicaId, fault: DiskFault) -> bool {
+        self.clients.simulation.break_disk(id, fault).is_ok()
+    }
+
+    /// Returns whether the fault of a disk has held up a flush.
+    pub(super) fn has_held_a_flush(&self, id: ReplicaId) -> bool {
+        self.clients.simulation.disk_seen(id).held > 0
+    }
+
+    /// Cuts all links from and to a replica.
+    pub(super) fn cut_off(&mut self, id: ReplicaId) -> Played {
+        for peer in self.replicas().into_iter().filter(|&peer| peer != id) {
+            self.inject(Fault::Cut { from: id, to: peer })?;
+            self.inject(Fault::Cut { from: peer, to: id })?;
+        }
+        Ok(())
     }
 
     /// Runs a part of the script whose requests stay out of the mean response time.
@@ -162,9 +228,20 @@ impl Script {
 
     /// Sends `count` requests at once.
     pub(super) fn send(&mut self, count: usize) {
+        (0..count).for_each(|_| self.send_in(Duration::ZERO));
+    }
+
+    /// Sends `count` requests that are not retried after a timeout.
+    pub(super) fn send_with_timeout(&mut self, count: usize, timeout: Duration) {
         let now = self.clients.now();
-        let deadline = if self.descriptor.order == Order::Set { now + GOSSIP_TIMEOUT } else { NEVER };
-        (0..count).for_each(|_| self.clients.send(now, deadline));
+        (0..count).for_each(|_| self.clients.send(now, now + timeout));
+    }
+
+    /// Sends a request after a delay.
+    pub(super) fn send_in(&mut self, delay: Duration) {
+        let at = self.clients.now() + delay;
+        let deadline = if self.descriptor.order == Order::Set { at + GOSSIP_TIMEOUT } else { NEVER };
+        self.clients.send(at, deadline);
     }
 
     /// Sends the next request. A read goes to `reader`. Returns whether it was a read.

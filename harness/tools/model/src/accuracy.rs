@@ -6,19 +6,22 @@ use std::path::Path;
 
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::plan::{Lifespan, Plan, Plans, Work};
-use consensus_bench_data::results::{NO_OP, Number};
+use consensus_bench_data::results::{Metric, NO_OP, Number};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{Arrivals, ScenarioError, StorageConfig, TransportKind};
 use consensus_bench_data::summary::{AVAILABILITY, MEMORY_COMMANDS, ON_TIME, ON_TIME_DELAY_MS, OUTAGE};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_load::reference::{
-    AGEING, AGEING_START_COMMANDS, DELAY, FLUSHES, KEPT, KEPT_COMMANDS, PAUSE, REFERENCE, SILENCE,
-    SILENCE_PERIOD, TAIL, TAIL_SHARE, WORK,
+    AGEING, AGEING_START_COMMANDS, DELAY, FLUSHES, GROWTH, KEPT, KEPT_COMMANDS, PAUSE, REFERENCE, SILENCE,
+    SILENCE_PERIOD, TAIL, TAIL_SHARE, WORK, growing_work_ns,
 };
-use consensus_bench_run::run::{Limits, RunError, complete};
+use consensus_bench_run::job::Job;
+use consensus_bench_run::run::{Limits, RunError, complete, stoppable};
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::{Suite, SuiteError};
+use consensus_bench_run::workloads::growth::{Growth, TOLERATED_FACTOR};
+use consensus_bench_run::workloads::{CodePath, protocol_of};
 use consensus_bench_table::Table;
 use consensus_bench_table::quantity::NOTHING;
 use protocol_core::Tunable;
@@ -199,10 +202,34 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
     (scenario.network.kind, scenario.storage) = (TransportKind::Tcp, StorageConfig::Wal);
     scenario.arrivals = Arrivals::Constant;
     scenario.phases.iter_mut().for_each(|phase| phase.rate_per_s = UNBATCHED_PER_S);
-    Ok(vec![
+    let mut all = vec![
         work, durable, delays, life, crash, sustained, slowing, memory, flushes, cpu_floor, in_memory,
         with_io,
-    ])
+    ];
+    all.extend(growth_experiments());
+    Ok(all)
+}
+
+/// Returns the experiments whose cost per write is constant, logarithmic and linear in the pending writes.
+fn growth_experiments() -> impl Iterator<Item = Experiment> {
+    let laws = (1..).zip([
+        "growth, constant (no finding)",
+        "growth, logarithmic (no finding)",
+        "growth, linear (a finding)",
+    ]);
+    laws.filter_map(|(law, quantity)| {
+        let mean_ns = |size: usize| {
+            (1..=size).map(|pending| growing_work_ns(law, pending)).sum::<u64>() as f64 / size as f64
+        };
+        let truth = Some((mean_ns(2_048) / mean_ns(512), LOOSE_TOLERANCE));
+        let experiment = Experiment {
+            protocol: REFERENCE,
+            settings: BTreeMap::new(),
+            plan: CodePath::named("pending_writes")?.plan(),
+            answers: vec![KnownAnswer { quantity, metric: metric::AGEING_FACTOR, truth }],
+        };
+        Some(experiment.with_setting(GROWTH, law.into()).with_setting(FLUSHES, 1.0))
+    })
 }
 
 fn planted_values(set: &BTreeMap<String, f64>) -> Result<BTreeMap<&'static str, f64>, AccuracyError> {
@@ -282,6 +309,9 @@ impl Experiment {
     pub fn run(&self, folder: &Path) -> Result<Vec<AnswerCheck>, AccuracyError> {
         let mut job = job_of(Suite::default().get(self.protocol)?, &self.plan, Limits::default());
         job.settings.clone_from(&self.settings);
+        if let Some(path) = CodePath::named(&job.plan.name) {
+            return stoppable(None, || self.check_growth(path, &job)).unwrap_or(Ok(Vec::new()));
+        }
         let mut result = complete(job.run(folder, &Progress::default()))?;
         // The driver's own 100 kB would hide a few bytes per command, so subtract a run with nothing planted.
         if let Some(answer) = self
@@ -299,6 +329,16 @@ impl Experiment {
                 .for_each(|memory| memory.value -= floor);
         }
         Ok(if interrupt::requested() { Vec::new() } else { self.checks(&result) })
+    }
+
+    /// Checks the factor of the last step. It counts as missing if the verdict is wrong.
+    fn check_growth(&self, path: &CodePath, job: &Job) -> Result<Vec<AnswerCheck>, AccuracyError> {
+        let answer = self.answers[0];
+        let grows = answer.truth.is_some_and(|(factor, _)| factor > TOLERATED_FACTOR);
+        let growth = Growth::measure(path, &protocol_of(job))?.filter(|growth| growth.grows == grows);
+        let measured = growth
+            .and_then(|growth| Some(Number::of(&Metric::measured(answer.metric, growth.factor()?, None, 1))));
+        Ok(vec![AnswerCheck { answer, measured, disturbed: Vec::new() }])
     }
 
     fn checks(&self, row: &Row) -> Vec<AnswerCheck> {

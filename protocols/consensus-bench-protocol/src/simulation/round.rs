@@ -285,7 +285,7 @@ impl<R: Replica> SimulatedCluster<R> {
         for (to, message) in sends.drain(..) {
             let bytes = FRAME_HEADER_BYTES + message.encoded_len();
             let traffic = &mut self.nodes[from.index()].counters.traffic[message.kind().index()];
-            self.sent.count(&message);
+            self.sent.count_with_bytes(&message, bytes);
             traffic.messages += 1;
             traffic.bytes += bytes as u64;
             if self.nodes[to.index()].replica.is_none() {

@@ -9,7 +9,7 @@ const PREALLOCATED_VARIANTS: usize = 32;
 /// The counts of protocol messages, by [variant](Message::variant).
 #[derive(Clone, Debug)]
 pub struct Sent {
-    variants: Vec<(&'static str, u64)>,
+    variants: Vec<(&'static str, Traffic)>,
     to_down: Traffic,
 }
 
@@ -22,8 +22,12 @@ impl Default for Sent {
 impl Sent {
     /// Counts a message that leaves a replica.
     pub fn count(&mut self, message: &impl Message) {
+        self.count_with_bytes(message, 0);
+    }
+
+    pub(super) fn count_with_bytes(&mut self, message: &impl Message, bytes: usize) {
         if let Some(variant) = message.variant().filter(|_| message.kind() == MessageKind::Protocol) {
-            self.count_variant(variant);
+            self.count_variant(variant, bytes as u64);
         }
     }
 
@@ -39,19 +43,28 @@ impl Sent {
         self.to_down
     }
 
-    fn count_variant(&mut self, variant: &'static str) {
+    fn count_variant(&mut self, variant: &'static str, bytes: u64) {
         match self.variants.iter_mut().find(|(known, _)| *known == variant) {
-            Some((_, count)) => *count += 1,
-            None => self.variants.push((variant, 1)),
+            Some((_, sent)) => *sent = Traffic { messages: sent.messages + 1, bytes: sent.bytes + bytes },
+            None => self.variants.push((variant, Traffic { messages: 1, bytes })),
         }
+    }
+
+    /// Returns the traffic of each variant so far.
+    #[doc(hidden)]
+    pub fn by_variant(&self) -> &[(&'static str, Traffic)] {
+        &self.variants
     }
 
     /// Returns the variants that were sent since `earlier`, each with its count.
     pub fn since(&self, earlier: &Sent) -> Vec<(&'static str, u64)> {
         // Variants are only ever appended.
-        let before = earlier.variants.iter().map(|(_, count)| *count).chain(std::iter::repeat(0));
-        let new =
-            self.variants.iter().zip(before).map(|(&(variant, count), before)| (variant, count - before));
+        let before = earlier.variants.iter().map(|(_, sent)| sent.messages).chain(std::iter::repeat(0));
+        let new = self
+            .variants
+            .iter()
+            .zip(before)
+            .map(|(&(variant, sent), before)| (variant, sent.messages - before));
         new.filter(|(_, count)| *count > 0).collect()
     }
 }
@@ -63,9 +76,10 @@ mod tests {
     #[test]
     fn since_counts_only_later_messages() {
         let mut sent = Sent::default();
-        ["Vote", "Append"].into_iter().for_each(|variant| sent.count_variant(variant));
+        ["Vote", "Append"].into_iter().for_each(|variant| sent.count_variant(variant, 10));
         let earlier = sent.clone();
-        ["Append", "Reply", "Append"].into_iter().for_each(|variant| sent.count_variant(variant));
+        ["Append", "Reply", "Append"].into_iter().for_each(|variant| sent.count_variant(variant, 10));
         assert_eq!(sent.since(&earlier), [("Append", 2), ("Reply", 1)]);
+        assert_eq!(sent.by_variant()[1], ("Append", Traffic { messages: 3, bytes: 30 }));
     }
 }

@@ -21,6 +21,9 @@ const STALL_TIMEOUT_S: u64 = 600;
 /// The virtual time after the last request within which lagging replicas must make progress.
 const SETTLE_TIMEOUT_NS: u64 = 10 * SECOND_NS;
 
+/// The waits after which a cluster that has answered everything is looked at, in milliseconds.
+const SHORT_WAITS_MS: [u64; 4] = [64, 128, 256, 512];
+
 /// All clients of one simulation.
 pub(crate) struct VirtualClients {
     pub(crate) simulation: Box<dyn Simulation>,
@@ -28,6 +31,7 @@ pub(crate) struct VirtualClients {
     commands: CommandSource,
     submitted: u64,
     open: usize,
+    has_given_up: bool,
     acknowledged: IdSet,
     registers: Option<Registers>,
     /// Whether all replicas eventually apply the same commands in the same order.
@@ -66,6 +70,7 @@ impl VirtualClients {
             commands: CommandSource::default(),
             submitted: 0,
             open: 0,
+            has_given_up: false,
             acknowledged: IdSet::default(),
             registers: workload.registers(),
             workload,
@@ -182,12 +187,41 @@ impl VirtualClients {
 
     /// Stops waiting for the open requests.
     pub(crate) fn give_up(&mut self) {
+        self.has_given_up |= self.open > 0;
         self.open = 0;
     }
 
     /// Lets replicas catch up for as long as they make progress, and then checks their logs and the clients' reads.
     /// This must be the last call.
     pub(crate) fn check(&mut self) -> Result<Safety, RunError> {
+        let mut safety = match self.check_early() {
+            Some(safety) => safety,
+            None => {
+                self.let_replicas_catch_up();
+                self.check_logs()?
+            }
+        };
+        if let Some(registers) = self.registers.take() {
+            registers.judge(&mut safety);
+        }
+        Ok(safety)
+    }
+
+    /// Returns the verdict on the logs if it is soon certain: all requests are answered, and the logs are complete and right.
+    fn check_early(&mut self) -> Option<Safety> {
+        // The costs of a user's scenario include the whole wait, as they do in the programs that it is compared with.
+        if self.open > 0 || self.has_given_up || meter::is_on() {
+            return None;
+        }
+        SHORT_WAITS_MS.into_iter().find(|wait_ms| {
+            self.simulation.run_until(Time(self.now().0.saturating_add(wait_ms * 1_000_000)));
+            !self.is_ordered || is_settled(&self.simulation.observe(), 0)
+        })?;
+        self.take_answers();
+        self.check_logs().ok().filter(|safety| safety.violations.is_empty())
+    }
+
+    fn let_replicas_catch_up(&mut self) {
         let (mut before, mut wait_ns, mut stands_ns) = (None, SETTLE_TIMEOUT_NS, 0);
         // On a network card, the data that a replica lacks may queue for a long time behind copies of data that it has.
         let patience_ns =
@@ -205,6 +239,9 @@ impl VirtualClients {
                 break;
             }
         }
+    }
+
+    fn check_logs(&self) -> Result<Safety, RunError> {
         let claims = Claims { submitted: self.submitted, acknowledged: self.acknowledged.clone() };
         let (logs, observation) = (self.simulation.audit(), self.simulation.observe());
         // A failed replica that is down stopped because of a disk fault. A failed replica that is running received a
@@ -216,9 +253,6 @@ impl VirtualClients {
         }
         let mut safety = check_unless_behind(&logs, &observation, &claims).map_err(RunError::Failed)?;
         safety.violations.extend(describe_wrong_payload(&logs, &self.workload));
-        if let Some(registers) = self.registers.take() {
-            registers.judge(&mut safety);
-        }
         Ok(safety)
     }
 

@@ -2,10 +2,11 @@
 //! the checks around it.
 
 use std::cell::Cell;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::LazyLock;
 use std::time::Instant;
 
-use consensus_bench_load::machine::process_cpu_ns;
+use consensus_bench_load::machine::{process_cpu_ns, thread_cpu_ns};
 use consensus_bench_load::resources::{ThreadHeapCounts, thread_live_bytes};
 use protocol_core::{Counters, Simulation};
 
@@ -38,6 +39,45 @@ struct Meter {
     /// The counters and log writes of the cluster when the meter was switched on.
     counted_before: (Counters, u64),
     spent: Spent,
+    /// The reading of the thread's CPU clock at which the work is stopped, and its largest heap.
+    budget: Option<Budget>,
+}
+
+/// The most that a run may take.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Budget {
+    pub(crate) cpu_ns: u64,
+    pub(crate) heap_bytes: u64,
+}
+
+/// The part of its budget that a run has exceeded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Exceeded {
+    Time,
+    Heap,
+}
+
+/// Runs `work` under the installed meter, and stops it between two events if it exceeds a budget.
+pub(crate) fn within_budget<T>(budget: Option<Budget>, work: impl FnOnce() -> T) -> Result<T, Exceeded> {
+    let budget = budget.map(|budget| Budget { cpu_ns: thread_clock_ns() + budget.cpu_ns, ..budget });
+    METER.set(METER.get().map(|meter| Meter { budget, ..meter }));
+    catch_unwind(AssertUnwindSafe(work))
+        .map_err(|panic| panic.downcast_ref().copied().unwrap_or_else(|| resume_unwind(panic)))
+}
+
+/// Unwinds to [`within_budget`] if the budget is exceeded.
+pub(super) fn check_budget() {
+    let Some(Meter { budget: Some(budget), heap_before, .. }) = METER.get() else { return };
+    if thread_live_bytes().is_some_and(|live| live - heap_before > budget.heap_bytes as i64) {
+        resume_unwind(Box::new(Exceeded::Heap));
+    }
+    if thread_clock_ns() > budget.cpu_ns {
+        resume_unwind(Box::new(Exceeded::Time));
+    }
+}
+
+fn thread_clock_ns() -> u64 {
+    thread_cpu_ns().unwrap_or_else(clock_ns)
 }
 
 /// Runs `work` with a meter on this thread, which is on from the start if `is_on` is set. Simulations that `work`
@@ -57,6 +97,10 @@ pub(crate) fn with_meter<T>(is_on: bool, work: impl FnOnce() -> T) -> (T, Spent)
 
 pub(super) fn is_installed() -> bool {
     METER.get().is_some()
+}
+
+pub(super) fn is_on() -> bool {
+    METER.get().is_some_and(|meter| meter.is_on)
 }
 
 /// Switches the meter on for a cluster that is already running.

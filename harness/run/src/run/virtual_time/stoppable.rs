@@ -179,6 +179,7 @@ impl StoppableSimulation {
             if DEADLINE.get().is_some_and(|limit| started >= limit) {
                 resume_unwind(Box::new(StopReason::OutOfTime));
             }
+            meter::check_budget();
             let piece =
                 self.events.min(STANDSTILL_CHECK_EVENTS - self.simulation.events() % STANDSTILL_CHECK_EVENTS);
             let until = self.simulation.events().saturating_add(piece).min(self.max_events);

@@ -1,0 +1,271 @@
+//! Runs a workload at three sizes, and finds a cost per unit of work that grows. That needs no baseline.
+//!
+//! When the size grows fourfold, a constant cost per unit stays, a logarithmic one rises by about a quarter, and a linear one
+//! grows fourfold too. A cost *grows* if it more than doubles in the last step. The first step does not decide, because fixed
+//! costs hide growth there.
+
+use std::collections::BTreeMap;
+
+use consensus_bench_data::metric::{self, Key};
+use consensus_bench_load::quantity::{count, in_unit};
+use protocol_core::{Family, Traffic};
+use serde::{Deserialize, Serialize};
+
+use super::sized::{Dimension, Sizes};
+use super::{
+    BUDGET, COUNTS, CodePath, Costs, Details, Manner, PLAIN_SEED, WorkloadOutcome, measure_path, outcome_of,
+};
+use crate::place::is_program;
+use crate::run::RunError;
+use crate::run::virtual_time::meter::{Budget, Exceeded};
+use crate::suite::Registration;
+
+/// The factor by which a cost per unit may rise when the size grows fourfold.
+pub const TOLERATED_FACTOR: f64 = 2.0;
+/// CPU time is measured again while its factor is above this, up to `MAX_REPEATS` times or for `REPEATS_NS`. The fastest run
+/// of each size counts.
+const SUSPECT_FACTOR: f64 = 1.3;
+const MAX_REPEATS: u64 = 7;
+const REPEATS_NS: u64 = 1_500_000_000;
+/// No run is stopped before it has taken this much CPU time.
+const SHORTEST_BUDGET_NS: u64 = 5_000_000_000;
+
+/// A cost of one workload and protocol at each size. It is the first count that grows, or else the CPU time.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Growth {
+    /// The workload.
+    pub workload: String,
+    /// The protocol.
+    pub protocol: String,
+    /// The quantity that the size counts, such as `pending writes`.
+    pub size_of: String,
+    /// The unit of work.
+    pub unit: String,
+    /// The cost.
+    pub metric: Key,
+    /// The sizes, each with its cost per unit, the smallest first.
+    pub values: Vec<(usize, f64)>,
+    /// Whether the cost grows.
+    pub grows: bool,
+    /// Whether the last size was stopped, so that its value is a lower bound. CPU times then include the preparation.
+    pub is_stopped: bool,
+    /// The function or the kind of message that has most of a growing cost, if it is known.
+    pub cause: Option<String>,
+    /// The sizes without a value, each with the reason.
+    pub left_out: Vec<(usize, String)>,
+}
+
+/// A run at one size.
+struct SizedRun {
+    path: &'static CodePath,
+    units: f64,
+    costs: Costs,
+    traffic: BTreeMap<&'static str, Traffic>,
+}
+
+impl Growth {
+    /// Runs a path at each size. Returns `None` if it has no sizes, or the protocol does not take it.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a run violates a guarantee.
+    pub fn measure(path: &CodePath, protocol: &Registration) -> Result<Option<Growth>, RunError> {
+        let Some(sizes) = path.sizes.filter(|_| path.is_taken_by(protocol)) else { return Ok(None) };
+        // Byzantine agreement needs a message between each pair of replicas.
+        let counts_pairs = sizes.dimension == Dimension::Replicas
+            && protocol.protocol.descriptor().family == Family::Byzantine;
+        let mut growth = Growth {
+            workload: path.name.into(),
+            protocol: protocol.name.clone(),
+            size_of: sizes.of.into(),
+            unit: if counts_pairs { "write and pair" } else { sizes.unit }.into(),
+            metric: if is_program(&*protocol.protocol) {
+                metric::TOTAL_SENT_BYTES
+            } else {
+                metric::TOTAL_CPU_NS
+            }
+            .clone(),
+            ..Growth::default()
+        };
+        let mut runs: Vec<SizedRun> = Vec::new();
+        for path in path.at_each_size() {
+            if !takes_size(path, sizes, protocol) {
+                growth.left_out.push((path.size, "the protocol refuses that size".into()));
+                continue;
+            }
+            let units = sizes.units_per_size * path.size.pow(1 + u32::from(counts_pairs)) as f64;
+            let budget = budget_after(runs.last(), units);
+            match run_once(path, protocol, true, budget) {
+                (_, Details { exceeded: Some(exceeded), .. }) => {
+                    growth.judge_stopped(&runs, exceeded);
+                    let bound = if exceeded == Exceeded::Time { budget.cpu_ns } else { budget.heap_bytes };
+                    growth.values.push((path.size, bound as f64 / units));
+                    return Ok(Some(growth));
+                }
+                (WorkloadOutcome::Measured(costs), Details { traffic, .. }) => {
+                    runs.push(SizedRun { path, units, costs, traffic })
+                }
+                (WorkloadOutcome::Unsupported, _) => {
+                    growth.left_out.push((path.size, "the protocol does not reach that size".into()))
+                }
+                (WorkloadOutcome::Failed(reason), _) => {
+                    growth.left_out.push((path.size, format!("it failed: {reason}")))
+                }
+                (WorkloadOutcome::Unsafe(violations), _) => return Err(RunError::Unsafe(violations)),
+            }
+        }
+        // Each of those messages may carry a code or a vote of every replica.
+        let is_judged = |unit| unit == "1" || unit == "bytes" && !counts_pairs;
+        match COUNTS.into_iter().find(|key| is_judged(key.quantity().unit) && grows(&runs, key)) {
+            Some(key) => growth.metric = key.clone(),
+            None if growth.metric == metric::TOTAL_CPU_NS => time_again(&mut runs, protocol),
+            None => {}
+        }
+        growth.judge(&runs);
+        Ok(Some(growth))
+    }
+
+    fn judge(&mut self, runs: &[SizedRun]) {
+        self.values = runs.iter().map(|run| (run.path.size, run.per_unit(&self.metric))).collect();
+        self.grows = grows(runs, &self.metric);
+        self.cause = runs.last().filter(|_| self.grows).and_then(|run| run.main_messages(&self.metric));
+    }
+
+    fn judge_stopped(&mut self, runs: &[SizedRun], exceeded: Exceeded) {
+        self.metric =
+            if exceeded == Exceeded::Time { metric::TOTAL_CPU_NS } else { metric::HELD_HEAP_BYTES }.clone();
+        let total = |costs: &Costs| match exceeded {
+            Exceeded::Time => Some(costs.whole_ns as f64),
+            Exceeded::Heap => costs.counts.get(metric::HELD_HEAP_BYTES.name()).copied(),
+        };
+        self.values =
+            runs.iter().filter_map(|run| Some((run.path.size, total(&run.costs)? / run.units))).collect();
+        self.grows = true;
+        self.is_stopped = true;
+    }
+
+    /// Returns the name of the workload's row.
+    pub fn row(&self) -> String {
+        format!("{}/{}", self.workload, self.protocol)
+    }
+
+    /// Returns the factor by which the cost per unit rises in the last step, or `None` without two sizes.
+    pub fn factor(&self) -> Option<f64> {
+        let [.., (_, before), (_, last)] = self.values[..] else { return None };
+        (before > 0.0).then(|| last / before)
+    }
+
+    /// Returns the path at the largest size that ran to its end.
+    pub fn largest_complete(&self) -> Option<&'static CodePath> {
+        let (size, _) = self.values.iter().nth_back(usize::from(self.is_stopped))?;
+        CodePath::named(&self.workload)?.at_each_size().into_iter().find(|path| path.size == *size)
+    }
+
+    /// Returns a text such as `CPU time per write`.
+    pub fn cost(&self) -> String {
+        format!("{} per {}", self.metric.quantity().head, self.unit)
+    }
+
+    /// Returns a text such as `512: 55.0 µs` for each size.
+    pub fn value_texts(&self) -> Vec<String> {
+        let text = |(place, &(size, value)): (usize, &(usize, f64))| {
+            let bound = if self.is_stopped && place + 1 == self.values.len() { "> " } else { "" };
+            match self.metric.quantity().unit {
+                "1" => format!("{size}: {bound}{}", count(value)),
+                unit => format!("{size}: {bound}{}", in_unit(value, unit)),
+            }
+        };
+        self.values.iter().enumerate().map(text).collect()
+    }
+
+    /// Returns a line for the finding, if there is one, and for each size that was left out.
+    pub fn remarks(&self) -> Vec<String> {
+        let row = self.row();
+        let cause = self.cause.as_ref().map_or(String::new(), |cause| format!(", in {cause}"));
+        let finding = self.grows.then(|| format!("{row} grows: {}{cause}", self.describe()));
+        let left_out = self.left_out.chunk_by(|a, b| a.1 == b.1).map(|alike| {
+            let sizes: Vec<String> = alike.iter().map(|(size, _)| size.to_string()).collect();
+            format!("{row} leaves out {} {}: {}", sizes.join(", "), self.size_of, alike[0].1)
+        });
+        finding.into_iter().chain(left_out).collect()
+    }
+
+    /// Describes a growing cost with its values.
+    pub fn describe(&self) -> String {
+        let stopped = if self.is_stopped { "; that run was stopped" } else { "" };
+        format!(
+            "more {} with more {} ({}{stopped})",
+            self.cost(),
+            self.size_of,
+            self.value_texts().join(", ")
+        )
+    }
+}
+
+impl SizedRun {
+    fn per_unit(&self, key: &Key) -> f64 {
+        let count = || self.costs.counts.get(key.name()).copied().unwrap_or(0.0);
+        (if key == metric::TOTAL_CPU_NS { self.costs.cpu_ns as f64 } else { count() }) / self.units
+    }
+
+    /// Names the kind of message that has most of a count, if that counts traffic.
+    fn main_messages(&self, key: &Key) -> Option<String> {
+        let place =
+            [metric::TOTAL_MESSAGES, metric::TOTAL_SENT_BYTES].iter().position(|known| *known == key)?;
+        let (kind, _) = self.traffic.iter().max_by_key(|(_, sent)| [sent.messages, sent.bytes][place])?;
+        Some(format!("{kind} messages"))
+    }
+}
+
+/// Returns whether a protocol takes a path without reducing its size.
+fn takes_size(path: &CodePath, sizes: Sizes, protocol: &Registration) -> bool {
+    path.job_for(protocol).is_some_and(|job| match sizes.dimension {
+        Dimension::Script => true,
+        Dimension::Payload => job.plan.payload_bytes >= path.size,
+        Dimension::Replicas => job.plan.replicas >= path.size,
+    })
+}
+
+/// Returns a budget that a run exceeds only if its time per unit has grown fourfold since the previous size, or at the limit
+/// of every run.
+fn budget_after(previous: Option<&SizedRun>, units: f64) -> Budget {
+    let fourfold =
+        previous.map_or(u64::MAX, |run| (4.0 * run.costs.whole_ns as f64 * units / run.units) as u64);
+    Budget { cpu_ns: fourfold.clamp(SHORTEST_BUDGET_NS, BUDGET.cpu_ns), ..BUDGET }
+}
+
+fn run_once(
+    path: &CodePath,
+    protocol: &Registration,
+    is_checked: bool,
+    budget: Budget,
+) -> (WorkloadOutcome, Details) {
+    let manner = Manner { seed: PLAIN_SEED, is_checked, budget: Some(budget) };
+    let mut details = Details::default();
+    let outcome = outcome_of(protocol, || measure_path(path, protocol, manner, &mut details));
+    (outcome, details)
+}
+
+fn grows(runs: &[SizedRun], key: &Key) -> bool {
+    // A rare event, such as one compaction, may more than double a cost that is too small to matter.
+    let least = if key.quantity().unit == "1" { 0.5 } else { 100.0 };
+    rises(runs, key, TOLERATED_FACTOR) && runs.last().is_some_and(|last| last.per_unit(key) >= least)
+}
+
+fn rises(runs: &[SizedRun], key: &Key, factor: f64) -> bool {
+    matches!(runs, [.., before, last] if last.per_unit(key) > factor * before.per_unit(key))
+}
+
+fn time_again(runs: &mut [SizedRun], protocol: &Registration) {
+    let round_ns: u64 = runs.iter().map(|run| run.costs.whole_ns).sum();
+    for _ in 0..(REPEATS_NS / round_ns.max(1)).clamp(1, MAX_REPEATS) {
+        if !rises(runs, metric::TOTAL_CPU_NS, SUSPECT_FACTOR) {
+            return;
+        }
+        for run in &mut *runs {
+            if let (WorkloadOutcome::Measured(again), _) = run_once(run.path, protocol, false, BUDGET) {
+                run.costs.cpu_ns = run.costs.cpu_ns.min(again.cpu_ns);
+            }
+        }
+    }
+}
