@@ -15,7 +15,7 @@ use consensus_bench_process::child::{VARIABLE, enable_child_requests};
 use consensus_bench_process::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, refuse_aborting_panics};
 use consensus_bench_process::output::{note, say};
 use consensus_bench_process::printed;
-use consensus_bench_profile::{run_life_here, sample_block, sample_workloads};
+use consensus_bench_profile::{run_life_here, sample_block, sample_owners, sample_workloads};
 use consensus_bench_run::block::count_flushes;
 use consensus_bench_run::run::{Limits, RunError};
 use consensus_bench_run::settle::job_of;
@@ -114,6 +114,10 @@ fn handle_request(suite: &Suite) -> Result<String, AnswerError> {
         ChildRequest::WorkloadProfile { asked, metric, cpu_s } => {
             let (protocol, workloads) = asked.resolve(suite)?;
             serde_json::to_string(&sample_workloads(&protocol, &workloads, &metric, cpu_s))?
+        }
+        ChildRequest::Owners(asked) => {
+            let (protocol, workloads) = asked.resolve(suite)?;
+            serde_json::to_string(&sample_owners(&protocol, &workloads))?
         }
         ChildRequest::Schedules(asked) => serde_json::to_string(&run_schedules(
             suite.get(&asked.protocol)?,

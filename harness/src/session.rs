@@ -6,6 +6,7 @@ mod compared;
 mod doubled;
 mod ending;
 mod extra_error;
+mod growth;
 mod overview;
 mod pace;
 mod profiles;
@@ -19,7 +20,7 @@ pub(crate) use baseline::{COMPARISON_PAGE, check_policy, fails_by_variable};
 use consensus_bench_data::analysis::analysis_of;
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::files::write_results;
-use consensus_bench_data::plan::Plan;
+use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::results::{Knob, Manifest, Outcome, SCHEMA_VERSION};
 use consensus_bench_data::row::{Build, Row, Run};
 use consensus_bench_data::{machine, topology};
@@ -41,6 +42,7 @@ use consensus_bench_run::job::Job;
 use consensus_bench_run::place::typed_arguments;
 use consensus_bench_run::settle::scaled_job_of;
 use consensus_bench_run::suite::Registration;
+use consensus_bench_run::workloads::{CodePath, protocol_of};
 use consensus_bench_store::{
     NamedRuns, RunFolder, SaveReport, Store, StoreError, check_name, git_commit, note_program,
 };
@@ -147,6 +149,8 @@ pub struct Session {
     /// The number of rows whose tables have been printed, and the notes that were printed with those tables.
     shown_rows: usize,
     printed_notes: BTreeSet<String>,
+    /// The workloads whose growth is measured at the end.
+    wanted_growth: Vec<(&'static CodePath, Registration)>,
     stopped: bool,
     exit_code: u8,
 }
@@ -210,6 +214,7 @@ impl Session {
             overview: None,
             shown_rows: 0,
             printed_notes: BTreeSet::new(),
+            wanted_growth: Vec::new(),
             stopped: false,
             exit_code: EXIT_OK,
         })
@@ -296,6 +301,11 @@ impl Session {
         let line = ProgressLine::show(id, &progress, self.options.verbosity);
         let row = run_with_fresh_lives(job, &folder.path, &progress);
         drop(line);
+        if let Some(path) =
+            CodePath::named(&job.plan.name).filter(|_| job.plan.work == Work::Path && self.shows_rows())
+        {
+            self.want_growth(path, &protocol_of(job));
+        }
         self.record_row(id, job, &folder, row);
     }
 
@@ -393,13 +403,16 @@ impl Session {
             if self.details || self.shows_rows() {
                 self.show(&folder);
             }
+            let growth = self.measure_growth();
             self.compare_and_save();
-            self.write_advice(&folder);
+            self.write_advice(&folder, &growth);
             if !self.options.is_test {
                 reported = self.write_reports(&folder);
             }
         } else if self.only_compares() {
             self.compare_and_save();
+        } else {
+            self.measure_growth();
         }
         if self.shows_rows() {
             self.print_summary(reported);

@@ -7,8 +7,10 @@ use std::time::{Duration, Instant};
 use consensus_bench_data::quantity::counted;
 use consensus_bench_load::interrupt;
 use consensus_bench_paired::workloads::Surveyed;
-use consensus_bench_paired::{BASE, ComparisonError, HEAD, PairedComparison, PairedResult, run_comparisons};
-use consensus_bench_run::workloads::WorkloadOutcome;
+use consensus_bench_paired::{
+    BASE, ComparisonError, HEAD, PairedComparison, PairedResult, SideSetup, run_comparisons,
+};
+use consensus_bench_run::workloads::{Workload, WorkloadOutcome};
 
 use crate::benchmark::{Benchmark, PATHS_NAME};
 use crate::causes::{self, Candidate, Explanation, Regression, add_causes};
@@ -32,6 +34,8 @@ pub struct Observer<'a> {
     pub progress: &'a dyn Fn(&str),
     /// Profiles a regression.
     pub explain: &'a dyn Fn(Regression<'_>) -> Explanation,
+    /// Returns the library's share of the CPU time of workloads, if the program can tell.
+    pub library_share: &'a dyn Fn(&SideSetup, &[Workload]) -> Option<f64>,
 }
 
 /// Compares the sides of each pairing on its benchmarks, and returns the findings of each. A benchmark that fails does
@@ -96,10 +100,34 @@ pub fn compare(pairings: &[Pairing], options: &CompareOptions<'_>, observer: Obs
         let has_time = Instant::now() < measured.until && !interrupt::requested();
         if has_time { (observer.explain)(regression) } else { Explanation::default() }
     });
-    for found in &mut found {
+    for (pairing, found) in pairings.iter().zip(&mut found) {
+        if !interrupt::requested() {
+            found.timings.notes.extend(note_on_library(pairing, &found.timings.findings, observer));
+        }
         found.timings.judged = found.timings.findings.iter().filter(|one| !one.metric.is_empty()).count();
     }
     found
+}
+
+/// Says how much slower the library alone could be in the workloads whose CPU time has passed.
+fn note_on_library(pairing: &Pairing, timings: &[Finding], observer: Observer<'_>) -> Option<String> {
+    let passed = |workload: &Workload| {
+        let row = pairing.row(workload.name());
+        timings
+            .iter()
+            .find(|one| one.row == row && one.verdict == FindingVerdict::Passed && one.shift.is_some())
+    };
+    let workloads: Vec<Workload> =
+        pairing.workloads().iter().filter(|one| passed(one).is_some()).cloned().collect();
+    let tolerance = workloads.iter().filter_map(passed).map(|one| one.tolerance).reduce(f64::min)?;
+    let head = SideSetup { program: pairing.debug_program.clone(), ..pairing.sides[HEAD].clone() };
+    let share = (observer.library_share)(&head, &workloads).filter(|share| *share > 0.0)?;
+    Some(format!(
+        "{}: the library has {:.0} % of the workloads' CPU time, so it can become about {:.0} % slower within the tolerance",
+        pairing.name,
+        100.0 * share,
+        100.0 * tolerance / share
+    ))
 }
 
 /// Adds a passed finding without values for each timing, and one for the counts of each benchmark that has any.

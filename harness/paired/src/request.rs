@@ -44,6 +44,8 @@ pub enum ChildRequest {
     /// Profiles a metric of a workload by function. Earlier versions refuse this.
     #[allow(missing_docs)]
     WorkloadProfile { asked: Box<WorkloadsRequest>, metric: String, cpu_s: Option<f64> },
+    /// Divides the CPU time of workloads among its owners. Earlier versions refuse this.
+    Owners(Box<WorkloadsRequest>),
     /// Runs plain fault schedules, and returns their findings.
     Schedules(Schedules),
     /// Runs varied schedules. Earlier versions refuse this.

@@ -21,7 +21,8 @@ impl ClosedLoops<'_> {
     /// Times the scenario's path, if it is one, for the protocols that match the filter. The time is the cluster's CPU
     /// time.
     pub(super) fn run_path(&mut self, session: &mut Session, scenario: &TargetScenario) {
-        let Some(workload) = scenario.timed_path().map(Workload::Path) else { return };
+        let Some(path) = scenario.timed_path() else { return };
+        let workload = Workload::Path(path);
         keep_free_pages();
         // Criterion's filter does not know the name that stands for all paths.
         let mut criterion =
@@ -33,6 +34,10 @@ impl ClosedLoops<'_> {
             else {
                 continue;
             };
+            // A comparison judges the largest size, and another format is for a program to read.
+            if is_measuring(self.args) && self.args.baseline.is_none() && !self.criterion_flags.has_format {
+                session.want_growth(path, protocol);
+            }
             let started = SystemTime::now();
             // Criterion has no way for a benchmark to fail, so a first run decides whether there is one.
             match workload.measure(protocol) {

@@ -5,18 +5,18 @@ use std::path::PathBuf;
 use clap::builder::StringValueParser;
 use clap::{Args, ValueEnum};
 use consensus_bench_advise::advice::{advise, carry_over, rank};
-use consensus_bench_advise::code_advice;
 use consensus_bench_advise::kept_advice::{background_of, on_code, read, write};
 use consensus_bench_advise::measured::cpu_share;
 use consensus_bench_advise::text::{markdown, text};
 use consensus_bench_advise::trial::{TrialLength, job_of_row, try_out};
+use consensus_bench_advise::{code_advice, growth_advice};
 use consensus_bench_command::ExitCode;
 use consensus_bench_data::results::{Advice, Outcome};
 use consensus_bench_data::row::{Row, Run};
 use consensus_bench_load::interrupt;
 use consensus_bench_process::exit::{EXIT_OK, EXIT_UNSAFE};
 use consensus_bench_process::output::{note, say};
-use consensus_bench_profile::ProfileFiles;
+use consensus_bench_profile::{ProfileFiles, growing};
 use consensus_bench_run::findings::Background;
 use consensus_bench_run::reading::names_in_modes;
 use consensus_bench_run::suite::Suite;
@@ -108,6 +108,7 @@ impl Recommend {
         let mut advice = advise(rows, known, &background);
         if let Some(folder) = &folder {
             advice.recommendations.extend(on_code(folder, run, store));
+            advice.recommendations.extend(growth_advice::of(&growing::read(folder)?));
             rank(&mut advice.recommendations);
         }
         if let Some(before) = folder.as_deref().map(read).transpose()?.flatten() {
@@ -166,12 +167,13 @@ impl Recommend {
         self.protocol.is_empty() || self.protocol.iter().any(|name| is_row_of(suite, name, row))
     }
 
-    /// Replaces the hotspots of the runs by those in all profiles of this build, unless the user has named a run.
+    /// Replaces the hotspots and the growth of the runs by all that this build has measured, unless the user has named a run.
     fn add_newest_profiles(&self, suite: &Suite, store: &Store, all: &mut Advice) {
         if self.run.is_some() {
             return;
         }
-        all.recommendations.retain(|one| cpu_share(one).is_none());
+        all.recommendations.retain(|one| cpu_share(one).is_none() && !growth_advice::is_growth(one));
+        all.recommendations.extend(growth_advice::of(&growing::of_this_build(store)));
         let is_asked = |protocol: &str| suite.get(protocol).is_ok() && self.is_selected(suite, protocol);
         let mut found = code_advice::of_newest(store, code_advice::is_of_this_build, is_asked);
         found.recommendations.retain(|one| !all.recommendations.contains(one));
@@ -184,10 +186,12 @@ impl Recommend {
         if self.run.is_some() {
             return self.runs(suite, store, self.run.iter().cloned().collect());
         }
-        let profiles = Vec::from_iter(ProfileFiles::all(store).take(MAX_SEARCHED_RUNS).filter_map(|files| {
-            let protocol = files.attribution().ok()?.profiled.protocol;
-            Some((files.folder.parent()?.file_name()?.to_string_lossy().into_owned(), protocol))
-        }));
+        let mut profiles =
+            Vec::from_iter(ProfileFiles::all(store).take(MAX_SEARCHED_RUNS).filter_map(|files| {
+                let protocol = files.attribution().ok()?.profiled.protocol;
+                Some((files.folder.parent()?.file_name()?.to_string_lossy().into_owned(), protocol))
+            }));
+        profiles.extend(growing::of_this_build(store).into_iter().map(|one| (String::new(), one.protocol)));
         let is_profiled = |name: &String| profiles.iter().any(|(_, protocol)| protocol == name);
         let mut runs = match self.runs(suite, store, self.newest_with_protocols(suite, store)) {
             Err(_) if !self.protocol.is_empty() && self.protocol.iter().all(is_profiled) => Vec::new(),

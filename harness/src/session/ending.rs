@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use consensus_bench_advise::advice::advise;
-use consensus_bench_advise::{code_advice, kept_advice};
+use consensus_bench_advise::advice::{advise, rank};
+use consensus_bench_advise::{code_advice, growth_advice, kept_advice};
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::metric;
 use consensus_bench_data::results::{NO_OP, Outcome};
@@ -16,6 +16,7 @@ use consensus_bench_report::report::{DEFAULT_FILE, terminal};
 use consensus_bench_run::findings::Background;
 use consensus_bench_run::place::are_servers;
 use consensus_bench_run::subject::single_load_refusal;
+use consensus_bench_run::workloads::growth::Growth;
 use consensus_bench_store::{RunFolder, StoreError};
 use consensus_bench_table::{full_tables, ranking_table, read_notes};
 
@@ -66,9 +67,11 @@ impl Session {
     }
 
     /// Writes the advice beside the results, where the HTML report reads it. The run has no profile yet at this point.
-    pub(super) fn write_advice(&mut self, folder: &RunFolder) {
+    pub(super) fn write_advice(&mut self, folder: &RunFolder, growth: &[Growth]) {
         let known = |name: &str| self.descriptors.get(name).cloned();
-        let advice = advise(self.rows(), known, &Background::default());
+        let mut advice = advise(self.rows(), known, &Background::default());
+        advice.recommendations.extend(growth_advice::of(growth));
+        rank(&mut advice.recommendations);
         if let Err(error) = kept_advice::write(&folder.path, &advice) {
             self.failed("advice", &error.to_string());
         }

@@ -11,6 +11,7 @@ use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::page::page;
 use consensus_bench_run::suite::Suite;
+use consensus_bench_run::workloads::PATHS;
 
 use super::Session;
 
@@ -54,6 +55,9 @@ impl Session {
         });
         self.overview =
             Some(Overview { suite: suite.clone(), summarised, wanted: wanted.collect(), needs_counts });
+        for path in &PATHS {
+            measured.all().iter().for_each(|protocol| self.want_growth(path, protocol));
+        }
         Ok(())
     }
 

@@ -10,6 +10,7 @@ use consensus_bench_run::findings::{
 };
 use protocol_core::Descriptor;
 
+use crate::growth_advice::is_growth;
 use crate::measured;
 
 /// The minimum possible gain for which a change is recommended.
@@ -108,7 +109,8 @@ pub fn carry_over(before: &Advice, advice: &mut Advice) {
     }
 }
 
-/// Sorts by the possible gain times the confidence. An overloaded generator comes first. A linger, which trades
+/// Sorts by the possible gain times the confidence. An overloaded generator comes first, and then costs that grow.
+/// A linger, which trades
 /// response time for CPU time, comes after changes without such a trade-off. Changes that failed their trial come last.
 pub fn rank(recommendations: &mut [Recommendation]) {
     let score = |one: &Recommendation| {
@@ -120,6 +122,7 @@ pub fn rank(recommendations: &mut [Recommendation]) {
         match one.status {
             _ if one.rule == GENERATOR_LIMITED => f64::INFINITY,
             Status::Refuted { .. } | Status::Refused { .. } => -1.0,
+            _ if is_growth(one) => 1.0 + one.impact,
             _ if one.rule == UNBATCHED => sure * one.impact - 1.0,
             _ => sure * one.impact,
         }

@@ -21,7 +21,7 @@ use consensus_bench_table::quantity;
 /// The share of the CPU time from which a function is reported.
 pub const WORTH_A_LOOK: f64 = 0.05;
 /// A function of the library is also reported from this share of the library's own time, if it has `MIN_SAMPLES`.
-const MIN_SHARE_OF_LIBRARY: f64 = 0.1;
+const MIN_SHARE_OF_LIBRARY: f64 = 0.05;
 const MIN_SAMPLES: u64 = 10;
 /// The number of functions reported for each protocol. A function of the adapter with `DOMINANT_SHARE` is added to them.
 const MAX_FUNCTIONS: usize = 3;

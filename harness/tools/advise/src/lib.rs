@@ -7,6 +7,7 @@ pub mod advice;
 pub mod code_advice;
 pub mod command;
 pub mod explain;
+pub mod growth_advice;
 pub mod kept_advice;
 pub mod measured;
 pub mod text;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use crate::advice::is_defect;
+use crate::growth_advice::is_growth;
 use crate::measured::{change_in_words, cpu_share, describe_trade_off, is_measured};
 use consensus_bench_data::escape::as_typed;
 use consensus_bench_data::results::{Advice, Confidence, Effect, Evidence, Recommendation, Status};
@@ -36,7 +37,7 @@ pub fn text(advice: &Advice) -> String {
             describe_confidence(one.confidence),
             describe_status(&one.status)
         );
-        if cpu_share(one).is_some() {
+        if cpu_share(one).is_some() || is_growth(one) {
             let command =
                 format!("`cargo consensus-bench prove --protocol {} --base HEAD^`", as_typed(&one.protocol));
             let _ = writeln!(text, "   verify:   commit the change, and run {}", with_own_command(command));

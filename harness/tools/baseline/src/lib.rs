@@ -22,7 +22,7 @@ use consensus_bench_data::task::TaskDifference;
 use consensus_bench_judge::benchmark::Benchmark;
 use consensus_bench_judge::policy::{listed_benchmarks, notes_on_rules};
 use consensus_bench_judge::{CompareOptions, Observer, compare};
-use consensus_bench_profile::find_causes;
+use consensus_bench_profile::{find_causes, library_share};
 
 pub use options::{OVERVIEW_BUDGET, RerunOptions, Selection, USUAL_BUDGET, Wanted};
 pub use outcome::Outcome;
@@ -75,7 +75,12 @@ pub fn compare_recorded(
     let found = compare(
         &subjects.pairings,
         &rules,
-        Observer { announce: &say, progress: &progress, explain: &find_causes },
+        Observer {
+            announce: &say,
+            progress: &progress,
+            explain: &find_causes,
+            library_share: &library_share,
+        },
     );
     for ((found, name), pairing) in found.into_iter().zip(&subjects.stored_names).zip(&subjects.pairings) {
         outcome.add(name.as_deref(), found);

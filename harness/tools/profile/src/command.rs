@@ -6,11 +6,10 @@ use std::time::Duration;
 use crate::files::LIBRARY_GRAPH_FILE;
 use crate::text::owners_text;
 use crate::{
-    AllocationSites, Attribution, Causes, EditablePackages, FEWEST_SAMPLES, FunctionCosts, HeapProfile,
-    HeapProfileError, Owners, PLACES_FILE, PROFILE_FOLDER, ProfileError, ProfileFiles, ProfiledBuild,
-    ProfiledWorkload, Sampling, SeenCauses, Sensitivity, Size, TakenProfile, ValueWithInterval,
-    allocations_text, difference, difference_text, is_simulated, profile_benchmark, profile_text, run_load,
-    take_profile, watch_load,
+    AllocationSites, Attribution, Causes, FEWEST_SAMPLES, FunctionCosts, HeapProfile, HeapProfileError,
+    Owners, PLACES_FILE, PROFILE_FOLDER, ProfileError, ProfileFiles, ProfiledBuild, ProfiledWorkload,
+    SeenCauses, Sensitivity, TakenProfile, ValueWithInterval, allocations_text, difference, difference_text,
+    growing, is_simulated, profile_benchmark, profile_text, run_load, take_profile,
 };
 use clap::{Args, Subcommand};
 use consensus_bench_data::files::write_atomically;
@@ -29,7 +28,9 @@ use consensus_bench_run::settle::job_of;
 use consensus_bench_run::settle::resize::with_sweep_size;
 use consensus_bench_run::subject::single_load_refusal;
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
-use protocol_core::{Counters, MessageKind, Order, check_size};
+use consensus_bench_run::workloads::growth::Growth;
+use consensus_bench_run::workloads::{PATHS, protocol_of};
+use protocol_core::{Order, check_size};
 use serde::Serialize;
 
 use consensus_bench_command::admit::single_job;
@@ -39,9 +40,6 @@ use consensus_bench_command::{Format, Source, chosen_plans, help, settings, step
 
 /// The duration of the run that counts each function's allocations, messages, flushes and signatures.
 const CAUSES_DURATION: Duration = Duration::from_millis(300);
-/// The larger clusters of `--growth`: the factor on the clients, and the maximum number of extra replicas.
-const GROWTH_CLIENT_FACTOR: usize = 4;
-const MAX_EXTRA_REPLICAS: usize = 4;
 const MISSING_ARGUMENTS: &str = "name a scenario and a protocol: `cargo consensus-bench profile SCENARIO PROTOCOL`, or `profile diff BASE HEAD`";
 /// The file name of the differential flame graph, in the folder of the second profile.
 const DIFFERENCE_GRAPH_FILE: &str = "flamegraph-diff.svg";
@@ -95,7 +93,7 @@ pub struct MakeProfile {
     /// Reads tunables from a file that `tune --output` wrote; `--set` overrides them
     #[arg(long = "settings", value_name = "TOML", help_heading = help::SETTINGS)]
     settings_file: Option<PathBuf>,
-    /// Also profiles with four times as many clients and with up to four more replicas, to find costs that grow
+    /// Also runs all workloads of the protocol at three sizes, to find costs that grow
     #[arg(long, conflicts_with_all = ["rate", "allocations"], help_heading = help::MEASUREMENT)]
     growth: bool,
     /// Profiles memory allocations instead of CPU time; needs a build with the feature `dhat`
@@ -218,7 +216,6 @@ impl MakeProfile {
         let flags = [
             ("rate", self.rate.is_some()),
             ("clients", self.clients.is_some()),
-            ("growth", self.growth),
             ("allocations", self.allocations),
         ];
         match flags.iter().find(|(_, is_given)| *is_given) {
@@ -253,8 +250,10 @@ impl MakeProfile {
 
     /// Profiles benchmarks in virtual time, which share the duration. Of several, those that do too little are left out.
     fn profile_simulated(&self, jobs: &[Job]) -> Result<(), Failure> {
+        let growth = self.measure_growth(jobs)?;
+        let is_stopped = |job: &Job| growth.iter().any(|one| one.is_stopped && one.workload == job.plan.name);
         let mut profiles = Vec::new();
-        for job in jobs.iter().take_while(|_| !interrupt::requested()) {
+        for job in jobs.iter().filter(|job| !is_stopped(job)).take_while(|_| !interrupt::requested()) {
             let line = step_line();
             line.set_message(format!("profiling {}", job.id()));
             let taken = profile_benchmark(job, self.duration / jobs.len() as u32, &store().home);
@@ -267,7 +266,7 @@ impl MakeProfile {
             let files = in_new_run(|folder| Ok(taken.write(folder)?))?;
             profiles.push((taken, files));
         }
-        self.print(profiles)
+        self.print(profiles, &growth)
     }
 
     fn profile_cpu(
@@ -296,63 +295,30 @@ impl MakeProfile {
         let (mut taken, (seen, commits, sensitivity)) = taken?;
         taken.places = taken.places.with_causes(&seen, &taken.authors, commits);
         taken.places.sensitivity = sensitivity;
-        if self.growth {
-            let messages =
-                messages_per_commit(&taken.counters, taken.attribution.profiled.commits.unwrap_or(0));
-            self.measure_growth(job, (load, messages), time, run_folder, &taken.authors, &mut taken.places)?;
+        let growth = self.measure_growth(std::slice::from_ref(job))?;
+        for one in growth.iter().take_while(|_| !interrupt::requested()) {
+            taken.places.add_growth(one, &protocol_of(job));
         }
         let files = taken.write(run_folder)?;
-        self.print(vec![(taken, files)])
+        self.print(vec![(taken, files)], &growth)
     }
 
-    /// Records which functions cost more per commit with more replicas and with more clients.
-    fn measure_growth(
-        &self,
-        job: &Job,
-        (load, messages): (LoadKind, f64),
-        time: Duration,
-        run_folder: &Path,
-        authors: &EditablePackages,
-        places: &mut FunctionCosts,
-    ) -> Result<(), Failure> {
-        let LoadKind::Closed { clients } = load else { return Ok(()) };
-        let replicas = job.plan.replicas;
-        let descriptor = job.protocol.descriptor();
-        let more =
-            (replicas + 1..=replicas + MAX_EXTRA_REPLICAS).rev().find(|replicas| descriptor.fits(*replicas));
-        let sizes = [
-            (Size::Clients, Some((clients * GROWTH_CLIENT_FACTOR, replicas))),
-            (Size::Replicas, more.map(|more| (clients, more))),
-        ];
-        for (size, (clients, replicas)) in
-            sizes.into_iter().filter_map(|(size, cluster)| Some((size, cluster?)))
-        {
-            if interrupt::requested() {
-                break;
-            }
-            let line = step_line();
-            line.set_message(format!(
-                "profiling {} with {clients} clients and {replicas} replicas",
-                job.id()
-            ));
-            let larger = job.with_plan(Plan { replicas, ..job.plan.clone() });
-            let load = LoadKind::Closed { clients };
-            let start = || Ok(Sampling::start()?);
-            let watched =
-                watch_load(&larger, load.into(), time, run_folder, start, |one| Ok(one.stop_with_details()?));
-            line.finish_and_clear();
-            let watched = watched?;
-            // Some growth is expected: each extra replica does its own work, and the protocol sends more messages.
-            let more_replicas = replicas as f64 / job.plan.replicas as f64;
-            let more_messages = messages_per_commit(&watched.counters, watched.record.commits) / messages;
-            let expected = more_replicas.max(if more_messages.is_finite() { more_messages } else { 1.0 });
-            places.compare_with(
-                size,
-                &FunctionCosts::of(&watched.seen, authors, watched.measured()),
-                expected,
-            );
+    /// Measures the growth of the jobs' workloads, or with `--growth` of all that their protocol has, and stores it.
+    fn measure_growth(&self, jobs: &[Job]) -> Result<Vec<Growth>, Failure> {
+        let is_profiled = |name| jobs.iter().any(|job| job.plan.work == Work::Path && job.plan.name == name);
+        let line = step_line();
+        let mut all = Vec::new();
+        for path in PATHS.iter().filter(|path| self.growth || is_profiled(path.name)) {
+            line.set_message(format!("measuring the growth of {}", path.name));
+            all.extend(growing::measure(path, &protocol_of(&jobs[0]))?);
         }
-        Ok(())
+        line.finish_and_clear();
+        if !all.is_empty() {
+            growing::write(&store().create_run("growth")?.path, &all)?;
+        } else if self.growth && !interrupt::requested() {
+            note!("`--growth` has no effect, because {} has no workloads in virtual time", jobs[0].name);
+        }
+        Ok(all)
     }
 
     /// Measures the events that each function causes, the number of commits in that run, and the sensitivity to CPU
@@ -382,7 +348,7 @@ impl MakeProfile {
         Ok((seen, counted.commits, sensitivity))
     }
 
-    fn print(&self, profiles: Vec<(TakenProfile, ProfileFiles)>) -> Result<(), Failure> {
+    fn print(&self, profiles: Vec<(TakenProfile, ProfileFiles)>, growth: &[Growth]) -> Result<(), Failure> {
         #[derive(Serialize)]
         struct JsonOutput<'a> {
             #[serde(flatten)]
@@ -404,6 +370,9 @@ impl MakeProfile {
             say!("{}\n", profile_text(&taken.attribution, &taken.places));
         }
         say!("{}\n", owners_text(&profiles));
+        if !growth.is_empty() {
+            say!("{}\n", growing::text(growth));
+        }
         say!("{}", with_own_command("hotspots, ranked: `cargo consensus-bench recommend`"));
         if let [files] = &files[..] {
             say!("flame graph: {}", files.flame_graph().display());
@@ -471,10 +440,6 @@ pub fn advice_if_out_of_process(protocol: &Registration, place_of_file: Option<P
         return Some(format!("profile `{here}`, which runs the same code in this process"));
     }
     place_of_file.map(|_| "remove `place` from the file to run the same code in this process".into())
-}
-
-fn messages_per_commit(counters: &Counters, commits: u64) -> f64 {
-    counters.of(MessageKind::Protocol).messages as f64 / commits.max(1) as f64
 }
 
 impl ProfileDifference {

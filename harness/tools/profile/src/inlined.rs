@@ -6,18 +6,13 @@ use std::path::Path;
 use gimli::{Dwarf, EndianSlice, NativeEndian, Unit};
 use object::{Object, ObjectSection};
 
-type Section<'a> = EndianSlice<'a, NativeEndian>;
+pub(crate) type Section<'a> = EndianSlice<'a, NativeEndian>;
 
 /// Returns the names of the functions that may be inlined somewhere in a program, without their paths, types and
 /// generics. Returns `None` if the debug information is missing, compressed or in other files.
 pub fn inlined_functions(program: &Path) -> Option<BTreeSet<String>> {
     let bytes = std::fs::read(program).ok()?;
-    let file = object::read::elf::ElfFile64::<object::Endianness>::parse(&*bytes).ok()?;
-    let section = |id: gimli::SectionId| {
-        let data = file.section_by_name(id.name()).map(|section| section.data()).transpose();
-        data.map(|data| Section::new(data.unwrap_or_default(), NativeEndian))
-    };
-    let dwarf = Dwarf::load(section).ok()?;
+    let dwarf = debug_information(&bytes)?;
     let mut names = BTreeSet::new();
     let mut headers = dwarf.units();
     while let Some(header) = headers.next().ok()? {
@@ -25,6 +20,15 @@ pub fn inlined_functions(program: &Path) -> Option<BTreeSet<String>> {
         add_inlined(&dwarf, &unit, &mut names).ok()?;
     }
     (!names.is_empty()).then_some(names)
+}
+
+pub(crate) fn debug_information(program: &[u8]) -> Option<Dwarf<Section<'_>>> {
+    let file = object::read::elf::ElfFile64::<object::Endianness>::parse(program).ok()?;
+    let section = |id: gimli::SectionId| {
+        let data = file.section_by_name(id.name()).map(|section| section.data()).transpose();
+        data.map(|data| Section::new(data.unwrap_or_default(), NativeEndian))
+    };
+    Dwarf::load(section).ok()
 }
 
 /// Adds the functions that are described without an address. Every inlined copy takes its name from such an entry

@@ -1,5 +1,6 @@
 //! Divides a cost among its three owners: the library under test, its adapter and the harness. A sample belongs to the
-//! innermost function that has an owner, so the standard library, the allocator and other helpers count for their callers.
+//! innermost function of the library or the adapter, unless that has called a client or the application. The standard library,
+//! the allocator, derived methods and the contract's helpers count for their callers, as they do in the costs of functions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::attribution::package_name;
 use crate::authors::is_benchmark_package;
+use crate::places::is_harness;
 use crate::rules::kind_of;
+use crate::work::{is_derived_method, is_encoder};
 use crate::{EditablePackages, Frame, Origin, Stack, WorkCategory};
 
 /// An unknown dependency of an adapter is its library if it is on this share of the stacks.
@@ -90,7 +93,17 @@ impl<'a> OwnedStacks<'a> {
     }
 
     pub(crate) fn owner_of_stack(&self, stack: &Stack) -> Owner {
-        stack.frames.iter().find_map(|frame| self.owner(frame)).unwrap_or(Owner::Harness)
+        self.responsible(&stack.frames).and_then(|frame| self.owner(frame)).unwrap_or(Owner::Harness)
+    }
+
+    /// Returns the function of the library or the adapter for which these frames work, or `None` if they work for the harness.
+    pub(crate) fn responsible<'f>(&self, frames: &'f [Frame]) -> Option<&'f Frame> {
+        let is_authors = |frame: &Frame| self.owner(frame).is_some_and(|owner| owner != Owner::Harness);
+        let inner = frames.iter().take_while(|frame| {
+            self.owner(frame) != Some(Owner::Harness) || !is_harness(frame, Origin::of(frame))
+        });
+        let mut authors = inner.filter(|frame| is_authors(frame) && !is_derived_method(frame));
+        authors.clone().find(|frame| !is_encoder(frame)).or_else(|| authors.next())
     }
 
     pub(crate) fn owners(&self) -> Owners {
@@ -146,9 +159,9 @@ pub(crate) mod tests {
     fn helpers_count_for_their_callers_and_a_protocol_without_a_library_is_its_own() {
         let stacks = [
             stack(&["bytes::Bytes::clone", "raft::Raft::step", "step", "protocol_core::run"], 10),
-            stack(&["alloc::vec::Vec::push", "entries", "raft::Raft::step", "step"], 20),
-            stack(&["blake3::hash", "step", "protocol_core::run"], 5),
-            stack(&["protocol_core::applied::apply", "step"], 30),
+            stack(&["raft::Entry::clone", "entries", "raft::Raft::step", "step"], 20),
+            stack(&["protocol_core::Command::id", "step", "protocol_core::run"], 5),
+            stack(&["consensus_bench_load::answer", "step"], 30),
             stack(&["tokio::park"], 35),
         ];
         let owners = OwnedStacks::of(&stacks).owners();

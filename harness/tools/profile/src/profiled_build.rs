@@ -15,11 +15,25 @@ static OWN_DIGEST: LazyLock<Option<String>> = LazyLock::new(|| digest_of(&std::e
 static DIGESTS_BESIDE: LazyLock<Vec<String>> =
     LazyLock::new(|| programs_beside().iter().flatten().filter_map(|path| digest_of(path)).collect());
 
+/// The digests of a program, and of those that cargo has built with it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Programs(Vec<String>);
+
+impl Programs {
+    pub(crate) fn of_this_build() -> Programs {
+        Programs(OWN_DIGEST.iter().chain(&*DIGESTS_BESIDE).cloned().collect())
+    }
+
+    /// Returns whether the running program is one of these.
+    pub(crate) fn include_this(&self) -> bool {
+        OWN_DIGEST.as_ref().is_some_and(|own| self.0.contains(own))
+    }
+}
+
 /// The build of a profile: `build.json`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ProfiledBuild {
-    /// The digests of the profiled program, and of those that cargo has built with it.
-    programs: Vec<String>,
+    programs: Programs,
     /// The owners of the CPU time.
     pub owners: Owners,
 }
@@ -27,7 +41,7 @@ pub struct ProfiledBuild {
 impl ProfiledBuild {
     /// Writes the build of this program into a profile's folder.
     pub(crate) fn write(folder: &Path, owners: Owners) -> Result<(), FileError> {
-        let programs = OWN_DIGEST.iter().chain(&*DIGESTS_BESIDE).cloned().collect();
+        let programs = Programs::of_this_build();
         DOCUMENT.write(&folder.join(FILE), &ProfiledBuild { programs, owners })
     }
 
@@ -38,7 +52,7 @@ impl ProfiledBuild {
 
     /// Returns whether the running program belongs to this build.
     pub fn is_running(&self) -> bool {
-        OWN_DIGEST.as_ref().is_some_and(|own| self.programs.contains(own))
+        self.programs.include_this()
     }
 }
 

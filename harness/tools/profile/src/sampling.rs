@@ -7,6 +7,8 @@
 mod causes;
 mod encoding;
 mod messages;
+mod pprof_ticks;
+mod tick;
 mod ticks;
 
 use std::collections::BTreeMap;
@@ -18,8 +20,9 @@ pub use causes::{Causes, CountedEvent, SeenCauses};
 use consensus_bench_data::machine::{CpuTimes, run_delay_ns};
 use consensus_bench_run::measure::RUN_DELAY_AT_MOST;
 use consensus_bench_run::measured_part;
+use tick::Tick;
+use ticks::Ticks;
 pub(crate) use ticks::{THREAD_TICKS_PER_S, tick_this_thread};
-use ticks::{Tick, Ticks};
 
 use super::lines::SourceCache;
 use super::{Frame, Origin, SampledLines, Stack};
@@ -31,8 +34,8 @@ const PROFILER_CRATES: [&str; 2] = ["backtrace", "pprof"];
 /// The warning in the profile of a program without line tables.
 pub const NO_LINE_TABLES: &str = "this program was built without line tables, so inlined functions and the owners of costs are \
                                   missing: set `debug = \"line-tables-only\"` and `strip = false` in [profile.release] of its workspace";
-const PPROF_WARNING: &str = "pprof takes no samples in the C library, so copies, allocations and system calls are missing, and \
-                             it also samples the checks around the measured work";
+/// The name under which a profile shows the samples that have no stack.
+const LOST: &str = "(samples that pprof lost in the C library)";
 
 /// An error while sampling.
 #[derive(Debug, Error)]
@@ -145,7 +148,7 @@ impl Sampling {
             disturbed: disturbed
                 .into_iter()
                 .chain(line_tables_warning(&stacks))
-                .chain(is_pprof.then(|| PPROF_WARNING.into()))
+                .chain(loss_warning(&stacks))
                 .collect(),
             encoded: encoding::encode_pprof(
                 &by_lines,
@@ -232,6 +235,9 @@ impl Symbolizer {
             if !tick.starts_at_interrupt {
                 strip_profiler_frames(&mut calls);
             }
+            if tick.addresses.is_empty() {
+                calls.push(vec![(Frame { function: LOST.into(), file: String::new() }, 0)]);
+            }
             let (frames, lines): (Vec<Frame>, Vec<u32>) = calls.into_iter().flatten().unzip();
             *weights.entry((tick.thread, frames, lines)).or_default() += weight;
         }
@@ -253,7 +259,7 @@ pub(super) fn resolve_address(address: usize) -> Vec<FrameLine> {
 
 fn is_profiler(frame: &Frame) -> bool {
     PROFILER_CRATES.contains(&Origin::of(frame).krate)
-        || ["ticks", "causes"].iter().any(|own| {
+        || ["ticks", "pprof_ticks", "causes"].iter().any(|own| {
             frame.file.ends_with(&format!("/sampling/{own}.rs"))
                 || frame.function.contains(&format!("::sampling::{own}::"))
         })
@@ -265,6 +271,15 @@ fn run_delay_warning(run_delay: f64) -> Option<String> {
     (run_delay > RUN_DELAY_AT_MOST).then(|| {
         format!("threads waited for a core during {:.1} % of the time (limit 2 %)", run_delay * 100.0)
     })
+}
+
+/// Reports the share of the samples that have no stack, if it is at least 1 %.
+fn loss_warning(stacks: &[Stack]) -> Option<String> {
+    let all: u64 = stacks.iter().map(|stack| stack.samples).sum();
+    let lost =
+        stacks.iter().find(|stack| stack.frames.first().is_some_and(|frame| frame.function == LOST))?;
+    let percent = 100 * lost.samples / all;
+    (percent > 0).then(|| format!("pprof lost {percent} % of the samples, in copies, allocations and system calls whose callers are unknown"))
 }
 
 /// Reports a build without line tables. Inlined functions then have no names, and their work is attributed to their
@@ -327,8 +342,9 @@ mod tests {
             return;
         }
         [Sampling::start, Sampling::start_pprof].into_iter().for_each(finds_the_busy_function);
-        finds_planted_shares(Sampling::start().unwrap(), || ());
-        finds_planted_shares(Sampling::start_for_threads().unwrap(), tick_this_thread);
+        finds_planted_shares(Sampling::start, || (), "planted_copy");
+        finds_planted_shares(Sampling::start_pprof, || (), LOST);
+        finds_planted_shares(Sampling::start_for_threads, tick_this_thread, "planted_copy");
     }
 
     #[inline(never)]
@@ -354,11 +370,15 @@ mod tests {
         CpuTimes::now().unwrap().thread_ns - started_ns
     }
 
-    fn finds_planted_shares<T>(sampling: Sampling, tick: fn() -> T) {
-        const NAMES: [&str; 3] = ["planted_copy", "planted_hash", "planted_sum"];
+    fn finds_planted_shares<T>(
+        start: fn() -> Result<Sampling, SamplingError>,
+        tick: fn() -> T,
+        of_copies: &str,
+    ) {
         const TURNS_NS: [u64; 3] = [150_000_000, 90_000_000, 60_000_000];
         let works: [fn(&mut [u8]); 3] = [planted_copy, planted_hash, planted_sum];
         let times = [0, 1, 2].map(|kind| 1 + 16 * TURNS_NS[kind] / repeat(16, works[kind]).max(1));
+        let sampling = start().unwrap();
         let ticking = tick();
         let mut spent_ns = [0.0; 3];
         // The kinds take turns, so that a change of the machine's load meets all alike.
@@ -370,14 +390,15 @@ mod tests {
         drop(ticking);
         let Samples { stacks, disturbed, .. } = sampling.stop().unwrap();
         // On a shared core, the kernel's ticks meet a thread less evenly.
-        let tolerance = if disturbed.is_empty() { 0.05 } else { 0.12 };
+        let tolerance = if disturbed.iter().any(|reason| reason.contains("waited")) { 0.12 } else { 0.05 };
+        assert_eq!(disturbed.iter().any(|reason| reason.contains("pprof lost")), of_copies == LOST);
         let samples_in = |name: &str| {
             let within =
                 stacks.iter().filter(|stack| stack.frames.iter().any(|frame| frame.function.contains(name)));
             within.map(|stack| stack.samples as f64).sum::<f64>()
         };
         let all_ns: f64 = spent_ns.iter().sum();
-        for (name, ns) in NAMES.into_iter().zip(spent_ns) {
+        for (name, ns) in [of_copies, "planted_hash", "planted_sum"].into_iter().zip(spent_ns) {
             let share = samples_in(name) / samples_in("");
             assert!((share - ns / all_ns).abs() < tolerance, "{name}: {share} instead of {}", ns / all_ns);
         }

@@ -14,7 +14,7 @@ use consensus_bench_run::suite::Registration;
 use consensus_bench_run::workloads::{CodePath, Costs, PLAIN_SEED, Workload, WorkloadOutcome, protocol_of};
 
 use crate::sampling::{THREAD_TICKS_PER_S, tick_this_thread};
-use crate::{LoadRecord, LocatableSamples, ProfileError, Sampling, ValueWithInterval};
+use crate::{Causes, LoadRecord, LocatableSamples, ProfileError, Sampling, SeenCauses, ValueWithInterval};
 
 /// A profile is extended until it has this many samples, or has taken `LONGEST_EXTENSION` more.
 const WANTED_SAMPLES: f64 = 600.0;
@@ -40,11 +40,10 @@ pub fn is_simulated(job: &Job) -> bool {
 
 /// Samples a simulated job for about `time`. A long life runs once, however long it takes.
 pub(crate) fn sample(job: &Job, time: Duration) -> Result<(LocatableSamples, LoadRecord), ProfileError> {
-    let workload = match (&job.plan.work, CodePath::named(&job.plan.name)) {
-        (Work::LongLife(span), _) => return sample_life(job, *span),
-        (Work::Path, Some(path)) => Workload::Path(path),
-        _ => Workload::Scenario(job.plan.clone().into()),
-    };
+    if let Work::LongLife(span) = job.plan.work {
+        return sample_life(job, span);
+    }
+    let workload = workload_of(job);
     let protocol = protocol_of(job);
     keep_free_pages();
     let mut fastest = costs_of(workload.measure(&protocol))?;
@@ -55,6 +54,38 @@ pub(crate) fn sample(job: &Job, time: Duration) -> Result<(LocatableSamples, Loa
     let (sampled, runs) = sample_workload(&workload, &protocol, enough)?;
     let cpu_ns = (fastest.commits >= MIN_COMMITS).then(|| fastest.cpu_ns as f64 / fastest.commits as f64);
     Ok((sampled, record_of(runs * fastest.commits, cpu_ns)))
+}
+
+fn workload_of(job: &Job) -> Workload {
+    let path = CodePath::named(&job.plan.name).filter(|_| job.plan.work == Work::Path);
+    path.map_or_else(|| Workload::Scenario(job.plan.clone().into()), Workload::Path)
+}
+
+/// Samples the allocations and other events of a job, and returns them with its commits. A job whose work is not for commits has
+/// none.
+pub(crate) fn causes(job: &Job, record: &LoadRecord) -> (Vec<SeenCauses>, u64) {
+    if !job.plan.work.is_virtual() || record.cpu_ns_per_commit.is_none() {
+        return (Vec::new(), 0);
+    }
+    sample_events(&workload_of(job), &protocol_of(job), Duration::from_nanos(TIMED_NS))
+}
+
+/// Repeats a workload for `time`, and returns the samples of its counted events and the number of its commits.
+pub(crate) fn sample_events(
+    workload: &Workload,
+    protocol: &Registration,
+    time: Duration,
+) -> (Vec<SeenCauses>, u64) {
+    let Some(causes) = Causes::start_for_measured_parts() else { return (Vec::new(), 0) };
+    let started = Instant::now();
+    let mut commits = 0;
+    while let WorkloadOutcome::Measured(costs) = workload.run_unchecked(protocol, PLAIN_SEED, || ()) {
+        commits += costs.commits;
+        if started.elapsed() >= time {
+            break;
+        }
+    }
+    (causes.stop(), commits)
 }
 
 /// Repeats a workload without its check, and returns the samples and the number of runs.

@@ -47,8 +47,10 @@ pub fn profile_benchmark(job: &Job, time: Duration, folder: &Path) -> Result<Tak
         return take_profile(job, ProfiledLoad::Closed { clients: job.plan.clients }, time, folder);
     }
     let (seen, record) = simulated::sample(job, time)?;
+    let (causes, commits) = simulated::causes(job, &record);
     let watched = WatchedLoad { record, parts: Vec::new(), counters: Counters::default(), seen };
-    Ok(profile_of(job, ProfiledLoad::Other, watched))
+    let taken = profile_of(job, ProfiledLoad::Other, watched);
+    Ok(TakenProfile { places: taken.places.with_causes(&causes, &taken.authors, commits), ..taken })
 }
 
 fn profile_of(job: &Job, load: ProfiledLoad, watched: WatchedLoad<LocatableSamples>) -> TakenProfile {

@@ -50,6 +50,9 @@ const COPY_FUNCTIONS: [&str; 9] = [
 /// The trait methods that are usually derived.
 const DERIVED_METHODS: [&str; 10] =
     ["clone", "clone_from", "eq", "ne", "cmp", "partial_cmp", "fmt", "default", "serialize", "deserialize"];
+/// The methods of the visitors that serde derives.
+const DERIVED_VISITORS: [&str; 5] =
+    ["visit_seq", "visit_enum", "visit_map", "visit_newtype_struct", "visit_u64"];
 /// Functions that turn values into bytes.
 const ENCODER_FUNCTIONS: [&str; 3] = ["encode", "encoded_len", "encode_to_vec"];
 /// The modules of the standard library that implement maps and sets.
@@ -61,7 +64,8 @@ const LOCK_MODULES: [&str; 6] =
 /// Returns whether one of the author's functions is a mere helper, such as a derived `clone`, so that its caller is the
 /// code to change. Only the method's name is checked, because inlined functions lack the trait in their names.
 pub(super) fn is_derived_method(frame: &Frame) -> bool {
-    DERIVED_METHODS.contains(&last_segment(frame).as_str())
+    let name = last_segment(frame);
+    DERIVED_METHODS.contains(&name.as_str()) || DERIVED_VISITORS.contains(&name.as_str())
 }
 
 /// Returns whether a function turns a value into bytes. Its caller decides how often that happens.

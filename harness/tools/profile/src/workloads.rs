@@ -2,7 +2,7 @@
 //! workload.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_judge::Explanation;
@@ -13,14 +13,14 @@ use consensus_bench_paired::workloads::SURVEY_TIMEOUT;
 use consensus_bench_process::child::ask;
 use consensus_bench_run::resources::keep_free_pages;
 use consensus_bench_run::suite::Registration;
-use consensus_bench_run::workloads::{METERED_FUNCTION, Workload};
+use consensus_bench_run::workloads::Workload;
 
 use crate::Stack;
 use crate::attribution::attribute_stack;
-use crate::culprits::inclusive_samples;
+use crate::culprits::{culprit, inclusive_samples};
 use crate::grown::{FunctionSamples, explain, outline_of};
-use crate::sampling::{Causes, CountedEvent};
-use crate::simulated::{Enough, sample_workload};
+use crate::sampling::CountedEvent;
+use crate::simulated::{Enough, sample_events, sample_workload};
 
 /// The workload is repeated until its growth has had the samples of this many seconds, its metered part those of
 /// `MAX_SAMPLED_CPU_S`, or `LONGEST` has passed.
@@ -86,29 +86,10 @@ pub fn sample_workloads(
     cpu_s: Option<f64>,
 ) -> FunctionSamples {
     let Some(workload) = workloads.first() else { return FunctionSamples::default() };
-    keep_free_pages();
-    let of_cpu = || {
-        let samples = SAMPLES_PER_S * cpu_s.map_or(MAX_SAMPLED_CPU_S, |cpu_s| cpu_s.min(MAX_SAMPLED_CPU_S));
-        let enough = Enough { samples, shortest: Duration::ZERO, longest: LONGEST };
-        Some((sample_workload(workload, protocol, enough).ok()?.0.samples.stacks, 1.0))
-    };
-    let of_events = |event| {
-        let causes = Causes::start()?;
-        let started = Instant::now();
-        while workload.measure(protocol).costs().is_some() && started.elapsed() < SAMPLED_EVENTS {}
-        let mut seen = causes.stop().into_iter().find(|seen| seen.of == event)?;
-        let weight: u64 = seen.stacks.iter().map(|stack| stack.samples).sum();
-        seen.stacks.retain(is_metered);
-        Some((seen.stacks, seen.looks as f64 / weight.max(1) as f64))
-    };
-    let (stacks, samples_per_weight) = event_of(metric).map_or_else(of_cpu, of_events).unwrap_or_default();
+    let (stacks, samples_per_weight) = sample_metric(protocol, workload, metric, cpu_s);
     // The sampling error depends on the number of samples, and not on the events that each represents.
     let scaled = |weight: u64| (weight as f64 * samples_per_weight).round() as u64;
-    let mut functions = BTreeMap::new();
-    stacks
-        .iter()
-        .for_each(|stack| *functions.entry(attribute_stack(stack).function).or_default() += stack.samples);
-    let [functions, within] = [functions, inclusive_samples(&stacks)]
+    let [functions, within] = [own_samples(&stacks), inclusive_samples(&stacks)]
         .map(|all| all.into_iter().map(|(name, weight)| (name, scaled(weight))).collect());
     FunctionSamples {
         all: scaled(stacks.iter().map(|stack| stack.samples).sum()),
@@ -118,6 +99,39 @@ pub fn sample_workloads(
     }
 }
 
-fn is_metered(stack: &Stack) -> bool {
-    stack.frames.iter().any(|frame| frame.function.contains(METERED_FUNCTION))
+/// Returns the function that has most of a workload's cost, or `None` if that cost can't be sampled.
+pub(crate) fn main_cause(protocol: &Registration, workload: &Workload, key: &Key) -> Option<String> {
+    let (stacks, _) =
+        has_causes(key).then(|| sample_metric(protocol, workload, key.name(), Some(MAX_SAMPLED_CPU_S)))?;
+    culprit(&stacks).or_else(|| Some(own_samples(&stacks).into_iter().max_by_key(|(_, samples)| *samples)?.0))
+}
+
+/// Returns the stacks behind a metric, and the number of samples for each unit of their weights.
+fn sample_metric(
+    protocol: &Registration,
+    workload: &Workload,
+    metric: &str,
+    cpu_s: Option<f64>,
+) -> (Vec<Stack>, f64) {
+    keep_free_pages();
+    let of_cpu = || {
+        let samples = SAMPLES_PER_S * cpu_s.map_or(MAX_SAMPLED_CPU_S, |cpu_s| cpu_s.min(MAX_SAMPLED_CPU_S));
+        let enough = Enough { samples, shortest: Duration::ZERO, longest: LONGEST };
+        Some((sample_workload(workload, protocol, enough).ok()?.0.samples.stacks, 1.0))
+    };
+    let of_events = |event| {
+        let seen =
+            sample_events(workload, protocol, SAMPLED_EVENTS).0.into_iter().find(|seen| seen.of == event)?;
+        let weight: u64 = seen.stacks.iter().map(|stack| stack.samples).sum();
+        Some((seen.stacks, seen.looks as f64 / weight.max(1) as f64))
+    };
+    event_of(metric).map_or_else(of_cpu, of_events).unwrap_or_default()
+}
+
+fn own_samples(stacks: &[Stack]) -> BTreeMap<String, u64> {
+    let mut functions = BTreeMap::new();
+    for stack in stacks {
+        *functions.entry(attribute_stack(stack).function).or_default() += stack.samples;
+    }
+    functions
 }

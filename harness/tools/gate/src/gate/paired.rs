@@ -10,7 +10,7 @@ use consensus_bench_judge::policy::{listed_benchmarks, metric_names, rules_for_o
 use consensus_bench_judge::{CompareOptions, Findings, Observer, Pairing, compare, row_finding};
 use consensus_bench_paired::{PAIRED_METRICS, PairError};
 use consensus_bench_process::named_manifests;
-use consensus_bench_profile::find_causes;
+use consensus_bench_profile::{find_causes, library_share};
 use consensus_bench_store::{are_stripped_identical, write_stripped};
 
 use self::judging::{ComparisonOutcome, consider_noise, first_failure, report_of_timings};
@@ -139,9 +139,13 @@ pub(super) fn compare_all(
     options: &CompareOptions<'_>,
     progress: &impl Fn(&str),
 ) -> Findings {
-    compare(pairings, options, Observer { announce: progress, progress, explain: &find_causes })
-        .into_iter()
-        .collect()
+    compare(
+        pairings,
+        options,
+        Observer { announce: progress, progress, explain: &find_causes, library_share: &library_share },
+    )
+    .into_iter()
+    .collect()
 }
 
 /// Fails if a side can't run `commit`, unless a violation of the head explains that. Earlier programs have no `commit` for

@@ -5,11 +5,12 @@ use std::cell::Cell;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed, Ordering::SeqCst};
 
+use consensus_bench_run::measured_part;
 use protocol_core::{Caused, ignore_causes, locked, watch_causes};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::ticks::Tick;
+use super::tick::Tick;
 use super::{SampledLines, Stack, Symbolizer};
 
 /// A kind of event that is counted in addition to CPU time.
@@ -48,6 +49,8 @@ const MAX_FRAMES: usize = 128;
 
 /// Whether a `Causes` is active in this process.
 static ACTIVE: AtomicBool = AtomicBool::new(false);
+/// Whether events outside measured parts are ignored.
+static ONLY_MEASURED: AtomicBool = AtomicBool::new(false);
 static COUNTERS: [EventCounter; 4] = [const { EventCounter::new() }; 4];
 static SAMPLES: Mutex<Vec<EventSample>> = Mutex::new(Vec::new());
 
@@ -126,6 +129,15 @@ pub struct SeenCauses {
 impl Causes {
     /// Starts sampling, or returns `None` if events are already being observed.
     pub fn start() -> Option<Causes> {
+        Causes::start_with(false)
+    }
+
+    /// Starts sampling like `start`, but only within measured parts.
+    pub(crate) fn start_for_measured_parts() -> Option<Causes> {
+        Causes::start_with(true)
+    }
+
+    fn start_with(only_measured: bool) -> Option<Causes> {
         if ACTIVE.swap(true, SeqCst) {
             return None;
         }
@@ -136,6 +148,7 @@ impl Causes {
             kind.interval.store(interval, Relaxed);
             kind.until_next_sample.store(interval as i64, Relaxed);
         }
+        ONLY_MEASURED.store(only_measured, SeqCst);
         let watching = Causes(());
         watch_causes(on_event).then_some(watching)
     }
@@ -185,6 +198,9 @@ impl Drop for Causes {
 
 /// Handles an event. It is called on the stack of the code that causes the event, even inside the allocator.
 fn on_event(what: Caused) {
+    if ONLY_MEASURED.load(Relaxed) && !measured_part::is_running() {
+        return;
+    }
     // The thread-local variable is gone if the thread is exiting.
     if IS_SAMPLING.try_with(|is_sampling| is_sampling.replace(true)).unwrap_or(true) {
         return;

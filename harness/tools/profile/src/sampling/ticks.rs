@@ -3,30 +3,17 @@
 //! pprof samples on every system. On Linux it keeps only one address for each function on a stack, and so attributes all
 //! code inlined there to the first address that it saw. The sampler for Linux in this module keeps all addresses.
 
-use pprof::{Error, ProfilerGuard, ProfilerGuardBuilder};
+use pprof::Error;
 
-/// The libraries in which pprof takes no sample, because unwinding there could wait for a lock forever.
-const NOT_UNWOUND: [&str; 4] = ["libc", "libgcc", "pthread", "vdso"];
+use super::pprof_ticks::PprofTicks;
+use super::tick::Tick;
 
 /// The samples per second of a thread that only computes. The number is prime.
 pub(crate) const THREAD_TICKS_PER_S: i32 = 1_999;
 
-/// A stack captured at a tick.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Tick {
-    /// Name of the thread.
-    pub(super) thread: String,
-    /// The addresses, innermost first. All but the first are return addresses.
-    pub(super) addresses: Vec<usize>,
-    /// Whether the first address is the interrupted instruction, rather than one inside the profiler.
-    pub(super) starts_at_interrupt: bool,
-    /// Whether the tick is known to lie outside every [measured part](consensus_bench_run::measured_part).
-    pub(super) is_unmeasured: bool,
-}
-
 /// Sampling that runs until it is stopped or dropped.
 pub(super) enum Ticks {
-    Pprof(ProfilerGuard<'static>),
+    Pprof(PprofTicks),
     #[cfg(target_os = "linux")]
     Own(system::Ticks),
 }
@@ -34,7 +21,7 @@ pub(super) enum Ticks {
 impl Ticks {
     /// Starts pprof with at most this many ticks per second of CPU time.
     pub(super) fn start_pprof(per_s: i32) -> Result<Ticks, Error> {
-        ProfilerGuardBuilder::default().frequency(per_s).blocklist(&NOT_UNWOUND).build().map(Ticks::Pprof)
+        PprofTicks::start(per_s).map(Ticks::Pprof)
     }
 
     /// Starts this system's best sampler with at most this many ticks per second of CPU time.
@@ -65,7 +52,7 @@ impl Ticks {
     /// Stops sampling and returns the captured stacks.
     pub(super) fn stop(self) -> Result<Vec<Tick>, Error> {
         match self {
-            Ticks::Pprof(guard) => ticks_of_pprof(&guard),
+            Ticks::Pprof(ticks) => ticks.stop(),
             #[cfg(target_os = "linux")]
             Ticks::Own(ticks) => ticks.stop(),
         }
@@ -77,19 +64,6 @@ impl Ticks {
 pub(crate) fn tick_this_thread() -> impl Sized {
     #[cfg(target_os = "linux")]
     system::WallTimer::start(THREAD_TICKS_PER_S).ok()
-}
-
-fn ticks_of_pprof(guard: &ProfilerGuard<'_>) -> Result<Vec<Tick>, Error> {
-    let ticks = guard.report().build_unresolved()?.data.into_iter().flat_map(|(stack, count)| {
-        let tick = Tick {
-            thread: String::from_utf8_lossy(&stack.thread_name[..stack.thread_name_length]).into_owned(),
-            addresses: stack.frames.iter().map(|frame| frame.ip() as usize).collect(),
-            starts_at_interrupt: false,
-            is_unmeasured: false,
-        };
-        std::iter::repeat_n(tick, usize::try_from(count).unwrap_or(0))
-    });
-    Ok(ticks.collect())
 }
 
 #[cfg(target_os = "linux")]

@@ -1,6 +1,7 @@
 //! The page's recommendations, each with its evidence and a link to the chart that shows the evidence.
 
 use consensus_bench_advise::advice::is_defect;
+use consensus_bench_advise::growth_advice;
 use consensus_bench_advise::measured::{change_in_words, describe_trade_off, is_from_trial, is_measured};
 use consensus_bench_data::metric::{self, Key, Kind};
 use consensus_bench_data::results::{Effect, Evidence, Recommendation, Status};
@@ -117,6 +118,7 @@ fn render_evidence(evidence: &Evidence, links: &LinkTargets) -> Markup {
 fn card_id_for(what: &str, source: &str) -> &'static str {
     let key = Key::parse(what);
     match (what, key.quantity().kind) {
+        _ if source == growth_advice::SOURCE => ids::GROWTH,
         _ if source.contains("profile") || source.contains("flame") => ids::PROFILE,
         ("allocation_share" | "encoding_share", _) => ids::PROFILE,
         _ if key == metric::SUSTAINABLE_PER_S => ids::LOAD,

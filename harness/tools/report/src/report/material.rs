@@ -14,9 +14,10 @@ use consensus_bench_data::row::{Row, Run};
 use consensus_bench_history::{
     AllSeries, DEFAULT_SIGNIFICANCE, History, HistoryError, SeriesOptions, Trend, Trends,
 };
-use consensus_bench_profile::{FoundProfile, profiles_of};
+use consensus_bench_profile::{FoundProfile, growing, profiles_of};
 use consensus_bench_run::histogram_log::{self, MACHINE_TAG};
 use consensus_bench_run::measure::OF;
+use consensus_bench_run::workloads::growth::Growth;
 use consensus_bench_store::{NamedRuns, Store, StoreError};
 use consensus_bench_table::{by_table, distinct, share_a_table, shows_numbers};
 use hdrhistogram::Histogram;
@@ -47,6 +48,8 @@ pub struct Material {
     pub advice: Option<Advice>,
     /// The profiles of the runs.
     pub profiles: Vec<RunProfile>,
+    /// The costs of workloads at three sizes.
+    pub growth: Vec<Growth>,
     /// The trends of metrics over earlier runs.
     pub trends: Vec<Trend>,
     /// An error message for each file that exists but could not be read.
@@ -113,6 +116,7 @@ impl Material {
             percentiles: Vec::new(),
             advice: None,
             profiles: Vec::new(),
+            growth: Vec::new(),
             trends: Vec::new(),
             not_read: Vec::new(),
         }
@@ -158,6 +162,7 @@ impl Material {
             all.percentiles.append(&mut part.percentiles);
             all.runs.append(&mut part.runs);
             all.profiles.append(&mut part.profiles);
+            all.growth.append(&mut part.growth);
             all.trends.append(&mut part.trends);
             all.not_read.append(&mut part.not_read);
             all.add_advice(part.advice);
@@ -214,6 +219,10 @@ impl Material {
             // Several rows of a baseline may come from the same run, whose advice is read only once.
             if read.insert(folder) {
                 self.read_advice(folder);
+                match growing::read(folder) {
+                    Ok(growth) => self.growth.extend(growth),
+                    Err(error) => self.not_read.push(error.to_string()),
+                }
             }
             self.read_profiles(profiles_of(&self.runs[index], folder, store));
         }

@@ -2,6 +2,7 @@
 
 use consensus_bench_compare::Comparison;
 use consensus_bench_compare::answer::Answer;
+use consensus_bench_run::workloads::growth::Growth;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use super::charts;
@@ -69,6 +70,19 @@ pub fn page(material: &Material) -> String {
             &looks,
         )
     })
+}
+
+/// Renders the page of a run that has measured only growth.
+pub fn growth_page(all: &[Growth]) -> String {
+    const TITLE: &str = "Costs that grow";
+    let looks = Appearances::of(all.iter().map(|growth| growth.protocol.as_str()));
+    let cards = figures::render_cards(charts::growth::card(all).as_slice(), &looks, DETAIL_LEVELS[0]);
+    let remarks = html! {
+        @if all.iter().all(|growth| !growth.grows) { p { "No measured cost grows." } }
+        @for line in all.iter().flat_map(Growth::remarks) { p { (line) } }
+    };
+    let sections = [section("summary", "Summary", remarks), section("pictures", "Charts", cards)];
+    document(TITLE, html! { h1 { (TITLE) } }, &sections, &looks)
 }
 
 /// Renders the page that compares the base `a` with the head `b`.

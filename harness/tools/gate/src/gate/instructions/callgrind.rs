@@ -5,6 +5,8 @@ use std::env::consts::ARCH;
 use std::path::Path;
 use std::process::Command;
 
+use consensus_bench_profile::instructions::CountedAddress;
+
 use super::layout;
 
 /// Returns the command that runs `program`, counts only within the function `counted`, and writes to `file`.
@@ -60,6 +62,33 @@ impl Executed {
     }
 }
 
+/// The options with which callgrind writes the file that [`by_address`] reads. Only mangled names tell the instances of a
+/// generic function apart.
+pub(super) const BY_ADDRESS: [&str; 3] = ["--dump-instr=yes", "--dump-line=no", "--demangle=no"];
+
+/// Parses the counts of each address and call. `program` is the path of the counted program, without links.
+pub(super) fn by_address<'a>(text: &'a str, program: &Path) -> Vec<CountedAddress<'a>> {
+    let mut counted = Vec::new();
+    let mut is_in_program = false;
+    let mut function = "";
+    let mut callee = None;
+    for line in text.lines() {
+        match (line.strip_prefix("0x").and_then(|numbers| numbers.split_once(' ')), line.split_once('=')) {
+            (Some((address, count)), _) => counted.push(CountedAddress {
+                function,
+                address: u64::from_str_radix(address, 16).ok().filter(|_| is_in_program),
+                callee: callee.take(),
+                count: count.trim().parse().unwrap_or(0),
+            }),
+            (_, Some(("ob", path))) => is_in_program = Path::new(path) == program,
+            (_, Some(("fn", name))) => function = name,
+            (_, Some(("cfn", name))) => callee = Some(name),
+            _ => {}
+        }
+    }
+    counted
+}
+
 /// Removes the suffix, such as `'2`, with which callgrind marks a recursive call.
 fn without_recursion_depth(name: &str) -> &str {
     name.rsplit_once('\'').filter(|(_, depth)| depth.parse::<u32>().is_ok()).map_or(name, |(name, _)| name)
@@ -68,6 +97,19 @@ fn without_recursion_depth(name: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_program_has_addresses_and_a_call_has_one_line() {
+        let text = "ob=/p\nfn=step\n0x10 5\ncob=/libc\ncfn=free\ncalls=2 0x70\n0x14 30\n0x19 2\n\nob=/libc\nfn=free\n0x70 30\n";
+        let counted: Vec<_> = by_address(text, Path::new("/p"))
+            .iter()
+            .map(|one| (one.address, one.callee, one.count))
+            .collect();
+        assert_eq!(
+            counted,
+            [(Some(16), None, 5), (Some(20), Some("free"), 30), (Some(25), None, 2), (None, None, 30)]
+        );
+    }
 
     #[test]
     fn calls_are_counted_once_and_inlined_lines_belong_to_their_file() {

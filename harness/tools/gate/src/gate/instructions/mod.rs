@@ -7,6 +7,7 @@
 
 mod callgrind;
 mod layout;
+mod library;
 mod program;
 mod runs;
 mod summary;

@@ -14,6 +14,7 @@ use consensus_bench_profile::short_name;
 use consensus_bench_run::workloads::{Costs, PLAIN_SEED, Workload, WorkloadOutcome};
 
 use super::callgrind::Executed;
+use super::library::{self, Alike};
 use super::runs::Runs;
 use super::{InstructionsError, ROW_PREFIX, countable_protocols, unmeasured};
 use crate::gate::error::GateError;
@@ -78,6 +79,12 @@ impl Gate<'_> {
                     .push(format!("{row} is too long for callgrind: one run takes {before} → {after}"));
             }
             let runs = first_runs(sides, &counted, policy)?;
+            let alike =
+                counted.iter().filter(|one| one.behaves_alike() && Instant::now() < until).map(|one| Alike {
+                    workload: &one.workload,
+                    totals: runs.each_ref().map(|side| side.of(&one.workload)[&PLAIN_SEED].total as f64),
+                });
+            report.notes.extend(library::notes(sides, alike.collect()));
             for one in counted {
                 of_head.push(Executed::clone(&runs[HEAD].of(&one.workload)[&PLAIN_SEED]));
                 let row = SeededRow::of_workload(

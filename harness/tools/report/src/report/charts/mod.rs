@@ -5,6 +5,7 @@ pub mod chart;
 mod cost;
 mod faults;
 mod fixed_work;
+pub(super) mod growth;
 mod load;
 mod map;
 mod marks;
@@ -48,6 +49,8 @@ pub mod ids {
     pub const SCALABILITY: &str = "scalability";
     /// Messages and bytes of a commit.
     pub const COST: &str = "cost";
+    /// Costs per unit of work at three sizes.
+    pub(crate) const GROWTH: &str = "growth";
     /// Metrics over earlier runs.
     pub const TREND: &str = "trend";
     /// The locations of the replicas.
@@ -63,6 +66,7 @@ pub fn cards(material: &Material, most_points: usize) -> Vec<Card> {
         load::card(material),
         over_time::load_card(material),
         faults::outage_card(material),
+        growth::card(&material.growth),
         faults::recovery_card(material),
         percentiles::card(material),
         parts::card(material),

@@ -1,6 +1,7 @@
 //! The next step for a protocol, which the summary and the page show below the table of families. Every step is
 //! measured: it is either a location in the code with its cost, or a setting of the library that a trial has confirmed.
 
+use consensus_bench_advise::growth_advice::is_growth;
 use consensus_bench_advise::measured::{
     change_in_words, cpu_share, describe_hotspot, describe_trade_off, is_measured, is_own_setting,
 };
@@ -51,6 +52,10 @@ pub fn step_in_words(material: &Material, step: &Recommendation) -> (String, Opt
             let takes = |place: &str| format!("{place} takes {:.0} % of the CPU time", 100.0 * share);
             first_that_fits([in_full, takes(place), takes(place.rsplit('/').next().unwrap_or(place))])
         }
+        None if is_growth(step) => first_that_fits([
+            format!("{place}: {reason}"),
+            format!("the cost of {place} grows with the size of {}", step.scenario),
+        ]),
         None => first_that_fits([format!("{change} ({reason})"), change]),
     };
     (words, prove_command(material, &step.protocol))
