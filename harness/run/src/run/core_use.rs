@@ -73,7 +73,10 @@ impl CoreUse {
     pub(super) fn disturbance_above(limit: f64, shares: &[f64]) -> Option<String> {
         let mean = shares.iter().sum::<f64>() / shares.len().max(1) as f64;
         (mean > limit).then(|| {
-            format!("other programs used the cluster's core for {} of the time", quantity::share(mean))
+            format!(
+                "other programs used the cluster's core for {} of the time",
+                quantity::share(mean.min(1.0))
+            )
         })
     }
 }

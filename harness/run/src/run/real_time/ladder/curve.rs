@@ -137,7 +137,7 @@ impl Ladder {
             ("the hypervisor took", failed.stolen_share()),
         ];
         let (taker, share) = shares.into_iter().find(|(_, share)| *share > MAX_WAIT_SHARE)?;
-        let share = quantity::share(share);
+        let share = quantity::share(share.min(1.0));
         Some(format!("at the next higher rate, {taker} the cluster's core for {share} of the time"))
     }
 }
