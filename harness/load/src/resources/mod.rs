@@ -3,5 +3,5 @@
 mod allocator;
 
 pub use allocator::{
-    CountingAllocator, HeapCounts, HeapSpent, ThreadHeapCounts, release_lane, thread_live_bytes,
+    CountingAllocator, HeapCounts, HeapSpent, ThreadHeapCounts, release_lane, thread_live_bytes, watch_frees,
 };

@@ -257,15 +257,18 @@ fn rises(runs: &[SizedRun], key: &Key, factor: f64) -> bool {
 }
 
 fn time_again(runs: &mut [SizedRun], protocol: &Registration) {
+    let repeat = |run: &mut SizedRun| {
+        if let (WorkloadOutcome::Measured(again), _) = run_once(run.path, protocol, false, BUDGET) {
+            run.costs.cpu_ns = run.costs.cpu_ns.min(again.cpu_ns);
+        }
+    };
+    // One disturbed run of a smaller size must not hide growth.
+    runs.iter_mut().rev().skip(1).for_each(repeat);
     let round_ns: u64 = runs.iter().map(|run| run.costs.whole_ns).sum();
     for _ in 0..(REPEATS_NS / round_ns.max(1)).clamp(1, MAX_REPEATS) {
         if !rises(runs, metric::TOTAL_CPU_NS, SUSPECT_FACTOR) {
             return;
         }
-        for run in &mut *runs {
-            if let (WorkloadOutcome::Measured(again), _) = run_once(run.path, protocol, false, BUDGET) {
-                run.costs.cpu_ns = run.costs.cpu_ns.min(again.cpu_ns);
-            }
-        }
+        runs.iter_mut().for_each(repeat);
     }
 }

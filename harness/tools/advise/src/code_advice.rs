@@ -26,6 +26,8 @@ const MIN_SAMPLES: u64 = 10;
 /// The number of functions reported for each protocol. A function of the adapter with `DOMINANT_SHARE` is added to them.
 const MAX_FUNCTIONS: usize = 3;
 const DOMINANT_SHARE: f64 = 0.3;
+/// The share of the allocations of library and adapter from which the blocks that a function frees again are reported.
+const MIN_TEMPORARY_SHARE: f64 = 0.03;
 /// The kinds of work that code can often do without, and that therefore count twice in the ranking.
 const AVOIDABLE_WORK: [FunctionWork; 3] =
     [FunctionWork::Copies, FunctionWork::Allocation, FunctionWork::Lookups];
@@ -61,6 +63,7 @@ pub(crate) struct ReadProfile {
     profile: Attribution,
     places: FunctionCosts,
     owners: Owners,
+    temporary: BTreeMap<String, f64>,
     source: String,
 }
 
@@ -74,9 +77,11 @@ impl ReadProfile {
         }
         let missing =
             || format!("its profile has no per-function costs: {} makes one", profile_command(profile));
+        let ProfiledBuild { owners, temporary, .. } = ProfiledBuild::read(&files.folder);
         Ok(ReadProfile {
             places: files.places().map_err(|error| error.to_string())?.ok_or_else(missing)?,
-            owners: ProfiledBuild::read(&files.folder).owners,
+            owners,
+            temporary,
             source: source(files, profile),
             profile: profile.clone(),
         })
@@ -84,6 +89,13 @@ impl ReadProfile {
 
     fn is_of_adapter(&self, place: &CodePlace) -> bool {
         self.owners.adapters.contains(&place.krate)
+    }
+
+    /// Returns the blocks that a function both allocates and frees, as a share of the allocations of library and adapter.
+    fn temporary_share(&self, place: &CodePlace) -> Option<f64> {
+        let blocks = self.temporary.get(&place.place())?;
+        let all = self.places.functions.iter().filter_map(|one| one.causes.get(&CountedEvent::Allocations));
+        Some(blocks / all.map(|count| count.value).sum::<f64>())
     }
 
     fn is_worth_a_look(&self, place: &CodePlace) -> bool {
@@ -102,6 +114,7 @@ pub fn of_profile(profile: &Attribution, places: &FunctionCosts, source: &str) -
         profile: profile.clone(),
         places: places.clone(),
         owners: Owners::default(),
+        temporary: BTreeMap::new(),
         source: source.into(),
     }])
 }
@@ -122,13 +135,27 @@ pub(crate) fn of_profiles(profiles: &[ReadProfile]) -> Vec<Recommendation> {
     found.sort_by_key(|(place, read)| read.is_of_adapter(place));
     let mut named = BTreeSet::new();
     found.retain(|(place, _)| named.insert((place.file.clone(), place.name.clone())));
+    // Blocks that one function allocates and frees are the cost that is most often needless, so they get the last place.
+    let hottest =
+        found.iter().take(MAX_FUNCTIONS - 1).filter(|(place, read)| !read.is_of_adapter(place)).count();
+    let temporary = most_temporary(profiles)
+        .filter(|(place, _)| found[..hottest].iter().all(|(hot, _)| hot.place() != place.place()));
+    if let Some((place, read)) = temporary {
+        found.retain(|(hot, _)| hot.place() != place.place());
+        found.insert(hottest, (place.clone(), read));
+    }
     let (first, others) = found.split_at(found.len().min(MAX_FUNCTIONS));
     let dominant = others
         .iter()
         .find(|(place, read)| read.is_of_adapter(place) && place.alone.share.value >= DOMINANT_SHARE);
     let mut advice: Vec<Recommendation> = Vec::new();
     for (place, read) in first.iter().chain(dominant) {
-        let mut one = advise_on_hotspot(place, read);
+        let is_temporary = temporary.is_some_and(|(chosen, _)| chosen == place);
+        let mut one = advise_on_hotspot(
+            place,
+            read,
+            if is_temporary { diagnose_temporary(place, read) } else { diagnose(place) },
+        );
         // All advice is ranked by impact and confidence, which must keep this order.
         if let Some(before) = advice.last() {
             one.impact = one.impact.min(before.impact);
@@ -141,6 +168,38 @@ pub(crate) fn of_profiles(profiles: &[ReadProfile]) -> Vec<Recommendation> {
     advice
         .extend(profiles.iter().flat_map(|read| advise_on_excess(&read.profile, &read.places, &read.source)));
     advice
+}
+
+/// Returns the library's function with the most temporary blocks over all profiles, and the profile in which it has most.
+fn most_temporary(profiles: &[ReadProfile]) -> Option<(&CodePlace, &ReadProfile)> {
+    let mut by_function = BTreeMap::<String, Vec<(f64, &CodePlace, &ReadProfile)>>::new();
+    for read in profiles {
+        for place in read.places.functions.iter().filter(|place| !read.is_of_adapter(place)) {
+            by_function
+                .entry(place.place())
+                .or_default()
+                .extend(read.temporary_share(place).map(|share| (share, place, read)));
+        }
+    }
+    let sum = |shares: &[(f64, _, _)]| shares.iter().map(|(share, ..)| share).sum::<f64>();
+    let most = by_function.into_values().max_by(|a, b| sum(a).total_cmp(&sum(b)))?;
+    let (share, place, read) = most.into_iter().max_by(|a, b| a.0.total_cmp(&b.0))?;
+    (share >= MIN_TEMPORARY_SHARE).then_some((place, read))
+}
+
+fn diagnose_temporary(place: &CodePlace, read: &ReadProfile) -> Diagnosis {
+    let [_, _, allocations, ..] = CODE_RULES;
+    let explanation = format!(
+        ". It allocates and frees {} blocks per commit, which is {} of the allocations of library and adapter",
+        quantity::count(read.temporary[&place.place()]),
+        format_percent(read.temporary_share(place).unwrap_or(0.0))
+    );
+    Diagnosis {
+        rule: allocations,
+        explanation,
+        action: "do without the temporary collection, or reuse one".into(),
+        work: None,
+    }
 }
 
 /// Returns a function's share of the CPU time, in which avoidable work counts twice.
@@ -293,10 +352,10 @@ fn profile_command(profile: &Attribution) -> String {
     format!("`cargo consensus-bench profile {} {}{load}`", profiled.scenario, profiled.protocol)
 }
 
-fn advise_on_hotspot(place: &CodePlace, read: &ReadProfile) -> Recommendation {
+fn advise_on_hotspot(place: &CodePlace, read: &ReadProfile, diagnosis: Diagnosis) -> Recommendation {
     let ReadProfile { profile, places, source, .. } = read;
     let share = place.alone.share;
-    let Diagnosis { rule, explanation, action, work } = diagnose(place);
+    let Diagnosis { rule, explanation, action, work } = diagnosis;
     let cost = place
         .alone
         .ns_per_commit

@@ -1,5 +1,6 @@
 //! Records the build that a profile is of. A build is identified by its programs, because many working trees share a commit.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
@@ -36,13 +37,23 @@ pub struct ProfiledBuild {
     programs: Programs,
     /// The owners of the CPU time.
     pub owners: Owners,
+    /// The blocks per commit that a function both allocates and frees, by its place. Only workloads have any.
+    #[serde(default)]
+    pub temporary: BTreeMap<String, f64>,
 }
 
 impl ProfiledBuild {
     /// Writes the build of this program into a profile's folder.
     pub(crate) fn write(folder: &Path, owners: Owners) -> Result<(), FileError> {
         let programs = Programs::of_this_build();
-        DOCUMENT.write(&folder.join(FILE), &ProfiledBuild { programs, owners })
+        DOCUMENT.write(&folder.join(FILE), &ProfiledBuild { programs, owners, temporary: BTreeMap::new() })
+    }
+
+    pub(crate) fn add_temporary(folder: &Path, temporary: &BTreeMap<String, f64>) -> Result<(), FileError> {
+        DOCUMENT.write(
+            &folder.join(FILE),
+            &ProfiledBuild { temporary: temporary.clone(), ..ProfiledBuild::read(folder) },
+        )
     }
 
     /// Reads the build in a profile's folder. Without a readable file, it has neither programs nor owners.

@@ -33,6 +33,14 @@ pub(crate) struct Enough {
     pub(crate) longest: Duration,
 }
 
+/// The events that the repetitions of a workload have caused.
+pub(crate) struct SampledEvents {
+    pub(crate) seen: Vec<SeenCauses>,
+    /// The allocations, at the places where they were freed.
+    pub(crate) freed: SeenCauses,
+    pub(crate) commits: u64,
+}
+
 /// Returns whether a job's replicas run in virtual time.
 pub fn is_simulated(job: &Job) -> bool {
     job.plan.work.is_virtual() || job.has_simulated_life()
@@ -61,22 +69,21 @@ fn workload_of(job: &Job) -> Workload {
     path.map_or_else(|| Workload::Scenario(job.plan.clone().into()), Workload::Path)
 }
 
-/// Samples the allocations and other events of a job, and returns them with its commits. A job whose work is not for commits has
-/// none.
-pub(crate) fn causes(job: &Job, record: &LoadRecord) -> (Vec<SeenCauses>, u64) {
+/// Samples the allocations and other events of a job. Returns `None` if its work is not for commits.
+pub(crate) fn causes(job: &Job, record: &LoadRecord) -> Option<SampledEvents> {
     if !job.plan.work.is_virtual() || record.cpu_ns_per_commit.is_none() {
-        return (Vec::new(), 0);
+        return None;
     }
     sample_events(&workload_of(job), &protocol_of(job), Duration::from_nanos(TIMED_NS))
 }
 
-/// Repeats a workload for `time`, and returns the samples of its counted events and the number of its commits.
+/// Repeats a workload for `time`, and samples its counted events.
 pub(crate) fn sample_events(
     workload: &Workload,
     protocol: &Registration,
     time: Duration,
-) -> (Vec<SeenCauses>, u64) {
-    let Some(causes) = Causes::start_for_measured_parts() else { return (Vec::new(), 0) };
+) -> Option<SampledEvents> {
+    let causes = Causes::start_for_measured_parts()?;
     let started = Instant::now();
     let mut commits = 0;
     while let WorkloadOutcome::Measured(costs) = workload.run_unchecked(protocol, PLAIN_SEED, || ()) {
@@ -85,7 +92,8 @@ pub(crate) fn sample_events(
             break;
         }
     }
-    (causes.stop(), commits)
+    let (seen, freed) = causes.stop_with_frees();
+    Some(SampledEvents { seen, freed, commits })
 }
 
 /// Repeats a workload without its check, and returns the samples and the number of runs.

@@ -1,5 +1,6 @@
 //! Takes one CPU profile, from launching a cluster to writing the files.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
@@ -9,10 +10,11 @@ use consensus_bench_run::job::Job;
 use consensus_bench_store::git_commit;
 use protocol_core::Counters;
 
+use super::simulated::SampledEvents;
 use super::{
-    Attribution, EditablePackages, FunctionCosts, LoadRecord, LocatableSamples, PROFILE_FOLDER, ProfileError,
-    ProfileFiles, ProfiledLoad, ProfiledWorkload, Samples, Sampling, WatchedLoad, attribute, over_floor,
-    simulated, watch_load,
+    Attribution, CodePlace, CountedEvent, EditablePackages, FunctionCosts, LoadRecord, LocatableSamples,
+    PROFILE_FOLDER, ProfileError, ProfileFiles, ProfiledBuild, ProfiledLoad, ProfiledWorkload, Samples,
+    Sampling, WatchedLoad, attribute, over_floor, simulated, watch_load,
 };
 
 /// A profile that has not been written yet.
@@ -27,6 +29,7 @@ pub struct TakenProfile {
     /// The replicas' counters during the profile.
     pub counters: Counters,
     samples: Samples,
+    temporary: BTreeMap<String, f64>,
 }
 
 /// Profiles a load for `time`, with logs below `folder`.
@@ -47,10 +50,28 @@ pub fn profile_benchmark(job: &Job, time: Duration, folder: &Path) -> Result<Tak
         return take_profile(job, ProfiledLoad::Closed { clients: job.plan.clients }, time, folder);
     }
     let (seen, record) = simulated::sample(job, time)?;
-    let (causes, commits) = simulated::causes(job, &record);
+    let events = simulated::causes(job, &record);
     let watched = WatchedLoad { record, parts: Vec::new(), counters: Counters::default(), seen };
-    let taken = profile_of(job, ProfiledLoad::Other, watched);
-    Ok(TakenProfile { places: taken.places.with_causes(&causes, &taken.authors, commits), ..taken })
+    let mut taken = profile_of(job, ProfiledLoad::Other, watched);
+    if let Some(SampledEvents { seen, freed, commits }) = events {
+        taken.places = taken.places.with_causes(&seen, &taken.authors, commits);
+        taken.temporary = temporary_blocks(
+            &taken.places,
+            &FunctionCosts::default().with_causes(&[freed], &taken.authors, commits),
+        );
+    }
+    Ok(taken)
+}
+
+/// Returns the blocks per commit that each function both allocates and frees.
+fn temporary_blocks(allocating: &FunctionCosts, freeing: &FunctionCosts) -> BTreeMap<String, f64> {
+    let blocks = |place: &CodePlace| Some(place.causes.get(&CountedEvent::Allocations)?.value);
+    let of_function = |place: &CodePlace| {
+        let same =
+            freeing.functions.iter().find(|other| other.file == place.file && other.name == place.name)?;
+        Some((place.place(), blocks(place)?.min(blocks(same)?)))
+    };
+    allocating.functions.iter().filter_map(of_function).collect()
 }
 
 fn profile_of(job: &Job, load: ProfiledLoad, watched: WatchedLoad<LocatableSamples>) -> TakenProfile {
@@ -64,7 +85,7 @@ fn profile_of(job: &Job, load: ProfiledLoad, watched: WatchedLoad<LocatableSampl
         attribution.disturbed = record.disturbed;
     }
     (attribution.waits, attribution.runtime) = (record.waits, record.runtime);
-    TakenProfile { attribution, places, authors, counters, samples: seen.samples }
+    TakenProfile { attribution, places, authors, counters, samples: seen.samples, temporary: BTreeMap::new() }
 }
 
 /// Returns the stacks of a profile.
@@ -77,6 +98,7 @@ impl TakenProfile {
     pub fn write(&self, run_folder: &Path) -> Result<ProfileFiles, ProfileError> {
         let files = ProfileFiles::write(&run_folder.join(PROFILE_FOLDER), &self.samples, &self.attribution)?;
         files.write_places(&self.places)?;
+        ProfiledBuild::add_temporary(&files.folder, &self.temporary)?;
         Ok(files)
     }
 }

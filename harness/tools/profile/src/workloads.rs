@@ -120,8 +120,10 @@ fn sample_metric(
         Some((sample_workload(workload, protocol, enough).ok()?.0.samples.stacks, 1.0))
     };
     let of_events = |event| {
-        let seen =
-            sample_events(workload, protocol, SAMPLED_EVENTS).0.into_iter().find(|seen| seen.of == event)?;
+        let seen = sample_events(workload, protocol, SAMPLED_EVENTS)?
+            .seen
+            .into_iter()
+            .find(|seen| seen.of == event)?;
         let weight: u64 = seen.stacks.iter().map(|stack| stack.samples).sum();
         Some((seen.stacks, seen.looks as f64 / weight.max(1) as f64))
     };

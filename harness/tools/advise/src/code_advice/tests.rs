@@ -175,15 +175,38 @@ fn the_library_comes_first_and_each_function_once() {
             profile,
             places: FunctionCosts { functions, ..FunctionCosts::default() },
             owners,
+            temporary: BTreeMap::new(),
             source: String::new(),
         }
     };
     let of_adapter = CodePlace { krate: "mine".into(), ..place("entries", 0.2, &[]) };
     let mut advice = of_profiles(&[
         read("idle", vec![of_adapter, place("tick", 0.04, &[]), place("send", 0.02, &[])]),
-        read("loss", vec![place("send", 0.03, &[(FunctionWork::Copies, 0.9)]), place("rare", 0.01, &[])]),
+        read("loss", vec![place("send", 0.03, &[(FunctionWork::Copies, 0.9)]), place("rare", 0.005, &[])]),
     ]);
     crate::advice::rank(&mut advice);
     let ranked: Vec<_> = advice.iter().map(|one| (one.scenario.as_str(), cpu_share(one).unwrap())).collect();
     assert_eq!(ranked, [("loss", 0.03), ("idle", 0.04), ("idle", 0.2)]);
+}
+
+#[test]
+fn a_cheap_function_that_frees_its_own_blocks_gets_the_last_place() {
+    let function = |line: u32, share: f64| CodePlace {
+        line: Some(line),
+        causes: [(CountedEvent::Allocations, ValueWithInterval::exactly(1.0))].into(),
+        ..place(&format!("f{line}"), share, &[])
+    };
+    let shares_with = |blocks: f64| -> Vec<f64> {
+        let functions = vec![function(1, 0.3), function(2, 0.2), function(3, 0.1), function(4, 0.01)];
+        let read = ReadProfile {
+            profile: profile(),
+            temporary: [(functions[3].place(), blocks)].into(),
+            places: FunctionCosts { functions, ..FunctionCosts::default() },
+            owners: Owners::default(),
+            source: String::new(),
+        };
+        of_profiles(&[read]).iter().filter_map(cpu_share).collect()
+    };
+    assert_eq!(shares_with(1.0), [0.3, 0.2, 0.01]);
+    assert_eq!(shares_with(0.1), [0.3, 0.2, 0.1]);
 }

@@ -5,6 +5,7 @@ use std::cell::Cell;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed, Ordering::SeqCst};
 
+use consensus_bench_load::resources::watch_frees;
 use consensus_bench_run::measured_part;
 use protocol_core::{Caused, ignore_causes, locked, watch_causes};
 use schemars::JsonSchema;
@@ -41,7 +42,9 @@ impl CountedEvent {
 }
 
 /// The initial sampling interval of each kind of event. Frequent kinds are sampled less often.
-const INITIAL_INTERVALS: [u64; 4] = [32, 8, 1, 4];
+const INITIAL_INTERVALS: [u64; 5] = [32, 8, 1, 4, 32];
+/// The index of the counters of freed blocks.
+const FREES: usize = 4;
 /// The sampling rate halves after this many samples.
 const SAMPLES_PER_HALVING: u64 = 500;
 /// The maximum number of frames kept of a stack.
@@ -51,7 +54,7 @@ const MAX_FRAMES: usize = 128;
 static ACTIVE: AtomicBool = AtomicBool::new(false);
 /// Whether events outside measured parts are ignored.
 static ONLY_MEASURED: AtomicBool = AtomicBool::new(false);
-static COUNTERS: [EventCounter; 4] = [const { EventCounter::new() }; 4];
+static COUNTERS: [EventCounter; 5] = [const { EventCounter::new() }; 5];
 static SAMPLES: Mutex<Vec<EventSample>> = Mutex::new(Vec::new());
 
 thread_local! {
@@ -132,9 +135,9 @@ impl Causes {
         Causes::start_with(false)
     }
 
-    /// Starts sampling like `start`, but only within measured parts.
+    /// Starts sampling like `start`, but only within measured parts, and with the blocks that are freed.
     pub(crate) fn start_for_measured_parts() -> Option<Causes> {
-        Causes::start_with(true)
+        Causes::start_with(true).inspect(|_| watch_frees(Some(|| sample_event(FREES, 0))))
     }
 
     fn start_with(only_measured: bool) -> Option<Causes> {
@@ -155,19 +158,19 @@ impl Causes {
 
     /// Stops sampling, and returns the results for each kind of event that has samples.
     pub fn stop(self) -> Vec<SeenCauses> {
+        self.stop_with_frees().0
+    }
+
+    /// Stops sampling like `stop`, and also returns the allocations at the places where they were freed.
+    pub(crate) fn stop_with_frees(self) -> (Vec<SeenCauses>, SeenCauses) {
         ignore_causes();
+        watch_frees(None);
         let samples = std::mem::take(&mut *locked(&SAMPLES));
         let totals: Vec<[u64; 2]> =
             COUNTERS.iter().map(|kind| [kind.all.load(Relaxed), kind.bytes.load(Relaxed)]).collect();
         let mut symbolizer = Symbolizer::default();
-        let mut seen = |of: CountedEvent| {
-            let (kind, is_bytes) = match of {
-                CountedEvent::Allocations => (0, false),
-                CountedEvent::AllocatedBytes => (0, true),
-                CountedEvent::Messages => (1, false),
-                CountedEvent::Flushes => (2, false),
-                CountedEvent::Signatures => (3, false),
-            };
+        let mut seen = |of: CountedEvent, kind: usize| {
+            let is_bytes = of == CountedEvent::AllocatedBytes;
             let ticks: Vec<(Tick, u64)> = samples
                 .iter()
                 .filter(|sample| sample.kind == kind)
@@ -185,19 +188,31 @@ impl Causes {
             let (stacks, lines) = symbolizer.stacks(ticks);
             SeenCauses { of, all: totals[kind][usize::from(is_bytes)], stacks, lines, looks }
         };
-        CountedEvent::ALL.into_iter().map(&mut seen).filter(|seen| !seen.stacks.is_empty()).collect()
+        let all = CountedEvent::ALL.into_iter().zip([0, 0, 1, 2, 3]).map(|(of, kind)| seen(of, kind));
+        (all.filter(|seen| !seen.stacks.is_empty()).collect(), seen(CountedEvent::Allocations, FREES))
     }
 }
 
 impl Drop for Causes {
     fn drop(&mut self) {
         ignore_causes();
+        watch_frees(None);
         ACTIVE.store(false, SeqCst);
     }
 }
 
 /// Handles an event. It is called on the stack of the code that causes the event, even inside the allocator.
 fn on_event(what: Caused) {
+    let (kind, bytes) = match what {
+        Caused::Allocation { bytes } => (0, bytes as u64),
+        Caused::Message => (1, 0),
+        Caused::Flush => (2, 0),
+        _ => (3, 0),
+    };
+    sample_event(kind, bytes);
+}
+
+fn sample_event(kind: usize, bytes: u64) {
     if ONLY_MEASURED.load(Relaxed) && !measured_part::is_running() {
         return;
     }
@@ -205,12 +220,6 @@ fn on_event(what: Caused) {
     if IS_SAMPLING.try_with(|is_sampling| is_sampling.replace(true)).unwrap_or(true) {
         return;
     }
-    let (kind, bytes) = match what {
-        Caused::Allocation { bytes } => (0, bytes as u64),
-        Caused::Message => (1, 0),
-        Caused::Flush => (2, 0),
-        _ => (3, 0),
-    };
     if let Some(weight) = COUNTERS[kind].count_event(bytes) {
         let mut addresses = Vec::with_capacity(MAX_FRAMES);
         backtrace::trace(|frame| {
