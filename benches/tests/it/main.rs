@@ -17,6 +17,7 @@ mod explore_command;
 mod fault_effects;
 mod fixed_work;
 mod gate;
+mod growth;
 mod history;
 mod kept_programs;
 mod known_answers;

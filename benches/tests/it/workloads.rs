@@ -35,14 +35,15 @@ fn lacking(protocol: &str) -> String {
 
 #[test]
 fn raft_takes_every_path_of_a_log() {
-    assert_eq!(lacking("raft-rs"), "attack rejoin many_members");
+    assert_eq!(lacking("raft-rs"), "attack rejoin many_members pending_updates");
 }
 
 #[test]
 fn pbft_takes_the_path_of_an_attack() {
     assert_eq!(
         lacking("pbft"),
-        "quorum_reads lease_reads follower_reads snapshot member_change rejoin many_members"
+        "quorum_reads lease_reads follower_reads snapshot member_change rejoin many_members hand_over pending_reads \
+         pending_updates conflicting_tail"
     );
 }
 

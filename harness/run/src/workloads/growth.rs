@@ -70,6 +70,14 @@ impl Growth {
     ///
     /// Returns an error if a run violates a guarantee.
     pub fn measure(path: &CodePath, protocol: &Registration) -> Result<Option<Growth>, RunError> {
+        Growth::measure_within(path, protocol, budget_after)
+    }
+
+    fn measure_within(
+        path: &CodePath,
+        protocol: &Registration,
+        budget_after: fn(Option<&SizedRun>, f64) -> Budget,
+    ) -> Result<Option<Growth>, RunError> {
         let Some(sizes) = path.sizes.filter(|_| path.is_taken_by(protocol)) else { return Ok(None) };
         // Byzantine agreement needs a message between each pair of replicas.
         let counts_pairs = sizes.dimension == Dimension::Replicas
@@ -270,5 +278,47 @@ fn time_again(runs: &mut [SizedRun], protocol: &Registration) {
             return;
         }
         runs.iter_mut().for_each(repeat);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::suite::Suite;
+
+    fn path() -> &'static CodePath {
+        CodePath::named("pending_writes").unwrap()
+    }
+
+    #[test]
+    fn only_a_linear_cost_per_unit_grows() {
+        let grows_with = |ns_per_unit: fn(f64) -> f64| {
+            let run = |path: &'static CodePath| {
+                let units = path.size as f64;
+                let costs = Costs { cpu_ns: (1e5 + units * ns_per_unit(units)) as u64, ..Costs::default() };
+                SizedRun { path, units, costs, traffic: BTreeMap::new() }
+            };
+            let runs: Vec<SizedRun> = path().at_each_size().into_iter().map(run).collect();
+            grows(&runs, metric::TOTAL_CPU_NS)
+        };
+        assert!(!grows_with(|_| 1e4));
+        assert!(!grows_with(|size| 1e4 * size.log2()));
+        assert!(grows_with(|size| 1e3 + 2.0 * size));
+    }
+
+    #[test]
+    fn a_size_that_is_stopped_is_growth_with_a_lower_bound() {
+        let mut protocol = Suite::default().get("reference").unwrap().clone();
+        protocol.settings.insert("flushes".into(), 1.0);
+        let found = Growth::measure_within(path(), &protocol, |_, units| {
+            if units < 4e3 { BUDGET } else { Budget { cpu_ns: 4_096, ..BUDGET } }
+        });
+        let found = found.unwrap().unwrap();
+        assert!(
+            found.grows && found.describe().ends_with("2048: > 1.00 ns; that run was stopped)"),
+            "{}",
+            found.describe()
+        );
+        assert_eq!(found.largest_complete().unwrap().size, 512);
     }
 }
