@@ -70,10 +70,20 @@ impl SealKind {
 
     /// Computes the command's digest and verifies its seal. Returns `None` if it is too short to have a seal.
     pub(crate) fn open(&self, sealed: &Command, keys: &Keyring) -> Option<SealCheck> {
+        self.open_with(sealed, keys, Digest::of)
+    }
+
+    /// Verifies a command's seal like `open`, with the digest that `digest_of` returns for its bytes.
+    pub(crate) fn open_with(
+        &self,
+        sealed: &Command,
+        keys: &Keyring,
+        digest_of: impl FnOnce(&[u8]) -> Digest,
+    ) -> Option<SealCheck> {
         let encoded = sealed.encoded();
         let end = encoded.len().checked_sub(self.bytes()).filter(|&end| end >= Command::HEADER_BYTES)?;
         let (command, seal) = encoded.split_at(end);
-        let digest = Digest::of(command);
+        let digest = digest_of(command);
         let statement = statement(&digest);
         let authentic = match self.authentication {
             Authentication::Mac => {

@@ -48,7 +48,11 @@ impl PbftReplica {
                 Record::Content(seq, batch, requests) => {
                     let mut content = Content::new(batch);
                     for (place, command) in requests {
-                        let Some(opened) = self.seal.open(&command, &self.keys) else { continue };
+                        // A request is logged only after it has matched its entry, so it is not hashed again.
+                        let Some(entry) = content.batch.entry(place as usize) else { continue };
+                        let Some(opened) = self.seal.open_with(&command, &self.keys, |_| entry.digest) else {
+                            continue;
+                        };
                         let request = Request { command, authentic: opened.authentic };
                         if let Some(here) = content.requests.get_mut(place as usize) {
                             *here = Some(request);
