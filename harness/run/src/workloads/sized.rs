@@ -13,6 +13,8 @@ const PILING_INTERVAL: Duration = Duration::from_micros(8);
 /// The load during a long fault.
 const BURSTS_PER_S: usize = 16;
 const FAULT_BURST: usize = 8;
+/// No request reaches this timeout. Only requests that have one take turns with their retries.
+const FAULT_TIMEOUT: Duration = Duration::from_secs(600);
 /// The time within which a leader logs the writes that it receives.
 const UNTIL_LOGGED: Duration = Duration::from_millis(20);
 const LARGE_CLUSTER_WRITES: usize = 4;
@@ -147,7 +149,7 @@ pub(super) fn conflicting_tail(script: &mut Script) -> Played {
 /// Sends writes at a steady rate, for as many seconds as the size says.
 fn load_during_fault(script: &mut Script) {
     for _ in 0..script.size * BURSTS_PER_S {
-        script.send(FAULT_BURST);
+        script.send_with_timeout(FAULT_BURST, FAULT_TIMEOUT);
         script.pass(Duration::from_secs(1) / BURSTS_PER_S as u32);
     }
 }

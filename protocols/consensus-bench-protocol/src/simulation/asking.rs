@@ -133,10 +133,11 @@ impl<R: Replica> SimulatedCluster<R> {
             return self.answers.extend(self.clients.record_answer(answered));
         }
         let (to, pause) = self.clients.refused(by, &mut pending, hint);
-        if pause == 0 {
-            return self.send_request_at(self.now, to, pending);
-        }
         let at = self.now.saturating_add(pause);
+        // The commands of fault schedules have no deadline, and stored schedules depend on each of their retries.
+        if pause == 0 || pending.deadline == u64::MAX {
+            return self.send_request_at(at, to, pending);
+        }
         let is_first = self.clients.retries.is_empty();
         match self.clients.retries.offer(self.now, (to, pending)) {
             Some((to, pending)) => self.send_request_at(at, to, pending),
