@@ -205,7 +205,7 @@ impl Clients {
         let answered = if self.gathers_answers() { self.tally(answered)? } else { answered };
         self.backlog.record(answered.id, answered.answered.0, answered.outcome.as_ref().err());
         if answered.outcome.is_ok() {
-            self.retries.record_commit(answered.answered.0);
+            self.retries.lift_limit(answered.answered.0);
         }
         Some(answered)
     }

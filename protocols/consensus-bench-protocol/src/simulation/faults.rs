@@ -56,6 +56,7 @@ impl<R: Replica> SimulatedCluster<R> {
         if self.nodes[id.index()].replica.is_some() {
             return Err(FaultError::is_running(fault, id));
         }
+        self.clients.retries.lift_limit(self.now);
         if self.is_fifo {
             // A restart ends the replica's connections. Messages from the previous incarnation could arrive until now,
             // and messages to it are lost.

@@ -15,7 +15,7 @@ const PROBES: usize = 2;
 #[derive(Debug)]
 pub(super) struct Retries<T> {
     waiting: VecDeque<T>,
-    last_commit: u64,
+    lifted_at: u64,
     /// The number of the current period of `BACKOFF_NS`, and the retries that it has admitted.
     period: u64,
     admitted: usize,
@@ -23,11 +23,12 @@ pub(super) struct Retries<T> {
 
 impl<T> Retries<T> {
     pub(super) fn new() -> Self {
-        Retries { waiting: VecDeque::new(), last_commit: 0, period: 0, admitted: 0 }
+        Retries { waiting: VecDeque::new(), lifted_at: 0, period: 0, admitted: 0 }
     }
 
-    pub(super) fn record_commit(&mut self, now: u64) {
-        self.last_commit = now;
+    /// Lifts the limit for a while, after a commit or the restart of a replica, which may need all requests.
+    pub(super) fn lift_limit(&mut self, now: u64) {
+        self.lifted_at = now;
     }
 
     /// Returns a retry if it need not wait for its turn, and keeps it otherwise.
@@ -58,7 +59,7 @@ impl<T> Retries<T> {
             self.admitted = 0;
         }
         self.admitted += 1;
-        self.admitted <= most || now.saturating_sub(self.last_commit) < LONG_OUTAGE_NS
+        self.admitted <= most || now.saturating_sub(self.lifted_at) < LONG_OUTAGE_NS
     }
 }
 
@@ -76,7 +77,7 @@ mod tests {
         assert_eq!(admitted_at(LONG_OUTAGE_NS), 64);
         let later = LONG_OUTAGE_NS + BACKOFF_NS;
         assert!(from_fn(|| retries.pop_ready(later, |id| *id < 100)).eq(64..102));
-        retries.record_commit(later);
+        retries.lift_limit(later);
         assert!(from_fn(|| retries.pop_ready(later, |_| false)).eq(102..1_000));
     }
 }
