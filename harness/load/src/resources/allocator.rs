@@ -4,11 +4,11 @@
 //! Each thread therefore has its own set of counters, called a lane, and a reader sums the lanes.
 
 // The inner allocator is the system's, or dhat, which wraps the system's and records the callers.
+#[cfg(not(feature = "dhat"))]
 use std::alloc::System as Inner;
 use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
 use std::ops::{AddAssign, Sub};
-#[cfg(not(feature = "dhat"))]
 use std::sync::OnceLock;
 use std::sync::atomic::{
     AtomicBool, AtomicU64, AtomicUsize,
@@ -33,7 +33,7 @@ static THREADS: AtomicUsize = AtomicUsize::new(0);
 /// The indices of released lanes.
 static VACANT_LANES: [AtomicUsize; SHARED_LANES] = [const { AtomicUsize::new(NO_LANE) }; SHARED_LANES];
 static ARE_FREES_WATCHED: AtomicBool = AtomicBool::new(false);
-static WATCHER_OF_FREES: OnceLock<fn()> = OnceLock::new();
+static WATCHER_OF_FREES: OnceLock<fn(usize)> = OnceLock::new();
 
 thread_local! {
     static THREAD_COUNTERS: ThreadCounters =
@@ -127,16 +127,16 @@ fn count_allocation(bytes: usize) {
     });
 }
 
-/// Has a profiler called whenever a block is freed, or with `None` no longer. A process keeps its first watcher.
-pub fn watch_frees(watcher: Option<fn()>) {
+/// Has a profiler called with the size of each block that is freed, or with `None` no longer. A process keeps its first watcher.
+pub fn watch_frees(watcher: Option<fn(usize)>) {
     ARE_FREES_WATCHED
         .store(watcher.map(|watcher| WATCHER_OF_FREES.get_or_init(|| watcher)).is_some(), Relaxed);
 }
 
 #[cold]
-fn report_free() {
+fn report_free(bytes: usize) {
     if let Some(watcher) = WATCHER_OF_FREES.get() {
-        watcher();
+        watcher(bytes);
     }
 }
 
@@ -195,7 +195,7 @@ unsafe impl GlobalAlloc for CountingAllocator {
 
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
         if ARE_FREES_WATCHED.load(Relaxed) {
-            report_free();
+            report_free(layout.size());
         }
         count_deallocation(layout.size());
         // SAFETY: as above; `block` came from the system's allocator.

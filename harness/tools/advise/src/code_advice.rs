@@ -14,7 +14,7 @@ use consensus_bench_store::Store;
 
 use consensus_bench_profile::{
     Attribution, CodePlace, CountedEvent, FoundProfile, FunctionCosts, FunctionWork, NO_LINE_TABLES, Owner,
-    Owners, ProfileFiles, ProfiledBuild, ProfiledLoad, ValueWithInterval,
+    Owners, ProfileFiles, ProfiledBuild, ProfiledLoad, ValueWithInterval, growing,
 };
 use consensus_bench_table::quantity;
 
@@ -26,7 +26,7 @@ const MIN_SAMPLES: u64 = 10;
 /// The number of functions reported for each protocol. A function of the adapter with `DOMINANT_SHARE` is added to them.
 const MAX_FUNCTIONS: usize = 3;
 const DOMINANT_SHARE: f64 = 0.3;
-/// The share of the allocations of library and adapter from which the blocks that a function frees again are reported.
+/// The share of the allocations of library and adapter from which a function's temporary blocks are reported.
 const MIN_TEMPORARY_SHARE: f64 = 0.03;
 /// The kinds of work that code can often do without, and that therefore count twice in the ranking.
 const AVOIDABLE_WORK: [FunctionWork; 3] =
@@ -91,7 +91,7 @@ impl ReadProfile {
         self.owners.adapters.contains(&place.krate)
     }
 
-    /// Returns the blocks that a function both allocates and frees, as a share of the allocations of library and adapter.
+    /// Returns a function's temporary blocks as a share of the allocations of library and adapter.
     fn temporary_share(&self, place: &CodePlace) -> Option<f64> {
         let blocks = self.temporary.get(&place.place())?;
         let all = self.places.functions.iter().filter_map(|one| one.causes.get(&CountedEvent::Allocations));
@@ -135,7 +135,7 @@ pub(crate) fn of_profiles(profiles: &[ReadProfile]) -> Vec<Recommendation> {
     found.sort_by_key(|(place, read)| read.is_of_adapter(place));
     let mut named = BTreeSet::new();
     found.retain(|(place, _)| named.insert((place.file.clone(), place.name.clone())));
-    // Blocks that one function allocates and frees are the cost that is most often needless, so they get the last place.
+    // Blocks that the library frees at once are the cost that is most often needless, so they get the last place.
     let hottest =
         found.iter().take(MAX_FUNCTIONS - 1).filter(|(place, read)| !read.is_of_adapter(place)).count();
     let temporary = most_temporary(profiles)
@@ -190,7 +190,7 @@ fn most_temporary(profiles: &[ReadProfile]) -> Option<(&CodePlace, &ReadProfile)
 fn diagnose_temporary(place: &CodePlace, read: &ReadProfile) -> Diagnosis {
     let [_, _, allocations, ..] = CODE_RULES;
     let explanation = format!(
-        ". It allocates and frees {} blocks per commit, which is {} of the allocations of library and adapter",
+        ". It allocates {} blocks per commit that the library frees at once, which is {} of the allocations of library and adapter",
         quantity::count(read.temporary[&place.place()]),
         format_percent(read.temporary_share(place).unwrap_or(0.0))
     );
@@ -269,6 +269,9 @@ pub fn of_newest(
                 .push(FoundProfile { files, attribution });
         }
     }
+    // The hotspots of a workload that grows follow from that growth, which has its own advice.
+    let growing: BTreeSet<String> =
+        growing::of_this_build(store).iter().filter(|one| one.grows).map(|one| one.row()).collect();
     let mut advice = Advice::default();
     for (protocol, all) in by_protocol {
         let mut withhold = |found: &FoundProfile, reason| {
@@ -281,6 +284,7 @@ pub fn of_newest(
                 && benchmarks.insert((found.attribution.name(), settings_of(&found.attribution)))
         });
         let read: Vec<ReadProfile> = newest
+            .filter(|found| !growing.contains(&found.attribution.name()))
             .filter_map(|found| ReadProfile::of(found).map_err(|reason| withhold(found, reason)).ok())
             .collect();
         if benchmarks.is_empty() {
@@ -524,7 +528,7 @@ fn counted_label(counted: CountedEvent) -> &'static str {
 }
 
 fn format_percent(share: f64) -> String {
-    format!("{:.0} %", share * 100.0)
+    format!("{:.*} %", usize::from(share < 0.01), share * 100.0)
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use consensus_bench_data::metric::TOTAL_CPU_NS;
+use consensus_bench_data::metric::{HELD_HEAP_BYTES, TOTAL_CPU_NS};
 use consensus_bench_data::results::{Change, Confidence, Evidence, Recommendation, Severity, Status};
 use consensus_bench_run::workloads::growth::{Growth, TOLERATED_FACTOR};
 
@@ -33,9 +33,12 @@ fn place_of(growth: &Growth) -> String {
 }
 
 fn recommend(growth: &Growth) -> Recommendation {
-    let action = match growth.metric == TOTAL_CPU_NS {
-        true => "keep an index or a position, instead of going through everything each time",
-        false => "do not repeat work that is still under way, or bound each repetition",
+    let action = match &growth.metric {
+        key if key == HELD_HEAP_BYTES => "allocate only what is in use, and share what is equal",
+        key if key == TOTAL_CPU_NS => {
+            "keep an index or a position, instead of going through everything each time"
+        }
+        _ => "do not repeat work that is still under way, or bound each repetition",
     };
     let evidence = Evidence {
         what: format!("factor of the {} at four times the size", growth.cost()),

@@ -37,7 +37,7 @@ pub struct ProfiledBuild {
     programs: Programs,
     /// The owners of the CPU time.
     pub owners: Owners,
-    /// The blocks per commit that a function both allocates and frees, by its place. Only workloads have any.
+    /// The blocks per commit that a function allocates and the library soon frees, by its place. Only workloads have any.
     #[serde(default)]
     pub temporary: BTreeMap<String, f64>,
 }

@@ -16,6 +16,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use thiserror::Error;
 
+pub(crate) use causes::ShortLived;
 pub use causes::{Causes, CountedEvent, SeenCauses};
 use consensus_bench_data::machine::{CpuTimes, run_delay_ns};
 use consensus_bench_run::measure::RUN_DELAY_AT_MOST;

@@ -13,7 +13,7 @@ use consensus_bench_run::run::{RunError, isolated};
 use consensus_bench_run::suite::Registration;
 use consensus_bench_run::workloads::{CodePath, Costs, PLAIN_SEED, Workload, WorkloadOutcome, protocol_of};
 
-use crate::sampling::{THREAD_TICKS_PER_S, tick_this_thread};
+use crate::sampling::{ShortLived, THREAD_TICKS_PER_S, tick_this_thread};
 use crate::{Causes, LoadRecord, LocatableSamples, ProfileError, Sampling, SeenCauses, ValueWithInterval};
 
 /// A profile is extended until it has this many samples, or has taken `LONGEST_EXTENSION` more.
@@ -36,8 +36,7 @@ pub(crate) struct Enough {
 /// The events that the repetitions of a workload have caused.
 pub(crate) struct SampledEvents {
     pub(crate) seen: Vec<SeenCauses>,
-    /// The allocations, at the places where they were freed.
-    pub(crate) freed: SeenCauses,
+    pub(crate) short_lived: ShortLived,
     pub(crate) commits: u64,
 }
 
@@ -92,8 +91,8 @@ pub(crate) fn sample_events(
             break;
         }
     }
-    let (seen, freed) = causes.stop_with_frees();
-    Some(SampledEvents { seen, freed, commits })
+    let (seen, short_lived) = causes.stop_with_frees();
+    Some(SampledEvents { seen, short_lived, commits })
 }
 
 /// Repeats a workload without its check, and returns the samples and the number of runs.

@@ -1,6 +1,6 @@
 //! Takes one CPU profile, from launching a cluster to writing the files.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
@@ -10,9 +10,11 @@ use consensus_bench_run::job::Job;
 use consensus_bench_store::git_commit;
 use protocol_core::Counters;
 
+use super::owners::OwnedStacks;
+use super::sampling::ShortLived;
 use super::simulated::SampledEvents;
 use super::{
-    Attribution, CodePlace, CountedEvent, EditablePackages, FunctionCosts, LoadRecord, LocatableSamples,
+    Attribution, CountedEvent, EditablePackages, FunctionCosts, LoadRecord, LocatableSamples, Owner,
     PROFILE_FOLDER, ProfileError, ProfileFiles, ProfiledBuild, ProfiledLoad, ProfiledWorkload, Samples,
     Sampling, WatchedLoad, attribute, over_floor, simulated, watch_load,
 };
@@ -53,25 +55,31 @@ pub fn profile_benchmark(job: &Job, time: Duration, folder: &Path) -> Result<Tak
     let events = simulated::causes(job, &record);
     let watched = WatchedLoad { record, parts: Vec::new(), counters: Counters::default(), seen };
     let mut taken = profile_of(job, ProfiledLoad::Other, watched);
-    if let Some(SampledEvents { seen, freed, commits }) = events {
+    if let Some(SampledEvents { seen, short_lived, commits }) = events {
         taken.places = taken.places.with_causes(&seen, &taken.authors, commits);
-        taken.temporary = temporary_blocks(
-            &taken.places,
-            &FunctionCosts::default().with_causes(&[freed], &taken.authors, commits),
-        );
+        taken.temporary = temporary_blocks(short_lived, &taken, commits);
     }
     Ok(taken)
 }
 
-/// Returns the blocks per commit that each function both allocates and frees.
-fn temporary_blocks(allocating: &FunctionCosts, freeing: &FunctionCosts) -> BTreeMap<String, f64> {
-    let blocks = |place: &CodePlace| Some(place.causes.get(&CountedEvent::Allocations)?.value);
-    let of_function = |place: &CodePlace| {
-        let same =
-            freeing.functions.iter().find(|other| other.file == place.file && other.name == place.name)?;
-        Some((place.place(), blocks(place)?.min(blocks(same)?)))
-    };
-    allocating.functions.iter().filter_map(of_function).collect()
+/// Returns the short-lived blocks per commit that each function allocates and the library frees again.
+fn temporary_blocks(blocks: ShortLived, taken: &TakenProfile, commits: u64) -> BTreeMap<String, f64> {
+    let ShortLived { mut allocated, freed } = blocks;
+    let owned = OwnedStacks::of(&freed);
+    let by_library: BTreeSet<&String> = freed
+        .iter()
+        .filter(|stack| owned.owner_of_stack(stack) == Owner::Library)
+        .map(|stack| &stack.thread)
+        .collect();
+    for stack in allocated.stacks.iter_mut().filter(|stack| !by_library.contains(&stack.thread)) {
+        stack.frames.clear();
+    }
+    let places = FunctionCosts::default().with_causes(&[allocated], &taken.authors, commits);
+    places
+        .functions
+        .iter()
+        .filter_map(|place| Some((place.place(), place.causes.get(&CountedEvent::Allocations)?.value)))
+        .collect()
 }
 
 fn profile_of(job: &Job, load: ProfiledLoad, watched: WatchedLoad<LocatableSamples>) -> TakenProfile {

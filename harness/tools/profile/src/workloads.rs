@@ -13,13 +13,13 @@ use consensus_bench_paired::workloads::SURVEY_TIMEOUT;
 use consensus_bench_process::child::ask;
 use consensus_bench_run::resources::keep_free_pages;
 use consensus_bench_run::suite::Registration;
-use consensus_bench_run::workloads::Workload;
+use consensus_bench_run::workloads::{PLAIN_SEED, Workload};
 
 use crate::Stack;
 use crate::attribution::attribute_stack;
 use crate::culprits::{culprit, inclusive_samples};
 use crate::grown::{FunctionSamples, explain, outline_of};
-use crate::sampling::CountedEvent;
+use crate::sampling::{Causes, CountedEvent};
 use crate::simulated::{Enough, sample_events, sample_workload};
 
 /// The workload is repeated until its growth has had the samples of this many seconds, its metered part those of
@@ -101,8 +101,14 @@ pub fn sample_workloads(
 
 /// Returns the function that has most of a workload's cost, or `None` if that cost can't be sampled.
 pub(crate) fn main_cause(protocol: &Registration, workload: &Workload, key: &Key) -> Option<String> {
-    let (stacks, _) =
-        has_causes(key).then(|| sample_metric(protocol, workload, key.name(), Some(MAX_SAMPLED_CPU_S)))?;
+    let stacks = if key == metric::HELD_HEAP_BYTES {
+        // The heap may have been allocated before the measured part.
+        let causes = Causes::start()?;
+        workload.run_unchecked(protocol, PLAIN_SEED, || ());
+        causes.stop().into_iter().find(|seen| seen.of == CountedEvent::AllocatedBytes)?.stacks
+    } else {
+        has_causes(key).then(|| sample_metric(protocol, workload, key.name(), None))?.0
+    };
     culprit(&stacks).or_else(|| Some(own_samples(&stacks).into_iter().max_by_key(|(_, samples)| *samples)?.0))
 }
 

@@ -42,9 +42,9 @@ impl CountedEvent {
 }
 
 /// The initial sampling interval of each kind of event. Frequent kinds are sampled less often.
-const INITIAL_INTERVALS: [u64; 5] = [32, 8, 1, 4, 32];
-/// The index of the counters of freed blocks.
-const FREES: usize = 4;
+const INITIAL_INTERVALS: [u64; 4] = [32, 8, 1, 4];
+/// A block is short-lived if one of its size is freed within this many further allocations.
+const SHORT_LIFE: u64 = 16;
 /// The sampling rate halves after this many samples.
 const SAMPLES_PER_HALVING: u64 = 500;
 /// The maximum number of frames kept of a stack.
@@ -54,12 +54,14 @@ const MAX_FRAMES: usize = 128;
 static ACTIVE: AtomicBool = AtomicBool::new(false);
 /// Whether events outside measured parts are ignored.
 static ONLY_MEASURED: AtomicBool = AtomicBool::new(false);
-static COUNTERS: [EventCounter; 5] = [const { EventCounter::new() }; 5];
+static COUNTERS: [EventCounter; 4] = [const { EventCounter::new() }; 4];
 static SAMPLES: Mutex<Vec<EventSample>> = Mutex::new(Vec::new());
 
 thread_local! {
     /// Whether this thread is taking a sample. Sampling allocates too, and must not recurse.
     static IS_SAMPLING: Cell<bool> = const { Cell::new(false) };
+    /// The latest block that this thread has sampled, unless it was freed.
+    static FOLLOWED: Cell<Option<FollowedBlock>> = const { Cell::new(None) };
 }
 
 /// The counters of one kind of event.
@@ -109,6 +111,22 @@ struct EventSample {
     weight: u64,
     bytes: u64,
     addresses: Vec<usize>,
+    /// The stack that freed a short-lived block. It is empty for other events.
+    freed_at: Vec<usize>,
+}
+
+#[derive(Clone, Copy)]
+struct FollowedBlock {
+    sample: usize,
+    bytes: u64,
+    /// The number of allocations before it.
+    born: u64,
+}
+
+/// The samples of short-lived blocks. The two stacks of a block have its number in place of a thread's name.
+pub(crate) struct ShortLived {
+    pub(crate) allocated: SeenCauses,
+    pub(crate) freed: Vec<Stack>,
 }
 
 /// Event sampling that runs until it is stopped or dropped. A process can have only one at a time.
@@ -137,7 +155,7 @@ impl Causes {
 
     /// Starts sampling like `start`, but only within measured parts, and with the blocks that are freed.
     pub(crate) fn start_for_measured_parts() -> Option<Causes> {
-        Causes::start_with(true).inspect(|_| watch_frees(Some(|| sample_event(FREES, 0))))
+        Causes::start_with(true).inspect(|_| watch_frees(Some(on_free)))
     }
 
     fn start_with(only_measured: bool) -> Option<Causes> {
@@ -161,8 +179,8 @@ impl Causes {
         self.stop_with_frees().0
     }
 
-    /// Stops sampling like `stop`, and also returns the allocations at the places where they were freed.
-    pub(crate) fn stop_with_frees(self) -> (Vec<SeenCauses>, SeenCauses) {
+    /// Stops sampling like `stop`, and also returns the short-lived blocks.
+    pub(crate) fn stop_with_frees(self) -> (Vec<SeenCauses>, ShortLived) {
         ignore_causes();
         watch_frees(None);
         let samples = std::mem::take(&mut *locked(&SAMPLES));
@@ -189,7 +207,24 @@ impl Causes {
             SeenCauses { of, all: totals[kind][usize::from(is_bytes)], stacks, lines, looks }
         };
         let all = CountedEvent::ALL.into_iter().zip([0, 0, 1, 2, 3]).map(|(of, kind)| seen(of, kind));
-        (all.filter(|seen| !seen.stacks.is_empty()).collect(), seen(CountedEvent::Allocations, FREES))
+        let all = all.filter(|seen| !seen.stacks.is_empty()).collect();
+        let blocks = samples.iter().filter(|sample| !sample.freed_at.is_empty()).enumerate();
+        let tick = |number: usize, addresses: &[usize]| Tick {
+            thread: number.to_string(),
+            addresses: addresses.into(),
+            ..Tick::default()
+        };
+        let (stacks, lines) =
+            symbolizer.stacks(blocks.clone().map(|(number, one)| (tick(number, &one.addresses), one.weight)));
+        let (freed, _) = symbolizer.stacks(blocks.map(|(number, one)| (tick(number, &one.freed_at), 1)));
+        let allocated = SeenCauses {
+            of: CountedEvent::Allocations,
+            all: stacks.iter().map(|stack| stack.samples).sum(),
+            looks: stacks.len() as u64,
+            stacks,
+            lines,
+        };
+        (all, ShortLived { allocated, freed })
     }
 }
 
@@ -209,26 +244,52 @@ fn on_event(what: Caused) {
         Caused::Flush => (2, 0),
         _ => (3, 0),
     };
-    sample_event(kind, bytes);
+    unless_sampling(|| {
+        if let Some(weight) = COUNTERS[kind].count_event(bytes) {
+            let sample = EventSample { kind, weight, bytes, addresses: own_stack(), freed_at: Vec::new() };
+            let mut samples = locked(&SAMPLES);
+            if kind == 0 {
+                FOLLOWED.set(Some(FollowedBlock {
+                    sample: samples.len(),
+                    bytes,
+                    born: COUNTERS[0].all.load(Relaxed),
+                }));
+            }
+            samples.push(sample);
+        }
+    });
 }
 
-fn sample_event(kind: usize, bytes: u64) {
-    if ONLY_MEASURED.load(Relaxed) && !measured_part::is_running() {
-        return;
-    }
+fn on_free(bytes: usize) {
+    let is_it = |block: &FollowedBlock| {
+        block.bytes == bytes as u64 && COUNTERS[0].all.load(Relaxed) <= block.born + SHORT_LIFE
+    };
+    let Some(block) = FOLLOWED.get().filter(is_it) else { return };
+    unless_sampling(|| {
+        FOLLOWED.set(None);
+        if let Some(sample) = locked(&SAMPLES).get_mut(block.sample) {
+            sample.freed_at = own_stack();
+        }
+    });
+}
+
+/// Calls `sample`, unless the event comes from the sampler itself or lies outside the wanted work.
+fn unless_sampling(sample: impl FnOnce()) {
+    let is_wanted = !ONLY_MEASURED.load(Relaxed) || measured_part::is_running();
     // The thread-local variable is gone if the thread is exiting.
-    if IS_SAMPLING.try_with(|is_sampling| is_sampling.replace(true)).unwrap_or(true) {
-        return;
+    if is_wanted && !IS_SAMPLING.try_with(|is_sampling| is_sampling.replace(true)).unwrap_or(true) {
+        sample();
+        IS_SAMPLING.set(false);
     }
-    if let Some(weight) = COUNTERS[kind].count_event(bytes) {
-        let mut addresses = Vec::with_capacity(MAX_FRAMES);
-        backtrace::trace(|frame| {
-            addresses.push(frame.ip() as usize);
-            addresses.len() < MAX_FRAMES
-        });
-        locked(&SAMPLES).push(EventSample { kind, weight, bytes, addresses });
-    }
-    IS_SAMPLING.with(|is_sampling| is_sampling.set(false));
+}
+
+fn own_stack() -> Vec<usize> {
+    let mut addresses = Vec::with_capacity(MAX_FRAMES);
+    backtrace::trace(|frame| {
+        addresses.push(frame.ip() as usize);
+        addresses.len() < MAX_FRAMES
+    });
+    addresses
 }
 
 #[cfg(test)]
