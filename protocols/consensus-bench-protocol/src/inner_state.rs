@@ -17,7 +17,7 @@ use std::fmt;
 /// state.set_terms(1, |index| terms[index as usize - 1]);
 /// assert_eq!(state.to_string(), "has entries up to 3 of term 3, and commits up to 2");
 /// ```
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, Eq)]
 #[non_exhaustive]
 pub struct InnerState {
     /// The replica's term, or the ballot that it has promised.
@@ -40,6 +40,30 @@ pub struct InnerState {
     terms: Vec<(u64, u64)>,
     /// The last index whose term is known.
     terms_end: u64,
+}
+
+/// States are compared after every step. `==` would pass the lists of voters to `memcmp`, which is slow
+/// on some processors if a list has no allocation.
+impl PartialEq for InnerState {
+    fn eq(&self, other: &InnerState) -> bool {
+        let InnerState {
+            term,
+            is_leader,
+            last_index,
+            commit_index,
+            matched,
+            voters_index,
+            voters,
+            terms,
+            terms_end,
+        } = self;
+        [*term, *last_index, *commit_index, *voters_index, *terms_end]
+            == [other.term, other.last_index, other.commit_index, other.voters_index, other.terms_end]
+            && *is_leader == other.is_leader
+            && *matched == other.matched
+            && *terms == other.terms
+            && voters.iter().zip(&other.voters).all(|(own, other)| own.iter().eq(other))
+    }
 }
 
 impl InnerState {
