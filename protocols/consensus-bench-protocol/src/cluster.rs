@@ -67,6 +67,18 @@ pub trait Answers: Send + Sync {
         self.answer(id, Ok(committed));
     }
 
+    /// Takes the commits of several commands, whose replies all lead here. `by` is the replica, if one alone has answered.
+    #[doc(hidden)]
+    fn acknowledge_all(&self, by: Option<ReplicaId>, all: &mut Vec<(Reply, Committed)>) {
+        all.drain(..).for_each(|(reply, committed)| reply.commit(by, committed));
+    }
+
+    /// Returns whether the answer to this command is still wanted.
+    #[doc(hidden)]
+    fn wants(&self, _id: CommandId) -> bool {
+        self.is_wanted()
+    }
+
     /// Notes that a command is sent again, so that another replica may already have it.
     #[doc(hidden)]
     fn note_resubmission(&self, _id: CommandId) {}
@@ -113,7 +125,54 @@ impl Reply {
 
     /// Returns whether the client is still waiting for the answer.
     pub fn is_wanted(&self) -> bool {
-        self.answers.as_ref().is_some_and(|answers| answers.is_wanted())
+        self.answers.as_ref().is_some_and(|answers| answers.wants(self.id))
+    }
+
+    /// Returns the id of the command.
+    #[doc(hidden)]
+    pub fn id(&self) -> CommandId {
+        self.id
+    }
+
+    /// Lets the receiver of answers, which has taken this one, use the handle for its next command, or end it.
+    #[doc(hidden)]
+    #[inline]
+    pub fn pass_on(mut self, next: Option<CommandId>) -> Option<Reply> {
+        let answers = self.answers.take();
+        next.map(|id| Reply { id, answers })
+    }
+
+    fn commit(self, by: Option<ReplicaId>, committed: Committed) {
+        match by {
+            Some(by) => self.acknowledge(by, committed),
+            None => self.answer(Ok(committed)),
+        }
+    }
+
+    fn receiver(&self) -> Option<*const ()> {
+        self.answers.as_ref().map(|answers| Arc::as_ptr(answers).cast())
+    }
+}
+
+/// Commits that go to one receiver together, which then takes its lock and reads the clock only once.
+#[derive(Default)]
+pub(crate) struct Acknowledgements(Vec<(Reply, Committed)>);
+
+impl Acknowledgements {
+    /// Adds a commit, after sending those for another receiver.
+    #[inline]
+    pub(crate) fn add(&mut self, by: Option<ReplicaId>, reply: Reply, committed: Committed) {
+        if self.0.first().is_some_and(|(first, _)| first.receiver() != reply.receiver()) {
+            self.send(by);
+        }
+        self.0.push((reply, committed));
+    }
+
+    pub(crate) fn send(&mut self, by: Option<ReplicaId>) {
+        match self.0.get(1).and_then(|(second, _)| second.answers.clone()) {
+            Some(answers) => answers.acknowledge_all(by, &mut self.0),
+            None => self.0.drain(..).for_each(|(reply, committed)| reply.commit(by, committed)),
+        }
     }
 }
 
@@ -384,6 +443,12 @@ pub trait Cluster: Send + Sync {
     /// Passes a request to the cluster's client, which chooses a replica, follows redirects and retries until the
     /// deadline. The call does not block; the answer goes to the request's reply.
     fn submit(&self, request: Request);
+
+    /// Submits requests with consecutive ids, which some clusters do for less than one by one.
+    #[doc(hidden)]
+    fn submit_all(&self, requests: Vec<Request>) {
+        requests.into_iter().for_each(|request| self.submit(request));
+    }
 
     /// Injects a fault, and returns once it has taken effect.
     async fn inject(&self, fault: Fault) -> Result<(), FaultError>;

@@ -50,6 +50,7 @@ impl Command {
     }
 
     /// Returns the id.
+    #[inline]
     pub fn id(&self) -> CommandId {
         let mut id = [0; Self::HEADER_BYTES];
         id.copy_from_slice(&self.encoded[..Self::HEADER_BYTES]);

@@ -32,10 +32,13 @@ impl IdSet {
         if index >= self.words.len() {
             self.words.resize(index + 1, 0);
         }
-        let fresh = self.words[index] & bit == 0;
-        self.words[index] |= bit;
+        let word = &mut self.words[index];
+        let fresh = *word & bit == 0;
+        *word |= bit;
         self.len += u64::from(fresh);
-        self.drop_full();
+        if *word == u64::MAX {
+            self.drop_full();
+        }
         fresh
     }
 

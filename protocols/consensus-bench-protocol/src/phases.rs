@@ -69,6 +69,7 @@ impl Milestones {
     ///
     /// Timestamps are taken on several threads, so a milestone may appear to precede an earlier one. It then counts as
     /// simultaneous, so the phases never add up to more than the time from sending to the last milestone.
+    #[inline]
     pub fn phases(&self) -> Phases {
         let taken_up = self.taken_up.max(self.sent);
         let committed = self.committed.max(taken_up);

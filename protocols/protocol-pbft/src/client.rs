@@ -29,7 +29,7 @@ pub(crate) fn seal(source: &KeySource, authentication: Authentication) -> Seal {
             let keys = Arc::new(source.client_keys());
             Seal::new(move |command| {
                 let statement = statement(&Digest::of(command.encoded()));
-                keys.iter().flat_map(|key| key.tag(&statement)).collect::<Vec<u8>>().into()
+                keys.iter().map(|key| key.tag(&statement)).collect::<Vec<Tag>>().into_flattened().into()
             })
         }
         Authentication::Signature => {

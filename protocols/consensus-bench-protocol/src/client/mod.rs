@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
+use gather::Gather;
 pub(crate) use votes::{Verdict, Votes};
 
 use crate::client_rule::{ClientRule, Seal};
@@ -24,6 +25,9 @@ const BACKOFF: Duration = Duration::from_millis(5);
 
 /// A function that passes a request to one replica, or returns the request if that replica is down.
 pub type Offer = dyn Fn(ReplicaId, Request) -> Result<(), Request> + Send + Sync;
+
+/// A function that takes all requests for one replica from an iterator, or none if that replica is down.
+type OfferAll<'a> = dyn Fn(ReplicaId, &mut dyn Iterator<Item = Request>) + 'a;
 
 /// The client for all requests to a cluster. All requests share one assumption about which replica is the leader.
 pub struct SharedClient {
@@ -78,40 +82,53 @@ impl SharedClient {
     }
 
     /// Sends a request to the replicas that the rule selects.
-    pub fn submit(&self, mut request: Request) {
-        if let Some(seal) = &self.seal {
-            request.command = seal.apply(&request.command);
-        }
-        if let Some(only) = self.only {
-            return self.offer_to(only, request);
-        }
-        let replicas = self.replicas as usize;
-        let home = ClientRule::home(request.command.id(), replicas);
-        match self.rule {
-            ClientRule::Leader => self.offer_to(ReplicaId(self.leader.load(Relaxed)), request),
-            ClientRule::Coordinator => self.offer_to(home, request),
-            ClientRule::Everyone { .. } => {
-                for (to, copy) in ReplicaId::all(replicas).zip(gather::copies(request, self.rule, replicas)) {
-                    self.offer_to(to, copy);
-                }
-            }
-            ClientRule::Broadcast => self.broadcast(home, request),
-        }
+    pub fn submit(&self, request: Request) {
+        self.submit_all([request], &|_, _| ());
     }
 
-    /// Makes every other replica watch for the command before the `home` replica receives it.
-    fn broadcast(&self, home: ReplicaId, request: Request) {
-        let replicas = self.replicas as usize;
-        let mut origin = None;
-        for (to, copy) in ReplicaId::all(replicas).zip(gather::copies(request, self.rule, replicas)) {
-            if to == home {
-                origin = Some(copy);
-            } else {
-                self.offer_to(to, Request { watches: true, ..copy });
-            }
+    /// Sends requests with consecutive ids. Those that `offer_all` leaves are offered one by one.
+    pub(crate) fn submit_all(
+        &self,
+        mut requests: impl AsMut<[Request]> + IntoIterator<Item = Request>,
+        offer_all: &OfferAll<'_>,
+    ) {
+        let Some(first) = requests.as_mut().first().map(|request| request.command.id()) else { return };
+        if let Some(seal) = &self.seal {
+            requests.as_mut().iter_mut().for_each(|request| request.command = seal.apply(&request.command));
         }
-        if let Some(origin) = origin {
-            self.offer_to(home, origin);
+        let offer = |to, requests: &mut dyn Iterator<Item = Request>| {
+            offer_all(to, requests);
+            requests.for_each(|request| self.offer_to(to, request));
+        };
+        let replicas = self.replicas as usize;
+        let home = |request: &Request| ClientRule::home(request.command.id(), replicas);
+        match (self.only, self.rule) {
+            (Some(only), _) => offer(only, &mut requests.into_iter()),
+            (_, ClientRule::Leader) => offer(ReplicaId(self.leader.load(Relaxed)), &mut requests.into_iter()),
+            (_, ClientRule::Coordinator) => {
+                requests.into_iter().for_each(|request| self.offer_to(home(&request), request))
+            }
+            (_, ClientRule::Everyone { .. } | ClientRule::Broadcast) => {
+                let gather = Gather::of(requests.as_mut(), self.rule, replicas);
+                // In a broadcast, the other replicas only watch for a command, and learn of it before its home does.
+                let is_broadcast = self.rule == ClientRule::Broadcast;
+                let last = if is_broadcast {
+                    ClientRule::home(first, replicas)
+                } else {
+                    ReplicaId(self.replicas - 1)
+                };
+                let addressed = |to, request: Request| Request {
+                    watches: request.watches || is_broadcast && to != home(&request),
+                    ..request
+                };
+                for to in ReplicaId::all(replicas).filter(|&to| to != last) {
+                    offer(
+                        to,
+                        &mut requests.as_mut().iter().map(|request| addressed(to, gather.copy(request))),
+                    );
+                }
+                offer(last, &mut requests.into_iter().map(|request| addressed(last, request)));
+            }
         }
     }
 

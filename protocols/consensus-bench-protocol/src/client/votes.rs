@@ -21,8 +21,10 @@ pub(crate) struct Votes {
     matching: Option<usize>,
     /// The number of replicas that may still answer.
     outstanding: usize,
-    /// The distinct answers, each with its count.
-    answers: Vec<(Slot, u64, usize)>,
+    /// The slot and the output of the first answer, and the number of replicas that gave it.
+    first: (Slot, u64, usize),
+    /// The answers that differ from the first, which only a faulty replica causes.
+    others: Vec<(Slot, u64, usize)>,
     settled: bool,
 }
 
@@ -34,19 +36,19 @@ impl Votes {
             ClientRule::Broadcast => None,
             ClientRule::Leader | ClientRule::Coordinator => Some(1),
         };
-        Votes { matching, outstanding: replicas, answers: Vec::new(), settled: false }
+        Votes { matching, outstanding: replicas, first: (Slot(0), 0, 0), others: Vec::new(), settled: false }
     }
 
     /// Records a replica's answer.
     pub(crate) fn accept(&mut self, slot: Slot, output: u64) -> Verdict {
         self.outstanding = self.outstanding.saturating_sub(1);
-        let same = self
-            .answers
-            .iter()
-            .position(|&(at, out, _)| self.matching.is_none() || (at, out) == (slot, output));
-        match same {
-            Some(index) => self.answers[index].2 += 1,
-            None => self.answers.push((slot, output, 1)),
+        if self.first.2 == 0 {
+            self.first = (slot, output, 0);
+        }
+        let mut answers = std::iter::once(&mut self.first).chain(&mut self.others);
+        match answers.find(|(at, out, _)| self.matching.is_none() || (*at, *out) == (slot, output)) {
+            Some(same) => same.2 += 1,
+            None => self.others.push((slot, output, 1)),
         }
         self.verdict()
     }
@@ -68,14 +70,14 @@ impl Votes {
 
     /// Returns the number of answers so far, equal or not.
     pub(crate) fn answer_count(&self) -> usize {
-        self.answers.iter().map(|answer| answer.2).sum()
+        self.others.iter().fold(self.first.2, |sum, answer| sum + answer.2)
     }
 
     fn verdict(&mut self) -> Verdict {
         if self.settled {
             return Verdict::Open;
         }
-        let most = self.answers.iter().map(|answer| answer.2).max().unwrap_or(0);
+        let most = self.others.iter().map(|answer| answer.2).fold(self.first.2, usize::max);
         let (enough, possible) = match self.matching {
             Some(matching) => (most >= matching, most + self.outstanding >= matching),
             None => (self.outstanding == 0 && most > 0, most + self.outstanding > 0),

@@ -1,5 +1,6 @@
 //! Passes events to one replica in real time, and carries out its effects.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -10,7 +11,7 @@ use super::task::ErasedDriver;
 use super::waiting::WaitingRequests;
 use crate::applied::Application;
 use crate::client::SharedClient;
-use crate::cluster::{Committed, Request, SubmitError};
+use crate::cluster::{Acknowledgements, Committed, Request, SubmitError};
 use crate::command::{Command, CommandId};
 use crate::held::HeldMessages;
 use crate::lock::locked;
@@ -43,6 +44,7 @@ pub(super) struct Driver<R: Replica> {
     /// The commands applied in this round that a client may be waiting for. It is a field so that its allocation is
     /// reused.
     pub(super) delivered: Vec<(Slot, CommandId, u64)>,
+    pub(super) acknowledgements: Acknowledgements,
     pub(super) held: HeldMessages<R::Message>,
     pub(super) led_by_another: bool,
     /// The client requests that have not been passed to the replica yet.
@@ -67,7 +69,7 @@ impl<R: Replica> ErasedDriver for Driver<R> {
         &mut self.waiting
     }
 
-    fn round(&mut self, events: &mut Vec<Event>) -> Result<(), String> {
+    fn round(&mut self, events: &mut VecDeque<Event>) -> Result<(), String> {
         let now = self.now();
         let mut messages = 0;
         for event in events.drain(..) {
@@ -79,7 +81,7 @@ impl<R: Replica> ErasedDriver for Driver<R> {
                     messages += 1;
                     self.replica.step(now, Input::Message { from, message }, &mut self.effects);
                 }
-                Event::Request(request) if request.watches => self.watch(request),
+                Event::Request(request) if request.watches => self.watch(now, request),
                 Event::Request(request) => self.requests.push(request),
                 // Ignore late results from the log of an earlier incarnation.
                 Event::Synced(incarnation, ..) if incarnation != self.incarnation => {}
@@ -193,8 +195,8 @@ impl<R: Replica> Driver<R> {
     }
 
     /// Registers a request that waits for the delivery of a command which was submitted to another replica.
-    fn watch(&mut self, request: Request) {
-        self.waiting.batches.begin(self.now());
+    fn watch(&mut self, now: Time, request: Request) {
+        self.waiting.batches.begin(now);
         let id = request.command.id();
         self.waiting.accept(request);
         // If the command comes from another process, it may have arrived before the client's request.
@@ -236,6 +238,7 @@ impl<R: Replica> Driver<R> {
         self.send_replies();
         self.deliver()?;
         self.answer_reads();
+        self.acknowledgements.send(Some(self.id));
         let Some(token) = self.effects.sync.take() else { return Ok(None) };
         self.node.counters.synced();
         let Some(wal) = &self.wal else { return Ok(Some(token)) };
@@ -243,7 +246,7 @@ impl<R: Replica> Driver<R> {
         wal.sync(move |result| {
             let at = Time(nanos(epoch.elapsed()));
             let result = result.map(|()| at).map_err(|error| error.to_string());
-            inbox.send(Event::Synced(incarnation, token, result)).ok();
+            inbox.send([Event::Synced(incarnation, token, result)]);
         });
         Ok(None)
     }
@@ -346,7 +349,7 @@ impl<R: Replica> Driver<R> {
         if let Some((request, stamps)) = self.waiting.take(id).filter(|_| !self.effects.mute) {
             let sent = Time(nanos(request.sent.saturating_duration_since(self.epoch)));
             let phases = stamps.milestones(sent, committed, applied).phases();
-            request.reply.acknowledge(self.id, Committed { slot, output, phases });
+            self.acknowledgements.add(Some(self.id), request.reply, Committed { slot, output, phases });
         }
     }
 
@@ -404,6 +407,7 @@ impl<R: Replica> Drop for Driver<R> {
         if std::thread::panicking() {
             self.node.fail("the replica panicked; its message is on standard error".into());
         }
+        self.acknowledgements.send(Some(self.id));
         for request in self.waiting.take_all() {
             self.client.lost(self.id, request);
         }

@@ -11,6 +11,7 @@
 mod batches;
 mod driver;
 mod linger;
+mod mailbox;
 mod node;
 mod pace;
 mod running;
@@ -199,6 +200,7 @@ impl<R: Replica> TypedParts for ReplicaCluster<R> {
             timers: Vec::new(),
             waiting: WaitingRequests::default(),
             delivered: Vec::new(),
+            acknowledgements: Default::default(),
             held: Default::default(),
             led_by_another: true,
             requests: Vec::new(),

@@ -5,8 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::task::Wake;
 
-use tokio::sync::mpsc;
-
+use super::mailbox::Mailbox;
 use super::pace::PauseControl;
 use crate::accusations::Accusations;
 use crate::applied::Application;
@@ -35,10 +34,10 @@ pub(super) enum Event {
 
 /// The state of one replica that is shared with code outside its task.
 pub(super) struct Node {
-    /// The inbox, which all incarnations of the replica share so that posting needs no lock.
-    pub(super) inbox: mpsc::UnboundedSender<Event>,
-    /// The receiving end of the inbox, which the task of the current incarnation keeps locked.
-    pub(super) events: Arc<tokio::sync::Mutex<mpsc::UnboundedReceiver<Event>>>,
+    /// The inbox, which all incarnations of the replica share.
+    pub(super) inbox: Arc<Mailbox<Event>>,
+    /// The lock that the task of the current incarnation holds.
+    pub(super) running: Arc<tokio::sync::Mutex<()>>,
     pub(super) incarnations: AtomicU64,
     pub(super) application: Mutex<Application>,
     pub(super) counters: Arc<CounterCell>,
@@ -60,10 +59,9 @@ impl Node {
     }
 
     fn new() -> Self {
-        let (inbox, events) = mpsc::unbounded_channel();
         Node {
-            inbox,
-            events: Arc::new(tokio::sync::Mutex::new(events)),
+            inbox: Arc::new(Mailbox::new()),
+            running: Arc::default(),
             incarnations: AtomicU64::new(0),
             application: Mutex::default(),
             counters: Arc::default(),
@@ -81,7 +79,15 @@ impl Node {
         if !self.live.load(Relaxed) {
             return Err(event);
         }
-        self.inbox.send(event).map_err(|error| error.0)
+        self.inbox.send([event]);
+        Ok(())
+    }
+
+    /// Takes all requests from the iterator, unless the replica is down.
+    pub(super) fn post_all(&self, requests: &mut dyn Iterator<Item = Request>) {
+        if self.live.load(Relaxed) {
+            self.inbox.send(requests.map(Event::Request));
+        }
     }
 
     pub(super) fn set_view(&self, view: u64, leader: Option<ReplicaId>) {
@@ -115,12 +121,8 @@ impl Wake for Node {
 }
 
 /// Returns to the client all requests in an inbox that no task is reading.
-pub(super) fn return_requests(
-    by: ReplicaId,
-    inbox: &mut mpsc::UnboundedReceiver<Event>,
-    client: &SharedClient,
-) {
-    while let Ok(event) = inbox.try_recv() {
+pub(super) fn return_requests(by: ReplicaId, inbox: &Mailbox<Event>, client: &SharedClient) {
+    for event in inbox.take_all() {
         if let Event::Request(request) = event {
             client.refused(by, request, None);
         }

@@ -129,7 +129,7 @@ impl RunningCluster {
     /// Starts one replica from its log.
     fn boot(&self, id: ReplicaId) -> Result<JoinHandle<()>, LaunchError> {
         let node = self.nodes[id.index()].clone();
-        let mut inbox = node.events.clone().try_lock_owned().map_err(|_| {
+        let running = node.running.clone().try_lock_owned().map_err(|_| {
             LaunchError::Library(format!("the previous instance of replica {id} has not stopped yet"))
         })?;
         let (driver, application) = self.typed.boot(self, id)?;
@@ -137,14 +137,14 @@ impl RunningCluster {
         *locked(&node.failure) = None;
         locked(&node.accusations).forget_suspects();
         // Events that arrived while the replica was down are lost, except for requests, which go back to the client.
-        return_requests(id, &mut inbox, &self.client);
+        return_requests(id, &node.inbox, &self.client);
         node.incarnations.fetch_add(1, Relaxed);
         node.live.store(true, Relaxed);
         for &(name, value) in locked(&self.live).all() {
             node.post(Event::Tune(name, value)).ok();
         }
         let (client, epoch) = (self.client.clone(), self.epoch);
-        Ok(tokio::spawn(Task { id, driver, inbox, node, client, epoch }.run()))
+        Ok(tokio::spawn(Task { id, driver, _running: running, node, client, epoch }.run()))
     }
 
     fn notify_link(&self, from: ReplicaId, to: ReplicaId, up: bool) {
@@ -178,7 +178,8 @@ impl RunningCluster {
         // Wait until the task has ended and its log is closed. The error only reports the abort.
         task.await.ok();
         node.pause_control.resume();
-        return_requests(id, &mut *node.events.lock().await, &self.client);
+        drop(node.running.lock().await);
+        return_requests(id, &node.inbox, &self.client);
         self.notify_peers(id, false);
         Ok(())
     }
@@ -249,6 +250,10 @@ fn offer_to(nodes: Vec<Arc<Node>>) -> Box<crate::client::Offer> {
 impl Cluster for RunningCluster {
     fn submit(&self, request: Request) {
         self.client.submit(request);
+    }
+
+    fn submit_all(&self, requests: Vec<Request>) {
+        self.client.submit_all(requests, &|to, requests| self.nodes[to.index()].post_all(requests));
     }
 
     async fn inject(&self, fault: Fault) -> Result<(), FaultError> {
@@ -371,7 +376,8 @@ impl Cluster for RunningCluster {
                 task.await.ok();
             }
             // If the replica was paused, requests may have been waiting here for a long time.
-            return_requests(id, &mut *node.events.lock().await, &self.client);
+            drop(node.running.lock().await);
+            return_requests(id, &node.inbox, &self.client);
         }
         self.typed.close();
     }

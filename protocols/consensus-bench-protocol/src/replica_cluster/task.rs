@@ -1,9 +1,10 @@
 //! The task of one replica, which waits for events and timers.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tokio::sync::{OwnedMutexGuard, mpsc};
+use tokio::sync::OwnedMutexGuard;
 
 use super::node::{Event, Node, return_requests};
 use super::waiting::WaitingRequests;
@@ -11,8 +12,6 @@ use crate::client::SharedClient;
 use crate::cluster::SubmitError;
 use crate::replica::{ReplicaId, Time};
 
-/// The maximum number of events handled per wake-up.
-const MAX_EVENTS_PER_WAKE_UP: usize = 1024;
 /// The interval at which waiting requests are checked for expired deadlines.
 const EXPIRY_INTERVAL: Duration = Duration::from_millis(50);
 /// The sleep time of a replica without timers.
@@ -23,7 +22,7 @@ pub(super) trait ErasedDriver: Send {
     /// Runs the first round.
     fn start(&mut self) -> Result<(), String>;
     /// Passes these events and the expired timers to the replica, and carries out its effects.
-    fn round(&mut self, events: &mut Vec<Event>) -> Result<(), String>;
+    fn round(&mut self, events: &mut VecDeque<Event>) -> Result<(), String>;
     fn next_timer(&self) -> Option<Time>;
     fn waiting(&mut self) -> &mut WaitingRequests;
 }
@@ -32,7 +31,7 @@ pub(super) trait ErasedDriver: Send {
 pub(super) struct Task {
     pub(super) id: ReplicaId,
     pub(super) driver: Box<dyn ErasedDriver>,
-    pub(super) inbox: OwnedMutexGuard<mpsc::UnboundedReceiver<Event>>,
+    pub(super) _running: OwnedMutexGuard<()>,
     pub(super) node: Arc<Node>,
     pub(super) client: Arc<SharedClient>,
     pub(super) epoch: Instant,
@@ -43,7 +42,7 @@ impl Task {
     pub(super) async fn run(mut self) {
         let mut failure = self.driver.start().err();
         // Do not preallocate: a full-size buffer would be most of an idle replica's memory.
-        let mut events = Vec::new();
+        let mut events = VecDeque::new();
         let mut sleep = Box::pin(tokio::time::sleep(Duration::ZERO));
         let mut expire_at = self.epoch.elapsed() + EXPIRY_INTERVAL;
         while failure.is_none() {
@@ -53,9 +52,11 @@ impl Task {
             if sleep.deadline() != next.into() {
                 sleep.as_mut().reset(next.into());
             }
+            // A replica whose inbox is never empty must still let the other tasks run.
+            tokio::task::coop::consume_budget().await;
             tokio::select! {
                 biased;
-                _ = self.inbox.recv_many(&mut events, MAX_EVENTS_PER_WAKE_UP) => {}
+                () = self.node.inbox.receive(&mut events) => {}
                 () = &mut sleep => {}
             }
             if self.node.pause_control.is_pause_requested() {
@@ -71,7 +72,7 @@ impl Task {
         }
         if let Some(failure) = failure {
             self.node.fail(failure);
-            return_requests(self.id, &mut self.inbox, &self.client);
+            return_requests(self.id, &self.node.inbox, &self.client);
         }
     }
 }

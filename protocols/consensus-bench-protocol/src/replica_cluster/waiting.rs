@@ -36,10 +36,13 @@ impl WaitingRequests {
             self.first -= 1;
         }
         let index = (id - self.first) as usize;
-        if index >= self.slots.len() {
-            self.slots.resize_with(index + 1, || None);
-        }
         let waiter = Waiter { request, batch: self.batches.add_request() };
+        if index >= self.slots.len() {
+            (self.slots.len()..index).for_each(|_| self.slots.push_back(None));
+            self.slots.push_back(Some(waiter));
+            self.count += 1;
+            return None;
+        }
         let before = self.slots[index].replace(waiter);
         self.count += usize::from(before.is_none());
         before.map(|waiter| {
@@ -56,6 +59,7 @@ impl WaitingRequests {
     }
 
     /// Removes and returns the request for a command with its batch's timestamps, if it is waiting here.
+    #[inline]
     pub(super) fn take(&mut self, id: CommandId) -> Option<(Request, BatchTimes)> {
         let index = id.0.checked_sub(self.first)?;
         let waiter = self.slots.get_mut(usize::try_from(index).ok()?)?.take()?;
