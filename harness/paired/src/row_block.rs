@@ -10,7 +10,7 @@ use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::row::Row;
 use consensus_bench_load::load::burn;
 use consensus_bench_load::progress::Progress;
-use consensus_bench_run::block::{ROUND_LIMIT, launch_serving, measure_open, require_safe};
+use consensus_bench_run::block::{ROUND_LIMIT, check_operations, launch_serving, measure_open, require_safe};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::resources::HeapCounts;
 use consensus_bench_run::run::{Limits, RunError, complete};
@@ -154,8 +154,9 @@ fn heap_after(job: &Job, commits: u64, folder: &Path) -> Result<Option<f64>, Run
     closed.round(FILLING_CLIENTS, commits, ROUND_LIMIT)?;
     // The check waits until every replica has all commits.
     require_safe(&closed.check()?)?;
-    let held =
-        |(after, before): (HeapCounts, HeapCounts)| after.live_bytes.saturating_sub(before.live_bytes) as f64;
+    let held = |(after, before): (HeapCounts, HeapCounts)| {
+        after.live_bytes.saturating_sub(before.live_bytes + check_operations(&closed)) as f64
+    };
     Ok(HeapCounts::now().zip(before).map(held))
 }
 

@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::{Duration, Instant};
 
 use protocol_core::{
-    Answers, Cluster, Command, CommandId, CommandSource, Committed, IdSet, Reply, Request, SubmitError,
-    locked,
+    Answers, Cluster, Command, CommandId, CommandSource, Committed, IdSet, ReplicaId, Reply, Request,
+    SubmitError, locked,
 };
 use thiserror::Error;
 use tokio::runtime::Handle;
@@ -14,7 +14,8 @@ use tokio::sync::Notify;
 
 use super::SpanTotals;
 use crate::machine::CpuTimes;
-use crate::safety::Registers;
+use crate::resources::thread_live_bytes;
+use crate::safety::{Journal, Registers};
 use crate::workload::Workload;
 
 /// The time that a client waits after a failure, so that a cluster without a leader is not flooded.
@@ -70,8 +71,13 @@ struct Round {
     burn: u64,
     /// The number of iterations that have not been run yet.
     pending_burn: u64,
-    /// The registers with the epoch of their timestamps, or `None` if the protocol has no registers.
-    registers: Option<(Instant, Registers)>,
+    /// The checker, or `None` if the protocol has no registers.
+    registers: Option<Registers>,
+    /// The heap that the checker has taken.
+    checker_bytes: i64,
+    journal: Journal,
+    /// The number of steps in all journals so far. It orders them as a clock would, because all are taken under one lock.
+    steps: u64,
 }
 
 /// The send times of commands, and the latencies of the acknowledged commands.
@@ -119,16 +125,49 @@ impl Round {
         if let Some(timed) = &mut self.timed {
             timed.sent.push(Instant::now());
         }
-        if let Some((epoch, registers)) = &mut self.registers {
-            registers.invoke(id, epoch.elapsed().as_nanos() as u64);
+        if self.registers.is_some() {
+            let at = self.next_step();
+            self.journal.invoke(id, at);
         }
         workload.command_from(&mut self.commands, id)
     }
 
+    fn next_step(&mut self) -> u64 {
+        if self.journal.is_full() {
+            self.check_operations();
+        }
+        self.steps += 1;
+        self.steps
+    }
+
+    fn check_operations(&mut self) {
+        if let Some(registers) = &mut self.registers {
+            let before = thread_live_bytes().unwrap_or(0);
+            self.journal.check(registers);
+            self.checker_bytes += thread_live_bytes().unwrap_or(0) - before;
+        }
+    }
+
+    /// Records a commit, and returns its client's next command, if the round has one.
+    fn acknowledge(&mut self, id: CommandId, committed: Committed, workload: &Workload) -> Option<Command> {
+        self.record_answer(id, &Ok(committed));
+        self.acknowledged.insert(id);
+        if id.0 < self.first_id {
+            return None;
+        }
+        self.burn();
+        if let Some(timed) = &mut self.timed {
+            timed.record_acknowledgement(id);
+        }
+        self.to_acknowledge = self.to_acknowledge.saturating_sub(1);
+        self.to_send = self.to_send.checked_sub(1)?;
+        Some(self.next_command(workload))
+    }
+
     fn record_answer(&mut self, id: CommandId, outcome: &Result<Committed, SubmitError>) {
-        if let Some((epoch, registers)) = &mut self.registers {
-            let output = outcome.as_ref().ok().map(|committed| committed.output);
-            registers.answer(id, epoch.elapsed().as_nanos() as u64, output);
+        if self.registers.is_some() {
+            let at = self.next_step();
+            self.journal.answer(id, at, outcome.as_ref().ok().map(|committed| committed.output));
         }
         if let (Some(spans), Ok(committed)) = (&mut self.spans, outcome) {
             spans.record(&committed.phases);
@@ -162,7 +201,7 @@ impl ClosedLoop {
         workload: Workload,
         deadline: Duration,
     ) -> Self {
-        let registers = workload.registers().map(|registers| (Instant::now(), registers));
+        let registers = workload.registers();
         ClosedLoop {
             shared: Arc::new_cyclic(|me| Clients {
                 me: me.clone(),
@@ -187,6 +226,7 @@ impl ClosedLoop {
         let shared = &self.shared;
         let first_wave: Vec<Command> = {
             let mut round = shared.round();
+            round.check_operations();
             let first_wave = commands.min(clients as u64);
             round.to_send = commands - first_wave;
             round.to_acknowledge = commands;
@@ -194,7 +234,9 @@ impl ClosedLoop {
         };
         let _end = EndOfRound(shared);
         let started = Instant::now();
-        first_wave.into_iter().for_each(|command| shared.submit(command));
+        let request =
+            |command: Command| shared.request(Reply::new(command.id(), shared.clone()), command, started);
+        shared.cluster.submit_all(first_wave.into_iter().map(request).collect());
         let all_acknowledged = async {
             // A round that completed just after its timeout has left a notification behind.
             while shared.round().to_acknowledge > 0 {
@@ -255,7 +297,17 @@ impl ClosedLoop {
 
     /// Returns the registers with all operations so far, or `None` if the protocol has no registers.
     pub fn registers(&self) -> Option<Registers> {
-        self.shared.round().registers.as_ref().map(|(_, registers)| registers.clone())
+        self.check_operations();
+        self.shared.round().registers.clone()
+    }
+
+    /// Checks the reads and writes so far, which the next round would otherwise do before it begins. Returns the heap that
+    /// the check holds.
+    #[doc(hidden)]
+    pub fn check_operations(&self) -> u64 {
+        let mut round = self.shared.round();
+        round.check_operations();
+        (round.journal.heap_bytes() as u64).saturating_add_signed(round.checker_bytes)
     }
 
     /// Returns the ids of the acknowledged commands.
@@ -272,9 +324,19 @@ impl Clients {
     fn submit(&self, command: Command) {
         // The caller holds the loop, so the upgrade succeeds.
         let Some(answers) = self.me.upgrade() else { return };
-        let sent = Instant::now();
-        let reply = Reply::new(command.id(), answers);
-        self.cluster.submit(Request::new(command, sent, sent + self.deadline, reply));
+        self.cluster.submit(self.request(Reply::new(command.id(), answers), command, Instant::now()));
+    }
+
+    fn request(&self, reply: Reply, command: Command, sent: Instant) -> Request {
+        Request::new(command, sent, sent + self.deadline, reply)
+    }
+
+    /// Unlocks the round, and reports its end if all is acknowledged.
+    fn release(&self, round: MutexGuard<'_, Round>) {
+        if round.to_acknowledge == 0 {
+            drop(round);
+            self.round_over.notify_one();
+        }
     }
 
     /// Replaces a failed command from a new task after a pause, unless its round is over by then. A direct call would
@@ -296,36 +358,33 @@ impl Clients {
 
 impl Answers for Clients {
     fn answer(&self, id: CommandId, outcome: Result<Committed, SubmitError>) {
-        let (next, over) = {
-            let mut round = self.round();
+        let mut round = self.round();
+        let Ok(committed) = outcome else {
             round.record_answer(id, &outcome);
-            if let Err(error) = outcome {
-                round.last_error = Some(error);
-                drop(round);
-                return self.submit_after_pause(id);
-            }
-            round.acknowledged.insert(id);
-            if id.0 < round.first_id {
-                return;
-            }
-            round.burn();
-            if let Some(timed) = &mut round.timed {
-                timed.record_acknowledgement(id);
-            }
-            let over = round.to_acknowledge == 1;
-            round.to_acknowledge = round.to_acknowledge.saturating_sub(1);
-            let next = (round.to_send > 0).then(|| {
-                round.to_send -= 1;
-                round.next_command(&self.workload)
-            });
-            (next, over)
+            round.last_error = outcome.err();
+            drop(round);
+            return self.submit_after_pause(id);
         };
+        let next = round.acknowledge(id, committed, &self.workload);
+        self.release(round);
         if let Some(next) = next {
             self.submit(next);
         }
-        if over {
-            self.round_over.notify_one();
+    }
+
+    fn acknowledge_all(&self, _: Option<ReplicaId>, all: &mut Vec<(Reply, Committed)>) {
+        let mut requests = Vec::with_capacity(all.len());
+        let sent = Instant::now();
+        let deadline = sent + self.deadline;
+        let mut round = self.round();
+        for (reply, committed) in all.drain(..) {
+            let next = round.acknowledge(reply.id(), committed, &self.workload);
+            if let Some((reply, command)) = reply.pass_on(next.as_ref().map(Command::id)).zip(next) {
+                requests.push(Request::new(command, sent, deadline, reply));
+            }
         }
+        self.release(round);
+        self.cluster.submit_all(requests);
     }
 }
 

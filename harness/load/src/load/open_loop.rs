@@ -435,6 +435,7 @@ impl Sender<'_> {
             requests.drain(..).for_each(|request| load.cluster.submit(request));
             burst.drain(..).for_each(|intended| lateness.saturating_record(now.saturating_sub(intended)));
             spin.iter().for_each(|spin| spin.mark_handed_over());
+            load.book.check_operations();
         }
         to_ns - from_ns
     }

@@ -15,7 +15,7 @@ use super::trace::{RequestEnd, SentRequest, Trace};
 use crate::machine::CpuTimes;
 use crate::machine::stalls::{Stalls, stalled_ns};
 use crate::recorder::{Recorder, new_histogram};
-use crate::safety::Registers;
+use crate::safety::{Journal, Registers};
 use crate::spin::Spin;
 use crate::workload::{PayloadSizes, Workload};
 
@@ -75,7 +75,9 @@ struct BookState {
     trace: Option<Trace>,
     /// The requests, indexed by sequence number. The list is empty unless tracing is on.
     sent: Vec<SentRequest>,
+    /// Empty registers, which tell reads from writes, or `None` if no command reads.
     registers: Option<Registers>,
+    journal: Journal,
     outside_stalls: Option<StallWindows>,
     reads: ReadTimes,
 }
@@ -122,6 +124,8 @@ pub struct RequestTracker {
     timeout: Duration,
     max_in_flight: usize,
     state: Mutex<BookState>,
+    /// The checker and a spare journal. The threads that answer never wait for this lock.
+    checker: Mutex<Option<(Registers, Journal)>>,
     /// The way from the backlog to the cluster, or `None` before the first phase.
     outlet: Mutex<Option<Outlet>>,
     submitted: AtomicU64,
@@ -145,6 +149,7 @@ impl RequestTracker {
             trace: None,
             sent: Vec::new(),
             registers: None,
+            journal: Journal::default(),
             outside_stalls: None,
             reads: ReadTimes::default(),
         };
@@ -153,6 +158,7 @@ impl RequestTracker {
             timeout,
             max_in_flight,
             state: Mutex::new(state),
+            checker: Mutex::default(),
             outlet: Mutex::default(),
             submitted: AtomicU64::new(0),
             stalls: None,
@@ -229,6 +235,7 @@ impl RequestTracker {
     /// Makes the tracker report every operation to `registers`, for [`take_registers`](RequestTracker::take_registers).
     pub fn watched(self, registers: Option<Registers>) -> Self {
         let reads = registers.is_some().then(|| new_histogram(self.timeout));
+        *locked(&self.checker) = registers.clone().map(|registers| (registers, Journal::default()));
         {
             let mut state = self.state();
             (state.registers, state.reads.current) = (registers, reads);
@@ -276,7 +283,17 @@ impl RequestTracker {
 
     /// Takes the registers with all operations so far, or returns `None` if the protocol has no registers.
     pub fn take_registers(&self) -> Option<Registers> {
-        self.state().registers.take()
+        self.state().registers = None;
+        self.check_operations();
+        locked(&self.checker).take().map(|(registers, _)| registers)
+    }
+
+    /// Checks the operations so far on the sending thread, whose CPU time is not the cluster's.
+    pub(super) fn check_operations(&self) {
+        if let Some((registers, spare)) = &mut *locked(&self.checker) {
+            std::mem::swap(spare, &mut self.state().journal);
+            spare.check(registers);
+        }
     }
 
     /// Takes the ends of requests so far, in chronological order. The list is empty unless tracing is on.
@@ -333,8 +350,8 @@ impl RequestTracker {
         let sequence = state.window.push(intended, now);
         self.submitted.store(sequence.0 + 1, Relaxed);
         let id = self.global_id(sequence);
-        if let Some(registers) = &mut state.registers {
-            registers.invoke(id, now);
+        if state.registers.is_some() {
+            state.journal.invoke(id, now);
         }
         if state.trace.is_some() {
             state.sent.push(SentRequest::new(now, state.is_read(id)));
@@ -350,8 +367,8 @@ impl RequestTracker {
         let mut state = self.state();
         while let Some((sequence, intended)) = state.window.take_sent_before(limit) {
             let id = self.global_id(sequence);
-            if let Some(registers) = &mut state.registers {
-                registers.answer(id, now, None);
+            if state.registers.is_some() {
+                state.journal.answer(id, now, None);
             }
             state.recorder.timed_out += 1;
             state.record_failure(Some(id), intended, now, now - intended);
@@ -367,6 +384,7 @@ impl RequestTracker {
         {
             outlet.submit(ready);
         }
+        self.check_operations();
     }
 
     /// Takes the read response times of the recorders that ended since the last call. The list is empty if the workload
@@ -445,8 +463,8 @@ impl RequestTracker {
         if outcome.is_ok() && state.acknowledged.insert(id) && !state.is_read(id) {
             state.writes_acknowledged += 1;
         }
-        if let Some(registers) = &mut state.registers {
-            registers.answer(id, now, outcome.as_ref().ok().map(|committed| committed.output));
+        if state.registers.is_some() {
+            state.journal.answer(id, now, outcome.as_ref().ok().map(|committed| committed.output));
         }
         let sequence = self.sequence(id);
         if let Some(sent) = state.sent.get_mut(sequence.0 as usize).filter(|_| outcome.is_ok()) {

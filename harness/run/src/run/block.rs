@@ -13,8 +13,10 @@ use consensus_bench_load::progress::Progress;
 use consensus_bench_stats::median;
 use protocol_core::ProcessUse;
 
+pub use super::real_time::closed::check_operations;
 use super::{ClosedStage, RunError, complete};
 use crate::job::Job;
+use crate::measured_part::measured_part;
 
 /// A round may take this long before the cluster counts as hung.
 pub const ROUND_LIMIT: Duration = Duration::from_secs(60);
@@ -121,11 +123,12 @@ pub fn measure_closed(closed: &ClosedStage, shape: BlockShape) -> Result<Measure
     let (mut rounds, mut latencies_ns, mut is_of_processes) = (Vec::new(), Vec::new(), false);
     let mut waited_before = run_delay_ns();
     for _ in 0..shape.rounds {
+        check_operations(closed);
         let before = CpuReading::now(closed);
-        let (took, times) = match shape.with_latencies {
-            true => closed.timed_round(clients, commands, limit)?,
-            false => (closed.round(clients, commands, limit)?, Vec::new()),
-        };
+        let (took, times) = measured_part(|| match shape.with_latencies {
+            true => closed.timed_round(clients, commands, limit),
+            false => Ok((closed.round(clients, commands, limit)?, Vec::new())),
+        })?;
         let cpu_ns = CpuReading::now(closed).since(&before);
         // A replica program's thread also waits for its own child process, so its run delay does not indicate other
         // load.

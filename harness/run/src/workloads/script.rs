@@ -107,7 +107,7 @@ impl Script {
         let before = self.traffic_so_far();
         meter::switch_on(&*self.clients.simulation);
         let played = part(self);
-        meter::switch_off(&*self.clients.simulation);
+        meter::switch_off(&*self.clients.simulation, self.clients.checker_bytes);
         self.traffic = self.traffic_so_far();
         for (kind, sent) in &mut self.traffic {
             let earlier = before.get(kind).copied().unwrap_or_default();

@@ -8,7 +8,7 @@ use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 
-use super::super::block::{BlockShape, launch_serving, measure_closed};
+use super::super::block::{BlockShape, check_operations, launch_serving, measure_closed};
 use super::super::core_use::CoreUse;
 use super::super::{ClosedStage, RunError};
 use super::Life;
@@ -53,9 +53,10 @@ pub(super) fn live(
             measure_closed(&closed, shape).inspect_err(|_| closed.check_after_exit(job, &mut row.safety))?;
         life.slices_ns.extend(slice.rounds.iter().map(|round| round.took.as_nanos() as f64));
         let resident: u64 = cluster.processes().iter().map(|process| process.resident_bytes).sum();
+        let checker_bytes = check_operations(&closed);
         let heap = HeapCounts::now()
             .zip(heap_before)
-            .map(|(now, before)| now.live_bytes.saturating_sub(before.live_bytes));
+            .map(|(now, before)| now.live_bytes.saturating_sub(before.live_bytes + checker_bytes));
         life.heap_bytes.extend(if resident > 0 {
             Some(resident as f64)
         } else {

@@ -58,8 +58,9 @@ pub fn simulated_life(
         life.was_overloaded = failed as f64 > (1.0 - job.plan.target.success) * clients.submitted() as f64;
         spent_ns += took_ns;
         life.slices_ns.push(took_ns as f64);
-        let held =
-            thread_live_bytes().zip(before).map(|(now, before)| now - before - life.own_bytes() as i64);
+        let held = thread_live_bytes()
+            .zip(before)
+            .map(|(now, before)| now - before - life.own_bytes() as i64 - clients.checker_bytes);
         life.heap_bytes.extend(held.map(|bytes| bytes.max(0) as f64));
     }
     before_slice(life.slices_ns.len());

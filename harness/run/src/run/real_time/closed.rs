@@ -23,6 +23,11 @@ pub struct ClosedStage {
     clients: Arc<ClosedLoop>,
 }
 
+/// Checks a loop's reads and writes so far, so that no timed round has to. Returns the heap that the check holds.
+pub fn check_operations(closed: &ClosedStage) -> u64 {
+    closed.clients.check_operations()
+}
+
 impl ClosedStage {
     /// Launches the job's protocol for a scenario.
     pub(crate) fn start(job: &Job, scenario: &Plan, folder: &Path) -> Result<ClosedStage, RunError> {

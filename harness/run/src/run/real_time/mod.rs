@@ -2,7 +2,7 @@
 
 pub(super) mod after_exit;
 pub(crate) mod capacity;
-mod closed;
+pub(super) mod closed;
 mod first_commit;
 pub(crate) mod fixed_work;
 mod generator;

@@ -2,6 +2,7 @@
 //! safety check. The loads that are built on them decide what to send and when.
 
 use consensus_bench_data::results::Safety;
+use consensus_bench_load::resources::thread_live_bytes;
 use consensus_bench_load::workload::Workload;
 use protocol_core::{
     Answered, Command, CommandId, CommandSource, IdSet, LaunchError, Order, Protocol, ReplicaId, Simulation,
@@ -34,6 +35,8 @@ pub(crate) struct VirtualClients {
     has_given_up: bool,
     acknowledged: IdSet,
     registers: Option<Registers>,
+    /// The heap that the check of the registers holds, which is not the protocol's.
+    pub(crate) checker_bytes: i64,
     /// Whether all replicas eventually apply the same commands in the same order.
     is_ordered: bool,
     /// The time that a replica takes to apply one command.
@@ -73,6 +76,7 @@ impl VirtualClients {
             has_given_up: false,
             acknowledged: IdSet::default(),
             registers: workload.registers(),
+            checker_bytes: 0,
             workload,
             is_ordered: descriptor.order == Order::Total,
             delivery_ns: spec.costs.delivery_ns,
@@ -128,12 +132,18 @@ impl VirtualClients {
 
     fn next_command(&mut self, at: Time) -> Command {
         let command = self.workload.command_from(&mut self.commands, CommandId(self.submitted));
-        if let Some(registers) = &mut self.registers {
-            registers.invoke(command.id(), at.0);
-        }
+        self.tell_checker(|registers| registers.invoke(command.id(), at.0));
         self.submitted += 1;
         self.open += 1;
         command
+    }
+
+    fn tell_checker(&mut self, tell: impl FnOnce(&mut Registers)) {
+        if let Some(registers) = &mut self.registers {
+            let before = thread_live_bytes().unwrap_or(0);
+            tell(registers);
+            self.checker_bytes += thread_live_bytes().unwrap_or(0) - before;
+        }
     }
 
     /// Sends the next read, skipping the writes before it.
@@ -170,13 +180,14 @@ impl VirtualClients {
     pub(crate) fn take_answers(&mut self) -> Vec<Answered> {
         let answers = self.simulation.take_answers();
         meter::add_commits(|| answers.iter().filter(|answered| answered.outcome.is_ok()).count());
+        self.tell_checker(|registers| {
+            for one in &answers {
+                registers.answer(one.id, one.answered.0, one.outcome.is_ok().then_some(one.output));
+            }
+        });
         for answered in &answers {
             // Answers to abandoned requests may still arrive.
             self.open = self.open.saturating_sub(1);
-            if let Some(registers) = &mut self.registers {
-                let output = answered.outcome.is_ok().then_some(answered.output);
-                registers.answer(answered.id, answered.answered.0, output);
-            }
             // An acknowledgement is binding even after the timeout.
             if answered.outcome.is_ok() {
                 self.acknowledged.insert(answered.id);

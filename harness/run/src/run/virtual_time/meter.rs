@@ -109,16 +109,16 @@ pub(crate) fn switch_on(simulation: &dyn Simulation) {
     METER.set(METER.get().map(|meter| Meter { is_on: true, counted_before, ..meter }));
 }
 
-/// Adds the counts of the cluster, and switches the meter off.
-pub(crate) fn switch_off(simulation: &dyn Simulation) {
-    add_counts(simulation);
+/// Adds the counts of the cluster, and switches the meter off. `checker_bytes` of the heap are not the cluster's.
+pub(crate) fn switch_off(simulation: &dyn Simulation, checker_bytes: i64) {
+    add_counts(simulation, checker_bytes);
     METER.set(METER.get().map(|meter| Meter { is_on: false, ..meter }));
 }
 
 /// Adds the counts of a cluster whose metered period ends, if the meter is on.
-pub(super) fn add_counts(simulation: &dyn Simulation) {
+pub(super) fn add_counts(simulation: &dyn Simulation, checker_bytes: i64) {
     let Some(mut meter) = METER.get().filter(|meter| meter.is_on) else { return };
-    let held = thread_live_bytes().map_or(0, |live| (live - meter.heap_before).max(0) as u64);
+    let held = thread_live_bytes().map_or(0, |live| (live - meter.heap_before - checker_bytes).max(0) as u64);
     meter.spent.held_bytes = meter.spent.held_bytes.max(held);
     meter.spent.counters += simulation.observe().total() - meter.counted_before.0;
     meter.spent.log_writes += simulation.encoded_records() - meter.counted_before.1;

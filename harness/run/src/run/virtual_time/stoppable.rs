@@ -210,7 +210,7 @@ impl StoppableSimulation {
 impl Drop for StoppableSimulation {
     fn drop(&mut self) {
         if !std::thread::panicking() {
-            meter::add_counts(&*self.simulation);
+            meter::add_counts(&*self.simulation, 0);
         }
     }
 }
