@@ -65,6 +65,7 @@ mod accusations;
 mod action;
 mod applied;
 mod backlog;
+mod bare_loop;
 mod batch;
 mod behaviour;
 mod byzantine;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
+use crate::bare_loop::{self, Wave};
 use crate::cluster::Cluster;
 use crate::command::CommandId;
 use crate::launch_error::LaunchError;
@@ -109,6 +110,13 @@ impl Replicas {
     pub fn simulate(self, spec: &SimulationSpec) -> Result<Box<dyn Simulation>, LaunchError> {
         self.0.simulate(spec)
     }
+
+    /// Starts so many replicas in a bare loop. The result commits a wave of commands with a payload, and returns whether
+    /// that succeeded.
+    #[doc(hidden)]
+    pub fn in_bare_loop(self, replicas: usize) -> Result<Wave, LaunchError> {
+        self.0.in_bare_loop(replicas)
+    }
 }
 
 /// Hides the type of the replicas, so that [`Protocol`](crate::Protocol) stays object safe.
@@ -121,6 +129,7 @@ trait ErasedFactory: Send {
     fn forge_seals(&mut self, forged: fn(CommandId) -> bool) -> bool;
     async fn launch(self: Box<Self>, spec: &LaunchSpec) -> Result<Arc<dyn Cluster>, LaunchError>;
     fn simulate(self: Box<Self>, spec: &SimulationSpec) -> Result<Box<dyn Simulation>, LaunchError>;
+    fn in_bare_loop(self: Box<Self>, replicas: usize) -> Result<Wave, LaunchError>;
 }
 
 struct TypedFactory<R: Replica> {
@@ -156,5 +165,9 @@ impl<R: Replica> ErasedFactory for TypedFactory<R> {
 
     fn simulate(self: Box<Self>, spec: &SimulationSpec) -> Result<Box<dyn Simulation>, LaunchError> {
         SimulatedCluster::launch_on(spec, self.options, self.make, self.is_fifo, self.crash)
+    }
+
+    fn in_bare_loop(self: Box<Self>, replicas: usize) -> Result<Wave, LaunchError> {
+        bare_loop::launch(replicas, self.options, self.make)
     }
 }
