@@ -288,6 +288,14 @@ impl Row {
         let mut number = of_fault.unwrap_or_else(|| self.classify_by_load(metric));
         number.metric.key.clone_from(key);
         number.recurs = number.kind.is_value() && self.outage_recurs(key);
+        const NO_PAUSE: &str = "no pause recurred at one place beyond the machine's noise";
+        match self.record.pause_below_ns {
+            Some(ns) if key == metric::LONGEST_PAUSE_NS => {
+                return number.into_bound(NumberKind::BelowResolution, ns as f64, NO_PAUSE);
+            }
+            Some(_) if key == metric::LONGEST_PAUSE_AFTER_COMMANDS => return number.into_absent(NO_PAUSE),
+            _ => {}
+        }
         let timeout_ns = self.plan.timeout_ms * 1e6;
         let is_percentile = matches!(key.quantity().form, Form::Percentile(_) | Form::CyclePercentile);
         // Histograms keep three digits.

@@ -20,6 +20,12 @@ pub struct Record {
     /// The planned number of commands of a long life, if it reached its time limit first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub life_planned: Option<u64>,
+    /// The length in nanoseconds below which a long life could not tell a pause from noise, if it found no longer pause.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pause_below_ns: Option<u64>,
+    /// The setting that decided how often the replicas of a long life compacted, as `NAME=VALUE`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compacted_by: Option<String>,
 }
 
 /// The record of one episode: a single event or a timeline, repeated in cycles.

@@ -4,6 +4,7 @@
 //! runs three times, and the minimum of each slice is the protocol's own time. A protocol without virtual time runs one
 //! life in real time.
 
+mod noise;
 mod numbers;
 mod real_time;
 mod virtual_time;
@@ -61,6 +62,12 @@ pub(super) fn run(
         result.outcome = Outcome::Interrupted;
     }
     result.metrics = life.metrics();
+    let settings = job.checked_settings()?;
+    // raft-rs's interval has no role, because schedules draw other values for a tunable that has one.
+    let interval = job.protocol.descriptor().tunables.iter().find(|tunable| {
+        tunable.role == Role::SnapshotInterval || tunable.name == "snapshot_interval_entries"
+    });
+    record.compacted_by = interval.map(|tunable| format!("{}={}", tunable.name, settings.get(tunable)));
     if life.commands() < commands && !interrupt::requested() {
         record.life_planned = Some(commands);
     }
@@ -79,6 +86,7 @@ fn minima_of_lives(
     let until = |commands| Lifespan { commands: Some(commands), limit_s: 2.0 * span.limit_s };
     progress.step(&format!("life 1 of {LIVES}"));
     let (mut life, mut profiled) = (live(span, None)?, None);
+    let mut lives = vec![life.clone()];
     for number in 2..=LIVES {
         if life.was_overloaded || !life.safety.violations.is_empty() || interrupt::requested() {
             return Ok(life);
@@ -90,9 +98,14 @@ fn minima_of_lives(
             again => again?,
         };
         life.keep_minima(&again);
-        record.paused_in = again.profiled_function;
+        record.paused_in.clone_from(&again.profiled_function);
+        lives.push(again);
     }
-    if let Some(pause) = longest(&life).filter(|pause| Some(pause.slice) != profiled) {
+    let resolution_ns = noise::resolution_ns(&lives);
+    if longest(&life).is_some_and(|pause| pause.ns < resolution_ns) {
+        record.pause_below_ns = Some(resolution_ns as u64);
+        record.paused_in = None;
+    } else if let Some(pause) = longest(&life).filter(|pause| Some(pause.slice) != profiled) {
         record.paused_in = live(until(pause.after_commands), Some(pause.slice))
             .ok()
             .and_then(|again| again.profiled_function);

@@ -92,12 +92,16 @@ impl Life {
         }
     }
 
+    pub(super) fn excess_ns(&self, slice: usize) -> f64 {
+        (self.slices_ns[slice] - local_median(&self.slices_ns, slice)).max(0.0)
+    }
+
     /// Returns the pause of every slice, longest first. The first slice is skipped, because it fills caches.
     pub fn pauses(&self) -> Vec<Pause> {
         let pause = |slice: usize| Pause {
             slice,
             after_commands: self.slice_commands * (slice as u64 + 1),
-            ns: (self.slices_ns[slice] - local_median(&self.slices_ns, slice)).max(0.0),
+            ns: self.excess_ns(slice),
         };
         let mut pauses = Vec::from_iter((1..self.slices_ns.len()).map(pause));
         pauses.sort_by(|a, b| b.ns.total_cmp(&a.ns));

@@ -6,6 +6,7 @@ use consensus_bench_data::results::{Metric, NO_OP, Number, NumberKind, Recommend
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_data::summary::{OUTAGE, fixed_commands, is_durable, was_cut_short};
+use consensus_bench_profile::{Owner, ProfiledBuild};
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{
     Table, distinct, note_on_power_failures, read_notes, shows_numbers, sustained_text,
@@ -92,6 +93,8 @@ struct Entry<'a> {
     measure: Measure,
     number: Number,
     row: &'a Row,
+    /// The harness's share of a CPU time, if the row has a profile.
+    of_harness: Option<f64>,
 }
 
 impl Entry<'_> {
@@ -116,8 +119,16 @@ impl Entry<'_> {
             Measure::Sustained => sustained_text(self.row).unwrap_or_default(),
             _ => self.number.short_text(),
         };
+        let text =
+            self.of_harness.iter().fold(text, |text, share| format!("{text} ({:.0} %)", 100.0 * share));
         if self.is_disturbed() { text + " *" } else { text }
     }
+}
+
+fn share_of_harness(material: &Material, row: &Row) -> Option<f64> {
+    let name = format!("{}/{}", row.plan.name, row.protocol);
+    let found = material.profiles.iter().find(|one| one.profile.attribution.name() == name)?;
+    ProfiledBuild::read(&found.profile.files.folder).owners.share(Owner::Harness)
 }
 
 /// A line of the table: a protocol with its family.
@@ -157,6 +168,7 @@ impl<'a> Family<'a> {
                 measure,
                 number,
                 row,
+                of_harness: (measure == Measure::Cpu).then(|| share_of_harness(material, row)).flatten(),
             })
         };
         let entries = Vec::from_iter(Measure::ALL.into_iter().filter_map(entry));
@@ -239,13 +251,32 @@ fn describe_others(families: &[Family]) -> Vec<String> {
     let rate = conditions(families, Measure::P50, |row| {
         Some(quantity::in_unit(row.plan.phases.get(row.plan.measured_phase()?)?.rate_per_s, "1/s"))
     });
-    let floor = families.iter().find_map(|family| family.floor?.number(metric::RESPONSE_NS_P50));
-    let floor = floor.map(|p50| format!(" ({NO_OP}: p50 {})", p50.value_text())).unwrap_or_default();
+    let floors: Vec<String> = [Measure::P50, Measure::P99]
+        .into_iter()
+        .filter_map(|measure| {
+            let number = families.iter().find_map(|family| family.floor?.number(measure.key()))?;
+            Some(format!("{} {}", measure.head(), number.short_text()))
+        })
+        .collect();
+    let floor = if floors.is_empty() { String::new() } else { format!(" ({NO_OP}: {})", floors.join(", ")) };
+    let intervals: Vec<String> = entries(families, Measure::Pause)
+        .filter_map(|entry| {
+            Some(format!("{}'s {}", entry.row.protocol, entry.row.record.compacted_by.as_ref()?))
+        })
+        .collect();
+    let follow = if intervals.is_empty() {
+        String::new()
+    } else {
+        format!("; they follow {}", intervals.join(" and "))
+    };
     let life =
         conditions(families, Measure::Pause, |row| Some(row.number(metric::LIFE_COMMANDS)?.value_text()));
     let sentences = [
+        entries(families, Measure::Cpu)
+            .find_map(|entry| entry.of_harness)
+            .map(|_| "CPU/commit (the harness's share)".into()),
         rate.map(|rate| format!("p50 and p99 at {rate}{floor}")),
-        life.map(|commands| format!("Memory and pause in {commands} commands")),
+        life.map(|commands| format!("Memory and pause in {commands} commands{follow}")),
         entries(families, Measure::Outage).next().map(|_| "Outage after the leader's crash".into()),
     ];
     sentences.into_iter().flatten().collect()
