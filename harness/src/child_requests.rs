@@ -10,6 +10,7 @@ use consensus_bench_gate::gate::run_schedules;
 use consensus_bench_paired::counted_side::{WorkloadsError, run_forked};
 use consensus_bench_paired::measure_row_block;
 use consensus_bench_paired::request::ChildRequest;
+use consensus_bench_paired::request::HARNESS_VERSION;
 use consensus_bench_paired::turns::run_as_child;
 use consensus_bench_process::child::{VARIABLE, enable_child_requests};
 use consensus_bench_process::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, refuse_aborting_panics};
@@ -85,6 +86,7 @@ fn handle_request(suite: &Suite) -> Result<String, AnswerError> {
     // Read only one line, because a child that takes turns reads further input later.
     std::io::stdin().read_line(&mut question)?;
     Ok(match serde_json::from_str(&question)? {
+        ChildRequest::Harness => HARNESS_VERSION.to_string(),
         ChildRequest::Protocols => {
             let names: Vec<&str> = suite.all().iter().map(|one| one.name.as_str()).collect();
             serde_json::to_string(&names)?

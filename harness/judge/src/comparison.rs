@@ -56,6 +56,8 @@ pub fn compare(pairings: &[Pairing], options: &CompareOptions<'_>, observer: Obs
             fail_unmeasured(pairing, &error, options, found);
             continue;
         }
+        let first_tier = if options.judges(Tier::Exact) { Tier::Exact } else { Tier::Paired };
+        found.of_tier(first_tier).notes.extend(pairing.note_on_harness());
         if options.judges(Tier::Exact) {
             counts::judge(pairing, &surveyed, options, found);
         }

@@ -7,8 +7,10 @@ use std::time::{Duration, Instant};
 
 use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_paired::counted_side::CountedSide;
+use consensus_bench_paired::request::ChildRequest;
 use consensus_bench_paired::workloads::{Surveyed, survey};
 use consensus_bench_paired::{BASE, ComparisonError, HEAD, SamplingPlan, SideSetup};
+use consensus_bench_process::child::{QUICK, ask};
 use consensus_bench_run::place::{is_program, is_server};
 use consensus_bench_run::reading::{ReadMode, read_modes};
 use consensus_bench_run::suite::Registration;
@@ -18,6 +20,9 @@ use protocol_core::{Operation, Order, locked};
 use crate::benchmark::{Benchmark, COMMIT, without_read_mode};
 use crate::policy::{Policy, sampling_plan, time_of, tolerates_known};
 use crate::report::Tier;
+
+const OTHER_HARNESS: &str = "the harness differs between the sides, so a gain in time, instructions or heap need not be the \
+    library's, and may hide a loss; build the base with this version of consensus-bench";
 
 /// One protocol in the programs of base and head, with the benchmarks on which they are compared.
 #[derive(Clone)]
@@ -81,6 +86,16 @@ impl Pairing {
             benchmarks: Vec::new(),
             sides,
         }
+    }
+
+    /// Returns a warning if the programs of the sides have different harnesses.
+    pub fn note_on_harness(&self) -> Option<String> {
+        if self.head_here.is_some() || self.sides[0].program == self.sides[HEAD].program {
+            return None;
+        }
+        let [base, head] =
+            self.sides.each_ref().map(|side| ask::<u32>(&side.program, &ChildRequest::Harness, QUICK).ok());
+        (base != head).then(|| OTHER_HARNESS.into())
     }
 
     /// Creates the pairing of two protocols of one program, without benchmarks.

@@ -18,6 +18,8 @@ use serde_json::Value;
 pub enum ChildRequest {
     /// Lists the names of the program's protocols.
     Protocols,
+    /// Returns the program's [`HARNESS_VERSION`]. Earlier versions refuse this.
+    Harness,
     /// Measures one block of a row, and returns a [`Block`](crate::Block).
     Block(Box<RowBlock>),
     /// Profiles the CPU time of a block by function. Earlier versions refuse this.
@@ -126,6 +128,10 @@ pub struct LifeRequest {
     /// The slices in which stacks are sampled.
     pub profiled: Option<Range<usize>>,
 }
+
+/// The version of the harness's own costs. It must rise with every change that makes the driver, the clients or the simulator
+/// noticeably cheaper or dearer, so that comparisons do not take that for a change of the library.
+pub const HARNESS_VERSION: u32 = 1;
 
 /// A request to run workloads.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -54,6 +54,7 @@ impl Gate<'_> {
             }
             progress(&format!("instructions of the workloads of {protocol}"));
             let sides = pairing.sides.each_ref();
+            report.notes.extend(pairing.note_on_harness().filter(|note| !report.notes.contains(note)));
             // The other tiers report a workload that fails.
             let Ok(surveyed) = self.surveys.of(&pairing) else {
                 report.notes.push(format!(

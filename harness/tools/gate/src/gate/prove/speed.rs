@@ -21,10 +21,13 @@ impl Gate<'_> {
     /// a gain below its tolerance, because every command has that gain.
     pub(super) fn measure_speed(
         &mut self,
-        proof: &Proof,
+        proof: &mut Proof,
         built: &BuiltPrograms,
         progress: &impl Fn(&str),
     ) -> Result<TierReport, GateError> {
+        let other_harness =
+            Listings::of(built)?.pairing(&proof.protocol, None).and_then(|pairing| pairing.note_on_harness());
+        proof.notes.extend(other_harness);
         let mut found = self.compare_timings(built, progress)?;
         let is_change =
             |one: &Finding| matches!(one.verdict, FindingVerdict::Improved | FindingVerdict::Regressed);
