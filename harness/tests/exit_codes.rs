@@ -24,8 +24,10 @@ const STORY: &str = "\n> ";
 
 const RESTART: &str = "after the recovery, all replicas restart as soon as a write is answered";
 const PRINTED: &str = "the role has changed";
-/// With this variable, `forks` does not fork.
+/// With this variable, no backup forks.
 const REPAIRED: &str = "FORKS_IS_REPAIRED";
+/// The seed under which `panics` forks. Over a hundred seeds fail before it.
+const RARE_SEED: u64 = 228;
 
 const SCENARIOS: &str = r#"
 [[scenario]]
@@ -51,9 +53,18 @@ enum Flawed {
     Hangs,
     /// Every request is printed on both streams.
     Prints,
+    /// A request is printed, and ends the process with the code of success.
+    Exits,
+    /// A request is printed, and causes a segmentation fault.
+    Faults,
+    /// The first request panics in two of three schedules. In some of the others, backups fork.
+    Panics,
+    /// The first request can't be simulated in two of three schedules.
+    Unsimulated,
 }
 
-struct FlawedReplica(Flawed, Backup);
+/// A replica with its flaw and its cluster's seed.
+struct FlawedReplica(Flawed, Backup, u64);
 
 impl Replica for FlawedReplica {
     type Message = Packet;
@@ -66,9 +77,24 @@ impl Replica for FlawedReplica {
                 println!("{PRINTED}");
                 eprintln!("{PRINTED}");
             }
-            (Flawed::Forks, Input::Message { message: Packet::Accept(slot, command), .. })
-                if std::env::var_os(REPAIRED).is_none() =>
-            {
+            (Flawed::Exits, Input::Requests(_)) => {
+                eprintln!("{PRINTED}");
+                std::process::exit(0);
+            }
+            (Flawed::Faults, Input::Requests(_)) => {
+                eprintln!("{PRINTED}");
+                rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::SEGV)
+                    .unwrap();
+                std::thread::park();
+            }
+            (Flawed::Panics, Input::Requests(_)) => assert!(self.2.is_multiple_of(3), "an old bug"),
+            (Flawed::Unsimulated, Input::Requests(_)) => {
+                assert!(self.2.is_multiple_of(3), "it {}", LaunchError::NOT_SIMULATED)
+            }
+            (
+                Flawed::Forks | Flawed::Panics,
+                Input::Message { message: Packet::Accept(slot, command), .. },
+            ) if std::env::var_os(REPAIRED).is_none() && (self.0 == Flawed::Forks || self.2 == RARE_SEED) => {
                 *command = Command::new(CommandId(u64::MAX / 2 + *slot), &[]);
             }
             (Flawed::Interrupts, Input::Requests(_)) => interrupt::request(),
@@ -83,11 +109,13 @@ impl Replica for FlawedReplica {
 
 impl Protocol for Flawed {
     fn descriptor(&self) -> Descriptor {
-        let name = ["forks", "fails", "interrupts", "hangs", "prints"][*self as usize];
+        let name =
+            ["forks", "fails", "interrupts", "hangs", "prints", "exits", "faults", "panics", "unsimulated"]
+                [*self as usize];
         Descriptor { name, ..PrimaryBackup.descriptor() }
     }
 
-    fn replicas(&self, _: ClusterSpec) -> Result<Replicas, LaunchError> {
+    fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
         let flaw = *self;
         if flaw == Flawed::Fails {
             return Err(LaunchError::Library("it never starts".into()));
@@ -96,6 +124,7 @@ impl Protocol for Flawed {
             Ok(FlawedReplica(
                 flaw,
                 Backup { id: boot.id, replicas: boot.replicas, open: Vec::new(), delivered: 0 },
+                spec.seed,
             ))
         }))
     }
@@ -290,8 +319,8 @@ fn only_a_violation_that_the_base_lacks_blocks() {
     };
     let git = |arguments: &str| assert_eq!(run(Path::new("git"), arguments).0, Some(0), "{arguments}");
     // The base's program passes its arguments on to this one.
-    let gate = |variable: &str, known: &str| {
-        let policy = "[safety]\nschedules = 2\n[build]\narguments = []\nprogram = 'own'\n";
+    let gate = |protocol: &str, variable: &str, known: &str| {
+        let policy = "[safety]\nschedules = 24\n[build]\narguments = []\nprogram = 'own'\n";
         write("ci/policy.toml", &format!("{policy}[known]\neffect = '{known}'\n"));
         let call =
             format!("Command::new({this:?}).env({variable:?}, \"\").args(std::env::args().skip(1)).exec()");
@@ -301,7 +330,7 @@ fn only_a_violation_that_the_base_lacks_blocks() {
             git("add --all");
             git("-c user.name=a -c user.email=a@example.org commit --quiet --message x");
         }
-        run(&this, "gate --base HEAD^ --tier safety --protocol forks")
+        run(&this, &format!("gate --base HEAD^ --tier safety --protocol {protocol}"))
     };
     ["baselines", "ci"].iter().for_each(|name| fs::create_dir(folder.path().join(name)).unwrap());
     let package = "[package]\nname = 'own'\nedition = '2024'\n";
@@ -309,19 +338,34 @@ fn only_a_violation_that_the_base_lacks_blocks() {
     write("Cargo.lock", "version = 4\n[[package]]\nname = \"own\"\nversion = \"0.0.0\"\n");
     write(".gitignore", "target");
     git("init --quiet");
-    for (variable, known, code, part) in [
-        ("UNUSED", "warn", 0, "known: "),
-        ("UNUSED", "block", 6, "safety violation"),
-        (REPAIRED, "warn", 6, "the base shows nothing of this kind"),
+    for (protocol, variable, known, code, part) in [
+        ("panics", "UNUSED", "warn", 0, "known: of 288 schedules, "),
+        ("panics", "UNUSED", "block", 6, "an old bug"),
+        ("panics", REPAIRED, "warn", 6, "the base shows nothing of this kind"),
+        ("forks", "UNUSED", "warn", 1, "forks passes no schedule"),
+        ("unsimulated", "UNUSED", "warn", 1, LaunchError::NOT_SIMULATED),
     ] {
-        let (ended, printed) = gate(variable, known);
-        assert!(ended == Some(code) && printed.contains(part), "{variable}, {known}: {ended:?}: {printed}");
+        let (ended, printed) = gate(protocol, variable, known);
+        assert!(
+            ended == Some(code) && printed.contains(part),
+            "{protocol}, {variable}, {known}: {ended:?}: {printed}"
+        );
     }
 }
 
 fn main() -> ExitCode {
     if std::env::var_os(SET_BY_CARGO).is_none() {
-        let flawed = [Flawed::Forks, Flawed::Fails, Flawed::Interrupts, Flawed::Hangs, Flawed::Prints];
+        let flawed = [
+            Flawed::Forks,
+            Flawed::Fails,
+            Flawed::Interrupts,
+            Flawed::Hangs,
+            Flawed::Prints,
+            Flawed::Exits,
+            Flawed::Faults,
+            Flawed::Panics,
+            Flawed::Unsimulated,
+        ];
         let flawed = flawed.map(|one| Arc::new(one) as Arc<dyn Protocol>);
         let suite =
             Suite::of([Arc::new(PrimaryBackup) as Arc<dyn Protocol>].into_iter().chain(flawed)).unwrap();

@@ -44,3 +44,9 @@ pub enum LaunchError {
     #[error("{0}")]
     Library(String),
 }
+
+impl LaunchError {
+    /// The words with which a host reports an operation that it can't simulate, in an error of the kind `Library`.
+    #[doc(hidden)]
+    pub const NOT_SIMULATED: &str = "can't be simulated";
+}

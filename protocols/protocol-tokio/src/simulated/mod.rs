@@ -148,7 +148,7 @@ impl Runtime {
 /// Returns the error for an operation that cannot be simulated. It is not `NotSimulated`, because that makes the checks
 /// skip the protocol, and only an adapter may opt out of them.
 fn cannot_simulate(protocol: &str, why: &str) -> LaunchError {
-    LaunchError::Library(format!("{protocol} can't be simulated: {why}"))
+    LaunchError::Library(format!("{protocol} {}: {why}", LaunchError::NOT_SIMULATED))
 }
 
 fn end_parking() {

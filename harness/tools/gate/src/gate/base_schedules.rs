@@ -7,19 +7,22 @@ use std::time::{Duration, Instant};
 
 use consensus_bench_explore::Violation;
 use consensus_bench_paired::request::ChildRequest;
+use consensus_bench_paired::{BASE, HEAD};
 use consensus_bench_process::child::{ChildError, QUICK, ask, run_for_answer};
 use serde::Deserialize;
 
-use super::batch::Batch;
+use super::batch::{Batch, BatchResult};
 use super::known::{Blame, Failures, Kind};
+use super::panic_places::Places;
 use super::sides::{Checkouts, io_error};
 use super::time::TimeBudget;
 
 /// The base is searched for a kind of violation in this many times as many further seeds as the head ran.
 const FURTHER_SEEDS_FACTOR: u64 = 2;
 const MIN_FURTHER_SEEDS: u64 = 1_000;
-/// That search ends after this many failures, which show the base's common kinds.
-const MAX_FURTHER_FAILURES: usize = 300;
+/// The time after which a batch with failing seeds ends, and so does that search. A failing seed can take a hundred times as
+/// long as one that passes.
+pub(super) const TIME_FOR_FAILING_SEEDS: Duration = Duration::from_secs(120);
 const REPLAY_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The base of a change. Its program is built when the first violation needs it.
@@ -32,8 +35,12 @@ pub(super) struct Base<'g, 'a> {
 
 /// The result of comparing the failures of a batch.
 pub(super) enum Comparison {
-    /// The change is not to blame. These are the base's failures, unless the change adds the protocol.
-    Known(Option<Failures>),
+    /// The change is not to blame.
+    Known {
+        head: Failures,
+        /// The base's failures, or `None` if the change adds the protocol.
+        base: Option<Failures>,
+    },
     New(Blame),
 }
 
@@ -56,51 +63,47 @@ impl Base<'_, '_> {
         }
     }
 
-    /// Returns the base's failures in a batch, or `None` if the change adds the protocol.
-    pub(super) fn failures(
-        &mut self,
-        (batch, protocol): (Batch, &str),
-        progress: &impl Fn(&str),
-    ) -> Result<Option<Failures>, String> {
-        let Some(program) = self.program(protocol, progress)? else { return Ok(None) };
-        let progress = |what: &str| progress(&format!("base: {what}"));
-        let request = |asked| batch.request(Command::new(&program), asked);
-        let ran = batch.run_despite_failures(usize::MAX, protocol, progress, request);
-        Ok(Some(batch.failures(&ran.map_err(|error: ChildError| error.reason())?)))
-    }
-
-    /// Compares the head's failures in a batch with the base's. `shown` collects the kinds that the base has shown.
+    /// Compares the head's results of a batch with the base's. `shown` collects the kinds that the base has shown.
     pub(super) fn compare(
         &mut self,
-        (batch, protocol): (Batch, &str),
-        head: &Failures,
+        batch: Batch,
+        protocol: &str,
+        of_head: &BatchResult,
         shown: &mut BTreeSet<Kind>,
         progress: &impl Fn(&str),
     ) -> Result<Comparison, String> {
-        let Some(before) = self.failures((batch, protocol), progress)? else {
-            return Ok(Comparison::Known(None));
+        let program = self.program(protocol, progress)?;
+        let places = Places::of(&self.sides.commits, &self.sides.top_of_base());
+        let head = batch.failures(of_head, &places, HEAD);
+        let Some(program) = program else { return Ok(Comparison::Known { head, base: None }) };
+        let failures_of = |batch: Batch| {
+            let progress = |what: &str| progress(&format!("base: {what}"));
+            let request = |asked| batch.request(Command::new(&program), asked);
+            let ran = batch.run_despite_failures(None, protocol, progress, request);
+            ran.map(|ran| batch.failures(&ran, &places, BASE)).map_err(|error: ChildError| error.reason())
         };
-        if let Some(blame) = head.rise_from(&before, batch.count) {
+        let base = failures_of(batch)?;
+        if let Some(blame) = head.rise_from(&base, batch.count) {
             return Ok(Comparison::New(blame));
         }
-        shown.extend(before.clone().into_kinds());
+        shown.extend(base.seeds.keys().cloned());
         let further = Batch {
             first_seed: batch.first_seed + batch.count,
             count: (FURTHER_SEEDS_FACTOR * batch.count).max(MIN_FURTHER_SEEDS),
             ..batch
         };
-        let (mut groups, kinds) = (further.groups(), head.distinct_kinds());
-        let (mut searched, mut failed) = (batch.count, 0);
-        while let Some((_, seeds)) = kinds.iter().find(|(kind, _)| !shown.contains(kind)) {
-            let Some(group) = groups.next().filter(|_| failed < MAX_FURTHER_FAILURES) else {
+        let mut groups = further.groups();
+        let mut searched = batch.count;
+        let started = Instant::now();
+        while let Some((_, seeds)) = head.seeds.iter().find(|(kind, _)| !shown.contains(kind)) {
+            let Some(group) = groups.next().filter(|_| started.elapsed() < TIME_FOR_FAILING_SEEDS) else {
                 let reason = format!("the base shows nothing of this kind in {searched} such schedules");
                 return Ok(Comparison::New(Blame { seeds: seeds.clone(), reason }));
             };
-            let more = self.failures((group, protocol), progress)?.unwrap_or_default();
-            (searched, failed) = (searched + group.count, failed + more.all().len());
-            shown.extend(more.into_kinds());
+            shown.extend(failures_of(group)?.seeds.into_keys());
+            searched += group.count;
         }
-        Ok(Comparison::Known(Some(before)))
+        Ok(Comparison::Known { head, base: Some(base) })
     }
 
     /// Returns whether the base violates all the same guarantees under the schedule in a file, or lacks the protocol.

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use consensus_bench_explore::{
     self as explore, ExploreError, ScheduleParameters, ScheduleSeries, Search, Survey, SweepOptions,
@@ -14,6 +14,7 @@ use protocol_core::{LaunchError, Settings};
 use serde::{Deserialize, Serialize};
 
 use super::known::Failures;
+use super::panic_places::Places;
 use super::schedule_files::{explain_finding, violation_finding};
 use crate::policy::{SafetyPolicy, Shard};
 use crate::report::{Finding, FindingVerdict, VerdictEffect};
@@ -142,10 +143,10 @@ impl Batch {
         (0..self.count).step_by(SCHEDULES_PER_GROUP as usize).map(from)
     }
 
-    /// Runs the seeds with `explore` although they fail, until `max_failures` have failed or a group is incomplete.
+    /// Runs the seeds with `explore` although they fail, until a group is incomplete or ends after `until`.
     pub(super) fn run_despite_failures<E>(
         self,
-        max_failures: usize,
+        until: Option<Instant>,
         protocol: &str,
         progress: impl Fn(&str),
         mut explore: impl FnMut(Schedules) -> Result<BatchResult, E>,
@@ -163,18 +164,18 @@ impl Batch {
             all.schedules += group.schedules;
             all.findings.extend(group.findings);
             all.undecided.extend(group.undecided);
-            if was_stopped || all.findings.len() + all.undecided.len() >= max_failures {
+            if was_stopped || until.is_some_and(|until| Instant::now() >= until) {
                 break;
             }
         }
         Ok(all)
     }
 
-    /// Returns the failures among the results of all seeds. Seeds that were cut off count only if they are too many.
-    pub(super) fn failures(self, all: &BatchResult) -> Failures {
+    /// Returns the failures among one side's results. Seeds that were cut off count only if they are too many.
+    pub(super) fn failures(self, all: &BatchResult, places: &Places, side: usize) -> Failures {
         let is_rare = self.series != ScheduleSeries::Plain
             && all.undecided.len() as u64 <= self.count.div_ceil(SCHEDULES_PER_CUT_OFF);
-        Failures::of(&all.findings, if is_rare { &[] } else { &all.undecided })
+        Failures::of(&all.findings, if is_rare { &[] } else { &all.undecided }, places, side)
     }
 
     /// Runs the batch in another program, which may be built from a different commit.

@@ -8,26 +8,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use consensus_bench_explore::{FailingSeed, Violation};
 use consensus_bench_table::quantity;
 
+use super::panic_places::{Place, Places};
+
 /// The chance that the failures of a batch are called a rise although they have only moved.
 const SIGNIFICANCE: f64 = 0.001;
-/// The seeds that must show a new wording before it counts as a new kind. One bug is worded in many ways, some of which
-/// are rare. A guarantee that the base keeps needs only one seed.
-const MIN_SEEDS_OF_WORDING: usize = 3;
-/// The number of words that identify a wording.
-const MAX_WORDS: usize = 12;
 /// The name under which schedules count that were cut off at the event limit.
 const CUT_OFF: &str = "no verdict";
 
-/// A kind of violation: a guarantee, and a wording or an empty text for all its wordings.
-pub(super) type Kind = (&'static str, String);
+/// A kind of violation: a guarantee, and the place of a panic or `None` for all violations of the guarantee.
+pub(super) type Kind = (&'static str, Option<Place>);
 
 /// The failing seeds of one program.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Failures {
-    /// The seeds that violate each guarantee, and those of each wording by their first violation.
-    seeds: BTreeMap<Kind, BTreeSet<u64>>,
-    /// The kinds of all violations, including those that followed another.
-    shown: BTreeSet<Kind>,
+    /// The seeds that show each kind.
+    pub(super) seeds: BTreeMap<Kind, BTreeSet<u64>>,
 }
 
 /// The reason why a change is blamed, with the seeds that show it.
@@ -37,31 +32,20 @@ pub(super) struct Blame {
     pub(super) reason: String,
 }
 
-/// Returns a violation's guarantee, and its wording without numbers, paths and plurals.
-fn kinds_of(violation: &Violation) -> [Kind; 2] {
-    let words = violation.what.split("; ").next().unwrap_or_default().split_whitespace();
-    let words = words
-        .map(|word| word.trim_matches(|letter: char| letter.is_ascii_punctuation()).trim_end_matches('s'));
-    let words = words.filter(|word| !["", "and"].contains(word) && word.chars().all(char::is_alphabetic));
-    [String::new(), Vec::from_iter(words.take(MAX_WORDS)).join(" ")]
-        .map(|wording| (violation.promise.name(), wording))
-}
-
 impl Failures {
-    pub(super) fn of(findings: &[FailingSeed], cut_off: &[u64]) -> Failures {
+    /// Sorts the failures of one side into kinds.
+    pub(super) fn of(findings: &[FailingSeed], cut_off: &[u64], places: &Places, side: usize) -> Failures {
+        let kinds_of = |violation: &Violation| {
+            [None, places.place_of(violation, side)].map(|place| (violation.promise.name(), place))
+        };
         let mut failures = Failures::default();
         for found in findings {
-            failures.shown.extend(found.violations.iter().flat_map(kinds_of));
-            // The first wording is the closest to the cause.
-            let later =
-                found.violations.iter().skip(1).map(|violation| (violation.promise.name(), String::new()));
-            for kind in found.violations.iter().take(1).flat_map(kinds_of).chain(later) {
+            for kind in found.violations.iter().flat_map(kinds_of) {
                 failures.seeds.entry(kind).or_default().insert(found.seed);
             }
         }
         if !cut_off.is_empty() {
-            failures.seeds.insert((CUT_OFF, String::new()), cut_off.iter().copied().collect());
-            failures.shown.insert((CUT_OFF, String::new()));
+            failures.seeds.insert((CUT_OFF, None), cut_off.iter().copied().collect());
         }
         failures
     }
@@ -84,18 +68,6 @@ impl Failures {
         let (chance, blame) = tested.min_by(|a, b| a.0.total_cmp(&b.0))?;
         (chance * (self.seeds.len() + 1) as f64 <= SIGNIFICANCE).then_some(blame)
     }
-
-    /// Returns the kinds that count as new unless the base shows them, with their seeds.
-    pub(super) fn distinct_kinds(&self) -> BTreeMap<Kind, BTreeSet<u64>> {
-        let mut kinds = self.seeds.clone();
-        kinds.retain(|(_, wording), seeds| wording.is_empty() || seeds.len() >= MIN_SEEDS_OF_WORDING);
-        kinds
-    }
-
-    /// Returns the kinds of all violations.
-    pub(super) fn into_kinds(self) -> BTreeSet<Kind> {
-        self.shown
-    }
 }
 
 /// Returns the chance of at least `heads` heads in `tosses` tosses of a fair coin.
@@ -112,6 +84,8 @@ fn chance_of_at_least(heads: usize, tosses: usize) -> f64 {
 /// The known failures of one protocol, over all its batches.
 #[derive(Default)]
 pub(super) struct KnownFailures {
+    /// The number of seeds that were left out, because failing ones took too long.
+    pub(super) left_out: u64,
     /// The number of the head's failing seeds.
     failing: usize,
     /// The number of those that violate each guarantee.
@@ -131,7 +105,7 @@ impl KnownFailures {
         base: Option<&Failures>,
         command_of: impl Fn(u64) -> String,
     ) {
-        for ((guarantee, _), seeds) in head.seeds.iter().filter(|((_, wording), _)| wording.is_empty()) {
+        for ((guarantee, _), seeds) in head.seeds.iter().filter(|((_, place), _)| place.is_none()) {
             *self.by_guarantee.entry(guarantee).or_default() += seeds.len();
         }
         self.failing += head.all().len();
@@ -140,6 +114,11 @@ impl KnownFailures {
             self.only_on_head += head.all().difference(&base.all()).count();
         }
         self.command = self.command.take().or(head.all().first().copied().map(command_of));
+    }
+
+    /// Returns whether any of this many schedules has passed.
+    pub(super) fn has_a_pass_among(&self, schedules: u64) -> bool {
+        schedules > self.failing as u64
     }
 
     /// Returns one line on the failures among this many schedules, or `None` if there are none.
@@ -156,8 +135,14 @@ impl KnownFailures {
                 quantity::counted(moved, "seed")
             ),
         };
+        let passing = schedules.saturating_sub(failing as u64);
+        let left_out = match self.left_out {
+            0 => String::new(),
+            seeds => format!("; {seeds} more were not run, because the failing ones are too slow"),
+        };
         Some(format!(
-            "known: {failing} of {schedules} schedules fail ({guarantees}), and {base}; `cargo consensus-bench {command}`"
+            "known: of {schedules} schedules, {passing} pass and {failing} fail ({guarantees}), and {base}{left_out}; \
+             `cargo consensus-bench {command}`"
         ))
     }
 }
@@ -173,7 +158,7 @@ mod tests {
             let violations = vec![Violation { promise: *promise, what: what.to_string() }];
             seeds.clone().map(move |seed| FailingSeed { seed, violations: violations.clone(), shrunk: None })
         });
-        Failures::of(&Vec::from_iter(findings), &[])
+        Failures::of(&findings.collect::<Vec<_>>(), &[], &Places::default(), 0)
     }
 
     #[test]
@@ -197,27 +182,36 @@ mod tests {
     fn a_guarantee_that_is_violated_after_a_known_stall_is_new() {
         let violations =
             [Promise::Liveness, Promise::Durability].map(|promise| Violation { promise, what: "a".into() });
-        let head = Failures::of(&[FailingSeed { seed: 0, violations: violations.into(), shrunk: None }], &[]);
-        assert!(head.distinct_kinds().contains_key(&(Promise::Durability.name(), String::new())));
+        let found = FailingSeed { seed: 0, violations: violations.into(), shrunk: None };
+        let head = Failures::of(&[found], &[], &Places::default(), 0);
+        assert!(head.seeds.contains_key(&(Promise::Durability.name(), None)));
     }
 
     #[test]
-    fn a_wording_ignores_numbers_and_needs_three_seeds() {
-        let base = failures(&[(
-            0..1,
-            Promise::Health,
-            "replica 1 panicked at /a/base/log.rs:7:1: index 4 is missing",
-        )])
-        .into_kinds();
-        let new = |seeds, promise, what| {
-            failures(&[(seeds, promise, what)])
-                .distinct_kinds()
-                .into_keys()
-                .filter(|kind| !base.contains(kind))
-                .count()
+    fn a_panic_is_known_by_its_place_and_not_by_its_wording() {
+        let base = failures(&[(0..1, Promise::Health, "replica 1 panicked at src/log.rs:7:1: no entry")]);
+        let new_kinds = |promise, what| {
+            let head = failures(&[(0..1, promise, what)]);
+            head.seeds.keys().filter(|kind| !base.seeds.contains_key(kind)).count()
         };
-        assert_eq!(new(0..9, Promise::Health, "replica 2 panicked at /b/log.rs:9:1: index 11 is missing"), 0);
-        assert_eq!([new(0..2, Promise::Health, "it hangs"), new(0..3, Promise::Health, "it hangs")], [0, 1]);
-        assert_eq!(new(0..1, Promise::Agreement, "two leaders"), 1);
+        assert_eq!(
+            new_kinds(Promise::Health, "replica 2 panicked at src/log.rs:7:1: index 11 is missing"),
+            0
+        );
+        assert_eq!(new_kinds(Promise::Health, "replica 1 panicked at src/log.rs:9:1: no entry"), 1);
+        assert_eq!(new_kinds(Promise::Agreement, "two leaders"), 1);
+    }
+
+    #[test]
+    fn the_verdict_says_how_many_schedules_ran_and_passed() {
+        let all = failures(&[(0..60, Promise::Liveness, "a")]);
+        let mut known = KnownFailures { left_out: 900, ..KnownFailures::default() };
+        known.add(&all, Some(&all), |seed| format!("explore --first-seed {seed}"));
+        assert_eq!(
+            known.describe(100).unwrap(),
+            "known: of 100 schedules, 40 pass and 60 fail (liveness 60), and 60 fail on the base; 900 more were not \
+             run, because the failing ones are too slow; `cargo consensus-bench explore --first-seed 0`"
+        );
+        assert!(known.has_a_pass_among(61) && !known.has_a_pass_among(60));
     }
 }

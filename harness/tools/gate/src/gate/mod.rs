@@ -31,6 +31,7 @@ mod named;
 mod options;
 pub mod output;
 pub(crate) mod paired;
+mod panic_places;
 mod program_counts;
 mod prove;
 mod reach;

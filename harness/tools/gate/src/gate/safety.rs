@@ -3,8 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::time::Instant;
 
-use consensus_bench_explore::{ExploreError, FINDINGS, check_determinism_of, out_of_reach};
+use consensus_bench_explore::{ExploreError, FINDINGS, Violation, check_determinism_of, out_of_reach};
 use consensus_bench_load::interrupt;
 use consensus_bench_paired::request::Schedules;
 use consensus_bench_run::run::stoppable;
@@ -12,7 +13,7 @@ use consensus_bench_run::suite::{Registration, Suite};
 use protocol_core::LaunchError;
 
 use super::accepted::Acceptances;
-use super::base_schedules::{Base, Comparison};
+use super::base_schedules::{Base, Comparison, TIME_FOR_FAILING_SEEDS};
 use super::batch::{Batch, BatchResult, run_schedules};
 use super::error::GateError;
 use super::known::{Kind, KnownFailures};
@@ -126,12 +127,6 @@ pub fn judge_safety(
     Ok((found.judged, found.findings, found.notes))
 }
 
-/// The first seeds of a batch. If half of them fail, and the base fails in just the same way, further seeds would take long and
-/// could hardly show a new bug among the old ones.
-const SAMPLE_SEEDS: u64 = 20;
-/// The number of failing seeds after which a batch is compared with the base without its other seeds.
-const ENOUGH_FAILURES: usize = 100;
-
 /// The seeds of one run of the tier.
 struct SeedRunner<'a, 'c> {
     policy: &'a SafetyPolicy,
@@ -180,9 +175,8 @@ impl SeedRunner<'_, '_> {
     ) -> Result<u64, ExploreError> {
         // Without determinism, neither a pass nor a finding would be meaningful.
         if let Some(what) = check_determinism_of(registration)? {
-            let about = Finding::about(&format!("safety/{}", registration.name), self.policy.effect);
-            let reason = Some(format!("{}: {what}", registration.name));
-            findings.push(Finding { verdict: FindingVerdict::Inconclusive, reason, ..about });
+            let reason = format!("{}: {what}", registration.name);
+            findings.push(without_verdict(&registration.name, reason, self.policy.effect));
             return Ok(0);
         }
         let (mut schedules, mut known) = (0, Knowledge::default());
@@ -194,11 +188,18 @@ impl SeedRunner<'_, '_> {
                 break;
             }
         }
-        findings.extend(known.failures.describe(schedules).map(|reason| Finding {
+        let Some(reason) = known.failures.describe(schedules) else { return Ok(schedules) };
+        let name = &registration.name;
+        if !known.failures.has_a_pass_among(schedules) {
+            let reason =
+                format!("{name} passes no schedule, so a new bug could not show: repair the known one first");
+            findings.push(without_verdict(name, reason, self.policy.effect));
+        }
+        findings.push(Finding {
             verdict: FindingVerdict::Unsafe,
             reason: Some(reason),
-            ..Finding::about(&format!("safety/{}", registration.name), VerdictEffect::Warn)
-        }));
+            ..Finding::about(&format!("safety/{name}"), VerdictEffect::Warn)
+        });
         Ok(schedules)
     }
 
@@ -227,39 +228,29 @@ impl SeedRunner<'_, '_> {
             done.insert((asked.first_seed, asked.count), explored.clone());
             Ok::<_, ExploreError>(explored)
         };
-        if let Some(base) = &mut self.base {
-            let sample = Batch { count: batch.count.min(SAMPLE_SEEDS), ..batch };
-            let failures =
-                sample.failures(&sample.run_despite_failures(usize::MAX, name, progress, &mut explore)?);
-            let fails_often = 2 * failures.all().len() as u64 >= SAMPLE_SEEDS;
-            if fails_often
-                && base
-                    .failures((sample, name), progress)
-                    .is_ok_and(|before| before.as_ref() == Some(&failures))
-            {
-                known.failures.add(&failures, Some(&failures), |seed| batch.row_and_command(name, seed).1);
-                return Ok(BatchResult { schedules: sample.count, ..BatchResult::default() });
-            }
-        }
         let mut batch = batch;
         let (mut explored, mut why_new) = (batch.run(name, progress, &mut explore)?, None);
         let has_failed =
             !(explored.findings.is_empty() && explored.undecided.is_empty() || interrupt::requested());
         if let Some(base) = self.base.as_mut().filter(|_| has_failed) {
-            let mut all = batch.run_despite_failures(ENOUGH_FAILURES, name, progress, &mut explore)?;
-            if all.findings.len() + all.undecided.len() >= ENOUGH_FAILURES {
-                batch.count = all.schedules + all.undecided.len() as u64;
+            let until = Instant::now() + TIME_FOR_FAILING_SEEDS;
+            let mut all = batch.run_despite_failures(Some(until), name, progress, &mut explore)?;
+            // A schedule that can't be simulated shows no bug that could be known.
+            if let Some(violation) =
+                all.findings.iter().flat_map(|found| &found.violations).find(is_not_simulated)
+            {
+                findings.push(without_verdict(name, violation.what.clone(), effect));
+                return Ok(all);
             }
-            let failures = batch.failures(&all);
-            match base.compare((batch, name), &failures, &mut known.kinds_of_base, progress) {
-                Ok(Comparison::Known(before)) => {
-                    known
-                        .failures
-                        .add(&failures, before.as_ref(), |seed| batch.row_and_command(name, seed).1);
-                    explored = BatchResult {
-                        schedules: all.schedules + all.undecided.len() as u64,
-                        ..BatchResult::default()
-                    };
+            let ran = all.schedules + all.undecided.len() as u64;
+            if Instant::now() >= until {
+                known.failures.left_out += batch.count - ran;
+                batch.count = ran;
+            }
+            match base.compare(batch, name, &all, &mut known.kinds_of_base, progress) {
+                Ok(Comparison::Known { head, base }) => {
+                    known.failures.add(&head, base.as_ref(), |seed| batch.row_and_command(name, seed).1);
+                    explored = BatchResult { schedules: ran, ..BatchResult::default() };
                 }
                 Ok(Comparison::New(blame)) => {
                     all.findings.retain(|found| blame.seeds.contains(&found.seed));
@@ -284,11 +275,21 @@ impl SeedRunner<'_, '_> {
         if explored.findings.is_empty() && explored.undecided.is_empty() && explored.schedules < batch.count {
             let reason =
                 format!("incomplete: {} of {} {} were run", explored.schedules, batch.count, batch.name());
-            let about = Finding::about(&format!("safety/{name}"), effect);
-            findings.push(Finding { verdict: FindingVerdict::Inconclusive, reason: Some(reason), ..about });
+            findings.push(without_verdict(name, reason, effect));
         }
         Ok(explored)
     }
+}
+
+/// Returns the finding of a protocol whose schedules allow no verdict. It fails the tier if `effect` blocks.
+fn without_verdict(protocol: &str, reason: String, effect: VerdictEffect) -> Finding {
+    let about = Finding::about(&format!("safety/{protocol}"), effect);
+    Finding { verdict: FindingVerdict::Inconclusive, reason: Some(reason), ..about }
+}
+
+/// Returns whether a host has ended a schedule, because the library did something that it can't simulate.
+fn is_not_simulated(violation: &&Violation) -> bool {
+    violation.what.contains(LaunchError::NOT_SIMULATED)
 }
 
 /// Adds a remark to a finding's reason, before its story.

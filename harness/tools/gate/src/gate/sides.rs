@@ -100,6 +100,11 @@ impl<'a> Checkouts<'a> {
         Ok((base.changed_files.clone(), top.canonicalize().map_err(|source| io_error(&top, source))?))
     }
 
+    /// Returns the top folder of the base's worktree.
+    pub(super) fn top_of_base(&self) -> PathBuf {
+        self.store.home.join(FOLDER).join(BASE)
+    }
+
     /// Adds a note on the folder in which to run the report's commands, unless that is the top of the repository.
     pub(super) fn note_folder(&mut self) {
         let folder = self.commits.both().map(|(_, head)| head.repository.place_of(&folder_of_caller()));

@@ -138,6 +138,14 @@ impl Repository {
         entries(&self.root, &[&options[..], &[base, head]].concat())
     }
 
+    /// Returns the working tree's edits of Rust files and manifests since a commit, as a diff without context.
+    pub(super) fn edits_since(&self, commit: &str) -> String {
+        let options = "-c core.quotePath=false diff-index --patch --unified=0 --no-prefix --no-renames";
+        let mut arguments: Vec<&str> = options.split(' ').collect();
+        arguments.extend([commit, "--", "*.rs", "*Cargo.toml", "*Cargo.lock"]);
+        git(&self.root, &arguments).map(|output| stdout_text(&output)).unwrap_or_default()
+    }
+
     /// Returns the lines of a commit's Rust files that match an extended regular expression, each after its file.
     pub(super) fn rust_lines(&self, commit: &str, pattern: &str) -> Vec<(String, String)> {
         let options =
