@@ -138,8 +138,14 @@ fn make_package(asked: &Path, source: Option<&str>, template: Template) -> Resul
         }
     }
     files.push((folder.join(example), template.source(FIRST_PROTOCOL)));
-    files.extend(source.lock_file().map(|lock| (folder.join("Cargo.lock"), lock)));
+    let lock_file = folder.join("Cargo.lock");
+    files.extend(source.lock_file().map(|lock| (lock_file.clone(), lock)));
     write_files(files, (&folder, top), &["target"], &format!("{name} with the protocol `{FIRST_PROTOCOL}`"))?;
+    // Libraries often ignore all lock files. Without its own, the package would get new dependencies in every run of CI.
+    if is_ignored(top, &lock_file) {
+        let others = std::fs::read_to_string(folder.join(GITIGNORE)).unwrap_or_default();
+        write(&folder.join(GITIGNORE), &format!("{}\n!/Cargo.lock\n", others.trim_end()))?;
+    }
     if let PackageSource::Folder(clone) = &source
         && clone.is_absolute()
     {
@@ -201,11 +207,14 @@ fn write_files(
 /// count, as may happen with one in the home folder.
 fn repository_root(folder: &Path) -> Option<PathBuf> {
     let top = folder.ancestors().find(|above| above.join(".git").exists())?;
+    (folder == top || !is_ignored(top, folder)).then(|| top.to_path_buf())
+}
+
+/// Returns whether the repository at `top` ignores a path.
+fn is_ignored(top: &Path, path: &Path) -> bool {
     let mut git = Command::new("git");
-    git.current_dir(top).args(["check-ignore", "--quiet", "--"]).arg(folder);
-    let is_ignored =
-        folder != top && output_of(&mut git, TOOL_TIMEOUT).is_ok_and(|ended| ended.status.success());
-    (!is_ignored).then(|| top.to_path_buf())
+    git.current_dir(top).args(["check-ignore", "--quiet", "--"]).arg(path);
+    output_of(&mut git, TOOL_TIMEOUT).is_ok_and(|ended| ended.status.success())
 }
 
 /// Runs a command such as a formatter in `folder`. Failures are ignored, because the tool may not be installed.
@@ -361,6 +370,19 @@ mod tests {
         let error = make_package(&other, None, Template::StateMachine).unwrap_err().to_string();
         assert!(error.ends_with("other/src/main.rs is there already; choose another name"), "{error}");
         assert_eq!(other.read_dir().unwrap().count(), 1);
+    }
+
+    #[test]
+    fn the_lock_file_is_committed_although_the_library_ignores_its_own() {
+        let folder = tempfile::tempdir().unwrap();
+        let top = folder.path().canonicalize().unwrap();
+        run_best_effort(&top, &["git", "init", "--quiet"]);
+        write(&top.join(GITIGNORE), "Cargo.lock\n").unwrap();
+        make_package(&top.join("bench"), None, Template::StateMachine).unwrap();
+        assert_eq!(
+            ["Cargo.lock", "bench/Cargo.lock"].map(|file| is_ignored(&top, &top.join(file))),
+            [true, false]
+        );
     }
 
     #[test]

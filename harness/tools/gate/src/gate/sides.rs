@@ -1,7 +1,7 @@
 //! Checks out and builds the two sides of a change: the base and the head.
 //!
-//! Each side keeps its own lock file, because a changed dependency is part of the change. A base without one uses the
-//! head's.
+//! Each side keeps its own lock file, because a changed dependency is part of the change. A head without one borrows the
+//! working tree's, and a base the head's.
 
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
@@ -19,6 +19,7 @@ use super::error::GateError;
 use super::manifests;
 use super::options::{BASE, FOLDER, GateOptions, HEAD, target_dir};
 use super::reach::{self, SourceChange};
+use super::source::lock_file::{self, LockFile};
 use super::source::metadata::Metadata;
 use super::source::neighbours::NeighbourLinks;
 use super::source::{self, SourceError, Worktree, dependencies, running};
@@ -160,19 +161,17 @@ impl<'a> Checkouts<'a> {
                 head.repository.worktree_of(&head.workspace_path, commit, &folder.join(side))
             };
             let trees = [tree(BASE, &base.commit)?, tree(HEAD, &head.commit)?];
-            trees[0].lend_lock_file(&trees[1])?;
             let toolchains = compare_toolchains(&trees)?;
-            for (tree, side) in trees.iter().zip([BASE, HEAD]) {
+            let lenders = [&root.join(&head.workspace_path), &trees[1].folder];
+            for ((tree, side), lender) in trees.iter().zip([BASE, HEAD]).rev().zip(lenders) {
+                lock_file::lend(lender, &tree.folder)?;
+                // This check also completes the lock file.
                 links
                     .check(tree, &self.build_of(side).arguments)
                     .map_err(|output| SourceError::Build { name: side.into(), output })?;
             }
             self.notes.extend(toolchains.into_iter().chain(links.note()));
-            if !trees[0].has_lock_file_of(&trees[1]) {
-                self.notes.push(
-                    "Cargo.lock differs: a difference in the results may come from a dependency, not from this code".into(),
-                );
-            }
+            self.notes.extend(compare_lock_files(&trees)?);
             (self.trees, self.surroundings) = (Some(trees), Some((links, lock)));
         }
         Ok(self.trees.as_ref().map(|trees| trees.each_ref().map(|tree| tree.folder.clone())))
@@ -344,6 +343,23 @@ fn compare_toolchains([base, head]: &[Worktree; 2]) -> Result<Option<String>, So
             output: "it names another toolchain than the base, and only rustup can switch between them; install rustup".into(),
         }),
     }
+}
+
+/// Returns the notes on the versions that the sides are built with. Fails if the head no longer uses a patch, because it would
+/// be judged by the published library.
+fn compare_lock_files(trees: &[Worktree; 2]) -> Result<Vec<String>, SourceError> {
+    let [base, head] = trees.each_ref().map(|tree| LockFile::of(&tree.folder));
+    let describe = |name: &str| {
+        format!(
+            "cargo ignores the [patch] of `{name}` and builds the published version, because a requirement excludes the \
+             patch's version; let the adapter depend on the library by its path"
+        )
+    };
+    if let Some(name) = head.unused_patches().find(|name| base.unused_patches().all(|before| before != *name))
+    {
+        return Err(SourceError::Build { name: HEAD.into(), output: describe(name) });
+    }
+    Ok(head.unused_patches().map(describe).chain(base.note_on_versions(&head)).collect())
 }
 
 pub(super) fn io_error(path: impl AsRef<Path>, source: std::io::Error) -> GateError {

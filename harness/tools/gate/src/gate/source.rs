@@ -5,6 +5,7 @@ pub(super) mod comments;
 pub(super) mod dependencies;
 pub(super) mod environment;
 mod git;
+pub(super) mod lock_file;
 pub(super) mod metadata;
 pub(super) mod neighbours;
 pub(super) mod running;
@@ -168,12 +169,15 @@ impl Repository {
     }
 
     /// Refuses a working tree with changes. An untracked file counts only if cargo or the gate would read it without
-    /// being told to.
+    /// being told to. A lock file does not count, because cargo rewrites a stale one before the gate starts.
     pub fn check_clean(&self) -> Result<(), SourceError> {
         let status = ["status", "--porcelain", "-z", "--untracked-files=no", "--ignore-submodules=untracked"];
         // Each entry begins with two letters and a space.
-        let changed =
-            entries(&self.root, &status)?.first().and_then(|entry| Some(entry.get(3..)?.to_string()));
+        let changed = entries(&self.root, &status)?
+            .iter()
+            .filter_map(|entry| entry.get(3..))
+            .find(|file| !Path::new(file).ends_with(lock_file::FILE))
+            .map(String::from);
         let untracked = entries(&self.root, &["ls-files", "--others", "--exclude-standard", "-z"])?;
         let is_read = |file: &&String| {
             let mut names = READ_UNASKED.iter().chain(&toolchain::FILES);
@@ -252,16 +256,12 @@ impl Worktree {
 
     /// Copies the lock file of `other` if this commit has none, so that both sides have the same dependencies.
     pub fn lend_lock_file(&self, other: &Worktree) -> Result<(), SourceError> {
-        let (own, theirs) = (self.folder.join("Cargo.lock"), other.folder.join("Cargo.lock"));
-        if own.exists() || !theirs.exists() || !self.folder.exists() {
-            return Ok(());
-        }
-        std::fs::copy(&theirs, &own).map(|_| ()).map_err(|source| SourceError::Io { path: own, source })
+        lock_file::lend(&other.folder, &self.folder)
     }
 
     /// Returns whether another commit has the same lock file.
     pub fn has_lock_file_of(&self, other: &Worktree) -> bool {
-        let lock = |tree: &Worktree| std::fs::read(tree.folder.join("Cargo.lock")).ok();
+        let lock = |tree: &Worktree| std::fs::read(tree.folder.join(lock_file::FILE)).ok();
         lock(self) == lock(other)
     }
 

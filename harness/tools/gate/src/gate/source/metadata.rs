@@ -7,7 +7,7 @@ use consensus_bench_process::child::{TOOL_TIMEOUT, output_of};
 use serde::Deserialize;
 
 use super::cargo::{configured_command, with_toolchain};
-use super::git::{git, stdout_text};
+use super::git::stdout_text;
 
 /// The packages of a workspace and their dependencies, by name, version and source.
 pub(in crate::gate) type Graph = BTreeMap<String, BuildUnit>;
@@ -98,13 +98,11 @@ impl Metadata {
     }
 
     /// Reads the metadata of a build with these arguments, without the packages for other platforms, which a build has
-    /// not downloaded.
+    /// not downloaded. Cargo completes the lock file meanwhile.
     pub(in crate::gate) fn of_build(folder: &Path, arguments: &[String]) -> Result<Metadata, String> {
         let host = output_of(with_toolchain("rustc", folder).args(["--print", "host-tuple"]), TOOL_TIMEOUT);
         let host = stdout_text(&host.map_err(|error| format!("rustc: {error}"))?);
-        // Cargo would otherwise rewrite a committed lock file, and the build would no longer follow from its commit.
-        let locked = git(folder, &["ls-files", "--error-unmatch", "Cargo.lock"]).map(|_| "--locked");
-        let flags = ["--filter-platform", &host].into_iter().chain(locked).chain(graph_flags(arguments));
+        let flags = ["--filter-platform", &host].into_iter().chain(graph_flags(arguments));
         Metadata::read(folder, &Vec::from_iter(flags))
     }
 
