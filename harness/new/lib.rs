@@ -5,7 +5,7 @@ use std::sync::Arc;
 use consensus_bench::resources::CountingAllocator;
 use consensus_bench::suite::Suite;
 
-/// Counts what a commit takes from the heap.
+/// Counts what a commit takes from the heap. `resources::Counting(Jemalloc)` counts another allocator.
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator;
 

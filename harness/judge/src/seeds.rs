@@ -56,8 +56,15 @@ pub fn judge_workload_counts(
     });
     let mut report = empty_report(Tier::Exact);
     parts.into_iter().flatten().for_each(|part| add_part(&mut report, part));
+    if surveyed.iter().filter_map(Surveyed::costs).flatten().any(|costs| costs.lacks_allocator) {
+        report.notes.push(NO_ALLOCATOR.into());
+    }
     report
 }
+
+/// The note on a program whose heap is not counted.
+pub const NO_ALLOCATOR: &str = "allocations and the held heap are not judged, because a program has no counting allocator: \
+    declare `consensus_bench::resources::CountingAllocator` as its `#[global_allocator]`, or wrap yours in `resources::Counting`";
 
 /// Judges the exact metrics of two rows of a scenario. A side is `None` if its program is not at hand.
 pub fn judge_row_counts(rows: [&Row; 2], sides: [Option<CountedSide<'_>>; 2], policy: &Policy) -> TierReport {

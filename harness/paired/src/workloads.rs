@@ -239,6 +239,7 @@ mod tests {
             let outcomes = [1.0, 2.0].map(|value| {
                 let counts = [(metric.to_string(), value)].into();
                 WorkloadOutcome::Measured(Costs {
+                    lacks_allocator: false,
                     cpu_ns: 5_000_000,
                     whole_ns: 5_000_000,
                     commits: 0,

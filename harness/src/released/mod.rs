@@ -11,12 +11,12 @@ pub(crate) mod tool_modules;
 pub mod resources {
     #[doc(hidden)]
     pub use consensus_bench_released::measure::resource_metrics;
-    pub use consensus_bench_run::resources::CountingAllocator;
     #[doc(hidden)]
     pub use consensus_bench_run::resources::{
         CLUSTER_THREAD, GENERATOR_THREAD, HeapCounts, HeapSpent, MemoryGrowth, SAMPLER_THREAD, Sampler,
         ThreadHeapCounts, memory_growth, within,
     };
+    pub use consensus_bench_run::resources::{Counting, CountingAllocator};
 }
 
 /// Results as plain data, as stored in `results.json`.

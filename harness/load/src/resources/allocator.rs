@@ -170,14 +170,50 @@ fn count_deallocation(bytes: usize) {
 #[derive(Debug)]
 pub struct CountingAllocator;
 
-#[expect(
-    unsafe_code,
-    reason = "the trait is unsafe; every call is forwarded unchanged to the system allocator"
-)]
+#[expect(unsafe_code, reason = "the trait is unsafe; every call is forwarded unchanged")]
 unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         // SAFETY: the caller upholds this function's contract, which is the same as the inner allocator's.
-        let block = unsafe { Inner.alloc(layout) };
+        unsafe { Counting(Inner).alloc(layout) }
+    }
+
+    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        // SAFETY: as above.
+        unsafe { Counting(Inner).alloc_zeroed(layout) }
+    }
+
+    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        // SAFETY: as above.
+        unsafe { Counting(Inner).dealloc(block, layout) }
+    }
+
+    unsafe fn realloc(&self, block: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
+        // SAFETY: as above.
+        unsafe { Counting(Inner).realloc(block, layout, new_size) }
+    }
+}
+
+/// Another allocator, such as jemalloc or mimalloc, counted like [`CountingAllocator`].
+///
+/// ```
+/// use consensus_bench_load::resources::{Counting, HeapCounts};
+/// # use std::alloc::System as MiMalloc;
+///
+/// #[global_allocator]
+/// static ALLOCATOR: Counting<MiMalloc> = Counting(MiMalloc);
+///
+/// let before = HeapCounts::now().unwrap();
+/// drop(std::hint::black_box(vec![1_u8; 1000]));
+/// assert_eq!((HeapCounts::now().unwrap() - before).thread_allocated_bytes, 1000);
+/// ```
+#[derive(Debug)]
+pub struct Counting<A>(pub A);
+
+#[expect(unsafe_code, reason = "the trait is unsafe; every call is forwarded unchanged")]
+unsafe impl<A: GlobalAlloc> GlobalAlloc for Counting<A> {
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        // SAFETY: the caller upholds this function's contract, which is the same as the inner allocator's.
+        let block = unsafe { self.0.alloc(layout) };
         if !block.is_null() {
             count_allocation(layout.size());
         }
@@ -186,7 +222,7 @@ unsafe impl GlobalAlloc for CountingAllocator {
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         // SAFETY: as above.
-        let block = unsafe { Inner.alloc_zeroed(layout) };
+        let block = unsafe { self.0.alloc_zeroed(layout) };
         if !block.is_null() {
             count_allocation(layout.size());
         }
@@ -198,13 +234,13 @@ unsafe impl GlobalAlloc for CountingAllocator {
             report_free(layout.size());
         }
         count_deallocation(layout.size());
-        // SAFETY: as above; `block` came from the system's allocator.
-        unsafe { Inner.dealloc(block, layout) }
+        // SAFETY: as above; `block` came from the inner allocator.
+        unsafe { self.0.dealloc(block, layout) }
     }
 
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
-        // SAFETY: as above; `block` came from the system's allocator.
-        let moved = unsafe { Inner.realloc(block, layout, new_size) };
+        // SAFETY: as above; `block` came from the inner allocator.
+        let moved = unsafe { self.0.realloc(block, layout, new_size) };
         if !moved.is_null() {
             count_deallocation(layout.size());
             count_allocation(new_size);

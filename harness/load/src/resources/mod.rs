@@ -3,5 +3,6 @@
 mod allocator;
 
 pub use allocator::{
-    CountingAllocator, HeapCounts, HeapSpent, ThreadHeapCounts, release_lane, thread_live_bytes, watch_frees,
+    Counting, CountingAllocator, HeapCounts, HeapSpent, ThreadHeapCounts, release_lane, thread_live_bytes,
+    watch_frees,
 };

@@ -10,7 +10,9 @@ mod sampler;
 mod servers;
 mod summary;
 
-pub use consensus_bench_load::resources::{CountingAllocator, HeapCounts, HeapSpent, ThreadHeapCounts};
+pub use consensus_bench_load::resources::{
+    Counting, CountingAllocator, HeapCounts, HeapSpent, ThreadHeapCounts,
+};
 pub use resident::keep_free_pages;
 pub(crate) use resident::resident_bytes_in_use;
 pub use sampler::Sampler;

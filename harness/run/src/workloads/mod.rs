@@ -116,6 +116,9 @@ pub struct Costs {
     pub commits: u64,
     /// The values of [`COUNTS`] by name. Those of the heap are absent if they would vary from run to run.
     pub counts: BTreeMap<String, f64>,
+    /// Whether the program has no counting allocator, and therefore no counts of the heap.
+    #[serde(default)]
+    pub lacks_allocator: bool,
 }
 
 impl Workload {
@@ -314,7 +317,8 @@ struct Times {
 
 fn costs_of(spent: Spent, times: Times, job: &Job) -> Costs {
     let Spent { cpu_ns, commits, allocations, held_bytes, counters, log_writes } = spent;
-    let counts_heap = ThreadHeapCounts::now().is_some() && !job.protocol.descriptor().particulars.heap_varies;
+    let lacks_allocator = ThreadHeapCounts::now().is_none();
+    let counts_heap = !lacks_allocator && !job.protocol.descriptor().particulars.heap_varies;
     let values = [
         Some(counters.traffic.iter().map(|sent| sent.messages).sum()),
         Some(counters.traffic.iter().map(|sent| sent.bytes).sum()),
@@ -329,5 +333,5 @@ fn costs_of(spent: Spent, times: Times, job: &Job) -> Costs {
         times.catch_up_ns,
     ];
     let counts = COUNTS.iter().zip(values).filter_map(|(key, value)| Some((key.to_string(), value? as f64)));
-    Costs { cpu_ns, whole_ns: cpu_ns, commits, counts: counts.collect() }
+    Costs { cpu_ns, whole_ns: cpu_ns, commits, counts: counts.collect(), lacks_allocator }
 }

@@ -158,6 +158,29 @@ fn end_parking() {
     }
 }
 
+/// Drives the runtime as the simulator does, through sleeps in several levels of tokio's wheel that begin between two ticks.
+/// Returns `None` if one ends at another tick or needs many runs, for which the library would be blamed as a storm of events.
+fn fires_every_timer(runtime: &mut Runtime, mut now: Time) -> Option<()> {
+    const MAX_RUNS: usize = 8;
+    for sleep_us in [1, 999, 1_000, 1_001, 63_500, 64_000, 700_300, 4_096_000, 300_000_250] {
+        now = now + Duration::from_micros(370);
+        let sleep = Duration::from_micros(sleep_us);
+        let due = now + sleep;
+        let task = runtime.enter(now, || tokio::spawn(tokio::time::sleep(sleep))).ok()?;
+        for _ in 0..MAX_RUNS {
+            runtime.run_until_idle(now).ok()?;
+            if task.is_finished() {
+                break;
+            }
+            now = runtime.next_timer.filter(|next| *next > now)?;
+        }
+        if !task.is_finished() || !(due.0..=due.0 + TICK_NS).contains(&now.0) {
+            return None;
+        }
+    }
+    Some(())
+}
+
 /// Checks that the host's techniques work with the versions of tokio and of the C library in this program.
 ///
 /// The check runs on its own thread. It happens only once per process, so it must not change the state of the caller's
@@ -175,10 +198,28 @@ fn self_test() -> Result<SelectSeed, &'static str> {
             |now| runtime.run_until_idle(now).ok().map(|()| (task.is_finished(), runtime.next_timer));
         let seen = [run(start + Duration::from_micros(400)), run(start + sleep)];
         (seen == [Some((false, Some(start + sleep))), Some((true, None))])
-            .then_some(select_seed)
+            .then(|| fires_every_timer(&mut runtime, start + sleep))
+            .flatten()
+            .map(|()| select_seed)
             .ok_or(NOT_INTERCEPTED)
     };
     let thread = std::thread::Builder::new().spawn(move || sender.send(trial()).ok());
     thread.map_err(|_| "the host can't start a thread: raise the limit of processes")?;
     outcome.recv_timeout(patient(Duration::from_secs(60))).unwrap_or(Err(NOT_INTERCEPTED))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_self_test_notices_a_host_that_misjudges_the_ticks() {
+        let fires = |error_ns: u64| {
+            let start = Time(TICK_NS);
+            let mut runtime = Runtime::new("", [0, 0], start).unwrap();
+            runtime.started.0 -= error_ns;
+            fires_every_timer(&mut runtime, start).is_some()
+        };
+        assert_eq!([fires(0), fires(TICK_NS / 2)], [true, false]);
+    }
 }

@@ -5,8 +5,11 @@ use std::time::Instant;
 
 use consensus_bench_data::files::FileError;
 use consensus_bench_data::plan::Plan;
+use consensus_bench_judge::seeds::NO_ALLOCATOR;
 use consensus_bench_process::child::own_program;
-use consensus_bench_run::suite::Suite;
+use consensus_bench_run::place::is_program;
+use consensus_bench_run::resources::ThreadHeapCounts;
+use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_run::workloads::Workload;
 use consensus_bench_store::StoreError;
 
@@ -36,10 +39,17 @@ impl Gate<'_> {
         if reasons.len() == self.suite.all().len() && has_no_counts(self.store) {
             return Ok(not_run(Tier::Exact, reasons.join("; "), false));
         }
-        let report = match self.options.counts_of_base {
+        let mut report = match self.options.counts_of_base {
             true => self.count_both_sides(plans, &workloads, progress)?,
             false => self.count_with_record(plans, &workloads, progress)?,
         };
+        let is_ours = |one: &Registration| !is_program(&*one.protocol);
+        if ThreadHeapCounts::now().is_none()
+            && self.suite.all().iter().any(is_ours)
+            && report.notes.iter().all(|note| note != NO_ALLOCATOR)
+        {
+            report.notes.push(NO_ALLOCATOR.into());
+        }
         Ok(fail_if_uncountable(report, self.suite))
     }
 

@@ -51,6 +51,15 @@ const WORKLOADS: &str = "instruction-workloads";
 const BENCH: &str = "instructions";
 /// The prefixes of environment variables that change gungraun's behaviour without appearing in its output.
 const GUNGRAUN_VARIABLES: [&str; 2] = ["GUNGRAUN_", "IAI_CALLGRIND_"];
+const UNKNOWN_INSTRUCTIONS: &str = "valgrind does not know all instructions of the program, such as those of AVX-512: \
+    build with `-C target-cpu=x86-64-v3` instead of `native`, or install a newer valgrind";
+
+/// Returns whether valgrind has ended a program for an illegal instruction. Everything that is counted has already run
+/// without valgrind, so the instruction is not at fault.
+fn is_unknown_instruction(error: &GateError) -> bool {
+    let (GateError::Instructions(error) | GateError::InstructionsOfBase(error)) = error else { return false };
+    matches!(error, InstructionsError::Failed { reason, .. } if reason.contains("SIGILL"))
+}
 
 impl Gate<'_> {
     pub(super) fn instructions(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, GateError> {
@@ -74,7 +83,14 @@ impl Gate<'_> {
             }
             false => self.instructions_of_programs(progress),
         };
-        self.add_workloads(report?, progress)
+        match report.and_then(|report| self.add_workloads(report, progress)) {
+            Err(error) if is_unknown_instruction(&error) => Ok(tier_not_run(
+                Tier::Instructions,
+                UNKNOWN_INSTRUCTIONS.into(),
+                policy.instructions.required,
+            )),
+            report => report,
+        }
     }
 
     /// Judges the workloads of this repository, built from the sources of both sides.
@@ -325,6 +341,21 @@ mod tests {
         assert_eq!(first_error(reported), "error: could not compile");
         assert_eq!(first_error("one\ntwo\n\n"), "two");
         assert_eq!(first_error(""), "it printed nothing");
+    }
+
+    #[test]
+    fn only_an_illegal_instruction_is_blamed_on_valgrind() {
+        let is_blamed = |signal: &str| {
+            let mut shell = Command::new("sh");
+            let ended = output_of(shell.args(["-c", &format!("kill -{signal} $$")]), QUICK).unwrap();
+            let failed = InstructionsError::Failed {
+                command: "valgrind".into(),
+                source_folder: "base".into(),
+                reason: ended.reason(),
+            };
+            is_unknown_instruction(&GateError::InstructionsOfBase(failed))
+        };
+        assert_eq!(["ILL", "KILL"].map(is_blamed), [true, false]);
     }
 
     #[test]

@@ -29,6 +29,13 @@ struct Function {
     body: String,
 }
 
+impl Function {
+    /// Returns the name without that of the type.
+    fn own_name(&self) -> &str {
+        self.name.rsplit("::").next().unwrap_or_default()
+    }
+}
+
 /// Returns the note for the report, or `None` if no function is certainly unmeasured.
 pub(super) fn note(commits: &Commits, program: &Path, executed: &[Executed]) -> Option<String> {
     let ((base, head), files) = (commits.both()?, commits.changed_code()?);
@@ -37,6 +44,7 @@ pub(super) fn note(commits: &Commits, program: &Path, executed: &[Executed]) -> 
     let inlined = LazyCell::new(|| inlined_functions(program));
     let may_be_inlined = |name: &str| inlined.as_ref().is_none_or(|names| names.contains(name));
     let mut named = Vec::new();
+    let mut without_lines = None;
     for file in
         files.into_iter().filter(|file| Path::new(file).extension().is_some_and(|ending| ending == "rs"))
     {
@@ -45,8 +53,17 @@ pub(super) fn note(commits: &Commits, program: &Path, executed: &[Executed]) -> 
         });
         // The compiler names a file by its path in the workspace, or by its whole path.
         let path = Path::new(file).strip_prefix(&head.workspace_path).unwrap_or(Path::new(file));
-        let found = unmeasured(path, [&before, &after], &symbols, executed, may_be_inlined);
+        let Some(found) = unmeasured(path, [&before, &after], &symbols, executed, may_be_inlined) else {
+            without_lines = Some(file);
+            continue;
+        };
         named.extend(found.iter().map(|one| format!("{} ({file}:{})", one.name, one.lines.start())));
+    }
+    if let Some(file) = without_lines.filter(|_| named.is_empty()) {
+        return Some(format!(
+            "whether the workloads measure the changed functions is unknown, because {file} has no line tables: set \
+             `debug = \"line-tables-only\"` for its package in [profile.release.package]"
+        ));
     }
     let more = named.split_off(named.len().min(MAX_NAMED)).len();
     let more = if more > 0 { format!(", and {more} more") } else { String::new() };
@@ -54,35 +71,43 @@ pub(super) fn note(commits: &Commits, program: &Path, executed: &[Executed]) -> 
         .then(|| format!("no workload has measured these changed functions: {}{more}", named.join(", ")))
 }
 
-/// Returns the functions that differ between two versions of the file at `path`, and certainly did not run.
+/// Returns the functions that differ between two versions of the file at `path`, and certainly did not run. Returns
+/// `None` if that is unknown, because their crate ran without line tables.
 fn unmeasured(
     path: &Path,
     [before, after]: [&str; 2],
     symbols: &[String],
     executed: &[Executed],
     may_be_inlined: impl Fn(&str) -> bool,
-) -> Vec<Function> {
+) -> Option<Vec<Function>> {
     let files = || executed.iter().flat_map(|one| &one.lines).map(|(file, lines)| (Path::new(file), lines));
+    let lines =
+        BTreeSet::from_iter(files().filter(|(file, _)| file.ends_with(path)).flat_map(|(_, lines)| lines));
+    let before = functions_of(before);
+    let mut changed = functions_of(after);
+    changed.retain(|one| before.iter().all(|old| (&old.name, &old.body) != (&one.name, &one.body)));
+    let ran = || executed.iter().flat_map(|workload| workload.functions.keys());
+    let is_symbol_of = |one: &Function, symbol: &str| {
+        symbol.contains(one.own_name()) && short_name(symbol) == one.name && is_in(path, one, symbol)
+    };
+    changed.retain(|one| {
+        lines.iter().all(|line| !one.lines.contains(line))
+            && symbols.iter().any(|symbol| is_symbol_of(one, symbol))
+            && !ran().any(|symbol| is_symbol_of(one, symbol))
+    });
     // Without line tables, inlined code would seem not to run.
     let sources = path.ancestors().find(|folder| folder.ends_with("src")).unwrap_or(path);
     if !files().any(|(file, _)| file.ancestors().any(|folder| folder.ends_with(sources))) {
-        return Vec::new();
+        let mut own = symbols.iter().filter(|symbol| changed.iter().any(|one| is_symbol_of(one, symbol)));
+        let has_run = own.any(|symbol| ran().any(|other| crate_of(other) == crate_of(symbol)));
+        return (!has_run).then(Vec::new);
     }
-    let lines =
-        BTreeSet::from_iter(files().filter(|(file, _)| file.ends_with(path)).flat_map(|(_, lines)| lines));
-    let (before, mut changed) = (functions_of(before), functions_of(after));
-    changed.retain(|one| {
-        let last = one.name.rsplit("::").next().unwrap_or_default();
-        let is_it = |symbol: &String| {
-            symbol.contains(last) && short_name(symbol) == one.name && is_in(path, one, symbol)
-        };
-        before.iter().all(|old| (&old.name, &old.body) != (&one.name, &one.body))
-            && lines.iter().all(|line| !one.lines.contains(line))
-            && symbols.iter().any(is_it)
-            && !executed.iter().any(|workload| workload.functions.keys().any(is_it))
-            && !may_be_inlined(last)
-    });
-    changed
+    changed.retain(|one| !may_be_inlined(one.own_name()));
+    Some(changed)
+}
+
+fn crate_of(symbol: &str) -> Option<&str> {
+    symbol.trim_start_matches('<').split("::").next()
 }
 
 /// Returns whether a symbol with the function's name can belong to the code under test in this file. A method is
@@ -170,9 +195,12 @@ fn inlined_without_a_line() { one() }
             };
             let found =
                 unmeasured("mine/src/log.rs".as_ref(), [BEFORE, &after], &symbols, &[ran], is_inlined);
-            Vec::from_iter(found.into_iter().map(|one| (one.name, *one.lines.start())))
+            Some(found?.into_iter().map(|one| (one.name, *one.lines.start())).collect::<Vec<_>>())
         };
-        assert_eq!(named("/gate/head/mine/src/log.rs"), [("Log::compact".into(), 3), ("repair".into(), 8)]);
-        assert_eq!(named("???"), [], "there are no line tables");
+        assert_eq!(
+            named("/gate/head/mine/src/log.rs").unwrap(),
+            [("Log::compact".into(), 3), ("repair".into(), 8)]
+        );
+        assert_eq!(named("???"), None, "there are no line tables");
     }
 }
