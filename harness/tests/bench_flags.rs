@@ -228,11 +228,25 @@ fn a_baseline_keeps_its_program_whatever_its_name_and_compiler() {
     at.says("brief/primary --baseline ci", 0, "The sides differ in: compiler rustc 1.0 ");
 }
 
+/// A filter with which `cargo test --all-targets` starts the bench target.
+const OTHER_TEST: &str = "some_unit_test";
+
+fn the_filter_of_a_test_need_not_match_a_benchmark() {
+    let home = tempfile::tempdir().unwrap();
+    let mut target = std::process::Command::new(std::env::current_exe().unwrap());
+    target.arg(OTHER_TEST).current_dir(&home).env_clear();
+    assert!(target.output().unwrap().status.success());
+    Workspace::new().bench(OTHER_TEST, 5);
+}
+
 fn main() -> ExitCode {
     if std::env::var_os(SET_BY_CARGO).is_none() {
         let suite = Suite::of([Arc::new(PrimaryBackup) as Arc<dyn Protocol>]).unwrap();
-        let is_bench = std::env::args().any(|argument| argument == "--bench");
+        let is_bench = std::env::args().any(|argument| argument == "--bench" || argument == OTHER_TEST);
         return if is_bench { bench::overview_of(&[], &suite) } else { cli::main(&suite) };
+    }
+    if !skip::is_selected("bench_flags") {
+        return ExitCode::SUCCESS;
     }
     let help = Workspace::new().bench("--help", 0);
     let lines = help.lines().map(str::trim).filter(|line| line.starts_with('-'));
@@ -240,6 +254,7 @@ fn main() -> ExitCode {
         BTreeSet::from_iter(lines.filter_map(|line| line.split(' ').find(|word| word.starts_with("--"))));
     assert!(flags.len() > 20, "{help}");
     flags.into_iter().for_each(|flag| try_flag(flag, &Workspace::new()));
+    the_filter_of_a_test_need_not_match_a_benchmark();
     only_a_real_run_that_passes_replaces_a_baseline();
     a_baseline_keeps_its_program_whatever_its_name_and_compiler();
     ExitCode::SUCCESS

@@ -50,6 +50,9 @@ fn main() -> ExitCode {
         let protocols: [Arc<dyn Protocol>; 2] = [Arc::new(PrimaryBackup), Arc::new(PerProcess)];
         return consensus_bench::cli::main(&Suite::of(protocols).unwrap());
     }
+    if !skip::is_selected("determinism") {
+        return ExitCode::SUCCESS;
+    }
     let folder = tempfile::tempdir().unwrap();
     std::fs::create_dir(folder.path().join("baselines")).unwrap();
     std::fs::write(folder.path().join("Cargo.toml"), "[workspace]\n").unwrap();

@@ -372,6 +372,9 @@ fn main() -> ExitCode {
         let is_bench = std::env::args().any(|argument| argument == "--bench");
         return if is_bench { bench::commit(&suite) } else { cli::main(&suite) };
     }
+    if !skip::is_selected("exit_codes") {
+        return ExitCode::SUCCESS;
+    }
     if !Path::new(FULL).exists() {
         skip::unavailable(format!("this system has no {FULL}"));
         return ExitCode::SUCCESS;

@@ -280,6 +280,9 @@ fn main() -> ExitCode {
         let is_bench = std::env::args().any(|argument| argument == "--bench");
         return if is_bench { bench::overview_of(&[], &suite) } else { cli::main(&suite) };
     }
+    if !skip::is_selected("one_comparison") {
+        return ExitCode::SUCCESS;
+    }
     let at = Workspace::new();
     at.call("base", "run --quiet --scenario idle --save-baseline before", 0);
     all_four_commands_agree(&at);

@@ -46,6 +46,31 @@ pub fn has_strace() -> bool {
     has("strace -V", "strace")
 }
 
+/// Returns whether a target with `harness = false` is to run its one test, which has this name. It obeys the standard runner's
+/// filters, and answers `--list`, with which nextest finds tests.
+pub fn is_selected(name: &str) -> bool {
+    let mut arguments = std::env::args().skip(1);
+    let mut flags = Vec::new();
+    let mut filters = Vec::new();
+    let mut skipped = Vec::new();
+    while let Some(argument) = arguments.next() {
+        match argument.as_str() {
+            "--skip" => skipped.extend(arguments.next()),
+            "--format" | "--color" | "--test-threads" => drop(arguments.next()),
+            flag if flag.starts_with('-') => flags.push(argument),
+            _ => filters.push(argument),
+        }
+    }
+    let has = |flag: &str| flags.iter().any(|given| given == flag);
+    let matches = |text: &String| if has("--exact") { name == text } else { name.contains(text) };
+    let is_named = (filters.is_empty() || filters.iter().any(matches)) && !skipped.iter().any(matches);
+    let is_wanted = is_named && !has("--ignored") && !has("--bench");
+    if is_wanted && has("--list") {
+        println!("{name}: test");
+    }
+    is_wanted && !has("--list")
+}
+
 /// Ends the test unless the condition holds. The condition has to report the reason.
 #[macro_export]
 macro_rules! unless {

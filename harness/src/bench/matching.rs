@@ -16,8 +16,8 @@ use crate::named_plans::plans_beside;
 
 /// The reason why a target runs nothing.
 pub(super) enum Unmatched {
-    /// An earlier target of the same `cargo bench` has already run the matching benchmarks.
-    AlreadyRun,
+    /// Another target of the same call of cargo has the matches.
+    Elsewhere,
     /// The filter matches no benchmark. The string is the error message.
     NoBenchmark(String),
 }
@@ -33,7 +33,9 @@ pub(super) fn match_filter(
     let earlier = call.and_then(|call| call.earlier_matches(&store));
     let (scenarios, stood_in) = select_scenarios(own, suite, args, earlier.as_deref());
     match (scenarios.is_empty(), earlier) {
-        (true, Some(_)) => Err(Unmatched::AlreadyRun),
+        (true, Some(_)) => Err(Unmatched::Elsewhere),
+        // The filter of `cargo test` is usually meant for a test in another target.
+        (true, None) if std::env::args().all(|argument| argument != "--bench") => Err(Unmatched::Elsewhere),
         (true, None) => {
             let names = Vec::from_iter(suite.all().iter().map(|protocol| protocol.name.as_str()));
             let all = all_scenarios(suite, args).unwrap_or_default();

@@ -63,7 +63,7 @@ impl BenchTarget {
         }
         let (scenarios, is_served) = match matching::match_filter(self.scenarios, suite, &args) {
             Ok(matched) => matched,
-            Err(Unmatched::AlreadyRun) => return EXIT_OK,
+            Err(Unmatched::Elsewhere) => return EXIT_OK,
             Err(Unmatched::NoBenchmark(why)) => return report_error(&why, EXIT_BASELINE),
         };
         let mut samples = SampleStore::new(&args, &criterion_flags);
