@@ -299,6 +299,18 @@ fn what_a_library_prints_goes_to_a_file_and_accompanies_a_failure() {
     expect("explore --protocol prints,forks --seeds 1", Trouble::Nothing, 6, &["its last lines", PRINTED]);
 }
 
+fn the_last_words_of_a_library_are_shown_however_it_ends_the_process() {
+    let arguments = "run --file s.toml --scenario cost --protocol";
+    expect(
+        &format!("{arguments} exits"),
+        Trouble::Nothing,
+        1,
+        &["the library ended the process", "printed.log", PRINTED],
+    );
+    let (code, printed) = call(&format!("{arguments} faults"), Trouble::Nothing);
+    assert!(code.is_none() && printed.contains(PRINTED), "{code:?}: {printed}");
+}
+
 fn a_restart_of_all_replicas_reveals_a_log_that_is_not_restored() {
     expect("explore --protocol primary-backup --replay one.schedule", Trouble::Nothing, 0, &[]);
     expect("explore --protocol primary-backup --replay restart.schedule", Trouble::Nothing, 6, &["crash 2"]);
@@ -387,6 +399,7 @@ fn main() -> ExitCode {
         a_violation_outlasts_unwritable_files();
         a_violation_outlasts_later_failures_and_interrupts();
         what_a_library_prints_goes_to_a_file_and_accompanies_a_failure();
+        the_last_words_of_a_library_are_shown_however_it_ends_the_process();
         a_restart_of_all_replicas_reveals_a_log_that_is_not_restored();
         only_a_violation_that_the_base_lacks_blocks();
     });

@@ -1,7 +1,7 @@
 //! Diverts what a library prints, so that the standard streams carry only the harness's own output.
 //!
-//! The text is collected in an unnamed file. When the work ends, it is saved under a name that is reported, and a
-//! failure also shows its last lines.
+//! The text is collected in a temporary file, which remains if the process is killed. When the work ends, it is saved
+//! under a name that is reported, and a failure also shows its last lines.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -25,20 +25,33 @@ const MAX_SAVED_BYTES: u64 = 16 << 20;
 const LAST_LINES: usize = 10;
 const MAX_LINE_CHARACTERS: usize = 200;
 
-/// The unnamed file, and the function that returns the folder in which it is saved.
-static COLLECTED: OnceLock<(File, fn() -> PathBuf)> = OnceLock::new();
+/// The text so far.
+struct Collected {
+    file: File,
+    path: PathBuf,
+    /// The function that returns the folder in which the text is saved.
+    home: fn() -> PathBuf,
+}
+
+static COLLECTED: OnceLock<Collected> = OnceLock::new();
 static IS_DIVERTED: AtomicBool = AtomicBool::new(false);
 
 /// Starts to collect what is printed, to be saved in the folder `home`. If that fails, the streams stay as they are.
 pub fn divert(home: fn() -> PathBuf) {
     let begin = || -> io::Result<()> {
-        let file = tempfile::tempfile()?;
+        let file = tempfile::Builder::new().prefix("consensus-bench-printed-").tempfile()?;
         fcntl_setfl(&file, OFlags::APPEND)?;
         io::stdout().flush()?;
         keep_streams()?;
-        let (file, _) = COLLECTED.get_or_init(|| (file, home));
+        let Collected { file, .. } = match COLLECTED.get() {
+            Some(collected) => collected,
+            None => {
+                let (file, path) = file.keep()?;
+                COLLECTED.get_or_init(|| Collected { file, path, home })
+            }
+        };
         IS_DIVERTED.store(true, SeqCst);
-        on_abort::install();
+        sudden_end::install();
         Ok(dup2_stdout(file).and_then(|()| dup2_stderr(file))?)
     };
     begin().ok();
@@ -54,7 +67,7 @@ pub fn divert_to_parent() {
 
 /// Adds what a child process has printed to the collected text.
 pub(crate) fn add(text: &str) {
-    if let Some((file, _)) = COLLECTED.get().filter(|_| IS_DIVERTED.load(SeqCst)) {
+    if let Some(Collected { file, .. }) = COLLECTED.get().filter(|_| IS_DIVERTED.load(SeqCst)) {
         (&*file).write_all(text.as_bytes()).ok();
     }
 }
@@ -62,12 +75,13 @@ pub(crate) fn add(text: &str) {
 /// Ends the diversion, and returns whether there was one. Call this before the process is replaced by another program.
 pub fn restore() -> bool {
     io::stdout().flush().ok();
+    COLLECTED.get().map(|collected| std::fs::remove_file(&collected.path));
     IS_DIVERTED.swap(false, SeqCst) && dup2_stdout(Stream::Output).and(dup2_stderr(Stream::Errors)).is_ok()
 }
 
 /// Ends the diversion, and saves and reports what was printed, if anything.
 pub(crate) fn finish(has_failed: bool) {
-    let Some((file, home)) = COLLECTED.get().filter(|_| restore()) else { return };
+    let Some(Collected { file, home, .. }) = COLLECTED.get().filter(|_| restore()) else { return };
     let length = file.metadata().map_or(0, |file| file.len());
     let mut text = vec![0; length.min(MAX_SAVED_BYTES) as usize];
     if text.is_empty() || file.read_exact_at(&mut text, length.saturating_sub(MAX_SAVED_BYTES)).is_err() {
@@ -94,26 +108,71 @@ fn last_lines(text: &str) -> Vec<String> {
     Vec::from_iter(lines).into_iter().rev().map(shown).collect()
 }
 
-/// Shows the end of the collected text if the process aborts. Rust reports a stack overflow or a failed allocation on
-/// standard error, where nobody would see it.
-#[expect(unsafe_code, reason = "only a signal handler runs after an abort")]
-mod on_abort {
+/// Shows the end of the collected text if the process ends while its streams are diverted. Rust reports a stack overflow or a
+/// failed allocation on standard error, where nobody would see it.
+#[expect(unsafe_code, reason = "only handlers of the C library run after an exit or a fault")]
+mod sudden_end {
+    use consensus_bench_load::interrupt;
+    use libc::{c_int, c_void, siginfo_t};
+
     use super::*;
 
     /// The handler may run on a small stack.
     const SHOWN_BYTES: usize = 800;
+    const SIGNALS: [c_int; 5] = [libc::SIGABRT, libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE];
+
+    type Handler = extern "C" fn(c_int, *mut siginfo_t, *mut c_void);
+
+    /// The former handler of each signal. Rust has one that recognises a stack overflow.
+    static FORMER: OnceLock<[Option<Handler>; 5]> = OnceLock::new();
 
     pub(super) fn install() {
-        let handler: extern "C" fn(libc::c_int) = show_end;
-        // SAFETY: the handler takes no lock, does not allocate, and makes only system calls that are safe in one.
-        unsafe { libc::signal(libc::SIGABRT, handler as libc::sighandler_t) };
+        FORMER.get_or_init(|| {
+            // SAFETY: `after_exit` is an ordinary function without arguments.
+            unsafe { libc::atexit(after_exit) };
+            SIGNALS.map(replace_handler)
+        });
     }
 
-    extern "C" fn show_end(signal: libc::c_int) {
-        if let Some((file, _)) = COLLECTED.get().filter(|_| IS_DIVERTED.load(SeqCst)) {
+    fn replace_handler(signal: c_int) -> Option<Handler> {
+        // SAFETY: zeroes are a valid `sigaction`. The handler takes no lock, does not allocate, and makes only system calls
+        // that are safe in one. With `SA_SIGINFO`, the former handler has the same signature.
+        unsafe {
+            let mut own: libc::sigaction = std::mem::zeroed();
+            let mut former: libc::sigaction = std::mem::zeroed();
+            own.sa_sigaction = show_end as Handler as libc::sighandler_t;
+            own.sa_flags = libc::SA_SIGINFO | libc::SA_ONSTACK;
+            libc::sigaction(signal, &own, &mut former);
+            let is_function = former.sa_flags & libc::SA_SIGINFO != 0 && former.sa_sigaction > libc::SIG_IGN;
+            is_function.then(|| std::mem::transmute::<libc::sighandler_t, Handler>(former.sa_sigaction))
+        }
+    }
+
+    /// Reports a library that has called `exit`. Its code could be taken for a verdict, so it is replaced.
+    extern "C" fn after_exit() {
+        if !IS_DIVERTED.load(SeqCst) {
+            return;
+        }
+        // A second Ctrl-C ends the process too.
+        if interrupt::requested() {
+            return finish(false);
+        }
+        note!("error: the library ended the process; let its adapter return an error or panic instead");
+        let code = crate::exit::final_code(crate::exit::EXIT_TOOL);
+        // SAFETY: the process is ending already.
+        unsafe { libc::_exit(code.into()) }
+    }
+
+    extern "C" fn show_end(signal: c_int, details: *mut siginfo_t, context: *mut c_void) {
+        let former = SIGNALS.iter().zip(FORMER.get().into_iter().flatten()).find(|(one, _)| **one == signal);
+        if let Some((_, Some(former))) = former {
+            former(signal, details, context);
+        }
+        if let Some(collected) = COLLECTED.get().filter(|_| IS_DIVERTED.load(SeqCst)) {
             let mut end = [0; SHOWN_BYTES];
-            let length = rustix::fs::fstat(file).map_or(0, |file| file.st_size.unsigned_abs());
-            let read = file.read_at(&mut end, length.saturating_sub(SHOWN_BYTES as u64)).unwrap_or(0);
+            let length = rustix::fs::fstat(&collected.file).map_or(0, |file| file.st_size.unsigned_abs());
+            let read =
+                collected.file.read_at(&mut end, length.saturating_sub(SHOWN_BYTES as u64)).unwrap_or(0);
             end.iter_mut()
                 .filter(|byte| byte.is_ascii_control() && **byte != b'\n')
                 .for_each(|byte| *byte = b' ');
