@@ -48,6 +48,33 @@ fn each_side_has_its_own_build_arguments_and_variables() {
 }
 
 #[test]
+fn a_lock_file_may_be_ignored_or_stale() {
+    for ignored in ["target\nCargo.lock\n", "target\n"] {
+        let repository = Repository::new();
+        repository.write(".gitignore", ignored);
+        repository.commit_program("env!(\"CARGO_PKG_VERSION\")", "", "");
+        repository.write("Cargo.toml", &MANIFEST.replace("edition", "version = '0.2.0'\nedition"));
+        repository.commit();
+        // Cargo rewrites the lock file when it starts the gate.
+        let mut cargo = Command::new("cargo");
+        assert!(
+            cargo
+                .args(["update", "--offline"])
+                .current_dir(repository.path())
+                .output()
+                .unwrap()
+                .status
+                .success()
+        );
+        assert_eq!(
+            repository.built(&mut repository.command(GATE)),
+            [r#""0.0.0""#, r#""0.2.0""#],
+            "{ignored}"
+        );
+    }
+}
+
+#[test]
 fn each_side_has_its_own_toolchain_unless_the_user_chooses_one() {
     let (repository, home) = (Repository::new(), tempfile::tempdir().unwrap());
     let sysroot = text(&Command::new("rustc").args(["--print", "sysroot"]).output().unwrap().stdout);
