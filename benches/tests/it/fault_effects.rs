@@ -65,11 +65,18 @@ fn a_delay_that_commands_avoid_is_neither_a_pass_nor_a_violation() {
 
 #[test]
 fn an_overloaded_cluster_has_no_outage() {
-    let scenario = "[[scenario]]\nname = 'a'\nstorage = 'wal'\nmeasure = { kind = 'virtual_fault_tolerance', seeds = 1, \
-                    rate_per_s = 700, topology = 'metro', fault = [{ kind = 'crash', target = 'follower' }] }";
-    let settings = "--set max_size_per_msg_bytes=0 --set max_inflight_messages=1";
-    let output = Place::with("s.toml", scenario)
-        .run(&format!("run --file s.toml --protocol raft-rs {settings} --format json"));
-    let said = text(&output.stdout);
-    assert!(output.status.code() == Some(1) && said.contains("fell behind its load even before"), "{said}");
+    for rate in [700, 1_000, 5_000] {
+        let scenario = format!(
+            "[[scenario]]\nname = 'a'\nstorage = 'wal'\nmeasure = {{ kind = 'virtual_fault_tolerance', seeds = 1, \
+             rate_per_s = {rate}, topology = 'metro', fault = [{{ kind = 'crash', target = 'follower', for_s = 2.0 }}] }}"
+        );
+        let settings = "--set max_size_per_msg_bytes=0 --set max_inflight_messages=1";
+        let output = Place::with("s.toml", &scenario)
+            .run(&format!("run --file s.toml --protocol raft-rs {settings} --format json"));
+        let said = text(&output.stdout);
+        assert!(
+            output.status.code() == Some(1) && said.contains("fell behind its load even before"),
+            "{rate}: {said}"
+        );
+    }
 }

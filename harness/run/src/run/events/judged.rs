@@ -203,7 +203,8 @@ impl EvaluatedCycles {
 }
 
 /// Returns whether the cluster fell behind its load both before and after the events. The longest gap between two answers is
-/// excused, because a short period may end in a stall of the machine, or between two commits on slow links.
+/// excused, because a short period may end in a stall of the machine, or between two commits on slow links. Failures are
+/// not excused, because a heavy overload leaves no answers at all.
 fn is_overloaded(ends: &[RequestEnd], marks: &FaultMarks) -> bool {
     [marks.calm_ns..marks.fault_ns, marks.ended_ns..marks.watched_ns].iter().all(|period| {
         let served = ends
@@ -215,7 +216,10 @@ fn is_overloaded(ends: &[RequestEnd], marks: &FaultMarks) -> bool {
         let gap_ns = times.windows(2).map(|pair| pair[1].saturating_sub(pair[0])).max().unwrap_or(0);
         let due = ends.iter().filter(|one| period.contains(&one.intended_ns)).count() as f64;
         let excused = gap_ns as f64 / period.end.saturating_sub(period.start).max(1) as f64;
-        due >= MIN_DUE_REQUESTS && ((times.len() - 2) as f64) < (MIN_SERVED_SHARE - excused) * due
+        let served = (times.len() - 2) as f64;
+        let ended = ends.iter().filter(|one| period.contains(&one.ended_ns)).count() as f64;
+        due >= MIN_DUE_REQUESTS
+            && (served < (MIN_SERVED_SHARE - excused) * due || served < MIN_SERVED_SHARE * ended)
     })
 }
 
