@@ -1,4 +1,6 @@
 //! Response times and the highest rate with TCP and a log on disk.
+//!
+//! `harness/data/scenarios/quick.toml` defines `durable`.
 
 use consensus_bench::bench;
 use consensus_bench_suite::{FAMILIES, suite};

@@ -1,4 +1,6 @@
 //! Measures many groups in one process, of which only one has load.
+//!
+//! `harness/data/scenarios/quick.toml` defines `groups`.
 
 use consensus_bench_suite::REFERENCES;
 

@@ -1,4 +1,6 @@
 //! The scenario `high_load`: closed loop under Criterion, then its phases in an open loop.
+//!
+//! `harness/data/scenarios/quick.toml` defines `high_load`.
 
 use consensus_bench::bench;
 use consensus_bench_suite::{FAMILIES, suite};

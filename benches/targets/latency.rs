@@ -1,4 +1,6 @@
 //! Measures latency percentiles and their breakdown inside the cluster, in memory and with a log on disk.
+//!
+//! `harness/data/scenarios/quick.toml` defines `latency` and `latency_wal`.
 
 use consensus_bench::bench;
 use consensus_bench_suite::{FAMILIES, suite};

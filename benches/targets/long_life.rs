@@ -1,4 +1,6 @@
 //! Measures the longest pause, the ageing and the steady-state memory of a cluster over several compactions.
+//!
+//! `harness/data/scenarios/quick.toml` defines `long_life`.
 
 use consensus_bench::bench;
 use consensus_bench_suite::suite;

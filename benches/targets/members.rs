@@ -1,4 +1,6 @@
 //! Measures membership changes under load, in real and in virtual time.
+//!
+//! `harness/data/scenarios/quick.toml` defines `members` and `virtual_members`.
 
 use consensus_bench_suite::{REFERENCES, suite};
 

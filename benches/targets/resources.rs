@@ -1,4 +1,6 @@
 //! Measures the CPU, memory, network and storage that a load uses, and finds its bottleneck.
+//!
+//! `harness/data/scenarios/quick.toml` defines `resources` and `resources_wal`.
 
 use consensus_bench::bench;
 use consensus_bench_suite::{FAMILIES, suite};

@@ -1,4 +1,6 @@
 //! Measures throughput by cluster size and number of clients.
+//!
+//! `harness/data/scenarios/quick.toml` defines `scalability`.
 
 use consensus_bench::bench;
 use consensus_bench_suite::{FAMILIES, suite};

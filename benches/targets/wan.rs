@@ -1,4 +1,6 @@
 //! Latency and recovery on every topology, counted in virtual time.
+//!
+//! `harness/data/scenarios/quick.toml` defines `wan`.
 
 use consensus_bench::bench;
 use consensus_bench_suite::suite;

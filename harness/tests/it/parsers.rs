@@ -147,7 +147,7 @@ impl Parser {
 }
 
 fn results() -> Parser {
-    let baseline = "../baselines/ffd31bf0f9ce/main/high_load.raft-rs.channel-memory.json";
+    let baseline = "tests/it/stored/baseline-row.json";
     Parser::new(promise::results, &["data/results-v1.json", baseline])
 }
 
@@ -164,7 +164,7 @@ fn exact() -> Parser {
 }
 
 fn noise() -> Parser {
-    Parser::new(promise::noise, &["../baselines/ffd31bf0f9ce/noise.json"])
+    Parser::new(promise::noise, &["tests/it/stored/noise.json"])
 }
 
 fn policy() -> Parser {
