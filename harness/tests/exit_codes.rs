@@ -235,7 +235,8 @@ fn a_violation_outlasts_unwritable_streams() {
 }
 
 fn a_violation_outlasts_unwritable_files() {
-    let (findings, unwritten) = (Trouble::FileAt("home/findings"), "can't be written");
+    let findings = Trouble::FileAt("home/findings");
+    let unwritten = "can't be written";
     for (arguments, trouble, parts) in [
         ("explore --protocol forks --seeds 1", findings, &[STORY, unwritten, "--first-seed 0"][..]),
         ("explore --protocol forks --seeds 1 --format json", findings, &["\"schedule\": null", unwritten]),
@@ -317,7 +318,8 @@ fn a_restart_of_all_replicas_reveals_a_log_that_is_not_restored() {
 }
 
 fn only_a_violation_that_the_base_lacks_blocks() {
-    let (folder, this) = (tempfile::tempdir().unwrap(), std::env::current_exe().unwrap());
+    let folder = tempfile::tempdir().unwrap();
+    let this = std::env::current_exe().unwrap();
     let write = |name: &str, text: &str| fs::write(folder.path().join(name), text).unwrap();
     let run = |program: &Path, arguments: &str| {
         let mut command = std::process::Command::new(program);

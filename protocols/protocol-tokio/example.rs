@@ -36,7 +36,10 @@ impl Content for Packet {
         let mut number = || bytes.try_get_u64().map_err(|_| damaged());
         let kinds = [Kind::Elect, Kind::Vote, Kind::Accept, Kind::Accepted, Kind::Refused];
         let kind = *kinds.get(number()? as usize).ok_or_else(damaged)?;
-        let (term, length, last_term, committed) = (number()?, number()? as usize, number()?, number()? as usize);
+        let term = number()?;
+        let length = number()? as usize;
+        let last_term = number()?;
+        let committed = number()? as usize;
         let mut entries = Vec::new();
         while let Ok(term) = bytes.try_get_u64() {
             let size = bytes.try_get_u32().ok().filter(|&size| size as usize <= bytes.len()).ok_or_else(damaged)?;
@@ -67,7 +70,8 @@ impl Io {
 
     /// Sends the messages of this turn once all earlier records are durable.
     fn end_turn(&mut self) {
-        let (port, outbox) = (self.port.clone(), std::mem::take(&mut self.outbox));
+        let port = self.port.clone();
+        let outbox = std::mem::take(&mut self.outbox);
         let must_wait = std::mem::take(&mut self.has_written) || !outbox.is_empty() && Arc::strong_count(&self.flushing) > 1;
         let flushing = self.flushing.clone();
         let send = move || {
@@ -140,7 +144,8 @@ impl Member {
         if packet.term > self.term {
             self.enter(packet.term, false);
         }
-        let (is_primary, length) = (self.primary == Some(self.id), self.log.len());
+        let is_primary = self.primary == Some(self.id);
+        let length = self.log.len();
         match packet.kind {
             Kind::Accept if packet.term < self.term => self.send(from, Kind::Refused, length),
             _ if packet.term < self.term => {}
@@ -207,10 +212,12 @@ impl Member {
     /// Saves the term and whether this replica has voted in it. A primary gives up its clients' commands.
     fn enter(&mut self, term: u64, has_voted: bool) {
         if term > self.term {
-            (self.primary, self.voters) = (None, Vec::new());
+            self.primary = None;
+            self.voters = Vec::new();
             self.io.port.new_view(View(term), None);
         }
-        (self.term, self.has_voted) = (term, has_voted);
+        self.term = term;
+        self.has_voted = has_voted;
         let record = self.packet(if has_voted { Kind::Vote } else { Kind::Elect }, 0);
         self.io.write(|| record);
     }
@@ -237,7 +244,8 @@ impl Member {
             self.log.truncate(record.length);
             self.log.extend(record.entries);
         } else {
-            (self.term, self.has_voted) = (record.term, record.kind == Kind::Vote);
+            self.term = record.term;
+            self.has_voted = record.kind == Kind::Vote;
         }
     }
 
@@ -330,7 +338,8 @@ impl Protocol for PrimaryBackup {
         }
     }
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
-        let (descriptor, timing) = (self.descriptor(), spec.timing);
+        let descriptor = self.descriptor();
+        let timing = spec.timing;
         protocol_tokio::replicas(&descriptor, &spec, DriverOptions::of(&descriptor), move |port, boot| Node::start(timing, port, boot))
     }
 }

@@ -15,7 +15,8 @@ pub const FIT: &str = "median error of the costs: ";
 
 /// Calibrates a protocol on this machine, and writes the scenarios with its costs. Returns their file.
 pub fn scenarios_for(protocol: &str, data: &Path) -> Result<PathBuf> {
-    let (costs, file) = (data.join("costs.json"), data.join(format!("simulated-{protocol}.toml")));
+    let costs = data.join("costs.json");
+    let file = data.join(format!("simulated-{protocol}.toml"));
     let mut calibrate = cargo();
     calibrate.args(["consensus-bench", "calibrate", "--protocol", protocol, "--output"]).arg(&costs);
     ensure!(

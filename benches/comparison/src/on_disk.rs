@@ -121,7 +121,8 @@ pub fn disturbances(systems: &[System]) -> Option<String> {
 pub fn failures<'a>(systems: &'a [System]) -> impl Iterator<Item = String> + 'a {
     systems.iter().flat_map(|system| &system.rows).filter_map(|row| {
         let reason = missing_numbers(row)?;
-        let (scenario, cause) = (&row.scenario.name, reason.split(';').next()?);
+        let scenario = &row.scenario.name;
+        let cause = reason.split(';').next()?;
         Some(format!("The scenario {scenario} of {} has no numbers ({cause}).", row.protocol))
     })
 }

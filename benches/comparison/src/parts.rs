@@ -136,7 +136,8 @@ impl Part {
             None if self.protocols == PROGRAMS => format!(" --protocol {PROGRAMS}"),
             None => String::new(),
         };
-        let (program, receipt) = (self.program, self.receipt());
+        let program = self.program;
+        let receipt = self.receipt();
         let variable = if self.is_doubled() { String::new() } else { format!("{SPIN_VARIABLE}=0 ") };
         format!("{variable}cargo {program} reproduce docs/evidence/comparison/{receipt}{flags}")
     }
@@ -161,11 +162,13 @@ impl Part {
     pub fn measure(&self, data: &Path, programs: &[String]) -> Result<()> {
         let is_given = |name: &str| programs.iter().any(|program| program.split('=').next() == Some(name));
         let protocols = self.protocols.split(',').filter(|name| *name != VALKEY || is_given(VALKEY));
-        let (protocols, scenarios) = (Vec::from_iter(protocols).join(","), self.scenario_flags(data)?);
+        let protocols = Vec::from_iter(protocols).join(",");
+        let scenarios = self.scenario_flags(data)?;
         let double = if self.is_doubled() { " --double" } else { "" };
         let arguments = format!("{} run {scenarios} --protocol {protocols}{double}", self.program);
         eprintln!("{}: cargo {arguments}", self.name);
-        let (results, receipt) = (data.join(format!("{}.json", self.name)), data.join(self.receipt()));
+        let results = data.join(format!("{}.json", self.name));
+        let receipt = data.join(self.receipt());
         let mut command = cargo();
         command.args(arguments.split(' ')).args(["--format", "json", "--no-history", "--quiet"]);
         // The threads of servers sleep between requests, so those of libraries must not spin either.

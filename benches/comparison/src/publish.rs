@@ -16,7 +16,8 @@ use crate::parts::PARTS;
 /// Updates `page` from the measurements in `data`. Call it only after all measurements, because it changes the working
 /// tree, and a later run would no longer correspond to a commit.
 pub fn publish(data: &Path, page: &Path) -> Result<()> {
-    let (measured, beside) = (Measured::read(data)?, page.with_extension("md"));
+    let measured = Measured::read(data)?;
+    let beside = page.with_extension("md");
     let before = read_to_string(&beside).unwrap_or_default().replace('\r', "");
     let mut markdown = format!("# {TITLE}\n");
     for section in SECTIONS {
@@ -113,7 +114,8 @@ mod tests {
 
     #[test]
     fn the_page_opens_with_the_measured_table_and_its_conclusions() {
-        let (data, folder) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let data = tempfile::tempdir().unwrap();
+        let folder = tempfile::tempdir().unwrap();
         measure(data.path(), "outages", "raft-rs");
         for (part, rates) in
             [("libraries", &[("raft-rs", 9e4), ("openraft", 4e4)][..]), ("zookeeper", &[("zookeeper", 3e3)])]

@@ -31,7 +31,8 @@ impl Store for Redb {
     fn open(&self, path: &Path) -> io::Result<(Box<dyn OpenLog>, Vec<Bytes>)> {
         let (file, kill) = KilledFile::open(path)?;
         let database = Database::builder().create_with_backend(file).map_err(io::Error::other)?;
-        let (mut next, mut records) = (0, Vec::new());
+        let mut next = 0;
+        let mut records = Vec::new();
         match database.begin_read().map_err(io::Error::other)?.open_table(RECORDS) {
             Ok(table) => {
                 for entry in table.iter().map_err(io::Error::other)? {

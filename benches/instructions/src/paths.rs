@@ -153,7 +153,10 @@ const ENTRIES: usize = 16;
 fn append_message() -> RaftMessage {
     let mut message = Message::default();
     message.set_msg_type(MessageType::MsgAppend);
-    (message.to, message.from, message.term, message.index) = (2, 1, 3, 1_000);
+    message.to = 2;
+    message.from = 1;
+    message.term = 3;
+    message.index = 1_000;
     for index in 0..ENTRIES as u64 {
         let mut entry = Entry { term: 3, index: 1_001 + index, ..Entry::default() };
         entry.data = Command::new(CommandId(index), &[0x5A; 128]).into_encoded();

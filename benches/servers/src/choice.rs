@@ -135,7 +135,8 @@ fn variables(flags: Vec<Flags>) -> BTreeMap<String, OsString> {
 
 /// Splits the arguments into this module's flags with their values, and the rest. Nothing after `--` is a flag.
 fn split(mut arguments: impl Iterator<Item = OsString>) -> (Vec<OsString>, Vec<OsString>) {
-    let (mut ours, mut others) = (Vec::new(), Vec::new());
+    let mut ours = Vec::new();
+    let mut others = Vec::new();
     while let Some(argument) = arguments.next() {
         let text = argument.to_string_lossy().into_owned();
         let flag = text.split('=').next().unwrap_or_default();

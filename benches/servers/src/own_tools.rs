@@ -157,7 +157,8 @@ fn measure_interleaved(tool: &Tool, server: &Server, commands: [u64; 2]) -> anyh
     let ours =
         ClosedLoop::new(cluster.clone(), runtime.handle().clone(), PAYLOAD.len(), CLIENT_TIMEOUT, None);
     let measure = |(clients, commands): (usize, u64)| {
-        let (mut of_ours, mut of_tool) = (Vec::new(), Vec::new());
+        let mut of_ours = Vec::new();
+        let mut of_tool = Vec::new();
         for _ in 0..ROUNDS {
             let (took, each) = runtime.block_on(ours.timed_round(clients, commands, CLIENT_TIMEOUT))?;
             let mut each: Vec<f64> = each.iter().map(|took| took.as_secs_f64() * 1e3).collect();

@@ -37,7 +37,8 @@ pub fn proxy_cost(suite: &Suite) -> ExitCode {
 
 /// Returns the ratio of the median latency with the proxy to that without it, from two interleaved clusters.
 fn cost_of_proxy(protocol: &dyn Protocol, commands: u64) -> anyhow::Result<f64> {
-    let (with, without) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let with = tempfile::tempdir()?;
+    let without = tempfile::tempdir()?;
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
         let clusters = [
             launch(protocol, with.path(), (&PROXY, 1.0)).await?,

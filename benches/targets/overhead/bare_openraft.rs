@@ -57,9 +57,11 @@ impl Bare {
 
     /// Commits `commands` in a closed loop.
     pub fn commit(&self, commands: u64) -> Duration {
-        let (leader, payload) = (self.leader.clone(), self.payload);
+        let leader = self.leader.clone();
+        let payload = self.payload;
         self.runtime.closed_loop((self.clients, commands), move |numbers| {
-            let (leader, payload) = (leader.clone(), vec![7u8; payload]);
+            let leader = leader.clone();
+            let payload = vec![7u8; payload];
             async move {
                 for number in numbers {
                     let command = Command::new(CommandId(number), &payload);

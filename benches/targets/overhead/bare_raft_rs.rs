@@ -57,7 +57,8 @@ impl Bare {
 
     /// Commits `commands` in a closed loop.
     pub fn commit(&self, commands: u64) -> Duration {
-        let (leader, payload) = (self.leader.clone(), self.payload);
+        let leader = self.leader.clone();
+        let payload = self.payload;
         self.runtime.closed_loop((self.clients, commands), move |numbers| {
             let leader = leader.clone();
             async move {
@@ -108,8 +109,9 @@ impl Node {
     }
 
     async fn run(mut self, mut inbox: mpsc::UnboundedReceiver<Event>) {
-        let (mut events, mut entries, mut clients) =
-            (Vec::with_capacity(MAX_EVENTS_PER_ROUND), Vec::new(), Vec::new());
+        let mut events = Vec::with_capacity(MAX_EVENTS_PER_ROUND);
+        let mut entries = Vec::new();
+        let mut clients = Vec::new();
         while inbox.recv_many(&mut events, MAX_EVENTS_PER_ROUND).await > 0 {
             for event in events.drain(..) {
                 match event {

@@ -21,7 +21,8 @@ impl Driven {
     /// Starts the thread.
     pub fn start() -> Self {
         let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
-        let (handle, (stop, stopped)) = (runtime.handle().clone(), oneshot::channel());
+        let handle = runtime.handle().clone();
+        let (stop, stopped) = oneshot::channel();
         let thread = std::thread::spawn(move || drop(runtime.block_on(stopped)));
         Driven { handle, stop: Some(stop), thread: Some(thread) }
     }

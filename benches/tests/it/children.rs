@@ -115,8 +115,8 @@ impl Case {
         if stage.starts_with("replica") {
             place.says("new example --language python");
         }
-        let (mut command, printed) =
-            (place.command(arguments), File::create(place.path().join("printed")).unwrap());
+        let mut command = place.command(arguments);
+        let printed = File::create(place.path().join("printed")).unwrap();
         if trouble == Trouble::Hangs {
             command.env("CONSENSUS_BENCH_TEST_LIMIT_S", LIMIT.as_secs().to_string());
         }
@@ -183,8 +183,8 @@ fn every_child_that_exits_hangs_or_floods_is_reported_with_the_cause_and_none_ou
     skip::unless!(has_python());
     let start = |trouble: Trouble| {
         STAGES.map(|(stage, arguments)| {
-            let (case, row) =
-                (Case::start(stage, arguments, trouble), format!("{stage}, {trouble:?}: {arguments}"));
+            let case = Case::start(stage, arguments, trouble);
+            let row = format!("{stage}, {trouble:?}: {arguments}");
             (row.clone(), std::thread::Builder::new().name(row).spawn(|| case.check()).unwrap())
         })
     };

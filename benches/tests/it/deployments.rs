@@ -210,7 +210,8 @@ fn the_value_of_a_read_travels_with_its_answer() {
 
 #[test]
 fn each_rate_names_the_resource_that_limits_it() {
-    let (closed, open) = ("clients = [64]", "clients = [1], rates_per_s = [3000]");
+    let closed = "clients = [64]";
+    let open = "clients = [1], rates_per_s = [3000]";
     for (keys, card, load, costs, limit, full) in [
         ("", "12.5e6", closed, "", "card, out", "busiest_card_out_share"),
         ("", "{ in = 1e6, out = 1e9 }", closed, "", "card, in", "busiest_card_in_share"),

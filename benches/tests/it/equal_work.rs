@@ -24,7 +24,9 @@ fn settings(name: &str, values: &[(&str, f64)]) -> Settings {
 /// Returns a simulation of four replicas with logs, which have committed command 0 and are idle.
 fn simulation(name: &str, values: &[(&str, f64)], seed: u64) -> Box<dyn Simulation> {
     let mut spec = SimulationSpec::uniform(4, MILLISECOND, seed);
-    (spec.durable, spec.costs.fsync_ns, spec.settings) = (true, 100_000.0, settings(name, values));
+    spec.durable = true;
+    spec.costs.fsync_ns = 100_000.0;
+    spec.settings = settings(name, values);
     let mut simulation = protocol(name).simulate(&spec).unwrap();
     commit(&mut *simulation, 0).unwrap();
     rest(&mut *simulation, 100);
@@ -53,7 +55,8 @@ async fn largest_log_bytes(name: &str, compaction_mib: f64, awaited_bytes: u64) 
     let mut values = vec![("compaction_mib", compaction_mib)];
     // PBFT rewrites its log only at a checkpoint.
     values.extend(name.starts_with("pbft").then_some(("checkpoint_interval_batches", 2.0)));
-    let (protocol, folder) = (protocol(name), tempfile::tempdir().unwrap());
+    let protocol = protocol(name);
+    let folder = tempfile::tempdir().unwrap();
     let spec = LaunchSpec {
         storage: StorageSpec::Wal { folder: folder.path().into() },
         settings: settings(name, &values),
@@ -74,10 +77,12 @@ async fn largest_log_bytes(name: &str, compaction_mib: f64, awaited_bytes: u64) 
     for _ in 0..COMMANDS {
         commit_live(&*cluster, &mut ids, &[7; 1 << 12]).await;
     }
-    let (mut commands, mut bytes) = (COMMANDS, largest());
+    let mut commands = COMMANDS;
+    let mut bytes = largest();
     while bytes >= awaited_bytes && commands < MOST_COMMANDS {
         commit_live(&*cluster, &mut ids, &[]).await;
-        (commands, bytes) = (commands + 1, largest());
+        commands += 1;
+        bytes = largest();
     }
     cluster.stop().await;
 
@@ -152,7 +157,8 @@ fn a_removed_leader_of_openraft_hands_over_as_set() {
         };
         (1..1_000).find(has_another).unwrap()
     };
-    let (usual, prompt) = (handed_over_ms(0.0), handed_over_ms(1.0));
+    let usual = handed_over_ms(0.0);
+    let prompt = handed_over_ms(1.0);
     assert!(prompt < 20 && (150..170).contains(&usual), "{usual} and {prompt} ms");
 }
 

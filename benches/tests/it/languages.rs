@@ -219,8 +219,8 @@ fn a_program_that_hangs_is_killed_with_what_it_started() {
         "{error}"
     );
     let runs = |pid: &str| std::fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| !line.is_empty());
-    let (pids, began) =
-        (std::fs::read_to_string(place.path().join("pids")).unwrap(), std::time::Instant::now());
+    let pids = std::fs::read_to_string(place.path().join("pids")).unwrap();
+    let began = std::time::Instant::now();
     while pids.split_whitespace().any(runs) {
         assert!(began.elapsed() < patient(std::time::Duration::from_secs(10)), "{pids} still run");
         std::thread::sleep(std::time::Duration::from_millis(20));
@@ -356,8 +356,10 @@ fn what_a_program_can_not_do_is_refused() {
 fn a_manifest_reads_the_same_however_it_is_saved() {
     skip::unless!(has_python());
     let place = example("python");
-    let (path, list) = (place.path().join(MANIFEST), format!("list {MANIFEST}"));
-    let (clean, expected) = (std::fs::read_to_string(&path).unwrap(), place.says(&list));
+    let path = place.path().join(MANIFEST);
+    let list = format!("list {MANIFEST}");
+    let clean = std::fs::read_to_string(&path).unwrap();
+    let expected = place.says(&list);
     let utf_16 = format!("\u{feff}{clean}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     for saved in [format!("\u{feff}{}", clean.replace('\n', "\r\n")).into_bytes(), utf_16] {
         std::fs::write(&path, saved).unwrap();
@@ -410,7 +412,8 @@ fn the_raft_of_etcd_conforms_survives_schedules_and_counts_the_same_again() {
     );
     let count =
         || place.json(&format!("run --protocol {MANIFEST} --file small.toml --scenario cost --format json"));
-    let (first, again) = (count(), count());
+    let first = count();
+    let again = count();
     assert_eq!(first["results"][0]["metrics"], again["results"][0]["metrics"]);
     assert_eq!(
         metric(&first, "lan_replicas_3_clients_1_messages_per_commit"),

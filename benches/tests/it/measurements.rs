@@ -274,9 +274,11 @@ fn a_hundred_and_one_sites_are_simulated_and_growth_is_fitted() {
     let mut scenario = built_in("virtual_scalability").brief();
     let Measure::Exact(plan) = &mut scenario.measure else { panic!() };
     plan.topologies = vec![file.display().to_string()];
-    (plan.replicas, plan.clients) = (vec![3, 31, SITES], vec![64]);
+    plan.replicas = vec![3, 31, SITES];
+    plan.clients = vec![64];
     // The first clients are refused until there is a leader, and then retry one by one.
-    (plan.warm_up_commits, plan.commits) = (256, 128);
+    plan.warm_up_commits = 256;
+    plan.commits = 128;
     for result in [results_of_raft_rs(&scenario)] {
         let found = result.exact.unwrap();
         assert_eq!(found.cells.len(), 3);
@@ -305,7 +307,8 @@ fn updates_without_an_order_are_measured_too() {
 fn gossip_is_given_the_faults_of_one_replica_and_not_those_of_a_majority() {
     let mut scenario = built_in("fault_tolerance");
     let Measure::FaultTolerance(plan) = &mut scenario.measure else { panic!() };
-    (plan.cycles, plan.rate_per_s) = (1, 20.0);
+    plan.cycles = 1;
+    plan.rate_per_s = 20.0;
     plan.faults.retain(|fault| ["crash_follower", "crash_majority"].contains(&fault.name().as_str()));
     for result in results_of(Order::Set, &scenario) {
         let cycles = Vec::from_iter(result.faults.iter().map(|fault| fault.cycles.len()));

@@ -102,7 +102,8 @@ fn judge(protocol: &str, sizes: &[usize], requests: u64) {
     let closed = || place.closed.iter().flat_map(|chosen| chosen.held_out());
     let open = || place.open.iter().flat_map(|chosen| chosen.held_out());
     let throughput = errors(closed().chain(open()), Quantity::Throughput);
-    let (all, of_open) = (errors(closed().chain(open()), Quantity::P99), errors(open(), Quantity::P99));
+    let all = errors(closed().chain(open()), Quantity::P99);
+    let of_open = errors(open(), Quantity::P99);
     println!(
         "{protocol}, all that was held out, median and worst: throughput {throughput:.3?}, p99 {all:.3?}, p99 of open loops {of_open:.3?}"
     );
@@ -138,10 +139,12 @@ fn the_simulator_predicts_settings_that_no_formula_covers() {
     let small = BTreeMap::from([("largest_proposal_commands".to_string(), 4.0)]);
     let with_small = cells("raft-rs", &[measure_with("raft-rs", loads(), &small)]).remove(0);
     let simulator = |settings| Simulator::new(registration, &known.surroundings, None, settings).unwrap();
-    let (as_it_is, changed) = (simulator(&BTreeMap::new()), simulator(&small));
+    let as_it_is = simulator(&BTreeMap::new());
+    let changed = simulator(&small);
     let setting = Setting { replicas: 3, load: Load::Clients(128) };
     let predicted = predict(&as_it_is, &changed, &known.cells, setting).unwrap();
-    let (before, after) = (known.cells[2].throughput_per_s, with_small.cells[2].throughput_per_s);
+    let before = known.cells[2].throughput_per_s;
+    let after = with_small.cells[2].throughput_per_s;
     let error = predicted.throughput_per_s.value / after - 1.0;
     println!(
         "128 clients: {before:.0}/s, in proposals of 4 {after:.0}/s, predicted {:?}",
@@ -204,7 +207,8 @@ fn failure_detection_is_set_and_checked_in_the_simulator() {
     let cost = |settings: &[(&str, f64)]| {
         simulated(&surroundings("lan", CostsConfig::Table(COSTS), settings), setting).map(|(_, cost)| cost)
     };
-    let (usual, storm) = (cost(&[]).unwrap().unwrap(), cost(&[("heartbeat_ms", 1.0)]).unwrap().unwrap());
+    let usual = cost(&[]).unwrap().unwrap();
+    let storm = cost(&[("heartbeat_ms", 1.0)]).unwrap().unwrap();
     assert!(storm > 1.5 * usual, "a storm of heartbeats costs something: {usual} and {storm}");
     let error = cost(&[("heartbeat_ms", 900.0), ("election_min_ms", 300.0)]).unwrap_err().to_string();
     assert!(error.contains("election_min_ms = 300 has to be longer than heartbeat_ms = 900"), "{error}");

@@ -29,7 +29,8 @@ fn standard_output_holds_the_file_alone() {
 #[test]
 fn neither_an_input_nor_a_read_only_file_is_replaced() {
     let place = place();
-    let (input, kept) = (place.path().join("results.json"), place.path().join("kept"));
+    let input = place.path().join("results.json");
+    let kept = place.path().join("kept");
     std::fs::copy(&input, &kept).unwrap();
     std::fs::set_permissions(&kept, std::os::unix::fs::PermissionsExt::from_mode(0o444)).unwrap();
     for command in ["report results.json", "export results.json --format bencher"] {

@@ -93,7 +93,8 @@ fn a_clock_that_jumps_ends_a_wait_early() {
         )
     };
     let jumps = ", { kind = 'clock_jump', target = 'follower', at_s = 0.05 }".repeat(3);
-    let (usual, jumped) = (outage(""), outage(&jumps));
+    let usual = outage("");
+    let jumped = outage(&jumps);
     assert!(jumped < usual / 2.0, "{jumped} against {usual}");
     // On the tokio host, a follower whose clock jumps finds that its leader has been silent for too long.
     let messages = |events: &str| {
@@ -235,7 +236,8 @@ fn plans_that_cannot_run_are_refused_before_the_start() {
 #[test]
 fn a_program_that_runs_a_refused_pair_gets_no_completed_result() {
     use consensus_bench::scenario::{find, profile};
-    let (suite, scenarios) = (consensus_bench_suite::suite(), profile("quick").unwrap());
+    let suite = consensus_bench_suite::suite();
+    let scenarios = profile("quick").unwrap();
     for (scenario, protocol) in
         [("virtual_members", "pbft"), ("groups", "swim"), ("virtual_byzantine", "raft-rs")]
     {

@@ -46,10 +46,12 @@ impl Protocol for Slip {
     }
 
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
-        let (slip, ClusterSpec { timing, settings, durable, seed, .. }) = (*self, spec);
+        let slip = *self;
+        let ClusterSpec { timing, settings, durable, seed, .. } = spec;
         let setup = RaftSetup { timing, settings, durable, elections: Elections::Fixed { seed } };
         Ok(Replicas::new(DriverOptions::of(&self.descriptor()), move |boot| {
-            let (id, application) = (boot.id, boot.application.clone());
+            let id = boot.id;
+            let application = boot.application.clone();
             let raft = RaftReplica::new(boot, &setup)?;
             Ok(Planted { slip, id, application, raft, lease: 0, was_removed: false, added: Members::new() })
         }))

@@ -82,7 +82,8 @@ fn a_replica_whose_process_dies_ends_the_run_with_its_exit() {
     let mut command = place.command("run --no-history --quiet --file scenario.toml --protocol abd@processes");
     let mut run = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let read = |path: String| std::fs::read_to_string(path).unwrap_or_default();
-    let (mut killed, mut seen) = (None, std::time::Instant::now());
+    let mut killed = None;
+    let mut seen = std::time::Instant::now();
     while run.try_wait().unwrap().is_none() {
         let threads = std::fs::read_dir(format!("/proc/{}/task", run.id())).into_iter().flatten().flatten();
         let threads = Vec::from_iter(threads.map(|thread| thread.path().display().to_string()));

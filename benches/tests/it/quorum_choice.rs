@@ -79,14 +79,16 @@ fn the_first_pair_is_no_slower_than_the_default_in_the_simulator_too() {
         let wishes = Wishes { replicas: 5, read_share, tolerate: 1, leader: None, seed: 1 };
         let base = Settings::default();
         let ranked = rank(&protocol.descriptor(), &base, &Sites::of(&spec), &wishes).unwrap();
-        let (best, usual) = (&ranked.choices[0], ranked.default_choice().unwrap());
+        let best = &ranked.choices[0];
+        let usual = ranked.default_choice().unwrap();
         assert!(!best.may_be_stale && best.reads_survive.min(best.writes_survive) >= 1, "{best:?}");
         let mean = |choice| {
             let found = verify(protocol, &base, choice, &spec, read_share).unwrap();
             let reads = found.reads.map_or(found.writes.mean_ns, |reads| reads.mean_ns);
             read_share * reads + (1.0 - read_share) * found.writes.mean_ns
         };
-        let (of_best, of_usual) = (mean(best), mean(usual));
+        let of_best = mean(best);
+        let of_usual = mean(usual);
         println!(
             "{name}, {read_share} reads: {} and {}: {of_best:.0} ns, default {of_usual:.0} ns",
             best.read, best.write

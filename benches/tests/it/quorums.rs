@@ -65,7 +65,8 @@ impl Trial<'_> {
 
     fn check(&self) {
         let Descriptor { name, order, .. } = self.protocol.descriptor();
-        let (quorums, n) = (self.quorums(), self.replicas);
+        let quorums = self.quorums();
+        let n = self.replicas;
         // Each step with the quorums that it needs. A protocol may declare only some of them.
         let steps: &[(Step, &[&str])] = match order {
             Order::Total => {

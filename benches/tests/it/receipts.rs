@@ -30,7 +30,8 @@ fn with_counts_moved(receipt: &mut Receipt) {
 
 #[test]
 fn a_true_receipt_is_reproduced_and_a_false_one_is_not() {
-    let (there, here) = (Place::with("s.toml", SCENARIOS), Place::new());
+    let there = Place::with("s.toml", SCENARIOS);
+    let here = Place::new();
     std::fs::write(there.path().join("map.toml"), "name = 'ours'\nregions = ['a']\none_way_ms = [[2]]")
         .unwrap();
     there.says("run --file s.toml --protocol raft-rs --set skip_bcast_commit_flag=0");

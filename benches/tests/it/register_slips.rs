@@ -62,7 +62,8 @@ impl Protocol for Planted {
     }
 
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
-        let (planted, ClusterSpec { replicas, timing, settings, durable, .. }) = (*self, spec);
+        let planted = *self;
+        let ClusterSpec { replicas, timing, settings, durable, .. } = spec;
         let rules = planted.rules(&settings, replicas)?;
         let setup = RegisterSetup { rules, timing, settings, durable };
         let clients = ClientRule::Coordinator;
@@ -86,7 +87,8 @@ fn correct_abd_has_no_violations() {
 #[test]
 fn each_bug_is_found_and_its_schedule_shrinks() {
     for (slip, seed) in FIRST_FOUND {
-        let (protocol, settings) = (slip, Settings::default());
+        let protocol = slip;
+        let settings = Settings::default();
         let outcome = |schedule: &Schedule| run(&protocol, &settings, schedule).unwrap();
         let schedule = Schedule::draw(&Plan { seed, ..Plan::default() });
         let found = outcome(&schedule);

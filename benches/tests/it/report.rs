@@ -68,7 +68,8 @@ fn machine_readable_output_has_no_other_text() {
 fn page_is_written_beside_its_run_and_overwrites_no_other() {
     let place = place();
     let [first, second] = [page_of(&measured(&place, "text")), page_of(&measured(&place, "text"))];
-    let (before, mine) = (std::fs::read(&second).unwrap(), place.path().join("report.html"));
+    let before = std::fs::read(&second).unwrap();
+    let mine = place.path().join("report.html");
     std::fs::write(&mine, "mine").unwrap();
     let elsewhere = place.path().join("copied");
     std::fs::create_dir(&elsewhere).unwrap();

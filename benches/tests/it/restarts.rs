@@ -17,7 +17,9 @@ fn lossy_cluster(protocol: &dyn Protocol, seed: u64) -> Box<dyn Simulation> {
     let mut spec = SimulationSpec::uniform(REPLICAS, Duration::from_millis(5), seed);
     spec.durable = true;
     for link in spec.links.iter_mut().flatten() {
-        (link.jitter, link.loss, link.fifo) = (Duration::from_millis(3), 0.05, false);
+        link.jitter = Duration::from_millis(3);
+        link.loss = 0.05;
+        link.fifo = false;
     }
     protocol.simulate(&spec).unwrap()
 }

@@ -31,7 +31,8 @@ impl Timeline {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let mut events = Vec::new();
         for _ in 0..random.random_range(2..=3) {
-            let (kind, target) = (FAULTS.choose(&mut random), ["leader", "follower"].choose(&mut random));
+            let kind = FAULTS.choose(&mut random);
+            let target = ["leader", "follower"].choose(&mut random);
             let keys = match random.random_bool(0.2) {
                 true => PROCEDURES.choose(&mut random).unwrap().to_string(),
                 false => format!("kind = '{}', target = '{}', for_s = 0.4", kind.unwrap(), target.unwrap()),
@@ -208,14 +209,17 @@ fn reports_neither_judge_nor_rank_different_timelines_of_one_name() {
         std::fs::read_to_string(project.0.path().join("page.html")).unwrap()
     };
     let [a, again] = [(); 2].map(|()| run(&first, "raft-rs"));
-    let (peer, later) = (run(&first, "omnipaxos"), run(&first.clone().later(), "raft-rs"));
+    let peer = run(&first, "omnipaxos");
+    let later = run(&first.clone().later(), "raft-rs");
 
-    let (equal, unequal) = (page(format!("{a} {again}")), page(format!("{a} {later}")));
+    let equal = page(format!("{a} {again}"));
+    let unequal = page(format!("{a} {later}"));
     assert!(equal.contains("No count changed") && equal.contains("seed_1: commits per second around"));
     assert!(unequal.contains("Not compared") && unequal.contains("at_s 0.0 ≠ 0.1"));
     assert!(!unequal.contains("Exact changes") && !unequal.contains("seed_1: commits per second around"));
 
-    let (peers, apart) = (page(format!("--together {a} {peer}")), page(format!("--together {peer} {later}")));
+    let peers = page(format!("--together {a} {peer}"));
+    let apart = page(format!("--together {peer} {later}"));
     assert!(!peers.contains("seed_1 (plan 2)") && apart.contains("seed_1 (plan 2)"));
     assert!(
         page(format!("--together {a} {later}")).contains("seed_1 (plan 2)"),

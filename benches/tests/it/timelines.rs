@@ -236,8 +236,8 @@ struct Drawn {
 
 impl Drawn {
     fn with_seed(seed: u64) -> Drawn {
-        let (protocol, mut random) =
-            (PROTOCOLS[seed as usize % PROTOCOLS.len()], ChaCha8Rng::seed_from_u64(seed));
+        let protocol = PROTOCOLS[seed as usize % PROTOCOLS.len()];
+        let mut random = ChaCha8Rng::seed_from_u64(seed);
         let sizes = if ["pbft", "tendermint-mac"].contains(&protocol) { [4, 7] } else { [3, 5] };
         for _ in 0..1_000 {
             let keys = format!("replicas = {}\nseed = {seed}", sizes.choose(&mut random).unwrap());
@@ -259,7 +259,8 @@ impl Drawn {
 /// Draws an event. There are few distinct times, so many events are simultaneous or back to back.
 fn event(random: &mut ChaCha8Rng) -> String {
     let kind = *Vec::from_iter(EventKind::all()).choose(random).unwrap();
-    let (name, at_s) = (kind.name(), *[0.0, 0.0, 0.1, 0.3, 0.9].choose(random).unwrap());
+    let name = kind.name();
+    let at_s = *[0.0, 0.0, 0.1, 0.3, 0.9].choose(random).unwrap();
     match kind {
         EventKind::Join | EventKind::Return => format!("kind = '{name}', at_s = {at_s}, state_mb = 1"),
         EventKind::Change(_) => format!("kind = '{name}', at_s = {at_s}"),
@@ -301,10 +302,11 @@ fn a_harmless_event_changes_no_verdict_and_removes_no_bound() {
     let mut bounds = 0;
     for seed in 200..224 {
         let mut drawn = Drawn::with_seed(seed);
-        let (before, random) = (&drawn.row, &mut drawn.random);
+        let before = &drawn.row;
+        let random = &mut drawn.random;
         let target = ["leader", "follower"].choose(random).unwrap();
-        let (at_s, for_s) =
-            (*[0.0, 0.05, 0.3, 1.0].choose(random).unwrap(), *[0.05, 0.4, 3.0].choose(random).unwrap());
+        let at_s = *[0.0, 0.05, 0.3, 1.0].choose(random).unwrap();
+        let for_s = *[0.05, 0.4, 3.0].choose(random).unwrap();
         let last_s = record(before).moments.last().map_or(0.0, |last| last.until_ns as f64 / 1e9);
         // An event with any effect could decide an election, so such events come after all others.
         let harmless = match random.random_range(0..4) {

@@ -55,7 +55,8 @@ fn a_setting_known_to_be_bad_is_worse_and_undoing_it_is_better_again() {
     let good = set(&[("max_size_per_msg_bytes", 1_048_576.0)]);
     let better = side_by_side(&trial, &bad, &good, &ROUNDS).unwrap();
     assert_eq!(better.verdict, Verdict::Better);
-    let (worse, better) = (worse.effect.unwrap(), better.effect.unwrap());
+    let worse = worse.effect.unwrap();
+    let better = better.effect.unwrap();
     assert!((worse.ratio * better.ratio - 1.0).abs() < 1e-9, "{worse:?} {better:?}");
     assert!(better.lower > 1.0 && better.basis == "6 pairs of blocks in virtual time", "{better:?}");
     assert_eq!(compared(&trial, &[("max_size_per_msg_bytes", 0.0)]).effect.unwrap(), worse);
@@ -89,7 +90,8 @@ fn lingering_makes_commits_cheaper_and_answers_later() {
     for protocol in ["raft-rs", "omnipaxos", "pbft", "abd"] {
         let mut scenario = counted(StorageConfig::Memory, vec![20_000.0]);
         if let (Measure::Exact(plan), "pbft") = (&mut scenario.measure, protocol) {
-            (plan.replicas, plan.rates_per_s) = (vec![4], vec![4_000.0]);
+            plan.replicas = vec![4];
+            plan.rates_per_s = vec![4_000.0];
         }
         let found = compared(&trial(protocol, &scenario, Goal::MinCost), &[("linger_us", 2_000.0)]);
         assert_eq!(found.verdict, Verdict::Better, "{protocol}: {:?}", found.effects);
@@ -116,7 +118,8 @@ fn change_that_misses_the_latency_target_is_always_refused() {
 #[test]
 fn meeting_a_missed_latency_target_outweighs_the_goal() {
     let mut trial = trial("raft-rs", &counted(StorageConfig::Memory, vec![20_000.0]), Goal::MinCost);
-    let (lingering, prompt) = (set(&[("linger_us", 5_000.0)]), set(&[("linger_us", 0.0)]));
+    let lingering = set(&[("linger_us", 5_000.0)]);
+    let prompt = set(&[("linger_us", 0.0)]);
     let compared = |trial: &Trial| side_by_side(trial, &lingering, &prompt, &ROUNDS).unwrap();
     assert_eq!(compared(&trial).verdict, Verdict::Worse);
     let target = "p99<4ms".parse().unwrap();

@@ -129,7 +129,8 @@ fn found_in_a_fifth(case: &Case, seeds: std::ops::Range<u64>) -> f64 {
     let best = grid.fold(if higher { 0.0 } else { f64::INFINITY }, if higher { f64::max } else { f64::min });
     // The share is 1 for the best value, whether the goal is to maximise or to minimise.
     let share = |value: f64| if higher { value / best } else { best / value };
-    let (mut worst, mut most) = (f64::INFINITY, 0);
+    let mut worst = f64::INFINITY;
+    let mut most = 0;
     for seed in seeds {
         let allowed = space.size() / 5;
         let found = search(&trial, &case.options(seed, allowed), None, &[], |_| {}).unwrap();
@@ -169,7 +170,8 @@ fn tuning_in_virtual_time_is_verified_and_deterministic() {
     let case = &CASES[2];
     let trial = case.trial();
     let options = case.options(7, 40);
-    let (mut tried, mut again) = (Vec::new(), Vec::new());
+    let mut tried = Vec::new();
+    let mut again = Vec::new();
     let tuning = tune(&trial, &options, None, &[], |one| tried.push(one.clone())).unwrap();
     let best = tuning.best.as_ref().unwrap();
     let effect = best.effect.as_ref().unwrap();
@@ -334,7 +336,8 @@ fn adapted_value_takes_effect_in_real_time() {
             interval_s: 0.4,
         };
         let run = live(&trial, &options).unwrap();
-        let (first, last) = (run.intervals[0], run.intervals[5]);
+        let first = run.intervals[0];
+        let last = run.intervals[5];
         assert!(last.value < 0.2 * first.value, "{run}");
         // Requests wait for the linger, and for little else.
         assert!(last.response_ns_p50 < 0.5 * first.response_ns_p50, "{run}");

@@ -26,7 +26,9 @@ fn lines(page: &str, of_shell: bool) -> impl Iterator<Item = &str> {
 #[test]
 fn the_patches_of_the_tutorial_apply_and_its_gate_passes_without_them() {
     let page = std::fs::read_to_string(root().join("docs/start/tutorial.md")).unwrap();
-    let (place, mut gates, mut patches) = (Place::new(), 0, 0);
+    let place = Place::new();
+    let mut gates = 0;
+    let mut patches = 0;
     std::fs::create_dir(place.path().join("target")).unwrap();
     for line in lines(&page, true) {
         if let Some(arguments) = line.strip_prefix("cargo consensus-bench gate ") {
@@ -77,7 +79,8 @@ fn texts(folder: &Path) -> Vec<(PathBuf, String)> {
 
 #[test]
 fn every_link_of_a_page_leads_to_a_file_and_a_heading() {
-    let (mut broken, mut followed) = (Vec::new(), 0);
+    let mut broken = Vec::new();
+    let mut followed = 0;
     for (path, page) in texts(&root()).iter().filter(|(path, _)| path.extension() == Some("md".as_ref())) {
         let links = lines(page, false).flat_map(|line| line.split("](").skip(1));
         for link in
@@ -99,7 +102,8 @@ fn every_link_of_a_page_leads_to_a_file_and_a_heading() {
 #[test]
 fn every_page_that_a_file_names_exists() {
     let is_of_path = |c: char| c.is_alphanumeric() || "/._-".contains(c);
-    let (mut missing, mut named) = (Vec::new(), 0);
+    let mut missing = Vec::new();
+    let mut named = 0;
     for (path, text) in texts(&root()) {
         for page in text.split(|c| !is_of_path(c)).filter(|word| word.starts_with("docs/")) {
             if !root().join(page.trim_end_matches('.')).exists() {

@@ -53,7 +53,8 @@ fn doubling_marks_what_follows_a_knob_and_nothing_else() {
     std::fs::write(place.path().join("thin.toml"), link).unwrap();
     let run =
         place.json("run --file s.toml --protocol raft-rs -q --format json --double fault-length,timeout");
-    let (key, row) = ("faults raft-rs [virtual, wal]", &run["results"][0]);
+    let key = "faults raft-rs [virtual, wal]";
+    let row = &run["results"][0];
     assert_eq!(run["doubled"][key], json!(["fault_length", "timeout"]));
     let follows = |name: &str| run["numbers"][key][name]["follows"].clone();
     assert_eq!(follows("crash_follower_caught_up_ns"), json!(["fault_length"]));

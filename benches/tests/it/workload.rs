@@ -45,15 +45,17 @@ pub fn assert_skew_shows(protocol: &dyn Protocol) {
     };
     // Of 200 reads, one is expected to see any of the ten commands before it if 1,000 keys are used evenly. With an
     // exponent of 2, the first key alone gets two thirds of all commands.
-    let (even, skewed, one_key) =
-        (recent_reads(1_000.0, 0.0), recent_reads(1_000.0, 2.0), recent_reads(1.0, 0.0));
+    let even = recent_reads(1_000.0, 0.0);
+    let skewed = recent_reads(1_000.0, 2.0);
+    let one_key = recent_reads(1.0, 0.0);
     let name = descriptor.name;
     assert!(even < 8 && (100..170).contains(&skewed) && one_key > 170, "{name}: {even}, {skewed}, {one_key}");
 }
 
 #[test]
 fn every_protocol_with_reads_follows_keys_and_skew_and_the_others_refuse_them() {
-    let (mut reading, mut refusing) = (0, 0);
+    let mut reading = 0;
+    let mut refusing = 0;
     for registration in consensus_bench_suite::suite().all() {
         let descriptor = registration.protocol.descriptor();
         if descriptor.lists(&Operation::READ_PERCENT) {
@@ -131,7 +133,8 @@ fn skew_is_set_on_the_command_line_and_reads_stay_linearizable() {
         };
         Vec::from_iter(run["results"].as_array().unwrap().iter().map(share))
     };
-    let (even, skewed) = (keys_used(0.0), keys_used(3.0));
+    let even = keys_used(0.0);
+    let skewed = keys_used(3.0);
     assert!(
         even.iter().zip(&skewed).all(|(&even, &skewed)| even > 0.9 && skewed < 0.3),
         "{even:?}, {skewed:?}"
@@ -152,7 +155,8 @@ fn payloads_of_all_sizes_halve_the_bytes_that_a_library_sends() {
             metrics.map(|metric| (metric["name"].as_str().unwrap().to_string(), metric["value"].as_f64()));
         BTreeMap::from_iter(named)
     };
-    let (whole, varied) = (bytes(""), bytes("--set payload_sizes_flag=1"));
+    let whole = bytes("");
+    let varied = bytes("--set payload_sizes_flag=1");
     let shared = bytes("--set payload_sizes_flag=1 --scenario open --place processes --generators 2");
     for (varied, name) in [
         (&varied, "bytes_per_commit"),

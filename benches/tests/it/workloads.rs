@@ -12,7 +12,8 @@ const COMMITTED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../baselines/exact
 
 /// Returns the paths that a protocol lacks, after comparing the counts of the others with the committed ones.
 fn lacking(protocol: &str) -> String {
-    let (suite, committed) = (suite(), ExactValues::read(Path::new(COMMITTED)).unwrap());
+    let suite = suite();
+    let committed = ExactValues::read(Path::new(COMMITTED)).unwrap();
     let mut lacking = Vec::new();
     for workload in Workload::paths() {
         let row = workload.row(protocol);

@@ -25,7 +25,8 @@ pub fn admit(jobs: Vec<Job>) -> Result<Admission, Failure> {
 
 /// Describes the minimum time and memory that the admitted jobs need.
 pub fn estimate(admission: &Admission) -> String {
-    let (time, bytes) = (time_of(admission), admission.needs.memory_bytes);
+    let time = time_of(admission);
+    let bytes = admission.needs.memory_bytes;
     let memory =
         if bytes < 1e6 { "little".into() } else { format!("at least {} of", in_unit(bytes, "bytes")) };
     if time.is_zero() {

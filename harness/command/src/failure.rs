@@ -37,7 +37,8 @@ impl Failure {
 
     /// Creates a failure from `error`, with the subject `what` as a prefix of the message.
     pub fn of(what: impl Display, error: impl ExitCode + Display) -> Failure {
-        let (cause, code) = (error.to_string(), error.exit_code());
+        let cause = error.to_string();
+        let code = error.exit_code();
         let names_it = cause.starts_with(&format!("{what} can't be simulated"));
         Failure { message: if names_it { cause } else { format!("{what}: {cause}") }, code }
     }

@@ -133,7 +133,8 @@ impl ClusterOverrides {
     /// Returns a message that names a flag without effect on this job and gives the reason, or `None` if there is no
     /// such flag.
     fn ineffective_flag(&self, job: &Job) -> Option<&'static str> {
-        let (is_server, has_port) = (is_server(&*job.protocol), self.base_port.is_some());
+        let is_server = is_server(&*job.protocol);
+        let has_port = self.base_port.is_some();
         if is_server && self.network == Some(TransportKind::Channel) {
             return Some("servers talk over sockets, so `--network channel` changes nothing: leave it out");
         }

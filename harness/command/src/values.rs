@@ -18,7 +18,8 @@ pub fn time_within(
     most: &'static str,
 ) -> impl Fn(&str) -> Result<Duration, String> + Clone {
     move |text| {
-        let (given, range) = (time(text)?, time(least)?..=time(most)?);
+        let given = time(text)?;
+        let range = time(least)?..=time(most)?;
         if range.contains(&given) { Ok(given) } else { Err(format!("expected {least} to {most}")) }
     }
 }

@@ -120,7 +120,8 @@ impl Row {
             }
             canonical_events(&work)
         };
-        let (ours, theirs) = (events(self), events(other));
+        let ours = events(self);
+        let theirs = events(other);
         let mut faults = ours["fault"].as_object().into_iter().flatten();
         ours["event"] == theirs["event"]
             && faults.all(|(name, fault)| theirs["fault"].get(name).is_none_or(|other| other == fault))
@@ -140,7 +141,8 @@ impl Row {
 impl Task {
     /// Returns the first difference from `other`, or `None` if the work is equal.
     pub fn difference(&self, other: &Task) -> Option<TaskDifference> {
-        let (ours, theirs) = (self.read_percent, other.read_percent);
+        let ours = self.read_percent;
+        let theirs = other.read_percent;
         difference(&self.scenario, &other.scenario)
             .map(TaskDifference::Scenario)
             .or_else(|| difference(&self.events, &other.events).map(TaskDifference::Events))
@@ -266,7 +268,8 @@ pub(crate) mod tests {
     #[test]
     fn event_order_and_explicit_defaults_do_not_change_the_task() {
         let fault = |kind: &str| format!("{{ kind = '{kind}', target = 'leader' }}");
-        let (cut, pause) = (fault("cut"), fault("pause"));
+        let cut = fault("cut");
+        let pause = fault("pause");
         for (a, b) in [
             (format!("event = [{CRASH}, {PAUSE}]"), format!("event = [{PAUSE}, {CRASH}]")),
             (format!("event = [{CRASH}, {cut}]"), format!("event = [{cut}, {CRASH}]")),

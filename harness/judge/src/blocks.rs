@@ -195,11 +195,14 @@ fn outage_blocks(row: &Row) -> Option<Blocks> {
     let Work::Events { load, faults, .. } = &row.plan.work else { return None };
     let is_crash =
         |kind, target| kind == EventKind::Fault(FaultKind::Crash) && target == Some(FaultTarget::Leader);
-    let (mut load, mut crash) = (load.clone(), *faults.iter().find(|one| is_crash(one.kind, one.target))?);
+    let mut load = load.clone();
+    let mut crash = *faults.iter().find(|one| is_crash(one.kind, one.target))?;
     let for_s =
         crash.for_s.unwrap_or(load.for_s).min(FAULT_TO_OUTAGE_RATIO * row.metric(&OUTAGE)?.value / 1e9);
-    (crash.for_s, crash.cycles) = (Some(for_s.max(FAULT_MARGINS_S.0)), None);
-    ((load.before_s, load.after_s), load.repeats) = (FAULT_MARGINS_S, 1);
+    crash.for_s = Some(for_s.max(FAULT_MARGINS_S.0));
+    crash.cycles = None;
+    (load.before_s, load.after_s) = FAULT_MARGINS_S;
+    load.repeats = 1;
     let &Plan { arrivals, timeout_ms, .. } = &row.plan;
     let mut cluster = Plan { arrivals, timeout_ms, ..row.plan.cluster(COMMIT) };
     cluster.work = Work::apart(load, [crash]);

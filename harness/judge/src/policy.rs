@@ -303,10 +303,8 @@ impl Policy {
     pub fn parse(path: &Path, text: &str) -> Result<Policy, PolicyError> {
         let not_understood = |reason| PolicyError::NotUnderstood { path: path.into(), reason };
         let mut policy: Policy = text::parse_over(text, SHIPPED).map_err(not_understood)?;
-        let (own, shipped) = (
-            DeTable::parse(text).map(Spanned::into_inner).unwrap_or_default(),
-            text::parse::<Policy>(SHIPPED).map_err(not_understood)?.rules,
-        );
+        let own = DeTable::parse(text).map(Spanned::into_inner).unwrap_or_default();
+        let shipped = text::parse::<Policy>(SHIPPED).map_err(not_understood)?.rules;
         // A tolerance that the user sets for the whole tier also replaces the shipped tolerances of single metrics.
         let mut in_force = shipped.clone();
         let states = |tier: Tier, key: &str| {

@@ -122,7 +122,9 @@ impl Progress {
 
     fn begin(&self, name: &str, ends: Option<Instant>) {
         let mut state = self.state();
-        (state.seen.phase, state.ends, state.seen.last) = (name.into(), ends, None);
+        state.seen.phase = name.into();
+        state.ends = ends;
+        state.seen.last = None;
     }
 
     /// Records the current leader.
@@ -191,7 +193,9 @@ impl ProgressLine {
                 None
             }
             Verbosity::Normal => {
-                let (id, progress, done) = (id.to_string(), progress.clone(), done.clone());
+                let id = id.to_string();
+                let progress = progress.clone();
+                let done = done.clone();
                 // If the thread cannot be spawned, the run continues without a progress line.
                 std::thread::Builder::new()
                     .name("progress".into())

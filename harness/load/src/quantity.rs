@@ -78,13 +78,15 @@ pub fn interval(value: f64, lower: f64, upper: f64, unit: &str) -> Option<String
 /// Formats an interval in per cent of its value: `±4.0 %` for the wider side, or `-8 +41 %` if one side is more than
 /// twice as wide as the other. Returns `None` if the value is not positive, or the bounds are reversed or not finite.
 pub fn spread(value: f64, lower: f64, upper: f64) -> Option<String> {
-    let (below, above) = ((value - lower) / value, (upper - value) / value);
+    let below = (value - lower) / value;
+    let above = (upper - value) / value;
     // The comparisons are written so that NaN also gives `None`.
     let is_measure = value > 0.0 && upper >= lower && (upper - lower).is_finite();
     if !is_measure {
         return None;
     }
-    let (narrow, wide) = (below.min(above), below.max(above));
+    let narrow = below.min(above);
+    let wide = below.max(above);
     Some(if narrow >= 0.0 && narrow * 2.0 >= wide {
         format!("±{} %", format_percent(wide))
     } else {

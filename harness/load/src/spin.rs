@@ -80,10 +80,13 @@ impl Spin {
         };
         loop {
             self.announced.notified().await;
-            let (begin, mut spent, mut read_at) = (thread_cpu_ns().unwrap_or(0), 0, Instant::now());
+            let begin = thread_cpu_ns().unwrap_or(0);
+            let mut spent = 0;
+            let mut read_at = Instant::now();
             // The spin is bounded, so that a generator that loses its core cannot block the cluster.
             while spent < LEAD_NS && (0..CHECKS_PER_READING).all(waits) {
-                (spent, read_at) = (thread_cpu_ns().map_or(LEAD_NS, |now| now - begin), Instant::now());
+                spent = thread_cpu_ns().map_or(LEAD_NS, |now| now - begin);
+                read_at = Instant::now();
             }
             // Another reading of the CPU clock would delay the request.
             let last_checks = read_at.elapsed().min(MAX_CHECK_BATCH_TIME);
@@ -98,7 +101,8 @@ impl Spin {
             self.is_expected.store(true, Release);
             self.announced.notify_one();
         }
-        let (begin, mut spent) = (thread_cpu_ns().unwrap_or(0), 0);
+        let begin = thread_cpu_ns().unwrap_or(0);
+        let mut spent = 0;
         while let Some(left_ns) = due_ns.checked_sub(pacer.now_ns()) {
             if left_ns > CLOCK_READ_MARGIN_NS {
                 spent = thread_cpu_ns().map_or(0, |now| now - begin);
@@ -126,13 +130,15 @@ mod tests {
     #[test]
     fn spin_never_ends_early_and_never_blocks_the_cluster() {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-        let (spin, pacer) = (Arc::new(Spin::default()), Pacer::start());
+        let spin = Arc::new(Spin::default());
+        let pacer = Pacer::start();
         runtime.spawn(spin.clone().await_requests());
         spin.wait_until(&pacer, 1_000_000, || true);
         assert!(pacer.now_ns() >= 1_000_000);
         let before = thread_cpu_ns().unwrap();
         runtime.block_on(async { tokio::spawn(async {}).await }).unwrap();
-        let (spun, all) = (spin.spent().others_ns(), thread_cpu_ns().unwrap() - before);
+        let spun = spin.spent().others_ns();
+        let all = thread_cpu_ns().unwrap() - before;
         assert!(
             (LEAD_NS..=all + MAX_CHECK_BATCH_TIME.as_nanos() as u64).contains(&spun),
             "{spun} ns of {all} ns were counted as spinning"

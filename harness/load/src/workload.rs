@@ -131,7 +131,8 @@ impl Workload {
 
     /// Describes the violation if the payload of `applied` differs from the payload that the client sent.
     pub fn payload_mismatch(&self, applied: &Command) -> Option<String> {
-        let (payload, sent) = (applied.payload(), self.payload_of(self.applied_sizes, applied.id()));
+        let payload = applied.payload();
+        let sent = self.payload_of(self.applied_sizes, applied.id());
         let is_sent = payload == sent || self.may_be_sealed && payload.starts_with(sent);
         (!is_sent).then(|| describe_payload_mismatch(applied.id(), payload.len(), sent.len()))
     }
@@ -160,7 +161,8 @@ mod tests {
     /// Counts how many of 10,000 commands have each payload size from 0 to 4 bytes.
     fn sizes(protocol: &Descriptor, flag: f64) -> [u32; 5] {
         let settings = Settings::checked([(Operation::SIZES.name.into(), flag)].into(), protocol).unwrap();
-        let (workload, mut source) = (Workload::of(protocol, &settings, 4), CommandSource::default());
+        let workload = Workload::of(protocol, &settings, 4);
+        let mut source = CommandSource::default();
         let mut counts = [0; 5];
         for id in (0..10_000).map(CommandId) {
             let command = workload.command(id);

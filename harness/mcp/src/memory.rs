@@ -16,7 +16,8 @@ pub(crate) async fn store() -> Result<(), Box<dyn std::error::Error>> {
     let order: Value = serde_json::from_str(&text)?;
     let word =
         |name: &str| order[name].as_str().map(String::from).ok_or(format!("the request has no {name}"));
-    let (shell, tool) = (word("command")?, word("tool")?);
+    let shell = word("command")?;
+    let tool = word("tool")?;
     let mut command = Command::new("sh");
     command.args(["-c", &format!("exec {shell}")]);
     let server =

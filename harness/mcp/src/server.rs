@@ -52,7 +52,8 @@ impl Server {
         line: &[String],
         context: &RequestContext<RoleServer>,
     ) -> std::io::Result<CommandOutput> {
-        let (started, token) = (Instant::now(), context.meta.get_progress_token());
+        let started = Instant::now();
+        let token = context.meta.get_progress_token();
         let notifications = async {
             let Some(token) = token else { return std::future::pending().await };
             loop {
@@ -164,7 +165,8 @@ fn internal_error(error: std::io::Error) -> ErrorData {
 
 /// Converts a command's output into a tool result of limited length. A verdict is not an error, whatever its exit code.
 fn tool_result(finished: &CommandOutput) -> CallToolResult {
-    let (output, errors) = (finished.output.trim(), finished.errors.trim());
+    let output = finished.output.trim();
+    let errors = finished.errors.trim();
     if output.is_empty() {
         let why = if errors.is_empty() { "it exited without output" } else { errors };
         let text = vec![ContentBlock::text(truncate_middle(why))];

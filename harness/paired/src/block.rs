@@ -146,7 +146,8 @@ pub(super) fn measure_saturated_block(
     let closed = launch_and_warm_up(job, clients, commits, burn, folder)?;
     let measured = measure_closed(&closed, BlockShape::round(clients, commits))?;
     require_safe(&closed.check()?)?;
-    let (cpu_ns_per_commit, wall_ns) = (measured.cpu_ns_per_commit(), 1e9 / measured.throughput_per_s());
+    let cpu_ns_per_commit = measured.cpu_ns_per_commit();
+    let wall_ns = 1e9 / measured.throughput_per_s();
     // The waits of several threads may overlap, but the time of a commit is at least its CPU time.
     let own_ns = (wall_ns * (1.0 - measured.run_delay.unwrap_or(0.0))).max(cpu_ns_per_commit.unwrap_or(0.0));
     Ok(Block {

@@ -109,7 +109,8 @@ pub(super) fn decide(all: &[MeasuredRounds], plan: &SamplingPlan) -> Vec<PairedR
     });
     let mut results = Vec::from_iter(all.iter().map(|rounds| rounds.without_verdicts(plan)));
     for (((index, quantity), judged), control) in asked.into_iter().zip(of_head).zip(of_copy) {
-        let (rounds, result) = (&all[index], &mut results[index]);
+        let rounds = &all[index];
+        let result = &mut results[index];
         result.control.extend(control.map(|control| (quantity.metric, control)));
         let Some(mut judged) = judged else { continue };
         let is_noise = control.as_ref().is_some_and(is_change)
@@ -279,8 +280,8 @@ fn looks_changed(quantity: &BlockQuantity, shift: &Shift) -> bool {
 /// to its interval's lower end, which is about one standard error. Otherwise a tolerated change would be sampled until
 /// its estimate exceeded the tolerance by chance.
 fn is_unsure(shift: &Shift, rules: &Rules, early_stop_factor: f64) -> bool {
-    let (worse, is_significant) =
-        (worsening(shift, rules.better), shift.p * early_stop_factor <= rules.significance);
+    let worse = worsening(shift, rules.better);
+    let is_significant = shift.p * early_stop_factor <= rules.significance;
     if worse.upper <= rules.tolerance {
         return worse.estimate < -rules.tolerance && !is_significant;
     }

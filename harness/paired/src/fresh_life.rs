@@ -34,7 +34,9 @@ pub struct LifeResponse {
 /// Runs a job, with each of its simulated lives in a child process. A job without lives runs as usual.
 pub fn run_with_fresh_lives(job: &Job, folder: &Path, progress: &Progress) -> Row {
     job.run_lives(folder, progress, |span, slice| {
-        let (protocol, settings, cluster) = (job.name.clone(), job.settings.clone(), job.plan.clone());
+        let protocol = job.name.clone();
+        let settings = job.settings.clone();
+        let cluster = job.plan.clone();
         let asked =
             LifeRequest { protocol, settings, cluster, span, profiled: slice.map(|slice| slice..slice + 1) };
         let program = std::env::current_exe().map_err(|error| RunError::Failed(error.to_string()))?;

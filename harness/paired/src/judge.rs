@@ -129,7 +129,8 @@ impl LogShift {
     /// Estimates the change. Returns `None` without a pair of positive values.
     pub fn new(pairs: &[(f64, f64)]) -> Option<LogShift> {
         let logs = log_ratios(pairs);
-        let (estimate, interval) = (hodges_lehmann(&logs)?, hodges_lehmann_interval(&logs));
+        let estimate = hodges_lehmann(&logs)?;
+        let interval = hodges_lehmann_interval(&logs);
         Some(LogShift { estimate, interval, p: signed_rank_p(&logs), logs })
     }
 }

@@ -110,7 +110,9 @@ impl ScreenedLives {
         }
         let changed =
             quantities.iter().find(|one| is_pause(one)).and_then(|pause| changed_pause(pause, &screened));
-        let (mut suspects, mut decided, rounds) = (Vec::new(), Vec::new(), screened.len());
+        let mut suspects = Vec::new();
+        let mut decided = Vec::new();
+        let rounds = screened.len();
         for &one in quantities {
             let has_changed = if is_pause(&one) { changed.is_some() } else { is_open(&one, &screened) };
             match values(&one, &screened[0], &[]).filter(|_| has_changed) {
@@ -137,7 +139,8 @@ impl ScreenedLives {
             match values(&quantity, last, &[]) {
                 Some((before, after)) => {
                     let relative = after.max(1.0) / before.max(1.0) - 1.0;
-                    let (pairs, detectable) = (*rounds, quantity.tolerance);
+                    let pairs = *rounds;
+                    let detectable = quantity.tolerance;
                     let shift =
                         Shift { relative, lower: relative, upper: relative, p: 1.0, pairs, detectable };
                     result.metrics.insert(quantity.metric, Judgement { verdict, shift });
@@ -205,7 +208,8 @@ fn confirm(
         for relative in [&mut shift.relative, &mut shift.lower, &mut shift.upper, &mut shift.detectable] {
             *relative = (*relative * *base / before).max(-1.0);
         }
-        (*base, *head) = (before, *head - offset(quantity));
+        *base = before;
+        *head -= offset(quantity);
     }
     result
 }
@@ -267,7 +271,8 @@ fn is_open(quantity: &BlockQuantity, rounds: &[[Life; 2]]) -> bool {
 
 /// Returns a quantity of both sides in one round. The pause is the total near `slices`, or without any the longest.
 fn values(quantity: &BlockQuantity, [base, head]: &[Life; 2], slices: &[usize]) -> Option<(f64, f64)> {
-    let (aged, speed) = (base.old_age()?, base.computation_ns());
+    let aged = base.old_age()?;
+    let speed = base.computation_ns();
     let pause_ns = |life| match Pauses::from_life(life) {
         pauses if slices.is_empty() => pauses.longest().map(|pause| pause.ns),
         // A life that its time limit ended before these slices says nothing about them.
@@ -331,7 +336,8 @@ mod tests {
             verdicts(|_| [life(&own, 1.0), life(&[&own[..], &[(390, 20.0)]].concat(), 1.0)]);
         assert_eq!((found, rounds), ([Regressed, Passed, Passed], 12));
         assert_eq!(result.head_life.unwrap().1.unwrap().slice, 390);
-        let (before, change) = (result.medians[PAUSE].0, result.metrics[PAUSE].shift.relative);
+        let before = result.medians[PAUSE].0;
+        let change = result.metrics[PAUSE].shift.relative;
         assert!((before * (1.0 + change) - 20e6).abs() < 1e3, "{before} {change}");
     }
 

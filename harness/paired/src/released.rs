@@ -105,7 +105,8 @@ pub fn calibrate_commits(
 
 /// Measures one block in a process of this program.
 fn run_block(side: &BlockProgram, spec: &BlockSpec) -> Result<Block, PairError> {
-    let (arm, protocol) = (side.name.clone(), spec.protocol.clone());
+    let arm = side.name.clone();
+    let protocol = spec.protocol.clone();
     ask_by_subcommand(&side.program, &BlockSpec { burn: side.burn, ..spec.clone() }).map_err(|error| {
         match error {
             ChildError::Interrupted => PairError::Interrupted,

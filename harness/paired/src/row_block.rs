@@ -60,7 +60,8 @@ impl Readings {
     }
 
     fn empty() -> Readings {
-        let (throughput_per_s, response_ns_p50) = (0.0, 0.0);
+        let throughput_per_s = 0.0;
+        let response_ns_p50 = 0.0;
         Block {
             version: BLOCK_VERSION,
             cpu_ns_per_commit: None,
@@ -167,7 +168,8 @@ fn while_burning_cpu<T>(iterations_per_s: f64, measure: impl FnOnce() -> T) -> T
     let over = AtomicBool::new(iterations_per_s <= 0.0);
     std::thread::scope(|scope| {
         scope.spawn(|| {
-            let (started, mut burnt) = (Instant::now(), 0);
+            let started = Instant::now();
+            let mut burnt = 0;
             while !over.load(Relaxed) {
                 let due = (started.elapsed().as_secs_f64() * iterations_per_s) as u64;
                 burn(due.saturating_sub(burnt));

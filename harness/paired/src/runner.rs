@@ -90,9 +90,11 @@ fn run_until_decided(
     let quantities = comparisons.iter().map(|spec| spec.quantities.len()).sum();
     let plan = &SamplingPlan { quantities, ..plan.clone() };
     // Screening is repeated only in the first half of the time, so that a late suspect still gets its fresh rounds.
-    let (started, for_screening) = (Instant::now(), plan.first_half());
+    let started = Instant::now();
+    let for_screening = plan.first_half();
     let advance = |one: &mut Running<'_>, number: u64, core: Option<usize>, progress: &dyn Fn(&str)| {
-        let (spec, rounds) = (one.spec, &mut one.rounds);
+        let spec = one.spec;
+        let rounds = &mut one.rounds;
         let stage = rounds.next_stage(plan, started.elapsed() < plan.rescreen_budget)?;
         let is_repeated = stage == DecidingStage::Screened && rounds.count() >= plan.policy.screen_pairs;
         if plan.is_over() || is_repeated && for_screening.is_over() {
@@ -263,7 +265,8 @@ impl<'a> CalibratedBlocks<'a> {
     /// Measures these sides in this order, or at once on `core` in a duet. Returns their blocks in the order of the sides'
     /// indices.
     fn round_on(&self, core: Option<usize>, sides: &[usize]) -> Result<RoundReadings, ComparisonError> {
-        let (is_duet, core) = (self.is_duet(), core.filter(|_| self.is_duet()));
+        let is_duet = self.is_duet();
+        let core = core.filter(|_| self.is_duet());
         let mut blocks = Vec::new();
         for at_once in sides.chunks(if is_duet { sides.len() } else { 1 }) {
             let measure = |side| self.request(side).map_err(|error| ComparisonError::of_side(side, error));
@@ -283,7 +286,8 @@ impl<'a> CalibratedBlocks<'a> {
     }
 
     fn request(&self, side: usize) -> Result<Readings, ChildError> {
-        let (spec, burn) = (self.spec, self.burns[side]);
+        let spec = self.spec;
+        let burn = self.burns[side];
         let setup = if side == HEAD { &spec.head } else { &spec.base };
         let program = if side == COPY { &spec.copy } else { &setup.program };
         if let (ComparisonLoad::Workload { runs, .. }, Some(workload)) = (spec.load, spec.workload()) {
@@ -317,7 +321,8 @@ mod tests {
         const ANSWER: &str =
             r#"printf '{"version":1,"cpu_ns_per_commit":%s,"throughput_per_s":9,"response_ns_p50":1}'"#;
         let [base, head] = [BASE, HEAD].map(|side| {
-            let (source, program) = (folder.join("source"), folder.join(format!("{name}-{side}")));
+            let source = folder.join("source");
+            let program = folder.join(format!("{name}-{side}"));
             std::fs::write(&source, format!("#!/bin/sh\n{}", scripts[side].replace("ANSWER", ANSWER)))
                 .unwrap();
             // Another process writes the program, because it can't start while a forked thread has it open.

@@ -134,7 +134,8 @@ pub fn answer_of(
     if ended.status.success() {
         printed::add(&ended.stderr.text());
     }
-    let (program, reason) = (program.into(), ended.reason());
+    let program = program.into();
+    let reason = ended.reason();
     match ended.status.code().and_then(|code| u8::try_from(code).ok()) {
         Some(EXIT_OK) => Ok(ended.answer()),
         // Clap also exits with this code for an unknown subcommand.

@@ -200,7 +200,8 @@ pub fn compare_side_by_side(
     say: impl Fn(&str),
     progress: impl Fn(&str),
 ) -> Result<JudgedComparison, PolicyError> {
-    let (of_base, of_head) = (base.recorded.into(), head.recorded.into());
+    let of_base = base.recorded.into();
+    let of_head = head.recorded.into();
     let sides = [(&of_base, base), (&of_head, head)]
         .map(|(recorded, side)| RecordedSide { recorded, reference: side.reference });
     let Rematch { store, known, budget, planted } = *options;

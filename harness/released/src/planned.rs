@@ -103,7 +103,8 @@ impl From<ScenarioResult> for PlannedResult {
 impl From<&PlannedResult> for Row {
     fn from(PlannedResult { result, row: kept }: &PlannedResult) -> Self {
         let row = Row::from(result);
-        let (record, served_nothing) = (kept.record.clone(), kept.served_nothing);
+        let record = kept.record.clone();
+        let served_nothing = kept.served_nothing;
         Row { plan: with_work_of(&kept.plan, row.plan), record, served_nothing, ..row }
     }
 }

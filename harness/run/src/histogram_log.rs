@@ -168,7 +168,8 @@ mod tests {
         };
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("phase.hlog");
-        let (name, outside_stalls) = ("host1".into(), Vec::new());
+        let name = "host1".into();
+        let outside_stalls = Vec::new();
         let generator = GeneratorRecord { name, responses: vec![tail.service.clone(); 2], outside_stalls };
         write_with_machine(&path, &record, Some(&tail.queue_delay), &[generator]).unwrap();
         let of = |tag| read(&path, tag).unwrap();

@@ -98,7 +98,8 @@ fn run(
     let io = |source| HookError::Io { when, command: command.into(), source };
     let mut process = Command::new("sh");
     let folder = tempfile::tempdir().map_err(io)?;
-    let (has_ended, limit) = (folder.path().join("ended"), Duration::from_secs_f64(hooks.timeout_s));
+    let has_ended = folder.path().join("ended");
+    let limit = Duration::from_secs_f64(hooks.timeout_s);
     prepare(
         process.args(["-c", &format!("{} {command}", PREAMBLE.replace('\n', "; ")), "sh"]).arg(&has_ended),
     );

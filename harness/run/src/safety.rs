@@ -82,7 +82,8 @@ pub(crate) async fn settle(
         }
         None => claims.acknowledged.len(),
     };
-    let (began, mut halfway) = (tokio::time::Instant::now(), None);
+    let began = tokio::time::Instant::now();
+    let mut halfway = None;
     loop {
         let now = cluster.observe();
         if is_settled(&now, entries.max(deliveries)) {
@@ -157,7 +158,8 @@ pub fn stopped(observation: &Observation) -> Option<String> {
 /// Checks the logs of live replicas.
 pub fn check(logs: &[(ReplicaId, AppliedLog)], observation: &Observation, claims: &Claims) -> Safety {
     let mut violations = Vec::new();
-    let (mut lost, mut applied_twice) = (0, 0);
+    let mut lost = 0;
+    let mut applied_twice = 0;
     let longest = logs.iter().max_by_key(|(_, log)| log.delivered());
     for (id, log) in logs {
         violations.extend(log.violations().iter().map(|what| format!("replica {id}: {what}")));
@@ -256,7 +258,8 @@ fn describe_divergence(
 
 /// Formats the first few ids and the number of the rest, or returns `None` if there are no ids.
 fn format_ids(ids: impl Iterator<Item = CommandId>) -> Option<String> {
-    let (mut names, mut count) = (Vec::new(), 0usize);
+    let mut names = Vec::new();
+    let mut count = 0usize;
     for id in ids {
         count += 1;
         if names.len() < MAX_LISTED_IDS {

@@ -222,8 +222,10 @@ impl Suite {
 
     /// Makes a protocol available by name, without adding it to lists or to runs of all protocols.
     pub fn knowing(mut self, name: &str, protocol: impl Protocol + 'static) -> Suite {
-        let (name, protocol) = (name.to_string(), Arc::new(protocol));
-        let (settings, microbenchmarks) = (BTreeMap::new(), Vec::new());
+        let name = name.to_string();
+        let protocol = Arc::new(protocol);
+        let settings = BTreeMap::new();
+        let microbenchmarks = Vec::new();
         self.variants.push(ProtocolVariant::new(
             &Registration { name, protocol, settings, microbenchmarks },
             None,
@@ -389,7 +391,8 @@ impl Suite {
                 plan.sizes().into_iter().partition(|&size| protocol.fits(protocol.size_for(size)));
             let too_large: Vec<String> = too_large.iter().map(usize::to_string).collect();
             if !fit.is_empty() && !too_large.is_empty() {
-                let (name, most) = (&one.name, protocol.cluster_sizes.1);
+                let name = &one.name;
+                let most = protocol.cluster_sizes.1;
                 let which = too_large.join(", ");
                 lines.push(format!(
                     "{}/{name}: skipping {which} replicas: the protocol supports at most {most}",

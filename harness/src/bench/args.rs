@@ -82,8 +82,11 @@ impl BenchArgs {
 
     /// Reads the flags of a bench target, without the program's name.
     pub fn parse(arguments: impl IntoIterator<Item = String>) -> Result<Self, regex::Error> {
-        let (mut args, mut filter) = (BenchArgs::default(), None);
-        let (mut exact, mut bench, mut ignored) = (false, false, false);
+        let mut args = BenchArgs::default();
+        let mut filter = None;
+        let mut exact = false;
+        let mut bench = false;
+        let mut ignored = false;
         for (flag, value) in pair_flags(arguments) {
             match flag.as_str() {
                 "-s" | "--save-baseline" => args.save_baseline = value,
@@ -161,8 +164,8 @@ impl CriterionFlags {
         let mut flags = CriterionFlags::default();
         for (flag, value) in pair_flags(arguments) {
             check_value(&flag, value.as_deref().unwrap_or_default())?;
-            let (number, rules) =
-                (value.as_ref().and_then(|value| value.parse().ok()), &mut flags.preferences.rules);
+            let number = value.as_ref().and_then(|value| value.parse().ok());
+            let rules = &mut flags.preferences.rules;
             match flag.as_str() {
                 "-v" | "--verbose" => flags.verbose = true,
                 "--quiet" => flags.quiet = true,

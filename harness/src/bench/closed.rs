@@ -88,7 +88,9 @@ impl ClosedLoops<'_> {
         // All protocols share one group, so that Criterion's pages show them side by side.
         let mut group = self.criterion.benchmark_group(&plan.name);
         group.throughput(Throughput::Elements(1));
-        let (mut times, mut without, mut reading) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let mut times = Vec::new();
+        let mut without = Vec::new();
+        let mut reading = BTreeSet::new();
         let mut disturbed = Vec::new();
         for protocol in suite.all() {
             // Skip gossip: a closed loop waits for every response, and an update may miss a replica permanently.

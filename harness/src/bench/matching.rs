@@ -29,7 +29,8 @@ pub(super) fn match_filter(
     args: &BenchArgs,
 ) -> Result<(Vec<TargetScenario>, bool), Unmatched> {
     let Some(pattern) = required_filter(args) else { return Ok((own, false)) };
-    let (call, store) = (Call::of_this_process(), Store::from_environment(""));
+    let call = Call::of_this_process();
+    let store = Store::from_environment("");
     let earlier = call.and_then(|call| call.earlier_matches(&store));
     let (scenarios, stood_in) = select_scenarios(own, suite, args, earlier.as_deref());
     match (scenarios.is_empty(), earlier) {

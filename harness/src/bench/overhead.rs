@@ -62,7 +62,8 @@ fn measure_overhead(suite: &Suite, clients: usize, bare: &[Bare]) -> u8 {
     let criterion = configured_criterion(|criterion| {
         criterion.sample_size(BLOCKS).measurement_time(MEASUREMENT_TIME).warm_up_time(WARM_UP_TIME)
     });
-    let (args, criterion_flags) = (BenchArgs::from_env(), CriterionFlags::from_env());
+    let args = BenchArgs::from_env();
+    let criterion_flags = CriterionFlags::from_env();
     let scenario = Plan { name: GROUP.into(), ..commit() };
     let samples = SampleStore::new(&args, &criterion_flags);
     let mut needed = args.baseline.iter().filter(|_| !args.lenient).chain(&criterion_flags.load_baseline);
@@ -76,7 +77,8 @@ fn measure_overhead(suite: &Suite, clients: usize, bare: &[Bare]) -> u8 {
     let mut group = criterion.benchmark_group(GROUP);
     // All blocks have the same length, so that their ratios have equal weight.
     group.throughput(Throughput::Elements(1)).sampling_mode(SamplingMode::Flat);
-    let (mut rows, mut code) = (Vec::new(), EXIT_OK);
+    let mut rows = Vec::new();
+    let mut code = EXIT_OK;
     for bare in bare {
         let row = suite.get(bare.protocol).map_err(|error| error.to_string()).and_then(|protocol| {
             OverheadBench { protocol, clients, bare, scenario: &scenario, args: &args }.run(
@@ -218,7 +220,8 @@ fn format_table(rows: &[OverheadRow], clients: usize) -> String {
 /// Formats the ratio of the adapter's time to the bare program's, with the confidence interval of the signed-rank test.
 fn format_ratio(pairs: &[(f64, f64)]) -> Option<String> {
     let logs = log_ratios(pairs);
-    let (ratio, (lower, upper)) = (hodges_lehmann(&logs)?, hodges_lehmann_interval(&logs)?);
+    let ratio = hodges_lehmann(&logs)?;
+    let (lower, upper) = hodges_lehmann_interval(&logs)?;
     let [ratio, lower, upper] = [ratio, lower, upper].map(|log| quantity::count(log.exp()));
     Some(format!("{ratio} [{lower} to {upper}]"))
 }

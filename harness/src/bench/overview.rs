@@ -37,7 +37,8 @@ pub(super) fn target(usual: &[&str], suite: &Suite, args: &BenchArgs) -> Result<
 
 fn scenarios(suite: &Suite) -> Result<Vec<TargetScenario>, SetupError> {
     let commit = TargetScenario::new(commit(), suite, ClosedLoopMode::Commit(&COMMIT_CLIENTS))?;
-    let (file, mut scenarios) = (configured_plans()?, vec![commit]);
+    let file = configured_plans()?;
+    let mut scenarios = vec![commit];
     for name in SCENARIOS_WITH_TABLES.iter().chain(&SUMMARISED_SCENARIOS) {
         let plan = if has_quick_loads() { for_overview(file.take(name)?) } else { file.take(name)? };
         let mut scenario = TargetScenario::new(plan, suite, ClosedLoopMode::Off)?;

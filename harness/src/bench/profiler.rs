@@ -83,7 +83,8 @@ fn write_profile(
 /// Parses an id of the form `scenario/protocol/parameter=value`.
 fn parse_id(id: &str) -> ProfiledWorkload {
     let mut parts = id.splitn(3, '/').map(str::to_string);
-    let (scenario, protocol) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
+    let scenario = parts.next().unwrap_or_default();
+    let protocol = parts.next().unwrap_or_default();
     let clients = parts.next().and_then(|parameter| parameter.strip_prefix("clients=")?.parse().ok());
     let load = clients.map_or(ProfiledLoad::Other, |clients| ProfiledLoad::Closed { clients });
     ProfiledWorkload { scenario, protocol, load, ..ProfiledWorkload::default() }

@@ -122,7 +122,8 @@ impl SampleStore {
     /// Copies a benchmark's latest samples to the requested baseline, if any.
     pub(super) fn save(&self, id: [&str; 3]) -> Result<(), String> {
         let Some(name) = &self.save else { return Ok(()) };
-        let (from, to) = (self.folder(id).join(LATEST_FOLDER), self.folder(id).join(name));
+        let from = self.folder(id).join(LATEST_FOLDER);
+        let to = self.folder(id).join(name);
         let copied = std::fs::create_dir_all(&to).and_then(|()| {
             BASELINE_FILES.iter().try_for_each(|file| std::fs::copy(from.join(file), to.join(file)).map(drop))
         });

@@ -49,7 +49,8 @@ impl BenchTarget {
         // This comes first, because it exits with an error message if a flag is invalid.
         let criterion = criterion();
         fit_terminal();
-        let (args, criterion_flags) = (BenchArgs::from_env(), CriterionFlags::from_env());
+        let args = BenchArgs::from_env();
+        let criterion_flags = CriterionFlags::from_env();
         printed::divert(|| store().home);
         // Criterion's samples are stored under this name too.
         if let Some(Err(error)) = args.save_baseline.as_deref().map(check_name) {
@@ -141,7 +142,8 @@ impl BenchTarget {
             && (!session.only_compares() || criterion_flags.for_closed_loops.is_some() || have_a_reader());
         // On a terminal, each measurement has a line of its own.
         let line = (!criterion_flags.quiet && !Stream::Errors.is_terminal()).then(step_line);
-        let (criterion, measured) = (samples.configure(criterion), Vec::new());
+        let criterion = samples.configure(criterion);
+        let measured = Vec::new();
         let mut loops = ClosedLoops { criterion, samples, args: &args, criterion_flags, measured };
         for scenario in &scenarios {
             line.iter().for_each(|line| line.set_message(scenario.plan.name.clone()));

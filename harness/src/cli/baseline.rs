@@ -85,7 +85,8 @@ pub(super) fn baseline(suite: &Suite, command: BaselineCommand) -> Result<u8, Fa
                     0 => "without its program".into(),
                     bytes => format!("program {:.0} MB", bytes as f64 / 1e6),
                 };
-                let (place, path) = (entry.place.name(), entry.path.display());
+                let place = entry.place.name();
+                let path = entry.path.display();
                 say!("{} ({place}, {}, {programs}): {path}", entry.name, counted(entry.rows, "row"));
             }
         }
@@ -119,7 +120,8 @@ pub(super) fn baseline(suite: &Suite, command: BaselineCommand) -> Result<u8, Fa
 
 /// Saves stored results as a baseline, each with its program if that still exists.
 fn save(store: &Store, name: &str, reference: &str) -> Result<(), Failure> {
-    let (runs, mut missing) = (store.load(reference)?.runs, BTreeSet::new());
+    let runs = store.load(reference)?.runs;
+    let mut missing = BTreeSet::new();
     let has_failed = |row: &Row| row.outcome != Outcome::Completed && !verdict_of(row).is_documented_loss();
     if store.baseline_folder(name).is_some()
         && runs.iter().any(|run| !run.complete || run.rows.iter().any(has_failed))

@@ -144,7 +144,8 @@ impl Calibrate {
         for registration in suite.all() {
             let name = &registration.name;
             line.set_message(format!("{name}: closed loops"));
-            let (started, waited) = (Instant::now(), run_delay_ns());
+            let started = Instant::now();
+            let waited = run_delay_ns();
             match measure_protocol(registration, design, folder, calibration.calibrated_unix_s) {
                 Ok(mut costs) => {
                     let waited =
@@ -315,7 +316,8 @@ mod tests {
         let one = parsed(&["--protocol", "toy"]).unwrap();
         assert!(!one.should_skip(Order::Total, &not_simulated()));
         let hung = || {
-            let (timeout, last_error) = (std::time::Duration::from_secs(30), "timed out".into());
+            let timeout = std::time::Duration::from_secs(30);
+            let last_error = "timed out".into();
             RunError::ClosedLoop(ClosedLoopError::TimedOut {
                 acknowledged: 8,
                 wanted: 9,

@@ -97,7 +97,8 @@ fn is_executable(path: &Path) -> bool {
 
 impl Compare {
     pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
-        let (store, judging) = (store(), &self.judging);
+        let store = store();
+        let judging = &self.judging;
         let answer = match self.kind(&store, |name| suite.get(name).is_ok())? {
             OperandKind::Run => return self.compare_runs(suite, store),
             OperandKind::Program => {
@@ -139,7 +140,8 @@ impl Compare {
         store: &Store,
         is_protocol: impl Fn(&str) -> bool,
     ) -> Result<OperandKind, Failure> {
-        let (a, b) = (&self.a, &self.b);
+        let a = &self.a;
+        let b = &self.b;
         let mixed = |one: &str, is: &str, other: &str| {
             format!(
                 "`{one}` is {is}, but `{other}` is not: compare two runs or baselines, two programs, or two protocols"
@@ -195,7 +197,8 @@ impl Compare {
             let other = &self.a;
             return Err(Failure::usage(format!("name the committed counts first: `compare exact {other}`")));
         }
-        let (a, b) = (store.locate(&self.a)?.0, store.locate(&self.b)?.0);
+        let a = store.locate(&self.a)?.0;
+        let b = store.locate(&self.b)?.0;
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will lose what was measured: {error}");
         }

@@ -90,7 +90,8 @@ impl Conformance {
                 "`--check` selects no check; leave it out to run and list all checks",
             ));
         }
-        let (left, ended) = (Mutex::new(checks.iter()), Mutex::new(Vec::new()));
+        let left = Mutex::new(checks.iter());
+        let ended = Mutex::new(Vec::new());
         let next = || locked(&left).next().filter(|_| program.failure().is_none());
         let work = || {
             while let Some(check) = next() {

@@ -109,7 +109,8 @@ pub(super) fn respell(
 ) -> Result<Respelled, Failure> {
     let mut words = words.into_iter().peekable();
     let mut line = Respelled { words: words.next().into_iter().collect(), notes: Vec::new() };
-    let (mut command, mut path) = (program, Vec::new());
+    let mut command = program;
+    let mut path = Vec::new();
     // The flags so far, each by its current name and by the name that was typed.
     let mut given: Vec<(&str, &str)> = Vec::new();
     while let Some(word) = words.next() {

@@ -25,7 +25,8 @@ pub(super) const GROUPS: [(&str, &[&str]); 6] = [
 
 /// Lists the program's commands under the headings of [`GROUPS`]; clap has only one heading for all of them.
 pub(super) fn with_groups(program: Command, has_servers: bool) -> Command {
-    let (header, literal) = (program.get_styles().get_header(), program.get_styles().get_literal());
+    let header = program.get_styles().get_header();
+    let literal = program.get_styles().get_literal();
     let width = GROUPS.iter().flat_map(|(_, names)| *names).map(|name| name.len()).max().unwrap_or(0);
     let uses = with_own_command(USES);
     let mut template = format!("{{about}}\n\n{uses}\n\n{{usage-heading}} {{usage}}\n\n");

@@ -73,7 +73,8 @@ pub(super) fn refuse_folders(protocols: Vec<&mut String>, suite: &Suite) -> Resu
 /// Builds a manifest's program, tests it if it is a replica program, and returns the name of its protocol.
 fn build_and_test(typed: &str) -> Result<String, Failure> {
     let located = read(Path::new(typed)).map_err(|why| Failure::usage(format!("{typed}: {why}")))?;
-    let (name, line) = (located.manifest.name.clone(), step_line());
+    let name = located.manifest.name.clone();
+    let line = step_line();
     line.set_message(format!("building {name}"));
     let built = located.build();
     line.finish_and_clear();

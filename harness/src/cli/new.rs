@@ -173,7 +173,8 @@ fn write_files(
     made: &str,
 ) -> Result<(), Failure> {
     // A repository may already have a README and workflows, which are kept. Any other existing file is an error.
-    let (readme, ignored) = (folder.join(README), folder.join(GITIGNORE));
+    let readme = folder.join(README);
+    let ignored = folder.join(GITIGNORE);
     let mut kept = WORKFLOWS.map(|(file, _)| top.join(file)).to_vec();
     kept.push(readme.clone());
     kept.retain(|file| file.exists());
@@ -393,15 +394,15 @@ mod tests {
         make_package(&alone, None, Template::StateMachine).unwrap();
         make_package(&within, None, Template::StateMachine).unwrap();
         let workflow = WORKFLOWS[0].0;
-        let (alone, within) =
-            (read(alone.join(workflow)), read(folder.path().join("library").join(workflow)));
+        let alone = read(alone.join(workflow));
+        let within = read(folder.path().join("library").join(workflow));
         assert!(!folder.path().join("library/of mine/bench/.github").exists());
         assert!(alone.contains("hashFiles('Cargo.lock')") && !alone.contains("working-directory"), "{alone}");
         assert!(within.contains("hashFiles('of mine/bench/Cargo.lock')"), "{within}");
         assert!(within.contains("working-directory: \"of mine/bench\"\n"), "{within}");
         // A second suite in the same repository leaves the workflows unchanged.
-        let (other, shared) =
-            (folder.path().join("library/other"), folder.path().join("library").join(workflow));
+        let other = folder.path().join("library/other");
+        let shared = folder.path().join("library").join(workflow);
         write(&shared, "mine").unwrap();
         make_package(&other, None, Template::StateMachine).unwrap();
         assert_eq!(read(shared), "mine");

@@ -118,7 +118,8 @@ impl ReportCommand {
                 "a report on two runs is only available as HTML; for text, use `cargo consensus-bench compare {a} {b}`"
             )));
         }
-        let (a, b) = (load(store, a)?, load(store, b)?);
+        let a = load(store, a)?;
+        let b = load(store, b)?;
         if let Some(folder) = &self.data {
             self.write_data(&a, &folder.join("A"))?;
             self.write_data(&b, &folder.join("B"))?;

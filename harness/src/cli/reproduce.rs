@@ -88,7 +88,8 @@ impl Reproduce {
             return Err(self.refusal(&admission.refusals().join("; ")));
         }
         if time_of(&admission) > self.budget {
-            let (needs, budget) = (estimate(&admission), values::typed_time(self.budget));
+            let needs = estimate(&admission);
+            let budget = values::typed_time(self.budget);
             return Err(self.refusal(&format!(
                 "{needs}, and `--budget` is {budget}: raise the budget, or select rows with --protocol"
             )));

@@ -160,7 +160,8 @@ impl Run {
         let mut unfit = std::collections::BTreeMap::new();
         let is_all = empty_if_all(&self.protocol, |name| suite.get(name).is_ok()).is_empty();
         for plan in plans {
-            let (named, suite) = (suite.all(), suite_for(suite, plan)?);
+            let named = suite.all();
+            let suite = suite_for(suite, plan)?;
             for one in named.iter().filter(|_| !is_all && plan.read_percent.is_some()) {
                 if read_modes(&one.protocol.descriptor()).is_empty() {
                     note!("{} does not run for {}: reads are not supported", plan.name, one.name);

@@ -87,7 +87,8 @@ fn run_in_parallel(jobs: &[(String, Job)], folder: &Path, progress: &Progress) -
     let (sender, ended) = channel();
     std::thread::scope(|scope| {
         for _ in 0..threads {
-            let (sender, next) = (sender.clone(), &next);
+            let sender = sender.clone();
+            let next = &next;
             scope.spawn(move || {
                 let take = || (!interrupt::requested()).then(|| next.fetch_add(1, Relaxed));
                 while let Some((place, (_, job))) = take().and_then(|place| Some((place, jobs.get(place)?))) {

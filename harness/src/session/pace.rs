@@ -41,7 +41,9 @@ mod tests {
     /// Simulates a run and returns the total number of results written. Each result takes `each` to measure and a
     /// millisecond to write.
     fn written(results: u32, each: Duration) -> u32 {
-        let (mut clock, mut written_for, mut last) = (Duration::ZERO, Duration::ZERO, Duration::ZERO);
+        let mut clock = Duration::ZERO;
+        let mut written_for = Duration::ZERO;
+        let mut last = Duration::ZERO;
         for so_far in 1..=results {
             clock += each;
             if is_due(clock, written_for, last) {

@@ -121,7 +121,8 @@ fn split_segment(segment: &[f64]) -> Option<Split> {
 /// Returns the scaled energy statistic of two samples of these sizes, from the sums of distances within each and
 /// between them.
 fn energy(left: usize, right: usize, within_left: f64, within_right: f64, between: f64) -> f64 {
-    let (m, n) = (left as f64, right as f64);
+    let m = left as f64;
+    let n = right as f64;
     let pairs = |count: f64| count * (count - 1.0) / 2.0;
     let distance = 2.0 * between / (m * n) - within_left / pairs(m) - within_right / pairs(n);
     m * n / (m + n) * distance

@@ -10,7 +10,8 @@ const MIN_COVERAGE: f64 = 0.93;
 
 /// Draws a standard normal value with the Box–Muller transform.
 fn normal(random: &mut ChaCha8Rng) -> f64 {
-    let (radius, angle) = (1.0 - random.random::<f64>(), random.random::<f64>());
+    let radius = 1.0 - random.random::<f64>();
+    let angle = random.random::<f64>();
     (-2.0 * radius.ln()).sqrt() * (std::f64::consts::TAU * angle).cos()
 }
 
@@ -46,7 +47,8 @@ fn means_of_blocks() {
 #[test]
 fn percentiles_of_blocks() {
     // Each block has its own level, as a machine has slow and fast periods. The two deviations combine to 0.5.
-    let (of_blocks, within) = (0.14, 0.48);
+    let of_blocks = 0.14;
+    let within = 0.48;
     for (quantile, z, per_block) in [(0.5f64, 0.0f64, 10), (0.95, 1.644_854, 25), (0.99, 2.326_348, 125)] {
         assert_covers(&format!("quantile {quantile} of 12 blocks"), (0.5 * z).exp(), |random, seed| {
             let mut all = Vec::new();
@@ -58,7 +60,8 @@ fn percentiles_of_blocks() {
             all.sort_by(|a, b| b.0.total_cmp(&a.0));
             let beyond = ((1.0 - quantile) * all.len() as f64).round() as usize;
             let of_drawn = |drawn: &[&usize]| {
-                let (mut times, mut seen) = ([0; 12], 0);
+                let mut times = [0; 12];
+                let mut seen = 0;
                 drawn.iter().for_each(|&&block| times[block] += 1);
                 let reaches = |&&(_, block): &&(f64, usize)| {
                     seen += times[block];

@@ -19,7 +19,8 @@ pub(crate) fn minimise<const N: usize, R: Iterator<Item = Residual<N>>>(
     start: [f64; N],
     residuals: impl Fn([f64; N]) -> R,
 ) -> ([f64; N], f64) {
-    let (mut parameters, mut here) = (start, Linearised::from_residuals(residuals(start)));
+    let mut parameters = start;
+    let mut here = Linearised::from_residuals(residuals(start));
     let mut damping = 1e-3 * (0..N).map(|index| here.normal[index][index]).fold(0.0, f64::max);
     let mut growth = 2.0;
     for _ in 0..MAX_STEPS {
@@ -35,7 +36,9 @@ pub(crate) fn minimise<const N: usize, R: Iterator<Item = Residual<N>>>(
             // The decrease of the cost, as a share of what the linear model predicts.
             let gain = (here.cost - there.cost) / (damping * dot(&step, &step) + dot(&step, &here.descent));
             if gain > 0.0 {
-                (parameters, here, growth) = (next, there, 2.0);
+                parameters = next;
+                here = there;
+                growth = 2.0;
                 damping *= (1.0 - (2.0 * gain - 1.0).powi(3)).max(1.0 / 3.0);
                 continue;
             }

@@ -23,7 +23,8 @@ pub fn median_interval(values: &mut [f64]) -> Option<(f64, f64)> {
     values.sort_by(f64::total_cmp);
     let count = values.len();
     // The binomial probabilities that 0, 1, 2, … values lie below the median, as logarithms: 2^-count underflows.
-    let (mut log_exactly, mut at_most) = (-(count as f64) * std::f64::consts::LN_2, 0.0);
+    let mut log_exactly = -(count as f64) * std::f64::consts::LN_2;
+    let mut at_most = 0.0;
     let too_rare = (0..count).take_while(|&below| {
         at_most += log_exactly.exp();
         log_exactly += ((count - below) as f64 / (below + 1) as f64).ln();

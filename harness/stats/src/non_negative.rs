@@ -85,7 +85,8 @@ fn normal_equations(rows: &[Vec<f64>], measured: &[f64]) -> (Vec<Vec<f64>>, Vec<
         for second in 0..=first {
             let scale = scales[first] * scales[second];
             let value = if scale > 0.0 { normal[first][second] / scale } else { 0.0 };
-            (normal[first][second], normal[second][first]) = (value, value);
+            normal[first][second] = value;
+            normal[second][first] = value;
         }
         normal[first][first] += RIDGE;
     }
@@ -127,7 +128,8 @@ fn solve_active_columns(
         for (index, &column) in chosen.iter().enumerate() {
             solution[column] += step * (free[index] - solution[column]);
             if free[index] <= 0.0 && solution[column] <= SLOPE_TOLERANCE {
-                (solution[column], active[column]) = (0.0, false);
+                solution[column] = 0.0;
+                active[column] = false;
             }
         }
         if step >= 1.0 {

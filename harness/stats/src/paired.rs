@@ -78,7 +78,8 @@ pub fn signed_rank_p(differences: &[f64]) -> f64 {
     let mut ranks: Vec<usize> = Vec::with_capacity(differing.len());
     let mut tie_correction = 0.0;
     for tied in differing.chunk_by(|a, b| a.abs() == b.abs()) {
-        let (before, size) = (ranks.len(), tied.len());
+        let before = ranks.len();
+        let size = tied.len();
         ranks.extend(std::iter::repeat_n(2 * before + size + 1, size));
         tie_correction += (size.pow(3) - size) as f64;
     }
@@ -187,7 +188,8 @@ mod tests {
     fn the_approximation_takes_over_where_counting_ends() {
         // By counting, and by the approximation's formula: n = 25, w = 100.
         let ranks: Vec<usize> = (1..=25).map(|rank| 2 * rank).collect();
-        let (exact, approximate) = (exact_p(&ranks, 200), approximate_p(25.0, 100.0, 0.0));
+        let exact = exact_p(&ranks, 200);
+        let approximate = approximate_p(25.0, 100.0, 0.0);
         assert!((exact - approximate).abs() < 0.003, "{exact} {approximate}");
         // 26 alternating signs: W+ = 182 of a mean of 175.5; z = 6 / sqrt(1550.25) = 0.15239.
         let alternating: Vec<f64> =
@@ -245,7 +247,8 @@ mod tests {
                 .count()
         };
         // A coverage between 93 % and 99 %.
-        let (few, many) = (covered(5), covered(20));
+        let few = covered(5);
+        let many = covered(20);
         assert!((372..=396).contains(&few), "{few} of 400");
         assert!((372..=396).contains(&many), "{many} of 400");
     }

@@ -23,10 +23,13 @@ pub fn power_law(points: &[(f64, f64)]) -> Option<PowerLaw> {
     let logs: Vec<(f64, f64)> = points.iter().map(|(x, y)| (x.ln(), y.ln())).collect();
     let count = logs.len() as f64;
     let mean = |of: fn(&(f64, f64)) -> f64| logs.iter().map(of).sum::<f64>() / count;
-    let (mean_x, mean_y) = (mean(|log| log.0), mean(|log| log.1));
+    let mean_x = mean(|log| log.0);
+    let mean_y = mean(|log| log.1);
     let sum =
         |of: &dyn Fn(f64, f64) -> f64| -> f64 { logs.iter().map(|(x, y)| of(x - mean_x, y - mean_y)).sum() };
-    let (xx, xy, yy) = (sum(&|x, _| x * x), sum(&|x, y| x * y), sum(&|_, y| y * y));
+    let xx = sum(&|x, _| x * x);
+    let xy = sum(&|x, y| x * y);
+    let yy = sum(&|_, y| y * y);
     let exponent = xy / xx;
     // Rounding errors among equal values do not count as variance.
     let flat = yy <= count * (f64::EPSILON * mean_y.abs().max(1.0)).powi(2);

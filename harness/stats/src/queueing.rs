@@ -53,13 +53,16 @@ mod tests {
     fn a_simulated_queue_waits_as_the_formula_says() {
         // Lindley's recursion with exponential gaps and constant service: M/D/1 at ρ = 0.7.
         let mut random = ChaCha8Rng::seed_from_u64(3);
-        let (mut wait, mut sum, count) = (0.0_f64, 0.0, 400_000);
+        let mut wait = 0.0_f64;
+        let mut sum = 0.0;
+        let count = 400_000;
         for _ in 0..count {
             sum += wait;
             let gap = -(1.0 - random.random::<f64>()).ln() / 0.7;
             wait = (wait + 1.0 - gap).max(0.0);
         }
-        let (found, expected) = (sum / f64::from(count), mg1_mean_wait(1.0, 0.0, 0.7));
+        let found = sum / f64::from(count);
+        let expected = mg1_mean_wait(1.0, 0.0, 0.7);
         assert!((found / expected - 1.0).abs() < 0.03, "{found} for {expected}");
     }
 }

@@ -19,9 +19,11 @@ pub struct Estimate {
 /// Returns `None` if an interval is missing, or if a value or an end has no finite logarithm.
 pub fn relative_change(a: Estimate, b: Estimate) -> Option<(f64, f64)> {
     let ratio = ratio(a.value, b.value).filter(|ratio| *ratio > 0.0)?;
-    let ((a_below, a_above), (b_below, b_above)) = (log_distances(a)?, log_distances(b)?);
+    let (a_below, a_above) = log_distances(a)?;
+    let (b_below, b_above) = log_distances(b)?;
     // The change is least where b is low and a is high.
-    let (below, above) = (b_below.hypot(a_above), b_above.hypot(a_below));
+    let below = b_below.hypot(a_above);
+    let above = b_above.hypot(a_below);
     Some((ratio * (-below).exp() - 1.0, ratio * above.exp() - 1.0))
 }
 
@@ -34,7 +36,8 @@ pub fn ratio(a: f64, b: f64) -> Option<f64> {
 /// the estimate, which the bootstrap may produce, has distance 0.
 fn log_distances(estimate: Estimate) -> Option<(f64, f64)> {
     let (lower, upper) = estimate.interval?;
-    let (below, above) = ((estimate.value / lower).ln(), (upper / estimate.value).ln());
+    let below = (estimate.value / lower).ln();
+    let above = (upper / estimate.value).ln();
     let is_interval = estimate.value > 0.0 && lower > 0.0 && lower <= upper && above.is_finite();
     is_interval.then_some((below.max(0.0), above.max(0.0)))
 }
@@ -118,10 +121,8 @@ mod tests {
         fn interval_contains_the_estimate_and_inverts_with_the_sides(
             a in 1e-6f64..1e12, b in 1e-6f64..1e12, wa in 0.0f64..0.5, wb in 0.0f64..0.5,
         ) {
-            let (a, b) = (
-                estimate(a, a * (1.0 - wa), a * (1.0 + wa)),
-                estimate(b, b * (1.0 - wb), b * (1.0 + wb)),
-            );
+            let a = estimate(a, a * (1.0 - wa), a * (1.0 + wa));
+            let b = estimate(b, b * (1.0 - wb), b * (1.0 + wb));
             let (low, high) = relative_change(a, b).unwrap();
             let change = b.value / a.value - 1.0;
             prop_assert!(low <= change + 1e-9 * change.abs() && change <= high + 1e-9 * change.abs());

@@ -10,7 +10,8 @@ pub fn wilson_interval(successes: u64, trials: u64) -> (f64, f64) {
     if trials == 0 {
         return (0.0, 1.0);
     }
-    let (n, share) = (trials as f64, successes.min(trials) as f64 / trials as f64);
+    let n = trials as f64;
+    let share = successes.min(trials) as f64 / trials as f64;
     let squared = Z * Z;
     let centre = share + squared / (2.0 * n);
     let half_width = Z * (share * (1.0 - share) / n + squared / (4.0 * n * n)).sqrt();

@@ -20,7 +20,8 @@ pub fn zipf_exponent(mut counts: Vec<u64>) -> f64 {
     // Under the most likely law, the mean logarithm of the rank equals the observed one. Steeper laws have a lower
     // mean.
     let seen = mean(&|index| counts[index] as f64);
-    let (mut low, mut high) = (0.0, MAX_EXPONENT);
+    let mut low = 0.0;
+    let mut high = MAX_EXPONENT;
     for _ in 0..BISECTION_STEPS {
         let middle = (low + high) / 2.0;
         if mean(&|index| (-middle * logarithms[index]).exp()) > seen {

@@ -164,7 +164,8 @@ pub fn check_name(name: &str) -> Result<(), StoreError> {
 /// Returns the name of a row's file. Like the row's name, it includes the network and the storage.
 pub fn file_name(row: &Row) -> String {
     let scenario = &row.plan;
-    let (network, storage) = (row.network_name(), scenario.storage.name());
+    let network = row.network_name();
+    let storage = scenario.storage.name();
     files::file_name(&format!("{}.{}.{network}-{storage}", scenario.name, row.protocol), "json")
 }
 

@@ -32,7 +32,8 @@ pub fn note_program(folder: &Path) {
     let note = || {
         let program = std::env::current_exe().ok()?;
         let there = program.metadata().ok()?;
-        let (schema_version, size_bytes) = (NOTE_DOCUMENT.version, there.len());
+        let schema_version = NOTE_DOCUMENT.version;
+        let size_bytes = there.len();
         let note = ProgramNote { schema_version, program, size_bytes, modified: there.modified().ok()? };
         serde_json::to_vec_pretty(&note).ok()
     };

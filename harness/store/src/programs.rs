@@ -159,7 +159,8 @@ impl Store {
         // Run the stored copy, so that any damage from stripping the debug sections is noticed now.
         query_protocols(&self.program_path(&digest))?;
         self.expire_programs(age)?;
-        let (commit, kept_unix_s) = (run.manifest.commit.clone(), unix_s(SystemTime::now()));
+        let commit = run.manifest.commit.clone();
+        let kept_unix_s = unix_s(SystemTime::now());
         Ok(KeptProgram { digest, size_bytes, commit, kept_unix_s })
     }
 

@@ -76,7 +76,8 @@ impl RunFolder {
             return None;
         }
         let (date, time) = id.split_at(8);
-        let (date, time) = ([&date[..4], &date[4..6], &date[6..]].join("-"), &time[1..]);
+        let date = [&date[..4], &date[4..6], &date[6..]].join("-");
+        let time = &time[1..];
         let time = [&time[..2], &time[2..4], &time[4..11]].join(":");
         humantime::parse_rfc3339(&format!("{date}T{time}")).ok()
     }
@@ -145,7 +146,9 @@ fn sanitize_label(label: &str) -> String {
 fn format_utc(since_1970: Duration) -> String {
     let seconds = since_1970.as_secs();
     let (year, month, day) = civil_date(seconds / 86_400);
-    let (hour, minute, second) = (seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60);
+    let hour = seconds / 3_600 % 24;
+    let minute = seconds / 60 % 60;
+    let second = seconds % 60;
     let millis = since_1970.subsec_millis();
     format!("{year:04}{month:02}{day:02}T{hour:02}{minute:02}{second:02}.{millis:03}Z")
 }
@@ -157,7 +160,8 @@ fn format_utc(since_1970: Duration) -> String {
 fn civil_date(days: u64) -> (u64, u64, u64) {
     // 719,468 days from 0000-03-01 to 1970-01-01; 146,097 days in 400 years.
     let days = days + 719_468;
-    let (era, day_of_era) = (days / 146_097, days % 146_097);
+    let era = days / 146_097;
+    let day_of_era = days % 146_097;
     let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
     let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
     let month_from_march = (5 * day_of_year + 2) / 153;
@@ -195,7 +199,9 @@ mod tests {
         let home = tempfile::tempdir().unwrap();
         let now = Duration::from_millis(1_795_261_500_123);
         let create = || RunFolder::create_at(&home.path().join("new"), "low load/../x", now).unwrap();
-        let (first, second, third) = (create(), create(), create());
+        let first = create();
+        let second = create();
+        let third = create();
         assert_eq!(first.id, "20261121T114500.123Z-low-load----x");
         assert_eq!(second.id, "20261121T114500.123Z-low-load----x-2");
         assert_eq!(third.started_unix_s, 1_795_261_500);
@@ -264,7 +270,8 @@ mod tests {
     proptest! {
         #[test]
         fn every_day_is_followed_by_the_next(day in 0u64..3_000_000) {
-            let ((y, m, d), next) = (civil_date(day), civil_date(day + 1));
+            let (y, m, d) = civil_date(day);
+            let next = civil_date(day + 1);
             let leap = y % 4 == 0 && (y % 100 != 0 || y % 400 == 0);
             let last = match m { 4 | 6 | 9 | 11 => 30, 2 if leap => 29, 2 => 28, _ => 31 };
             let expected = if d < last { (y, m, d + 1) } else if m < 12 { (y, m + 1, 1) } else { (y + 1, 1, 1) };

@@ -77,19 +77,23 @@ impl Store {
         runs: &[(&Run, Option<KeptProgram>)],
     ) -> Result<SaveReport, StoreError> {
         check_name(name)?;
-        let (all, folder) = (self.local_baselines(), self.local_baselines().join(name));
+        let all = self.local_baselines();
+        let folder = self.local_baselines().join(name);
         let failed = |source| folder_error("write", &folder, source);
         fs::create_dir_all(&all).map_err(|source| folder_error("make", &all, source))?;
         remove_leftovers(&all);
-        let (_held, lock) = (hold(&all), File::create(all.join(LOCK_FILE)).map_err(failed)?);
+        let _held = hold(&all);
+        let lock = File::create(all.join(LOCK_FILE)).map_err(failed)?;
         // A file system without locks is no reason to fail.
         lock.lock().ok();
         let aside = tempfile::tempdir_in(&all).map_err(failed)?;
         let new = aside.path().join("new");
         copy_folder(&folder, &new).map_err(failed)?;
         // The rows of a damaged record have lost their programs already.
-        let (mut report, mut record) = (SaveReport::default(), ProgramRecord::read(&new).unwrap_or_default());
-        let (mut known, mut unused) = (BTreeSet::new(), Vec::new());
+        let mut report = SaveReport::default();
+        let mut record = ProgramRecord::read(&new).unwrap_or_default();
+        let mut known = BTreeSet::new();
+        let mut unused = Vec::new();
         for (run, program) in runs {
             let mut names = Vec::new();
             for row in &run.rows {
@@ -125,7 +129,8 @@ fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir(to)?;
     for entry in from.exists().then(|| fs::read_dir(from)).transpose()?.into_iter().flatten() {
         let entry = entry?;
-        let (path, copy) = (entry.path(), to.join(entry.file_name()));
+        let path = entry.path();
+        let copy = to.join(entry.file_name());
         if path.is_dir() {
             copy_folder(&path, &copy)?
         } else {

@@ -20,7 +20,8 @@ struct CargoFolders {
 /// Returns cargo's target folder.
 pub fn target_folder() -> PathBuf {
     static FOLDER: LazyLock<PathBuf> = LazyLock::new(|| {
-        let (executable, here) = (std::env::current_exe().unwrap_or_default(), folder_of_caller());
+        let executable = std::env::current_exe().unwrap_or_default();
+        let here = folder_of_caller();
         let from_variable = variable("CARGO_TARGET_DIR").map(PathBuf::from);
         let package = calling_cargo().and_then(|_| variable("CARGO_MANIFEST_DIR")).map(PathBuf::from);
         locate(from_variable, &executable, package.is_some(), &here, || {

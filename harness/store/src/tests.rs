@@ -39,7 +39,8 @@ fn the_home_is_in_the_target_folder_unless_the_variable_names_another() {
 fn committed_baselines_are_in_the_workspace_above() {
     let folder = scratch();
     let root = folder.path();
-    let (package, outside) = (root.join("workspace/package"), root.join("outside"));
+    let package = root.join("workspace/package");
+    let outside = root.join("outside");
     fs::create_dir_all(root.join("workspace/baselines")).unwrap();
     fs::create_dir_all(package.join("baselines")).unwrap();
     fs::create_dir_all(&outside).unwrap();

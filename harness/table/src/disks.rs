@@ -74,7 +74,8 @@ impl DiskSights {
 
     /// Describes a measured fault, using its row to qualify the numbers.
     pub fn in_row(row: &impl ToInner<Row>, fault: &impl ToInner<FaultResult>) -> Self {
-        let (row, fault) = (&*row.to_inner(), &*fault.to_inner());
+        let row = &*row.to_inner();
+        let fault = &*fault.to_inner();
         DiskSights::from_numbers(fault, |key| fault_number(row, fault, key))
     }
 
@@ -176,7 +177,8 @@ mod tests {
                 .collect(),
             ..FaultResult::empty(name.into(), true)
         };
-        let (unavailable, reads) = ("unavailability_ns", "reads_answered_share");
+        let unavailable = "unavailability_ns";
+        let reads = "reads_answered_share";
         let stalled = [
             (unavailable, 1e7),
             ("availability_ratio", 0.99),

@@ -80,7 +80,8 @@ mod tests {
 
     fn cell(metrics: &[(&str, f64)]) -> ExactCell {
         let metric = |&(name, value): &(&str, f64)| Metric::exact(&Key::parse(name), value);
-        let (topology, metrics) = ("lan".into(), metrics.iter().map(metric).collect());
+        let topology = "lan".into();
+        let metrics = metrics.iter().map(metric).collect();
         ExactCell {
             topology,
             replicas: 5,

@@ -47,7 +47,8 @@ pub(super) fn render(
     notes_of_fault: &[FaultNote],
 ) -> String {
     let heads = ["fault", "protocol"].into_iter().chain(columns.iter().map(|(head, _)| *head));
-    let (mut table, mut notes) = (Table::new(&Vec::from_iter(heads)), Vec::new());
+    let mut table = Table::new(&Vec::from_iter(heads));
+    let mut notes = Vec::new();
     let is_measured = |row: &&Row| row.faults.iter().any(|fault| fault.not_measured.is_none());
     for name in fault_names(rows) {
         for row in rows {

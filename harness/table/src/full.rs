@@ -161,7 +161,8 @@ mod tests {
         let said = |promises: [&str; 2], commits: [&str; 2]| {
             let mut rows = sample();
             for (row, (promise, commit)) in rows.iter_mut().zip(promises.into_iter().zip(commits)) {
-                (row.promise, row.commit_means) = (promise.into(), commit.into());
+                row.promise = promise.into();
+                row.commit_means = commit.into();
             }
             notes::guarantee_notes(&[&rows[0], &rows[1]])
         };

@@ -51,7 +51,8 @@ fn few_commits_warning(row: &Row) -> Option<String> {
     let (Some(_), Work::Exact(plan)) = (&row.plan.deployment, &row.plan.work) else { return None };
     let clients = *plan.clients.iter().max()? as u64;
     (plan.commits < MIN_COMMITS_PER_CLIENT * clients).then(|| {
-        let (error, enough) = (100 * clients / plan.commits.max(1), MIN_COMMITS_PER_CLIENT * clients);
+        let error = 100 * clients / plan.commits.max(1);
+        let enough = MIN_COMMITS_PER_CLIENT * clients;
         format!("Rates with {clients} clients may be off by {error} %: set `commits` to {enough} or more")
     })
 }

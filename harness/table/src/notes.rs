@@ -246,7 +246,8 @@ mod tests {
     fn rows_with_reads_note_their_read_share() {
         let log = crate::samples::rows().remove(0);
         let mut abd = log.clone();
-        (abd.protocol, abd.family) = ("abd".into(), "quorum".into());
+        abd.protocol = "abd".into();
+        abd.family = "quorum".into();
         abd.safety.registers = Some(RegisterCheck {
             linearizable: true,
             operations: 90,

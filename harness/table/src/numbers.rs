@@ -13,7 +13,8 @@ pub const QUEUEING_MARK: &str = "§";
 
 /// Returns a legend line for each symbol that these numbers use.
 pub fn legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<String> {
-    let (mut bounds, mut lines) = (Vec::new(), Vec::new());
+    let mut bounds = Vec::new();
+    let mut lines = Vec::new();
     for number in numbers {
         bounds.extend(number.bounds_text().map(|_| match number.kind {
             NumberKind::Range if number.metric.n <= 1 && number.metric.lower.is_some() => {
@@ -111,7 +112,8 @@ pub(super) fn render_wide_table(heads: &[&str], rows: &[Vec<String>]) -> String 
         let rows = rows.iter().map(|row| [&row[..1], &row[columns.clone()]].concat());
         Table::new(&heads).ruled(true).with_rows(rows).terminal()
     };
-    let (whole, half) = (part(1..heads.len()), heads.len() / 2 + 1);
+    let whole = part(1..heads.len());
+    let half = heads.len() / 2 + 1;
     match whole.lines().all(|line| line.chars().count() <= MAX_WIDTH) {
         true => whole,
         false => format!("{}\n{}", part(1..half), part(half..heads.len())),
@@ -136,7 +138,8 @@ pub(super) fn fault_number(row: &Row, fault: &FaultResult, key: &Key) -> Option<
 
 /// Appends the number of cycles that had a value to the text of a median, unless all cycles had one.
 pub(super) fn with_cycle_count(text: String, number: &Number, fault: &FaultResult) -> String {
-    let (reached, all) = (number.metric.n as usize, fault.cycles.len());
+    let reached = number.metric.n as usize;
+    let all = fault.cycles.len();
     if reached == all || number.kind == NumberKind::Absent {
         text
     } else {

@@ -62,8 +62,8 @@ fn describe_strike(strike: &Strike) -> String {
         several if several.len() > MAX_LISTED => format!("{} replicas", several.len()),
         several => format!("replicas {}", several.join(", ")),
     };
-    let (when, remark) =
-        (format_time_span(strike.began_ns, strike.lifted_ns), describe_deviation(strike).unwrap_or_default());
+    let when = format_time_span(strike.began_ns, strike.lifted_ns);
+    let remark = describe_deviation(strike).unwrap_or_default();
     format!("{when}: {}, {whom}{remark}", strike.event.name())
 }
 

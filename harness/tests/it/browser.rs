@@ -74,8 +74,10 @@ fn profiled_run(home: &Path, hashing: u64) -> Material {
 #[test]
 fn page_passes_browser_check_and_broken_page_fails() {
     let Some((chromium, folder)) = found_or_told() else { return };
-    let (home, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (a, b) = (profiled_run(home.path(), 100), profiled_run(other.path(), 300));
+    let home = tempfile::tempdir().unwrap();
+    let other = tempfile::tempdir().unwrap();
+    let a = profiled_run(home.path(), 100);
+    let b = profiled_run(other.path(), 300);
     let recorded = |side: &Material| Recorded { name: side.name.clone(), runs: side.runs.clone() };
     let good = page(&a);
     let compared = compare_page(&a, &b, &compare(&recorded(&a), &recorded(&b)));

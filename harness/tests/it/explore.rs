@@ -41,7 +41,8 @@ fn panic_is_a_violation_and_shrinks_to_empty_schedule() {
 
 #[test]
 fn the_same_schedule_gives_the_same_outcome_and_a_shrunk_one_still_fails() {
-    let (toy, settings) = (Toy::new(Conduct::Panics), Settings::default());
+    let toy = Toy::new(Conduct::Panics);
+    let settings = Settings::default();
     let schedule = Schedule::draw(&Plan::default());
     let outcome = run(&toy, &settings, &schedule).unwrap();
     assert_eq!(outcome, run(&toy, &settings, &schedule).unwrap());

@@ -34,7 +34,8 @@ fn errors_in(results: &Value) -> Vec<String> {
 }
 
 fn errors(schema: &Value, instance: &Value) -> Vec<String> {
-    let (mut schemas, mut compiler) = (boon::Schemas::new(), boon::Compiler::new());
+    let mut schemas = boon::Schemas::new();
+    let mut compiler = boon::Compiler::new();
     compiler.add_resource("urn:schema", schema.clone()).unwrap();
     let index = compiler.compile("urn:schema", &mut schemas).unwrap();
     Vec::from_iter(schemas.validate(instance, index).err().map(|error| format!("{error:#}")))

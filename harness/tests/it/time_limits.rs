@@ -23,7 +23,8 @@ fn commit(mut simulation: Box<dyn Simulation>) -> (Vec<Time>, u64) {
 
 #[test]
 fn stoppable_simulation_behaves_like_plain_simulation() {
-    let (toy, spec) = (WithSlip(Slip::None), SimulationSpec::uniform(3, Duration::from_millis(1), 1));
+    let toy = WithSlip(Slip::None);
+    let spec = SimulationSpec::uniform(3, Duration::from_millis(1), 1);
     assert_eq!(commit(simulate(&toy, &spec).unwrap()), commit(toy.simulate(&spec).unwrap()));
 }
 

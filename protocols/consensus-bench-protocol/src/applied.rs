@@ -267,7 +267,8 @@ impl AppliedLog {
             let length = read_u64(&mut bytes)?;
             (0..length).map(|_| read_u64(&mut bytes)).collect()
         };
-        let (checkpoints, words) = (list()?, list()?);
+        let checkpoints = list()?;
+        let words = list()?;
         let mut of_registers = Vec::with_capacity(bytes.len() / 8);
         while !bytes.is_empty() {
             of_registers.push(read_u64(&mut bytes)?);
@@ -441,7 +442,8 @@ mod tests {
 
     #[test]
     fn the_same_command_with_another_payload_does_not_agree() {
-        let (mut a, mut b) = (AppliedLog::default(), AppliedLog::default());
+        let mut a = AppliedLog::default();
+        let mut b = AppliedLog::default();
         a.apply(Slot(1), &Command::new(CommandId(0), b"yes"));
         b.apply(Slot(1), &Command::new(CommandId(0), b"no"));
         assert_eq!(a.agrees_with(&b), Err(0..1));
@@ -482,7 +484,8 @@ mod tests {
 
     #[test]
     fn a_snapshot_carries_the_whole_state() {
-        let (from, to) = (Application::default(), Application::default());
+        let from = Application::default();
+        let to = Application::default();
         *from.log() = applied((0..5000).chain([3]));
         let (slot, snapshot) = from.snapshot();
         assert_eq!(slot, Some(Slot(5001)));

@@ -96,7 +96,8 @@ impl<T> Backlog<T> {
             return;
         }
         self.answers.0 += 1;
-        (self.silent_periods, self.last_answer) = (0, now);
+        self.silent_periods = 0;
+        self.last_answer = now;
         while let Some(&(oldest, submitted)) = self.window.front().filter(|(oldest, _)| *oldest <= id) {
             self.window.pop_front();
             if oldest == id && error.is_none() {
@@ -208,8 +209,11 @@ mod tests {
     /// milliseconds that one spent in the cluster.
     fn modelled(load: impl Fn(u64) -> u64, delay_ms: impl Fn(u64) -> u64) -> (u64, u64) {
         const MS: u64 = 1_000_000;
-        let (mut backlog, mut inside) = (Backlog::default(), VecDeque::new());
-        let (mut next, mut waited, mut longest) = (0, 0, 0);
+        let mut backlog = Backlog::default();
+        let mut inside = VecDeque::new();
+        let mut next = 0;
+        let mut waited = 0;
+        let mut longest = 0;
         for ms in 0..10_000 {
             for _ in 0..50 {
                 let Some(&(id, since)) = inside.front().filter(|&&(_, since)| ms >= since + delay_ms(since))

@@ -429,7 +429,8 @@ impl Span {
     /// Sorts `numbers` and returns their span, or `None` if the slice is empty.
     pub fn of(numbers: &mut [u64]) -> Option<Span> {
         numbers.sort_unstable();
-        let (&least, &most) = (numbers.first()?, numbers.last()?);
+        let &least = numbers.first()?;
+        let &most = numbers.last()?;
         Some(Span { least, median: numbers[numbers.len() / 2], most })
     }
 }
@@ -568,7 +569,8 @@ mod tests {
 
     #[test]
     fn faults_with_unknown_replicas_or_invalid_loss_are_rejected() {
-        let (known, stranger) = (ReplicaId(2), ReplicaId(3));
+        let known = ReplicaId(2);
+        let stranger = ReplicaId(3);
         let degrade =
             |from, to, loss| Fault::Degrade { from, to, extra_delay: Duration::from_millis(1), loss };
         let sensible = [

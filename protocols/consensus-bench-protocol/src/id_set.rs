@@ -28,7 +28,8 @@ impl IdSet {
             return false;
         }
         let Some(index) = (id.0 / 64).checked_sub(self.full) else { return false };
-        let (index, bit) = (index as usize, 1u64 << (id.0 % 64));
+        let index = index as usize;
+        let bit = 1u64 << (id.0 % 64);
         if index >= self.words.len() {
             self.words.resize(index + 1, 0);
         }
@@ -118,7 +119,8 @@ mod tests {
         fn behaves_like_an_ordered_set(a in proptest::collection::btree_set(0u64..5_000, 0..200),
                                        b in proptest::collection::btree_set(0u64..5_000, 0..200)) {
             let set = |ids: &BTreeSet<u64>| ids.iter().map(|&id| CommandId(id)).collect::<IdSet>();
-            let (left, right) = (set(&a), set(&b));
+            let left = set(&a);
+            let right = set(&b);
             prop_assert_eq!(left.len(), a.len() as u64);
             let difference: Vec<u64> = left.difference(&right).map(|id| id.0).collect();
             prop_assert_eq!(difference, a.difference(&b).copied().collect::<Vec<_>>());

@@ -66,7 +66,8 @@ mod tests {
     fn signature_is_valid_only_for_its_key_and_message() {
         // XXH3 treats short, medium and long messages differently.
         for length in [0, 1, 9, 33, 200, 241, 5_000] {
-            let (key, message) = (IdealKey::new(&[7; 32]), vec![1; length]);
+            let key = IdealKey::new(&[7; 32]);
+            let message = vec![1; length];
             let signature = key.sign(&message);
             assert!(IdealKey::new(&[7; 32]).holds(&message, &signature), "{length} bytes");
             assert!(!IdealKey::new(&[8; 32]).holds(&message, &signature), "{length} bytes");

@@ -102,8 +102,8 @@ mod tests {
 
     #[test]
     fn sealed_commands_are_proposed_and_delivered_once() {
-        let (mut mempool, mut effects) =
-            (Mempool::new(1, |_, seal| seal == b"y"), EffectQueues::<(), ()>::default());
+        let mut mempool = Mempool::new(1, |_, seal| seal == b"y");
+        let mut effects = EffectQueues::<(), ()>::default();
         mempool.take_in(
             vec![command(0, b"y"), command(1, b"n"), command(2, b"y"), command(3, b"y")],
             &mut effects,

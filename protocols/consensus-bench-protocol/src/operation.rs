@@ -147,11 +147,14 @@ impl Mix {
 /// table.
 fn zipf_key(hash: u64, keys: u64, skew: f64) -> u64 {
     let share = (hash >> 11) as f64 / (1_u64 << 53) as f64;
-    let (first, last, power) = (0.5_f64, keys as f64 + 0.5, 1.0 - skew);
+    let first = 0.5_f64;
+    let last = keys as f64 + 0.5;
+    let power = 1.0 - skew;
     let place = if power.abs() < 1e-9 {
         first * (last / first).powf(share)
     } else {
-        let (from, to) = (first.powf(power), last.powf(power));
+        let from = first.powf(power);
+        let to = last.powf(power);
         (from + share * (to - from)).powf(power.recip())
     };
     (place.round() as u64).clamp(1, keys) - 1
@@ -178,7 +181,8 @@ mod tests {
         };
         for (keys, percent) in [(1.0, 50.0), (10.0, 95.0), (100.0, 0.0)] {
             let settings = settings(keys, percent);
-            let (mut reads, mut hits) = (0, vec![0u64; keys as usize]);
+            let mut reads = 0;
+            let mut hits = vec![0u64; keys as usize];
             for id in 0..100_000 {
                 match Operation::on_register(CommandId(id), &settings) {
                     Operation::Read { key } => {
@@ -213,7 +217,8 @@ mod tests {
             let weight = |rank: usize| (rank as f64).powf(-skew);
             let all: f64 = (1..=1_000).map(weight).sum();
             for rank in [1, 2, 10] {
-                let (seen, due) = (hits[rank - 1], weight(rank) / all);
+                let seen = hits[rank - 1];
+                let due = weight(rank) / all;
                 assert!((seen / due - 1.0).abs() < 0.2, "rank {rank} with {skew}: {seen} for {due}");
             }
         }

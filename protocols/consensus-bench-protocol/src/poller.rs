@@ -44,7 +44,8 @@ mod tests {
     #[tokio::test]
     async fn polling_continues_beyond_the_task_budget() {
         let (sender, mut receiver) = tokio::sync::mpsc::unbounded_channel();
-        let (mut unsent, mut received) = (0..1_000, 0);
+        let mut unsent = 0..1_000;
+        let mut received = 0;
         Poller::default().until_idle(|context| {
             while receiver.poll_recv(context).is_ready() {
                 received += 1;

@@ -96,7 +96,8 @@ pub trait Protocol: Send + Sync {
     /// Only the default implementations of [`launch`](Protocol::launch) and [`simulate`](Protocol::simulate) call this
     /// method.
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
-        let (protocol, why) = (self.descriptor().name, "its adapter does not implement this");
+        let protocol = self.descriptor().name;
+        let why = "its adapter does not implement this";
         Err(match spec.virtual_time {
             true => LaunchError::NotSimulated { protocol, why },
             false => LaunchError::Library(format!("{protocol} can't be launched: {why}")),

@@ -56,7 +56,8 @@ impl Timing {
     /// Returns the default times, increased for links with this one-way delay so that no election starts before a
     /// heartbeat can be answered.
     pub fn for_delay(one_way: Duration) -> Self {
-        let (default, round_trip) = (Timing::default(), one_way * 2);
+        let default = Timing::default();
+        let round_trip = one_way * 2;
         let heartbeat = default.heartbeat.max(round_trip * 2);
         Timing {
             heartbeat,

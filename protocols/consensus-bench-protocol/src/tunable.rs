@@ -79,7 +79,8 @@ impl Tunable {
     /// Creates a tunable whose range is searched in equal ratios, which suits counts, sizes and times. By default its
     /// role is [`Role::Other`] and its value is fixed at launch; the builder methods change that.
     pub const fn logarithmic(name: &'static str, range: (f64, f64), default: f64) -> Tunable {
-        let (role, scale) = (Role::Other, Scale::Logarithmic);
+        let role = Role::Other;
+        let scale = Scale::Logarithmic;
         Tunable { name, role, about: "", range, scale, default, live: false, trades: None }
     }
 

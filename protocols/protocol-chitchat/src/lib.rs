@@ -48,7 +48,8 @@ impl Protocol for Chitchat {
     }
 
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
-        let (descriptor, interval) = (self.descriptor(), spec.timing.heartbeat);
+        let descriptor = self.descriptor();
+        let interval = spec.timing.heartbeat;
         let setup = Setup { interval, retention: interval.mul_f64(spec.settings.get(&RETENTION)) };
         let options = DriverOptions { clients: ClientRule::Broadcast, ..DriverOptions::of(&descriptor) };
         protocol_tokio::replicas(&descriptor, &spec, options, move |port, boot| {

@@ -63,15 +63,17 @@ impl Node {
         replicas: usize,
         setup: Setup,
     ) -> Result<Node, LaunchError> {
-        let ((commands, from_clients), (inbox, from_peers)) =
-            (mpsc::unbounded_channel(), mpsc::unbounded_channel());
+        let (commands, from_clients) = mpsc::unbounded_channel();
+        let (inbox, from_peers) = mpsc::unbounded_channel();
         let transport =
             SingleSocketTransport(Mutex::new(Some(PortSocket { port: port.clone(), inbox: from_peers })));
         let library = spawn_chitchat(setup.config(id, replicas), Vec::new(), &transport).await;
         let library = library.map_err(|error| LaunchError::Library(error.to_string()))?;
 
-        let (delivered, state) = (Arc::new(Mutex::new(IdSet::default())), library.chitchat());
-        let (state, of_listener) = (state.lock().await, (port.clone(), delivered.clone()));
+        let delivered = Arc::new(Mutex::new(IdSet::default()));
+        let state = library.chitchat();
+        let state = state.lock().await;
+        let of_listener = (port.clone(), delivered.clone());
         state
             .subscribe_event("", move |event| deliver(&of_listener.0, &of_listener.1, event.value))
             .forever();

@@ -9,7 +9,8 @@ protocol_conformance::broadcast!(Chitchat);
 
 #[test]
 fn a_crash_is_detected_by_all_and_taken_back() {
-    let (mut simulation, victim) = (launch(&Chitchat, 5, 1), ReplicaId(3));
+    let mut simulation = launch(&Chitchat, 5, 1);
+    let victim = ReplicaId(3);
     let mut suspicions_after = |fault: Option<Fault>| {
         fault.into_iter().for_each(|fault| simulation.inject(fault).unwrap());
         simulation.run_until(Time(simulation.now().0 + 5 * SECOND));

@@ -47,7 +47,8 @@ impl Checks {
     }
 
     fn list(&self) -> impl Iterator<Item = (String, &dyn Protocol, Check<'static>)> {
-        let (protocol, module) = (&*self.protocol, self.protocol.descriptor().name.replace('-', "_"));
+        let protocol = &*self.protocol;
+        let module = self.protocol.descriptor().name.replace('-', "_");
         let checks = of_guarantee(protocol, self.leader_steps_down, self.quiet_settings);
         checks.into_iter().map(move |check| (format!("{module}::{}", check.name), protocol, check))
     }
@@ -124,7 +125,8 @@ pub fn run(protocols: impl IntoIterator<Item = Checks>) -> ExitCode {
 
 /// Runs the checks with these indices and names, and prints a line for each.
 fn run_all<'a>(wanted: &[(usize, &'a str)], arguments: &Arguments) -> Vec<(&'a str, Verdict)> {
-    let (left, verdicts) = (Mutex::new(wanted.iter()), Mutex::new(Vec::new()));
+    let left = Mutex::new(wanted.iter());
+    let verdicts = Mutex::new(Vec::new());
     let work = || {
         for &(index, name) in std::iter::from_fn(|| locked(&left).next()) {
             let (verdict, printed) = run_in_child(index);
@@ -148,7 +150,8 @@ fn run_all<'a>(wanted: &[(usize, &'a str)], arguments: &Arguments) -> Vec<(&'a s
 /// Returns the verdict of a check, and what the library printed.
 fn run_in_child(index: usize) -> (Verdict, String) {
     let run = || -> std::io::Result<_> {
-        let (file, mut child) = (tempfile::NamedTempFile::new()?, Command::new(std::env::current_exe()?));
+        let file = tempfile::NamedTempFile::new()?;
+        let mut child = Command::new(std::env::current_exe()?);
         child
             .env(CHECK_VARIABLE, index.to_string())
             .stdout(file.as_file().try_clone()?)
@@ -184,7 +187,9 @@ fn run_in_child(index: usize) -> (Verdict, String) {
 
 /// Prints the failures and the totals, and returns the exit code.
 fn report(verdicts: &[(&str, Verdict)], filtered: usize) -> ExitCode {
-    let (mut passed, mut failed, mut ignored) = (0, 0, 0);
+    let mut passed = 0;
+    let mut failed = 0;
+    let mut ignored = 0;
     for (name, verdict) in verdicts {
         match verdict {
             Verdict::Passed => passed += 1,

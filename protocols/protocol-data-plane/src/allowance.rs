@@ -82,7 +82,8 @@ impl Allowance {
     }
 
     fn stop_run(&self) {
-        let (most, limit_reason) = (in_mb(self.max_bytes), &self.limit_reason);
+        let most = in_mb(self.max_bytes);
+        let limit_reason = &self.limit_reason;
         self.refusals.end_with(&format!("this run stopped when it had written {most}: {limit_reason}"));
     }
 

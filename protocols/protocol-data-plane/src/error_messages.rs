@@ -120,7 +120,8 @@ pub(crate) fn to_single_line(words: &str) -> String {
     if letters.len() <= MAX_MESSAGE_CHARS {
         return String::from_iter(letters);
     }
-    let (start, end) = (2 * MAX_MESSAGE_CHARS / 3 - 1, letters.len() - MAX_MESSAGE_CHARS / 3);
+    let start = 2 * MAX_MESSAGE_CHARS / 3 - 1;
+    let end = letters.len() - MAX_MESSAGE_CHARS / 3;
     String::from_iter(letters[..start].iter().chain(&['…']).chain(&letters[end..]))
 }
 
@@ -149,7 +150,8 @@ pub(crate) fn extract_message(line: &str) -> String {
 /// Removes the escape sequences of terminals, ends a line at a carriage return, and replaces other characters that
 /// control the display with spaces.
 pub(crate) fn strip_escapes(text: &str) -> String {
-    let (mut plain, mut letters) = (String::with_capacity(text.len()), text.chars().peekable());
+    let mut plain = String::with_capacity(text.len());
+    let mut letters = text.chars().peekable();
     while let Some(letter) = letters.next() {
         match letter {
             ' '..='~' | '\n' => plain.push(letter),

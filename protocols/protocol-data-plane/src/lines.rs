@@ -53,7 +53,8 @@ impl Connection {
         writer: impl AsyncWrite + Unpin + Send + 'static,
         nodes: usize,
     ) -> Connection {
-        let (pending, (requests, queued)) = (Arc::<Mutex<Pending>>::default(), unbounded_channel());
+        let pending = Arc::<Mutex<Pending>>::default();
+        let (requests, queued) = unbounded_channel();
         let shared = pending.clone();
         let task = tokio::spawn(async move {
             let why = tokio::select! {
@@ -73,7 +74,8 @@ impl Connection {
             return Err(Failure::Refused(why.clone()));
         }
         pending.sent += 1;
-        let (number, (sender, lines)) = (pending.sent, unbounded_channel());
+        let number = pending.sent;
+        let (sender, lines) = unbounded_channel();
         pending.by_number.insert(number, sender);
         // If the task has just ended, it fails all pending requests.
         self.requests.send(format!("{number} {request}\n")).ok();
@@ -157,7 +159,8 @@ impl Client for Connection {
 
 /// Passes lines to their requests until the connection ends, and returns why it ended.
 async fn receive(reader: impl AsyncRead + Unpin, pending: &Mutex<Pending>) -> String {
-    let (mut reader, mut line) = (BufReader::new(reader), String::new());
+    let mut reader = BufReader::new(reader);
+    let mut line = String::new();
     loop {
         line.clear();
         match (&mut reader).take(MAX_LINE_BYTES).read_line(&mut line).await {

@@ -143,7 +143,10 @@ impl Members {
     /// Records that the process of a node has ended, and discards its status and connections.
     pub fn went_down(&self, id: ReplicaId) {
         let mut known = self.known(id);
-        (known.is_up, known.is_paused, known.answers, known.status) = (false, false, false, None);
+        known.is_up = false;
+        known.is_paused = false;
+        known.answers = false;
+        known.status = None;
         drop(known);
         self.members[id.index()].disconnect();
         self.skip_node(id.index());

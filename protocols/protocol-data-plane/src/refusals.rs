@@ -53,7 +53,8 @@ impl Refusals {
 
     /// Returns whether requests were served and none failed since the last call.
     pub fn all_were_served(&self) -> bool {
-        let (served, failed) = (self.served.swap(0, Relaxed), self.failed.swap(0, Relaxed));
+        let served = self.served.swap(0, Relaxed);
+        let failed = self.failed.swap(0, Relaxed);
         served > 0 && failed == 0
     }
 
@@ -125,7 +126,8 @@ mod tests {
 
     #[test]
     fn too_large_ends_the_run_only_if_nothing_was_served() {
-        let (all, some) = (Refusals::default(), Refusals::default());
+        let all = Refusals::default();
+        let some = Refusals::default();
         some.record_served();
         [&all, &some]
             .iter()

@@ -173,7 +173,8 @@ mod tests {
 
     #[test]
     fn a_limit_of_two_per_second_admits_two_per_second() {
-        let (limit, start) = (Limit::new(2.0), Instant::now());
+        let limit = Limit::new(2.0);
+        let start = Instant::now();
         let admitted = (1..=100).filter(|&step| limit.admits_at(start + step * Duration::from_millis(100)));
         assert_eq!(admitted.count(), 20);
     }

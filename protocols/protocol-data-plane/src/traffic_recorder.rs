@@ -84,7 +84,9 @@ pub fn overhear(
     socket.set_nonblocking(true)?;
     let address = socket.local_addr()?;
     let all = Arc::new(Mutex::new((Overheard::default(), Unknown::default())));
-    let (service, server, heard) = (service.clone(), server.to_string(), all.clone());
+    let service = service.clone();
+    let server = server.to_string();
+    let heard = all.clone();
     let started = Instant::now();
     runtime.handle().spawn(async move {
         let Ok(socket) = TcpListener::from_std(socket) else { return };
@@ -116,8 +118,8 @@ async fn forward_and_record(
     let Ok(server) = TcpStream::connect(server).await else { return };
     client.set_nodelay(true).ok();
     server.set_nodelay(true).ok();
-    let ((mut from_client, mut to_client), (mut from_server, mut to_server)) =
-        (client.into_split(), server.into_split());
+    let (mut from_client, mut to_client) = client.into_split();
+    let (mut from_server, mut to_server) = server.into_split();
     tokio::spawn(async move { copy(&mut from_server, &mut to_client).await });
     let mut buffer = vec![0; MAX_READ_BYTES];
     while let Ok(length @ 1..) = from_client.read(&mut buffer).await {

@@ -139,7 +139,8 @@ impl Service for Etcd {
         let channel = endpoint.tcp_nodelay(true).connect().await.map_err(|error| connect_failure(&error))?;
         // A page of large values is a single message, and tonic's default limit is 4 MB.
         let grpc = tonic::client::Grpc::new(channel).max_decoding_message_size(1 << 30);
-        let (space, settings) = (node.space.clone(), node.settings.clone());
+        let space = node.space.clone();
+        let settings = node.settings.clone();
         let quota = room::Quota::for_node(node);
         let mut connection = Connection { grpc, node: node.id, space, settings, quota, token: None };
         if let Some((name, password)) = node.access.user.clone() {
@@ -192,7 +193,8 @@ impl Connection {
         A: prost::Message + Default + Send + Sync + 'static,
     {
         let codec = tonic_prost::ProstCodec::<Q, A>::default();
-        let (mut grpc, path) = (self.ready().await?, PathAndQuery::from_static(path));
+        let mut grpc = self.ready().await?;
+        let path = PathAndQuery::from_static(path);
         let answer = grpc.unary(self.with_token(question), path, codec).await;
         answer.map(tonic::Response::into_inner).map_err(|status| classify_error(&status))
     }
@@ -256,7 +258,8 @@ impl Client for Connection {
     }
 
     async fn call(&self, operation: Operation, command: Entry) -> Result<u64, Failure> {
-        let (id, put) = (command.id(), |key, value| PutRequest { key, value, lease: 0 });
+        let id = command.id();
+        let put = |key, value| PutRequest { key, value, lease: 0 };
         match operation {
             Operation::Append => {
                 let put = put(self.key(COMMAND_PREFIX, id.0), command.into_encoded());

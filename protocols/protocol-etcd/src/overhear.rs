@@ -211,7 +211,8 @@ mod tests {
         ]
         .concat();
         for piece in [1, 11, said.len()] {
-            let (mut listener, mut all) = (RequestParser::default(), Vec::new());
+            let mut listener = RequestParser::default();
+            let mut all = Vec::new();
             said.chunks(piece).for_each(|piece| listener.hear(piece, &mut |heard| all.push(heard)));
             let heard = |key: &str, reads, bytes| Heard { reads, key: key.into(), bytes };
             assert_eq!(

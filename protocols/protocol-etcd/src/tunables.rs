@@ -37,7 +37,8 @@ pub(crate) fn for_version(version: &str) -> &'static [Tunable] {
 pub(crate) const ELECTION_SPANS_HEARTBEATS: Constraint = Constraint {
     says: "election_timeout_ms ≥ 5 heartbeat_interval_ms",
     broken: |Situation { settings, .. }| {
-        let (heartbeat, election) = (settings.get(&HEARTBEAT), settings.get(&ELECTION));
+        let heartbeat = settings.get(&HEARTBEAT);
+        let election = settings.get(&ELECTION);
         (election < 5.0 * heartbeat).then(|| {
             format!(
                 "election_timeout_ms = {election} has to be at least five times heartbeat_interval_ms = {heartbeat}"

@@ -62,7 +62,8 @@ impl Protocol for Gossipsub {
 
 /// Builds the library's configuration. The default settings give the library's default mesh size and interval.
 fn config(spec: &ClusterSpec) -> Result<Config, LaunchError> {
-    let (mesh, interval) = (spec.settings.get(&MESH_SIZE) as usize, spec.timing.heartbeat * 20);
+    let mesh = spec.settings.get(&MESH_SIZE) as usize;
+    let interval = spec.timing.heartbeat * 20;
     ConfigBuilder::default()
         .validation_mode(ValidationMode::Anonymous)
         .message_id_fn(|message| {

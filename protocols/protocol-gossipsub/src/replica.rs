@@ -50,7 +50,8 @@ impl Node {
         let topic = IdentTopic::new("updates");
         let mut behaviour = Behaviour::new(MessageAuthenticity::Anonymous, config).map_err(library_error)?;
         behaviour.subscribe(&topic).map_err(library_error)?;
-        let ((prepared, links), (outbox, written)) = (channel(), channel());
+        let (prepared, links) = channel();
+        let (outbox, written) = channel();
         let lasting = libp2p_swarm::Config::without_executor().with_idle_connection_timeout(Duration::MAX);
         Ok(Node {
             id: boot.id,

@@ -34,7 +34,8 @@ impl Connection {
     pub(crate) fn new(peer: ReplicaId, number: u32, outbox: &Outbox) -> (Connection, StreamMuxerBox) {
         let [(to_own, outbound), (to_other, inbound)] = [true, false].map(|outbound| {
             let (feed, arrived) = unbounded();
-            let (arrived, outbox) = (arrived.into_async_read(), outbox.clone());
+            let arrived = arrived.into_async_read();
+            let outbox = outbox.clone();
             (feed, Some(Stream { peer, connection: number, outbound, arrived, outbox }))
         });
         (

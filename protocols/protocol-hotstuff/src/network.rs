@@ -31,7 +31,8 @@ pub(crate) struct LinkNetwork {
 
 impl LinkNetwork {
     pub(crate) fn new(me: ReplicaId, keys: Vec<VerifyingKey>, outbox: Outbox, interval: Duration) -> Self {
-        let (inbox, requests) = (Queue::new(), Queue::new());
+        let inbox = Queue::new();
+        let requests = Queue::new();
         LinkNetwork { me, keys: keys.into(), outbox, inbox, requests, gave_request: false, interval }
     }
 

@@ -48,7 +48,8 @@ impl Store {
     /// Makes the library restart in its last view, without voting for another block in that view. By default it
     /// restarts in the next view, which the other replicas cannot enter without this replica's timeout vote.
     fn stay_in_view(&self) {
-        let (view, mut writes) = (self.view(), Writes::new());
+        let view = self.view();
+        let mut writes = Writes::new();
         writes.set(&HIGHEST_VIEW_ENTERED, &view.saturating_sub(1).to_le_bytes());
         writes.set(&HIGHEST_VIEW_PHASE_VOTED, &view.to_le_bytes());
         self.apply(writes);

@@ -134,7 +134,8 @@ impl Experiment<'_> {
         let hold = MIN_HOLD.max(HOLD_LATENCY_FACTOR * fastest);
         let asynchronous =
             traced.iter().enumerate().find_map(|(node, traced)| Some((node, traced.asynchronous()?)));
-        let (mut early, mut has_new_files) = (None, true);
+        let mut early = None;
+        let mut has_new_files = true;
         for attempt in 0..MAX_ATTEMPTS {
             if attempt > 0 {
                 traced = self.trace_writes(TRIALS.into()).await?.0;
@@ -184,8 +185,10 @@ impl Experiment<'_> {
             self.cluster.inject(Fault::Pause(other)).await.map_err(io::Error::other)?;
         }
         let (sender, mut times) = unbounded_channel();
-        let (answers, began) = (Arc::new(AcknowledgementTimes(sender)), Instant::now());
-        let (deadline, mut acknowledged) = (began + LEADER_ALONE_TIME, None);
+        let answers = Arc::new(AcknowledgementTimes(sender));
+        let began = Instant::now();
+        let deadline = began + LEADER_ALONE_TIME;
+        let mut acknowledged = None;
         while acknowledged.is_none() && Instant::now() < deadline {
             let command = self.next_command();
             let reply = Reply::new(command.id(), answers.clone());
@@ -208,7 +211,8 @@ impl Experiment<'_> {
 
     /// Sends one command, and returns the time until its acknowledgement.
     async fn submit(&mut self) -> io::Result<Duration> {
-        let (command, began) = (self.next_command(), Instant::now());
+        let command = self.next_command();
+        let began = Instant::now();
         submit_and_wait(self.cluster, command).await.map_err(|error| io::Error::other(error.to_string()))?;
         Ok(began.elapsed())
     }
@@ -225,7 +229,8 @@ impl Experiment<'_> {
     async fn trace_writes(&mut self, commands: u64) -> io::Result<(Vec<DurableWrites>, Duration)> {
         let mut watched = Vec::new();
         for id in ReplicaId::all(NODES) {
-            let (processes, log) = (self.processes_of(id), self.folder.join(format!("{}.calls", id.index())));
+            let processes = self.processes_of(id);
+            let log = self.folder.join(format!("{}.calls", id.index()));
             if !processes.is_empty() {
                 self.disks.attach(id, &processes, &DurableWrites::trace_options(), &log)?;
                 watched.push((id, log, open_sync_files(&processes)));
@@ -255,7 +260,8 @@ impl Experiment<'_> {
     ) -> io::Result<Option<(Vec<ReplicaId>, Duration)>> {
         let holds = Vec::from_iter(traced.iter().map(|traced| traced.hold_options(hold)));
         'majorities: for free in ReplicaId::all(NODES) {
-            let (held, mut fastest) = (Vec::from_iter(ReplicaId::all(NODES).filter(|id| *id != free)), hold);
+            let held = Vec::from_iter(ReplicaId::all(NODES).filter(|id| *id != free));
+            let mut fastest = hold;
             for variant in 0..holds.iter().map(Vec::len).max().unwrap_or(1) {
                 for &id in &held {
                     self.hold_flushes(
@@ -290,7 +296,8 @@ impl Experiment<'_> {
         let Some(options) = options else {
             return self.cluster.break_disk(id, DiskFault::Slow(time)).await.map_err(io::Error::other);
         };
-        let (processes, log) = (self.processes_of(id), self.folder.join(format!("{}.held", id.index())));
+        let processes = self.processes_of(id);
+        let log = self.folder.join(format!("{}.held", id.index()));
         self.disks.attach(id, &processes, options, &log)
     }
 

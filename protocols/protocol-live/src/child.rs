@@ -37,7 +37,8 @@ pub fn run_to_end(
 /// Runs a command without a time limit, and returns its status and all its output. Processes that it leaves running
 /// are killed. Prefer [`run_to_end`], which bounds time and memory.
 pub fn output_of(mut command: Command) -> io::Result<(ExitStatus, String)> {
-    let (mut file, mut printed) = (tempfile::tempfile()?, Vec::new());
+    let mut file = tempfile::tempfile()?;
+    let mut printed = Vec::new();
     die_with_parent(&mut command);
     let mut child =
         command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file.try_clone()?).spawn()?;
@@ -101,7 +102,8 @@ impl Supervised {
 
     /// Waits until the child exits, `limit` has passed or `is_interrupted` returns `true`. Kills nothing.
     pub fn wait(&mut self, limit: Duration, is_interrupted: &dyn Fn() -> bool) -> io::Result<Ending> {
-        let (start, mut looked) = (Instant::now(), Instant::now());
+        let start = Instant::now();
+        let mut looked = Instant::now();
         loop {
             if looked.elapsed() >= DESCENDANTS_INTERVAL {
                 remember_descendants(self.child.id());
@@ -157,7 +159,8 @@ impl Capture {
         let capture = Capture::default();
         let shared = capture.0.clone();
         std::thread::Builder::new().name("child-output".into()).spawn(move || {
-            let ((captured, completed), mut buffer) = (&*shared, vec![0; READ_BYTES]);
+            let (captured, completed) = &*shared;
+            let mut buffer = vec![0; READ_BYTES];
             loop {
                 match pipe.read(&mut buffer) {
                     Ok(count @ 1..) => {
@@ -202,7 +205,8 @@ pub fn read_lines(
 ) -> io::Result<Receiver<Vec<u8>>> {
     let (sender, lines) = sync_channel(max_queued);
     std::thread::Builder::new().name("lines".into()).spawn(move || {
-        let (mut pipe, mut line) = (BufReader::new(pipe), Vec::new());
+        let mut pipe = BufReader::new(pipe);
+        let mut line = Vec::new();
         while let Ok(1..) = pipe.by_ref().take(max_bytes).read_until(b'\n', &mut line) {
             if sender.send(std::mem::take(&mut line)).is_err() {
                 return;

@@ -213,7 +213,8 @@ impl LiveCluster {
             }
             let mut witness = locked(&self.witness);
             // The search is slow, so it is not repeated between the links of one event.
-            let (had_faults, is_heal) = (witness.has_link_faults, fault == Fault::Heal);
+            let had_faults = witness.has_link_faults;
+            let is_heal = fault == Fault::Heal;
             if !had_faults && !is_heal {
                 self.check_proxy(started).map_err(refused)?;
             }
@@ -353,7 +354,8 @@ impl Cluster for LiveCluster {
                 // Discard the cached poll, which would mark the node as down again.
                 *locked(&self.last_poll) = None;
                 let mut known = self.members.known(id);
-                (known.is_up, known.failure) = (true, None);
+                known.is_up = true;
+                known.failure = None;
                 known.restarts += 1;
                 Ok(())
             }
@@ -392,7 +394,8 @@ impl Cluster for LiveCluster {
     }
 
     async fn answers_reads(&self, id: ReplicaId) -> Option<bool> {
-        let (resources, node) = (self.resources()?, self.members.nodes().nth(id.index()).cloned()?);
+        let resources = self.resources()?;
+        let node = self.members.nodes().nth(id.index()).cloned()?;
         // The data that all nodes agreed on says nothing about this node, and reading a queue consumes its messages.
         if !self.order.shows_in_logs() || self.service.product().kept == Kept::ByAll {
             return None;
@@ -450,7 +453,8 @@ impl Cluster for LiveCluster {
             Kept::ByEachNode => live.collect::<Vec<_>>(),
             Kept::ByAll => self.members.leader().into_iter().chain(live).take(1).collect(),
         };
-        let (mut logs, mut unread) = (Vec::new(), 0);
+        let mut logs = Vec::new();
+        let mut unread = 0;
         for id in asked {
             match self.read_back(id) {
                 Some(log) => logs.push((id, log)),

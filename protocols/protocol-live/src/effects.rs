@@ -66,7 +66,8 @@ impl Commands {
 impl Witness {
     /// Asks a node that has just been paused for its status, on a new connection.
     pub(crate) fn ask_paused(&mut self, service: Arc<dyn Service>, node: Node, runtime: &Handle) {
-        let (id, has_answered) = (node.id, Arc::new(AtomicBool::new(false)));
+        let id = node.id;
+        let has_answered = Arc::new(AtomicBool::new(false));
         let answered = has_answered.clone();
         let task = runtime.spawn(async move {
             if let Ok(client) = service.connect(&node).await {
@@ -139,7 +140,8 @@ impl Witness {
 
     /// Returns the nodes from which a path of working links leads to a node, including the node itself.
     fn sources(&self, node: ReplicaId, nodes: usize) -> BTreeSet<ReplicaId> {
-        let (mut found, mut due) = (BTreeSet::from([node]), vec![node]);
+        let mut found = BTreeSet::from([node]);
+        let mut due = vec![node];
         while let Some(to) = due.pop() {
             let works =
                 |from: ReplicaId| !self.cut.contains(&(from, to)) && !self.lossy.contains(&(from, to));
@@ -173,7 +175,8 @@ mod tests {
         let as_cut = |from, to| Fault::Cut { from, to };
         let as_loss = |from, to| Fault::Degrade { from, to, extra_delay: Duration::ZERO, loss: 1.0 };
         let [by_cut, by_loss] = [as_cut, as_loss].map(|fault: fn(ReplicaId, ReplicaId) -> Fault| {
-            let (mut witness, then) = (Witness::default(), || commands(before, Load::default()));
+            let mut witness = Witness::default();
+            let then = || commands(before, Load::default());
             for &(from, to) in links {
                 witness.record_links(fault(ReplicaId(from), ReplicaId(to)), then());
             }
@@ -190,7 +193,8 @@ mod tests {
     #[test]
     fn only_commands_that_cross_a_cut_raise_an_alarm() {
         let alarm = |links, before, load, after| is_alarm(links, Worth::DisksOfMajority, before, load, after);
-        let (to_first, to_second) = ([(200, 200), (0, 0), (0, 0)], [(50, 0), (150, 150), (0, 0)]);
+        let to_first = [(200, 200), (0, 0), (0, 0)];
+        let to_second = [(50, 0), (150, 150), (0, 0)];
         assert!(alarm(&ISOLATED, [100; 3], to_first, [300, 290, 100]));
         assert!(alarm(&ISOLATED[..2], [100; 3], to_first, [300; 3]), "the leader can only receive");
         assert!(!alarm(&ISOLATED, [100; 3], to_first, [300, 102, 102]), "the leader goes on alone");
@@ -206,8 +210,10 @@ mod tests {
 
     #[test]
     fn one_command_is_enough_if_its_acknowledgement_would_be_a_violation() {
-        let (one, unanswered) = ([(1, 1), (0, 0), (0, 0)], [(1, 0), (0, 0), (0, 0)]);
-        let (majority, follower) = (Worth::MemoryOfMajority, [(0, 1), (2, 1)]);
+        let one = [(1, 1), (0, 0), (0, 0)];
+        let unanswered = [(1, 0), (0, 0), (0, 0)];
+        let majority = Worth::MemoryOfMajority;
+        let follower = [(0, 1), (2, 1)];
         assert!(is_alarm(&ISOLATED, majority, [100; 3], one, [101; 3]));
         // In the other cases the entry may be that of an election.
         assert!(!is_alarm(&ISOLATED, majority, [100; 3], unanswered, [101; 3]));

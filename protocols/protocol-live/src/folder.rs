@@ -71,7 +71,9 @@ pub(crate) fn check_free_space(folder: &Path, bytes: u64) -> io::Result<()> {
     } else {
         "free some space there, or set CONSENSUS_BENCH_HOME to a folder on a larger disk"
     };
-    let (folder, free, bytes) = (folder.display(), in_mb(free), in_mb(bytes));
+    let folder = folder.display();
+    let free = in_mb(free);
+    let bytes = in_mb(bytes);
     Err(io::Error::other(format!(
         "{folder} has {free} left, but its nodes need {bytes} at start-up: {remedy}"
     )))

@@ -61,7 +61,8 @@ pub struct HostSurvey {
 
 /// Measures this machine for the duration `lasts`.
 pub(crate) fn survey_host(folder: &Path, lasts: Duration) -> io::Result<HostSurvey> {
-    let (deadline, before) = (Instant::now() + lasts, read_steal_ticks());
+    let deadline = Instant::now() + lasts;
+    let before = read_steal_ticks();
     let (flush, late) = std::thread::scope(|scope| {
         let late = scope.spawn(|| measure_wake_delays(deadline));
         (time_flushes(folder, deadline), late.join().unwrap_or_default())
@@ -113,7 +114,8 @@ fn measure_wake_delays(deadline: Instant) -> Vec<u64> {
 }
 
 fn time_work() -> u64 {
-    let (started, mut state) = (Instant::now(), 1_u64);
+    let started = Instant::now();
+    let mut state = 1_u64;
     for _ in 0..WORK_ITERATIONS {
         state ^= state << 13;
         state ^= state >> 7;

@@ -140,7 +140,8 @@ fn netem_options(link: &LinkSpec, state: PeerLinkState) -> String {
     let link = link.degraded(state.degradation);
     let mut text = String::new();
     // The kernel's jitter is symmetric around the delay.
-    let (middle_us, swing_us) = ((link.delay + link.jitter / 2).as_micros(), (link.jitter / 2).as_micros());
+    let middle_us = (link.delay + link.jitter / 2).as_micros();
+    let swing_us = (link.jitter / 2).as_micros();
     if middle_us > 0 {
         text += &format!(" delay {middle_us}us");
     }

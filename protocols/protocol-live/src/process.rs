@@ -240,7 +240,8 @@ mod tests {
     #[test]
     fn missing_program_is_named_in_the_error() {
         let folder = tempfile::tempdir().unwrap();
-        let (command, log) = (Command::new("/no/such"), folder.path().join("log"));
+        let command = Command::new("/no/such");
+        let log = folder.path().join("log");
         let error = Processes::new().unwrap().start((0, 0), command, Stdio::null(), &log);
         assert!(error.unwrap_err().to_string().starts_with("/no/such: "));
     }

@@ -71,8 +71,8 @@ impl Server {
 
     /// Creates a server from a program whose path and version are already known.
     pub fn of_program(service: Arc<dyn Service>, program: PathBuf, implementation: &'static str) -> Server {
-        let (product, installed) =
-            (service.product(), InstalledProduct { service: service.clone(), program, implementation });
+        let product = service.product();
+        let installed = InstalledProduct { service: service.clone(), program, implementation };
         Server::new(service, product, Origin::Program(installed), implementation)
     }
 
@@ -98,7 +98,8 @@ impl Server {
             Origin::Running(_) => &[],
             _ => Vec::leak([product.constraints, &[WHOLE_UNITS]].concat()),
         };
-        let (name, registers) = (product.name, false);
+        let name = product.name;
+        let registers = false;
         let size_rule = match &origin {
             Origin::Running(running) => Some(endpoint_size_rule(running.endpoints.len())),
             _ => None,
@@ -287,7 +288,8 @@ impl Protocol for Server {
     }
 
     fn promise(&self) -> &'static str {
-        let (descriptor, worth) = (self.descriptor(), self.service.product().worth);
+        let descriptor = self.descriptor();
+        let worth = self.service.product().worth;
         let of_worth = match descriptor.order {
             Order::Total => worth.promise(),
             Order::Reads | Order::Eventual => worth.promise_of_registers(),

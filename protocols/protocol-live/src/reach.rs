@@ -80,8 +80,8 @@ fn read_node(node: &Node, children: &[u32]) -> io::Result<Reached> {
         let each = family.iter().map(|process| sockets_of(process.id)).collect::<Option<Vec<_>>>()?;
         Some(BTreeSet::from_iter(each.into_iter().flatten()))
     };
-    let (sockets, table) =
-        (families.iter().map(sockets_of_family).collect::<Option<Vec<_>>>(), tcp_sockets());
+    let sockets = families.iter().map(sockets_of_family).collect::<Option<Vec<_>>>();
+    let table = tcp_sockets();
     let mut reached = Reached { ports: [node.client].into(), is_wrapped: true, listeners: Vec::new() };
     // If the system does not show the sockets, only the effect of each fault can be checked.
     let Some(sockets) = sockets.filter(|_| !table.is_empty() && families.iter().any(|one| !one.is_empty()))

@@ -93,12 +93,14 @@ async fn retry_while_growing<T, F: Future<Output = Result<T, Failure>>>(
         }
     };
     let stall = async {
-        let (mut seen, mut grew_at) = (0, Instant::now());
+        let mut seen = 0;
+        let mut grew_at = Instant::now();
         while grew_at.elapsed() < limit {
             tokio::time::sleep(POLL_INTERVAL).await;
             let count = received.load(Relaxed);
             if count > seen {
-                (seen, grew_at) = (count, Instant::now());
+                seen = count;
+                grew_at = Instant::now();
             }
         }
     };
@@ -118,7 +120,8 @@ async fn read(
     order: Order,
     received: &AtomicU64,
 ) -> Result<AppliedLog, Failure> {
-    let (mut log, mut count) = (AppliedLog::new(order), 0);
+    let mut log = AppliedLog::new(order);
+    let mut count = 0;
     let client = connect(service, node).await?;
     let mut take = |slot: Slot, command| {
         log.apply(slot, &command);

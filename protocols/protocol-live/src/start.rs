@@ -159,7 +159,8 @@ fn start_servers(plan: &LaunchPlan, installed: &InstalledProduct) -> io::Result<
     };
     let cluster = RandomState::new().build_hasher().finish();
     let node = |(id, peers): (ReplicaId, Vec<Peer>)| {
-        let (ports, host) = (own(id), hosts[place(id).0].address.to_string());
+        let ports = own(id);
+        let host = hosts[place(id).0].address.to_string();
         Node {
             cluster,
             own: ports[1..=product.peer_ports].into(),

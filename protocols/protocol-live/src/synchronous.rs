@@ -166,7 +166,8 @@ mod tests {
 
     #[test]
     fn only_durable_writes_are_counted() {
-        let (log, other) = (hex_escape("/é (1)/log".as_bytes()), hex_escape(b"/other"));
+        let log = hex_escape("/é (1)/log".as_bytes());
+        let other = hex_escape(b"/other");
         let lines = [
             format!("7 write(3<{log}>, \"\"..., 9) = 9"),
             format!("7 dup(3<{log}>) = 9<{log}>\n7 write(9<{log}>, \"\"..., 9) = 9"),

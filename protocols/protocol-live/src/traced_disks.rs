@@ -65,7 +65,8 @@ impl TracedDisks {
             return Err(io::Error::other(why));
         }
         let Some(inject) = injection_option(fault) else { return Ok(()) };
-        let (processes, log) = (family_of(process), folder.with_extension("disk"));
+        let processes = family_of(process);
+        let log = folder.with_extension("disk");
         let (calls, mut options) = self.select_flushes(id, &processes, &log)?;
         options.push(format!("--trace={calls}"));
         options.extend((!inject.is_empty()).then(|| format!("--inject={calls}:{inject}")));
@@ -89,7 +90,8 @@ impl TracedDisks {
         processes: &[u32],
         log: &Path,
     ) -> io::Result<(String, Vec<String>)> {
-        let (open, flush_calls) = (open_sync_files(processes), (FLUSH_CALLS.into(), Vec::new()));
+        let open = open_sync_files(processes);
+        let flush_calls = (FLUSH_CALLS.into(), Vec::new());
         if open.is_empty() {
             return Ok(flush_calls);
         }
@@ -304,7 +306,8 @@ mod tests {
 
         fn with_script(script: &str) -> Option<Writer> {
             skip::has_strace().then(check_tracer)?.map_err(skip::unavailable).ok()?;
-            let (folder, processes) = (tempfile::tempdir().unwrap(), Processes::new().unwrap());
+            let folder = tempfile::tempdir().unwrap();
+            let processes = Processes::new().unwrap();
             let mut command = Command::new("sh");
             command.args(["-c", script]).current_dir(folder.path());
             processes.start((0, 0), command, Stdio::null(), &folder.path().join("log")).unwrap();
@@ -377,7 +380,8 @@ mod tests {
     #[test]
     fn ending_a_fault_does_not_cause_enosys() {
         let Some(mut writer) = Writer::with_script(EAGER_WRITER) else { return };
-        let (why, mut clean_ends) = (writer.folder.path().join("why"), 0);
+        let why = writer.folder.path().join("why");
+        let mut clean_ends = 0;
         for fault in [DiskFault::Fail, DiskFault::FailOnce, DiskFault::Stall].into_iter().cycle().take(90) {
             writer.inject(fault).unwrap();
             while writer.disks.effects(ReplicaId(0)) == DiskSeen::default() {

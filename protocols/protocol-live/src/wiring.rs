@@ -82,7 +82,8 @@ pub(crate) fn wire_through_proxy(
     for forward in &mut doors {
         if let Some(from) = forward.from {
             // The greeting must name the port at which the receiver reaches the sender.
-            let (greeter, greeted) = (from.index(), forward.to.index());
+            let greeter = from.index();
+            let greeted = forward.to.index();
             let lane = nodes[greeted].ports.iter().position(|&port| port == forward.port).unwrap_or(0);
             let finds_at = known[greeted][greeter][lane];
             forward.greeting = Some((format!(":{}", nodes[greeter].ports[lane]), format!(":{finds_at}")));

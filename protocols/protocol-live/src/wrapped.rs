@@ -42,7 +42,8 @@ impl WrappedServer {
         let is_server = |id: &u32| command_line(*id).is_some_and(|line| self.command_lines.contains(&line));
         let found = Vec::from_iter(family.iter().copied().filter(is_server).filter_map(Process::read));
         if !found.is_empty() {
-            (self.processes, self.gone_since) = (found, None);
+            self.processes = found;
+            self.gone_since = None;
         } else if !self.processes.is_empty() {
             // A server may hand its port over to a successor.
             let is_gone = listeners_at(&tcp_sockets(), self.port).is_empty();
@@ -84,7 +85,8 @@ mod tests {
 
     #[test]
     fn a_restarted_server_is_gone_only_after_it_was_seen_and_while_nothing_listens() {
-        let (successor, first) = (TcpListener::bind("127.0.0.1:0").unwrap(), start("600"));
+        let successor = TcpListener::bind("127.0.0.1:0").unwrap();
+        let first = start("600");
         let port = successor.local_addr().unwrap().port();
         let mut server = WrappedServer::new(port, Vec::from_iter(Process::read(first.id())));
         end(first);

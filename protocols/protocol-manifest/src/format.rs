@@ -237,7 +237,8 @@ impl Manifest {
 
 impl TunableTable {
     fn check(&self) -> Result<(), Slip> {
-        let (name, Ends(low, high)) = (&self.name, self.range);
+        let name = &self.name;
+        let Ends(low, high) = self.range;
         check_name("tunable", name, '_').map_err(|why| Slip::at("tunable.name", why))?;
         check_line("tunable.about", Some(&self.about))?;
         check_line("tunable.trades", self.trades.as_ref())?;

@@ -46,7 +46,8 @@ impl Located {
 
     /// Returns the file of a command's program.
     fn find_program(&self, words: &[String]) -> Option<PathBuf> {
-        let (program, path) = (self.invocation(words).program, std::env::var_os("PATH").unwrap_or_default());
+        let program = self.invocation(words).program;
+        let path = std::env::var_os("PATH").unwrap_or_default();
         // Joined to a folder, an absolute path stays as it is.
         std::env::split_paths(&path).map(|folder| folder.join(&program)).find(|file| file.is_file())
     }

@@ -179,8 +179,8 @@ fn check_server_table(
     manifest: &Manifest,
     table: &ServerTable,
 ) -> Result<([Tunable; 2], BTreeSet<String>), Slip> {
-    let (own, times) =
-        (manifest.tunables(), timing_tunables(table).map_err(|why| Slip::at("server.election_ms", why))?);
+    let own = manifest.tunables();
+    let times = timing_tunables(table).map_err(|why| Slip::at("server.election_ms", why))?;
     let of_tunable = |index, why| Slip { index, ..Slip::at("tunable.name", why) };
     for index in 0..own.len() {
         check_distinct(&[&times, &own[..=index]].concat(), &NODE_PLACEHOLDERS)
@@ -196,7 +196,8 @@ fn check_server_table(
 
 fn timing_tunables(table: &ServerTable) -> Result<[Tunable; 2], String> {
     const MAX_TIME_MS: u32 = 600_000;
-    let (heartbeat, election) = (table.heartbeat_ms, table.election_ms);
+    let heartbeat = table.heartbeat_ms;
+    let election = table.election_ms;
     if !(1 <= heartbeat && heartbeat < election && election <= MAX_TIME_MS) {
         return Err(format!(
             "`election_ms` must be longer than `heartbeat_ms`, and both within 1 to {MAX_TIME_MS}"

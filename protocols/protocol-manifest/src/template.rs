@@ -5,7 +5,8 @@ pub(crate) fn fill(
     template: &str,
     mut value_of: impl FnMut(&str) -> Option<String>,
 ) -> Result<String, String> {
-    let (mut filled, mut rest) = (String::new(), template);
+    let mut filled = String::new();
+    let mut rest = template;
     while let Some(at) = rest.find(['{', '}']) {
         filled += &rest[..at];
         rest = &rest[at..];

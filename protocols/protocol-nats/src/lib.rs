@@ -132,7 +132,8 @@ impl Service for Nats {
         }
         let client = options.connect(node.address()).await.map_err(refused)?;
         let context = jetstream::new(client.clone());
-        let (copies, stream) = (node.peers.len().min(MAX_STREAM_REPLICAS), node.space.clone());
+        let copies = node.peers.len().min(MAX_STREAM_REPLICAS);
+        let stream = node.space.clone();
         let max_bytes = node.most_bytes();
         Ok(Box::new(Connection { client, context, node: node.id, copies, max_bytes, stream }))
     }
@@ -245,7 +246,8 @@ impl Client for Connection {
         while let Some(message) = messages.next().await {
             let message = message.map_err(refused)?;
             let info = message.info().map_err(refused)?;
-            let (slot, left) = (Slot(info.stream_sequence), info.pending);
+            let slot = Slot(info.stream_sequence);
+            let left = info.pending;
             take(slot, Entry::from_encoded(message.payload.clone()).map_err(refused)?);
             if left == 0 {
                 break;

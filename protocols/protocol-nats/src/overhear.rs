@@ -28,8 +28,8 @@ impl Listener for RequestParser {
             let publishes = words
                 .next()
                 .is_some_and(|word| ["PUB", "HPUB"].iter().any(|one| word.eq_ignore_ascii_case(one)));
-            let (subject, size) =
-                (words.next(), words.next_back().and_then(|size| size.parse::<usize>().ok()));
+            let subject = words.next();
+            let size = words.next_back().and_then(|size| size.parse::<usize>().ok());
             let next = match (publishes, size) {
                 (true, Some(size)) => from + end + 2 + size.min(MAX_PARSED_BYTES) + 2,
                 _ => from + end + 2,
@@ -64,7 +64,8 @@ mod tests {
     fn publishes_are_recorded_and_payloads_are_skipped() {
         let said = b"CONNECT {}\r\nSUB _INBOX.1 1\r\nPUB orders _INBOX.1 7\r\nPUB a 1\r\nPUB $JS.API.INFO 0\r\n\r\nPUB $JS.API.CONSUMER.MSG.NEXT.s.c _INBOX.2 1\r\n1\r\nHPUB logs 12 14\r\nNATS/1.0\r\n\r\nhi\r\n";
         for piece in [1, 9, said.len()] {
-            let (mut lines, mut all) = (RequestParser::default(), Vec::new());
+            let mut lines = RequestParser::default();
+            let mut all = Vec::new();
             said.chunks(piece).for_each(|piece| lines.hear(piece, &mut |heard| all.push(heard)));
             let heard = |key: &str, bytes| Heard { reads: false, key: key.into(), bytes };
             assert_eq!(all, [heard("orders", 7), heard("logs", 14)], "in pieces of {piece}");

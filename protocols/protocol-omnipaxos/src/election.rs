@@ -150,7 +150,8 @@ mod tests {
 
     #[test]
     fn first_promise_per_replica_counts_until_the_next_ballot() {
-        let (mine, next) = (ballot(2, 3), ballot(3, 3));
+        let mine = ballot(2, 3);
+        let next = ballot(3, 3);
         let mut promises = Promises::default();
         assert_eq!(
             promises.judge(mine, &promise(1, mine)),
@@ -178,7 +179,8 @@ mod tests {
 
     #[test]
     fn leader_outbids_a_replica_stranded_for_two_rounds() {
-        let (mine, higher) = (ballot(2, 1), ballot(2, 3));
+        let mine = ballot(2, 1);
+        let higher = ballot(2, 3);
         let content = reply(ballot(0, 2), mine, true);
         let lost = reply(ballot(0, 3), higher, false);
         let after = |rounds: &[&[HeartbeatReply]]| {

@@ -110,7 +110,8 @@ impl Protocol for Omnipaxos {
 
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
         let ClusterSpec { replicas, timing, settings, durable, .. } = spec;
-        let (options, quorum) = (driver_options(&settings), flexible_quorum(&settings, replicas)?);
+        let options = driver_options(&settings);
+        let quorum = flexible_quorum(&settings, replicas)?;
         let setup = Setup { timing, settings, durable, quorum };
         Ok(Replicas::new(options, move |boot| OmniReplica::new(boot, &setup)))
     }
@@ -138,12 +139,14 @@ fn tolerates(replicas: usize, settings: &Settings) -> usize {
 
 /// Returns the configured quorums, or `None` if both are majorities. They are validated by the library's rules.
 fn flexible_quorum(settings: &Settings, replicas: usize) -> Result<Option<FlexibleQuorum>, LaunchError> {
-    let (read, write) = (settings.get(&READ_QUORUM) as usize, settings.get(&WRITE_QUORUM) as usize);
+    let read = settings.get(&READ_QUORUM) as usize;
+    let write = settings.get(&WRITE_QUORUM) as usize;
     if (read, write) == (0, 0) {
         return Ok(None);
     }
     let or_majority = |size| if size == 0 { replicas / 2 + 1 } else { size };
-    let (read, write) = (or_majority(read), or_majority(write));
+    let read = or_majority(read);
+    let write = or_majority(write);
     // The suggestion keeps the write quorum if possible, because commits wait for that quorum.
     let nearest_write = write.clamp(2, replicas);
     let nearest_read = read.clamp(nearest_write.max(replicas + 1 - nearest_write), replicas);

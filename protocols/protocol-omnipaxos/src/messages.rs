@@ -274,7 +274,8 @@ mod tests {
             let number = 1_u64 << shift;
             let n = ballot(number as u32);
             let seq_num = SequenceNumber { session: number, counter: number - 1 };
-            let (decided_idx, entries) = (number as usize, proposals(&[0, 112, 119, 120, 20_000]));
+            let decided_idx = number as usize;
+            let entries = proposals(&[0, 112, 119, 120, 20_000]);
             let accept = AcceptDecide { n, seq_num, decided_idx, entries };
             assert_round_trip(&paxos(number, PaxosMsg::AcceptDecide(accept)));
             assert_round_trip(&paxos(1, PaxosMsg::Accepted(Accepted { n, accepted_idx: decided_idx })));

@@ -92,7 +92,9 @@ impl OmniReplica {
     /// elections depend only on the timing.
     pub fn new(boot: Boot<Record>, setup: &Setup) -> Result<Self, LaunchError> {
         let Setup { timing, ref settings, durable, quorum } = *setup;
-        let (id, replicas, fresh) = (boot.id, boot.replicas, boot.records.is_empty());
+        let id = boot.id;
+        let replicas = boot.replicas;
+        let fresh = boot.records.is_empty();
         let tick = timing.heartbeat / TICKS_PER_HEARTBEAT;
         let ticks = |time: Duration| (time.as_nanos() / tick.as_nanos().max(1)).max(1) as u64;
         let round = ticks(timing.election_min / settings.get(&ELECTION_ROUNDS) as u32);
@@ -216,7 +218,8 @@ impl OmniReplica {
     }
 
     fn propose(&mut self, now: Time, commands: Vec<Command>, effects: &mut Effects<Self>) {
-        let (leader, ids) = (self.leader(), commands.iter().map(Command::id));
+        let leader = self.leader();
+        let ids = commands.iter().map(Command::id);
         match leader.zip(self.forward_timeout) {
             _ if leader == Some(self.id) => effects.proposed(),
             Some((_, forward_timeout)) => self.forwarded.extend(ids.map(|id| (now + forward_timeout, id))),
@@ -301,7 +304,8 @@ impl OmniReplica {
     }
 
     fn report_view(&mut self, effects: &mut Effects<Self>) {
-        let (ballot, leader) = (self.node.get_promise(), self.leader());
+        let ballot = self.node.get_promise();
+        let leader = self.leader();
         if (ballot, leader) != self.known_view {
             self.known_view = (ballot, leader);
             effects.new_view(self.view_of(ballot), leader);

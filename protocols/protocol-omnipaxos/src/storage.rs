@@ -142,7 +142,8 @@ fn reconfiguration_error<T>() -> StorageResult<T> {
 impl Storage<Proposal> for LogStore {
     fn write_atomically(&mut self, operations: Vec<StorageOp<Proposal>>) -> StorageResult<()> {
         let compacting = self.log().compacting.take();
-        let (mut changes, mut compacted) = (Vec::new(), self.get_compacted_idx()?);
+        let mut changes = Vec::new();
+        let mut compacted = self.get_compacted_idx()?;
         let mut end = self.log().end();
         for operation in operations {
             changes.push(match operation {
@@ -164,7 +165,8 @@ impl Storage<Proposal> for LogStore {
                 StorageOp::SetSnapshot(Some(state)) => Change::Snapshot(compacted, state),
                 // The snapshot that follows in the same transaction drops the entries it covers.
                 StorageOp::SetCompactedIdx(index) => {
-                    (compacted, end) = (index, end.max(index));
+                    compacted = index;
+                    end = end.max(index);
                     continue;
                 }
                 StorageOp::Trim(_) | StorageOp::SetSnapshot(None) | StorageOp::SetStopsign(None) => continue,

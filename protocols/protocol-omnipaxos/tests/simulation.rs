@@ -34,7 +34,8 @@ fn follower_forwards_commands_and_redirects_if_the_leader_fails() {
         let mut simulation = Omnipaxos.simulate(&spec).unwrap();
         closed_loop(&mut *simulation, 0..10);
         crash(&mut *simulation, loses_leader.then_some(ReplicaId(0)));
-        let (before, now) = (simulation.observe().resubmissions, simulation.now());
+        let before = simulation.observe().resubmissions;
+        let now = simulation.now();
         simulation.submit_to(ReplicaId(2), now, command(10), NEVER);
         assert!(simulation.run_until_answer(now + Duration::from_secs(5)));
         simulation.observe().resubmissions > before
@@ -72,7 +73,8 @@ fn a_leader_is_replaced_two_to_three_rounds_after_its_crash() {
     let (shortest, longest) = Omnipaxos.election_window(spec.timing, &Default::default());
     assert_eq!((shortest, longest), (Duration::from_millis(300), Duration::from_millis(450)));
     let near = |found: &Duration, expected: Duration| found.abs_diff(expected) <= Duration::from_millis(20);
-    let (earliest, latest) = (outages.iter().min().unwrap(), outages.iter().max().unwrap());
+    let earliest = outages.iter().min().unwrap();
+    let latest = outages.iter().max().unwrap();
     assert!(near(earliest, shortest) && near(latest, longest), "{outages:?}");
 }
 
@@ -80,7 +82,8 @@ fn a_leader_is_replaced_two_to_three_rounds_after_its_crash() {
 #[test]
 fn a_durable_commit_waits_for_two_flushes_in_a_row() {
     let mut spec = quiet(SimulationSpec::uniform(3, Duration::from_millis(10), 1));
-    (spec.durable, spec.costs.fsync_ns) = (true, 1e6);
+    spec.durable = true;
+    spec.costs.fsync_ns = 1e6;
     let mut simulation = Omnipaxos.simulate(&spec).unwrap();
     closed_loop(&mut *simulation, 0..10);
     let latencies = closed_loop(&mut *simulation, 10..60);
@@ -133,7 +136,8 @@ fn lost_messages_are_recovered_when_a_link_heals() {
         let leader = simulation.observe().leader.unwrap();
         for peer in ReplicaId::all(3).filter(|&peer| peer != leader) {
             // Only the followers' responses are lost, so only the followers have something to resend.
-            let (from, to) = (peer, leader);
+            let from = peer;
+            let to = leader;
             simulation
                 .inject(match loss {
                     None => Fault::Cut { from, to },

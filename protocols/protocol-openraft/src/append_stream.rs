@@ -155,7 +155,8 @@ where
 
     fn send(&mut self, request: Request) {
         if self.sent == self.answered {
-            (self.progress, self.largest_bytes) = (<TypeConfig>::now(), 0);
+            self.progress = <TypeConfig>::now();
+            self.largest_bytes = 0;
         }
         self.largest_bytes = self.largest_bytes.max(entries_len(request.entries.len(), &request.entries));
         let sequence = self.sent;
@@ -187,7 +188,8 @@ impl Incoming {
             let request = requests.recv().await?;
             Some((request, requests))
         });
-        let (sender_of_results, raft) = (endpoint.clone(), raft.clone());
+        let sender_of_results = endpoint.clone();
+        let raft = raft.clone();
         endpoint.spawn(async move {
             let mut results = std::pin::pin!(raft.stream_append(requests).enumerate());
             // An error means that the replica has stopped, so it sends no more responses.

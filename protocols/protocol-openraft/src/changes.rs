@@ -46,7 +46,8 @@ impl ChangeExecutor {
     /// entries.
     pub(crate) fn compact_every(&self, bytes: usize, tasks: &GatedTasks) {
         let Some(watcher) = self.log.compact_every(bytes) else { return };
-        let (raft, log) = (self.raft.clone(), self.log.clone());
+        let raft = self.raft.clone();
+        let log = self.log.clone();
         tasks.spawn(async move {
             while let Some(is_due) = log.needs_snapshot() {
                 if is_due && raft.trigger().snapshot().await.is_err() {

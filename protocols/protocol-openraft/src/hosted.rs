@@ -53,7 +53,8 @@ pub(crate) fn replicas(
     config: Config,
     transport: TransportConfig,
 ) -> Result<Replicas, LaunchError> {
-    let (descriptor, settings) = (Openraft.descriptor(), spec.settings.clone());
+    let descriptor = Openraft.descriptor();
+    let settings = spec.settings.clone();
     let setup = Arc::new(Setup { config: Arc::new(config), transport, settings, is_durable: spec.durable });
     protocol_tokio::replicas(&descriptor, spec, DriverOptions::of(&descriptor), move |port, boot| {
         Hosted::start(port, boot, setup.clone())
@@ -69,9 +70,11 @@ impl Hosted {
         // over.
         let founds_cluster = id == ReplicaId(0) && log.is_pristine();
         let machine = StateMachine::new(application.clone(), log.clone()).with_apply_delay(&setup.settings);
-        let (carrier, tasks) = (Carrier::Host(port.clone()), GatedTasks::on_current_runtime());
+        let carrier = Carrier::Host(port.clone());
+        let tasks = GatedTasks::on_current_runtime();
         let endpoint = Arc::new(Endpoint::new(id, carrier, tasks, setup.transport.clone()));
-        let (config, links) = (setup.config.clone(), Links(endpoint.clone()));
+        let config = setup.config.clone();
+        let links = Links(endpoint.clone());
         let built = Raft::build(id.0.into(), config, links, log.clone(), machine.on_host(port.clone())).await;
         let raft = built.map_err(|error| LaunchError::Library(error.to_string()))?;
         endpoint.serve_with(raft.clone());
@@ -84,13 +87,14 @@ impl Hosted {
         endpoint.spawn(write_all(raft.clone(), port.clone(), queue));
         endpoint.spawn(report_views(raft.clone(), port.clone(), log.clone(), lease));
         if founds_cluster {
-            let (raft, members) =
-                (raft.clone(), BTreeMap::from_iter((0..replicas as u64).map(|id| (id, ()))));
+            let raft = raft.clone();
+            let members = BTreeMap::from_iter((0..replicas as u64).map(|id| (id, ())));
             // This is refused only if another leader was elected first.
             endpoint.spawn(async move { drop(raft.initialize(members).await) });
         }
-        let (server, data, reads) =
-            (raft.server_metrics(), raft.data_metrics(), Reads::from_settings(&setup.settings));
+        let server = raft.server_metrics();
+        let data = raft.data_metrics();
+        let reads = Reads::from_settings(&setup.settings);
         Ok(Hosted { port, raft, endpoint, log, commands, reads, changes, server, data })
     }
 }
@@ -127,7 +131,8 @@ impl Library for Hosted {
     /// then.
     fn show_state(&self, state: &mut InnerState) {
         let last = self.log.fill_state(state);
-        let (server, data) = (self.server.borrow_watched(), self.data.borrow_watched());
+        let server = self.server.borrow_watched();
+        let data = self.data.borrow_watched();
         if data.last_log != last || server.vote.leader_id.term != state.term {
             state.is_leader = false;
             return state.set_voters(0, [], []);
@@ -173,7 +178,8 @@ async fn write_all(raft: Raft, port: Port, mut queue: mpsc::UnboundedReceiver<Ve
 /// Reports terms and leaders. A leader that has lost its quorum reports no leader, so that its pending commands go back
 /// to their clients.
 async fn report_views(raft: Raft, port: Port, log: LogStore, lease: Duration) {
-    let (mut metrics, mut reported) = (raft.server_metrics(), None);
+    let mut metrics = raft.server_metrics();
+    let mut reported = None;
     loop {
         let (leads, leader, term) = {
             let metrics = metrics.borrow_watched();

@@ -276,7 +276,8 @@ mod tests {
 
     #[test]
     fn defaults_are_those_of_the_library() {
-        let (ours, theirs) = (config(&LaunchSpec::in_memory(3)).unwrap(), Config::default());
+        let ours = config(&LaunchSpec::in_memory(3)).unwrap();
+        let theirs = Config::default();
         let expected = Config {
             cluster_name: ours.cluster_name.clone(),
             // The scenario sets the time-outs.

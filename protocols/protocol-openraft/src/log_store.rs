@@ -190,7 +190,8 @@ impl<E: Environment> LogStore<E> {
     /// Sets the term and the log of an inner state, and returns the last entry.
     pub(crate) fn fill_state(&self, state: &mut InnerState) -> Option<LogId> {
         let log = self.log();
-        let (first, next) = (log.first_index(), log.next_index());
+        let first = log.first_index();
+        let next = log.next_index();
         let id_at = |index: u64| match (first..next).contains(&index) {
             true => Some(log.entries[log.purged_len + (index - first) as usize].log_id),
             false => log.purged.filter(|purged| purged.index == index),
@@ -283,7 +284,8 @@ impl Log {
             Bound::Excluded(&index) => index,
             Bound::Unbounded => u64::MAX,
         };
-        let (first, next) = (self.first_index(), self.next_index());
+        let first = self.first_index();
+        let next = self.next_index();
         let position = |index: u64| self.purged_len + (index.clamp(first, next) - first) as usize;
         position(start)..position(end).max(position(start))
     }
@@ -302,7 +304,8 @@ impl Log {
     /// Appends entries, and frees up to twice as many purged ones. Returns the positions of the new entries, or as the
     /// error the indices on both sides of a gap.
     fn append(&mut self, entries: impl IntoIterator<Item = Entry>) -> Result<Range<usize>, (u64, u64)> {
-        let (known, next) = (self.entries.len(), self.next_index());
+        let known = self.entries.len();
+        let next = self.next_index();
         self.entries.extend(entries);
         if let Some(first) = self.entries.get(known).map(|entry| entry.log_id.index)
             && first != next

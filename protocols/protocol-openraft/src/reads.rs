@@ -55,7 +55,8 @@ impl Reads {
         raft: Raft,
         reads: Vec<RequestTicket>,
     ) -> impl Future<Output = ()> + Send + use<> {
-        let (policy, timeout) = (self.policy.clone().unwrap_or(ReadPolicy::ReadIndex), self.timeout);
+        let policy = self.policy.clone().unwrap_or(ReadPolicy::ReadIndex);
+        let timeout = self.timeout;
         async move {
             let linearizer = match raft.get_read_linearizer(policy).await {
                 Ok(linearizer) => linearizer,

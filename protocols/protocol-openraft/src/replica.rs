@@ -167,7 +167,8 @@ impl Incarnation {
             context.transport.clone(),
         ));
         let links = Links(endpoint.clone());
-        let (config, logged) = (context.config.clone(), log.clone());
+        let config = context.config.clone();
+        let logged = log.clone();
         let built = endpoint.tasks.gate.guard(Box::pin(async {
             let raft = Raft::build(u64::from(id.0), config, links, logged, machine).await;
             raft.inspect(|raft| {

@@ -286,7 +286,8 @@ impl PendingTicket {
         let applied = written.data.time.unwrap_or_else(Instant::now);
         let committed = self.committed.unwrap_or(applied);
         let milestones = self.waiting.milestones(&waiter, written.log_id, committed, applied);
-        let (slot, phases) = (Slot(written.log_id.index), milestones.phases());
+        let slot = Slot(written.log_id.index);
+        let phases = milestones.phases();
         let output = self.waiting.application.log().output(waiter.request.command.id());
         waiter.request.reply.acknowledge(self.waiting.id, Committed { slot, output, phases });
     }
@@ -361,7 +362,8 @@ mod tests {
         }
 
         fn register(&self, id: u64, response_timeout: Duration) -> WriteResponder {
-            let (id, sent) = (CommandId(id), Instant::now());
+            let id = CommandId(id);
+            let sent = Instant::now();
             let reply = Reply::new(id, self.answers.clone());
             let request = Request::new(Command::new(id, b""), sent, sent + response_timeout, reply);
             let mut proposals = Vec::new();

@@ -98,7 +98,8 @@ async fn an_idle_cluster_sends_heartbeats_and_nothing_else() {
     bench.commit(10).await;
     bench.agree(3).await;
     let total = |kind| bench.cluster.observe().total().of(kind).messages;
-    let (protocol, heartbeats) = (total(MessageKind::Protocol), total(MessageKind::Heartbeat));
+    let protocol = total(MessageKind::Protocol);
+    let heartbeats = total(MessageKind::Heartbeat);
     bench
         .until("twenty heartbeats", |seen| {
             seen.total().of(MessageKind::Heartbeat).messages >= heartbeats + 20
@@ -114,7 +115,9 @@ async fn an_idle_cluster_sends_heartbeats_and_nothing_else() {
 async fn commits_survive_lossy_duplicating_and_reordering_links() {
     let mut spec = spec(&Openraft);
     let link = &mut spec.network.link;
-    (link.jitter, link.loss, link.duplication) = (Duration::from_millis(2), 0.02, 0.02);
+    link.jitter = Duration::from_millis(2);
+    link.loss = 0.02;
+    link.duplication = 0.02;
     let bench = Bench::launch(&Openraft, spec).await;
     for _ in 0..20 {
         bench.commit(20).await;

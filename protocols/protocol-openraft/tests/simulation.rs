@@ -93,7 +93,8 @@ fn elections_begin_within_the_times_that_were_asked_for() {
     let timing = spec(0).timing;
     let (shortest, longest) = Openraft.election_window(timing, &Settings::default());
     assert_eq!((shortest, longest), (Duration::from_millis(401), Duration::from_millis(600)));
-    let (earliest, latest) = (*outages.iter().min().unwrap(), *outages.iter().max().unwrap());
+    let earliest = *outages.iter().min().unwrap();
+    let latest = *outages.iter().max().unwrap();
     assert!(earliest + timing.heartbeat >= shortest, "{earliest:?} is before {shortest:?}");
     assert!(earliest <= shortest + timing.heartbeat, "none within a heartbeat of {shortest:?}: {earliest:?}");
     // Votes may split.
@@ -165,7 +166,8 @@ fn lost_messages_delay_commands_but_lose_none() {
     assert!(latencies.iter().any(|&latency| latency > 2_000_000));
     for row in 0..3 {
         for to in (0..3).filter(|&to| to != row) {
-            let (from, to) = (ReplicaId(row), ReplicaId(to));
+            let from = ReplicaId(row);
+            let to = ReplicaId(to);
             let degrade = Fault::Degrade { from, to, extra_delay: Duration::from_millis(5), loss: 0.0 };
             simulation.inject(degrade).unwrap();
         }
@@ -205,7 +207,8 @@ fn a_limit_on_events_stops_time() {
     let spec = SimulationSpec::uniform(3, Duration::from_millis(1), 1);
     let mut simulation = Openraft.simulate(&spec).unwrap();
     closed_loop(&mut *simulation, 0..10);
-    let (events, now) = (simulation.events(), simulation.now());
+    let events = simulation.events();
+    let now = simulation.now();
     assert!(events > 0);
     simulation.limit_events(events + 5);
     run_for(&mut *simulation, Duration::from_secs(100));

@@ -27,7 +27,8 @@ impl Entry {
     const BYTES: usize = 8 + Digest::BYTES;
 
     fn read(bytes: &[u8]) -> Self {
-        let (mut id, mut digest) = ([0; 8], [0; Digest::BYTES]);
+        let mut id = [0; 8];
+        let mut digest = [0; Digest::BYTES];
         id.copy_from_slice(&bytes[..8]);
         digest.copy_from_slice(&bytes[8..]);
         Entry { id: CommandId(u64::from_le_bytes(id)), digest: Digest(digest) }

@@ -95,7 +95,8 @@ impl Corruptible for PbftReplica {
             }
             Body::Status(status) => {
                 let mut forged = *status;
-                (forged.executed, forged.stable) = (u64::MAX, u64::MAX);
+                forged.executed = u64::MAX;
+                forged.stable = u64::MAX;
                 Body::Status(forged)
             }
             _ => return None,

@@ -107,7 +107,8 @@ impl Certificate {
     }
 
     pub(crate) fn decode(reader: &mut Reader) -> Result<Self, WireError> {
-        let (seq, state) = (reader.u64()?, reader.digest()?);
+        let seq = reader.u64()?;
+        let state = reader.digest()?;
         let votes = reader.list(68, |reader| Ok((reader.replica()?, reader.signature()?)))?;
         Ok(Certificate { seq, state, votes })
     }
@@ -205,7 +206,8 @@ impl ViewChange {
     }
 
     pub(crate) fn decode(reader: &mut Reader) -> Result<Self, WireError> {
-        let (view, replica) = (reader.u64()?, reader.replica()?);
+        let view = reader.u64()?;
+        let replica = reader.replica()?;
         let stable = match reader.byte()? {
             0 => None,
             1 => Some(Arc::new(Certificate::decode(reader)?)),
@@ -214,7 +216,8 @@ impl ViewChange {
         let seen = |reader: &mut Reader| {
             Ok(Seen { seq: reader.u64()?, view: reader.u64()?, digest: reader.digest()? })
         };
-        let (prepared, preprepared) = (reader.list(48, seen)?, reader.list(48, seen)?);
+        let prepared = reader.list(48, seen)?;
+        let preprepared = reader.list(48, seen)?;
         Ok(ViewChange { view, stable, prepared, preprepared, replica, signature: reader.signature()? })
     }
 }

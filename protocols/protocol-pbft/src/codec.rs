@@ -113,9 +113,12 @@ impl Body {
             Self::VIEW_CHANGE => Body::ViewChange(Arc::new(ViewChange::decode(reader)?)),
             Self::NEW_VIEW => Body::NewView(Arc::new(NewView::decode(reader)?)),
             Self::STATUS => {
-                let (view, stable, executed) = (reader.u64()?, reader.u64()?, reader.u64()?);
+                let view = reader.u64()?;
+                let stable = reader.u64()?;
+                let executed = reader.u64()?;
                 let flags = reader.byte()?;
-                let (active, stuck) = (flags & 1 != 0, flags & 2 != 0);
+                let active = flags & 1 != 0;
+                let stuck = flags & 2 != 0;
                 Body::Status(Status { view, active, stable, executed, stuck })
             }
             Self::STABLE => Body::Stable(Arc::new(Certificate::decode(reader)?)),
@@ -125,7 +128,8 @@ impl Body {
                 missing: reader.list(4, Reader::u32)?,
             },
             Self::CONTENT => {
-                let (seq, batch) = (reader.u64()?, get_batch(reader)?);
+                let seq = reader.u64()?;
+                let batch = get_batch(reader)?;
                 let request = |reader: &mut Reader| Ok((reader.u32()?, Command::decode(reader.block()?)?));
                 Body::Content { seq, batch, requests: reader.list(8, request)? }
             }
@@ -144,7 +148,8 @@ pub(crate) fn put_batch(batch: &Batch, buffer: &mut Vec<u8>) {
 }
 
 pub(crate) fn get_batch(reader: &mut Reader) -> Result<Batch, WireError> {
-    let (digest, entries) = (reader.digest()?, reader.block()?);
+    let digest = reader.digest()?;
+    let entries = reader.block()?;
     let length = entries.len();
     Batch::claimed(digest, entries)
         .ok_or_else(|| reader.malformed(format!("{length} bytes are not a whole number of entries")))

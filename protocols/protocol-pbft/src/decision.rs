@@ -136,8 +136,9 @@ mod tests {
 
     #[test]
     fn batch_prepared_once_and_pre_prepared_twice_is_chosen() {
-        let (a, b, c) =
-            (change(0, Some((0, 1)), &[(0, 1)]), change(1, None, &[(0, 1)]), change(2, None, &[]));
+        let a = change(0, Some((0, 1)), &[(0, 1)]);
+        let b = change(1, None, &[(0, 1)]);
+        let c = change(2, None, &[]);
         assert_eq!(chosen(&[a.clone(), b.clone(), c.clone()]), Some(vec![(1, digest(1))]));
         assert_eq!(chosen(&[a, b]), None, "two of four decide nothing");
     }

@@ -190,7 +190,8 @@ fn floors_with_signatures(replicas: usize) -> Floors {
 
 /// Creates a replica that can be made Byzantine. Its slow behaviour stays just below the other replicas' timeout.
 fn replica(boot: Boot<Record>, setup: &Setup) -> Result<Byzantine<PbftReplica>, LaunchError> {
-    let (id, replicas) = (boot.id, boot.replicas);
+    let id = boot.id;
+    let replicas = boot.replicas;
     let slow_by = setup.options.patience * 4 / 5;
     Ok(Byzantine::new(PbftReplica::new(boot, setup)?, id, replicas, slow_by))
 }

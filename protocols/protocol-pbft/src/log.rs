@@ -200,8 +200,10 @@ impl Slot {
 
     /// Clears the state of the view that ends. P, Q, contents and votes are kept.
     pub(crate) fn leave_view(&mut self) {
-        (self.proposal, self.chosen) = (None, false);
-        (self.sent_prepare, self.sent_commit) = (false, false);
+        self.proposal = None;
+        self.chosen = false;
+        self.sent_prepare = false;
+        self.sent_commit = false;
     }
 }
 

@@ -86,7 +86,8 @@ impl Wire for Record {
             Self::PRE_PREPARED => Record::PrePrepared(vote(&mut reader)?),
             Self::PREPARED => Record::Prepared(vote(&mut reader)?),
             Self::CONTENT => {
-                let (seq, batch) = (reader.u64()?, get_batch(&mut reader)?);
+                let seq = reader.u64()?;
+                let batch = get_batch(&mut reader)?;
                 let request = |reader: &mut Reader| Ok((reader.u32()?, Command::decode(reader.block()?)?));
                 Record::Content(seq, batch, reader.list(8, request)?)
             }

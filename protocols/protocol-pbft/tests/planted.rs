@@ -52,10 +52,8 @@ fn disagreement(
     }
     let mut down = None;
     for look in 1..=24 {
-        let (from, to) = (
-            ReplicaId((next_random(&mut random) % 4) as u32),
-            ReplicaId((next_random(&mut random) % 4) as u32),
-        );
+        let from = ReplicaId((next_random(&mut random) % 4) as u32);
+        let to = ReplicaId((next_random(&mut random) % 4) as u32);
         match next_random(&mut random) % 6 {
             0 | 1 if from != to && look < 16 => simulation.inject(Fault::Cut { from, to }).unwrap(),
             2 | 3 => simulation.inject(Fault::Heal).unwrap(),

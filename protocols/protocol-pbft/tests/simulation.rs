@@ -306,7 +306,8 @@ fn invalid_sizes_and_settings_are_refused_with_a_reason() {
 #[test]
 fn a_tentative_answer_waits_until_the_batch_is_prepared_on_disk() {
     let mut spec = uniform(4, 10, 1);
-    (spec.durable, spec.costs.fsync_ns) = (true, 1_000_000.0);
+    spec.durable = true;
+    spec.costs.fsync_ns = 1_000_000.0;
     spec = quiet(spec);
     let [committed, tentative] = [0.0, 1.0].map(|flag| {
         spec.settings = settings(&Pbft::MAC, &[("tentative_flag", flag)]);

@@ -74,7 +74,9 @@ impl Protocol for Plumtree {
 /// Returns the minimum number of hops in which an update reaches all replicas, if each has this many neighbours. The
 /// origin sends to all of its neighbours, and every other replica to all but the sender.
 fn tree_depth(replicas: usize, neighbours: usize) -> f64 {
-    let (mut reached, mut newest, mut depth) = (1, 1, 0);
+    let mut reached = 1;
+    let mut newest = 1;
+    let mut depth = 0;
     while reached < replicas {
         newest *= if depth == 0 { neighbours } else { neighbours - 1 };
         reached += newest;

@@ -57,7 +57,8 @@ mod tests {
     /// Returns the messages that two nodes exchange when one joins the other and broadcasts.
     #[expect(clippy::disallowed_methods, reason = "the library compares instants, and this one stands still")]
     fn conversation() -> Vec<GossipMessage> {
-        let (topic, now) = (TopicId::from([7; 32]), std::time::Instant::now().into());
+        let topic = TopicId::from([7; 32]);
+        let now = std::time::Instant::now().into();
         let new =
             |id: u32| State::new(id, Default::default(), Config::default(), StdRng::seed_from_u64(id.into()));
         let mut nodes = [new(0), new(1)];

@@ -35,7 +35,9 @@ impl AnswerReader {
         mut answer: Bytes,
         effects: &mut EffectQueues<Packet, LogRecord>,
     ) -> Result<(), String> {
-        let (mut records, mut replaces_log, mut awaited) = (Vec::new(), false, 0);
+        let mut records = Vec::new();
+        let mut replaces_log = false;
+        let mut awaited = 0;
         let mut description = None;
         while !answer.is_empty() {
             let Item { tag, a, b, data } = Item::take(&mut answer)?;
@@ -100,9 +102,11 @@ impl AnswerReader {
     }
 
     fn decode_send(&self, receiver_and_type: u64, data: Bytes) -> Result<(ReplicaId, Packet), String> {
-        let (to, number) = (ReplicaId(receiver_and_type as u32), (receiver_and_type >> 32) as usize);
+        let to = ReplicaId(receiver_and_type as u32);
+        let number = (receiver_and_type >> 32) as usize;
         if to.index() >= self.replicas || to == self.id {
-            let (id, last) = (self.id, self.replicas - 1);
+            let id = self.id;
+            let last = self.replicas - 1;
             return Err(format!(
                 "sent a message from replica {id} to replica {to}: the receiver must be another one of 0 to {last}"
             ));

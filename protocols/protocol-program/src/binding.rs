@@ -36,7 +36,9 @@ impl CoreBinding {
     #[cfg(target_os = "linux")]
     fn new() -> Option<CoreBinding> {
         use rustix::thread::{CpuSet, gettid, sched_getaffinity, sched_getcpu, sched_setaffinity};
-        let (allowed, current, thread) = (sched_getaffinity(None).ok()?, sched_getcpu(), gettid());
+        let allowed = sched_getaffinity(None).ok()?;
+        let current = sched_getcpu();
+        let thread = gettid();
         let mut bound = locked(&THREADS_PER_CORE);
         let cores = (0..CpuSet::MAX_CPU).filter(|&core| allowed.is_set(core));
         let core = cores.min_by_key(|core| (bound.get(core).copied().unwrap_or(0), *core != current))?;
@@ -69,8 +71,8 @@ mod tests {
     fn affinity_is_restored_when_the_last_binding_drops() {
         let cores = || rustix::thread::sched_getaffinity(None).unwrap().count();
         let before = cores();
-        let (first, second) =
-            (CoreBinding::for_current_thread().unwrap(), CoreBinding::for_current_thread().unwrap());
+        let first = CoreBinding::for_current_thread().unwrap();
+        let second = CoreBinding::for_current_thread().unwrap();
         drop(first);
         assert_eq!(cores(), 1);
         drop(second);

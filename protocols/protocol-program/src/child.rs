@@ -86,7 +86,9 @@ impl Child {
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         die_with_parent(&mut command);
         let watch = Arc::new(WatchState::default());
-        let ((started, pipes), (stop, stopped), watched) = (channel(), channel(), watch.clone());
+        let (started, pipes) = channel();
+        let (stop, stopped) = channel();
+        let watched = watch.clone();
         // Linux kills the child when the thread that started it ends, so the watcher starts it.
         let watcher = std::thread::Builder::new().name("program".into()).spawn(move || {
             let mut process = command.spawn().map_err(|error| started.send(Err(error))).ok()?;
@@ -121,7 +123,8 @@ impl Child {
         frames: impl ExactSizeIterator<Item = std::io::Result<impl AsRef<[u8]>>> + Send,
         check: impl Fn(usize, &[u8]) -> Result<(), String>,
     ) -> Result<(), String> {
-        let (Child { input, output, .. }, count) = (self, frames.len());
+        let Child { input, output, .. } = self;
+        let count = frames.len();
         std::thread::scope(|scope| {
             scope.spawn(move || {
                 let mut input = BufWriter::with_capacity(PIPE_BYTES, input);
@@ -205,7 +208,8 @@ impl Drop for Answers {
 fn supervise(process: &mut process::Child, watch: &WatchState, stop: &Receiver<()>) -> Option<ExitStatus> {
     let runs = |process: &mut process::Child| matches!(process.try_wait(), Ok(None));
     // The time is counted in checks, so that a suspended machine is not mistaken for a hang.
-    let (mut seen, mut waited) = (0, Duration::ZERO);
+    let mut seen = 0;
+    let mut waited = Duration::ZERO;
     // The machine's load is read only after `HANG_TIMEOUT`, because a child that is starting would count as load.
     let limit = shortened_in_tests(HANG_TIMEOUT);
     let is_hung = |waited| waited >= limit && waited >= patient(limit);

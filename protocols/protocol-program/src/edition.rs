@@ -20,7 +20,8 @@ impl Edition {
         let digest = |file: &PathBuf| std::fs::read(file).ok().map(|bytes| xxh3_64(&bytes));
         let first = self.0.get_or_init(|| {
             let file = watched_file(invocation)?;
-            let (modified, digest) = (modified(&file)?, digest(&file)?);
+            let modified = modified(&file)?;
+            let digest = digest(&file)?;
             Some((file, modified, digest))
         });
         match first {

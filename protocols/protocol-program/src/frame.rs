@@ -67,8 +67,10 @@ impl Item {
     /// Removes the first item from the rest of a frame.
     pub(crate) fn take(rest: &mut Bytes) -> Result<Item, String> {
         let cut = |_| "sent a frame that ends within the header of an item".to_string();
-        let (tag, a) = (rest.try_get_u8().map_err(cut)?, rest.try_get_u64_le().map_err(cut)?);
-        let (b, length) = (rest.try_get_u64_le().map_err(cut)?, rest.try_get_u32_le().map_err(cut)? as usize);
+        let tag = rest.try_get_u8().map_err(cut)?;
+        let a = rest.try_get_u64_le().map_err(cut)?;
+        let b = rest.try_get_u64_le().map_err(cut)?;
+        let length = rest.try_get_u32_le().map_err(cut)? as usize;
         if length > rest.len() {
             return Err(format!("sent an item of {length} bytes in a frame with {} bytes left", rest.len()));
         }

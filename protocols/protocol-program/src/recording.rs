@@ -117,7 +117,8 @@ impl Replay {
 
     /// Replays the next frames, and returns the CPU time for all frames so far. Each answer must equal the recorded one.
     pub(crate) fn advance(&mut self, frames: Frames) -> Result<Option<u64>, String> {
-        let (child, exchanges) = (&mut self.child, &frames.exchanges);
+        let child = &mut self.child;
+        let exchanges = &frames.exchanges;
         let before = child.cpu_ns();
         child.stream(exchanges.iter().map(|exchange| frames.read(&exchange.frame)), |index, answer| {
             if xxh3_64(answer) == exchanges[index].digest_of_answer {

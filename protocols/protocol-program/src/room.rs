@@ -46,7 +46,8 @@ mod tests {
 
     #[test]
     fn check_fails_when_less_than_the_reserve_is_free() {
-        let (mut guard, nearly_full) = (MemoryGuard::default(), || Some(RESERVE_BYTES - 1));
+        let mut guard = MemoryGuard::default();
+        let nearly_full = || Some(RESERVE_BYTES - 1);
         assert_eq!(guard.check_against(CHECK_INTERVAL_BYTES, || Some(RESERVE_BYTES)), Ok(()));
         assert_eq!(guard.check_against(CHECK_INTERVAL_BYTES, || None), Ok(()));
         assert_eq!(guard.check_against(CHECK_INTERVAL_BYTES - 1, nearly_full), Ok(()));

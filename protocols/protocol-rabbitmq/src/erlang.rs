@@ -60,7 +60,8 @@ mod tests {
     #[test]
     fn an_erlang_beside_the_server_is_found() {
         let root = tempfile::tempdir().unwrap();
-        let (sbin, bin) = (root.path().join("lib/rabbitmq/sbin"), root.path().join("bin"));
+        let sbin = root.path().join("lib/rabbitmq/sbin");
+        let bin = root.path().join("bin");
         std::fs::create_dir_all(&sbin).unwrap();
         std::fs::create_dir_all(&bin).unwrap();
         let program = sbin.join("rabbitmq-server");

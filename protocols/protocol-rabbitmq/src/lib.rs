@@ -84,7 +84,8 @@ impl Service for RabbitMq {
 
     fn product_of(&self, version: &str) -> Product {
         let largest = if is_from(version, (4, 0)) { MAX_MESSAGE_BYTES } else { MAX_MESSAGE_BYTES_BEFORE_4 };
-        let (tunables, largest) = (tunables::for_version(version), Some(largest - Entry::HEADER_BYTES));
+        let tunables = tunables::for_version(version);
+        let largest = Some(largest - Entry::HEADER_BYTES);
         Product { tunables, largest_payload_bytes: largest, ..self.product() }
     }
 
@@ -110,8 +111,8 @@ impl Service for RabbitMq {
     }
 
     fn processes(&self, node: &Node) -> io::Result<Vec<Command>> {
-        let (version, path) =
-            (version(self.version(&node.program)).unwrap_or_default(), erlang::path(&node.program));
+        let version = version(self.version(&node.program)).unwrap_or_default();
+        let path = erlang::path(&node.program);
         if node.id == ReplicaId(0) {
             erlang::check(&version, &path)?;
         }
@@ -248,7 +249,8 @@ impl Client for Connection {
         let mut count = self.query_status(CONSISTENT_COUNT_QUERY).await?.held;
         // No message is acknowledged, so the queue keeps them all and can be read again. Each consumer then receives
         // only `MAX_UNACKNOWLEDGED` messages, so several are needed.
-        let (mut channels, mut consumers) = (Vec::new(), Vec::new());
+        let mut channels = Vec::new();
+        let mut consumers = Vec::new();
         // One extra consumer covers the empty messages that `register_publisher` publishes meanwhile.
         for _ in 0..=count.div_ceil(MAX_UNACKNOWLEDGED) {
             let channel = self.connection.create_channel().await.map_err(refused)?;

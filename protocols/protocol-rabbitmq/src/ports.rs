@@ -27,7 +27,8 @@ pub(crate) fn serve(port: u16, known: BTreeMap<String, u16>, runtime: &Handle) -
     let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
     listener.set_nonblocking(true)?;
     let _inside = runtime.enter();
-    let (listener, known) = (TcpListener::from_std(listener)?, Arc::new(Mutex::new(known)));
+    let listener = TcpListener::from_std(listener)?;
+    let known = Arc::new(Mutex::new(known));
     runtime.spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             tokio::spawn(serve_connection(stream, port, known.clone()));

@@ -88,7 +88,8 @@ impl RaftSetup {
         replicas: usize,
         ticks: impl Fn(Duration) -> usize,
     ) -> (usize, usize) {
-        let (shortest, longest) = (ticks(self.timing.election_min), ticks(self.timing.election_max));
+        let shortest = ticks(self.timing.election_min);
+        let longest = ticks(self.timing.election_max);
         match self.elections {
             Elections::Random => (shortest, longest),
             Elections::Fixed { seed } => {

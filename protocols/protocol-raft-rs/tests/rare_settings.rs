@@ -51,7 +51,8 @@ fn forwarding_follower_answers_without_a_redirect() {
     for (flag, read_percent) in [("forward_writes_flag", 0.0), ("follower_reads_flag", 100.0)] {
         let sent_on = off_and_on(flag, |flag| {
             let mut simulation = cluster(3, &[flag, ("read_percent", read_percent)]);
-            let (before, now) = (simulation.observe().resubmissions, simulation.now());
+            let before = simulation.observe().resubmissions;
+            let now = simulation.now();
             simulation.submit_to(ReplicaId(2), now, command(10), NEVER);
             assert!(simulation.run_until_answer(now + SECOND));
             simulation.observe().resubmissions - before

@@ -76,7 +76,9 @@ impl Service for Redis {
     }
 
     fn processes(&self, node: &Node) -> io::Result<Vec<Command>> {
-        let (first, itself, folder) = (&node.peers[0], node.itself(), node.folder.display());
+        let first = &node.peers[0];
+        let itself = node.itself();
+        let folder = node.folder.display();
         // In protected mode, a server without a password refuses connections from other machines.
         let listens = format!(
             "bind {}\nprotected-mode {}\ndir \"{folder}\"\n",
@@ -254,10 +256,8 @@ impl Client for Connection {
         }
         let known = self.master_info().await?;
         if known.is_empty() {
-            let (port, quorum) = (
-                self.initial_master.ports[SERVER_PORT_INDEX].to_string(),
-                (self.server_ports.len() / 2 + 1).to_string(),
-            );
+            let port = self.initial_master.ports[SERVER_PORT_INDEX].to_string();
+            let quorum = (self.server_ports.len() / 2 + 1).to_string();
             self.query_sentinel::<()>(&["MONITOR", MASTER_NAME, &self.initial_master.host, &port, &quorum])
                 .await?;
             let down_after = self.down_after_ms.to_string();
@@ -325,7 +325,8 @@ impl Client for Connection {
     }
 
     async fn read_back(&self, take: &mut (dyn FnMut(Slot, Entry) + Send)) -> Result<(), Failure> {
-        let (mut cursor, mut found) = (0, Vec::new());
+        let mut cursor = 0;
+        let mut found = Vec::new();
         loop {
             let keys = self.scan_keys("c", &mut cursor).await?;
             if !keys.is_empty() {

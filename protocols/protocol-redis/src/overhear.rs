@@ -105,7 +105,8 @@ mod tests {
     fn commands_are_parsed_across_chunk_boundaries() {
         let said = b"*1\r\n$4\r\nPING\r\n*3\r\n$3\r\nset\r\n$1\r\nk\r\n$5\r\nvalue\r\n*2\r\n$3\r\nGET\r\n$1\r\nk\r\n";
         for piece in [1, 7, said.len()] {
-            let (mut commands, mut all) = (RequestParser::default(), Vec::new());
+            let mut commands = RequestParser::default();
+            let mut all = Vec::new();
             said.chunks(piece).for_each(|piece| commands.hear(piece, &mut |heard| all.push(heard)));
             let heard = |reads, bytes| Heard { reads, key: b"k".to_vec(), bytes };
             assert_eq!(all, [heard(false, 5), heard(true, 0)], "in pieces of {piece}");
@@ -116,7 +117,8 @@ mod tests {
     fn script_keys_are_parsed_and_unknown_commands_are_counted() {
         let said = b"*5\r\n$7\r\nevalsha\r\n$2\r\nab\r\n$1\r\n1\r\n$1\r\nk\r\n$3\r\narg\r\nGET k\r\n\
                      *2\r\n$4\r\nKEYS\r\n$1\r\n*\r\n*3\r\n$5\r\nBLPOP\r\n$1\r\nk\r\n$1\r\n0\r\n";
-        let (mut commands, mut all) = (RequestParser::default(), Vec::new());
+        let mut commands = RequestParser::default();
+        let mut all = Vec::new();
         commands.hear(said, &mut |heard| all.push(heard));
         let heard = |reads, bytes| Heard { reads, key: b"k".to_vec(), bytes };
         assert_eq!(all, [heard(false, 3), heard(true, 0), heard(false, 1)]);

@@ -32,7 +32,8 @@ pub(crate) const ENOUGH_REPLICAS: Constraint = Constraint {
 /// Returns the timing. Sentinels ping the master once a second, or once per `down_after_ms` if that is shorter. After
 /// that timeout they need up to a second to agree on a failover.
 pub(crate) fn timing(settings: &Settings) -> Timing {
-    let (second, silence) = (Duration::from_secs(1), Duration::from_millis(down_after_ms(settings)));
+    let second = Duration::from_secs(1);
+    let silence = Duration::from_millis(down_after_ms(settings));
     Timing { heartbeat: silence.min(second), election_min: silence, election_max: silence + second }
 }
 

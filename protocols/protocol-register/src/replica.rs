@@ -58,7 +58,8 @@ pub struct RegisterReplica {
 impl RegisterReplica {
     /// Creates a replica and recovers its state from the records in `boot`.
     pub fn new(boot: Boot<Record>, setup: RegisterSetup) -> Self {
-        let (mut store, mut incarnation) = (Store::default(), 0);
+        let mut store = Store::default();
+        let mut incarnation = 0;
         for record in boot.records {
             match record {
                 Record::Incarnation(number) => incarnation = number,
@@ -101,7 +102,8 @@ impl RegisterReplica {
         if let Some(early) = &mut self.early {
             return early.extend(commands);
         }
-        let (mut reads, mut writes) = (Vec::new(), Vec::new());
+        let mut reads = Vec::new();
+        let mut writes = Vec::new();
         let mut wanted: BTreeMap<u64, bool> = BTreeMap::new();
         for command in commands {
             match Operation::on_register(command.id(), &self.setup.settings) {
@@ -125,7 +127,8 @@ impl RegisterReplica {
         let places: BTreeMap<u64, usize> = wanted.keys().copied().zip(0..).collect();
         let place = |key: u64| places.get(&key).copied().unwrap_or(0);
         let queries = wanted.into_iter().map(|(key, value)| Query { key, value }).collect();
-        let (mut stores, mut completions) = (Vec::new(), Vec::new());
+        let mut stores = Vec::new();
+        let mut completions = Vec::new();
         if !self.setup.rules.writes_query {
             // Dynamo section 6, reconciliation by timestamps: the last writer wins. They are logical (Lamport 1978).
             for (command, key) in writes.drain(..) {
@@ -344,7 +347,8 @@ impl RegisterReplica {
     /// A peer that has long been silent gets only young requests again, and the newest. An answer releases the others.
     fn retry(&mut self, now: Time, effects: &mut Effects<Self>) {
         let Timing { heartbeat, election_min, .. } = self.setup.timing;
-        let (me, peers) = (self.me, &self.peers);
+        let me = self.me;
+        let peers = &self.peers;
         let others = || ReplicaId::all(self.replicas).filter(|&peer| peer != me);
         let answering = others().filter(|peer| now < peers[peer.index()].at + election_min).count();
         let is_cut_off = 1 + answering < self.setup.rules.read_quorum;

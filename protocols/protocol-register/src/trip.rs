@@ -20,7 +20,8 @@ impl Newest {
     fn observe(&mut self, found: Found) {
         let tag = self.tag();
         if self.found.is_none() || found.tag > tag {
-            (self.found, self.holders) = (Some(found), 1);
+            self.found = Some(found);
+            self.holders = 1;
         } else if found.tag == tag {
             self.holders += 1;
         }

@@ -187,9 +187,11 @@ fn a_restart_keeps_what_was_acknowledged() {
 fn the_same_seed_gives_the_same_run_and_another_seed_another() {
     let run = |seed| {
         let mut spec = spec(5, &[("keys", 3.0)], &Abd);
-        (spec.seed, spec.durable) = (seed, true);
+        spec.seed = seed;
+        spec.durable = true;
         for link in spec.links.iter_mut().flatten() {
-            (link.jitter, link.loss) = (Duration::from_millis(3), 0.01);
+            link.jitter = Duration::from_millis(3);
+            link.loss = 0.01;
         }
         let mut simulation = Abd.simulate(&spec).unwrap();
         let answers: Vec<_> = (0..20)

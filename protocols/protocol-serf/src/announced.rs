@@ -63,7 +63,8 @@ impl AnnouncedEvents {
 
     pub(crate) fn add(&self, node: ReplicaId, entry: Command) {
         let mut state = self.state();
-        let (id, live) = (entry.id(), state.nodes.iter().filter(|node| node.is_watched).count());
+        let id = entry.id();
+        let live = state.nodes.iter().filter(|node| node.is_watched).count();
         let of_node = &mut state.nodes[node.index()];
         if of_node.earlier.contains(&id) {
             return;
@@ -105,7 +106,8 @@ mod tests {
     #[test]
     fn duplicates_count_but_replays_after_a_restart_do_not() {
         let announced = AnnouncedEvents::new(1);
-        let (node, event) = (ReplicaId(0), Command::new(CommandId(7), b"x"));
+        let node = ReplicaId(0);
+        let event = Command::new(CommandId(7), b"x");
         assert!(announced.start_watching(node));
         announced.add(node, event.clone());
         announced.add(node, event.clone());

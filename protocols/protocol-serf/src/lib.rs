@@ -92,7 +92,8 @@ impl Service for Serf {
         let announced = self.events_of_cluster(node);
         let agent = Agent::connect(&node.address()).await.map_err(refused)?;
         if announced.start_watching(node.id) {
-            let (announced, node) = (announced.clone(), node.clone());
+            let announced = announced.clone();
+            let node = node.clone();
             tokio::spawn(async move {
                 // The watch ends when the agent exits. The next connection starts a new one.
                 agent::watch(&node.address(), |entry| announced.add(node.id, entry)).await.ok();

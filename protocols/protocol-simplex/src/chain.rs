@@ -29,7 +29,8 @@ struct Block {
 
 impl Block {
     fn decode(encoded: Bytes) -> Option<Block> {
-        let (mut rest, mut parent) = (encoded.clone(), GENESIS);
+        let mut rest = encoded.clone();
+        let mut parent = GENESIS;
         let view = rest.try_get_u64_le().ok()?;
         rest.try_copy_to_slice(&mut parent.0).ok()?;
         Some(Block { position: ChainPosition { view, parent }, batch: Batch::decode(rest).ok()?, encoded })
@@ -120,7 +121,8 @@ impl Chain {
 
     /// Returns the response to a fetch, or `None` if this replica does not have the block.
     pub(crate) fn answer_fetch(&self, digest: Digest, above: u64) -> Option<Packet> {
-        let (mut blocks, mut bytes) = (Vec::new(), 0);
+        let mut blocks = Vec::new();
+        let mut bytes = 0;
         for block in ancestry(&self.blocks, digest, above) {
             blocks.push(block.encoded.clone());
             bytes += block.encoded.len();

@@ -44,7 +44,8 @@ impl Keys {
     }
 
     pub(crate) fn seal(&self) -> Seal {
-        let (key, ideal) = (self.clients.clone(), IdealKey::new(&self.clients.public_key()));
+        let key = self.clients.clone();
+        let ideal = IdealKey::new(&self.clients.public_key());
         match self.is_ideal {
             true => Seal::new(move |command| Bytes::copy_from_slice(&ideal.sign(command.encoded()))),
             false => Seal::new(move |command| key.sign(NAMESPACE, command.encoded()).encode()),
@@ -102,7 +103,8 @@ impl Keyring {
 
     /// Reports the signatures that were created and verified since the last call.
     pub(crate) fn report_counts(&self, effects: &mut SimplexEffects) {
-        let (made, checked) = (self.0.made.swap(0, Relaxed), self.0.checked.swap(0, Relaxed));
+        let made = self.0.made.swap(0, Relaxed);
+        let checked = self.0.checked.swap(0, Relaxed);
         if made + checked > 0 {
             effects.signed(made);
             effects.verified(checked);

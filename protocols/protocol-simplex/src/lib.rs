@@ -77,7 +77,8 @@ impl Protocol for Simplex {
             ..DriverOptions::of(&self.descriptor())
         };
         Ok(Replicas::new(options, move |boot| {
-            let (id, slow_by) = (boot.id, spec.timing.election_min.mul_f64(0.8));
+            let id = boot.id;
+            let slow_by = spec.timing.election_min.mul_f64(0.8);
             Ok(Byzantine::new(Node::new(boot, &spec, keys.keyring_for(id)), id, spec.replicas, slow_by))
         }))
     }

@@ -120,7 +120,8 @@ impl Spawner for Context {
         Fut: Future<Output = T> + Send + 'static,
         T: Send + 'static,
     {
-        let ((done, result), task) = (oneshot::channel(), Box::pin(make(self.clone())));
+        let (done, result) = oneshot::channel();
+        let task = Box::pin(make(self.clone()));
         self.state.lock().spawned.push(Box::pin(async move { drop(done.send(Ok(task.await))) }));
         Handle::from_receiver(result)
     }

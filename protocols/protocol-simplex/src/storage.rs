@@ -125,7 +125,8 @@ impl Blob for File {
     }
 
     async fn start_sync(&self) -> Handle<()> {
-        let ((waiter, synced), mut disk) = (oneshot::channel(), self.files.0.lock());
+        let (waiter, synced) = oneshot::channel();
+        let mut disk = self.files.0.lock();
         let next = disk.syncs + 1;
         disk.waiting.push_back((next, waiter));
         Handle::from_receiver(synced)

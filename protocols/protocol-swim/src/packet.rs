@@ -68,7 +68,9 @@ mod tests {
             let member = Member { replica, life: 0 };
             Foca::with_custom_broadcast(member, config.clone(), rng, PostcardCodec, Updates::default())
         };
-        let (mut here, mut there, mut runtime) = (new(0), new(1), AccumulatingRuntime::new());
+        let mut here = new(0);
+        let mut there = new(1);
+        let mut runtime = AccumulatingRuntime::new();
         here.announce(*there.identity(), &mut runtime).unwrap();
         let mut kinds = Vec::new();
         let mut talk = |runtime: &mut AccumulatingRuntime<Member>, here: &mut Foca<_, _, _, _>| {

@@ -99,8 +99,10 @@ impl SwimReplica {
         let seed = setup.seed.wrapping_mul(1_000_003).wrapping_add(u64::from(boot.id.0));
         let mut rng = StdRng::seed_from_u64(seed);
         let own = StdRng::from_rng(&mut rng);
-        let (member, updates) = (Member { replica: boot.id.0, life: 0 }, Updates::default());
-        let (config, received) = (setup.config(boot.replicas), updates.received());
+        let member = Member { replica: boot.id.0, life: 0 };
+        let updates = Updates::default();
+        let config = setup.config(boot.replicas);
+        let received = updates.received();
         SwimReplica {
             id: boot.id,
             replicas: boot.replicas,

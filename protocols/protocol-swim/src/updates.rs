@@ -71,7 +71,8 @@ mod tests {
 
     #[test]
     fn updates_are_deduplicated_and_buffered_only_from_peers() {
-        let (mut updates, peer) = (Updates::default(), Member { replica: 1, life: 0 });
+        let mut updates = Updates::default();
+        let peer = Member { replica: 1, life: 0 };
         let received = updates.received();
         let [first, second] = [1, 2].map(|id| Command::new(CommandId(id), b"update"));
         assert!(updates.receive_item(first.encoded(), Some(&peer)).unwrap().is_some());

@@ -71,7 +71,8 @@ fn a_crash_is_detected_by_all_and_taken_back() {
 fn too_many_updates_do_not_all_arrive() {
     let mut simulation = launch(&Swim, 25, 1);
     simulation.run_until(Time(10 * SECOND));
-    let (start, count) = (simulation.now().0, 1_000);
+    let start = simulation.now().0;
+    let count = 1_000;
     for id in 0..count {
         let at = start + id * MILLISECOND;
         let command = protocol_core::Command::new(protocol_core::CommandId(id), &[7; 128]);

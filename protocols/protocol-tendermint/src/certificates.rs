@@ -43,7 +43,8 @@ impl<'a> Tally<'a> {
     }
 
     fn check_threshold(&self, threshold: ThresholdParam) -> Verdict {
-        let (signed, total) = (self.voters.len() as VotingPower, self.replicas as VotingPower);
+        let signed = self.voters.len() as VotingPower;
+        let total = self.replicas as VotingPower;
         if threshold.is_met(signed, total) {
             return Ok(());
         }
@@ -132,7 +133,9 @@ mod tests {
 
     /// Returns the keys of replica 0, and the certificate of a batch that `voters` precommitted.
     fn certificate(kind: Authentication, voters: &[u32]) -> (Keyring, CommitCertificate<Chain>) {
-        let (height, round, value_id) = (Height(3), Round::new(1), BatchId([7; 32]));
+        let height = Height(3);
+        let round = Round::new(1);
+        let value_id = BatchId([7; 32]);
         let mut own = Keyring::new(kind, ReplicaId(0), REPLICAS, 1);
         let signature = |&voter: &u32| {
             let address = Address(ReplicaId(voter));

@@ -176,7 +176,9 @@ impl Reader {
     pub(crate) fn vote(&mut self) -> Result<Vote, WireError> {
         let flags = self.u8()?;
         let kind = if flags & 1 == 1 { VoteType::Precommit } else { VoteType::Prevote };
-        let (height, round, voter) = (self.height()?, self.round()?, Address(self.replica()?));
+        let height = self.height()?;
+        let round = self.round()?;
+        let voter = Address(self.replica()?);
         let batch = match flags >> 1 {
             0 => NilOrVal::Nil,
             1 => NilOrVal::Val(self.batch_id()?),
@@ -186,7 +188,9 @@ impl Reader {
     }
 
     pub(crate) fn proposal(&mut self) -> Result<Proposal, WireError> {
-        let (height, round, pol_round) = (self.height()?, self.round()?, self.round()?);
+        let height = self.height()?;
+        let round = self.round()?;
+        let pol_round = self.round()?;
         let proposer = Address(self.replica()?);
         Ok(Proposal { height, round, batch: self.batch()?, pol_round, proposer })
     }

@@ -335,7 +335,10 @@ impl Host {
 
     /// Clears the state of the height that ended.
     pub(crate) fn end_height(&mut self, effects: &mut Queues) {
-        (self.wanted, self.decided, self.refused, self.checked) = (None, None, None, None);
+        self.wanted = None;
+        self.decided = None;
+        self.refused = None;
+        self.checked = None;
         self.timers.cancel_all(effects);
     }
 }
@@ -378,7 +381,8 @@ mod tests {
     #[test]
     fn proposal_is_valid_only_with_a_well_formed_sealed_batch() {
         for kind in KINDS_OF_PROOF {
-            let (client, forger) = (client_seal(kind, 4, 1), client_seal(kind, 4, 2));
+            let client = client_seal(kind, 4, 1);
+            let forger = client_seal(kind, 4, 2);
             let genuine = sealed(&client, &[1, 2, 3]);
             let forged: Vec<_> = sealed(&client, &[1]).into_iter().chain(sealed(&forger, &[2])).collect();
             assert_eq!(judge(&mut host(kind), Batch::new(genuine.clone())), (true, false));
@@ -399,8 +403,10 @@ mod tests {
     #[test]
     fn proposal_with_an_executed_command_is_refused() {
         for kind in KINDS_OF_PROOF {
-            let (mut host, batch) = (host(kind), Batch::new(sealed(&client_seal(kind, 4, 1), &[1])));
-            let (height, round) = (Height(1), Round::new(0));
+            let mut host = host(kind);
+            let batch = Batch::new(sealed(&client_seal(kind, 4, 1), &[1]));
+            let height = Height(1);
+            let round = Round::new(0);
             let decision =
                 crate::messages::Decision { height, round, batch: batch.clone(), certificate: vec![] };
             host.ledger.execute(Arc::new(decision), &mut Queues::default());

@@ -41,7 +41,9 @@ impl Decision {
     }
 
     pub(crate) fn read(reader: &mut Reader) -> Result<Self, WireError> {
-        let (height, round, batch) = (reader.height()?, reader.round()?, reader.batch()?);
+        let height = reader.height()?;
+        let round = reader.round()?;
+        let batch = reader.batch()?;
         Ok(Decision { height, round, batch, certificate: read_certificate(reader)? })
     }
 }
@@ -146,7 +148,8 @@ impl Wire for TendermintMessage {
                 TendermintMessage::Decisions(decisions.collect::<Result<_, _>>()?)
             }
             7 => {
-                let (height, state) = (reader.height()?, reader.bytes()?);
+                let height = reader.height()?;
+                let state = reader.bytes()?;
                 TendermintMessage::Snapshot(Snapshot { height, state })
             }
             other => return Err(reader.malformed(format!("unknown tag {other}"))),
@@ -220,7 +223,9 @@ pub(crate) fn write_polka(certificate: &PolkaCertificate<Chain>, writer: &mut Wr
 }
 
 pub(crate) fn read_polka(reader: &mut Reader) -> Result<PolkaCertificate<Chain>, WireError> {
-    let (height, round, value_id) = (reader.height()?, reader.round()?, reader.batch_id()?);
+    let height = reader.height()?;
+    let round = reader.round()?;
+    let value_id = reader.batch_id()?;
     let signature =
         |reader: &mut Reader| Ok(PolkaSignature::new(Address(reader.replica()?), reader.bytes()?));
     let polka_signatures = (0..reader.u32()?).map(|_| signature(reader)).collect::<Result<_, _>>()?;
@@ -244,7 +249,8 @@ fn write_round(certificate: &RoundCertificate<Chain>, writer: &mut Writer<'_>) {
 }
 
 fn read_round(reader: &mut Reader) -> Result<RoundCertificate<Chain>, WireError> {
-    let (height, round) = (reader.height()?, reader.round()?);
+    let height = reader.height()?;
+    let round = reader.round()?;
     let cert_type = match reader.u8()? {
         0 => RoundCertificateType::Skip,
         1 => RoundCertificateType::Precommit,
@@ -274,10 +280,13 @@ mod tests {
     use crate::context::{Proposal, Vote};
 
     fn messages() -> Vec<TendermintMessage> {
-        let (height, round, proof) = (Height(7), Round::new(2), Bytes::from_static(b"proof"));
+        let height = Height(7);
+        let round = Round::new(2);
+        let proof = Bytes::from_static(b"proof");
         let commands: Vec<_> = (0..3).map(|id| Command::new(CommandId(id), &[id as u8; 20])).collect();
         let batch = Batch::new(commands.clone());
-        let (id, voter) = (batch.id(), Address(ReplicaId(3)));
+        let id = batch.id();
+        let voter = Address(ReplicaId(3));
         let vote = Vote { kind: VoteType::Precommit, height, round, batch: NilOrVal::Val(id), voter };
         let proposal =
             Proposal { height, round, batch: batch.clone(), pol_round: Round::new(0), proposer: voter };

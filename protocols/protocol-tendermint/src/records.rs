@@ -129,16 +129,20 @@ impl Wire for Record {
             1 => Record::Proposal(SignedMessage::new(reader.proposal()?, reader.bytes()?)),
             2 => Record::Polka(read_polka(&mut reader)?),
             3 => {
-                let (height, kind) = (reader.height()?, read_step(&mut reader)?);
+                let height = reader.height()?;
+                let kind = read_step(&mut reader)?;
                 Record::Timeout(height, Timeout::new(reader.round()?, kind))
             }
             4 => {
-                let (height, round, batch) = (reader.height()?, reader.round()?, reader.batch_id()?);
+                let height = reader.height()?;
+                let round = reader.round()?;
+                let batch = reader.batch_id()?;
                 Record::Decided { height, round, batch, certificate: read_certificate(&mut reader)? }
             }
             5 => Record::Learned(Decision::read(&mut reader)?),
             6 => {
-                let (height, state) = (reader.height()?, reader.bytes()?);
+                let height = reader.height()?;
+                let state = reader.bytes()?;
                 Record::Snapshot(Snapshot { height, state })
             }
             other => return Err(reader.malformed(format!("unknown tag {other}"))),
@@ -185,7 +189,9 @@ mod tests {
     use crate::context::{Address, Batch, Proposal, Vote};
 
     fn records() -> Vec<Record> {
-        let (height, round, proof) = (Height(7), Round::new(2), Bytes::from_static(b"proof"));
+        let height = Height(7);
+        let round = Round::new(2);
+        let proof = Bytes::from_static(b"proof");
         let commands = (0..3).map(|id| Command::new(CommandId(id), &[id as u8; 20])).collect();
         let batch = Batch::new(commands);
         let id = malachitebft_core_types::Value::id(&batch);

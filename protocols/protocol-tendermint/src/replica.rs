@@ -67,7 +67,8 @@ impl TendermintSetup {
         clients: Authentication,
         boot: Boot<Record>,
     ) -> Result<Byzantine<TendermintReplica>, LaunchError> {
-        let (me, replicas) = (boot.id, boot.replicas);
+        let me = boot.id;
+        let replicas = boot.replicas;
         // A slow replica uses most of the proposal timeout, and leaves the rest for the network delay.
         let slow_by = self.timing.election_min * 4 / 5;
         Ok(Byzantine::new(TendermintReplica::with_clients(boot, self, clients)?, me, replicas, slow_by))
@@ -99,7 +100,8 @@ impl TendermintReplica {
             value_payload: ValuePayload::ProposalOnly,
             enabled: true,
         };
-        let (heights, inputs) = (HEIGHTS_AHEAD as usize, 8 * replicas + 16);
+        let heights = HEIGHTS_AHEAD as usize;
+        let inputs = 8 * replicas + 16;
         Ok(TendermintReplica {
             host: Host::new((id, replicas), (setup.durable, setup.timeouts()), keys, ledger),
             core: State::new(Chain, Height(1), validators.clone(), params, heights, inputs),
@@ -117,7 +119,8 @@ impl TendermintReplica {
 
     /// Passes an input to the library. A refused proposal is treated as a proposal timeout.
     fn feed(&mut self, input: CoreInput<Chain>, effects: &mut Queues) {
-        let (core, host) = (&mut self.core, &mut self.host);
+        let core = &mut self.core;
+        let host = &mut self.host;
         let done: Result<(), Error<Chain>> = process!(
             input: input, state: core, metrics: &(),
             with: effect => Ok::<_, Infallible>(host.handle_effect(effect, effects))
@@ -136,7 +139,8 @@ impl TendermintReplica {
     /// Starts the next height.
     fn start_height(&mut self, replays: bool, effects: &mut Queues) {
         self.running = true;
-        let (height, validators) = (self.host.ledger.next(), self.validators.clone());
+        let height = self.host.ledger.next();
+        let validators = self.validators.clone();
         let extensions = VoteExtensionPolicy::Disabled;
         self.feed(CoreInput::StartHeight(height, validators, replays, None, extensions), effects);
     }
@@ -189,7 +193,8 @@ impl TendermintReplica {
     fn on_message(&mut self, from: ReplicaId, message: TendermintMessage, effects: &mut Queues) {
         match message {
             TendermintMessage::Vote(vote) => {
-                let (height, voter) = (vote.message.height, vote.message.voter);
+                let height = vote.message.height;
+                let voter = vote.message.voter;
                 if voter == Address(from) && self.note_and_check_height(from, height) {
                     self.feed(CoreInput::Vote(vote), effects);
                 }

@@ -66,7 +66,8 @@ impl Sync {
     /// last tick.
     pub(crate) fn tick(&mut self, next: Height, effects: &mut Queues) {
         let stuck = self.last_tick == next && self.is_behind(next);
-        (self.last_tick, self.ticks) = (next, self.ticks + 1);
+        self.last_tick = next;
+        self.ticks += 1;
         if stuck {
             return self.request_catch_up(next, effects);
         }

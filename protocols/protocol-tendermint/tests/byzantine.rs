@@ -25,7 +25,9 @@ fn seeds(otherwise: u64) -> u64 {
 fn spec(replicas: usize, seed: u64) -> SimulationSpec {
     let mut spec = SimulationSpec::uniform(replicas, Duration::from_millis(2), seed);
     for link in spec.links.iter_mut().flatten() {
-        (link.jitter, link.loss, link.fifo) = (Duration::from_millis(2), 0.01, false);
+        link.jitter = Duration::from_millis(2);
+        link.loss = 0.01;
+        link.fifo = false;
     }
     spec
 }
@@ -143,7 +145,8 @@ fn setup(authentication: Authentication) -> TendermintSetup {
 fn forged_commands_are_refused_everywhere() {
     for authentication in [Authentication::Signatures, Authentication::IdealSignatures, Authentication::Codes]
     {
-        let (genuine, forged) = (client_seal(authentication, 4, 1), client_seal(authentication, 4, 2));
+        let genuine = client_seal(authentication, 4, 1);
+        let forged = client_seal(authentication, 4, 2);
         let length = genuine.apply(&Command::new(CommandId(0), b"")).payload().len();
         let seal = Seal::new(move |command| {
             let seal = if command.id().0.is_multiple_of(2) { &genuine } else { &forged };

@@ -33,7 +33,8 @@ fn run(mut simulation: Box<dyn Simulation>) -> (Vec<u64>, Observation, u64) {
 /// Covers signed votes, certificates and commands, a restart, and a Byzantine replica with invalid signatures.
 #[test]
 fn ideal_signatures_count_weigh_and_convict_as_ed25519_does() {
-    let (protocol, spec) = (Tendermint::SIGNATURES, lossy(7));
+    let protocol = Tendermint::SIGNATURES;
+    let spec = lossy(7);
     let lied_to = |mut simulation: Box<dyn Simulation>| {
         simulation.inject(Fault::Corrupt(ReplicaId(3), Behaviour::CorruptSignatures)).unwrap();
         let latencies = closed_loop(&mut *simulation, 0..20);
@@ -71,7 +72,8 @@ fn a_commit_costs_three_delays_and_the_floor_of_messages() {
             // Each replica checks the client's seal, the others' messages until it decides, and the certificate.
             let quorum =
                 (protocol.descriptor().quorums)(replicas as usize, &Default::default()).unwrap()["commit"];
-            let (peers, quorum) = (replicas - 1, quorum as u64);
+            let peers = replicas - 1;
+            let quorum = quorum as u64;
             let checks = replicas + peers + replicas * (peers + (quorum - 1) + quorum);
             assert_eq!(spent.verifications, if signs { 100 * checks } else { 0 });
             assert_eq!(spent.macs == 0, signs);

@@ -120,7 +120,8 @@ impl<L: Library, const HAS_CALLS: bool> Host<L, HAS_CALLS> {
     {
         panics::watch();
         panics::take_latest();
-        let (now, spec) = (boot.now(), &cluster.spec);
+        let now = boot.now();
+        let spec = &cluster.spec;
         let runtime =
             spec.virtual_time.then(|| Runtime::new(cluster.protocol, [spec.seed, boot.id.0.into()], now));
         let (started, starting) = oneshot::channel();
@@ -142,7 +143,8 @@ impl<L: Library, const HAS_CALLS: bool> Host<L, HAS_CALLS> {
             let library = start(port.clone(), boot);
             tokio::spawn(async move {
                 // The sender is dropped before the driver is woken, even if the library panics.
-                let (_wakes, started) = (WakeOnDrop(port), started);
+                let _wakes = WakeOnDrop(port);
+                let started = started;
                 started.send(library.await).ok();
             });
         })?;

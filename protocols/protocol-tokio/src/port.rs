@@ -139,7 +139,8 @@ impl<L: Library> Port<L> {
         timeout: Duration,
     ) -> Result<L::Message, Elapsed> {
         const { assert!(L::MAKES_CALLS, "`Port::call` needs `Library::MAKES_CALLS`") };
-        let (number, (sender, answer)) = (self.0.next_call.fetch_add(1, Relaxed), oneshot::channel());
+        let number = self.0.next_call.fetch_add(1, Relaxed);
+        let (sender, answer) = oneshot::channel();
         let _pending = PendingCall { port: self, number };
         if let Some(mut state) = self.state_if_open() {
             state.calls.insert(number, sender);
@@ -309,7 +310,8 @@ impl<L: Library> Port<L> {
 
     pub(crate) fn close(&self) {
         let mut state = self.state();
-        (state.is_closed, state.waker) = (true, None);
+        state.is_closed = true;
+        state.waker = None;
         let PortState { outputs, calls, syncs, .. } = &mut *state;
         let _dropped_without_lock = (std::mem::take(outputs), std::mem::take(calls), std::mem::take(syncs));
         drop(state);

@@ -58,7 +58,8 @@ pub struct ZooKeeper;
 /// next to the program, and Debian in a shared folder. The first logging library on the path is used, and one of
 /// Debian's discards all output.
 fn java_command(program: &Path, settings: &Path) -> Command {
-    let (own, settings) = (program.parent().unwrap_or(Path::new(".")).display(), settings.display());
+    let own = program.parent().unwrap_or(Path::new(".")).display();
+    let settings = settings.display();
     let classes = [
         settings.to_string(),
         format!("{own}/slf4j-simple.jar"),
@@ -238,7 +239,8 @@ impl Connection {
         for some in names.chunks(MAX_CONCURRENT_DELETES) {
             let mut removals = JoinSet::new();
             for name in some {
-                let (client, path) = (self.client.clone(), format!("{path}/{name}"));
+                let client = self.client.clone();
+                let path = format!("{path}/{name}");
                 removals.spawn(async move { client.delete(&path, None).await });
             }
             removals.join_all().await.into_iter().collect::<Result<(), _>>().map_err(refused)?;

@@ -40,7 +40,8 @@ impl Connection {
                 Ok(())
             }
             Manner::Locked(number) => {
-                let (clients, name) = (self.clients_path(), format!("lock-{number}-"));
+                let clients = self.clients_path();
+                let name = format!("lock-{number}-");
                 let lock = LockPrefix::new_curator(&clients, &name).map_err(refused)?;
                 let held = self.client.lock(lock, &[], Acls::anyone_all()).await.map_err(refused)?;
                 plainly().await?;

@@ -115,7 +115,8 @@ mod tests {
         ]
         .concat();
         for piece in [1, 10, said.len()] {
-            let (mut records, mut all) = (RequestParser::default(), Vec::new());
+            let mut records = RequestParser::default();
+            let mut all = Vec::new();
             said.chunks(piece).for_each(|piece| records.hear(piece, &mut |heard| all.push(heard)));
             let heard = |key: &str, reads, bytes| Heard { reads, key: key.into(), bytes };
             assert_eq!(
@@ -141,7 +142,8 @@ mod tests {
             encode_request(9, "/a", &[]),
         ]
         .concat();
-        let (mut records, mut all) = (RequestParser::default(), Vec::new());
+        let mut records = RequestParser::default();
+        let mut all = Vec::new();
         records.hear(&said, &mut |heard| all.push(heard));
         assert_eq!(all, [Heard { reads: false, key: b"/a".to_vec(), bytes: 5 }]);
         assert_eq!(records.take_unknown().count(), 2);

@@ -20,7 +20,8 @@ fn what_was_flushed_to_redb_outlasts_a_crash() {
 
 /// Returns whether redb repairs a copy of this file on opening it.
 fn needs_repair(path: &Path) -> bool {
-    let (copy, repaired) = (path.with_extension("copy"), Arc::new(AtomicBool::new(false)));
+    let copy = path.with_extension("copy");
+    let repaired = Arc::new(AtomicBool::new(false));
     std::fs::copy(path, &copy).unwrap();
     let seen = repaired.clone();
     redb::Database::builder().set_repair_callback(move |_| seen.store(true, SeqCst)).open(copy).unwrap();
@@ -33,7 +34,8 @@ fn a_crash_leaves_redb_as_a_killed_process_does() {
     let path = folder.path().join("replica-0.wal");
     let open = || Wal::open_in::<Command>(&Redb, &FaultyDisk::default(), &path).unwrap();
     let records = Vec::from_iter((0..10).map(|id| Command::new(CommandId(id), b"record")));
-    let ((log, _), (sender, flushed)) = (open(), channel());
+    let (log, _) = open();
+    let (sender, flushed) = channel();
     log.append(&records);
     log.sync(move |result| sender.send(result).unwrap());
     flushed.recv().unwrap().unwrap();

@@ -87,7 +87,8 @@ fn skewed_keys_reach_a_server() {
 
 #[test]
 fn register_guarantee_depends_on_acknowledgement_durability() {
-    let (more, less) = (Mock::registers(Slip::ReadsStale), Mock::registers(Slip::PromisesLittle));
+    let more = Mock::registers(Slip::ReadsStale);
+    let less = Mock::registers(Slip::PromisesLittle);
     assert_ne!(more.promise(), less.promise(), "they would be ranked together");
     let result = run_with(less, &FEW_KEYS, &load(2_000, 1.5));
     assert_eq!(result.outcome, Outcome::Completed, "{:?}", result.safety);

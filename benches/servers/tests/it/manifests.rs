@@ -14,10 +14,8 @@ const CRASH: &str = "[[scenario]]\nname = 'crash'\nstorage = 'wal'\nnetwork = { 
 /// Checks the manifest's claim about acknowledgements, and runs a scenario, which ends by reading every node back.
 fn conforms_and_is_safe(manifest: &str, (installed, package): (&str, &str), scenario: &str) {
     skip::unless!(skip::has(&format!("test -e {installed}"), package));
-    let (source, folder) = (
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../manifests").join(manifest),
-        tempfile::tempdir().unwrap(),
-    );
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../manifests").join(manifest);
+    let folder = tempfile::tempdir().unwrap();
     for file in source
         .parent()
         .unwrap()

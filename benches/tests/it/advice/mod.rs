@@ -99,7 +99,8 @@ fn proven(first: &Recommendation, case: Case) -> (String, bool) {
 /// Compares the detuned and the healthy pair over several seeds. Returns a description of the result, and whether the
 /// healthy pair has a better median and does not trigger the rule.
 fn without(rule: &str, pairs: [Pair; 2], number: Number) -> (String, bool) {
-    let (mut ratios, mut is_silent) = (Vec::new(), true);
+    let mut ratios = Vec::new();
+    let mut is_silent = true;
     for seed in 1..=ROUNDS as u64 {
         let [detuned, healthy] = pairs.clone().map(|mut pair| {
             pair.scenario.seed = seed;
@@ -110,7 +111,9 @@ fn without(rule: &str, pairs: [Pair; 2], number: Number) -> (String, bool) {
         is_silent &= left.recommendations.iter().all(|one| one.rule != rule);
     }
     ratios.sort_by(f64::total_cmp);
-    let (least, middle, most) = (ratios[0], ratios[ROUNDS / 2], ratios[ROUNDS - 1]);
+    let least = ratios[0];
+    let middle = ratios[ROUNDS / 2];
+    let most = ratios[ROUNDS - 1];
     let is_better = if number.better == Better::Lower { middle < 1.0 } else { middle > 1.0 };
     (format!("{} × {middle:.3} ({least:.3} to {most:.3}) without it", number.name), is_silent && is_better)
 }
@@ -164,12 +167,15 @@ fn advice_is_verified_in_the_topology_that_caused_it() {
 fn detuned() {
     let all: Vec<Case> =
         cases::in_virtual_time().into_iter().chain([cases::overloaded_generator()]).collect();
-    let (count, mut missed, mut unproven) = (all.len(), 0, 0);
+    let count = all.len();
+    let mut missed = 0;
+    let mut unproven = 0;
     println!(
         "| case | planted | first recommendation | named | expected | measured |\n|---|---|---|---|---|---|"
     );
     for case in all {
-        let (name, planted) = (case.name, case.planted);
+        let name = case.name;
+        let planted = case.planted;
         let Some(first) = first_of(&case) else {
             println!("| {name} | {planted} | none | NO | | |");
             missed += 1;

@@ -113,7 +113,8 @@ impl Dimensions {
     /// Returns whether the documentation guarantees that a case runs, so that a refusal is a bug.
     pub fn must_run(&self, case: &Case) -> bool {
         let abilities = self.protocols.iter().find(|one| one.descriptor.name == case.protocol).unwrap();
-        let (protocol, has_log) = (&abilities.descriptor, case.storage == StorageConfig::Wal);
+        let protocol = &abilities.descriptor;
+        let has_log = case.storage == StorageConfig::Wal;
         let has = |tunable: &str| protocol.tunables.iter().any(|listed| listed.name == tunable);
         let is_gossip = protocol.order == Order::Set;
         let reads = match case.reading {
@@ -148,16 +149,19 @@ impl Dimensions {
     /// Returns cases that cover every pair of values. Where possible, a pair is covered by a case that must run,
     /// because a refusal for another reason would not test it.
     pub fn all_pairs(&self, seed: u64) -> Vec<Case> {
-        let (lengths, mut random) = (self.lengths(), ChaCha8Rng::seed_from_u64(seed));
+        let lengths = self.lengths();
+        let mut random = ChaCha8Rng::seed_from_u64(seed);
         let values = || (0..lengths.len()).flat_map(|at| (0..lengths[at]).map(move |value| (at, value)));
         let mut open: BTreeSet<ValuePair> =
             values().flat_map(|a| values().filter(move |b| a.0 < b.0).map(move |b| (a, b))).collect();
-        let (mut impossible, mut cases) = (BTreeSet::new(), Vec::new());
+        let mut impossible = BTreeSet::new();
+        let mut cases = Vec::new();
         for wants_to_run in [true, false] {
             while let Some((a, b)) = open.pop_first() {
                 let draw = |_| {
                     let mut indices = lengths.map(|length| random.random_range(0..length));
-                    (indices[a.0], indices[b.0]) = (a.1, b.1);
+                    indices[a.0] = a.1;
+                    indices[b.0] = b.1;
                     indices
                 };
                 let tries = if wants_to_run { 20 * CANDIDATES } else { CANDIDATES };
@@ -194,7 +198,8 @@ impl Case {
     /// Returns a scenario file that defines this case as the scenario `s`.
     pub fn file(&self) -> String {
         let place = if self.in_processes { "place = 'processes'\n" } else { "" };
-        let (network, storage) = (self.network.name(), self.storage.name());
+        let network = self.network.name();
+        let storage = self.storage.name();
         let reads = if self.reading.is_some() { "read_percent = 40\n" } else { "" };
         let measure = self.measure();
         format!(

@@ -48,7 +48,9 @@ fn all_combinations_run_right_or_are_refused() {
 }
 
 fn try_all(dimensions: &Dimensions, cases: &[Case]) {
-    let (next, ran, wrong) = (AtomicUsize::new(0), AtomicUsize::new(0), Mutex::new(Vec::new()));
+    let next = AtomicUsize::new(0);
+    let ran = AtomicUsize::new(0);
+    let wrong = Mutex::new(Vec::new());
     let work = || {
         while let Some(case) = cases.get(next.fetch_add(1, Relaxed)) {
             let must_run = dimensions.must_run(case);
@@ -103,7 +105,8 @@ impl Trial {
 
     /// Runs and checks the case. Returns `false` if it was refused.
     fn try_it(&self, must_run: bool) -> bool {
-        let (name, flags) = (self.case.named(), &self.flags);
+        let name = self.case.named();
+        let flags = &self.flags;
         let first = self.place.run(&match self.case.command {
             Subcommand::Tune => format!("tune {name} --scenario s {flags} --goal min-p99 --trials 4 --budget 20s --block-ms 100 --format json"),
             // A mostly idle load would give the profile too few samples.
@@ -171,7 +174,8 @@ impl Trial {
             Subcommand::Receipt => {
                 self.place.says("receipt latest --output receipt.json");
                 let again = self.place.run("reproduce receipt.json");
-                let (said, is_stale) = (text(&again.stdout), again.status.code() == Some(EXIT_UNSAFE.into()));
+                let said = text(&again.stdout);
+                let is_stale = again.status.code() == Some(EXIT_UNSAFE.into());
                 // A short run in real time may be inconclusive.
                 let is_undecided = !row.scenario.measure.is_virtual() && said.contains("\nundecided");
                 assert!(
@@ -236,7 +240,8 @@ impl Trial {
 
     /// Checks that the plan gives the same verdicts on the other clock, real or virtual, if it runs there.
     fn check_other_clock(&self, row: &ScenarioResult) {
-        let (is_virtual, network) = (!self.case.is_virtual, TransportKind::Channel);
+        let is_virtual = !self.case.is_virtual;
+        let network = TransportKind::Channel;
         let other = Trial::new(Case { is_virtual, network, in_processes: false, ..self.case });
         let output = other.place.run(&other.run(""));
         if output.status.code() == Some(EXIT_USAGE.into()) {

@@ -76,7 +76,8 @@ fn a_lock_file_may_be_ignored_or_stale() {
 
 #[test]
 fn each_side_has_its_own_toolchain_unless_the_user_chooses_one() {
-    let (repository, home) = (Repository::new(), tempfile::tempdir().unwrap());
+    let repository = Repository::new();
+    let home = tempfile::tempdir().unwrap();
     let sysroot = text(&Command::new("rustc").args(["--print", "sysroot"]).output().unwrap().stdout);
     let rustup =
         |arguments: &[&str]| Command::new("rustup").env("RUSTUP_HOME", home.path()).args(arguments).output();
@@ -102,7 +103,8 @@ fn each_side_has_its_own_toolchain_unless_the_user_chooses_one() {
 
 #[test]
 fn a_dependency_beside_the_repository_is_built_and_one_in_the_working_tree_is_refused() {
-    let (repository, beside) = (Repository::new(), tempfile::tempdir().unwrap());
+    let repository = Repository::new();
+    let beside = tempfile::tempdir().unwrap();
     let inside = repository.path().join("inside");
     for folder in [beside.path(), &inside] {
         std::fs::create_dir_all(folder.join("src")).unwrap();

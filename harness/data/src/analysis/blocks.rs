@@ -13,7 +13,8 @@ const MAX_DROPPED_SHARE: f64 = 0.1;
 /// adaptive ramp diverged or the blocks differ.
 pub(super) fn pairs(first: &Row, second: &Row, key: &Key) -> Option<Vec<(f64, f64)>> {
     let value = block_metric(key)?;
-    let (first, second) = (measured_blocks(first)?, measured_blocks(second)?);
+    let first = measured_blocks(first)?;
+    let second = measured_blocks(second)?;
     let same_load = |(a, b): (&Interval, &Interval)| {
         (a.offered_per_s - b.offered_per_s).abs() <= 1e-9 * a.offered_per_s.abs()
     };

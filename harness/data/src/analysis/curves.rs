@@ -29,9 +29,10 @@ pub(super) fn comparisons(group: &Group) -> Vec<CurveComparison> {
     for (index, (a, curve_a)) in rows.iter().enumerate() {
         for (b, curve_b) in &rows[index + 1..] {
             for (key, latency) in LATENCIES {
-                let (name_a, name_b) = (a.row_name(), b.row_name());
-                let (curve_a, curve_b) =
-                    (Curve::from_probes(curve_a, latency), Curve::from_probes(curve_b, latency));
+                let name_a = a.row_name();
+                let name_b = b.row_name();
+                let curve_a = Curve::from_probes(curve_a, latency);
+                let curve_b = Curve::from_probes(curve_b, latency);
                 let (from_per_s, to_per_s, outcome) = compare(&curve_a, &curve_b, [&name_a, &name_b]);
                 comparisons.push(CurveComparison {
                     scenario: group.scenario().name.clone(),
@@ -76,14 +77,16 @@ impl Curve {
 
     /// Returns the lowest and the highest rate, if the curve has at least two.
     fn range(&self) -> Option<(f64, f64)> {
-        let (first, last) = (self.points.first()?.0, self.points.last()?.0);
+        let first = self.points.first()?.0;
+        let last = self.points.last()?.0;
         (first < last).then_some((first, last))
     }
 
     /// Returns ln latency at a rate within the range.
     fn ln_latency_at(&self, rate: f64) -> f64 {
         let after = self.points.partition_point(|point| point.0 < rate).clamp(1, self.points.len() - 1);
-        let ((low, below), (high, above)) = (self.points[after - 1], self.points[after]);
+        let (low, below) = self.points[after - 1];
+        let (high, above) = self.points[after];
         below + (above - below) * (rate - low) / (high - low)
     }
 }
@@ -93,7 +96,8 @@ fn compare(a: &Curve, b: &Curve, names: [&str; 2]) -> (f64, f64, CurveOutcome) {
     let (Some(range_a), Some(range_b)) = (a.range(), b.range()) else {
         return (0.0, 0.0, CurveOutcome::NotComparable);
     };
-    let (from, to) = (range_a.0.max(range_b.0), range_a.1.min(range_b.1));
+    let from = range_a.0.max(range_b.0);
+    let to = range_a.1.min(range_b.1);
     if from >= to {
         return (0.0, 0.0, CurveOutcome::NotComparable);
     }
@@ -133,7 +137,8 @@ fn outcome(difference: &[(f64, f64)], names: [&str; 2]) -> CurveOutcome {
 fn first_zero(line: &[(f64, f64)]) -> f64 {
     let reaches = |pair: &&[(f64, f64)]| pair[0].1 * pair[1].1 <= 0.0;
     let crossing = line.windows(2).find(reaches).map(|pair| {
-        let ((low, below), (high, above)) = (pair[0], pair[1]);
+        let (low, below) = pair[0];
+        let (high, above) = pair[1];
         low + (high - low) * below / (below - above)
     });
     // The ends have opposite signs, so some piece reaches zero.
@@ -227,7 +232,8 @@ mod tests {
             let as_points = |points: Vec<(u32, u64)>| -> Vec<(f64, u64)> {
                 points.into_iter().map(|(rate, latency)| (f64::from(rate), latency)).collect()
             };
-            let (a, b) = (as_points(a), as_points(b));
+            let a = as_points(a);
+            let b = as_points(b);
             let (from, to, outcome) = compared(&a, &b);
             if let CurveOutcome::Crosses { crossings } = outcome {
                 let mut last = from;
@@ -235,7 +241,8 @@ mod tests {
                 for crossing in crossings {
                     proptest::prop_assert!(crossing.rate_per_s >= last && crossing.rate_per_s <= to);
                     proptest::prop_assert!(crossing.lower_below == lower && crossing.lower_above != lower);
-                    (last, lower) = (crossing.rate_per_s, crossing.lower_above);
+                    last = crossing.rate_per_s;
+                    lower = crossing.lower_above;
                 }
             }
         }

@@ -139,7 +139,8 @@ fn exclude_changing_orders(entries: &mut Vec<Entry>, not_ranked: &mut Vec<NotRan
 }
 
 fn ranking(group: &Group, key: &Key) -> Option<Ranking> {
-    let (mut entries, mut not_ranked) = (Vec::new(), Vec::new());
+    let mut entries = Vec::new();
+    let mut not_ranked = Vec::new();
     let is_piped = |row: &Row| row.metric(metric::THROUGH_PIPE).is_some();
     let are_all_piped = group.rows.iter().all(|row| is_piped(row));
     for row in &group.rows {
@@ -201,7 +202,8 @@ fn assign_places(entries: &[Entry], seed: u64) -> (Vec<Place>, Basis) {
     let mut first_of_place = 0;
     for (index, entry) in entries.iter().enumerate() {
         let tied_with_previous = index > 0 && compared(&entries[index - 1], entry).tied;
-        let (before, after) = (&entries[first_of_place..index], &entries[index..]);
+        let before = &entries[first_of_place..index];
+        let after = &entries[index..];
         if before.iter().all(|better| after.iter().all(|worse| !compared(better, worse).tied)) {
             first_of_place = index;
         }
@@ -272,7 +274,8 @@ fn compare_by_blocks(better: &Entry, other: &Entry, seed: u64) -> Option<Compari
 }
 
 fn compare_by_intervals(better: &Entry, other: &Entry) -> Option<Comparison> {
-    let ((lower, upper), (other_lower, other_upper)) = (better.widened_bounds()?, other.widened_bounds()?);
+    let (lower, upper) = better.widened_bounds()?;
+    let (other_lower, other_upper) = other.widened_bounds()?;
     let tied = if better.bracket || other.bracket {
         // The rows differ if some rate was sustained by one and not by the other.
         lower < other_upper && other_lower < upper

@@ -43,7 +43,8 @@ pub fn scalability(measured: &[CellRounds], seed: u64) -> (Scalability, Vec<Metr
     let cells: Vec<ScalabilityCell> = rates.keys().map(|key| cell(*key, &rates, seed)).collect();
     let mut sizes: Vec<usize> = rates.keys().map(|(replicas, _)| *replicas).collect();
     sizes.dedup();
-    let (mut fits, mut not_fitted) = (Vec::new(), Vec::new());
+    let mut fits = Vec::new();
+    let mut not_fitted = Vec::new();
     for replicas in sizes {
         match fit_size(replicas, &rates, seed) {
             Ok(fit) => fits.push(fit),
@@ -180,14 +181,16 @@ mod tests {
             found.cells.iter().map(|cell| (cell.replicas, cell.clients)).collect();
         assert_eq!(order, [(3, 1), (3, 4), (3, 16), (3, 64), (5, 1), (5, 4), (5, 16), (5, 64)]);
         for cell in &found.cells {
-            let (lower, upper) = (cell.lower.unwrap(), cell.upper.unwrap());
+            let lower = cell.lower.unwrap();
+            let upper = cell.upper.unwrap();
             assert!(lower < cell.throughput_per_s && cell.throughput_per_s < upper, "{cell:?}");
             assert!(upper / lower < 1.04, "{cell:?}");
             let against = if cell.replicas == 3 { 1.0 } else { 0.8 };
             assert!((cell.against_smallest.unwrap() - against).abs() < 1e-12, "{cell:?}");
         }
         // 4 / (1 + 0.15 + 0.012) clients' worth of throughput.
-        let (speed_up, efficiency) = (found.cells[5].speed_up.unwrap(), found.cells[5].efficiency.unwrap());
+        let speed_up = found.cells[5].speed_up.unwrap();
+        let efficiency = found.cells[5].efficiency.unwrap();
         assert!((speed_up - 4.0 / 1.162).abs() < 1e-9 && (efficiency - 1.0 / 1.162).abs() < 1e-9);
         assert_eq!((found.cells[4].speed_up, found.cells[4].efficiency), (Some(1.0), Some(1.0)));
     }

@@ -153,8 +153,10 @@ fn every_block_metric_is_read_from_the_blocks() {
             block.failed = block.sent - block.succeeded;
             block.p99_ns = (1e6 * factor) as u64;
             let per_commit = |cost: f64| (cost * factor * block.succeeded as f64) as u64;
-            (block.cpu_ns, block.messages) = (Some(per_commit(9_000.0)), per_commit(100.0));
-            (block.bytes, block.syncs) = (per_commit(4_000.0), per_commit(50.0));
+            block.cpu_ns = Some(per_commit(9_000.0));
+            block.messages = per_commit(100.0);
+            block.bytes = per_commit(4_000.0);
+            block.syncs = per_commit(50.0);
         }
         row
     };
@@ -189,12 +191,10 @@ fn every_block_metric_is_read_from_the_blocks() {
 
 #[test]
 fn rows_that_overlap_never_have_different_places() {
-    let (a, b, c, d) = (
-        latency("a", 11.0, (10.0, 12.0)),
-        latency("b", 12.5, (11.5, 13.5)),
-        latency("c", 14.0, (13.0, 15.0)),
-        latency("d", 20.0, (19.0, 21.0)),
-    );
+    let a = latency("a", 11.0, (10.0, 12.0));
+    let b = latency("b", 12.5, (11.5, 13.5));
+    let c = latency("c", 14.0, (13.0, 15.0));
+    let d = latency("d", 20.0, (19.0, 21.0));
     let found = ranking(&[d, c, a, b]);
     // c is known to be worse than a, but b may be the first or the last of the three.
     let expected = vec![("a", 1, false), ("b", 1, true), ("c", 1, true), ("d", 4, false)];
@@ -291,7 +291,8 @@ fn outages_are_ranked_only_among_rows_with_the_same_election_window() {
         let row = with_metric(row(name), "crash_leader_unavailability_ns", outage, None);
         with_metric(row, "election_window_ns_max", longest_ns, None)
     };
-    let (a, b) = (of("a", 10.0, 450e6), of("b", 20.0, 600e6));
+    let a = of("a", 10.0, 450e6);
+    let b = of("b", 20.0, 600e6);
     let none = ranking(&[a.clone(), b.clone()]);
     assert_eq!((none.places.len(), none.not_ranked.len()), (0, 2));
     let some = ranking(&[a, b, of("c", 30.0, 600e6)]);
@@ -334,15 +335,17 @@ fn rows_that_do_other_work_are_not_ranked_against_each_other() {
         };
         rankings_of(rows).iter().map(lines).collect()
     };
-    let (a, b) = (of("a", "codes", &[]), of("b", "Ed25519", &[("client_signatures_flag", 0.0)]));
-    let (c, d) = (of("c", "Ed25519", &[]), of("d", "codes", &[("client_signatures_flag", 1.0)]));
+    let a = of("a", "codes", &[]);
+    let b = of("b", "Ed25519", &[("client_signatures_flag", 0.0)]);
+    let c = of("c", "Ed25519", &[]);
+    let d = of("d", "codes", &[("client_signatures_flag", 1.0)]);
     assert_eq!(ranked(&[a.clone(), c.clone(), b.clone(), d]), [["a", "b"], ["c", "d"]]);
     let signs = "c: its clients sign their commands, whereas clients of the ranked rows do not";
     assert_eq!(ranked(&[c.clone(), a.clone(), b]), [["a", "b", signs]]);
     assert_eq!(ranked(&[a.clone(), c]), [[signs, "a: no other row can be compared with it"]]);
 
-    let (same, rare) =
-        (of("e", "codes", &[("compaction_mib", 64.0)]), of("f", "codes", &[("compaction_mib", 128.0)]));
+    let same = of("e", "codes", &[("compaction_mib", 64.0)]);
+    let rare = of("f", "codes", &[("compaction_mib", 128.0)]);
     let compacts = "f: its log is compacted every 128 MiB, but the logs of the ranked rows every 64 MiB";
     let mut rows = [a, same, rare];
     assert_eq!(ranked(&rows), [["a", "e", compacts]]);
@@ -449,7 +452,8 @@ fn costs_are_absolute_and_relative_to_the_cheapest() {
     };
     let found = analysis_of(&[of("a", 9_000.0, 0.5), of("b", 6_000.0, 0.0), row("c")]).costs;
     assert_eq!(found.len(), 2, "a row without costs has no line: {found:?}");
-    let (a, b) = (&found[0].costs, &found[1].costs);
+    let a = &found[0].costs;
+    let b = &found[1].costs;
     assert_eq!(
         (a[0].metric.as_str(), a[0].value, a[0].ratio_to_cheapest),
         ("cpu_ns_per_commit", 9_000.0, Some(1.5))
@@ -484,7 +488,8 @@ fn curves_are_compared_pairwise_and_the_analysis_round_trips() {
     ];
     let analysis = analysis_of(&rows);
     assert_eq!(analysis.crossings.len(), 2, "{:?}", analysis.crossings);
-    let (p50, p99) = (&analysis.crossings[0], &analysis.crossings[1]);
+    let p50 = &analysis.crossings[0];
+    let p99 = &analysis.crossings[1];
     assert_eq!((p50.metric.as_str(), p50.from_per_s, p50.to_per_s), ("response_ns_p50", 1_000.0, 3_000.0));
     let CurveOutcome::Crosses { crossings } = &p50.outcome else { panic!("{p50:?}") };
     assert!((crossings[0].rate_per_s - 2_000.0).abs() < 1e-9, "{crossings:?}");
@@ -514,7 +519,8 @@ fn other_timelines_are_named_and_not_ranked() {
 fn fixed_work_is_ranked_only_if_both_numbers_in_flight_agree() {
     let fixed = |protocol, rates: [f64; 2], commands| {
         let mut row = with_metric(row(protocol), "fixed_commands", commands, None);
-        (row.plan.work, row.plan.phases) = (crate::plan::Work::FixedWork(Default::default()), Vec::new());
+        row.plan.work = crate::plan::Work::FixedWork(Default::default());
+        row.plan.phases = Vec::new();
         for (name, rate) in ["throughput_per_s", "fewer_clients_per_s"].into_iter().zip(rates) {
             row = with_metric(row, name, rate, Some((0.9 * rate, 1.1 * rate)));
         }

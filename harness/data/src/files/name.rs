@@ -32,7 +32,8 @@ mod tests {
     fn plain_names_are_unchanged_and_others_stay_distinct() {
         assert_eq!(file_name("high_load.raft-rs.0-load", "hlog"), "high_load.raft-rs.0-load.hlog");
         let long = "n".repeat(240);
-        let (one, other) = (file_name(&format!("{long}.a"), "hlog"), file_name(&format!("{long}.b"), "hlog"));
+        let one = file_name(&format!("{long}.a"), "hlog");
+        let other = file_name(&format!("{long}.b"), "hlog");
         assert!(one != other && one.len() < MAX_NAME_BYTES, "{one}");
         assert_ne!(file_name("a/b", "json"), file_name("a-b", "json"));
         assert!(file_name("../raft", "json").starts_with("-raft-"));

@@ -229,7 +229,8 @@ mod tests {
     #[test]
     fn others_may_read_what_was_written() {
         let folder = tempfile::tempdir().unwrap();
-        let (ours, plain) = (folder.path().join("ours"), folder.path().join("plain"));
+        let ours = folder.path().join("ours");
+        let plain = folder.path().join("plain");
         write_atomically(&ours, b"x").unwrap();
         std::fs::write(&plain, b"x").unwrap();
         let mode = |path: &Path| path.metadata().unwrap().permissions().mode();
@@ -250,7 +251,8 @@ mod tests {
         assert!(!pipe.metadata().unwrap().is_file());
         assert_eq!(reader.join().unwrap(), b"numbers");
 
-        let (file, link) = (folder.path().join("file"), folder.path().join("link"));
+        let file = folder.path().join("file");
+        let link = folder.path().join("link");
         std::fs::write(&file, "old").unwrap();
         std::os::unix::fs::symlink("file", &link).unwrap();
         write_atomically(&link, b"new").unwrap();

@@ -78,7 +78,10 @@ pub(super) const fn higher(name: &'static str, unit: &'static str) -> Quantity {
 
 /// Declares a descriptive quantity, for which neither direction is better.
 pub(super) const fn descriptive(name: &'static str, unit: &'static str) -> Quantity {
-    let (better, class, kind, form) = (Better::Neither, Class::Wall, Kind::Other, Form::Value);
+    let better = Better::Neither;
+    let class = Class::Wall;
+    let kind = Kind::Other;
+    let form = Form::Value;
     Quantity { name, unit, better, class, head: "", kind, form, is_ranked_in_parts: false, is_split: false }
 }
 

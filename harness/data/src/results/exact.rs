@@ -116,7 +116,8 @@ pub struct Places(BTreeMap<String, String>);
 impl Places {
     /// Builds the map from pairs of a topology reference and the name of that topology.
     pub fn of_topologies<'a>(named: impl IntoIterator<Item = (&'a str, String)>) -> Places {
-        let (mut places, mut taken) = (BTreeMap::new(), BTreeSet::new());
+        let mut places = BTreeMap::new();
+        let mut taken = BTreeSet::new();
         for (reference, name) in named {
             if places.contains_key(reference) {
                 continue;

@@ -104,7 +104,8 @@ mod tests {
         let all = result.metric(metric::RESPONSE_NS_P99).unwrap().clone();
         assert_eq!(result.headline(metric::RESPONSE_NS_P99), Some(&all));
         assert_eq!(result.left_out_share(), None);
-        let (key, n) = (all.key.with(Variant::OutsideStalls), all.n - 1);
+        let key = all.key.with(Variant::OutsideStalls);
+        let n = all.n - 1;
         let outside = Metric { key, value: 7.0, n, ..all.clone() };
         let share = Metric { key: metric::STALLED_SHARE.clone(), value: left_out, ..all.clone() };
         result.metrics.extend([outside.clone(), share]);

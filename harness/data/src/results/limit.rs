@@ -32,8 +32,8 @@ impl RateLimit {
     /// ones, so neither limits an open loop that is served.
     pub fn of_cell(cell: &ExactCell) -> Option<RateLimit> {
         let value = |key: &Key| cell.metric(key).map_or(0.0, |metric| metric.value);
-        let (incoming, outgoing) =
-            (value(metric::BUSIEST_CARD_IN_SHARE), value(metric::BUSIEST_CARD_OUT_SHARE));
+        let incoming = value(metric::BUSIEST_CARD_IN_SHARE);
+        let outgoing = value(metric::BUSIEST_CARD_OUT_SHARE);
         let is_served = |offered: f64| value(metric::THROUGHPUT_PER_S) >= SERVED_SHARE * offered;
         let in_order = [
             (RateLimit::CardOut, outgoing >= FULL_SHARE && outgoing >= incoming),

@@ -96,7 +96,8 @@ impl Number {
     /// Classifies a metric without its row, so the limits of the run are not taken into account.
     pub fn of(metric: &Metric) -> Number {
         let number = Number::unqualified(metric);
-        let (part, quantity) = (metric.key.part(), metric.key.quantity());
+        let part = metric.key.part();
+        let quantity = metric.key.quantity();
         // A cell's recovery is one observation.
         let is_bracket = quantity.form == Form::Bracket && !matches!(part, Part::Cell { .. });
         match samples_beyond(quantity.form, metric.n as f64) {
@@ -240,7 +241,8 @@ impl Qualified {
         let Number { kind, metric, reason, follows, .. } = number.into();
         let is_plain = matches!(kind, NumberKind::Exact | NumberKind::Measured) && follows.is_empty();
         let is_bound = matches!(kind, NumberKind::AtLeast | NumberKind::BelowResolution);
-        let (bound, reason) = (is_bound.then_some(metric.value), reason.map(String::from));
+        let bound = is_bound.then_some(metric.value);
+        let reason = reason.map(String::from);
         (!is_plain).then_some(Qualified { kind, bound, reason, follows })
     }
 }
@@ -335,8 +337,8 @@ impl Row {
                 KneeLimit::HighestRate => "the search reached its upper limit",
                 KneeLimit::Target => {
                     if metric.lower.is_none() {
-                        (number.metric.lower, number.metric.upper) =
-                            (knee.sustainable_per_s, knee.broke_at_per_s);
+                        number.metric.lower = knee.sustainable_per_s;
+                        number.metric.upper = knee.broke_at_per_s;
                     }
                     return Number { kind: NumberKind::Range, ..number };
                 }

@@ -314,7 +314,8 @@ mod tests {
     #[test]
     fn anything_beyond_the_documented_loss_is_a_violation() {
         let mut without_fault = row_with_loss("redis 7.0.15", "pause_leader", &[0, 1, 2]);
-        let (mut diverged, mut twice) = (without_fault.clone(), without_fault.clone());
+        let mut diverged = without_fault.clone();
+        let mut twice = without_fault.clone();
         without_fault.faults.clear();
         diverged.safety.violations.push("pause_leader: replicas 0 and 1 diverge".into());
         twice.safety.applied_twice = 1;
@@ -330,7 +331,8 @@ mod tests {
     fn verdict_depends_on_the_guarantee_not_the_name() {
         let mut row = row_with_loss("redis with a Raft module", "pause_leader", &[0, 1, 2]);
         assert!(verdict_of(&row).broke_promise());
-        (row.implementation, row.promise) = ("my store".into(), ONE_NODE_GUARANTEES[0].into());
+        row.implementation = "my store".into();
+        row.promise = ONE_NODE_GUARANTEES[0].into();
         assert_eq!(
             (verdict_of(&row).is_documented_loss(), verdict_of(&row).source()),
             (true, Some(MANIFEST_SOURCE))
@@ -349,7 +351,8 @@ mod tests {
     #[test]
     fn a_row_without_findings_is_kept_only_if_it_was_checked() {
         let mut row = Row { outcome: Outcome::Completed, ..row_with_loss("redis 7.0.15", "cut_leader", &[]) };
-        (row.safety.lost, row.faults[0].lost) = (0, 0);
+        row.safety.lost = 0;
+        row.faults[0].lost = 0;
         assert_eq!(
             verdict_of(&row).to_string(),
             "kept its promise (2,400 acknowledged, 1,002,450 submitted)"

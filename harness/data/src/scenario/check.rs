@@ -143,7 +143,8 @@ impl Checker<'_> {
     }
 
     fn check_knee_search(&self, search: &KneeSearch) -> Result<(), ScenarioError> {
-        let (low, high) = (search.start_per_s, search.highest_per_s);
+        let low = search.start_per_s;
+        let high = search.highest_per_s;
         self.check_range("measure.start_per_s", low, 1.0, 1e7, "1 to 10000000")?;
         self.require(
             high >= low && high <= 1e7,
@@ -206,7 +207,8 @@ impl Checker<'_> {
 
     /// Limits the data that a simulation must hold at once. All other memory grows only with the work done.
     fn check_memory(&self, scenario: &Plan, plan: &ExactPlan) -> Result<(), ScenarioError> {
-        let (key, most) = ("measure.clients", plan.clients.last().copied().unwrap_or(1));
+        let key = "measure.clients";
+        let most = plan.clients.last().copied().unwrap_or(1);
         self.check_range(key, most as f64, 1.0, MAX_VIRTUAL_CLIENTS as f64, "1 to 100000 in virtual time")?;
         let replicas = plan.replicas.last().copied().unwrap_or(1);
         let given = format!("{most} with {replicas} replicas");

@@ -121,8 +121,8 @@ fn parse_in(folder: Option<&Path>, file: &str, text: &str) -> Result<Plans, Scen
         return Err(refused("it has no scenario: add a `[[scenario]]` with a `name`".into()));
     }
     let placement = Placement { place, hosts, generators };
-    let (mut plans, mut names) =
-        (Plans { source: file.into(), all: Vec::new(), hints: Vec::new() }, BTreeSet::new());
+    let mut plans = Plans { source: file.into(), all: Vec::new(), hints: Vec::new() };
+    let mut names = BTreeSet::new();
     let topologies = Topologies::default();
     for (index, table) in tables.into_iter().enumerate() {
         let (mut plan, hint) = table.into_plan(placement.clone()).map_err(refused)?;

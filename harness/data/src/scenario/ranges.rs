@@ -24,7 +24,8 @@ impl Plan {
 
     /// Checks the plan like [`Plan::check`], with the topologies that earlier plans have read.
     pub(super) fn check_with(&self, source: &str, topologies: &Topologies) -> CheckResult {
-        let (scenario, name) = (self, escape_value(&self.name));
+        let scenario = self;
+        let name = escape_value(&self.name);
         let checker = Checker { file: source, scenario: &name, topologies };
         checker.check(scenario, &self.work)?;
         checker.check_range("read_percent", self.read_percent.unwrap_or(0.0), 0.0, 100.0, "0 to 100")?;
@@ -74,7 +75,9 @@ fn check_client_regions(checker: &Checker, deployment: &Deployment, topologies: 
     let Some(region) = deployment.client_regions.iter().find(|region| !regions.contains(region)) else {
         return Ok(());
     };
-    let (region, name, known) = (escape_value(region), &topology.name, topology.regions.join(", "));
+    let region = escape_value(region);
+    let name = &topology.name;
+    let known = topology.regions.join(", ");
     Err(ScenarioError::Topology {
         file: checker.file.into(),
         scenario: checker.scenario.into(),
@@ -147,7 +150,8 @@ impl EventChecker<'_> {
     }
 
     fn check_event(&self, key: &dyn Fn(&str) -> String, event: &Event) -> CheckResult {
-        let (checker, kind) = (self.checker, event.kind.name());
+        let checker = self.checker;
+        let kind = event.kind.name();
         let is_virtual = self.load.clock != Clock::Real;
         let has_log = !event.kind.needs_log() || self.scenario.storage == StorageConfig::Wal;
         let allowed = match event.disk_trouble() {
@@ -178,7 +182,8 @@ impl EventChecker<'_> {
 
     fn check_named(&self, key: &dyn Fn(&str) -> String, event: &Event) -> CheckResult {
         use FaultKind::{Cut, CutIncoming, CutOutgoing, Loss, PartialConnectivity, Slow};
-        let (checker, own_key) = (self.checker, key(if event.link.is_some() { "link" } else { "replica" }));
+        let checker = self.checker;
+        let own_key = key(if event.link.is_some() { "link" } else { "replica" });
         let written = Vec::from_iter(event.named().map(|named| named.to_string())).join(" to ");
         let require = |holds, allowed| checker.require(holds, &own_key, &written, allowed);
         let ways = [event.target.is_some(), event.replica.is_some(), event.link.is_some()];
@@ -225,7 +230,8 @@ impl EventChecker<'_> {
     }
 
     fn check_episode(&self, episode: &Episode) -> CheckResult {
-        let (checker, rate_per_s) = (self.checker, self.load.rate_per_s);
+        let checker = self.checker;
+        let rate_per_s = self.load.rate_per_s;
         let requests = rate_per_s * episode.cycle_s();
         match &self.load.clock {
             Clock::Real => {
@@ -251,7 +257,8 @@ impl EventChecker<'_> {
     fn check_procedures(&self, episode: &Episode) -> CheckResult {
         let checker = self.checker;
         let is_down = |one: &Procedure| matches!(one, Procedure::Return(_) | Procedure::ReplaceDead);
-        let (mut members, mut down) = (episode.members, episode.procedures().filter(is_down).count());
+        let mut members = episode.members;
+        let mut down = episode.procedures().filter(is_down).count();
         for (event, procedure) in episode.events.iter().filter_map(|event| Some((event, event.procedure()?)))
         {
             let key = |name: &str| event.line.before(format!("{}: {name}", event.name()));

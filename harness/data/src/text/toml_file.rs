@@ -67,7 +67,8 @@ fn find_wrong_value<T: DeserializeOwned>(
         ["invalid ", "unknown variant", "expected "].iter().any(|words| error.message().starts_with(words));
     let start = error.span().filter(|_| is_of_value)?.start;
     let search = |is_in_table: &dyn Fn(&FileKey) -> bool| {
-        let (mut file, keys) = (file.clone(), FileKey::all(text).into_iter());
+        let mut file = file.clone();
+        let keys = FileKey::all(text).into_iter();
         keys.filter(|key| is_in_table(key) && key.name != "kind").take(MAX_SEARCHED_KEYS).find_map(|key| {
             remove(file.get_mut(), key.offset);
             let left = T::deserialize(Deserializer::from(file.clone())).err();
@@ -186,7 +187,8 @@ fn suggest_spelling(error: &Error) -> Option<String> {
     let is_near = |name: &&str| {
         let name = letters(name);
         let start = name.iter().zip(&typed).take_while(|(one, other)| one == other).count();
-        let (name, typed) = (&name[start..], &typed[start..]);
+        let name = &name[start..];
+        let typed = &typed[start..];
         let end = name.iter().rev().zip(typed.iter().rev()).take_while(|(one, other)| one == other).count();
         match (&name[..name.len() - end], &typed[..typed.len() - end]) {
             ([], []) => true,
@@ -203,7 +205,8 @@ fn suggest_spelling(error: &Error) -> Option<String> {
 /// another table that has the written name.
 fn suggest_same_unit(error: &Error) -> Option<String> {
     let unit = |name: &str| name.rmatch_indices('_').nth(2).map(|(start, _)| name[start..].to_string());
-    let (written, (_, expected)) = (unit(unknown_key(error)?)?, error.message().split_once(", expected ")?);
+    let written = unit(unknown_key(error)?)?;
+    let (_, expected) = error.message().split_once(", expected ")?;
     let alike =
         Vec::from_iter(expected.split('`').skip(1).step_by(2).filter(|name| name.ends_with(&written)));
     alike.first().filter(|_| alike.len() == 1).map(|name| format!("write `{name}` instead"))
@@ -232,7 +235,8 @@ fn suggest_list(error: &Error) -> Option<String> {
 
 /// Suggests writing a table that is only implied by the header of a subtable, and therefore lacks its own keys.
 fn suggest_parent_table(error: &Error, text: &str) -> Option<String> {
-    let (key, span) = (error.message().strip_prefix("missing field ")?.trim(), error.span()?);
+    let key = error.message().strip_prefix("missing field ")?.trim();
+    let span = error.span()?;
     let start = text.get(..span.start)?.rfind('\n').map_or(0, |index| index + 1);
     let path = text.get(start..span.end)?.trim_start().strip_prefix('[')?.trim_start_matches('[');
     let is_above = text.get(span.end..)?.starts_with('.');
@@ -287,7 +291,8 @@ impl FileKey {
     fn collect(node: &Spanned<DeValue>, path: &[String], keys: &mut Vec<FileKey>) {
         node.get_ref().as_array().into_iter().flatten().for_each(|item| FileKey::collect(item, path, keys));
         for (key, value) in node.get_ref().as_table().into_iter().flatten() {
-            let (name, first) = (key.get_ref().to_string(), value.get_ref().get(0).unwrap_or(value));
+            let name = key.get_ref().to_string();
+            let first = value.get_ref().get(0).unwrap_or(value);
             if name.len() <= MAX_TABLE_NAME_BYTES {
                 FileKey::collect(value, &[path, std::slice::from_ref(&name)].concat(), keys);
             }
@@ -305,7 +310,8 @@ impl FileKey {
     /// Finds the key that an error reports as unknown. In a table tagged with `kind`, the parser points at the table
     /// instead of the key.
     fn find_unknown<'a>(error: &Error, file: &'a [FileKey]) -> Option<&'a FileKey> {
-        let (name, start) = (unknown_key(error)?, error.span()?.start);
+        let name = unknown_key(error)?;
+        let start = error.span()?.start;
         let named = file.iter().filter(|key| key.name == name && key.offset >= start);
         named.min_by_key(|key| (key.offset != start, key.table_offset != start, key.offset))
     }

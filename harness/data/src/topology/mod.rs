@@ -245,7 +245,8 @@ impl Topology {
     /// Checks that the placement has a region for each of `replicas` replicas.
     pub(crate) fn check_size(&self, replicas: usize) -> Result<(), TopologyError> {
         if let Some(placement) = self.placement.as_ref().filter(|placement| placement.len() < replicas) {
-            let (topology, places) = (self.name.clone(), placement.len());
+            let topology = self.name.clone();
+            let places = placement.len();
             return Err(TopologyError::PlacementTooSmall { topology, places, replicas });
         }
         Ok(())
@@ -285,7 +286,8 @@ impl Topology {
 
     /// Returns the link between two different replicas.
     fn link(&self, from: usize, to: usize) -> LinkSpec {
-        let (from, to) = (self.region_index(from), self.region_index(to));
+        let from = self.region_index(from);
+        let to = self.region_index(to);
         LinkSpec {
             delay: millis(self.one_way_ms[from][to]),
             jitter: millis(self.jitter_ms.between(from, to)),

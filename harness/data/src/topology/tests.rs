@@ -130,7 +130,8 @@ fn a_topology_survives_being_written() {
         let text = toml::to_string(&topology).unwrap();
         assert_eq!(parse("again", &text).unwrap(), topology);
         let json = serde_json::to_value(&topology).unwrap();
-        let (mut schemas, mut compiler) = (boon::Schemas::new(), boon::Compiler::new());
+        let mut schemas = boon::Schemas::new();
+        let mut compiler = boon::Compiler::new();
         compiler.add_resource("urn:topology", schemars::schema_for!(Topology).to_value()).unwrap();
         let index = compiler.compile("urn:topology", &mut schemas).unwrap();
         schemas.validate(&json, index).unwrap();

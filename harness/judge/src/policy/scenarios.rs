@@ -163,7 +163,8 @@ mod tests {
         let built_in = plans_named(&Policy::shipped().unwrap(), &["wan", "cost"].map(String::from)).unwrap();
         assert_eq!((found[0].name.as_str(), &found[2]), ("mine", &built_in[1]));
         assert_ne!(found[1], built_in[0]);
-        let (own, files) = (folder.path().join("own.toml"), files_of_scenarios(&policy).unwrap());
+        let own = folder.path().join("own.toml");
+        let files = files_of_scenarios(&policy).unwrap();
         assert_eq!((files.get("wan"), files.get("cost")), (Some(&own), None));
 
         let error = |names: &[&str]| {

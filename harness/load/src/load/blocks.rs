@@ -58,7 +58,8 @@ mod tests {
             values.for_each(|value| histogram.record(value * 997).unwrap());
             histogram
         };
-        let (low, high) = (histogram(1..3_000), histogram(2_000..9_000));
+        let low = histogram(1..3_000);
+        let high = histogram(2_000..9_000);
         let counts = BlockCounts::of(&[&low, &high]);
         // The high block is drawn twice, as can happen in a resample.
         let mut sum = low.clone();

@@ -402,7 +402,8 @@ pub fn burn(iterations: u64) {
 pub fn burn_ns() -> f64 {
     const ITERATIONS: u64 = 2_000_000;
     let timed = |_| {
-        let (started, before) = (Instant::now(), CpuTimes::now());
+        let started = Instant::now();
+        let before = CpuTimes::now();
         burn(ITERATIONS);
         let spent = CpuTimes::now().zip(before).map(|(now, before)| (now - before).thread_ns as f64);
         spent.unwrap_or(started.elapsed().as_nanos() as f64) / ITERATIONS as f64

@@ -168,7 +168,8 @@ fn run(
         lateness: Recorder::new(load.timeout).queue_delay,
     };
     let mut records: Vec<IntervalRecord> = Vec::with_capacity(intervals.planned);
-    let (mut rate, mut overloaded) = (phase.rate_per_s, 0);
+    let mut rate = phase.rate_per_s;
+    let mut overloaded = 0;
     let run_delay = run_delay_ns();
     let mut start = Snapshot::now(pacer, load);
     let mut waited_for_turns_ns = 0;
@@ -374,9 +375,11 @@ impl Sender<'_> {
         } = self;
         let answers: Arc<dyn Answers> = load.book.clone();
         // Read these once, not for every command, because the tracker is in the cache of the answering core.
-        let (spin, sizes) = (load.book.spin(), load.book.sizes());
+        let spin = load.book.spin();
+        let sizes = load.book.sizes();
         let give_up_ns = *origin_ns + from_ns + 2 * (to_ns - from_ns);
-        let (mut burst, mut ids) = (Vec::with_capacity(MAX_BURST), Vec::with_capacity(MAX_BURST));
+        let mut burst = Vec::with_capacity(MAX_BURST);
+        let mut ids = Vec::with_capacity(MAX_BURST);
         let mut requests = Vec::with_capacity(MAX_BURST);
         let mut timeout_check_ns = pacer.now_ns() + TIMEOUT_CHECK_INTERVAL_NS;
         while let Some(offset) = schedule.next() {
@@ -482,11 +485,13 @@ mod tests {
     #[test]
     fn an_overload_waits_in_front_of_the_cluster_even_after_its_phase() {
         const MAX_REQUESTS: u64 = 2_000_000;
-        let (pacer, stuck, timeout) =
-            (Pacer::start(), Arc::new(Holding::default()), Duration::from_secs(3600));
+        let pacer = Pacer::start();
+        let stuck = Arc::new(Holding::default());
+        let timeout = Duration::from_secs(3600);
         let cluster: Arc<dyn Cluster> = stuck.clone();
         let book = Arc::new(RequestTracker::new(pacer.epoch(), timeout, usize::MAX));
-        let (arrivals, progress) = (Arrivals::Constant, &Progress::default());
+        let arrivals = Arrivals::Constant;
+        let progress = &Progress::default();
         let load =
             OpenLoop { cluster: &cluster, book: &book, arrivals, payload: b"x", timeout, seed: 1, progress };
         let phase =

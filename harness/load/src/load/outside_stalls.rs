@@ -159,7 +159,8 @@ mod tests {
         drop(watch);
         let next_day_ns = 86_400_000 * MS;
         for _ in 0..10 * BATCH_SIZE {
-            let (intended_ns, ended_ns) = (next_day_ns, next_day_ns + 9);
+            let intended_ns = next_day_ns;
+            let ended_ns = next_day_ns + 9;
             windows.record(Response { intended_ns, ended_ns, response_ns: 9, acknowledged: true });
         }
         assert_eq!(

@@ -238,7 +238,8 @@ impl RequestTracker {
         *locked(&self.checker) = registers.clone().map(|registers| (registers, Journal::default()));
         {
             let mut state = self.state();
-            (state.registers, state.reads.current) = (registers, reads);
+            state.registers = registers;
+            state.reads.current = reads;
         }
         self
     }
@@ -321,7 +322,8 @@ impl RequestTracker {
     /// Records several requests. Appends the ids of those that the cluster has room for to `ids`, and adds the others
     /// to the backlog. The lock is taken only once, because it moves between two cores.
     pub(super) fn send_all(&self, intended: &[u64], now: u64, ids: &mut Vec<CommandId>) {
-        let (mut state, timeout) = (self.state(), self.timeout_ns());
+        let mut state = self.state();
+        let timeout = self.timeout_ns();
         ids.extend(intended.iter().filter_map(|&intended| {
             let id = self.record_send(&mut state, intended, now)?;
             state.backlog.offer(id, now, timeout, (id, now)).map(|_| id)
@@ -468,7 +470,8 @@ impl RequestTracker {
         }
         let sequence = self.sequence(id);
         if let Some(sent) = state.sent.get_mut(sequence.0 as usize).filter(|_| outcome.is_ok()) {
-            (sent.acknowledged_ns, sent.route.acknowledged_by) = (Some(now), by);
+            sent.acknowledged_ns = Some(now);
+            sent.route.acknowledged_by = by;
         }
         let Some((intended, sent)) = state.window.take(sequence) else {
             state.recorder.late += 1;
@@ -543,7 +546,8 @@ mod tests {
         let tracker =
             RequestTracker::new(Instant::now() - Duration::from_secs(1), Duration::from_secs(10), 2);
         let now = tracker.now_ns();
-        let (first, second) = (tracker.send(now - 5_000_000, now), tracker.send(now, now));
+        let first = tracker.send(now - 5_000_000, now);
+        let second = tracker.send(now, now);
         assert_eq!(tracker.send(now, now), None, "only two may be in flight");
         tracker.answer(first.unwrap(), COMMITTED);
         tracker.answer(second.unwrap(), Err(SubmitError::Unavailable));

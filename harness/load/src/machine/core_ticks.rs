@@ -24,7 +24,8 @@ impl CoreTicks {
     }
 
     fn parse(numbers: &str) -> Option<CoreTicks> {
-        let (mut ticks, mut numbers) = ([0_u64; 8], numbers.split_ascii_whitespace());
+        let mut ticks = [0_u64; 8];
+        let mut numbers = numbers.split_ascii_whitespace();
         for tick in &mut ticks {
             *tick = numbers.next()?.parse().ok()?;
         }

@@ -126,7 +126,8 @@ pub(crate) fn idle_cores() -> f64 {
     if cores.is_empty() {
         return 0.0;
     }
-    let (before, start) = (CoresReading::of(&cores), std::time::Instant::now());
+    let before = CoresReading::of(&cores);
+    let start = std::time::Instant::now();
     std::thread::sleep(SAMPLE_TIME);
     CoresReading::of(&cores).idle_s_since(&before) / start.elapsed().as_secs_f64()
 }
@@ -229,7 +230,8 @@ mod tests {
     #[cfg(target_os = "linux")]
     fn cpu_time_of_a_busy_thread_is_counted_immediately() {
         use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
-        let (spent_ns, over) = (AtomicU64::new(0), AtomicBool::new(false));
+        let spent_ns = AtomicU64::new(0);
+        let over = AtomicBool::new(false);
         std::thread::scope(|scope| {
             scope.spawn(|| {
                 while !over.load(SeqCst) {

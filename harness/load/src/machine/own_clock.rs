@@ -33,7 +33,8 @@ impl OwnClock {
         let (ended, after) = self.read();
         let wall_ns = (ended - started).as_nanos() as u64;
         let Some((after, before)) = after.zip(before) else { return wall_ns };
-        let (cpu_ns, waited_ns) = (after.0 - before.0, after.1 - before.1);
+        let cpu_ns = after.0 - before.0;
+        let waited_ns = after.1 - before.1;
         let slept_ns = wall_ns.saturating_sub(cpu_ns + waited_ns);
         cpu_ns + if slept_ns >= MIN_SLEEP_NS { slept_ns } else { 0 }
     }
@@ -42,7 +43,8 @@ impl OwnClock {
     fn read(&mut self) -> (Instant, Option<(u64, u64)>) {
         loop {
             let waited_ns = self.run_delay_ns();
-            let (now, cpu_ns) = (Instant::now(), thread_cpu_ns());
+            let now = Instant::now();
+            let cpu_ns = thread_cpu_ns();
             // The thread may have lost its core between the readings.
             if waited_ns == self.run_delay_ns() {
                 return (now, cpu_ns.zip(waited_ns));
@@ -64,8 +66,10 @@ impl OwnClock {
 pub fn fixed_computation_ns() -> u64 {
     const NUMBERS: usize = 512;
     const ROUNDS: usize = 8;
-    let (started, before) = (Instant::now(), thread_cpu_ns());
-    let (mut state, mut numbers) = (0x9E37_79B9_7F4A_7C15_u64, [0_u64; NUMBERS]);
+    let started = Instant::now();
+    let before = thread_cpu_ns();
+    let mut state = 0x9E37_79B9_7F4A_7C15_u64;
+    let mut numbers = [0_u64; NUMBERS];
     for _ in 0..ROUNDS {
         for number in &mut numbers {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
@@ -85,12 +89,14 @@ mod tests {
 
     #[test]
     fn counts_work_and_sleep_without_exceeding_wall_time() {
-        let (mut clock, started) = (OwnClock::of_this_thread(), Instant::now());
+        let mut clock = OwnClock::of_this_thread();
+        let started = Instant::now();
         let spin = || {
             let until = thread_cpu_ns().unwrap() + 3_000_000;
             while thread_cpu_ns().unwrap() < until {}
         };
-        let (worked, slept) = (clock.time(spin), clock.time(|| std::thread::sleep(Duration::from_millis(5))));
+        let worked = clock.time(spin);
+        let slept = clock.time(|| std::thread::sleep(Duration::from_millis(5)));
         assert!(worked >= 3_000_000 && slept >= 4_500_000, "{worked} {slept}");
         assert!(u128::from(worked + slept) <= started.elapsed().as_nanos() + 100_000);
     }

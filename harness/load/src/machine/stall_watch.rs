@@ -58,8 +58,9 @@ impl StallWatch {
             threads: Vec::with_capacity(sides.len()),
         };
         for (index, (side, thread)) in sides.into_iter().enumerate() {
-            let (stalls, should_stop, pacer) =
-                (watch.stalls.clone(), watch.should_stop.clone(), pacer.clone());
+            let stalls = watch.stalls.clone();
+            let should_stop = watch.should_stop.clone();
+            let pacer = pacer.clone();
             let started = std::thread::Builder::new().name(WATCH_THREAD.into()).spawn(move || {
                 keep_to_cores_of(side);
                 let mut watched = thread.and_then(WatchedThread::new);
@@ -122,11 +123,13 @@ fn run_control_thread(
     stalls: &Stalls,
     should_stop: &AtomicBool,
 ) {
-    let (mut cpu, mut before_ns) = (CpuTimes::now_coarse().unwrap_or_default(), pacer.now_ns());
+    let mut cpu = CpuTimes::now_coarse().unwrap_or_default();
+    let mut before_ns = pacer.now_ns();
     let mut own_cpu_before = side_cpu_ns(side, cpu, stalls);
     while !should_stop.load(Relaxed) {
         if stalls.wait_while_paused() {
-            (cpu, before_ns) = (CpuTimes::now_coarse().unwrap_or_default(), pacer.now_ns());
+            cpu = CpuTimes::now_coarse().unwrap_or_default();
+            before_ns = pacer.now_ns();
             own_cpu_before = side_cpu_ns(side, cpu, stalls);
             watched.as_mut().map(|watched| watched.follow(0));
         }
@@ -139,7 +142,9 @@ fn run_control_thread(
         let waited_ns = watched.as_mut().map_or(0, |watched| watched.follow(own_cpu_ns));
         stalls.record_wake_up(index, WakeUp { before_ns, due_ns, now_ns, own_cpu_ns, waited_ns });
         WATCH_CPU_NS.fetch_add(now.thread_ns - cpu.thread_ns, Relaxed);
-        (cpu, before_ns, own_cpu_before) = (now, now_ns, ours);
+        cpu = now;
+        before_ns = now_ns;
+        own_cpu_before = ours;
     }
 }
 
@@ -172,7 +177,8 @@ impl WatchedThread {
 impl WatchedThread {
     fn new(thread: i32) -> Option<Self> {
         let file = |name| ProcFile::open(format!("/proc/self/task/{thread}/{name}"));
-        let (stat, scheduling) = (file("stat")?, file("schedstat")?);
+        let stat = file("stat")?;
+        let scheduling = file("schedstat")?;
         let mut watched = WatchedThread { stat, scheduling, core: None, cpu_ns: 0, run_delay_ns: 0 };
         watched.follow(0);
         Some(watched)

@@ -101,7 +101,8 @@ impl SampledThread {
         });
         times[index].cpu_ns += cpu_ns.saturating_sub(self.cpu_ns);
         times[index].run_delay_ns += run_delay_ns.saturating_sub(self.run_delay_ns);
-        (self.cpu_ns, self.run_delay_ns) = (cpu_ns, run_delay_ns);
+        self.cpu_ns = cpu_ns;
+        self.run_delay_ns = run_delay_ns;
         Some(())
     }
 }

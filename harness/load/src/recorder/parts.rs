@@ -182,7 +182,8 @@ mod tests {
         assert_eq!(parts.histogram(LatencyPart::Fsync).len(), 1);
 
         // `SpanTotals` gives the same sums, whichever way it is filled.
-        let (mut recorded, mut included) = (SpanTotals::default(), SpanTotals::default());
+        let mut recorded = SpanTotals::default();
+        let mut included = SpanTotals::default();
         recorded.record(&phases);
         recorded.add_service_ns(50_000);
         included.include(1, 50_000, &parts);

@@ -134,7 +134,8 @@ impl ReferenceReplica {
             return commands.into_iter().for_each(|command| effects.reject(rejection(command)));
         }
         effects.proposed();
-        let (before, count) = (self.accepted, commands.len() as u64);
+        let before = self.accepted;
+        let count = commands.len() as u64;
         self.owed_ns += self.planted.work_ns[usize::from(before >= AGEING_START_COMMANDS)] * count;
         if self.planted.computes {
             (0..self.owed_ns / COMPUTATION_NS).for_each(|_| _ = fixed_computation_ns());

@@ -106,7 +106,8 @@ impl Register {
 
     /// Records a completed read.
     pub fn read_answered(&mut self, value: Value, invoked_ns: u64, answered_ns: u64) {
-        let (from, until) = (invocation_stamp(invoked_ns), response_stamp(invoked_ns, answered_ns));
+        let from = invocation_stamp(invoked_ns);
+        let until = response_stamp(invoked_ns, answered_ns);
         let zone = self.zones.get_mut(&value).filter(|zone| zone.wrote_from < until);
         let Some(zone) = zone else {
             self.stale_reads += 1;

@@ -293,9 +293,12 @@ mod tests {
     /// Returns a random linearizable history. Some of its updates are never answered, and half of those never take
     /// effect.
     fn random_history(count: usize, random: &mut ChaCha8Rng) -> (Vec<OperationEffect>, Vec<HistoryEvent>) {
-        let (mut holds, mut effects, mut moments) = (0, Vec::new(), Vec::new());
+        let mut holds = 0;
+        let mut effects = Vec::new();
+        let mut moments = Vec::new();
         for one in 0..count {
-            let (new, is_answered) = (random.random_range(1..5), random.random_bool(0.7));
+            let new = random.random_range(1..5);
+            let is_answered = random.random_bool(0.7);
             let effect = [Read(holds), Write(new), CompareAndSet(holds, new)][random.random_range(0..3)];
             effects.push(effect);
             let is_answered = is_answered || effect == Read(holds);

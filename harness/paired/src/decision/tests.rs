@@ -99,7 +99,8 @@ fn any_number_of_regressions_is_found() {
 #[test]
 fn an_estimate_just_beyond_the_tolerance_and_an_unproven_gain_get_more_rounds() {
     let is_unsure = |(relative, arm, p): (f64, f64, f64)| {
-        let (lower, upper) = (relative - arm, relative + arm);
+        let lower = relative - arm;
+        let upper = relative + arm;
         let shift = Shift { relative, lower, upper, p, pairs: 30, detectable: arm };
         is_unsure(&shift, &plan().rules(&quantities()[0]), EARLY_STOP_FACTOR)
     };
@@ -150,7 +151,8 @@ fn a_side_that_fails_after_some_rounds_does_not_pass() {
 #[test]
 fn running_out_of_time_fails_only_if_a_regression_could_not_have_shown() {
     let fails = |(screened, fresh): (u32, Option<u32>)| {
-        let (screened, confirmed) = (rounds(screened, 1.0), fresh.map(|count| rounds(count, 1.0)));
+        let screened = rounds(screened, 1.0);
+        let confirmed = fresh.map(|count| rounds(count, 1.0));
         let mut all = MeasuredRounds { screened, confirmed, ..MeasuredRounds::default() };
         all.run_out_of_time(&plan());
         all.failed.is_some()

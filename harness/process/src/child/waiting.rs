@@ -129,7 +129,9 @@ impl Running {
     ) -> io::Result<(ExitStatus, Vec<u8>)> {
         let has_passed =
             |since: Instant, limit| since.elapsed() >= limit && since.elapsed() >= patient(limit);
-        let (started, mut exited, mut answer) = (Instant::now(), None, Vec::new());
+        let started = Instant::now();
+        let mut exited = None;
+        let mut answer = Vec::new();
         loop {
             let line = self.lines.recv_timeout(POLL_INTERVAL);
             let is_closed = line == Err(RecvTimeoutError::Disconnected);

@@ -43,7 +43,8 @@ impl MachineTimes {
         if nominal.delay.is_zero() && nominal.jitter.is_zero() {
             return nominal;
         }
-        let (least, median) = (self.link_lateness.at(0.1), self.link_lateness.median());
+        let least = self.link_lateness.at(0.1);
+        let median = self.link_lateness.median();
         LinkSpec {
             delay: nominal.delay + Duration::from_nanos(least as u64),
             jitter: nominal.jitter + Duration::from_nanos((2.0 * (median - least)) as u64),

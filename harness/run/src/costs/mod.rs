@@ -166,7 +166,8 @@ impl CostModel {
         let job = &*job.to_inner();
         if plan.costs.is_calibrated() {
             let smallest = plan.replicas.first().copied().unwrap_or(1);
-            let (protocol, spec) = (&*job.protocol, &SimulationSpec::uniform(smallest, Duration::ZERO, 1));
+            let protocol = &*job.protocol;
+            let spec = &SimulationSpec::uniform(smallest, Duration::ZERO, 1);
             // The trial must not use up random numbers of this thread, which later simulations draw.
             let tried = on_fresh_thread(|| {
                 let tried = protocol.simulate(spec).map(drop);

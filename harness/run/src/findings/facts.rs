@@ -175,7 +175,8 @@ impl Facts {
 
     /// Returns the facts that all cells share.
     fn from_scenario(row: &Row, descriptor: Option<&Descriptor>) -> Facts {
-        let (result, scenario) = (row, &row.plan);
+        let result = row;
+        let scenario = &row.plan;
         Facts {
             source: "the run".into(),
             implementation: result.implementation.clone(),
@@ -221,7 +222,8 @@ impl Facts {
 
     fn with_cell(self, cell: &ExactCell, part: &Part, usual: Option<&BTreeMap<String, f64>>) -> Facts {
         let value = metric_lookup(&cell.metrics);
-        let (rate, p50) = (value(metric::THROUGHPUT_PER_S), value(metric::CLIENT_LATENCY_NS_P50));
+        let rate = value(metric::THROUGHPUT_PER_S);
+        let p50 = value(metric::CLIENT_LATENCY_NS_P50);
         let in_flight = match cell.offered_per_s {
             Some(_) => requests_in_flight(rate, p50),
             None => Some(cell.clients as f64),
@@ -253,7 +255,8 @@ impl Facts {
         let value = metric_lookup(&row.metrics);
         let measured = row.plan.measured_phase().and_then(|index| row.phases.get(index));
         let latency = |key: &Key| row.headline(key).map(|metric| metric.value);
-        let (rate, p50) = (value(metric::THROUGHPUT_PER_S), latency(metric::RESPONSE_NS_P50));
+        let rate = value(metric::THROUGHPUT_PER_S);
+        let p50 = latency(metric::RESPONSE_NS_P50);
         let throughput = row.throughput.as_ref();
         let known = match &row.conduct {
             Some(conduct) => self.with_conduct(conduct),

@@ -75,7 +75,8 @@ pub(super) fn leader_faults(row: &Row, kind: EventKind) -> Vec<LeaderFault<'_>> 
 /// Returns the longest outage that began during one of the `strikes` of a timeline, to within a bin. Returns `None` if
 /// there was none, or if another event may have had a part in it.
 fn own_outage_ns(strike: &Strike, strikes: &[Strike], timeline: &FaultTimeline) -> Option<f64> {
-    let (commits, first_ns) = (&timeline.commits, strikes.first()?.began_ns);
+    let commits = &timeline.commits;
+    let first_ns = strikes.first()?.began_ns;
     let bin = |ns: u64| {
         let index = ((ns.saturating_sub(first_ns) as f64 / 1e9 - timeline.from_s) / timeline.bin_s) as usize;
         index.min(commits.len())

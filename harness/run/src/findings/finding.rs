@@ -89,7 +89,8 @@ impl Finding {
 
     /// Adds a setting as evidence.
     pub fn set(mut self, name: &str, value: f64) -> Self {
-        let (unit, source) = (name.rsplit('_').next().unwrap_or_default().into(), "settings".into());
+        let unit = name.rsplit('_').next().unwrap_or_default().into();
+        let source = "settings".into();
         self.evidence.push(Evidence { what: name.into(), value, threshold: None, unit, source });
         self
     }

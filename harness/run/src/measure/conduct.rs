@@ -119,7 +119,8 @@ pub fn conduct_of_phase(
     floors: &Floors,
     timing: Timing,
 ) -> Option<ClusterConduct> {
-    let (first, last) = (record.intervals.first()?, record.intervals.last()?);
+    let first = record.intervals.first()?;
+    let last = record.intervals.last()?;
     if !has_counters(&last.observed.1.total()) {
         return None;
     }
@@ -147,7 +148,8 @@ mod tests {
         let mut looks = LagSums::default();
         looks.take(&observed(&[10, 8, 0], 1));
         looks.take(&observed(&[20, 22, 10], 3));
-        let (before, after) = (observed(&[0, 0, 0], 1), observed(&[20, 22, 10], 3));
+        let before = observed(&[0, 0, 0], 1);
+        let after = observed(&[20, 22, 10], 3);
         let found = conduct((&before, &after), &looks, Timing::default(), LinkTimes::default());
         let behind: Vec<f64> = found.replicas.iter().map(|replica| replica.behind_commands).collect();
         assert_eq!(behind, [1.0, 1.0, 11.0]);
@@ -162,7 +164,8 @@ mod tests {
         assert_eq!((alike.round_trip_ns_max, alike.consensus_floor_ns), (20e6, Some(20e6)));
         for (to, millis) in [(1, 1), (2, 2), (3, 30), (4, 40)] {
             let link = LinkSpec { delay: Duration::from_millis(millis), ..LinkSpec::default() };
-            (spec.links[0][to], spec.links[to][0]) = (link, link);
+            spec.links[0][to] = link;
+            spec.links[to][0] = link;
         }
         let differing = LinkTimes::of_spec(&spec, &floors, Some(ReplicaId(0)));
         assert_eq!((differing.round_trip_ns_max, differing.consensus_floor_ns), (80e6, Some(4e6)));

@@ -134,7 +134,8 @@ mod tests {
         spreading.record(&answered(Err(SubmitError::TimedOut)));
         spreading.record(&Answered { spread: None, ..answered(Ok(Slot(0))) });
         assert_eq!(spreading.late(), 1);
-        let (before, after) = (observation([5, 5, 5], 5, 100), observation([7, 7, 6], 7, 106));
+        let before = observation([5, 5, 5], 5, 100);
+        let after = observation([7, 7, 6], 7, 106);
         let record = ExactRecord {
             latencies: &Latencies::default(),
             before: &before,

@@ -111,7 +111,8 @@ pub(crate) fn closed_loop_metrics(record: &ExactRecord) -> Vec<Metric> {
 
 /// Returns the metrics with costs divided by `commands`. Throughput and latencies cover the answered commands.
 fn exact_metrics_per(record: &ExactRecord, commands: u64) -> Vec<Metric> {
-    let (commits, commands) = (record.latencies.count() as f64, commands as f64);
+    let commits = record.latencies.count() as f64;
+    let commands = commands as f64;
     let seconds = record.virtual_ns as f64 / 1e9;
     let spent = record.after.total() - record.before.total();
     let protocol = spent.of(MessageKind::Protocol);
@@ -262,7 +263,10 @@ mod tests {
     fn metrics(heap: Option<ThreadHeapCounts>, floors: Floors) -> Vec<Metric> {
         let mut latencies = Latencies::default();
         for id in 0..10 {
-            let (submitted, taken_up, decided, answered) = (Time(0), Time(5), Time(505), Time(510));
+            let submitted = Time(0);
+            let taken_up = Time(5);
+            let decided = Time(505);
+            let answered = Time(510);
             let outcome = Ok(Slot(id));
             latencies.record(&Answered {
                 id: CommandId(id),
@@ -279,7 +283,8 @@ mod tests {
             let mut counters = Counters { proposals: 5, proposed_commands: 10, ..Counters::default() };
             counters.traffic[MessageKind::Protocol.index()] = Traffic { messages, bytes };
             counters.traffic[MessageKind::Heartbeat.index()] = Traffic { messages: 7, bytes: 0 };
-            (counters.signatures, counters.macs) = (10, 3);
+            counters.signatures = 10;
+            counters.macs = 3;
             ReplicaStatus { counters, ..ReplicaStatus::default() }
         };
         let started = [replica(0, 0), replica(0, 0)].map(|mut replica| {

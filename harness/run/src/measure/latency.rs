@@ -67,7 +67,8 @@ impl Moments {
         let sum = |recorder: &Recorder| {
             let mut sum = PowerSums::default();
             for step in recorder.response.iter_recorded() {
-                let (value, count) = (step.value_iterated_to() as f64, step.count_at_value() as f64);
+                let value = step.value_iterated_to() as f64;
+                let count = step.count_at_value() as f64;
                 sum.count += count;
                 sum.first += count * value;
                 sum.second += count * value * value;

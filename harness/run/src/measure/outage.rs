@@ -70,7 +70,8 @@ pub(crate) fn fault_cycle_with_periods(
     marks: &FaultMarks,
     periods: &CyclePeriods,
 ) -> FaultCycle {
-    let (cycle, since) = (CycleTrace::new(trace, marks), periods.since_ns);
+    let cycle = CycleTrace::new(trace, marks);
+    let since = periods.since_ns;
     let outage = cycle.longest_gap();
     let rate_before_per_s = cycle.acks_in(marks.calm_ns, marks.fault_ns) as f64 * 1e9
         / (marks.fault_ns - marks.calm_ns).max(1) as f64;
@@ -202,7 +203,8 @@ impl<'a> CycleTrace<'a> {
         let wanted = RECOVERED_RATE_SHARE * rate_before_per_s * WINDOW_NS as f64 / 1e9;
         let last = self.marks.watched_ns.checked_sub(2 * WINDOW_NS)?;
         (first..=last).step_by(STEP_NS as usize).find(|&at| {
-            let (middle, end) = (at + WINDOW_NS, at + 2 * WINDOW_NS);
+            let middle = at + WINDOW_NS;
+            let end = at + 2 * WINDOW_NS;
             self.acks_in(at, middle) as f64 >= wanted && self.acks_in(middle, end) as f64 >= wanted
         })
     }
@@ -215,7 +217,8 @@ impl<'a> CycleTrace<'a> {
         steps.extend(ends.into_iter().map(|at| (at, -1)));
         // At equal times, an end sorts before a start.
         steps.sort_unstable();
-        let (mut open, mut most_before) = (0, 1);
+        let mut open = 0;
+        let mut most_before = 1;
         for (at, change) in steps {
             open += change;
             if at < self.marks.fault_ns {
@@ -465,7 +468,8 @@ mod tests {
 
     #[test]
     fn successful_reads_do_not_hide_a_write_outage() {
-        let (writes, reads) = (trace(2_000..2_300), trace(0..0));
+        let writes = trace(2_000..2_300);
+        let reads = trace(0..0);
         let of = |ends: &[RequestEnd]| fault_cycle(ends, &marks(true));
         let beside = read_metrics(&[of(&reads)], 1);
         let named: Vec<(&str, f64)> = beside.iter().map(|metric| (metric.key.name(), metric.value)).collect();

@@ -62,7 +62,8 @@ pub(crate) fn disturbances_outside_stalls(record: &PhaseRecord, metrics: &[Metri
     let mut reasons = Vec::new();
     let stalled = found(metric::STALLED_SHARE).filter(|stalled| stalled.value > 0.0);
     if let Some(stalled) = stalled.filter(|_| left_out(metrics).is_none()) {
-        let (share, all) = (quantity::share(stalled.value), stalled.n);
+        let share = quantity::share(stalled.value);
+        let all = stalled.n;
         let why = if may_leave_out(stalled.value) { "too few to exclude any" } else { "too many to exclude" };
         reasons.push(format!(
             "machine stalls delayed {share} of the {all} requests, {why}: the protocol is at least as fast as shown"

@@ -38,7 +38,8 @@ pub(crate) fn protocol_at(
     protocol: &Arc<dyn Protocol>,
 ) -> Arc<dyn Protocol> {
     let question = json!({ "part": "host", "protocol": name }).to_string();
-    let (agent, hosts) = (host_agent(question), Arc::new(move || hosts::resolve(place, hosts.as_deref())));
+    let agent = host_agent(question);
+    let hosts = Arc::new(move || hosts::resolve(place, hosts.as_deref()));
     match Server::behind(&**protocol) {
         Some(server) => Arc::new(server.on_hosts(agent, hosts)),
         // A replica program is left unchanged, because its jobs at a place are refused.

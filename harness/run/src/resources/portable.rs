@@ -60,8 +60,11 @@ mod tests {
     #[test]
     #[cfg(target_os = "linux")]
     fn sysinfo_and_proc_agree() {
-        let (mut portable, mut linux) = (SystemReader::new(), super::super::linux::SystemReader::new());
-        let (first, read, last) = (linux.read(), portable.read(), linux.read());
+        let mut portable = SystemReader::new();
+        let mut linux = super::super::linux::SystemReader::new();
+        let first = linux.read();
+        let read = portable.read();
+        let last = linux.read();
         // sysinfo counts in ticks of the clock, of which there are at least a hundred a second.
         let tick_ns = 10_000_000;
         assert!(read.process_cpu_ns.unwrap() <= last.process_cpu_ns.unwrap() + tick_ns);

@@ -132,7 +132,8 @@ fn sample(before: &ResourceReading, after: &ResourceReading, names: &[String]) -
 
 /// Returns the busy share of the cores, or `None` if the core clock did not tick between the readings.
 fn machine_share(before: Option<CoreTime>, after: Option<CoreTime>) -> Option<f64> {
-    let (before, after) = (before?, after?);
+    let before = before?;
+    let after = after?;
     let all = after.all.checked_sub(before.all).filter(|&all| all > 0)?;
     Some((after.busy.saturating_sub(before.busy) as f64 / all as f64).min(1.0))
 }
@@ -209,7 +210,9 @@ mod tests {
     #[test]
     fn memory_is_bounded_and_thinning_loses_no_time() {
         let mut readings = ResourceReadings::new(8);
-        let (mut at, mut step, mut thinned) = (0, 1, 0);
+        let mut at = 0;
+        let mut step = 1;
+        let mut thinned = 0;
         while at < 1_000 {
             if readings.push(reading(at)) {
                 step *= 2;

@@ -25,7 +25,9 @@ impl ProcessTracker {
     pub(super) fn read(&mut self, processes: &[ProcessUse], hosts: &[HostUse], reading: &mut SystemReading) {
         if processes.iter().any(|one| one.process == 0) {
             // The processes cannot be observed, and this process's usage does not represent them.
-            (reading.process_cpu_ns, reading.rss_bytes, reading.storage_write_bytes) = (None, None, None);
+            reading.process_cpu_ns = None;
+            reading.rss_bytes = None;
+            reading.storage_write_bytes = None;
             return;
         }
         if self.seen.is_empty() {

@@ -120,7 +120,9 @@ pub fn launch_serving(job: &Job, plan: &Plan, folder: &Path) -> Result<ClosedSta
 /// Measures a block of a closed loop. Its numbers are valid only after [`require_safe`].
 pub fn measure_closed(closed: &ClosedStage, shape: BlockShape) -> Result<MeasuredBlock, RunError> {
     let BlockShape { clients, commands, limit, .. } = shape;
-    let (mut rounds, mut latencies_ns, mut is_of_processes) = (Vec::new(), Vec::new(), false);
+    let mut rounds = Vec::new();
+    let mut latencies_ns = Vec::new();
+    let mut is_of_processes = false;
     let mut waited_before = run_delay_ns();
     for _ in 0..shape.rounds {
         check_operations(closed);

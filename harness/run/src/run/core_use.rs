@@ -32,8 +32,10 @@ pub struct CoreUse {
 impl CoreUse {
     /// Reads the times so far.
     pub fn of(cluster: &dyn Cluster) -> CoreUse {
-        let (mut threads, processes) = (Threads::default(), cluster.processes());
-        let (mut run_delay_ns, mut neighbours_ns) = (0, 0);
+        let mut threads = Threads::default();
+        let processes = cluster.processes();
+        let mut run_delay_ns = 0;
+        let mut neighbours_ns = 0;
         for thread in threads.read(None) {
             match thread.name.as_str() {
                 // If the replicas are other processes, this thread's clients also compete with them for cores.

@@ -8,7 +8,8 @@ use consensus_bench_data::row::Row;
 /// machine. Returns `None` unless resources were sampled.
 pub(super) fn cluster_cpu_share(row: &Row, cores_here: usize) -> Option<Metric> {
     row.resources.as_ref()?;
-    let (cpu, rate) = (row.metric(metric::CPU_NS_PER_COMMIT)?, row.metric(metric::THROUGHPUT_PER_S)?);
+    let cpu = row.metric(metric::CPU_NS_PER_COMMIT)?;
+    let rate = row.metric(metric::THROUGHPUT_PER_S)?;
     let hosts = row.metrics.iter().filter(|metric| metric.key.is(metric::CORES));
     let cores = hosts.map(|host| host.value).reduce(|all, one| all + one).unwrap_or(cores_here as f64);
     let share = |ns: f64| ns * rate.value / 1e9 / cores;

@@ -138,7 +138,8 @@ impl<'a> Groups<'a> {
     /// Launches further groups up to `count`, and commits one command in each.
     fn grow_to(&mut self, count: usize) -> Result<(), RunError> {
         let Groups { job, clusters, loops, host, .. } = self;
-        let (protocol, spec) = (job.protocol.clone(), job.launch_spec(&job.plan, Path::new(""))?);
+        let protocol = job.protocol.clone();
+        let spec = job.launch_spec(&job.plan, Path::new(""))?;
         let new = clusters.len()..count;
         let launching = async move {
             let mut launched = Vec::new();
@@ -150,7 +151,8 @@ impl<'a> Groups<'a> {
         clusters.extend(host.call("launch of all groups", STEP_TIMEOUT, launching)??);
         let known = loops.len();
         for cluster in &clusters[known..] {
-            let (runtime, workload) = (host.runtime().clone(), job.workload()?);
+            let runtime = host.runtime().clone();
+            let workload = job.workload()?;
             loops.push(Arc::new(ClosedLoop::of_workload(cluster.clone(), runtime, workload, STEP_TIMEOUT)));
         }
         host.call("first commands", STEP_TIMEOUT, send_one_to_each(loops[known..].to_vec()))??;
@@ -183,7 +185,8 @@ impl<'a> Groups<'a> {
         self.grow_to(count.min(SAMPLE_GROUPS))?;
         let each = self.memory_per_group();
         let [reserved, resident] = each.each_ref().map(|each| Some(each.as_ref()?.value * count as f64));
-        let (memory_bytes, reserved) = (resident.or(reserved).unwrap_or(0.0), reserved.unwrap_or(0.0));
+        let memory_bytes = resident.or(reserved).unwrap_or(0.0);
+        let reserved = reserved.unwrap_or(0.0);
         let mut metrics: Vec<Metric> = each.into_iter().flatten().collect();
         let mut refusal_reason = None;
         if memory_bytes > room {
@@ -264,7 +267,8 @@ fn resident_bytes() -> Option<f64> {
 
 /// Measures how many cores this process uses while it is idle.
 fn measure_idle_cores() -> Option<f64> {
-    let (started, before) = (Instant::now(), CpuTimes::now()?);
+    let started = Instant::now();
+    let before = CpuTimes::now()?;
     std::thread::sleep(IDLE_DURATION);
     let spent = CpuTimes::now()? - before;
     Some(spent.process_ns as f64 / started.elapsed().as_nanos() as f64)
@@ -287,7 +291,8 @@ async fn run_busy_and_idle(
 ) -> Result<(Vec<Duration>, Vec<Duration>), ClosedLoopError> {
     let others = loops.iter().skip(1).take(PROBED_IDLE_GROUPS).cloned().collect();
     let busy = async {
-        let (started, mut took) = (Instant::now(), Vec::new());
+        let started = Instant::now();
+        let mut took = Vec::new();
         while took.len() < MAX_BUSY_COMMANDS && started.elapsed() < MAX_BUSY_DURATION {
             // The rounds double in size, so that a slow protocol ends as soon as a fast protocol.
             took.extend(loops[0].timed_round(clients, took.len().max(clients) as u64, STEP_TIMEOUT).await?.1);

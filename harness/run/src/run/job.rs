@@ -186,12 +186,14 @@ impl Job {
 
     /// Refuses the job if none of its episodes can run. Otherwise the results name the episodes that did not run.
     fn events_refusal(&self) -> Result<Option<String>, RunError> {
-        let (mut first, mut runs) = (None, false);
+        let mut first = None;
+        let mut runs = false;
         for episode in self.plan.episodes() {
             let why = events::refusal(self, self.plan.placement.place, &episode)?;
             let size = check_size(&self.protocol.descriptor(), episode.replicas());
             if let (None, Err(error)) = (&why, size) {
-                let (name, members) = (&episode.name, episode.members);
+                let name = &episode.name;
+                let members = episode.members;
                 return Ok(Some(format!(
                     "{name} needs replicas in addition to the {members} members: {error}"
                 )));
@@ -225,7 +227,8 @@ impl Job {
         if let Some(why) = self.refusal() {
             return self.refused_row(why);
         }
-        let (mut result, mut record) = (self.blank(), Record::default());
+        let mut result = self.blank();
+        let mut record = Record::default();
         let mut served_nothing = false;
         let measured = catch_unwind(AssertUnwindSafe(|| measure(&mut result, &mut record)));
         let has_panicked = measured.is_err();

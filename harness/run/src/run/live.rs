@@ -65,11 +65,13 @@ pub fn live_real(
     mut adapt: Box<Adapt>,
 ) -> Result<Vec<LiveInterval>, RunError> {
     let stage = Stage::start(job, &job.plan, folder)?;
-    let (open, plan) = (OpenLoad::of(job)?, *load);
+    let open = OpenLoad::of(job)?;
+    let plan = *load;
     let running = stage.start_load(move |cluster| {
         cluster.set_live(plan.tunable, plan.start)?;
         let clients = open.start(cluster)?;
-        let (mut value, mut intervals) = (plan.start, Vec::with_capacity(plan.intervals));
+        let mut value = plan.start;
+        let mut intervals = Vec::with_capacity(plan.intervals);
         for index in 0..plan.intervals {
             if interrupt::requested() {
                 break;
@@ -115,7 +117,8 @@ pub fn live_virtual(
     adapt: &mut dyn FnMut(&LiveInterval) -> f64,
 ) -> Result<Vec<LiveInterval>, RunError> {
     let mut cluster = VirtualCluster::start(&*job.protocol, spec, job.plan.payload_bytes)?;
-    let (mut value, mut intervals) = (load.start, Vec::with_capacity(load.intervals));
+    let mut value = load.start;
+    let mut intervals = Vec::with_capacity(load.intervals);
     for index in 0..load.intervals {
         cluster.set_live(load.tunable, value)?;
         let record = cluster.open(&VirtualOpenLoop {

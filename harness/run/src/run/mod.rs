@@ -151,7 +151,8 @@ impl Job {
     /// Returns the size of each of the scenario's clusters, with the scenario's failure-detection timing for it.
     fn clusters(&self) -> impl Iterator<Item = (usize, Timing)> {
         let scenario = &self.plan;
-        let (work, sizes) = (&scenario.work, scenario.sizes());
+        let work = &scenario.work;
+        let sizes = scenario.sizes();
         let places: Vec<Option<Topology>> = match work.is_virtual() {
             // A missing topology is reported when the run needs it.
             true => work.topologies().into_iter().map(|name| topology::resolve(name).ok()).collect(),

@@ -144,9 +144,10 @@ fn phase_needs(plan: &Plan, phase: &Phase) -> Needs {
 }
 
 fn episode_needs(plan: &Plan, episode: &Episode) -> Needs {
-    let (replicas, rate_per_s) = (episode.replicas() as f64, episode.load.rate_per_s);
-    let (state, seconds) =
-        (episode.state_bytes().unwrap_or(0) as f64, episode.cycle_s() * episode.repeats as f64);
+    let replicas = episode.replicas() as f64;
+    let rate_per_s = episode.load.rate_per_s;
+    let state = episode.state_bytes().unwrap_or(0) as f64;
+    let seconds = episode.cycle_s() * episode.repeats as f64;
     let copies = state * (replicas + COPIES_IN_TRANSIT);
     match episode.load.clock {
         Clock::Real => Needs {

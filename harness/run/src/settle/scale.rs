@@ -101,7 +101,8 @@ mod tests {
 
     #[test]
     fn gossip_keeps_the_target_of_the_compared_result() {
-        let (eager, mut in_rounds) = (quick("throughput"), quick("throughput"));
+        let eager = quick("throughput");
+        let mut in_rounds = quick("throughput");
         in_rounds.target.response_p99_ms = 1_000.0;
         for (earlier, capacity) in [(&eager, 900.0), (&in_rounds, 3_500.0)] {
             assert_eq!(

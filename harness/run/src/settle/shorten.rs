@@ -53,27 +53,31 @@ fn shorten_work(work: &mut Work) {
     let all_run = work.events().all(|event| event.disk_trouble().is_some() || event.procedure().is_some());
     match work {
         Work::Throughput(search) => {
-            let (start_per_s, highest_per_s) = (MAX_RATE_PER_S, 2.0 * MAX_RATE_PER_S);
+            let start_per_s = MAX_RATE_PER_S;
+            let highest_per_s = 2.0 * MAX_RATE_PER_S;
             *search = KneeSearch { start_per_s, highest_per_s, probe_s: 0.1, confirm_s: 0.1, precision: 1.0 };
         }
         Work::Scalability(sweep) => {
             sweep.replicas.truncate(2);
             sweep.clients.truncate(3);
-            (sweep.rounds, sweep.round_s) = (2, 0.01);
+            sweep.rounds = 2;
+            sweep.round_s = 0.01;
         }
         Work::Exact(plan) => {
             plan.topologies.truncate(1);
             plan.replicas.truncate(2);
             plan.clients.truncate(2);
             plan.rates_per_s.truncate(2);
-            (plan.warm_up_commits, plan.commits) = (10, 100);
+            plan.warm_up_commits = 10;
+            plan.commits = 100;
         }
         Work::Events { load, faults, .. } => {
             faults.truncate(if all_run { faults.len() } else { 1 });
             faults.iter_mut().for_each(|event| event.cycles = None);
             load.repeats = 1;
             if load.clock == Clock::Real {
-                (load.before_s, load.after_s) = (0.1, 0.1);
+                load.before_s = 0.1;
+                load.after_s = 0.1;
                 load.for_s = if all_run { load.for_s.min(MAX_PHASE_S) } else { load.for_s };
             }
         }

@@ -178,7 +178,8 @@ impl Script {
     }
 
     fn forget_answers(&mut self) {
-        (self.acknowledged, self.waited_ns) = (0, 0);
+        self.acknowledged = 0;
+        self.waited_ns = 0;
     }
 
     /// Returns the mean response time of the answers that are not forgotten, or `None` if there are none.
@@ -342,7 +343,8 @@ impl Script {
         failure: &str,
         mut is_done: impl FnMut(&mut Script) -> Result<bool, RunError>,
     ) -> Played {
-        let (limit, mut poll) = (self.clients.now() + WAIT_LIMIT, FIRST_POLL);
+        let limit = self.clients.now() + WAIT_LIMIT;
+        let mut poll = FIRST_POLL;
         while !is_done(self)? {
             if self.clients.now() >= limit {
                 return Err(RunError::Failed(format!("{failure} within {WAIT_LIMIT:?} of virtual time")));

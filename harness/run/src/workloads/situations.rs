@@ -32,7 +32,8 @@ pub(super) fn steady(script: &mut Script, rounds: usize, burst: usize) -> Played
 
 /// Reads at a distant follower. A read after a write arrives when the others have decided the write without it.
 pub(super) fn follower_reads(script: &mut Script) -> Played {
-    let (follower, before) = (script.follower(), script.observe().resubmissions);
+    let follower = script.follower();
+    let before = script.observe().resubmissions;
     script.degrade_links_of(follower, FOLLOWER_DELAY, 0.0)?;
     script.measure(|script| {
         for _ in 0..512 {
@@ -170,7 +171,8 @@ pub(super) fn member_change(script: &mut Script) -> Played {
     script.commit(1, BURST)?;
     script.measure(|script| {
         for _ in 0..8 {
-            let (all, follower) = (script.replicas(), script.follower());
+            let all = script.replicas();
+            let follower = script.follower();
             set_members(script, &all.iter().copied().filter(|&id| id != follower).collect())?;
             script.inject(Fault::Crash(follower))?;
             script.commit(1, 1)?;
@@ -200,7 +202,8 @@ fn set_members(script: &mut Script, wanted: &Members) -> Played {
 
 pub(super) fn loss(script: &mut Script) -> Played {
     const ROUNDS: usize = 64;
-    let (healthy_ns, all) = (script.usual_wait_ns(8)?, script.replicas());
+    let healthy_ns = script.usual_wait_ns(8)?;
+    let all = script.replicas();
     for (&from, &to) in all.iter().flat_map(|from| all.iter().map(move |to| (from, to))) {
         if from != to {
             script.inject(Fault::Degrade { from, to, extra_delay: Duration::ZERO, loss: 0.1 })?;
@@ -263,7 +266,9 @@ pub(super) fn wide_area(script: &mut Script) -> Played {
 
 /// Makes the leader Byzantine.
 pub(super) fn attack(script: &mut Script) -> Played {
-    let (healthy_ns, liar, before) = (script.usual_wait_ns(8)?, script.leader()?, script.observe().view);
+    let healthy_ns = script.usual_wait_ns(8)?;
+    let liar = script.leader()?;
+    let before = script.observe().view;
     let behaviour = attack_of(&script.descriptor).unwrap_or_default();
     script.measure(|script| {
         script.inject(Fault::Corrupt(liar, behaviour))?;

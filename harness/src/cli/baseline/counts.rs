@@ -99,7 +99,8 @@ fn has_conflict(path: &Path) -> bool {
 /// Returns the names of the deterministic protocols, and the other protocols with the reason why they are not counted.
 /// Counts that vary under the same seed cannot serve as a baseline.
 fn partition_countable(suite: &Suite) -> (Vec<String>, Refusals) {
-    let (mut steady, mut refused) = (Vec::new(), Vec::new());
+    let mut steady = Vec::new();
+    let mut refused = Vec::new();
     for registration in suite.all() {
         let name = registration.name.clone();
         match reason_not_countable(registration) {

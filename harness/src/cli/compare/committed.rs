@@ -21,7 +21,8 @@ use super::{Compare, Failure};
 impl Compare {
     pub(super) fn compare_with_exact(&self, suite: &Suite, store: &Store) -> Result<u8, Failure> {
         let (recorded, _) = store.locate(&self.b)?;
-        let (committed, built_in) = (store.exact_baseline()?, Plans::of_profile("quick")?);
+        let committed = store.exact_baseline()?;
+        let built_in = Plans::of_profile("quick")?;
         let rows = recorded
             .rows()
             .map(|one| (one.row, difference_from_committed(one, &committed, &built_in, suite)));

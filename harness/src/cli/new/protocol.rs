@@ -14,7 +14,8 @@ const TOKIO_DEPENDENCY: &str = r#"tokio = { version = "1", features = ["macros",
 
 pub(super) fn add_protocol(package: &Path, name: &str, template: Template) -> Result<(), Failure> {
     check_name("protocol", name)?;
-    let (list, module) = (package.join("src/lib.rs"), name.replace('-', "_"));
+    let list = package.join("src/lib.rs");
+    let module = name.replace('-', "_");
     let text = std::fs::read_to_string(&list).map_err(|_| {
         Failure::usage(
             "there is no src/lib.rs here: call this in the folder of a package made by `consensus-bench new FOLDER`",
@@ -29,8 +30,8 @@ pub(super) fn add_protocol(package: &Path, name: &str, template: Template) -> Re
     if template == Template::Tokio {
         add_host(&package.join(MANIFEST))?;
     }
-    let (declared, entry) =
-        (format!("pub mod {module};"), format!("Arc::new({module}::{}) as _,", type_name_for(name)));
+    let declared = format!("pub mod {module};");
+    let entry = format!("Arc::new({module}::{}) as _,", type_name_for(name));
     match text.split_once(LIST_END_MARKER) {
         Some((before, after)) => {
             let text = format!("{before}{entry}\n        {LIST_END_MARKER}{after}");

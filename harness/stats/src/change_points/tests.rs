@@ -48,8 +48,10 @@ fn statistics_by_definition(values: &[f64]) -> Vec<(usize, f64)> {
     let mut found = Vec::new();
     for end in 2 * FEWEST_BETWEEN..=values.len() {
         for at in FEWEST_BETWEEN..=end - FEWEST_BETWEEN {
-            let (left, right) = (&values[..at], &values[at..end]);
-            let (m, n) = (left.len() as f64, right.len() as f64);
+            let left = &values[..at];
+            let right = &values[at..end];
+            let m = left.len() as f64;
+            let n = right.len() as f64;
             let energy = 2.0 * mean_distance(left, right) - mean_within(left) - mean_within(right);
             found.push((at, m * n / (m + n) * energy));
         }

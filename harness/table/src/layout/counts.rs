@@ -26,7 +26,8 @@ const LATENCY: &Key = metric::LEADER_LATENCY_NS_P50;
 const WRITE_LATENCY: &Key = metric::WRITE_LATENCY_NS_P50;
 
 pub(super) fn layout(first: &Row, plan: &ExactPlan, shown: &[&Row]) -> Layout {
-    let (has_places, load) = (plan.topologies.len() > 1, describe_first_load(plan));
+    let has_places = plan.topologies.len() > 1;
+    let load = describe_first_load(plan);
     let is_deployed = first.plan.deployment.is_some();
     let (about, short) = if is_deployed && !has_places {
         let sizes = BTreeSet::from_iter(shown.iter().flat_map(|row| cells(row)).map(|cell| cell.replicas));

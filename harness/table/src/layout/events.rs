@@ -30,7 +30,8 @@ const DISK_FAULT_COLUMNS: [(&str, &str); 3] = [
 const LEADER_CRASH: &str = "crash_leader";
 
 pub(super) fn layout(load: &EventLoad, rows: &[&Row], shown: &[&Row]) -> Layout {
-    let (first, topic) = (rows[0], rows[0].topic());
+    let first = rows[0];
+    let topic = rows[0].topic();
     let faults = shown.iter().flat_map(|row| &row.faults);
     let measured = Vec::from_iter(faults.filter(|fault| fault.not_measured.is_none()));
     let details: Vec<fn(&[&Row]) -> String> = match (sheet_for_topic(topic), &load.clock) {

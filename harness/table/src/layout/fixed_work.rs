@@ -10,7 +10,8 @@ use crate::column::Column;
 use crate::quantity;
 
 pub(super) fn layout(first: &Row, work: Lifespan, shown: &[&Row]) -> Layout {
-    let (clients, planned) = (first.plan.clients, quantity::count(fixed_commands(work) as f64));
+    let clients = first.plan.clients;
+    let planned = quantity::count(fixed_commands(work) as f64);
     let rates = || {
         [
             Column::metric(metric::THROUGHPUT_PER_S),

@@ -25,7 +25,8 @@ pub(super) fn layout(first: &Row, shown: &[&Row]) -> Layout {
         ]
     };
     let cut_short = |row: &&Row| {
-        let (planned, protocol) = (quantity::count(row.record.life_planned? as f64), &row.protocol);
+        let planned = quantity::count(row.record.life_planned? as f64);
+        let protocol = &row.protocol;
         Some(format!(
             "{protocol}: the time limit ended the run before {planned} commands; `limit_s` sets that limit"
         ))

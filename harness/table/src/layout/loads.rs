@@ -208,7 +208,8 @@ fn with_rate_and_cpu(columns: impl Iterator<Item = Column>) -> Vec<Column> {
 /// Shows a number without its confidence interval, for which the short table has no room. The full tables show it.
 fn without_interval(mut number: Number) -> Shown {
     let value = number.short_text();
-    (number.metric.lower, number.metric.upper) = (None, None);
+    number.metric.lower = None;
+    number.metric.upper = None;
     Shown { value, ..number.into() }
 }
 

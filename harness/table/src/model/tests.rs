@@ -31,7 +31,8 @@ fn one_table_has_three_forms() {
 
 /// Parses Markdown, and returns the text of all cells and any other events that the parser found.
 fn read(markdown: &str) -> (Vec<String>, Vec<String>) {
-    let (mut cells, mut others) = (Vec::<String>::new(), Vec::new());
+    let mut cells = Vec::<String>::new();
+    let mut others = Vec::new();
     for event in Parser::new_ext(
         markdown,
         Options::ENABLE_TABLES | Options::ENABLE_STRIKETHROUGH | Options::ENABLE_MATH,

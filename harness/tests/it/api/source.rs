@@ -159,7 +159,8 @@ fn definition(item: &Item) -> Option<Definition> {
         }
         _ => (None, Vec::new()),
     };
-    let (name, is_public) = (name.to_string(), visibility.is_none_or(is_public));
+    let name = name.to_string();
+    let is_public = visibility.is_none_or(is_public);
     (!is_for_tests(attributes)).then_some(Definition { name, is_public, kind, fixed, members })
 }
 

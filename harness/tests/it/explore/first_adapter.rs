@@ -20,7 +20,8 @@ fn a_protocol_that_tolerates_no_fault_gets_no_crash() {
 /// A violation that depends on a random order can't be reproduced, so its schedule can't be shrunk.
 #[test]
 fn nondeterminism_is_reported_and_not_shrunk() {
-    let (toy, settings) = (WithSlip(Slip::DiesInSomeOrders), Settings::default());
+    let toy = WithSlip(Slip::DiesInSomeOrders);
+    let settings = Settings::default();
     let schedule = Schedule::draw(&Plan::default());
     assert!(run(&toy, &settings, &schedule).unwrap().breaks(Promise::Health));
     let report = sweep(&toy, &settings, &options(3), || {}).unwrap();

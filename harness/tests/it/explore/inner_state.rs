@@ -21,7 +21,8 @@ impl Protocol for Showing {
     }
 
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
-        let (planted, ClusterSpec { timing, seed, .. }) = (self.0, spec);
+        let planted = self.0;
+        let ClusterSpec { timing, seed, .. } = spec;
         Ok(Replicas::new(DriverOptions::default(), move |boot| {
             let mut replica = MiniRaft::new(boot, timing, planted, seed);
             replica.shows_state = true;
@@ -33,7 +34,8 @@ impl Protocol for Showing {
 fn run(protocol: impl Protocol + 'static, schedule: &str) -> (Case, consensus_bench_explore::Explained) {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), schedule).unwrap();
-    let (case, suite) = (Case::read(file.path()).unwrap(), Suite::of([Arc::new(protocol) as _]).unwrap());
+    let case = Case::read(file.path()).unwrap();
+    let suite = Suite::of([Arc::new(protocol) as _]).unwrap();
     let explained = case.run(&suite.all()[0]).unwrap();
     (case, explained)
 }
@@ -51,7 +53,8 @@ fn a_commit_without_a_quorum_is_found_although_no_client_sees_it() {
 
 #[test]
 fn correct_protocol_passes_and_unchecked_invariants_are_reported() {
-    let (protocol, settings) = (&Showing(Planted::None), &Settings::default());
+    let protocol = &Showing(Planted::None);
+    let settings = &Settings::default();
     let search =
         Search { name: "a", protocol, settings, plan: Plan::default(), series: ScheduleSeries::Varied(None) };
     assert_eq!(search.run(30, &|| ()).unwrap().report.findings, []);

@@ -40,7 +40,8 @@ impl Protocol for Quarry {
     }
 
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
-        let (planted, ClusterSpec { timing, seed, .. }) = (self.0, spec);
+        let planted = self.0;
+        let ClusterSpec { timing, seed, .. } = spec;
         let make = move |boot| Ok(MiniRaft::new(boot, timing, planted, seed));
         let replicas = Replicas::new(DriverOptions::default(), make);
         Ok(if planted == Planted::AcceptTornRecord { replicas.with_unchecked_logs() } else { replicas })
@@ -65,7 +66,8 @@ fn correct_protocol_has_no_violations() {
 fn each_planted_fault_is_found_and_its_schedule_shrinks() {
     assert_eq!(FOUND.map(|(fault, ..)| fault), Planted::FAULTS);
     for (fault, replicas, seed) in FOUND {
-        let (protocol, settings) = (Quarry(fault), Settings::default());
+        let protocol = Quarry(fault);
+        let settings = Settings::default();
         let outcome = |schedule: &Schedule| run(&protocol, &settings, schedule).unwrap();
         let schedule = Schedule::draw(&Plan { replicas, ..plan(seed) });
         let found = outcome(&schedule);
@@ -84,8 +86,10 @@ fn each_planted_fault_is_found_and_its_schedule_shrinks() {
 #[test]
 fn forgotten_vote_is_explained_as_two_leaders_in_one_term() {
     let suite = Suite::of([Arc::new(Quarry(Planted::ForgetVote)) as Arc<dyn Protocol>]).unwrap();
-    let (registration, settings) = (&suite.all()[0], Settings::default());
-    let (name, protocol) = (&registration.name, &*registration.protocol);
+    let registration = &suite.all()[0];
+    let settings = Settings::default();
+    let name = &registration.name;
+    let protocol = &*registration.protocol;
     let search =
         Search { name, protocol, settings: &settings, plan: plan(746), series: ScheduleSeries::Plain };
     let mut survey = search.run(1, &|| ()).unwrap();

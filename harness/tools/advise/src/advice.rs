@@ -63,7 +63,8 @@ fn reason_to_withhold(row: &Row) -> Option<String> {
 }
 
 fn add_finding(advice: &mut Advice, row: &Row, finding: Finding) {
-    let (protocol, scenario) = (row.protocol.clone(), row.plan.name.clone());
+    let protocol = row.protocol.clone();
+    let scenario = row.plan.name.clone();
     match finding.change {
         None => advice.symptoms.push(Symptom { protocol, scenario, bottleneck: finding.bottleneck() }),
         Some(_) if finding.impact < MIN_IMPACT => {}

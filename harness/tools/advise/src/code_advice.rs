@@ -228,7 +228,8 @@ fn advise_on_excess<'a>(
         let place = places.functions.iter().max_by(|a, b| {
             most(a).unwrap_or(0.0).total_cmp(&most(b).unwrap_or(0.0))
         })?;
-        let (count, impact) = (most(&place)?, share * (1.0 - 1.0 / over));
+        let count = most(&place)?;
+        let impact = share * (1.0 - 1.0 / over);
         let reason = format!(
             "a proposal takes {over:.1} times the {name} that such a protocol needs; this code causes {} per commit",
             quantity::count(count)

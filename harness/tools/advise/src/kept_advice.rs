@@ -147,7 +147,8 @@ fn usual_allocations(run: &Run, store: &Store) -> BTreeMap<(String, String), BTr
     };
     let options = SeriesOptions::default();
     let of = |row: &Row| {
-        let (protocol, scenario) = (row.protocol.clone(), row.plan.name.clone());
+        let protocol = row.protocol.clone();
+        let scenario = row.plan.name.clone();
         let key = (protocol.clone(), scenario.clone());
         let filter = Filter { protocol: Some(protocol), scenario: Some(scenario), ..Filter::default() };
         let all = history.series(&filter, &options).ok()?.series;

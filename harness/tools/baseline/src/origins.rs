@@ -8,7 +8,8 @@ const SHORT_HASH_LEN: usize = 10;
 
 /// Returns each property of a run's origin that the run records, with its name.
 fn origin_of(run: &Run) -> [(&'static str, Option<String>); 6] {
-    let (machine, build) = (&run.manifest.machine, run.build.as_ref());
+    let machine = &run.manifest.machine;
+    let build = run.build.as_ref();
     let short = |commit: &String| {
         String::from_iter(commit.chars().take(SHORT_HASH_LEN).chain(commit.ends_with('+').then_some('+')))
     };
@@ -28,7 +29,8 @@ fn origin_of(run: &Run) -> [(&'static str, Option<String>); 6] {
 /// Returns a note on each side whose rows have several origins, and one on what differs between the sides.
 pub(super) fn notes(sides: [&NamedRuns; 2]) -> Vec<String> {
     let origins = sides.map(|side| Vec::from_iter(side.runs.iter().map(origin_of)));
-    let (mut notes, mut differences) = (Vec::new(), Vec::new());
+    let mut notes = Vec::new();
+    let mut differences = Vec::new();
     for (index, (what, _)) in origins[0].first().into_iter().flatten().enumerate() {
         let values = origins.each_ref().map(|side| {
             let mut values = Vec::from_iter(side.iter().filter_map(|origin| origin[index].1.as_deref()));

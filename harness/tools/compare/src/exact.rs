@@ -74,7 +74,9 @@ pub fn compare_exact(old: &ExactValues, new: &ExactValues) -> ExactComparison {
                 Some(&new) => {
                     found.compared += 1;
                     if old != new {
-                        let (row, metric, ratio) = (row.to_string(), metric.clone(), stats::ratio(old, new));
+                        let row = row.to_string();
+                        let metric = metric.clone();
+                        let ratio = stats::ratio(old, new);
                         found.changed.push(ExactChange { row, metric, old, new, ratio });
                     }
                 }
@@ -92,7 +94,8 @@ pub fn compare_rows_exact<'a>(
     committed: &ExactValues,
     rows: impl IntoIterator<Item = (&'a Row, Option<String>)>,
 ) -> ExactComparison {
-    let (mut comparable, mut refused) = (Vec::new(), Vec::new());
+    let mut comparable = Vec::new();
+    let mut refused = Vec::new();
     for (row, other_work) in rows.into_iter().filter(|(row, _)| row.plan.work.is_virtual()) {
         match reason_not_to_compare(row).or(other_work) {
             None => comparable.push(row),
@@ -179,7 +182,8 @@ mod tests {
             metric.class = Class::Exact;
             metric.value = value;
         }
-        let (all, written) = (ExactValues::with_zeros([&result]), ExactValues::of([&result]));
+        let all = ExactValues::with_zeros([&result]);
+        let written = ExactValues::of([&result]);
         let [zero, three] = [&result.metrics[0].key.name(), &result.metrics[1].key.name()];
         let row = row_of(&result);
         assert_eq!((all.get(&row, zero), written.get(&row, zero)), (Some(0.0), None));

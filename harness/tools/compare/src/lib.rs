@@ -252,8 +252,11 @@ fn compare_row(
         ServingSides::OnlyHead => notes.push("A served no requests".into()),
     }
     let mut metrics = Vec::new();
-    let (in_base, in_head) = (sound_metrics_by_key(a.row), sound_metrics_by_key(b.row));
-    let (mut bounds, of_base, of_head) = (Vec::new(), a.row.classifier(), b.row.classifier());
+    let in_base = sound_metrics_by_key(a.row);
+    let in_head = sound_metrics_by_key(b.row);
+    let mut bounds = Vec::new();
+    let of_base = a.row.classifier();
+    let of_head = b.row.classifier();
     for metric in a.row.sound_metrics().filter(comparable) {
         match in_head.get(&metric.key).map(|other| of_head(other)) {
             Some(other) if is_same_kind(metric, &other.metric) => {

@@ -59,7 +59,9 @@ fn exact_metrics_are_compared_for_equality_on_any_machine() {
         }
         scale(&mut run.rows[0], "bytes_per_commit", factor);
     };
-    let (mut a, mut b, mut other) = (files::sample_run(), files::sample_run(), files::sample_run());
+    let mut a = files::sample_run();
+    let mut b = files::sample_run();
+    let mut other = files::sample_run();
     exact(&mut a, 1.0);
     exact(&mut b, 1.0);
     exact(&mut other, 1.0 + 1e-12);
@@ -231,7 +233,8 @@ fn a_response_time_is_compared_as_the_runs_show_it() {
         let mut run = files::sample_run();
         run.rows.truncate(1);
         let all = run.rows[0].metric(metric::RESPONSE_NS_P99).unwrap().clone();
-        let (key, n) = (all.key.with(Variant::OutsideStalls), all.n - 1);
+        let key = all.key.with(Variant::OutsideStalls);
+        let n = all.n - 1;
         let outside = Metric { key, value: 7.0, n, ..all.clone() };
         let share = Metric { key: metric::STALLED_SHARE.clone(), value: left_out, ..all };
         run.rows[0].metrics.extend([outside, share]);
@@ -314,10 +317,8 @@ fn uncompared_row_fails_with_fail_on_regression() {
         change(&mut run);
         run
     };
-    let (fewer, timed) = (
-        || with(|run| run.rows.truncate(1)),
-        || with(|one| one.rows[1] = files::sample_run().rows.remove(1)),
-    );
+    let fewer = || with(|run| run.rows.truncate(1));
+    let timed = || with(|one| one.rows[1] = files::sample_run().rows.remove(1));
     assert_eq!(codes(counted(), counted()), [0, 0]);
     assert_eq!(codes(counted(), fewer()), [0, 0], "a part of a baseline may be asked for");
     assert_eq!(codes(fewer(), counted()), [0, 5], "the baseline lacks a row");

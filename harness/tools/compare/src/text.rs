@@ -94,7 +94,9 @@ impl ComparisonDisplay<'_> {
 
     /// Returns the summary, with one line for each metric that is worse, better or otherwise different.
     fn format_summary(&self) -> String {
-        let (mut changed, mut judged, mut open) = (Vec::new(), 0, Vec::new());
+        let mut changed = Vec::new();
+        let mut judged = 0;
+        let mut open = Vec::new();
         for row in &self.comparison.rows {
             for metric in &row.metrics {
                 let (order, word) = match metric.verdict {

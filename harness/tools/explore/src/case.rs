@@ -125,7 +125,8 @@ impl Case {
             .filter(|first| !first.what.starts_with(MEMORY_GROWTH_PREFIX))
             .map(|first| Story::new(&history, first.promise, &watch.blame));
         let situations = Vec::from_iter(watch.situations.iter().map(|(_, one)| *one).take(MAX_SITUATIONS));
-        let (violations, is_cut_off) = (ran.outcome.violations, ran.is_cut_off);
+        let violations = ran.outcome.violations;
+        let is_cut_off = ran.is_cut_off;
         // Situations are expected to differ on another protocol.
         let other_situation = situation::first_difference(&self.situations, &situations)
             .filter(|_| violations.is_empty() && on.name == self.protocol);

@@ -156,7 +156,8 @@ impl Explore {
             return findings::replay(suite, path, &self.protocol, &settings, self.format);
         }
         let suite = suite.select(&self.protocol)?.with_settings(&settings)?;
-        let (mut all, mut refused) = (Vec::new(), Vec::new());
+        let mut all = Vec::new();
+        let mut refused = Vec::new();
         for registration in suite.all().iter().take_while(|_| !interrupt::requested()) {
             match self.explore(registration, violated) {
                 Ok(explored) => all.push(explored),
@@ -336,7 +337,8 @@ impl Explore {
             report.acknowledged,
             format_verdict(survey, is_repeatable)
         )];
-        let (firsts, mut others) = (survey.first_of_each_kind(), Vec::new());
+        let firsts = survey.first_of_each_kind();
+        let mut others = Vec::new();
         for (index, finding) in report.findings.iter().enumerate() {
             let has_story = finding.violations.iter().all(|one| one.promise.is_guarantee()) && is_repeatable;
             if !firsts.contains(&index) {
@@ -384,7 +386,10 @@ fn find_nondeterminism(
 /// Returns a text that says how many seeds were unsafe, crashed, leaked or stalled. A seed counts once, by its worst
 /// violation.
 fn format_verdict(survey: &Survey, is_repeatable: bool) -> String {
-    let (mut violated, mut crashed, mut leaked, mut stalled) = (0, 0, 0, 0);
+    let mut violated = 0;
+    let mut crashed = 0;
+    let mut leaked = 0;
+    let mut stalled = 0;
     for finding in &survey.report.findings {
         let is_unsafe = finding.violations.iter().any(|violation| violation.promise.is_safety());
         *match finding.violations.iter().find(|violation| violation.promise == Promise::Health) {
@@ -425,7 +430,8 @@ fn byzantine_refusal(
     protocol: &Descriptor,
     settings: &Settings,
 ) -> Option<String> {
-    let (name, most) = (protocol.name, (protocol.tolerates)(replicas, settings));
+    let name = protocol.name;
+    let most = (protocol.tolerates)(replicas, settings);
     if byzantine == 0 {
         None
     } else if protocol.fault_model == FaultModel::Crash {

@@ -45,7 +45,8 @@ impl FaultSchedule {
         events.extend(disk_events(plan));
         events.retain(|timed| timed.at_us < horizon_us);
         events.sort_by_key(|timed| timed.at_us);
-        let (seed, replicas) = (plan.seed, plan.replicas);
+        let seed = plan.seed;
+        let replicas = plan.replicas;
         FaultSchedule {
             seed,
             replicas,
@@ -145,10 +146,12 @@ fn disk_events(plan: &ScheduleParameters) -> Vec<TimedEvent> {
     let mut events = Vec::new();
     let faults = if random.random_bool(0.5) { random.random_range(1..=6) } else { 0 };
     for _ in 0..faults {
-        let (all, one) = (random.random_bool(0.3), random.random_range(0..plan.replicas as u32));
+        let all = random.random_bool(0.3);
+        let one = random.random_range(0..plan.replicas as u32);
         let at_us = random.random_range(0..(plan.horizon_ms * 1_000).max(1));
         let lasts_us = random.random_range(1_000..1_000_000);
-        let (kind, extra_us) = (random.random_range(0..4), random.random_range(1_000..200_000));
+        let kind = random.random_range(0..4);
+        let extra_us = random.random_range(1_000..200_000);
         let disk = match kind {
             0 => DiskCondition::Stalled,
             1 => DiskCondition::Slow(Duration::from_micros(extra_us)),
@@ -268,14 +271,16 @@ impl ScheduleBuilder {
     }
 
     fn pause(&mut self, at_us: u64, away_us: f64) {
-        let (replica, until_us) = (self.replica(), self.draw_end_us(at_us, away_us));
+        let replica = self.replica();
+        let until_us = self.draw_end_us(at_us, away_us);
         self.push(at_us, Fault::Pause(ReplicaId(replica)));
         self.push(until_us, Fault::Resume(ReplicaId(replica)));
     }
 
     /// Cuts a link in one or both directions, all links of one replica, or all links between two groups.
     fn partition(&mut self, at_us: u64, away_us: f64) {
-        let (from, to) = (self.replica(), self.replica());
+        let from = self.replica();
+        let to = self.replica();
         let halves = self.random.random_range(0..1u64 << self.replicas.min(63));
         let shape = self.random.random_range(0..4);
         for (ReplicaId(a), ReplicaId(b)) in all_links(self.replicas as usize) {
@@ -297,7 +302,8 @@ impl ScheduleBuilder {
     /// Degrades one link, or all outgoing links of a replica. Messages that are in flight when the fault ends are
     /// overtaken, and may arrive several terms later.
     fn slow_down(&mut self, at_us: u64, away_us: f64) {
-        let (from, only) = (self.replica(), self.replica());
+        let from = self.replica();
+        let only = self.replica();
         let extra_delay = Duration::from_micros(self.log_uniform(1_000.0, 2_000_000.0) as u64);
         let loss = self.zero_or_up_to(0.9);
         let all = self.random.random_bool(0.5);

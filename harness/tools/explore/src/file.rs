@@ -92,13 +92,13 @@ impl Case {
 
 /// Returns the text with each number replaced by `#`, and the numbers.
 pub(super) fn extract_numbers(text: &str) -> (String, Vec<f64>) {
-    let (mut shape, mut numbers, mut rest) = (String::new(), Vec::new(), text);
+    let mut shape = String::new();
+    let mut numbers = Vec::new();
+    let mut rest = text;
     while let Some(start) = rest.find(|letter: char| letter.is_ascii_digit()) {
         let length = rest[start..].find(|letter: char| !letter.is_ascii_digit() && letter != '.');
-        let (end, start) = (
-            length.map_or(rest.len(), |length| start + length),
-            start - usize::from(rest[..start].ends_with('-')),
-        );
+        let end = length.map_or(rest.len(), |length| start + length);
+        let start = start - usize::from(rest[..start].ends_with('-'));
         shape.extend([&rest[..start], "#"]);
         numbers.push(rest[start..end].parse().unwrap_or(f64::NAN));
         rest = &rest[end..];
@@ -205,8 +205,8 @@ impl Parser {
                 schedule.conditions.jitter_us = ms_to_us(jitter)?;
             }
             ("links lose # % and repeat # %", &[loss, repeats]) => {
-                (schedule.conditions.loss, schedule.conditions.duplication) =
-                    (percent_to_share(loss)?, percent_to_share(repeats)?);
+                schedule.conditions.loss = percent_to_share(loss)?;
+                schedule.conditions.duplication = percent_to_share(repeats)?;
             }
             ("links keep their order" | "links reorder", _) => {
                 schedule.conditions.fifo = shape != "links reorder";
@@ -291,7 +291,8 @@ fn parse_event(shape: &str, numbers: &[f64], replicas: usize) -> Result<Schedule
             link(from, to).map(|(from, to)| ScheduleEvent::Fault(Fault::Cut { from, to }))?
         }
         ("degrade # to #: # ms later, # % lost", &[from, to, later, loss], _) => {
-            let ((from, to), extra_delay) = (link(from, to)?, Duration::from_micros(ms_to_us(later)?));
+            let (from, to) = link(from, to)?;
+            let extra_delay = Duration::from_micros(ms_to_us(later)?);
             ScheduleEvent::Fault(Fault::Degrade { from, to, extra_delay, loss: percent_to_share(loss)? })
         }
         ("the disk of # stalls", &[one], _) => ScheduleEvent::Disk(id(one)?, DiskCondition::Stalled),
@@ -396,12 +397,15 @@ mod tests {
         ];
         let at_once =
             [StrikeFault::Reboot, StrikeFault::RebootAll, StrikeFault::Task(OperatorTask::Remove, 4)];
-        let (trigger, lasts_us) = (Trigger::ALL[seed as usize % 5], seed.checked_sub(10));
+        let trigger = Trigger::ALL[seed as usize % 5];
+        let lasts_us = seed.checked_sub(10);
         schedule.strikes.extend(lasting.map(|fault| Strike { wait_us: seed, trigger, fault, lasts_us }));
         schedule.strikes.extend(at_once.map(|fault| Strike { wait_us: 0, trigger, fault, lasts_us: None }));
         let ending = [Ending::Recovery, Ending::BareMajority, Ending::LongRun][seed as usize % 3];
-        let (tests_durability, is_wide) = (seed.is_multiple_of(2), seed > 20);
-        let (settings, restarts_all) = (BTreeMap::new(), seed.is_multiple_of(5));
+        let tests_durability = seed.is_multiple_of(2);
+        let is_wide = seed > 20;
+        let settings = BTreeMap::new();
+        let restarts_all = seed.is_multiple_of(5);
         schedule.variation = Some(Variation { settings, tests_durability, is_wide, restarts_all, ending });
         let leaders = [None, Some((ReplicaId(2), View(seed)))];
         let situations =

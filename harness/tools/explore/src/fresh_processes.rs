@@ -85,7 +85,8 @@ impl Case {
         on: &Registration,
         file: PathBuf,
     ) -> Result<Trace, ExploreError> {
-        let (protocol, settings) = (on.name.clone(), on.settings.clone());
+        let protocol = on.name.clone();
+        let settings = on.settings.clone();
         let request = ChildRequest::Trace(TraceRequest {
             protocol,
             settings,
@@ -102,7 +103,8 @@ impl Case {
 /// Repeats a few schedules in new processes, on a cluster of the default size. Describes the first event that differs,
 /// if any.
 pub fn check_determinism_of(on: &Registration) -> Result<Option<String>, ExploreError> {
-    let (protocol, descriptor) = (&*on.protocol, on.protocol.descriptor());
+    let protocol = &*on.protocol;
+    let descriptor = on.protocol.descriptor();
     let settings = Settings::checked(on.settings.clone(), &descriptor)?;
     let difference = |seed| {
         let schedule = FaultSchedule::for_protocol(protocol, &settings, &default_plan(&descriptor), seed);

@@ -47,8 +47,8 @@ pub fn out_of_reach(protocol: &dyn Protocol) -> Vec<String> {
 fn shows_state(protocol: &dyn Protocol) -> bool {
     let descriptor = protocol.descriptor();
     let shows = || {
-        let (witness, replicas) =
-            (Witness::of_decisions(), descriptor.size_for(ScheduleParameters::default().replicas));
+        let witness = Witness::of_decisions();
+        let replicas = descriptor.size_for(ScheduleParameters::default().replicas);
         let spec = SimulationSpec::uniform(replicas, Duration::from_millis(1), 0);
         let run =
             || simulate(protocol, &spec).map(|mut cluster| cluster.run_until(Time(0) + FIRST_ELECTION_TIME));
@@ -61,8 +61,8 @@ fn shows_state(protocol: &dyn Protocol) -> bool {
 impl Search<'_> {
     /// Returns the cases that `seeds` seeds do not cover, each with the option that would cover it, if any.
     pub(super) fn not_covered(&self, seeds: u64) -> Vec<String> {
-        let (is_plain, is_wide) =
-            (self.series == ScheduleSeries::Plain, matches!(self.series, ScheduleSeries::Wide(_)));
+        let is_plain = self.series == ScheduleSeries::Plain;
+        let is_wide = matches!(self.series, ScheduleSeries::Wide(_));
         let has_byzantine_behaviours = !self.plan.behaviours.is_empty();
         let can_run_long = memory::skip_reason(self.protocol).is_none();
         let ran_long = is_wide && (0..seeds).any(|index| is_long_run(self.plan.seed.wrapping_add(index)));

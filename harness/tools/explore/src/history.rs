@@ -62,7 +62,8 @@ struct Linker {
 pub(super) fn link_causes(mut entries: Vec<HistoryEntry>) -> Vec<LinkedEntry> {
     // Answers are recorded out of order, when they reach their clients.
     entries.sort_by_key(|entry| entry.at);
-    let (mut linker, end) = (Linker::default(), entries.last().map_or(Time(0), |last| last.at));
+    let mut linker = Linker::default();
+    let end = entries.last().map_or(Time(0), |last| last.at);
     for HistoryEntry { at, what } in entries {
         let (replica, cause) = match &what {
             EntryKind::Step(replica, step) => (Some(*replica), linker.find_cause(at, *replica, step)),
@@ -82,7 +83,8 @@ pub(super) fn link_causes(mut entries: Vec<HistoryEntry>) -> Vec<LinkedEntry> {
 
 impl Linker {
     fn find_cause(&mut self, at: Time, replica: ReplicaId, step: &Step) -> Option<usize> {
-        let (index, input) = (self.all.len(), self.inputs.get(&replica).copied());
+        let index = self.all.len();
+        let input = self.inputs.get(&replica).copied();
         match step {
             Step::Started => drop(self.terms.remove(&replica)),
             Step::Entered(term, _) => drop(self.terms.insert(replica, *term)),

@@ -58,8 +58,8 @@ impl InnerInvariants {
     }
 
     pub(super) fn check(&mut self, seen: &Seen, state: &Arc<InnerState>) -> Result<(), Contradiction> {
-        let (now, replica) =
-            (ObservedState { seen: seen.clone(), state: state.clone() }, seen.replica.index());
+        let now = ObservedState { seen: seen.clone(), state: state.clone() };
+        let replica = seen.replica.index();
         let before = self.latest[replica].replace(now.clone());
         self.check_commit_index(&now, before.as_ref())?;
         if state.is_leader {
@@ -84,7 +84,8 @@ impl InnerInvariants {
         before: Option<&ObservedState>,
         commits_more: bool,
     ) -> Result<(), Contradiction> {
-        let (replica, state) = (now.seen.replica, &now.state);
+        let replica = now.seen.replica;
+        let state = &now.state;
         let mut numbers =
             state.voters.iter().flatten().chain(state.matched.iter().map(|(follower, _)| follower));
         if let Some(unknown) = numbers.find(|&&number| number as usize >= self.held.len()) {
@@ -113,7 +114,8 @@ impl InnerInvariants {
         now: &ObservedState,
         before: Option<&ObservedState>,
     ) -> Result<(), Contradiction> {
-        let (replica, InnerState { commit_index, last_index, .. }) = (now.seen.replica, &*now.state);
+        let replica = now.seen.replica;
+        let InnerState { commit_index, last_index, .. } = &*now.state;
         if commit_index > last_index {
             let what =
                 format!("replica {replica} commits entry {commit_index}, but its log ends at {last_index}");
@@ -249,7 +251,8 @@ impl HighWaterMarks {
         let mut end = state.last_index;
         for &(first, term) in state.terms().iter().rev().take(if has_other_terms { usize::MAX } else { 1 }) {
             let highest = self.by_term.entry(term).or_default();
-            (*highest, end) = (end.max(*highest), first - 1);
+            *highest = end.max(*highest);
+            end = first - 1;
         }
     }
 }
@@ -263,14 +266,17 @@ mod tests {
 
     fn follower(term: u64, log: &[u64], commit_index: u64) -> InnerState {
         let mut state = InnerState::default();
-        (state.term, state.last_index, state.commit_index) = (term, log.len() as u64, commit_index);
+        state.term = term;
+        state.last_index = log.len() as u64;
+        state.commit_index = commit_index;
         state.set_terms(1, |index| log[index as usize - 1]);
         state
     }
 
     fn leader(term: u64, log: &[u64], commit_index: u64, matched: &[(u32, u64)]) -> InnerState {
         let mut state = follower(term, log, commit_index);
-        (state.is_leader, state.matched) = (true, matched.into());
+        state.is_leader = true;
+        state.matched = matched.into();
         state.set_voters(0, [0, 1, 2], []);
         state
     }
@@ -320,7 +326,8 @@ mod tests {
     #[test]
     fn a_leader_counts_and_commits_only_what_its_followers_had() {
         let with = |one, last| verdict(&[(0, leader(2, &[1, 2], 0, &[])), (1, one), (0, last)]);
-        let (matches, commits) = (leader(2, &[1, 2], 0, &[(1, 2)]), leader(2, &[1, 2], 2, &[]));
+        let matches = leader(2, &[1, 2], 0, &[(1, 2)]);
+        let commits = leader(2, &[1, 2], 2, &[]);
         let never = "leader 0 counts entry 2 as replicated to 1, which never had it";
         assert_eq!(with(follower(2, &[1, 1], 0), matches.clone()), never);
         let alone = "leader 0 commits entry 2, which only 1 of its 3 voters ever had";

@@ -134,7 +134,8 @@ impl Invariants {
             return Err(blamed_violation(Promise::Integrity, what, [seen]));
         }
         if let Some(first) = self.slots.get(&slot).filter(|first| first.command != command) {
-            let (other, theirs) = (first.seen.replica, first.command);
+            let other = first.seen.replica;
+            let theirs = first.command;
             let what = format!(
                 "in slot {} replica {other} applied command {theirs}, and replica {replica} applied command {command}",
                 slot.0
@@ -201,8 +202,8 @@ mod tests {
         let of = |steps: &[_]| verdict(Family::Raft, steps);
         let two = "in slot 1 replica 0 applied command 7, and replica 2 applied command 8";
         assert_eq!(of(&[(0, applied(1, 7)), (1, applied(1, 7)), (2, applied(1, 8))]).unwrap(), two);
-        let (full, gap) =
-            ([1, 2, 3].map(|slot| (0, applied(slot, slot))), [1, 3].map(|slot| (1, applied(slot, slot))));
+        let full = [1, 2, 3].map(|slot| (0, applied(slot, slot)));
+        let gap = [1, 3].map(|slot| (1, applied(slot, slot)));
         let skipped = "replica 1 skipped slot 2, in which replica 0 applied command 2";
         assert_eq!(of(&[&full[..], &gap].concat()).unwrap(), skipped);
         assert_eq!(of(&[&gap[..], &full[..2]].concat()).unwrap(), skipped);

@@ -259,7 +259,8 @@ impl From<&Step> for TimedEvent {
 impl From<&Schedule> for FaultSchedule {
     fn from(schedule: &Schedule) -> FaultSchedule {
         let &Schedule { seed, replicas, conditions, fsync_us, horizon_us, .. } = schedule;
-        let (clock_skew_ppm, commands_us) = (schedule.clock_skew_ppm.clone(), schedule.commands_us.clone());
+        let clock_skew_ppm = schedule.clock_skew_ppm.clone();
+        let commands_us = schedule.commands_us.clone();
         let events = schedule.steps.iter().map(TimedEvent::from).collect();
         FaultSchedule {
             seed,
@@ -279,7 +280,8 @@ impl From<&Schedule> for FaultSchedule {
 impl From<&FaultSchedule> for Schedule {
     fn from(inner: &FaultSchedule) -> Schedule {
         let &FaultSchedule { seed, replicas, conditions, fsync_us, horizon_us, .. } = inner;
-        let (clock_skew_ppm, commands_us) = (inner.clock_skew_ppm.clone(), inner.commands_us.clone());
+        let clock_skew_ppm = inner.clock_skew_ppm.clone();
+        let commands_us = inner.commands_us.clone();
         let step = |&TimedEvent { at_us, event }: &TimedEvent| Step { at_us, action: event.into() };
         let steps = inner.events.iter().map(step).collect();
         Schedule { seed, replicas, conditions, fsync_us, clock_skew_ppm, commands_us, steps, horizon_us }

@@ -146,7 +146,8 @@ impl<'a> Diagram<'a> {
     }
 
     fn row(&self, index: usize, width: usize) -> Markup {
-        let (entry, y) = (&self.history[index], self.y(index));
+        let entry = &self.history[index];
+        let y = self.y(index);
         html! {
             a.row.fault[entry.replica.is_none() && !matches!(entry.what, EntryKind::Members(_))].path[self.story.path.contains(&index)]
                 .culprit[self.story.culprits.contains(&index)] id={ (self.id) (index) } href={ "#" (self.id) (index) } {
@@ -159,7 +160,8 @@ impl<'a> Diagram<'a> {
 
     /// Draws the dot of a step and the arrow of its message.
     fn marks(&self, index: usize) -> Markup {
-        let (entry, y) = (&self.history[index], self.y(index));
+        let entry = &self.history[index];
+        let y = self.y(index);
         let Some(here) = entry.replica.map(x) else { return html! {} };
         html! {
             g.marks.path[self.story.path.contains(&index)] {
@@ -180,7 +182,8 @@ impl<'a> Diagram<'a> {
     }
 
     fn lane(&self, replica: ReplicaId, height: usize) -> Markup {
-        let (mut state, mut before_pause) = (ReplicaState::Running, ReplicaState::Running);
+        let mut state = ReplicaState::Running;
+        let mut before_pause = ReplicaState::Running;
         let mut changes = BTreeMap::from([(TOP_MARGIN - 8, state)]);
         for (index, entry) in self.history.iter().enumerate() {
             let before = state;

@@ -298,7 +298,9 @@ impl<'a> ScheduleRun<'a> {
             self.apply_event(event)?;
         }
         self.run_until(time_from_us(schedule.horizon_us))?;
-        (self.strikes, self.durability_tests_left, self.observe_interval) = (None, 0, OBSERVE_INTERVAL);
+        self.strikes = None;
+        self.durability_tests_left = 0;
+        self.observe_interval = OBSERVE_INTERVAL;
         // Recovery uses the last event budget.
         self.next_budget_at = None;
         Ok(())
@@ -436,7 +438,9 @@ impl<'a> ScheduleRun<'a> {
             }
             let first = *self.answered.entry(slot).or_insert(answer.id);
             if first != answer.id {
-                let (slot, first, second) = (slot.0, first.0, answer.id.0);
+                let slot = slot.0;
+                let first = first.0;
+                let second = answer.id.0;
                 let what = format!("slot {slot} was acknowledged for commands {first} and {second}");
                 self.watch.add_violation(Promise::Agreement, what);
             }
@@ -490,8 +494,8 @@ impl<'a> ScheduleRun<'a> {
                 let why = panics::take_latest()
                     .or_else(|| status.failure.clone())
                     .unwrap_or("cause unknown".into());
-                let (what, id) =
-                    (format!("replica {replica} stopped by itself: {why}"), ReplicaId(replica as u32));
+                let what = format!("replica {replica} stopped by itself: {why}");
+                let id = ReplicaId(replica as u32);
                 self.watch.add_blamed_violation(Promise::Health, what, Blame::Replica(id));
             }
         }

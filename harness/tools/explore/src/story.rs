@@ -136,7 +136,8 @@ impl Story {
     /// are never merged.
     fn share_a_line(&self, history: &[LinkedEntry], steps: [usize; 2]) -> bool {
         let [one, next] = steps.map(|index| {
-            let (entry, is_cause) = (&history[index], self.path.contains(&index));
+            let entry = &history[index];
+            let is_cause = self.path.contains(&index);
             let peer =
                 if let Some(Step::Received(received)) = entry.step() { Some(received.peer) } else { None };
             let words =
@@ -190,7 +191,8 @@ fn culprits(history: &[LinkedEntry], promise: Promise, blame: &Blame) -> Vec<usi
 /// Returns each replica's latest change of term or leader, and one receipt for each kind of message that still
 /// circulates.
 fn stall_steps(history: &[LinkedEntry]) -> Vec<usize> {
-    let (mut standing, mut repeating) = (BTreeSet::new(), BTreeSet::new());
+    let mut standing = BTreeSet::new();
+    let mut repeating = BTreeSet::new();
     let views = latest(history, |one| matches!(one.step(), Some(Step::Entered(..))));
     let mut found =
         Vec::from_iter(views.filter(|&index| standing.insert(history[index].replica)).take(MAX_PER_KIND));
@@ -222,8 +224,8 @@ fn stale_read(history: &[LinkedEntry]) -> Option<Vec<usize>> {
             EntryKind::Answer(ref answer, Operation::Read { key }) => (answer, key, answer.output),
             _ => continue,
         };
-        let (began, earlier) =
-            (requested.get(&answer.id).copied().unwrap_or(index), answers.entry(key).or_default());
+        let began = requested.get(&answer.id).copied().unwrap_or(index);
+        let earlier = answers.entry(key).or_default();
         let shown = earlier.iter().find(|(.., other)| *other == value).map(|(step, ..)| *step);
         let replaces = |&&(step, asked, other): &&(usize, usize, u64)| {
             other != value && step < began && shown.map_or(value == 0, |shown| shown < asked)
@@ -281,7 +283,8 @@ fn causes(history: &[LinkedEntry], index: usize) -> impl Iterator<Item = usize> 
 /// Returns the message that a replica handled just before `input` in the same round. The replica's next action may be a
 /// response to either.
 fn earlier_in_round(history: &[LinkedEntry], input: usize) -> Option<usize> {
-    let (earlier, later) = (&history[input.checked_sub(1)?], &history[input]);
+    let earlier = &history[input.checked_sub(1)?];
+    let later = &history[input];
     let is_message =
         earlier.step().is_some_and(|step| matches!(step, Step::Received(_)) && !is_routine(step));
     let is_in_round =

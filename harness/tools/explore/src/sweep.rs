@@ -171,7 +171,8 @@ pub fn survey_varied(
     replicas: Option<usize>,
     progress: impl Fn() + Sync,
 ) -> Result<Survey, ExploreError> {
-    let (name, series) = (protocol.descriptor().name, ScheduleSeries::Varied(replicas));
+    let name = protocol.descriptor().name;
+    let series = ScheduleSeries::Varied(replicas);
     Search { name, protocol, settings, plan: sweep.plan, series }.survey(sweep, &progress)
 }
 
@@ -228,12 +229,15 @@ impl Search<'_> {
         };
         size.map_or(Ok(()), |size| check_size(&self.protocol.descriptor(), size))?;
         let begin = Instant::now();
-        let (next, totals, limit) = (AtomicU64::new(0), Mutex::new(Totals::default()), time_limit());
+        let next = AtomicU64::new(0);
+        let totals = Mutex::new(Totals::default());
+        let limit = time_limit();
         let work = || {
             for index in
                 std::iter::repeat_with(|| next.fetch_add(1, Relaxed)).take_while(|&index| index < seeds)
             {
-                let (seed, started) = (self.plan.seed.wrapping_add(index), Instant::now());
+                let seed = self.plan.seed.wrapping_add(index);
+                let started = Instant::now();
                 let Ok(ran) = stoppable(limit, || self.run_one(&self.draw(seed))) else {
                     return next.store(seeds, Relaxed);
                 };
@@ -316,7 +320,9 @@ impl Search<'_> {
     }
 
     fn draw(&self, seed: u64) -> FaultSchedule {
-        let (protocol, settings, fifo) = (self.protocol, self.settings, self.plan.fifo);
+        let protocol = self.protocol;
+        let settings = self.settings;
+        let fifo = self.plan.fifo;
         match self.series {
             ScheduleSeries::Plain => FaultSchedule::for_protocol(protocol, settings, &self.plan, seed),
             ScheduleSeries::Varied(size) => FaultSchedule::varied(protocol, settings, (size, fifo), seed),

@@ -132,7 +132,8 @@ fn draw_tunables(
 ) -> BTreeMap<String, f64> {
     let mut all = given.values().clone();
     for tunable in protocol.tunables {
-        let (is_drawn, value) = (random.random_bool(0.5), unusual_value(tunable, random));
+        let is_drawn = random.random_bool(0.5);
+        let value = unusual_value(tunable, random);
         let Some(value) = value.filter(|_| is_drawn && !all.contains_key(tunable.name)) else { continue };
         all.insert(tunable.name.into(), value);
         if !Settings::checked(all.clone(), protocol)
@@ -148,7 +149,8 @@ fn draw_tunables(
 /// Draws a value that exercises rarely used code. Returns `None` for tunables that may change the protocol's
 /// guarantees.
 fn unusual_value(tunable: &Tunable, random: &mut ChaCha8Rng) -> Option<f64> {
-    let (least, factor) = (tunable.range.0, *[1.0, 1.0, 2.0, 4.0].choose(random)?);
+    let least = tunable.range.0;
+    let factor = *[1.0, 1.0, 2.0, 4.0].choose(random)?;
     let tiny = if least > 0.0 { least * factor } else { factor - 1.0 };
     let is = |other: &Tunable| other.name == tunable.name;
     Some(match tunable.role {
@@ -174,7 +176,8 @@ fn draw_strikes(protocol: &dyn Protocol, plan: &ScheduleParameters, random: &mut
     // Removing members would reduce the number of Byzantine replicas that the cluster tolerates.
     let tasks = OperatorTask::ALL.into_iter().filter(|task| plan.liars == 0 && task.is_supported(protocol));
     faults.extend(tasks.map(|task| StrikeFault::Task(task, 0)));
-    let (kinds_of_faults, kinds_of_triggers) = (random.random_range(1..=4), random.random_range(1..=3));
+    let kinds_of_faults = random.random_range(1..=4);
+    let kinds_of_triggers = random.random_range(1..=3);
     let faults = Vec::from_iter(faults.choose_multiple(random, kinds_of_faults).copied());
     let triggers = Vec::from_iter(Trigger::ALL.choose_multiple(random, kinds_of_triggers).copied());
     let longest_wait_us = *[0, 0, 20_000, 300_000].choose(random).unwrap_or(&0);

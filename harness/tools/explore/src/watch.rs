@@ -48,7 +48,8 @@ pub(super) struct Watch {
 
 impl Watch {
     pub(super) fn for_violations() -> Watch {
-        let (witness, blame) = (Witness::of_decisions(), Blame::Nobody);
+        let witness = Witness::of_decisions();
+        let blame = Blame::Nobody;
         Watch {
             witness,
             invariants: None,

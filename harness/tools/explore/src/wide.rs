@@ -59,7 +59,8 @@ impl FaultSchedule {
         let mut schedule = FaultSchedule::varied(protocol, settings, (replicas, fifo), random.random());
         schedule.seed = seed;
         let variation = schedule.variation.get_or_insert_default();
-        (variation.is_wide, variation.ending) = (true, Ending::BareMajority);
+        variation.is_wide = true;
+        variation.ending = Ending::BareMajority;
         if descriptor.fault_model == FaultModel::Byzantine {
             // Protocols that trust a snapshot only if several replicas have it stall when a single running replica is
             // ahead of the others.

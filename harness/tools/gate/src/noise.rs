@@ -116,8 +116,9 @@ impl Noise {
             noise => noise?,
         };
         if noise.fingerprint != fingerprint {
-            let (path, measured_on, here) =
-                (path.display().to_string(), noise.fingerprint, fingerprint.to_string());
+            let path = path.display().to_string();
+            let measured_on = noise.fingerprint;
+            let here = fingerprint.to_string();
             return Err(NoiseError::OtherMachine { path, measured_on, here });
         }
         Ok(Some(noise))

@@ -298,8 +298,9 @@ fn no_history_message(path: &Path) -> String {
 
 /// Returns the message for a filter that matches no entry. It lists the available namespaces, protocols and scenarios.
 fn no_match_message(history: &History) -> Result<String, HistoryError> {
-    let (namespaces, protocols, scenarios) =
-        (history.namespaces()?, history.protocols()?, history.scenarios()?);
+    let namespaces = history.namespaces()?;
+    let protocols = history.protocols()?;
+    let scenarios = history.scenarios()?;
     if namespaces.is_empty() {
         return Ok("the history is empty; `cargo consensus-bench run` records results".into());
     }

@@ -331,7 +331,8 @@ pub fn before(now_ms: i64, age: Duration) -> i64 {
 /// Returns the key that identifies repeated measurements: scenario, protocol, network and storage.
 fn entry_key(row: &Row) -> String {
     let scenario = &row.plan;
-    let (network, storage) = (row.network_name(), scenario.storage.name());
+    let network = row.network_name();
+    let storage = scenario.storage.name();
     format!("{}/{}/{network}/{storage}", scenario.name, row.protocol)
 }
 

@@ -108,7 +108,8 @@ mod tests {
         let plan = Plans::parse("s.toml", &text).unwrap().all.remove(0);
         let mut result = run(0).rows.remove(0);
         result.metrics.truncate(1);
-        (result.plan, result.faults) = (plan, vec![FaultResult::empty(TIMELINE.into(), true)]);
+        result.plan = plan;
+        result.faults = vec![FaultResult::empty(TIMELINE.into(), true)];
         result
     }
 
@@ -144,7 +145,8 @@ mod tests {
         let path = folder.path().join("history.sqlite");
         let mut history = History::open(&path).unwrap();
         for (number, at_s, has_folder) in [(1, 0.5, true), (2, 0.6, true), (3, 0.5, false), (4, 0.5, false)] {
-            let (run, row) = (run(number), crash_at(at_s));
+            let run = run(number);
+            let row = crash_at(at_s);
             history.record(&run, &row, &Retention::default()).unwrap();
             if has_folder {
                 let results = folder.path().join(&run.run_id).join(RESULTS_FILE);

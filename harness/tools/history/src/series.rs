@@ -113,9 +113,10 @@ impl History {
         limit: Option<u32>,
         options: &SeriesOptions,
     ) -> Result<Vec<MetricSeries>, HistoryError> {
-        let (protocol, scenario) = (Some(like.protocol.clone()), Some(like.plan.name.clone()));
-        let (mut builder, conditions) =
-            (SeriesBuilder::new(options, usize::MAX), serialize_conditions(like, None));
+        let protocol = Some(like.protocol.clone());
+        let scenario = Some(like.plan.name.clone());
+        let mut builder = SeriesBuilder::new(options, usize::MAX);
+        let conditions = serialize_conditions(like, None);
         self.each_row(&Filter { protocol, scenario, limit, ..Filter::default() }, |summary, row| {
             if serialize_conditions(row, Some(summary.id)) == conditions {
                 builder.add(summary, row);
@@ -182,7 +183,8 @@ impl<'a> SeriesBuilder<'a> {
 
     fn add_metric(&mut self, summary: &Summary, row: &Row, metric: &Metric, conditions: &str) {
         let fingerprint = (metric.class != Class::Exact).then(|| summary.fingerprint.clone());
-        let (namespace, key) = (summary.namespace.clone(), summary.key.clone());
+        let namespace = summary.namespace.clone();
+        let key = summary.key.clone();
         let identity = (namespace, key, metric.key.to_string(), fingerprint.clone(), conditions.to_string());
         let series = || MetricSeries {
             namespace: summary.namespace.clone(),

@@ -86,7 +86,8 @@ fn csv_escapes_formulas_but_not_numbers() {
 fn entry_records_its_origin_and_expiry() {
     let store = TempStore::new();
     let mut history = store.open();
-    let (run, mut result) = (files::sample_run(), result_of("raft-rs", "high_load", 5e6));
+    let run = files::sample_run();
+    let mut result = result_of("raft-rs", "high_load", 5e6);
     result.disturbed = vec!["run delay".into()];
     let id = history.record_at(&run, &result, &in_namespace("ci"), 10 * DAY_MS).unwrap();
     let entry = history.get(id).unwrap();
@@ -121,7 +122,8 @@ fn a_list_has_the_response_times_that_the_run_showed() {
     let mut history = store.open();
     // If most requests fell into stalls, the remainder is not representative.
     for (left_out, expected) in [(0.1, 206e3), (0.998, 543e3)] {
-        let (run, mut result) = (files::sample_run(), result_of("raft-rs", "high_load", 543e3));
+        let run = files::sample_run();
+        let mut result = result_of("raft-rs", "high_load", 543e3);
         let all = result.metric(metric::RESPONSE_NS_P99).unwrap().clone();
         let outside =
             Metric { key: Key::parse("response_ns_p99_outside_stalls"), value: 206e3, ..all.clone() };
@@ -138,9 +140,11 @@ fn a_list_has_the_response_times_that_the_run_showed() {
 fn an_export_holds_one_entry_at_a_time() {
     let store = TempStore::new();
     let mut history = store.open();
-    let (run, result) = (files::sample_run(), result_of("raft-rs", "high_load", 5e6));
+    let run = files::sample_run();
+    let result = result_of("raft-rs", "high_load", 5e6);
     let largest = |history: &History, format| {
-        let (mut all, mut largest) = (String::new(), 0);
+        let mut all = String::new();
+        let mut largest = 0;
         let exported = history.export_each(&Filter::default(), format, |piece| {
             all.push_str(piece);
             largest = largest.max(piece.len());
@@ -168,7 +172,8 @@ fn an_export_holds_one_entry_at_a_time() {
 fn pruning_makes_the_file_smaller() {
     let store = TempStore::new();
     let mut history = store.open();
-    let (run, result) = (files::sample_run(), result_of("raft-rs", "high_load", 5e6));
+    let run = files::sample_run();
+    let result = result_of("raft-rs", "high_load", 5e6);
     for _ in 0..50 {
         history.record(&run, &result, &Retention::default()).unwrap();
     }
@@ -191,7 +196,8 @@ fn pruning_makes_the_file_smaller() {
 fn recording_removes_expired_entries_but_keeps_pinned_ones() {
     let store = TempStore::new();
     let mut history = store.open();
-    let (run, result) = (files::sample_run(), result_of("raft-rs", "high_load", 5e6));
+    let run = files::sample_run();
+    let result = result_of("raft-rs", "high_load", 5e6);
     let record = |history: &mut History, retention: &Retention, now| {
         history.record_at(&run, &result, retention, now).unwrap()
     };
@@ -227,7 +233,8 @@ fn recording_removes_expired_entries_but_keeps_pinned_ones() {
 fn pruning_by_age_ignores_expiry_but_keeps_pinned_entries() {
     let store = TempStore::new();
     let mut history = store.open();
-    let (run, result) = (files::sample_run(), result_of("raft-rs", "high_load", 5e6));
+    let run = files::sample_run();
+    let result = result_of("raft-rs", "high_load", 5e6);
     let now = now_unix_ms();
     for (age, pinned) in [(40, false), (40, true), (20, false), (0, false)] {
         let retention = Retention { keep_for: None, pinned, ..Retention::default() };
@@ -306,7 +313,8 @@ fn filters_of_a_query_combine() {
 fn queries_skip_withheld_numbers_and_duplicate_metrics() {
     let store = TempStore::new();
     let mut history = store.open();
-    let (run, mut result) = (files::sample_run(), result_of("raft-rs", "high_load", 5e6));
+    let run = files::sample_run();
+    let mut result = result_of("raft-rs", "high_load", 5e6);
     let like = result.metric(metric::RESPONSE_NS_P99).unwrap().clone();
     // If two metrics have the same name, the first is used.
     result.metrics.push(Metric { value: 1.0, ..like });
@@ -332,7 +340,8 @@ fn queries_skip_withheld_numbers_and_duplicate_metrics() {
 fn failed_recording_writes_nothing() {
     let store = TempStore::new();
     let mut history = store.open();
-    let (run, good) = (files::sample_run(), result_of("raft-rs", "high_load", 5e6));
+    let run = files::sample_run();
+    let good = result_of("raft-rs", "high_load", 5e6);
     for name in ["", "a/b", ".hidden", "latest"] {
         let error = history.record(&run, &good, &in_namespace(name)).unwrap_err().to_string();
         assert!(error.contains("is not a valid namespace name: use letters"), "{error}");

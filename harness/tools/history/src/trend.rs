@@ -81,7 +81,8 @@ pub struct Drift {
 pub fn drifts(Trend { series, changes, .. }: &Trend) -> Vec<Drift> {
     let values = Vec::from_iter(series.observations.iter().map(|observation| observation.value));
     let drift = |Slope { changes, from, to, before, after }| {
-        let (direction, relative) = (direction(series.better, before, after), relative_change(before, after));
+        let direction = direction(series.better, before, after);
+        let relative = relative_change(before, after);
         Drift { changes, from, to, direction, before, after, relative }
     };
     drift::ramps(&values, &Vec::from_iter(changes.iter().map(|change| change.index)))

@@ -161,7 +161,9 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
         &[known("flushes in sequence", metric::FLUSHES_IN_SEQUENCE, value(FLUSHES), 0.0)],
     )?;
     if let Work::Exact(plan) = &mut flushes.plan.work {
-        (plan.replicas, plan.clients, plan.recovery) = (vec![3], vec![1], false);
+        plan.replicas = vec![3];
+        plan.clients = vec![1];
+        plan.recovery = false;
     }
 
     let p50 = known("p50", metric::RESPONSE_NS_P50, value(DELAY) * 1e3, TIGHT_TOLERANCE);
@@ -176,7 +178,8 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
     );
     let memory = experiment("resources", &[KEPT], &[kept])?;
 
-    let (silence_s, period_s) = (value(SILENCE) / 1e3, value(SILENCE_PERIOD) / 1e3);
+    let silence_s = value(SILENCE) / 1e3;
+    let period_s = value(SILENCE_PERIOD) / 1e3;
     let fault_s = MIN_FAULT_S.max(2.0 * silence_s);
     let outage = known("outage", &*OUTAGE, silence_s * 1e9, LOOSE_TOLERANCE);
     // Every silence is shorter than the clients' timeout.
@@ -199,7 +202,8 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
     ];
     let mut with_io = experiment("low_load", &[], &with_io)?;
     let scenario = &mut with_io.plan;
-    (scenario.network.kind, scenario.storage) = (TransportKind::Tcp, StorageConfig::Wal);
+    scenario.network.kind = TransportKind::Tcp;
+    scenario.storage = StorageConfig::Wal;
     scenario.arrivals = Arrivals::Constant;
     scenario.phases.iter_mut().for_each(|phase| phase.rate_per_s = UNBATCHED_PER_S);
     let mut all = vec![
@@ -249,7 +253,8 @@ fn planted_values(set: &BTreeMap<String, f64>) -> Result<BTreeMap<&'static str, 
         values.insert(tunable.name, value);
     }
     // Adjust the dependent defaults to the values that were set, so that one setting is enough.
-    let (delay, silence) = (values[DELAY.name], values[SILENCE.name]);
+    let delay = values[DELAY.name];
+    let silence = values[SILENCE.name];
     if !set.contains_key(TAIL.name) {
         values.insert(TAIL.name, values[TAIL.name].max(2.0 * delay));
     }
@@ -295,7 +300,9 @@ impl Experiment {
     fn without_ramp(mut self) -> Experiment {
         let rate_per_s = 0.2e6 / self.settings[WORK.name];
         for phase in &mut self.plan.phases {
-            (phase.rate_per_s, phase.duration_s, phase.ramp) = (rate_per_s, 0.2, None);
+            phase.rate_per_s = rate_per_s;
+            phase.duration_s = 0.2;
+            phase.ramp = None;
         }
         self
     }

@@ -133,7 +133,9 @@ fn simulate_disk_stall(one: &Registration) -> Option<DiskStall> {
     let mut plan = Plans::of_profile("quick").ok()?.take("virtual_disks").ok()?;
     let stall = Event::new(EventKind::Disk(DiskTrouble::Stall), Some(FaultTarget::Leader));
     if let Work::Events { load, faults, .. } = &mut plan.work {
-        (load.rate_per_s, load.for_s, load.repeats) = (100.0, SIMULATED_STALL.as_secs_f64(), 1);
+        load.rate_per_s = 100.0;
+        load.for_s = SIMULATED_STALL.as_secs_f64();
+        load.repeats = 1;
         *faults = vec![stall];
     }
     let folder = tempfile::tempdir().ok()?;
@@ -247,7 +249,8 @@ mod tests {
         let mut results = files::sample_run().rows;
         results.truncate(1);
         let held = &mut results[0].metrics[0];
-        (held.key, held.value) = (metric::SUSTAINABLE_PER_S.clone(), 1_500.0);
+        held.key = metric::SUSTAINABLE_PER_S.clone();
+        held.value = 1_500.0;
         keep(home.path(), BTreeMap::from([(results[0].protocol.clone(), expected)])).unwrap();
         let lines = against(home.path(), &results);
         assert!(lines.len() == 1 && lines[0].ends_with("measured: 1500, × 1.50"), "{lines:?}");

@@ -198,8 +198,10 @@ pub fn attribute(
     profiled: ProfiledWorkload,
     cpu_ns_per_commit: Option<ValueWithInterval>,
 ) -> Attribution {
-    let (mut kinds, mut crates) = (SampleCounts::default(), SampleCounts::default());
-    let (mut functions, mut threads) = (SampleCounts::default(), SampleCounts::default());
+    let mut kinds = SampleCounts::default();
+    let mut crates = SampleCounts::default();
+    let mut functions = SampleCounts::default();
+    let mut threads = SampleCounts::default();
     for kind in WorkCategory::ALL {
         kinds.add(kind, 0);
     }
@@ -247,7 +249,8 @@ pub(super) fn attribute_stack(stack: &Stack) -> StackOwner {
     let mut owner: Option<(String, String)> = None;
     // `saw_unlisted`: a library outside the table was seen before any frame in the table. `saw_specific`: such a
     // library is not one of the general-purpose ones.
-    let (mut saw_unlisted, mut saw_specific) = (false, false);
+    let mut saw_unlisted = false;
+    let mut saw_specific = false;
     // A message is not encoded when it is cloned or dropped, although its type belongs to an encoding library.
     let cloned_at = stack.frames.iter().rposition(clones_or_drops);
     for (depth, frame) in stack.frames.iter().enumerate() {

@@ -11,7 +11,8 @@ const MIN_CULPRIT_SHARE: f64 = 0.5;
 
 /// Returns the samples of each of the author's functions, including those of its callees.
 pub fn inclusive_samples(stacks: &[Stack]) -> BTreeMap<String, u64> {
-    let (authors, mut samples) = (EditablePackages::of(stacks), BTreeMap::new());
+    let authors = EditablePackages::of(stacks);
+    let mut samples = BTreeMap::new();
     for stack in stacks {
         for function in BTreeSet::from_iter(author_functions(stack, &authors)) {
             *samples.entry(function).or_default() += stack.samples;
@@ -22,7 +23,8 @@ pub fn inclusive_samples(stacks: &[Stack]) -> BTreeMap<String, u64> {
 
 /// Returns the innermost of the author's functions in which most samples lie, or `None` if the time was not the author's.
 pub fn culprit(stacks: &[Stack]) -> Option<String> {
-    let (authors, within) = (EditablePackages::of(stacks), inclusive_samples(stacks));
+    let authors = EditablePackages::of(stacks);
+    let within = inclusive_samples(stacks);
     let all: u64 = stacks.iter().map(|stack| stack.samples).sum();
     let has_most = |function: &String| within[function] as f64 >= MIN_CULPRIT_SHARE * all as f64;
     let mut votes: BTreeMap<String, u64> = BTreeMap::new();
@@ -41,7 +43,8 @@ fn author_functions<'a>(
 ) -> impl Iterator<Item = String> + 'a {
     // Frames beyond the harness belong to the code that started the load.
     stack.frames.iter().take_while(|frame| !is_harness(frame, Origin::of(frame))).filter_map(|frame| {
-        let (origin, name) = (Origin::of(frame), short_name(&frame.function));
+        let origin = Origin::of(frame);
+        let name = short_name(&frame.function);
         // Include an adapter's codec explicitly, because the attribution by kind treats it as a helper.
         let is_codec = frame.function.contains("wire::Wire>::") && origin.krate != "protocol_core";
         ((is_codec || authors.owns(frame, origin)) && !name.starts_with(['{', '(']))

@@ -91,10 +91,8 @@ pub fn difference(before: &Attribution, after: &Attribution) -> Difference {
         let names: BTreeSet<&str> =
             before_shares.iter().chain(after_shares).map(|share| share.of.as_str()).collect();
         let change = |name: &&str| {
-            let (a, b) = (
-                value_in_profile(before, before_shares, name, measured),
-                value_in_profile(after, after_shares, name, measured),
-            );
+            let a = value_in_profile(before, before_shares, name, measured);
+            let b = value_in_profile(after, after_shares, name, measured);
             CostChange::new(name, a, b)
         };
         let mut changes: Vec<CostChange> = names.iter().map(change).collect();
@@ -132,7 +130,8 @@ fn value_in_profile(
 
 fn comparability_notes(before: &Attribution, after: &Attribution) -> Vec<String> {
     let mut notes = Vec::new();
-    let (a, b) = (&before.profiled, &after.profiled);
+    let a = &before.profiled;
+    let b = &after.profiled;
     let mut differs = |what: &str, same: bool, one: String, other: String| {
         if !same {
             notes.push(format!("{what} differs: {one} and {other}"));

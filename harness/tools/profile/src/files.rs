@@ -186,7 +186,8 @@ impl ProfileFiles {
         let weighed = |files: &ProfileFiles| -> Result<FoldedStacks, ProfileError> {
             Ok(files.read_stacks(file)?.scaled(sample_weight(&files.attribution()?, measured)))
         };
-        let (from, to) = (before.attribution()?.name(), self.attribution()?.name());
+        let from = before.attribution()?.name();
+        let to = self.attribution()?.name();
         let title = if from == to { to } else { format!("from {from} to {to}") };
         let labels = Labels {
             title: &title,

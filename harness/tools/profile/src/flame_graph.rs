@@ -68,7 +68,8 @@ pub fn difference_graph(
     labels: &Labels<'_>,
 ) -> Result<Vec<u8>, FlameGraphError> {
     let mut lines = Vec::new();
-    let (before, after) = (before.text(), after.text());
+    let before = before.text();
+    let after = after.text();
     differential::from_readers(
         differential::Options::default(),
         before.as_bytes(),

@@ -198,8 +198,8 @@ mod tests {
     #[test]
     fn a_function_whose_callees_grew_is_named_and_its_callers_are_not() {
         let within = |functions| FunctionSamples { within: samples(functions).functions, ..samples(&[]) };
-        let (base, head) =
-            (within(&[("receive", 500), ("decode", 60)]), within(&[("receive", 545), ("decode", 145)]));
+        let base = within(&[("receive", 500), ("decode", 60)]);
+        let head = within(&[("receive", 545), ("decode", 145)]);
         let [(name, ns)] = &grown_functions([&base, &head], [1_000.0, 1_100.0])[..] else { panic!() };
         assert_eq!((name.as_str(), ns.round()), ("decode", 100.0));
     }
@@ -207,7 +207,8 @@ mod tests {
     #[test]
     fn a_function_whose_type_only_one_side_knows_has_not_grown_from_nothing() {
         let within = |functions| FunctionSamples { within: samples(functions).functions, ..samples(&[]) };
-        let (typed, bare) = (within(&[("Raft::step (raft)", 400)]), within(&[("step (raft)", 400)]));
+        let typed = within(&[("Raft::step (raft)", 400)]);
+        let bare = within(&[("step (raft)", 400)]);
         assert_eq!(grown_functions([&typed, &bare], [1_000.0, 1_010.0]), []);
         assert_eq!(grown_functions([&bare, &typed], [1_000.0, 1_010.0]), []);
         assert_eq!(

@@ -17,7 +17,8 @@ pub fn run_life_here(known: &Registration, asked: &LifeRequest) -> Result<LifeRe
 
 fn run_on_this_thread(known: &Registration, asked: &LifeRequest) -> Result<LifeResponse, RunError> {
     let registration = Registration { settings: asked.settings.clone(), ..known.clone() };
-    let (mut sampling, mut stacks) = (None, Vec::new());
+    let mut sampling = None;
+    let mut stacks = Vec::new();
     // Ignore profiling errors, because a life without a profile still has its numbers.
     let mut before_slice = |slice| match &asked.profiled {
         Some(slices) if slice == slices.start => sampling = ThreadSampling::start().ok(),

@@ -131,7 +131,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("keys.rs");
         std::fs::write(&path, SOURCE).unwrap();
-        let (sources, file) = (SourceCache::default(), path.display().to_string());
+        let sources = SourceCache::default();
+        let file = path.display().to_string();
         let at = |line, name| sources.function_at(&file, line, name);
         assert_eq!(at(4, "Keys::decode"), Some(("Keys::decode".into(), 3)));
         assert_eq!(at(5, "{closure#0}"), Some(("Keys::decode".into(), 3)));

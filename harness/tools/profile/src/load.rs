@@ -82,7 +82,8 @@ fn commits_of_halves(parts: &[(Option<u64>, u64)]) -> Option<[u64; 2]> {
     let known: Option<Vec<(u64, u64)>> = parts.iter().map(|&(cpu, commits)| Some((cpu?, commits))).collect();
     let known = known?;
     let half = known.iter().map(|part| part.0).sum::<u64>() as f64 / 2.0;
-    let (mut spent, mut early) = (0.0, 0.0);
+    let mut spent = 0.0;
+    let mut early = 0.0;
     for &(cpu, commits) in &known {
         let share = ((half - spent) / (cpu as f64).max(1.0)).clamp(0.0, 1.0);
         early += commits as f64 * share;
@@ -201,7 +202,8 @@ fn watch_open_loop<W: 'static, S: Send + 'static>(
     let stage = Stage::launch(job, &job.plan, folder)?;
     require_in_this_process(&stage)?;
     let runtime = stage.runtime().clone();
-    let (open, timeout) = (OpenLoad::of(job)?, job.plan.timeout());
+    let open = OpenLoad::of(job)?;
+    let timeout = job.plan.timeout();
     let counted = stage.observe()?.total();
     let load = stage.start_load(move |cluster| {
         let clients = open.start(cluster)?;

@@ -374,7 +374,8 @@ impl FunctionTable {
             late: 0,
         };
         // `of_caller` is a closure or encoder that counts towards its caller, unless no caller is the author's.
-        let (mut is_innermost, mut of_caller) = (true, None);
+        let mut is_innermost = true;
+        let mut of_caller = None;
         let mut seen = BTreeSet::new();
         for (depth, frame) in stack.frames.iter().enumerate() {
             let origin = Origin::of(frame);

@@ -133,7 +133,8 @@ fn grown_with_age(spec: &PairedComparison, span: Lifespan, life: &Life) -> Optio
         Some((FunctionSamples { all: lived.samples, within: lived.within, ..FunctionSamples::default() }, ns))
     };
     // Run the sides one after the other, because these samples follow the wall clock.
-    let ((base, base_ns), (head, head_ns)) = (sample(&spec.base)?, sample(&spec.head)?);
+    let (base, base_ns) = sample(&spec.base)?;
+    let (head, head_ns) = sample(&spec.head)?;
     Some(explain([&base, &head], [base_ns, head_ns], per_commit))
 }
 

@@ -92,7 +92,8 @@ fn profile_of(job: &Job, load: ProfiledLoad, watched: WatchedLoad<LocatableSampl
     if !record.disturbed.is_empty() {
         attribution.disturbed = record.disturbed;
     }
-    (attribution.waits, attribution.runtime) = (record.waits, record.runtime);
+    attribution.waits = record.waits;
+    attribution.runtime = record.runtime;
     TakenProfile { attribution, places, authors, counters, samples: seen.samples, temporary: BTreeMap::new() }
 }
 

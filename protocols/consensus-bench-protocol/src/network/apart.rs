@@ -85,7 +85,8 @@ pub(super) async fn accept(
 ) {
     let mut readers = tokio::task::JoinSet::new();
     while let Ok((mut stream, _)) = listener.accept().await {
-        let (inboxes, peers) = (inboxes.clone(), peers.clone());
+        let inboxes = inboxes.clone();
+        let peers = peers.clone();
         readers.spawn(async move {
             let from = match read_peer_id(&mut stream, inboxes.replicas()).await {
                 Ok(from) => from,

@@ -160,7 +160,8 @@ mod tests {
     use rand_chacha::ChaCha8Rng;
 
     fn arrivals(spec: LinkSpec, count: u64) -> Vec<Fate> {
-        let (mut link, mut random) = (LinkState::default(), ChaCha8Rng::seed_from_u64(7));
+        let mut link = LinkState::default();
+        let mut random = ChaCha8Rng::seed_from_u64(7);
         (0..count).map(|at| link.pass(&spec, at * 1000, 100, &mut random)).collect()
     }
 
@@ -193,7 +194,8 @@ mod tests {
             let delay = Duration::from_nanos(base);
             let spec = LinkSpec { delay, fifo: true, ..LinkSpec::default() };
             let by = Degradation { extra_delay: Duration::from_nanos(extra), loss: 0.1 };
-            let (mut link, mut random) = (LinkState::default(), ChaCha8Rng::seed_from_u64(7));
+            let mut link = LinkState::default();
+            let mut random = ChaCha8Rng::seed_from_u64(7);
             let mut last = 0;
             for at in 0..300 {
                 let degraded = (begin..end).contains(&at);
@@ -247,7 +249,8 @@ mod tests {
 
     #[test]
     fn connection_turns_losses_into_delays() {
-        let (delay, jitter) = (Duration::from_millis(1), Duration::from_millis(4));
+        let delay = Duration::from_millis(1);
+        let jitter = Duration::from_millis(4);
         let bad = LinkSpec { delay, jitter, loss: 0.25, duplication: 0.5, ..LinkSpec::default() };
         let spec = bad.connection();
         let fates = arrivals(spec, 10_000);
@@ -275,7 +278,8 @@ mod tests {
     #[test]
     fn bandwidth_queues_messages_behind_each_other() {
         let spec = LinkSpec { bandwidth: Some(1e8), ..LinkSpec::default() };
-        let (mut link, mut random) = (LinkState::default(), ChaCha8Rng::seed_from_u64(7));
+        let mut link = LinkState::default();
+        let mut random = ChaCha8Rng::seed_from_u64(7);
         let times: Vec<_> = (0..3).filter_map(|_| link.pass(&spec, 0, 1000, &mut random).arrival).collect();
         assert_eq!(times, [10_000, 20_000, 30_000]);
     }

@@ -182,7 +182,8 @@ impl<M: Message> Network<M> {
         let shared = &*self.shared;
         let _starting = locked(&shared.starting);
         if shared.line.get().is_none() {
-            let (transport, links) = (shared.transport.clone(), shared.links.clone());
+            let transport = shared.transport.clone();
+            let links = shared.links.clone();
             let delayed = shared.delayed.clone();
             let release = move |number| {
                 let hop = locked(&delayed).remove(number);
@@ -357,7 +358,8 @@ mod tests {
     #[tokio::test]
     async fn reconnecting_drops_messages_in_flight() {
         let mut spec = NetworkSpec::channel();
-        (spec.link.fifo, spec.link.delay) = (true, Duration::from_millis(20));
+        spec.link.fifo = true;
+        spec.link.delay = Duration::from_millis(20);
         let (network, _, mut arrivals) = open(spec).await;
         network.send(ReplicaId(0), ReplicaId(1), Command::new(CommandId(0), b"lost"));
         network.reconnect(ReplicaId(1), ReplicaId(0));

@@ -133,7 +133,8 @@ mod tests {
     #[test]
     fn batches_of_a_round_share_send_and_flush_times() {
         let mut batches = Batches::default();
-        let (a, b) = (begin(&mut batches, 1, 2), begin(&mut batches, 2, 1));
+        let a = begin(&mut batches, 1, 2);
+        let b = begin(&mut batches, 2, 1);
         assert!(batches.has_unsent());
         assert_eq!(remove_and_read_times(&mut batches, a), (1, None, Flush::None));
         batches.mark_sent(Time(5), Some(SyncToken(7)));

@@ -242,7 +242,9 @@ impl<R: Replica> Driver<R> {
         let Some(token) = self.effects.sync.take() else { return Ok(None) };
         self.node.counters.synced();
         let Some(wal) = &self.wal else { return Ok(Some(token)) };
-        let (inbox, incarnation, epoch) = (self.node.inbox.clone(), self.incarnation, self.epoch);
+        let inbox = self.node.inbox.clone();
+        let incarnation = self.incarnation;
+        let epoch = self.epoch;
         wal.sync(move |result| {
             let at = Time(nanos(epoch.elapsed()));
             let result = result.map(|()| at).map_err(|error| error.to_string());
@@ -259,7 +261,8 @@ impl<R: Replica> Driver<R> {
 
     /// Writes the round's records to the log. Without a log, they are discarded and not counted.
     fn write_records(&mut self) {
-        let (checkpoint, records) = (self.effects.checkpoint.take(), &mut self.effects.records);
+        let checkpoint = self.effects.checkpoint.take();
+        let records = &mut self.effects.records;
         if let Some(wal) = &self.wal {
             if let Some(checkpoint) = checkpoint {
                 self.node.counters.logged(wal.replace_owned(checkpoint));

@@ -83,7 +83,8 @@ impl RunningCluster {
         let offer = offer_to(nodes.clone());
         let (client, client_task) =
             SharedClient::start(spec.replicas, options.clients, options.seal.clone(), offer);
-        let (epoch, order) = (Instant::now(), options.order);
+        let epoch = Instant::now();
+        let order = options.order;
         let wakers = nodes.clone();
         let wake = move |id: ReplicaId| drop(wakers[id.index()].post(Event::Wake));
         let linger = Linger::start(spec.settings.get(&DriverOptions::LINGER), epoch, Arc::new(wake))
@@ -143,7 +144,8 @@ impl RunningCluster {
         for &(name, value) in locked(&self.live).all() {
             node.post(Event::Tune(name, value)).ok();
         }
-        let (client, epoch) = (self.client.clone(), self.epoch);
+        let client = self.client.clone();
+        let epoch = self.epoch;
         Ok(tokio::spawn(Task { id, driver, _running: running, node, client, epoch }.run()))
     }
 

@@ -128,7 +128,8 @@ mod tests {
 
     #[test]
     fn takes_by_id_in_any_order_and_expires_by_deadline() {
-        let (mut waiting, now) = (WaitingRequests::default(), Instant::now());
+        let mut waiting = WaitingRequests::default();
+        let now = Instant::now();
         waiting.batches.begin(Time(0));
         for id in [10, 14, 12, 9] {
             let late = now + Duration::from_secs(u64::from(id != 12));

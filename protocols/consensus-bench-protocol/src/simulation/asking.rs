@@ -21,7 +21,8 @@ impl<R: Replica> SimulatedCluster<R> {
             return self.route_command(pending);
         }
         let is_first = self.clients.backlog.is_empty();
-        let (id, timeout) = (pending.command.id(), pending.deadline.saturating_sub(self.now));
+        let id = pending.command.id();
+        let timeout = pending.deadline.saturating_sub(self.now);
         match self.clients.backlog.offer(id, self.now, timeout, pending) {
             Some(pending) => self.route_command(pending),
             None if is_first => self.schedule_poll(),

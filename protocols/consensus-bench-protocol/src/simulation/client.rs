@@ -166,7 +166,9 @@ impl Clients {
     /// Starts collecting the answers of all replicas to a command.
     pub(super) fn start_tally(&mut self, id: CommandId, submitted: u64) {
         let votes = Votes::new(self.rule, self.delays.len());
-        let (submitted, taken_up, spread) = (Time(submitted), Time(u64::MAX), Spread::default());
+        let submitted = Time(submitted);
+        let taken_up = Time(u64::MAX);
+        let spread = Spread::default();
         self.tallies.insert(id, Tally { votes, submitted, taken_up, spread, committed: None });
     }
 

@@ -224,7 +224,8 @@ impl<Record: Wire> Disk<Record> {
         if fault == DiskFault::Heal {
             self.fault = None;
         } else {
-            (self.fault, self.seen) = (Some(fault), DiskSeen::default());
+            self.fault = Some(fault);
+            self.seen = DiskSeen::default();
         }
         stood
     }
@@ -267,7 +268,8 @@ impl<Record: Wire> Disk<Record> {
         self.written.clear();
         self.waiting.clear();
         self.flushing = None;
-        (self.was_held, self.has_gap) = (false, false);
+        self.was_held = false;
+        self.has_gap = false;
     }
 
     /// Tears the record that was being written: its first half is saved, and the rest is zeros.

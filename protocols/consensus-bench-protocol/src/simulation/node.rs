@@ -190,7 +190,10 @@ impl<R: Replica> SimNode<R> {
         self.timers.clear();
         self.held = HeldMessages::default();
         self.accusations.forget_suspects();
-        (self.woken, self.paused, self.leads, self.leader) = (false, false, false, None);
+        self.woken = false;
+        self.paused = false;
+        self.leads = false;
+        self.leader = None;
         self.corrupted = false;
         self.has_core = false;
         self.has_failed_flushes = false;

@@ -165,7 +165,8 @@ impl<R: Replica> SimulatedCluster<R> {
             for mut pending in self.requests.drain(..batch) {
                 commands.push(pending.command.clone());
                 // A repeated request replaces the earlier one, or its watch.
-                (pending.taken_up, pending.watches) = (self.now, false);
+                pending.taken_up = self.now;
+                pending.watches = false;
                 let before = node.unanswered.insert(pending);
                 if let Some(watch) = before.filter(|before| before.watches) {
                     self.answers.extend(self.clients.record_answer(watch.unavailable_at(self.now)));
@@ -228,7 +229,8 @@ impl<R: Replica> SimulatedCluster<R> {
         send_durable(held, effects);
         let at = self.send_messages(id, at);
         let node = &mut self.nodes[id.index()];
-        let (checkpoint, records) = (node.effects.checkpoint.take(), node.effects.records.drain(..));
+        let checkpoint = node.effects.checkpoint.take();
+        let records = node.effects.records.drain(..);
         match &mut node.disk {
             None => drop(records),
             Some(disk) => {
@@ -260,7 +262,8 @@ impl<R: Replica> SimulatedCluster<R> {
 
     /// Schedules the end of a flush that begins at `at`.
     pub(super) fn schedule_flush(&mut self, id: ReplicaId, at: u64) {
-        let (node, ends) = (&mut self.nodes[id.index()], at + self.flushes.next_ns());
+        let node = &mut self.nodes[id.index()];
+        let ends = at + self.flushes.next_ns();
         node.disk_time.add(at, ends);
         self.events.push(ends, SimEvent::Flushed(id, node.incarnation));
     }
@@ -281,7 +284,8 @@ impl<R: Replica> SimulatedCluster<R> {
             stopwatch.pass_through_codec(from, &mut self.nodes[from.index()]);
         }
         let mut sends = std::mem::take(&mut self.nodes[from.index()].effects.sends);
-        let (mut work, mut at) = (0.0, start);
+        let mut work = 0.0;
+        let mut at = start;
         for (to, message) in sends.drain(..) {
             let bytes = FRAME_HEADER_BYTES + message.encoded_len();
             let traffic = &mut self.nodes[from.index()].counters.traffic[message.kind().index()];
@@ -299,7 +303,8 @@ impl<R: Replica> SimulatedCluster<R> {
                 && self.nodes[to.index()].replica.is_some()
                 && !self.links.is_cut(from, to)
             {
-                let (bytes, connection) = (bytes as u32, self.links.connection(from, to));
+                let bytes = bytes as u32;
+                let connection = self.links.connection(from, to);
                 cards.send(at, Packet::Message { from, to, message, bytes, connection }, &mut self.events);
                 continue;
             }
@@ -339,7 +344,8 @@ impl<R: Replica> SimulatedCluster<R> {
 
     pub(super) fn enter_view(&mut self, id: ReplicaId, at: u64, view: u64, leader: Option<ReplicaId>) {
         let node = &mut self.nodes[id.index()];
-        (node.view, node.leader) = (view, leader);
+        node.view = view;
+        node.leader = leader;
         let led = std::mem::replace(&mut node.leads, leader == Some(id));
         if node.leads {
             self.clients.leader_is(id);
@@ -363,7 +369,8 @@ impl<R: Replica> SimulatedCluster<R> {
     pub(super) fn deliver(&mut self, id: ReplicaId, start: u64) -> u64 {
         let SimNode { effects, application, unanswered, failure, .. } = &mut self.nodes[id.index()];
         let mute = effects.mute;
-        let (mut work, mut at) = (0.0, start);
+        let mut work = 0.0;
+        let mut at = start;
         for delivery in effects.deliveries.drain(..) {
             match delivery {
                 Delivery::Command(slot, command) => {

@@ -232,7 +232,8 @@ mod tests {
 
     #[test]
     fn only_an_installed_full_witness_records_log_lines() {
-        let (all, decisions) = (Witness::of_all(), Witness::of_decisions());
+        let all = Witness::of_all();
+        let decisions = Witness::of_decisions();
         all.begin_round(Time(5), ReplicaId(2));
         all.during(|| {
             decisions.during(|| Witness::log(&"unheard"));

@@ -47,7 +47,8 @@ impl FaultyDisk {
         if fault == DiskFault::Heal {
             state.fault = None;
         } else {
-            (state.fault, state.seen) = (Some(fault), DiskSeen::default());
+            state.fault = Some(fault);
+            state.seen = DiskSeen::default();
         }
         self.0.changed.notify_all();
     }

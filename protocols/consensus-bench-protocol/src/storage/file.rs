@@ -98,7 +98,8 @@ fn parse_records(mut bytes: Bytes) -> (Vec<Bytes>, u64) {
     let mut records = Vec::new();
     while bytes.len() >= HEADER_BYTES {
         let mut rest = bytes.clone();
-        let (length, checksum) = (rest.get_u32_le() as usize, rest.get_u32_le());
+        let length = rest.get_u32_le() as usize;
+        let checksum = rest.get_u32_le();
         // A crash leaves zeros in space that was never written. No real record is empty.
         if length == 0 || length > rest.len() || crc32fast::hash(&rest[..length]) != checksum {
             break;

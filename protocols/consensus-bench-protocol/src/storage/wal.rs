@@ -262,7 +262,8 @@ fn encode_frames<R: Wire>(records: &[R]) -> Vec<u8> {
         buffer.extend_from_slice(&[0; HEADER_BYTES]);
         record.encode(&mut buffer);
         let payload = &buffer[start + HEADER_BYTES..];
-        let (length, checksum) = (payload.len() as u32, crc32fast::hash(payload));
+        let length = payload.len() as u32;
+        let checksum = crc32fast::hash(payload);
         buffer[start..start + 4].copy_from_slice(&length.to_le_bytes());
         buffer[start + 4..start + HEADER_BYTES].copy_from_slice(&checksum.to_le_bytes());
     }
@@ -371,7 +372,8 @@ mod tests {
             job(Job::Group(group));
             for id in 0..3 {
                 job(Job::Append(encode_frames(&commands(id..id + 1))));
-                let (sender, path) = (sender.clone(), path.clone());
+                let sender = sender.clone();
+                let path = path.clone();
                 job(Job::Sync(Box::new(move |_| sender.send(path.metadata().unwrap().len()).unwrap())));
             }
             drop((jobs, sender));

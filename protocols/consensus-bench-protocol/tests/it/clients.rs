@@ -126,7 +126,8 @@ async fn real(rule: ClientRule, handling: Handling, down: &[u32]) -> Result<(Slo
 
 #[tokio::test]
 async fn enough_matching_answers_complete_the_request() {
-    let (rule, handling) = (ClientRule::Everyone { matching: 2 }, Handling::Answer { byzantine: 1 });
+    let rule = ClientRule::Everyone { matching: 2 };
+    let handling = Handling::Answer { byzantine: 1 };
     let answered = simulated(rule, handling, &[]).unwrap();
     assert_eq!((answered.outcome, answered.output), (Ok(Slot(2)), 42));
     // The Byzantine replica answers first, and then the second and third replicas agree.
@@ -136,14 +137,16 @@ async fn enough_matching_answers_complete_the_request() {
 
 #[tokio::test]
 async fn answers_that_can_never_agree_are_a_failure() {
-    let (rule, handling) = (ClientRule::Everyone { matching: 2 }, Handling::Answer { byzantine: 3 });
+    let rule = ClientRule::Everyone { matching: 2 };
+    let handling = Handling::Answer { byzantine: 3 };
     assert_eq!(simulated(rule, handling, &[]).unwrap().outcome, Err(SubmitError::Unavailable));
     assert_eq!(real(rule, handling, &[]).await, Err(SubmitError::Unavailable));
 }
 
 #[tokio::test]
 async fn crashed_coordinator_is_skipped() {
-    let (rule, handling) = (ClientRule::Coordinator, Handling::Answer { byzantine: 0 });
+    let rule = ClientRule::Coordinator;
+    let handling = Handling::Answer { byzantine: 0 };
     let answered = simulated(rule, handling, &[2]).unwrap();
     // The time is a round trip to replica 2, the retry delay, and a round trip to replica 3.
     assert_eq!((answered.outcome, answered.answered), (Ok(Slot(2)), Time((3 + 3 + 5 + 4 + 4) * 1_000_000)));
@@ -153,7 +156,8 @@ async fn crashed_coordinator_is_skipped() {
 /// The command is not retried, because it might then take effect twice.
 #[tokio::test]
 async fn accepted_command_is_lost_when_its_coordinator_crashes() {
-    let (rule, handling) = (ClientRule::Coordinator, Handling::Keep);
+    let rule = ClientRule::Coordinator;
+    let handling = Handling::Keep;
     let spec = SimulationSpec::uniform(4, MILLISECOND, 1);
     let mut simulation = SimulatedCluster::launch(&spec, options(rule), toys(handling)).unwrap();
     simulation.submit(Time(0), command(2), Time(1_000_000_000));

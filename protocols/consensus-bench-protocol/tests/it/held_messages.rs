@@ -82,10 +82,12 @@ async fn message_after_a_completed_sync_is_sent_in_real_time() {
 
 #[test]
 fn message_after_a_completed_sync_is_sent_in_virtual_time() {
-    let (one_way, flush) = (Duration::from_millis(10), Duration::from_millis(3));
+    let one_way = Duration::from_millis(10);
+    let flush = Duration::from_millis(3);
     for durable in [false, true] {
         let mut spec = SimulationSpec::uniform(2, one_way, 1);
-        (spec.durable, spec.costs.fsync_ns) = (durable, flush.as_nanos() as f64);
+        spec.durable = durable;
+        spec.costs.fsync_ns = flush.as_nanos() as f64;
         let mut simulation = SimulatedCluster::launch(&spec, DriverOptions::default(), make).unwrap();
         let mut expected = Time(0);
         for id in 0..COMMANDS {

@@ -137,7 +137,8 @@ async fn a_real_replica_does_not_receive_expired_requests() {
     let spec = LaunchSpec::in_memory(1);
     let cluster = ReplicaCluster::launch(&spec, DriverOptions::default(), queue).await.unwrap();
     let (sender, mut outcomes) = mpsc::unbounded_channel();
-    let (now, reply) = (Instant::now(), Reply::new(CommandId(0), Arc::new(Outcomes(sender))));
+    let now = Instant::now();
+    let reply = Reply::new(CommandId(0), Arc::new(Outcomes(sender)));
     cluster.submit(Request::new(command(0), now, now, reply));
     submit_and_wait(&*cluster, command(1)).await.unwrap();
     assert_eq!(outcomes.recv().await, Some(Err(SubmitError::TimedOut)));

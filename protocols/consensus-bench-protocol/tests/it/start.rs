@@ -33,8 +33,10 @@ fn factory(times: &Times) -> impl Fn(Boot<Command>) -> Result<Clock, LaunchError
 
 #[test]
 fn virtual_boot_time_equals_the_time_of_the_first_step() {
-    let (times, mut spec) = (Times::default(), SimulationSpec::uniform(1, Duration::ZERO, 1));
-    (spec.durable, spec.clock_skew_ppm) = (true, vec![1_000]);
+    let times = Times::default();
+    let mut spec = SimulationSpec::uniform(1, Duration::ZERO, 1);
+    spec.durable = true;
+    spec.clock_skew_ppm = vec![1_000];
     let mut simulation = SimulatedCluster::launch(&spec, DriverOptions::default(), factory(&times)).unwrap();
     simulation.run_until(Time(1_000_000));
     simulation.inject(Fault::Crash(ReplicaId(0))).unwrap();
@@ -45,7 +47,8 @@ fn virtual_boot_time_equals_the_time_of_the_first_step() {
 
 #[tokio::test]
 async fn real_boot_time_keeps_advancing_after_a_crash() {
-    let (times, folder) = (Times::default(), tempfile::tempdir().unwrap());
+    let times = Times::default();
+    let folder = tempfile::tempdir().unwrap();
     let storage = StorageSpec::Wal { folder: folder.path().into() };
     let spec = LaunchSpec { storage, ..LaunchSpec::in_memory(1) };
     let cluster = ReplicaCluster::launch(&spec, DriverOptions::default(), factory(&times)).await.unwrap();

@@ -128,7 +128,8 @@ impl Bench {
             ids.clone().all(|id| outcomes.contains_key(&CommandId(id)))
         })
         .await;
-        let (outcomes, sent) = (self.answered.outcomes.lock().unwrap(), self.sent.lock().unwrap());
+        let outcomes = self.answered.outcomes.lock().unwrap();
+        let sent = self.sent.lock().unwrap();
         ids.map(|id| {
             let (answered, outcome) = outcomes[&CommandId(id)];
             (answered - sent[id as usize], outcome)
@@ -152,7 +153,8 @@ impl Bench {
     }
 
     pub async fn until(&self, what: &str, holds: impl Fn(&Observation) -> bool) {
-        let (mut idle, mut delivered) = (0, 0);
+        let mut idle = 0;
+        let mut delivered = 0;
         for _ in 0..MAX_POLLS {
             let seen = self.cluster.observe();
             if holds(&seen) {
@@ -208,7 +210,8 @@ impl Bench {
     /// Returns whether `live` replicas are running and have applied the same commands. If the logs show agreement, they
     /// must also contain every acknowledged command.
     pub fn all_same(&self, live: usize) -> bool {
-        let (logs, acknowledged) = (self.cluster.audit(), self.acknowledged());
+        let logs = self.cluster.audit();
+        let acknowledged = self.acknowledged();
         let same = |(id, log): &(ReplicaId, AppliedLog)| {
             let agrees = log.agrees_with(&logs[0].1);
             assert!(agrees.is_ok(), "replica {id} diverges from the first replica within {agrees:?}");

@@ -81,7 +81,8 @@ pub fn the_leader_moves(protocol: &dyn Protocol) {
 
 /// Checks that a replica behind a compaction receives a snapshot with the state's data and every command.
 pub fn a_replica_behind_a_compaction_gets_the_whole_state(protocol: &dyn Protocol) {
-    let (replicas, state_bytes) = (size(protocol), 100_000);
+    let replicas = size(protocol);
+    let state_bytes = 100_000;
     let compact = Change::Compact { state_bytes };
     let Some(mut simulation) = launch_if_supported(protocol, replicas, &compact) else { return };
     let simulation = &mut *simulation;

@@ -44,7 +44,8 @@ async fn commit_once(protocol: &dyn Protocol, bench: Bench, on_disk: bool) {
         after.resubmissions, before.resubmissions,
         "commands sent again so far, although nothing failed"
     );
-    let (spent, payload) = (after.total() - before.total(), COMMANDS * PAYLOAD_BYTES);
+    let spent = after.total() - before.total();
+    let payload = COMMANDS * PAYLOAD_BYTES;
     assert_eq!(
         spent.proposed_commands, COMMANDS,
         "commands in counted proposals, compared with committed commands: the proposing replica must call \
@@ -63,7 +64,8 @@ async fn commit_once(protocol: &dyn Protocol, bench: Bench, on_disk: bool) {
     );
     for (before, after) in before.replicas.iter().zip(&after.replicas) {
         let spent = after.counters - before.counters;
-        let (log_bytes, syncs) = (spent.log_bytes, spent.syncs);
+        let log_bytes = spent.log_bytes;
+        let syncs = spent.syncs;
         if !on_disk {
             assert_eq!(log_bytes, 0, "bytes logged without a disk");
         } else if bears_faults(protocol) {
@@ -86,7 +88,8 @@ pub async fn a_closed_loop_takes_the_delays_of_the_floor(protocol: &dyn Protocol
     let one_way = [20, 60].map(Duration::from_millis);
     let benches =
         [launch_with_delay(protocol, one_way[0]).await, launch_with_delay(protocol, one_way[1]).await];
-    let (mut fastest, mut delays) = ([u64::MAX; 2], 0.0);
+    let mut fastest = [u64::MAX; 2];
+    let mut delays = 0.0;
     for _ in 0..MAX_MEASUREMENT_ROUNDS {
         for ((bench, one_way), fastest) in benches.iter().zip(one_way).zip(&mut fastest) {
             // If leaders take turns, the latency depends on when in a turn a command arrives.
@@ -116,7 +119,8 @@ const MAX_MEASUREMENT_ROUNDS: usize = 15;
 
 async fn launch_with_delay(protocol: &dyn Protocol, one_way: Duration) -> Bench {
     let mut spec = spec(protocol);
-    (spec.network.link.delay, spec.timing) = (one_way, Timing::for_delay(one_way));
+    spec.network.link.delay = one_way;
+    spec.timing = Timing::for_delay(one_way);
     let bench = Bench::launch(protocol, spec).await;
     bench.commit(1).await;
     bench

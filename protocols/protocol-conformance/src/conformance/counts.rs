@@ -20,7 +20,8 @@ pub fn what_replicas_count_adds_up(protocol: &dyn Protocol) {
     for replicas in [size(protocol), protocol.descriptor().size_for(size(protocol) + 2)] {
         let one_way = Duration::from_millis(10);
         let mut spec = quiet(SimulationSpec::uniform(replicas, one_way, 1));
-        (spec.durable, spec.costs.fsync_ns) = (true, 1.0);
+        spec.durable = true;
+        spec.costs.fsync_ns = 1.0;
         let mut simulation = launch(protocol, &spec);
         closed_loop(&mut *simulation, 0..10);
         run_for(&mut *simulation, SETTLE_TIME);
@@ -70,7 +71,9 @@ pub fn what_replicas_count_adds_up(protocol: &dyn Protocol) {
         for (before, after) in before.replicas.iter().zip(&after.replicas) {
             let spent = after.counters - before.counters;
             assert_eq!(after.delivered - before.delivered, COMMANDS, "commands that a replica delivered");
-            let (log_bytes, syncs, payload) = (spent.log_bytes, spent.syncs, COMMANDS * PAYLOAD_BYTES);
+            let log_bytes = spent.log_bytes;
+            let syncs = spent.syncs;
+            let payload = COMMANDS * PAYLOAD_BYTES;
             let logged = log_bytes >= payload && syncs > 0;
             assert!(
                 logged || !bears_faults(protocol),

@@ -22,7 +22,8 @@ fn tolerated_faults(protocol: &dyn Protocol) -> usize {
 /// it reports the check as skipped and returns `None`.
 fn launch(protocol: &dyn Protocol, seed: u64, check: &str) -> Option<(Box<dyn Simulation>, Vec<ReplicaId>)> {
     let mut spec = SimulationSpec::uniform(size(protocol), Duration::from_millis(2), seed);
-    (spec.durable, spec.costs.fsync_ns) = (true, 500_000.0);
+    spec.durable = true;
+    spec.costs.fsync_ns = 500_000.0;
     let mut simulation = protocol.simulate(&spec).unwrap();
     if let Err(why) = simulation.break_disk(ReplicaId(0), DiskFault::Heal) {
         not_tried(protocol, check, &why.why);

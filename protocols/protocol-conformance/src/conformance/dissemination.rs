@@ -64,7 +64,8 @@ pub fn times(answers: &[Answered]) -> Vec<u64> {
 
 /// Sends updates until five in a row have reached all replicas, and returns the first unused id.
 fn run_until_recovered(simulation: &mut dyn Simulation, mut id: u64) -> u64 {
-    let (end, mut in_a_row) = (simulation.now().0 + RECOVERY_TIMEOUT_NS, 0);
+    let end = simulation.now().0 + RECOVERY_TIMEOUT_NS;
+    let mut in_a_row = 0;
     while in_a_row < 5 {
         assert!(
             simulation.now().0 < end,
@@ -270,7 +271,8 @@ pub fn bad_links_leave_no_split(protocol: &dyn Protocol) {
         let mut simulation = launch(protocol, 5, seed);
         let pairs = ReplicaId::all(5).flat_map(|from| ReplicaId::all(5).map(move |to| (from, to)));
         for (from, to) in pairs.filter(|(from, to)| from != to) {
-            let (extra_delay, loss) = (Duration::ZERO, 0.8);
+            let extra_delay = Duration::ZERO;
+            let loss = 0.8;
             simulation.inject(Fault::Degrade { from, to, extra_delay, loss }).unwrap();
         }
         simulation.run_until(Time(30 * SECOND));

@@ -12,7 +12,8 @@ pub async fn degraded_links_of_a_follower_hold_no_one_up(protocol: &dyn Protocol
     bench.commit(100).await;
     let leader = bench.leader().await;
     let follower = ReplicaId((leader.0 + 1) % size(protocol) as u32);
-    let (extra_delay, loss) = (Duration::from_millis(5), 0.2);
+    let extra_delay = Duration::from_millis(5);
+    let loss = 0.2;
     for peer in ReplicaId::all(size(protocol)).filter(|&peer| peer != follower) {
         bench.inject(Fault::Degrade { from: follower, to: peer, extra_delay, loss }).await;
         bench.inject(Fault::Degrade { from: peer, to: follower, extra_delay, loss }).await;
@@ -56,7 +57,8 @@ pub async fn requests_that_became_late_at_a_paused_replica_end(protocol: &dyn Pr
     let leader = bench.leader().await;
     bench.inject(Fault::Pause(leader)).await;
     let patience = Duration::from_millis(20);
-    let (late, deadline) = (bench.submit_for(50, patience), Instant::now() + patience);
+    let late = bench.submit_for(50, patience);
+    let deadline = Instant::now() + patience;
     // On a busy machine those may all expire before a replica has them, and some protocols keep an idle leader.
     let waiting = bench.submit(1);
     bench.another_leader(leader).await;
@@ -105,7 +107,9 @@ pub async fn a_paused_replica_crashes_and_stops_like_any_other(protocol: &dyn Pr
 
 pub async fn pauses_that_make_no_sense_say_so(protocol: &dyn Protocol) {
     let bench = Bench::launch(protocol, spec(protocol)).await;
-    let (running, paused, dead) = (ReplicaId(0), ReplicaId(1), ReplicaId(2));
+    let running = ReplicaId(0);
+    let paused = ReplicaId(1);
+    let dead = ReplicaId(2);
     bench.commit(1).await;
     bench.inject(Fault::Pause(paused)).await;
     bench.inject(Fault::Crash(dead)).await;

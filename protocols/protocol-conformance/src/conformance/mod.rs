@@ -194,7 +194,8 @@ macro_rules! tests {
         $($(
             #[test]
             fn $check() {
-                let (file, check) = (stringify!($file), stringify!($check));
+                let file = stringify!($file);
+                let check = stringify!($check);
                 if $crate::conformance::is_tried(&$protocol, file, check) {
                     $crate::conformance::failure::run(&$protocol, check, |protocol| {
                         $crate::conformance::blocking::$file::$check(protocol);
@@ -205,7 +206,8 @@ macro_rules! tests {
         $($(
             #[test]
             fn $virtual_check() {
-                let (file, check) = (stringify!($virtual_file), stringify!($virtual_check));
+                let file = stringify!($virtual_file);
+                let check = stringify!($virtual_check);
                 if $crate::conformance::is_tried_virtually(&$protocol, file, check) {
                     $crate::conformance::failure::run(&$protocol, check, |protocol| {
                         $crate::conformance::$virtual_file::$virtual_check(protocol);

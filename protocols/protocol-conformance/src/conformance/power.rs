@@ -28,7 +28,8 @@ pub fn promises_outlast_power_failures(protocol: &dyn Protocol) {
     let tolerated = (protocol.descriptor().tolerates)(replicas, &Default::default());
     for seed in 0..SEEDS {
         let mut spec = SimulationSpec::uniform(replicas, Duration::from_millis(2), seed);
-        (spec.durable, spec.costs.fsync_ns) = (true, FLUSH_TIME.as_nanos() as f64);
+        spec.durable = true;
+        spec.costs.fsync_ns = FLUSH_TIME.as_nanos() as f64;
         let mut simulation = protocol.simulate(&spec).unwrap();
         closed_loop(&mut *simulation, 0..3);
         let mut all: Vec<ReplicaId> = ReplicaId::all(replicas).collect();

@@ -17,7 +17,8 @@ fn spec(protocol: &dyn Protocol) -> SimulationSpec {
 /// Crashes as many replicas as the protocol tolerates, and makes one more send invalid proofs. There is a quorum only
 /// if that replica's votes are wrongly counted.
 pub fn votes_without_valid_proofs_do_not_count(protocol: &dyn Protocol) {
-    let (descriptor, replicas) = (protocol.descriptor(), size(protocol));
+    let descriptor = protocol.descriptor();
+    let replicas = size(protocol);
     if !descriptor.particulars.behaviours.contains(&Behaviour::CorruptSignatures) {
         let why = "its replicas do not support the behaviour corrupt_signatures";
         return not_tried(protocol, "votes_without_valid_proofs_do_not_count", why);

@@ -43,7 +43,8 @@ impl RegisterCluster {
         let settings = Settings::checked(values, &descriptor).unwrap().or(&Operation::KEYS, 1.0);
         let mix = Mix::of_log(&settings)?;
         let mut spec = SimulationSpec::uniform(size(protocol), Duration::from_millis(1), 1);
-        (spec.settings, spec.durable) = (settings, true);
+        spec.settings = settings;
+        spec.durable = true;
         Some(RegisterCluster { simulation: protocol.simulate(&spec).unwrap(), mix, next_id: 0 })
     }
 

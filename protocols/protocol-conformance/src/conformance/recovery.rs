@@ -75,7 +75,8 @@ pub async fn a_follower_beyond_the_kept_log_gets_a_snapshot(
 pub fn a_crash_of_all_at_any_moment_loses_nothing_acknowledged(protocol: &dyn Protocol) {
     for after_us in (1..12).map(|k| k * 700) {
         let mut spec = SimulationSpec::uniform(size(protocol), Duration::from_millis(2), after_us);
-        (spec.durable, spec.costs.fsync_ns) = (true, 500_000.0);
+        spec.durable = true;
+        spec.costs.fsync_ns = 500_000.0;
         let mut simulation = protocol.simulate(&spec).unwrap();
         closed_loop(&mut *simulation, 0..5);
         submit(&mut *simulation, 5..6);

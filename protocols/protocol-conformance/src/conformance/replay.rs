@@ -19,9 +19,12 @@ fn run(protocol: &dyn Protocol, seed: u64, trace: &Trace) -> RunResult {
     let mut spec = SimulationSpec::uniform(replicas, Duration::from_millis(10), seed);
     lossy(&mut spec, Duration::from_millis(3), 0.01);
     for link in spec.links.iter_mut().flatten() {
-        (link.duplication, link.fifo) = (0.01, false);
+        link.duplication = 0.01;
+        link.fifo = false;
     }
-    (spec.durable, spec.costs.fsync_ns, spec.costs.message_ns) = (true, 100_000.0, 1_000.0);
+    spec.durable = true;
+    spec.costs.fsync_ns = 100_000.0;
+    spec.costs.message_ns = 1_000.0;
     spec.clock_skew_ppm = vec![200, -300, 0, 77, -1];
     let mut simulation = protocol.simulate(&spec).unwrap();
     let is_traced = simulation.trace(trace);

@@ -184,7 +184,8 @@ mod tests {
                 rest = after;
             }
             let open = |path: &Path| OpenOptions::new().append(true).create(true).open(path);
-            let (log, diary) = (open(path)?, open(&path.with_extension("diary"))?);
+            let log = open(path)?;
+            let diary = open(&path.with_extension("diary"))?;
             Ok((Box::new(TestLog { kind: *self, log, diary, unwritten: Vec::new() }), records))
         }
     }

@@ -11,7 +11,8 @@ use super::{agree, not_tried, size, size_that_bears_more};
 /// Returns the test cases: the cluster size, the number of faults that it tolerates, and whether the leader is among
 /// the crashed replicas. They cover the usual size, and the next one that tolerates more.
 fn cases(protocol: &dyn Protocol) -> Vec<(usize, usize, bool)> {
-    let (descriptor, least) = (protocol.descriptor(), size(protocol));
+    let descriptor = protocol.descriptor();
+    let least = size(protocol);
     let tolerates = |replicas| (descriptor.tolerates)(replicas, &Default::default());
     let more = size_that_bears_more(protocol, least, tolerates(least));
     if more.is_none() {

@@ -33,7 +33,8 @@ type ObservedRun = (Vec<Answered>, Observation, u64);
 /// [Rare settings](Protocol::rare_settings) are left to wide schedules, because most of them matter only in situations
 /// that these runs lack.
 pub fn every_setting_takes_effect(protocol: &dyn Protocol, quiet: &[&str], tried: &[f64]) {
-    let (all, replicas) = (usual_tunables(protocol), size(protocol) as f64);
+    let all = usual_tunables(protocol);
+    let replicas = size(protocol) as f64;
     let shows = |tunable: &&Tunable| {
         let most = if quiet.contains(&tunable.name) { JOINT_BACKGROUNDS } else { usize::MAX };
         let mut backgrounds = backgrounds(&all, tunable, replicas).take(most);
@@ -45,7 +46,8 @@ pub fn every_setting_takes_effect(protocol: &dyn Protocol, quiet: &[&str], tried
 
 /// Checks that the tunables which `is_checked` selects have an effect. Nothing is expected of the others.
 pub(super) fn settings_take_effect(protocol: &dyn Protocol, is_checked: impl Fn(&str) -> bool) {
-    let (all, replicas) = (usual_tunables(protocol), size(protocol) as f64);
+    let all = usual_tunables(protocol);
+    let replicas = size(protocol) as f64;
     let shows = |tunable: &Tunable| {
         backgrounds(&all, tunable, replicas)
             .any(|background| has_effect(protocol, tunable, &TRIED, &background))
@@ -117,7 +119,8 @@ fn run(protocol: &dyn Protocol, mut values: BTreeMap<String, f64>) -> Option<Obs
     let replicas = size(protocol);
     let mut spec = SimulationSpec::uniform(replicas, Duration::from_millis(2), 1);
     lossy(&mut spec, Duration::from_micros(500), 0.01);
-    (spec.durable, spec.costs.fsync_ns) = (true, 2_000_000.0);
+    spec.durable = true;
+    spec.costs.fsync_ns = 2_000_000.0;
     spec.settings = Settings::checked(values.clone(), &protocol.descriptor()).unwrap();
     if Mix::of_log(&spec.settings).is_some() {
         // With a single key, the outputs of reads show that reads took place.

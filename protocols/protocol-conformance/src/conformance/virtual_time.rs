@@ -78,7 +78,8 @@ pub(super) fn outlast_timeouts(simulation: &mut dyn Simulation) {
 /// Runs until these commands are answered, and asserts that each is committed once and that no other command is
 /// answered.
 pub fn all_answered(simulation: &mut dyn Simulation, ids: Range<u64>) -> Vec<Answered> {
-    let (until, mut answers) = (simulation.now() + ANSWER_TIMEOUT, BTreeMap::new());
+    let until = simulation.now() + ANSWER_TIMEOUT;
+    let mut answers = BTreeMap::new();
     while (answers.len() as u64) < ids.end - ids.start {
         assert!(
             simulation.run_until_answer(until),
@@ -125,7 +126,8 @@ pub fn restart(simulation: &mut dyn Simulation, replicas: impl IntoIterator<Item
 /// Asserts that `live` replicas are running and have applied the same `commands` commands. A command may be delivered
 /// twice only if a client has resent it.
 pub fn assert_agree(simulation: &dyn Simulation, live: usize, commands: u64) {
-    let (logs, resubmissions) = (simulation.audit(), simulation.observe().resubmissions);
+    let logs = simulation.audit();
+    let resubmissions = simulation.observe().resubmissions;
     assert_eq!(logs.len(), live, "live replicas");
     for (id, log) in &logs {
         assert_eq!(
@@ -178,7 +180,8 @@ pub fn quiet(mut spec: SimulationSpec) -> SimulationSpec {
 /// Sets the jitter and the fraction of lost messages on every link.
 pub fn lossy(spec: &mut SimulationSpec, jitter: Duration, loss: f64) {
     for link in spec.links.iter_mut().flatten() {
-        (link.jitter, link.loss) = (jitter, loss);
+        link.jitter = jitter;
+        link.loss = loss;
     }
 }
 

@@ -48,7 +48,8 @@ impl Link {
         let mut open = locked(&self.session);
         let Some(orders) = &open.orders else { return Err(request) };
         let timeout = request.deadline.saturating_duration_since(Instant::now());
-        let (command, watches) = (request.command.clone(), request.watches);
+        let command = request.command.clone();
+        let watches = request.watches;
         if orders.send(Order::Submit { command, timeout, watches }).is_err() {
             return Err(request);
         }
@@ -82,7 +83,8 @@ impl Link {
         let (orders, outgoing) = unbounded_channel();
         *locked(&self.state) = state;
         locked(&self.session).orders = Some(orders);
-        let (link, client) = (self.clone(), client.clone());
+        let link = self.clone();
+        let client = client.clone();
         tokio::spawn(async move {
             let reading = async {
                 while let Ok(answer) = read(&mut answers).await {

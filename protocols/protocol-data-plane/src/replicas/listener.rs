@@ -59,7 +59,9 @@ mod tests {
         let address = listener.local_addr().unwrap();
         let mut listener = ClientListener::new(listener, 7).unwrap();
         let connect = || async { TcpStream::connect(address).await.unwrap() };
-        let (silent, mut wrong, mut right) = (connect().await, connect().await, connect().await);
+        let silent = connect().await;
+        let mut wrong = connect().await;
+        let mut right = connect().await;
         wrong.write_u64(8).await.unwrap();
         right.write_u64(7).await.unwrap();
         let accepted = tokio::time::timeout(patient(PASSWORD_TIMEOUT), listener.accept()).await;

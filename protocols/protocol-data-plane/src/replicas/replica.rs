@@ -93,7 +93,8 @@ async fn execute_orders(
     loop {
         let report = match read(&mut orders).await? {
             Order::Submit { command, timeout, watches } => {
-                let (now, reply) = (Instant::now(), Reply::new(command.id(), client.clone()));
+                let now = Instant::now();
+                let reply = Reply::new(command.id(), client.clone());
                 let deadline = now.checked_add(timeout).unwrap_or(now + COORDINATOR_TIMEOUT);
                 cluster.submit(Request { watches, ..Request::new(command, now, deadline, reply) });
                 continue;

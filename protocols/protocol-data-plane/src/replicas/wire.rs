@@ -108,7 +108,8 @@ impl Framed for Order {
         if frame.try_get_u8()? != KIND_BINARY {
             return Ok(Order::Task(decode_json(&frame)?));
         }
-        let (timeout, watches) = (Duration::from_nanos(frame.try_get_u64_le()?), frame.try_get_u8()? != 0);
+        let timeout = Duration::from_nanos(frame.try_get_u64_le()?);
+        let watches = frame.try_get_u8()? != 0;
         let command = Command::from_encoded(frame).map_err(io::Error::other)?;
         Ok(Order::Submit { command, timeout, watches })
     }
@@ -150,7 +151,8 @@ impl Framed for Answer {
         let outcome = match frame.try_get_u8()? {
             0 => {
                 let mut number = || frame.try_get_u64_le();
-                let (slot, output) = (Slot(number()?), number()?);
+                let slot = Slot(number()?);
+                let output = number()?;
                 let phases = Phases {
                     submission_ns: number()?,
                     replication_ns: number()?,
@@ -187,7 +189,8 @@ pub(super) async fn write<M: Framed>(
     mut connection: impl AsyncWrite + Unpin,
     mut messages: UnboundedReceiver<M>,
 ) -> io::Result<()> {
-    let (mut batch, mut buffer) = (Vec::with_capacity(MAX_MESSAGES_PER_WRITE), Vec::new());
+    let mut batch = Vec::with_capacity(MAX_MESSAGES_PER_WRITE);
+    let mut buffer = Vec::new();
     while messages.recv_many(&mut batch, MAX_MESSAGES_PER_WRITE).await > 0 {
         for message in batch.drain(..) {
             let start = buffer.len();

@@ -65,9 +65,11 @@ struct ReplicaResources {
 impl ReplicaResources {
     /// Starts the process of a replica, and connects to it once it is running.
     async fn start(&self, assignment: &Assignment) -> io::Result<Connection> {
-        let (id, deadline) = (assignment.replica, Instant::now() + patient(START_TIMEOUT));
+        let id = assignment.replica;
+        let deadline = Instant::now() + patient(START_TIMEOUT);
         self.fleet.host(id).execute(HostOrder::Replica(Box::new(assignment.clone())))?;
-        let (address, password) = (assignment.control, assignment.password);
+        let address = assignment.control;
+        let password = assignment.password;
         loop {
             let connecting = self.clients.handle().spawn(async move {
                 let opened = tokio::time::timeout_at(deadline.into(), Connection::open(address, password));
@@ -96,7 +98,8 @@ impl ReplicaResources {
 /// Assigns the replicas to the hosts round-robin.
 fn assign_replicas(spec: &LaunchSpec, hosts: &[HostSpec], ports: &[Vec<u16>]) -> io::Result<Vec<Assignment>> {
     let at = |id: ReplicaId, lane: usize| {
-        let (host, turn) = (id.index() % hosts.len(), id.index() / hosts.len());
+        let host = id.index() % hosts.len();
+        let turn = id.index() / hosts.len();
         SocketAddr::new(hosts[host].address, ports[host][2 * turn + lane])
     };
     let listens = |id: ReplicaId| match spec.network.kind {
@@ -211,8 +214,8 @@ impl DistributedCluster {
     }
 
     async fn restart(&self, fault: Fault, replica: &Replica) -> Result<(), FaultError> {
-        let (assignment, refused) =
-            (&replica.assignment, |why: String| FaultError::NotApplicable { fault, why });
+        let assignment = &replica.assignment;
+        let refused = |why: String| FaultError::NotApplicable { fault, why };
         if assignment.spec.storage == StorageSpec::Memory && !self.descriptor.particulars.forgets_safely {
             return Err(FaultError::forgotten(fault));
         }
@@ -275,7 +278,8 @@ impl Replica {
     }
 
     fn status(&self, resources: Option<&ReplicaResources>) -> ReplicaStatus {
-        let (id, live) = (self.assignment.replica, self.link.is_up() && !self.has_stopped());
+        let id = self.assignment.replica;
+        let live = self.link.is_up() && !self.has_stopped();
         let mut failure = locked(&self.failure);
         if let (false, None, Some(resources)) = (live, &*failure, resources)
             && let Ok(HostAnswer::Ended(how)) = resources.fleet.host(id).request(HostOrder::Ended(id))

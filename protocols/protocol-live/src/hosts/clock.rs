@@ -24,7 +24,8 @@ pub(super) fn check(host: &dyn Host) -> io::Result<()> {
 /// Describes the offset of a clock that read `theirs` between the local times `asked` and `answered`. Returns `None` if
 /// the offset is tolerable.
 fn describe_offset(asked: Duration, theirs: Duration, answered: Duration) -> Option<String> {
-    let (behind, ahead) = (asked.saturating_sub(theirs), theirs.saturating_sub(answered));
+    let behind = asked.saturating_sub(theirs);
+    let ahead = theirs.saturating_sub(answered);
     let (apart, which) = if ahead > behind { (ahead, "ahead of") } else { (behind, "behind") };
     (apart > MAX_CLOCK_OFFSET).then(|| {
         format!(

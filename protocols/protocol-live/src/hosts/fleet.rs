@@ -58,7 +58,8 @@ impl Fleet {
         });
         let ours =
             if specs.iter().all(HostSpec::is_local) { None } else { Some(node_kind.program_versions()?) };
-        let (mut hosts, mut free) = (Vec::new(), Vec::new());
+        let mut hosts = Vec::new();
+        let mut free = Vec::new();
         for (prepared, spec) in prepared.into_iter().zip(specs) {
             let (host, answer) = prepared?;
             let HostAnswer::Ready { ports, has } = answer else { return Err(unexpected_answer(&answer)) };

@@ -56,7 +56,8 @@ pub(super) struct LocalHost {
 
 impl LocalHost {
     pub(super) fn new(node_kind: NodeKind, folder: Option<DataFolder>) -> io::Result<Self> {
-        let (processes, folder) = (Arc::new(Processes::new()?), Mutex::new(folder));
+        let processes = Arc::new(Processes::new()?);
+        let folder = Mutex::new(folder);
         let (servers, netem, disks, paused) = Default::default();
         Ok(LocalHost { servers, netem, disks, paused, processes, node_kind, folder })
     }
@@ -240,7 +241,8 @@ fn not_done(id: ReplicaId, what: &str, error: &io::Error) -> io::Error {
 
 /// Returns a hash of this program's executable.
 fn executable_hash() -> io::Result<u64> {
-    let (mut program, mut hasher) = (File::open(std::env::current_exe()?)?, DefaultHasher::new());
+    let mut program = File::open(std::env::current_exe()?)?;
+    let mut hasher = DefaultHasher::new();
     let mut part = vec![0; 1 << 20];
     loop {
         match program.read(&mut part)? {

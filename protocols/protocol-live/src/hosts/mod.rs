@@ -49,7 +49,8 @@ pub struct HostSpec {
 impl HostSpec {
     /// Returns the specification of this machine.
     pub fn here() -> Self {
-        let (name, address) = ("this machine".into(), Ipv4Addr::LOCALHOST.into());
+        let name = "this machine".into();
+        let address = Ipv4Addr::LOCALHOST.into();
         HostSpec { name, address, reach: Vec::new(), has_shell: false }
     }
 

@@ -63,7 +63,8 @@ pub(super) fn echo(address: SocketAddr) -> io::Result<()> {
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(PROBE_TIMEOUT))?;
         // A zero byte is echoed at once. Any other byte is echoed after the bulk data that follows it has arrived.
-        let (mut kind, mut piece) = ([0], vec![0; CHUNK_BYTES]);
+        let mut kind = [0];
+        let mut piece = vec![0; CHUNK_BYTES];
         loop {
             stream.read_exact(&mut kind)?;
             if kind[0] != 0 {
@@ -87,7 +88,8 @@ pub(super) fn probe(address: SocketAddr) -> io::Result<LinkMeasurement> {
         stream.write_all(&[0])?;
         stream.read_exact(&mut answer)
     })?;
-    let (started, piece) = (Instant::now(), vec![0; CHUNK_BYTES]);
+    let started = Instant::now();
+    let piece = vec![0; CHUNK_BYTES];
     stream.write_all(&[1])?;
     for _ in 0..CHUNK_COUNT {
         stream.write_all(&piece)?;
@@ -111,7 +113,8 @@ pub(super) fn measure_flush(folder: &Path) -> io::Result<u64> {
 }
 
 fn median_ns(mut round: impl FnMut() -> io::Result<()>) -> io::Result<u64> {
-    let (begun, mut times) = (Instant::now(), Vec::with_capacity(MAX_ROUNDS));
+    let begun = Instant::now();
+    let mut times = Vec::with_capacity(MAX_ROUNDS);
     while times.is_empty() || (times.len() < MAX_ROUNDS && begun.elapsed() < MAX_TOTAL_TIME) {
         let started = Instant::now();
         round()?;

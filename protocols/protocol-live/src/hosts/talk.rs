@@ -88,7 +88,8 @@ impl Talk {
 
     /// Receives the next line, waiting at most `patience`. Fails as soon as the program has exited.
     pub fn hear(&self, patience: Duration) -> io::Result<String> {
-        let (lines, start) = (locked(&self.lines), Instant::now());
+        let lines = locked(&self.lines);
+        let start = Instant::now();
         loop {
             match lines.recv_timeout(POLL_INTERVAL.min(patience)) {
                 Ok(line) => return Ok(to_text(&line)),
@@ -99,7 +100,8 @@ impl Talk {
                     return last.map(|line| to_text(&line)).map_err(|_| self.exit_error());
                 }
                 Err(RecvTimeoutError::Timeout) if start.elapsed() >= patience => {
-                    let (name, errors) = (&self.name, self.errors.so_far());
+                    let name = &self.name;
+                    let errors = self.errors.so_far();
                     return Err(io::Error::other(format!("{name}: no answer within {patience:?}; {errors}")));
                 }
                 Err(RecvTimeoutError::Timeout) => {}
@@ -114,7 +116,8 @@ impl Talk {
     }
 
     fn wait_for_exit(&self, limit: Duration) -> Option<ExitStatus> {
-        let (mut child, start) = (locked(&self.child), Instant::now());
+        let mut child = locked(&self.child);
+        let start = Instant::now();
         loop {
             let status = child.try_wait().ok()?;
             if status.is_some() || start.elapsed() >= limit {

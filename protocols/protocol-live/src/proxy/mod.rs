@@ -270,7 +270,8 @@ mod tests {
         });
         let proxy = Proxy::new(2, spec, 1, Arc::new(Processes::new().unwrap())).unwrap();
         let at = crate::ports::find_free(1, PortPartition::new(0, 1)).unwrap()[0];
-        let (address, greeting) = (Ipv4Addr::LOCALHOST.into(), Some(("old".into(), "new".into())));
+        let address = Ipv4Addr::LOCALHOST.into();
+        let greeting = Some(("old".into(), "new".into()));
         proxy.listen(PortForward { at, from, to: OTHER, address, port, greeting }).unwrap();
         let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, at)).await.unwrap();
         (proxy, stream, at)

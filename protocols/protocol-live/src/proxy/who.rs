@@ -84,8 +84,8 @@ pub(super) fn find_bypass(
     ports: &[Vec<u16>],
     processes: impl Fn(usize) -> Vec<u32>,
 ) -> Option<(usize, usize)> {
-    let (ours, owners) =
-        (sockets_of(std::process::id()).unwrap_or_default(), socket_owners(ports.len(), processes));
+    let ours = sockets_of(std::process::id()).unwrap_or_default();
+    let owners = socket_owners(ports.len(), processes);
     let table = tcp_sockets();
     let inodes = inodes_by_ports(&table);
     table.iter().filter(|end| end.is_established && !ours.contains(&end.inode)).find_map(|end| {
@@ -139,7 +139,8 @@ mod tests {
     async fn queries_during_a_scan_share_the_next_scan() {
         use std::sync::Arc;
         use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-        let (looks, (go_on, may_go_on)) = (Arc::new(AtomicUsize::new(0)), channel::<()>());
+        let looks = Arc::new(AtomicUsize::new(0));
+        let (go_on, may_go_on) = channel::<()>();
         let counted = looks.clone();
         let diallers = DiallerLookup::new(1, move |_| {
             counted.fetch_add(1, Relaxed);

@@ -24,7 +24,8 @@ pub(crate) fn family_of(child: u32) -> Vec<u32> {
 pub(crate) fn members(child: u32) -> Vec<Process> {
     let marked = Process::younger().map(|process| (mark_of(&process), process));
     let all = Vec::from_iter(marked.filter(|(mark, _)| *mark != Some(GUARD_MARK)));
-    let (is_reused, seen) = (is_reused(child), locked(&UNMARKED).get(&child).cloned().unwrap_or_default());
+    let is_reused = is_reused(child);
+    let seen = locked(&UNMARKED).get(&child).cloned().unwrap_or_default();
     let (mut found, mut others): (Vec<_>, Vec<_>) = all.into_iter().partition(|(mark, process)| {
         *mark == Some(mark_for(child))
             || seen.contains(&(process.id, process.started))
@@ -44,7 +45,8 @@ pub(crate) fn members(child: u32) -> Vec<Process> {
 /// Returns the ids of a running child and its descendants, and records them as [`remember_descendants`] does. This
 /// reads only their own entries, so it is cheap.
 pub(crate) fn descendants(child: u32) -> Vec<u32> {
-    let (mut found, mut due) = (Vec::new(), Vec::from_iter(Some(child).filter(|_| !is_reused(child))));
+    let mut found = Vec::new();
+    let mut due = Vec::from_iter(Some(child).filter(|_| !is_reused(child)));
     while let Some(id) = due.pop() {
         let Some(process) = Process::read(id) else { continue };
         let mark = mark_of(&process);

@@ -47,7 +47,8 @@ pub(crate) fn kill_all(
     find: impl Fn() -> Vec<Process>,
     is_dying: impl Fn(&Process) -> bool,
 ) -> io::Result<()> {
-    let (mut all, mut sent) = (Vec::new(), Ok(()));
+    let mut all = Vec::new();
+    let mut sent = Ok(());
     // A process is stopped first, because a child that it started just before its death could not be recognised.
     for _ in 0..MAX_ROUNDS {
         let known = |one: &Process| all.iter().any(|other: &Process| other.id == one.id);

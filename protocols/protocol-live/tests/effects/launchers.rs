@@ -111,7 +111,9 @@ impl Service for Scripted {
     }
 
     fn processes(&self, node: &Node) -> io::Result<Vec<Command>> {
-        let (script, folder, leader) = (node.program.display(), node.folder.display(), &node.peers[0]);
+        let script = node.program.display();
+        let folder = node.folder.display();
+        let leader = &node.peers[0];
         let addresses =
             format!("{} {}:{} {}:{}", node.address(), node.host, node.own[0], leader.host, leader.ports[0]);
         let server = format!("{PYTHON} -B {script} {} {} {folder} {addresses}", self.way, node.id);

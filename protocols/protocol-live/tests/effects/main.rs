@@ -61,7 +61,8 @@ async fn faults_reach_a_server_below_any_launcher() {
     ];
     for script in launchers.into_iter().filter(|script| is_available(script)) {
         let (cluster, folder) = launch("proxy", Launcher::Script(script)).await;
-        let (cluster, folder_name) = (cluster.unwrap(), folder.path().display().to_string());
+        let cluster = cluster.unwrap();
+        let folder_name = folder.path().display().to_string();
         let stopped = || states_of_servers(&folder_name).matches('T').count();
         replicate(&*cluster, &[0, 1, 2]).await;
         assert!(cluster.processes().iter().all(|node| node.cpu_ns > 0), "{script}");

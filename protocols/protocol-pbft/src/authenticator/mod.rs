@@ -96,7 +96,8 @@ impl KeySource {
     pub fn keyring(&self, id: ReplicaId) -> Keyring {
         let replicas = self.replicas();
         let shared = |from, to| mac_key(self.seed, from, to);
-        let (me, peer) = (Owner::Replica(id), Owner::Replica);
+        let me = Owner::Replica(id);
+        let peer = Owner::Replica;
         Keyring {
             id,
             to: ReplicaId::all(replicas).map(|to| shared(me, peer(to))).collect(),

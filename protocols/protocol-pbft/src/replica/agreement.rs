@@ -24,7 +24,9 @@ impl PbftReplica {
             if entries.is_empty() {
                 return;
             }
-            let (view, seq, batch) = (self.view, self.next, Batch::of(entries));
+            let view = self.view;
+            let seq = self.next;
+            let batch = Batch::of(entries);
             self.next += 1;
             let Some(slot) = self.log.entry(seq) else { return };
             slot.proposal = Some(batch.digest());
@@ -48,7 +50,9 @@ impl PbftReplica {
         if from != primary_of(view, self.replicas) {
             return self.accuse(from, "sent a PRE-PREPARE in a view that it does not lead", out);
         }
-        let (current, active, settled) = (self.view, self.active, self.settled);
+        let current = self.view;
+        let active = self.active;
+        let settled = self.settled;
         let Some(slot) = self.log.entry(seq) else { return };
         if view > current || (view == current && !active) {
             // The NEW-VIEW may still be in flight. Keeping the batch avoids waiting for a retransmission.
@@ -124,7 +128,9 @@ impl PbftReplica {
     /// valid, or f + 1 replicas, and thus an honest one, back the batch. The primary's PRE-PREPARE counts as its
     /// PREPARE.
     fn accept(&mut self, seq: u64, out: &mut Out) {
-        let (view, primary, honest) = (self.view, self.primary(), self.quorums.weak_certificate());
+        let view = self.view;
+        let primary = self.primary();
+        let honest = self.quorums.weak_certificate();
         let Some(slot) = self.log.get_mut(seq).filter(|slot| self.active && !slot.sent_prepare) else {
             return;
         };
@@ -174,7 +180,8 @@ impl PbftReplica {
 
     /// Sends COMMIT once the batch is *prepared*, that is, the log holds its PRE-PREPARE and 2f matching PREPAREs.
     fn check_prepared(&mut self, seq: u64, out: &mut Out) {
-        let (view, needed) = (self.view, self.quorums.prepares());
+        let view = self.view;
+        let needed = self.quorums.prepares();
         let Some(slot) = self.log.get_mut(seq) else { return };
         let Some(digest) = slot.proposal.filter(|_| slot.sent_prepare && !slot.sent_commit) else { return };
         if slot.prepares.count(view, &digest) < needed {

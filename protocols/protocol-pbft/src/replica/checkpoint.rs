@@ -74,7 +74,8 @@ impl PbftReplica {
         }
         if self.application.log().last_slot() != self.last_slot {
             if self.checkpoints.awaited != Some(seq) {
-                (self.checkpoints.awaited, self.checkpoints.called) = (Some(seq), false);
+                self.checkpoints.awaited = Some(seq);
+                self.checkpoints.called = false;
             }
             return false;
         }
@@ -218,7 +219,8 @@ impl PbftReplica {
     pub(crate) fn on_fetch_state(&mut self, from: ReplicaId, seq: u64, out: &mut Out) {
         let Some((certificate, snapshot)) = &self.checkpoints.stable else { return };
         if certificate.seq >= seq {
-            let (certificate, snapshot) = (certificate.clone(), snapshot.clone());
+            let certificate = certificate.clone();
+            let snapshot = snapshot.clone();
             self.send(from, Body::State { certificate, snapshot }, out);
         }
     }

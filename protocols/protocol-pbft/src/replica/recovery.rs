@@ -27,11 +27,13 @@ impl PbftReplica {
         for record in records {
             match record {
                 Record::ViewChange(change) => {
-                    (self.view, self.active) = (change.view, false);
+                    self.view = change.view;
+                    self.active = false;
                     self.changes[self.id.index()] = Some(change);
                 }
                 Record::NewView(new_view) => {
-                    (self.view, self.active) = (new_view.view, true);
+                    self.view = new_view.view;
+                    self.active = true;
                     self.settled = new_view.settled();
                     self.new_view = Some(new_view);
                 }
@@ -85,7 +87,9 @@ impl PbftReplica {
 
     /// Restores this replica's own votes in its current view.
     fn resume_view(&mut self) {
-        let (me, view, primary) = (self.id, self.view, self.primary());
+        let me = self.id;
+        let view = self.view;
+        let primary = self.primary();
         self.next = self.settled.max(self.executed) + 1;
         if !self.active {
             return;

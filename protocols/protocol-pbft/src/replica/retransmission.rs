@@ -22,7 +22,8 @@ impl PbftReplica {
     pub(crate) fn on_tick(&mut self, out: &mut Out) {
         out.set_timer(TICK, self.options.tick);
         let moved = self.executed != self.executed_at_tick || self.view != self.view_at_tick;
-        (self.executed_at_tick, self.view_at_tick) = (self.executed, self.view);
+        self.executed_at_tick = self.executed;
+        self.view_at_tick = self.view;
         let behind = self.checkpoints.ahead.is_some() || self.peers_executed() > self.executed;
         let busy = !self.active || behind || !self.pool.is_empty() || self.log.last() > self.executed;
         let stuck = busy && !moved;
@@ -92,7 +93,8 @@ impl PbftReplica {
 
     /// Resends this replica's votes for `seq`.
     fn resend_votes(&mut self, to: ReplicaId, seq: u64, out: &mut Out) {
-        let (view, leads) = (self.view, self.leads());
+        let view = self.view;
+        let leads = self.leads();
         let Some(slot) = self.log.get(seq) else { return };
         let acceptance = slot.proposal.and_then(|digest| match slot.content(&digest) {
             Some(content) if leads => Some(Body::PrePrepare { view, seq, batch: content.batch.clone() }),
@@ -116,7 +118,9 @@ impl PbftReplica {
     /// Requests the missing parts of batches from the primary, which proposed them, and from the next peer.
     pub(crate) fn on_fetch_timer(&mut self, out: &mut Out) {
         self.fetching = false;
-        let (me, primary, other) = (self.id, self.primary(), self.next_peer());
+        let me = self.id;
+        let primary = self.primary();
+        let other = self.next_peer();
         let asked: Vec<u64> = self.incomplete.iter().copied().take(MAX_RESENT_SEQS as usize).collect();
         for seq in asked {
             let Some(slot) = self.log.get(seq) else { continue };

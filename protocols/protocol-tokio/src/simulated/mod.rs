@@ -189,7 +189,8 @@ fn self_test() -> Result<SelectSeed, &'static str> {
     let (sender, outcome) = mpsc::channel();
     let trial = move || {
         let select_seed = SelectSeed::find()?;
-        let (start, sleep) = (Time(300_000), Duration::from_millis(7));
+        let start = Time(300_000);
+        let sleep = Duration::from_millis(7);
         let runtime = Runtime::build("", Machine::new([0, 0], start), start, select_seed);
         let mut runtime = runtime.map_err(|_| NOT_INTERCEPTED)?;
         let task = runtime.enter(start, || tokio::spawn(tokio::time::sleep(sleep)));

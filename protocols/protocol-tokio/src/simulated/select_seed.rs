@@ -72,7 +72,8 @@ fn find_generator(before: &[u32], after: &[u32]) -> Option<SelectSeed> {
         Some((second, mixed ^ second ^ mixed >> 7 ^ second >> 16))
     };
     let has_advanced = |&(first, second): &(usize, usize)| {
-        let (old, new) = ((before[first], before[second]), (after[first], after[second]));
+        let old = (before[first], before[second]);
+        let new = (after[first], after[second]);
         old != new && std::iter::successors(Some(old), advance).take(1 + MAX_DRAWS).any(|state| state == new)
     };
     let mut neighbours = (1..before.len()).flat_map(|index| [(index - 1, index), (index, index - 1)]);

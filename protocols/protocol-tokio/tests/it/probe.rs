@@ -61,7 +61,8 @@ impl Protocol for Probe {
     }
 
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
-        let (descriptor, task) = (self.descriptor(), self.0.clone());
+        let descriptor = self.descriptor();
+        let task = self.0.clone();
         protocol_tokio::replicas(&descriptor, &spec, DriverOptions::of(&descriptor), move |port, boot| {
             if boot.id == ReplicaId(0) {
                 tokio::spawn(task(port, boot.records));

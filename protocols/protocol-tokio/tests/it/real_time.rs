@@ -10,7 +10,8 @@ use crate::probe::{Probe, ping};
 
 #[tokio::test]
 async fn nothing_is_intercepted_and_calls_are_answered() {
-    let (began, (sender, mut seen)) = (SystemTime::now(), mpsc::unbounded_channel());
+    let began = SystemTime::now();
+    let (sender, mut seen) = mpsc::unbounded_channel();
     let probe = Probe::new(move |port, _| {
         let sender = sender.clone();
         async move {

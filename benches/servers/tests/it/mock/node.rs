@@ -20,8 +20,8 @@ fn serves_where_it_was_started_as_a_node() {
         eprintln!("starting\nERROR: listen tcp 127.0.0.1:{port}: bind: address already in use\nbye");
         std::process::exit(3);
     }
-    let (ends_after, flushes) =
-        (if slip == "EndsOnTheWay" { 100 } else { u64::MAX }, slip.starts_with("Flushes"));
+    let ends_after = if slip == "EndsOnTheWay" { 100 } else { u64::MAX };
+    let flushes = slip.starts_with("Flushes");
     let _running = (slip == "FlushesInVain").then(|| clear_log_if_alone(Path::new(folder)));
     let listener = TcpListener::bind(("127.0.0.1", port.parse().unwrap())).unwrap();
     let node = Arc::new(Node {
@@ -34,7 +34,8 @@ fn serves_where_it_was_started_as_a_node() {
     let candidate = (node.clone(), id.to_string());
     std::thread::spawn(move || candidate.0.lead(&candidate.1));
     for connection in listener.incoming() {
-        let (node, connection) = (node.clone(), connection.unwrap());
+        let node = node.clone();
+        let connection = connection.unwrap();
         std::thread::spawn(move || node.answer(connection));
     }
 }

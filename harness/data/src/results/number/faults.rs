@@ -84,8 +84,9 @@ impl FaultResult {
         if let (Class::Exact, Some(lowest), Some(highest)) =
             (metric.class, end(Variant::Lowest), end(Variant::Highest))
         {
-            (number.kind, number.metric.lower, number.metric.upper) =
-                (NumberKind::Range, Some(lowest), Some(highest));
+            number.kind = NumberKind::Range;
+            number.metric.lower = Some(lowest);
+            number.metric.upper = Some(highest);
         } else if metric.class != Class::Exact && is_median && (metric.n as usize) < FEWEST_FOR_MEDIAN {
             number.kind = NumberKind::Range;
         }

@@ -52,7 +52,8 @@ impl FaultResult {
         if (cycle.unavailability_ns as f64) < resolution_ns {
             return Vec::new();
         }
-        let (mut gaps, mut start) = (Vec::new(), bin_at(timeline, 0));
+        let mut gaps = Vec::new();
+        let mut start = bin_at(timeline, 0);
         for bins in timeline.commits[start..].chunk_by(|a, b| (*a == 0) == (*b == 0)) {
             gaps.extend((bins[0] == 0).then_some(start..start + bins.len()));
             start += bins.len();

@@ -31,7 +31,8 @@ fn fault(outages_ms: &[u64]) -> FaultResult {
         caught_up_ns: None,
         timeline: None,
     };
-    let (count, at) = (outages_ms.len(), |index: usize| (outages_ms[index] * MS) as f64);
+    let count = outages_ms.len();
+    let at = |index: usize| (outages_ms[index] * MS) as f64;
     let bounds = (count > 1).then(|| (at(0), at(count - 1)));
     FaultResult {
         metrics: vec![Metric::measured(metric::UNAVAILABILITY_NS, at(count / 2), bounds, count as u64)],
@@ -128,7 +129,8 @@ fn commit_rate_is_zero_only_during_an_outage() {
     assert_eq!(zeros(&fault), Vec::from_iter(50..65));
     // At 20 requests/s, three of five bins are empty.
     let cycle = &mut fault.cycles[0];
-    (cycle.rate_before_per_s, cycle.unavailability_ns) = (20.0, 50 * MS);
+    cycle.rate_before_per_s = 20.0;
+    cycle.unavailability_ns = 50 * MS;
     cycle.timeline.as_mut().unwrap().commits = [1, 0, 1, 0, 0].repeat(50);
     assert!(fault.commit_rates().unwrap().per_s.iter().all(|rate| (rate - 20.0).abs() < 1e-9));
     fault.cycles[0].unavailability_ns = 510 * MS;
@@ -208,7 +210,8 @@ fn ramp_that_ends_before_saturation_gives_bounds() {
     use crate::scenario::PhaseKind;
     let mut row = row();
     row.metrics.clear();
-    let (steady, usual) = (row.plan.measured_phase().unwrap(), row.phases[0].clone());
+    let steady = row.plan.measured_phase().unwrap();
+    let usual = row.phases[0].clone();
     let phase = |phase, rates: &[(u64, u64)]| {
         let interval = |&(sent, succeeded): &(u64, u64)| Interval {
             offered_per_s: sent as f64,

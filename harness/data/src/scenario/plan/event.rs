@@ -326,10 +326,8 @@ impl Event {
             }
             _ => Vec::new(),
         };
-        let (loss, extra_delay) = (
-            self.loss.unwrap_or(DEFAULT_LOSS),
-            millis(self.extra_delay_ms.unwrap_or(DEFAULT_EXTRA_DELAY_MS)),
-        );
+        let loss = self.loss.unwrap_or(DEFAULT_LOSS);
+        let extra_delay = millis(self.extra_delay_ms.unwrap_or(DEFAULT_EXTRA_DELAY_MS));
         let fault = |(from, to)| match kind {
             FaultKind::Loss => Fault::Degrade { from, to, extra_delay: Duration::ZERO, loss },
             FaultKind::Slow => Fault::Degrade { from, to, extra_delay, loss: 0.0 },
@@ -399,7 +397,8 @@ mod tests {
 
     #[test]
     fn fault_applies_to_its_links_or_its_replica() {
-        let (one, others) = (ReplicaId(1), [ReplicaId(0), ReplicaId(2)]);
+        let one = ReplicaId(1);
+        let others = [ReplicaId(0), ReplicaId(2)];
         let event = |kind| Event::new(kind, Some(FaultTarget::Leader));
         let cut = |from, to| Fault::Cut { from, to };
         for (kind, links) in [
@@ -420,7 +419,8 @@ mod tests {
 
     #[test]
     fn a_fault_of_one_link_leaves_all_others_alone() {
-        let (one, other) = (ReplicaId(3), ReplicaId(1));
+        let one = ReplicaId(3);
+        let other = ReplicaId(1);
         let [there, back] = [(one, other), (other, one)].map(|(from, to)| Fault::Cut { from, to });
         for (kind, links) in [
             (FaultKind::Cut, vec![there, back]),
@@ -438,7 +438,8 @@ mod tests {
     fn every_kind_parses_by_name_and_has_an_effect() {
         for kind in EventKind::all() {
             assert_eq!(serde_json::from_value::<EventKind>(kind.name().into()).unwrap(), kind);
-            let (event, one) = (Event::new(kind, None), ReplicaId(1));
+            let event = Event::new(kind, None);
+            let one = ReplicaId(1);
             let hits = event.on_replica(one).is_some() || !event.on_links(3, Some(one), &[one]).is_empty();
             assert_ne!(hits, event.procedure().is_some(), "{kind:?}");
         }

@@ -208,7 +208,8 @@ impl EventLoad {
 
 fn event_from_config(fault: &FaultConfig) -> Event {
     let FaultConfig { kind, target, for_s, replicas, cycles, loss, extra_delay_ms } = *fault;
-    let (loss, extra_delay_ms) = (Some(loss), Some(extra_delay_ms));
+    let loss = Some(loss);
+    let extra_delay_ms = Some(extra_delay_ms);
     let event = Event::new(EventKind::Fault(kind), Some(target));
     without_redundant_keys(Event { for_s, replicas, cycles, loss, extra_delay_ms, ..event })
 }
@@ -230,7 +231,7 @@ fn config_from_event(event: &Event) -> Option<FaultConfig> {
     let Event { kind: EventKind::Fault(kind), target, for_s, replicas, cycles, .. } = *event else {
         return None;
     };
-    let (loss, extra_delay_ms) =
-        (event.loss.unwrap_or(DEFAULT_LOSS), event.extra_delay_ms.unwrap_or(DEFAULT_EXTRA_DELAY_MS));
+    let loss = event.loss.unwrap_or(DEFAULT_LOSS);
+    let extra_delay_ms = event.extra_delay_ms.unwrap_or(DEFAULT_EXTRA_DELAY_MS);
     Some(FaultConfig { kind, target: target?, for_s, replicas, cycles, loss, extra_delay_ms })
 }

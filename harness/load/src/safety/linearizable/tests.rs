@@ -33,7 +33,8 @@ fn pending(value: Value, invoked: u64) -> Op {
 fn search(ops: &[Op]) -> bool {
     let ended: u32 =
         (0..ops.len()).filter(|&index| ops[index].answered.is_some()).map(|index| 1 << index).sum();
-    let (mut seen, mut open) = (BTreeSet::new(), vec![(0u32, 0)]);
+    let mut seen = BTreeSet::new();
+    let mut open = vec![(0u32, 0)];
     while let Some((taken, holds)) = open.pop() {
         if taken & ended == ended {
             return true;
@@ -150,7 +151,8 @@ fn random_history(random: &mut ChaCha8Rng) -> Vec<Op> {
         ops.push((effect, Op { writes, value, invoked, answered }));
     }
     ops.sort_by_key(|(effect, _)| *effect);
-    let (mut holds, mut written) = (0, vec![0, 99]);
+    let mut holds = 0;
+    let mut written = vec![0, 99];
     for (_, op) in &mut ops {
         match op.writes {
             // An unanswered write may never have taken effect.

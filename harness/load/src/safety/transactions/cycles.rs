@@ -148,7 +148,8 @@ impl DependencyGraph {
         let members = cycles.min_by_key(Vec::len)?;
         let mut is_member = vec![false; graph.node_count()];
         members.iter().for_each(|node| is_member[node.index()] = true);
-        let (mut shortest, mut steps) = (None, 0);
+        let mut shortest = None;
+        let mut steps = 0;
         let starts = members.iter().filter(|node| node.index() / 2 < self.transactions);
         for start in starts {
             if steps > MAX_SEARCH_STEPS {
@@ -184,7 +185,8 @@ fn shortest_cycle_through(
         }
         for edge in graph.edges(node).filter(|edge| is_member[edge.target().index()]) {
             *steps += 1;
-            let (next, way) = (edge.target(), Some((node, *edge.weight())));
+            let next = edge.target();
+            let way = Some((node, *edge.weight()));
             match edge.weight() {
                 None => to_do.push_front((next, way, links)),
                 Some(_) if links + 1 < max_links => to_do.push_back((next, way, links + 1)),
@@ -193,7 +195,8 @@ fn shortest_cycle_through(
         }
     }
     let mut round = Vec::new();
-    let (mut node, mut to) = (start, start);
+    let mut node = start;
+    let mut to = start;
     loop {
         let &(before, why) = came_from.get(&node)?;
         if let Some(why) = why {

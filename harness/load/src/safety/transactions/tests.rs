@@ -20,7 +20,8 @@ fn sequential(steps: &[&[TransactionStep]]) -> Vec<Transaction> {
 fn concurrent(steps: &[&[TransactionStep]]) -> Vec<Transaction> {
     let mut transactions = sequential(steps);
     for (one, transaction) in transactions.iter_mut().enumerate() {
-        (transaction.began, transaction.ended) = (one, Some(steps.len() + one));
+        transaction.began = one;
+        transaction.ended = Some(steps.len() + one);
     }
     transactions
 }
@@ -88,7 +89,8 @@ fn shortest_cycle_is_reported_with_its_dependencies() {
 #[test]
 fn invalid_reads_are_reported_as_anomalies() {
     let first = |steps: &[&[TransactionStep]]| check(&concurrent(steps)).unwrap().remove(0);
-    let (reader, key) = (1, 1);
+    let reader = 1;
+    let key = 1;
     let appended = &[Append(1, 1), Append(1, 2)][..];
     assert_eq!(first(&[appended, &[Read(1, vec![1])]]), Anomaly::Half { reader, key, writer: 0 });
     assert_eq!(first(&[appended, &[Read(1, vec![1, 2, 1])]]), Anomaly::Repeated { reader, key, element: 1 });
@@ -109,7 +111,8 @@ fn invalid_reads_are_reported_as_anomalies() {
     let mut refused = concurrent(&[&[Append(1, 1)], &[Read(1, vec![1])]]);
     refused[0].fate = TransactionOutcome::Aborted;
     assert_eq!(check(&refused).unwrap(), [Anomaly::NeverAppended { reader, key, element: 1 }]);
-    (refused[0].fate, refused[0].ended) = (TransactionOutcome::Unknown, None);
+    refused[0].fate = TransactionOutcome::Unknown;
+    refused[0].ended = None;
     assert_eq!(check(&refused).unwrap(), [], "what may have happened did");
     let twice = concurrent(&[&[Append(1, 1)], &[Append(1, 1)]]);
     assert_eq!(check(&twice), Err(AppendedTwice { key: 1, element: 1 }));
@@ -172,7 +175,8 @@ fn any_history() -> impl Strategy<Value = Vec<Transaction>> {
             let steps = steps.into_iter().enumerate().map(step).collect();
             // All times are distinct.
             let moment = |at: usize| at * 2 * count + one;
-            let (began, ended) = (moment(from), Some(moment(from + length) + count));
+            let began = moment(from);
+            let ended = Some(moment(from + length) + count);
             Transaction { steps, fate: TransactionOutcome::Committed, began, ended }
         };
         transactions.into_iter().enumerate().map(transaction).collect()

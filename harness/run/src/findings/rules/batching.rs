@@ -40,7 +40,8 @@ const MIN_OBSERVED_LINGER_SHARE: f64 = 0.4;
 const WIDE_WINDOW: f64 = 16.0;
 
 pub(super) fn too_small(facts: &Facts) -> Option<Finding> {
-    let (in_flight, batch) = (facts.in_flight?, facts.commands_per_proposal?);
+    let in_flight = facts.in_flight?;
+    let batch = facts.commands_per_proposal?;
     let room = |knob: &TunableValue| knob.commands(facts.payload_bytes);
     let small = facts.knobs_of(Role::BatchSize).filter(|knob| room(knob) <= AMORTISED_BATCH_COMMANDS);
     let mut small: Vec<&TunableValue> =
@@ -105,7 +106,8 @@ fn affordable_linger_ns(row: &Row) -> Option<f64> {
 }
 
 pub(in crate::findings) fn unbatched(facts: &Facts, row: &Row) -> Option<Finding> {
-    let (rate, batch) = (facts.commits_per_s?, facts.commands_per_proposal.filter(|&batch| batch > 0.0)?);
+    let rate = facts.commits_per_s?;
+    let batch = facts.commands_per_proposal.filter(|&batch| batch > 0.0)?;
     let knob = facts.knobs_of(Role::Linger).find(|knob| knob.nanoseconds() == Some(0.0))?;
     // Operations on registers share no round of messages, however long they wait.
     facts.order.filter(|order| *order == Order::Total)?;
@@ -145,7 +147,8 @@ pub(in crate::findings) fn is_affordable_linger(found: &Finding, row: &Row) -> b
 }
 
 pub(super) fn linger_too_long(facts: &Facts) -> Option<Finding> {
-    let (response, in_flight) = (facts.response_ns_p50?, facts.in_flight?);
+    let response = facts.response_ns_p50?;
+    let in_flight = facts.in_flight?;
     let excess = response - facts.response_floor_ns().unwrap_or(0.0);
     if excess < MIN_WAIT_SHARE * response {
         return None;
@@ -199,8 +202,10 @@ fn find_long_linger(facts: &Facts, excess: f64) -> Option<(&TunableValue, f64, f
 }
 
 pub(super) fn window_too_small(facts: &Facts) -> Option<Finding> {
-    let (rate, batch) = (facts.commits_per_s?, facts.commands_per_proposal.filter(|&batch| batch > 0.0)?);
-    let (floor, response) = (facts.consensus_floor_ns?, facts.response_ns_p50?);
+    let rate = facts.commits_per_s?;
+    let batch = facts.commands_per_proposal.filter(|&batch| batch > 0.0)?;
+    let floor = facts.consensus_floor_ns?;
+    let response = facts.response_ns_p50?;
     let whole_floor = facts.response_floor_ns()?;
     let knob = facts.knobs_of(Role::Window).min_by(|a, b| a.value.total_cmp(&b.value))?;
     let window = knob.value;

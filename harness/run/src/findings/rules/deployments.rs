@@ -32,7 +32,8 @@ pub(in crate::findings) fn full_machine(facts: &Facts, row: &Row) -> Option<Find
         RateLimit::Disk => (metric::BUSIEST_DISK_SHARE, None),
         RateLimit::Clients | RateLimit::OfferedRate => return None,
     };
-    let (share, rate) = (value(cell, key)?, facts.commits_per_s.filter(|&rate| rate > 0.0)?);
+    let share = value(cell, key)?;
+    let rate = facts.commits_per_s.filter(|&rate| rate > 0.0)?;
     let (found, action, condition) = match direction {
         Some(direction) => {
             let reason = format!(

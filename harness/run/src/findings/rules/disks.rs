@@ -18,7 +18,9 @@ pub(in crate::findings) fn stalled_leader(row: &Row) -> Option<Finding> {
 }
 
 fn stall_without_failover(stall: &LeaderFault) -> Option<Finding> {
-    let (fault, outage, lasted) = (stall.episode, stall.outage_ns, stall.duration_ns?);
+    let fault = stall.episode;
+    let outage = stall.outage_ns;
+    let lasted = stall.duration_ns?;
     if stall.is_replaced? || outage < FULL_OUTAGE_SHARE * lasted {
         return None;
     }
@@ -127,8 +129,11 @@ mod tests {
             ));
             let episode = row.plan.episodes().remove(0);
             let strike = |&event: &Event| {
-                let (span, hit_leader) = (episode.span_ns(&event), event.target.is_none());
-                let (began_ns, ended_ns, replicas) = (span.start, span.end, vec![u32::from(!hit_leader)]);
+                let span = episode.span_ns(&event);
+                let hit_leader = event.target.is_none();
+                let began_ns = span.start;
+                let ended_ns = span.end;
+                let replicas = vec![u32::from(!hit_leader)];
                 Strike {
                     event,
                     replicas,

@@ -78,7 +78,8 @@ fn entry_ns(facts: &Facts) -> f64 {
 }
 
 pub(super) fn timeout_too_long(facts: &Facts) -> Option<Finding> {
-    let (timing, recovery) = (facts.timing?, facts.recovery_ns?);
+    let timing = facts.timing?;
+    let recovery = facts.recovery_ns?;
     // A timeout cannot be judged too long if the links are unknown.
     let round_trip = facts.round_trip_ns_max?;
     let election = timing.election_min_ms * 1e6;

@@ -67,7 +67,8 @@ fn find_by_count(facts: &Facts) -> Option<Finding> {
 }
 
 fn find_by_history(facts: &Facts) -> Option<Finding> {
-    let (count, usual) = (facts.allocations_per_commit?, facts.allocations_usual?);
+    let count = facts.allocations_per_commit?;
+    let usual = facts.allocations_usual?;
     // A small count may grow by half when batches come out smaller.
     if count <= MAX_RATIO_TO_HISTORY * usual
         || count - usual < ALLOCATIONS_PER_REPLICA * facts.replicas as f64

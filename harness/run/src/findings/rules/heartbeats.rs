@@ -15,7 +15,8 @@ const NEGLIGIBLE_SHARE: f64 = 0.2;
 
 pub(super) fn storm(facts: &Facts) -> Option<Finding> {
     let timing = facts.timing?;
-    let (heartbeats, rate) = (facts.heartbeats_per_s?, facts.commits_per_s?);
+    let heartbeats = facts.heartbeats_per_s?;
+    let rate = facts.commits_per_s?;
     let per_election = timing.election_min_ms / timing.heartbeat_ms;
     let share = heartbeats / (heartbeats + rate * facts.messages_per_commit?);
     if per_election <= MAX_PER_TIMEOUT || !share.is_finite() || share <= NEGLIGIBLE_SHARE {

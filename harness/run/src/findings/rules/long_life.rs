@@ -59,7 +59,8 @@ fn ageing(row: &Row) -> Option<Finding> {
 
 fn memory_growth(row: &Row) -> Option<Finding> {
     let bytes = metric_value(row, metric::UNSETTLED_BYTES_PER_COMMIT)?;
-    let (each, commands) = (in_unit(bytes, "bytes"), count(metric_value(row, metric::LIFE_COMMANDS)?));
+    let each = in_unit(bytes, "bytes");
+    let commands = count(metric_value(row, metric::LIFE_COMMANDS)?);
     let reason = format!("memory still grows by {each} per command after {commands} commands");
     let found = Finding::new(LONG_LIFE, Resource::Memory, Severity::High, reason);
     Some(found.seen(&facts(), metric::UNSETTLED_BYTES_PER_COMMIT.name(), bytes, Some(0.0), "bytes"))

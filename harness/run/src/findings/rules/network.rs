@@ -30,7 +30,8 @@ pub(super) fn leader_bandwidth(facts: &Facts) -> Option<Finding> {
 }
 
 pub(super) fn delay_bound(facts: &Facts) -> Option<Finding> {
-    let (round_trip, response) = (facts.round_trip_ns_max?, facts.response_ns_p50?);
+    let round_trip = facts.round_trip_ns_max?;
+    let response = facts.response_ns_p50?;
     let share =
         Some(round_trip / response).filter(|&share| share.is_finite() && share > MAX_ROUND_TRIP_SHARE)?;
     let reason = format!(

@@ -21,7 +21,8 @@ pub(super) fn slow(facts: &Facts) -> Option<Finding> {
     if facts.order != Some(Order::Total) || facts.replicas < 3 {
         return None;
     }
-    let (conduct, rate) = (facts.conduct.as_ref()?, facts.commits_per_s.filter(|&rate| rate > 0.0)?);
+    let conduct = facts.conduct.as_ref()?;
+    let rate = facts.commits_per_s.filter(|&rate| rate > 0.0)?;
     let mut behind: Vec<(usize, f64)> =
         conduct.replicas.iter().map(|replica| replica.behind_commands / rate * 1e9).enumerate().collect();
     behind.sort_by(|a, b| a.1.total_cmp(&b.1));

@@ -16,7 +16,8 @@ const MIN_IN_FLIGHT: f64 = 4.0;
 const MIN_COMMANDS_PER_SYNC: f64 = 1.5;
 
 pub(super) fn fsync_bound(facts: &Facts) -> Option<Finding> {
-    let (fsync, consensus) = (facts.fsync_ns?, facts.consensus_ns?);
+    let fsync = facts.fsync_ns?;
+    let consensus = facts.consensus_ns?;
     let share = Some(fsync / consensus).filter(|&share| share.is_finite() && share > FSYNC_MEDIUM)?;
     let is_high = share > FSYNC_HIGH;
     let reason =

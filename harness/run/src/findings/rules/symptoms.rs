@@ -15,7 +15,8 @@ const MIN_OPTIMAL_SHARE: f64 = 0.8;
 const MAX_TAIL_RATIO: f64 = 10.0;
 
 pub(super) fn queueing_before_leader(facts: &Facts) -> Option<Finding> {
-    let (submission, consensus) = (facts.submission_ns?, facts.consensus_ns?);
+    let submission = facts.submission_ns?;
+    let consensus = facts.consensus_ns?;
     if submission <= MAX_WAIT_OVER_CONSENSUS * consensus || submission <= NEGLIGIBLE_WAIT_NS {
         return None;
     }
@@ -40,7 +41,8 @@ pub(super) fn queueing_before_leader(facts: &Facts) -> Option<Finding> {
 }
 
 pub(super) fn throughput_degradation(facts: &Facts) -> Option<Finding> {
-    let (optimal, maximum) = (facts.optimal_per_s?, facts.maximum_per_s.filter(|&maximum| maximum > 0.0)?);
+    let optimal = facts.optimal_per_s?;
+    let maximum = facts.maximum_per_s.filter(|&maximum| maximum > 0.0)?;
     let share = optimal / maximum;
     if share >= MIN_OPTIMAL_SHARE {
         return None;
@@ -57,7 +59,8 @@ pub(super) fn throughput_degradation(facts: &Facts) -> Option<Finding> {
 }
 
 pub(super) fn latency_tail(facts: &Facts) -> Option<Finding> {
-    let (median, tail) = (facts.response_ns_p50.filter(|&median| median > 0.0)?, facts.response_ns_p99?);
+    let median = facts.response_ns_p50.filter(|&median| median > 0.0)?;
+    let tail = facts.response_ns_p99?;
     let times = tail / median;
     if times <= MAX_TAIL_RATIO {
         return None;

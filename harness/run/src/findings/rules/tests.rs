@@ -126,7 +126,8 @@ fn batch_limit_matters_only_with_more_requests_in_flight() {
     let limited = |limit, in_flight, batch| {
         healthy_with(|facts| {
             set(facts, "largest_proposal_commands", limit);
-            (facts.in_flight, facts.commands_per_proposal) = (Some(in_flight), Some(batch));
+            facts.in_flight = Some(in_flight);
+            facts.commands_per_proposal = Some(batch);
         })
     };
     let one_by_one = limited(1.0, 64.0, 1.0);
@@ -185,11 +186,14 @@ fn a_full_window_makes_commands_wait() {
     let wan = |window, response| {
         healthy_with(|facts| {
             set(facts, "window_messages", window);
-            (facts.round_trip_ns_max, facts.consensus_floor_ns) = (Some(1.5e8), Some(1.4e8));
+            facts.round_trip_ns_max = Some(1.5e8);
+            facts.consensus_floor_ns = Some(1.4e8);
             facts.timing =
                 Some(TimingUsed { heartbeat_ms: 300.0, election_min_ms: 2e3, election_max_ms: 4e3 });
-            (facts.commits_per_s, facts.commands_per_proposal) = (Some(200.0), Some(28.0));
-            (facts.response_ns_p50, facts.response_ns_p99) = (Some(response), Some(response));
+            facts.commits_per_s = Some(200.0);
+            facts.commands_per_proposal = Some(28.0);
+            facts.response_ns_p50 = Some(response);
+            facts.response_ns_p99 = Some(response);
             facts.conduct = None;
         })
     };
@@ -207,7 +211,8 @@ fn unshared_and_slow_flushes_are_found() {
     let alone = |flag, in_flight, syncs| {
         healthy_with(|facts| {
             set(facts, "group_commit_flag", flag);
-            (facts.in_flight, facts.syncs_per_commit) = (Some(in_flight), Some(syncs));
+            facts.in_flight = Some(in_flight);
+            facts.syncs_per_commit = Some(syncs);
         })
     };
     assert_eq!(rules_hit(&alone(0.0, 64.0, 3.0)), ["group-commit-off"]);
@@ -273,7 +278,9 @@ fn election_timeout_must_exceed_the_transmission_of_an_entry() {
                 election_max_ms: 2.0 * election_min_ms,
             });
             let conduct = facts.conduct.as_mut().unwrap();
-            (conduct.view_changes, conduct.leader, conduct.resubmissions) = (view_changes, leader, 9);
+            conduct.view_changes = view_changes;
+            conduct.leader = leader;
+            conduct.resubmissions = 9;
         })
     };
     // The generator fell behind because there was no leader, so the generator is not reported.
@@ -341,7 +348,8 @@ fn heartbeats_are_a_storm_when_many_fit_into_an_election() {
     let beating = |heartbeat_ms, heartbeats| {
         healthy_with(|facts| {
             facts.timing = Some(TimingUsed { heartbeat_ms, election_min_ms: 300.0, election_max_ms: 600.0 });
-            (facts.heartbeats_per_s, facts.commits_per_s) = (Some(heartbeats), Some(100.0));
+            facts.heartbeats_per_s = Some(heartbeats);
+            facts.commits_per_s = Some(100.0);
             facts.conduct = None;
         })
     };
@@ -439,7 +447,8 @@ fn allocations_beyond_what_messages_and_replicas_explain_are_seen() {
     let than_usual = |usual| {
         healthy_with(|facts| {
             facts.messages_per_commit = Some(24.0);
-            (facts.allocations_per_commit, facts.allocations_usual) = (Some(120.0), Some(usual));
+            facts.allocations_per_commit = Some(120.0);
+            facts.allocations_usual = Some(usual);
         })
     };
     assert_eq!(rules_hit(&than_usual(60.0)), ["allocation-heavy"]);
@@ -499,7 +508,8 @@ fn symptoms_are_seen_and_nothing_is_recommended_for_them() {
 fn linger_is_recommended_and_tolerated_only_in_cost_scenarios() {
     let row = row_with_measure("event = [{ kind = 'crash', target = 'leader', at_s = 0.5 }]");
     let doing = |work| Row { plan: Plan { work, ..row.plan.clone() }, ..row.clone() };
-    let (of_cost, of_latency) = (doing(Work::Resources), doing(Work::Latency));
+    let of_cost = doing(Work::Resources);
+    let of_latency = doing(Work::Latency);
     let at = |rate: f64, batch: f64| {
         healthy_with(|facts| (facts.commits_per_s, facts.commands_per_proposal) = (Some(rate), Some(batch)))
     };

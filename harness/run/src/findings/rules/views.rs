@@ -18,8 +18,10 @@ const IMPACT_RANGE: (f64, f64) = (0.25, 0.9);
 /// Finds views that time out needlessly. New views are normal if leaders rotate, so they count only if requests wait as
 /// long as a timeout. Another rule covers timeouts that are too short for the links.
 pub(super) fn needless_change(facts: &Facts) -> Option<Finding> {
-    let (timing, conduct) = (facts.timing?, facts.conduct.as_ref()?);
-    let (waited, seconds) = (facts.response_ns_p99?, facts.measured_s.filter(|&seconds| seconds > 0.0)?);
+    let timing = facts.timing?;
+    let conduct = facts.conduct.as_ref()?;
+    let waited = facts.response_ns_p99?;
+    let seconds = facts.measured_s.filter(|&seconds| seconds > 0.0)?;
     let time_out = timing.election_min_ms * 1e6;
     let heartbeat = timing.heartbeat_ms * 1e6;
     let links = facts.round_trip_ns_max.unwrap_or_default();

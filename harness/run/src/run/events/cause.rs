@@ -137,7 +137,8 @@ mod tests {
 
     #[test]
     fn overlap_beyond_tolerance_bounds_the_outage() {
-        let (members, faulty) = (vec![0, 1, 2], vec![0, 1]);
+        let members = vec![0, 1, 2];
+        let faulty = vec![0, 1];
         let record = CycleRecord {
             strikes: vec![strike("crash", 0, 0..2_000), strike("crash", 1, 1_000..1_500)],
             moments: vec![Moment {

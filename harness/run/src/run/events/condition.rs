@@ -54,7 +54,9 @@ impl ReplicaCondition {
         }
         self.down = wanted.down;
         if !is_live {
-            (self.is_paused, self.behaviour, wanted) = (false, None, ReplicaCondition::default());
+            self.is_paused = false;
+            self.behaviour = None;
+            wanted = ReplicaCondition::default();
         }
         if self.is_paused && wanted.is_paused {
             return actions;
@@ -92,7 +94,8 @@ mod tests {
     fn the_end_of_one_fault_leaves_the_others_in_force() {
         let (fault, disk) = (Action::Fault, |fault| Action::Disk(ID, fault));
         let slow = |ms| disk(DiskFault::Slow(Duration::from_millis(ms)));
-        let (mut given, mut is_live) = (ReplicaCondition::default(), true);
+        let mut given = ReplicaCondition::default();
+        let mut is_live = true;
         for (in_force, actions) in [
             (&["disk_slow"][..], vec![slow(100)]),
             (&["disk_slow", "control"], vec![]),

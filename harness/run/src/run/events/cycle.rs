@@ -95,7 +95,8 @@ impl CycleSpec {
     }
 
     fn watch(self, timeline: &mut Timeline) -> Result<ObservedCycle, EventError> {
-        let (tolerance, episode) = (timeline.tolerance, timeline.tolerance.episode);
+        let tolerance = timeline.tolerance;
+        let episode = timeline.tolerance.episode;
         let planned = timeline.prepare_procedures()?;
         let calm_ns = timeline.cluster.now_ns();
         let leader_rotates =
@@ -212,7 +213,8 @@ fn counts_until_ns(strike: &Strike) -> u64 {
 fn cycle_periods(record: &CycleRecord, zero_ns: u64) -> CyclePeriods {
     let with_events =
         |from: fn(&Strike) -> u64| joined(record.strikes.iter().map(|one| from(one)..counts_until_ns(one)));
-    let (during, beyond) = (with_events(|strike| strike.began_ns), record.stretches(Demand::MayStop));
+    let during = with_events(|strike| strike.began_ns);
+    let beyond = record.stretches(Demand::MayStop);
     let first = record.strikes.iter().find(|strike| strike.silenced()).or(record.strikes.first());
     let since_ns = beyond.last().map(|last| last.end).or(first.map(|strike| strike.began_ns)).unwrap_or(0);
     let in_force = if beyond.is_empty() { with_events(|strike| strike.held_ns) } else { beyond };
@@ -237,7 +239,8 @@ fn wait_undisturbed(timeline: &mut Timeline, calm: Duration) -> Result<bool, Eve
     if !timeline.cluster.config().is_real && !has_disks {
         return timeline.pass(calm).map(|()| false);
     }
-    let (began_ns, mut leaders) = (timeline.cluster.now_ns(), Vec::new());
+    let began_ns = timeline.cluster.now_ns();
+    let mut leaders = Vec::new();
     for sample in 1..=LEADER_SAMPLES {
         // The steps are unequal, because equal steps could see the same proposer every time.
         let due_ns =
@@ -252,7 +255,8 @@ fn wait_undisturbed(timeline: &mut Timeline, calm: Duration) -> Result<bool, Eve
 /// Waits until the cluster serves again and its members have caught up, and then observes it. Returns the catch-up
 /// time, the end of the observation and the cluster's final state.
 fn recover(timeline: &mut Timeline) -> Result<(Option<u64>, u64, Observation), EventError> {
-    let (config, tolerance) = (timeline.cluster.config(), timeline.tolerance);
+    let config = timeline.cluster.config();
+    let tolerance = timeline.tolerance;
     let after = Duration::from_nanos(nanos(tolerance.episode.load.after_s));
     let Some(during) = timeline.faults.over.last().map(|last| last.during.clone()) else {
         timeline.pass(after)?;
@@ -274,7 +278,8 @@ fn recover(timeline: &mut Timeline) -> Result<(Option<u64>, u64, Observation), E
     let serves = |cluster: &dyn LoadedCluster, now: &Observation| (served(cluster, now) > served_before, 0);
     wait_or_restart(timeline, None, serves)?.ok_or(RunError::NotServed(config.limit))?;
     timeline.pass(after)?;
-    let (watched_ns, now) = (timeline.cluster.now_ns(), timeline.cluster.observe()?);
+    let watched_ns = timeline.cluster.now_ns();
+    let now = timeline.cluster.observe()?;
     if caught_up_ns.is_some() {
         return Ok((caught_up_ns, watched_ns, now));
     }
@@ -287,7 +292,8 @@ fn recover(timeline: &mut Timeline) -> Result<(Option<u64>, u64, Observation), E
 /// Waits until all members are running and have delivered as much as the most advanced replica in `then`. If the
 /// protocol lets a replica miss writes, the members only have to be running.
 fn catch_up(timeline: &mut Timeline, then: &Observation) -> Result<Observation, EventError> {
-    let (config, members) = (timeline.cluster.config(), timeline.members.clone());
+    let config = timeline.cluster.config();
+    let members = timeline.members.clone();
     let owed = if timeline.tolerance.leaderless { 0 } else { max_delivered(then) };
     let have_all = |_: &dyn LoadedCluster, now: &Observation| {
         let members = || members.iter().map(|id| &now.replicas[id.index()]);
@@ -305,7 +311,8 @@ fn wait_or_restart(
     poll_interval: Option<Duration>,
     state: impl Fn(&dyn LoadedCluster, &Observation) -> (bool, u64),
 ) -> Result<Option<Observation>, EventError> {
-    let (config, members) = (timeline.cluster.config(), timeline.members.clone());
+    let config = timeline.cluster.config();
+    let members = timeline.members.clone();
     let may_be_stuck = |(id, disk): &(ReplicaId, DiskCycle)| !disk.restart_needed && members.contains(id);
     let disks = timeline.faults.over.iter().flat_map(|injected| &injected.disks);
     let suspects = BTreeSet::from_iter(disks.filter(|one| may_be_stuck(one)).map(|(id, _)| *id));
@@ -345,16 +352,20 @@ fn wait(
     limit: Duration,
     state: impl Fn(&dyn LoadedCluster, &Observation) -> (bool, u64),
 ) -> Result<Option<Observation>, EventError> {
-    let (config, began_ns) = (timeline.cluster.config(), timeline.cluster.now_ns());
-    let (mut most, mut moved_ns) = (0, began_ns);
+    let config = timeline.cluster.config();
+    let began_ns = timeline.cluster.now_ns();
+    let mut most = 0;
+    let mut moved_ns = began_ns;
     loop {
         let now = timeline.cluster.observe()?;
-        let ((is_done, progress), now_ns) = (state(timeline.cluster, &now), timeline.cluster.now_ns());
+        let (is_done, progress) = state(timeline.cluster, &now);
+        let now_ns = timeline.cluster.now_ns();
         if is_done {
             return Ok(Some(now));
         }
         if progress > most {
-            (most, moved_ns) = (progress, now_ns);
+            most = progress;
+            moved_ns = now_ns;
         }
         if now_ns - moved_ns >= limit.as_nanos() as u64 {
             return Ok(None);

@@ -87,7 +87,8 @@ impl Failover<'_> {
     }
 
     fn slice(&self, name: &str, track: u64, (from, to): (u64, u64)) -> Value {
-        let (from, to) = (from.max(self.starts_ns()), to.min(self.ends_ns()));
+        let from = from.max(self.starts_ns());
+        let to = to.min(self.ends_ns());
         json!({
             "ph": "X", "name": name, "pid": PROCESS_ID, "tid": track,
             "ts": self.to_trace_us(from), "dur": to.saturating_sub(from) as f64 / 1e3,
@@ -206,7 +207,8 @@ mod tests {
         states.record(1_302 * MS, &seen(Some(2), 2, [false, true, true]));
         let succession = Succession { new_term_ns: Some(250 * MS), new_leader_ns: Some(300 * MS) };
         let cycle = fault_cycle(&requests, &marks);
-        let (title, succession) = ("toy".into(), &succession);
+        let title = "toy".into();
+        let succession = &succession;
         let failover = Failover {
             title,
             marks: &marks,

@@ -158,7 +158,8 @@ impl FaultTracker {
         if let Ok(during) = &during {
             injected.during.clone_from(during);
         }
-        (injected.is_lifted, injected.end_ns) = (true, cluster.now_ns());
+        injected.is_lifted = true;
+        injected.end_ns = cluster.now_ns();
         let on_replicas = self.update_replicas(cluster, index);
         let on_links = cluster.inject_all(self.links().end(&self.in_force[index].links, self.heal_mode));
         let mut injected = self.in_force.remove(index);
@@ -179,9 +180,11 @@ impl FaultTracker {
         if !self.in_force.iter().any(InjectedFault::awaits_successor) {
             return Ok(());
         }
-        let (now, now_ns) = (cluster.observe()?, cluster.now_ns());
+        let now = cluster.observe()?;
+        let now_ns = cluster.now_ns();
         for injected in &mut self.in_force {
-            let (is_replaced, since_ns) = (injected.is_replaced(&now), now_ns - injected.began_ns);
+            let is_replaced = injected.is_replaced(&now);
+            let since_ns = now_ns - injected.began_ns;
             let Some(seen) = &mut injected.succession else { continue };
             if view(&now) > view(&injected.during) {
                 seen.new_term_ns.get_or_insert(since_ns);
@@ -214,7 +217,8 @@ impl FaultTracker {
         is_live: bool,
     ) -> Result<(), EventError> {
         let entered = self.record_flushes(cluster, id);
-        let (wanted, before) = (ReplicaCondition::sum(id, self.at(id)), self.replicas[id.index()].0);
+        let wanted = ReplicaCondition::sum(id, self.at(id));
+        let before = self.replicas[id.index()].0;
         let mut after = before;
         let actions = after.transition_to(wanted, id, is_live);
         let acted = actions.into_iter().map(|action| cluster.act(action)).fold(Ok(()), Result::and);
@@ -233,8 +237,8 @@ impl FaultTracker {
             return Ok(());
         }
         let seen = cluster.disk_seen(id)?;
-        let (held, failed) =
-            (seen.held.saturating_sub(counted.held), seen.failed.saturating_sub(counted.failed));
+        let held = seen.held.saturating_sub(counted.held);
+        let failed = seen.failed.saturating_sub(counted.failed);
         let disks =
             self.in_force.iter_mut().flat_map(|injected| &mut injected.disks).filter(|(own, _)| *own == id);
         for sum in disks.map(|(_, disk)| &mut disk.seen).chain([counted]) {

@@ -40,7 +40,8 @@ fn infeasibility_reason(tolerance: &Tolerance, event: &Event, so_far: &[&Event])
     let alike = so_far.iter().filter(|other| {
         other.exclusive_fault() == Some(exclusive_fault) && episode.span_ns(other).end > at_ns
     });
-    let (mut leaders, mut followers) = (0, 0);
+    let mut leaders = 0;
+    let mut followers = 0;
     // A fault on a named replica waits until an earlier fault of the same kind on it ends, so each replica counts once.
     let mut named = Vec::from_iter(alike.clone().filter_map(|other| other.replica));
     named.sort_unstable();
@@ -48,9 +49,11 @@ fn infeasibility_reason(tolerance: &Tolerance, event: &Event, so_far: &[&Event])
     for other in alike.filter(|other| other.target.is_some()) {
         let (leads, count) =
             tolerance.hits(other.target?, members_at(episode, episode.span_ns(other).start).0);
-        (leaders, followers) = (leaders + usize::from(leads), followers + count);
+        leaders += usize::from(leads);
+        followers += count;
     }
-    let (hit, running) = (leaders + followers + named.len(), members - down);
+    let hit = leaders + followers + named.len();
+    let running = members - down;
     let what = match exclusive_fault {
         ExclusiveFault::Disk => "have a disk that stalls or fails",
         ExclusiveFault::Behaviour => "be Byzantine",
@@ -78,7 +81,8 @@ fn infeasibility_reason(tolerance: &Tolerance, event: &Event, so_far: &[&Event])
 /// Returns the planned number of members at `at_ns`, and how many of them are down until they return or are replaced.
 /// Faults begin before procedures that are planned for the same time.
 fn members_at(episode: &Episode, at_ns: u64) -> (usize, usize) {
-    let (mut members, mut down) = (episode.members, 0);
+    let mut members = episode.members;
+    let mut down = 0;
     for event in &episode.events {
         match (event.procedure(), episode.span_ns(event).start < at_ns) {
             (Some(Procedure::Return(_) | Procedure::ReplaceDead), is_done) => down += usize::from(!is_done),

@@ -46,7 +46,8 @@ impl Journal {
     /// Creates the journal of a cluster without faults. `senders_cut` says whether replicas may be processes that drop
     /// the messages of their cut links themselves.
     pub(super) fn new(replicas: usize, senders_cut: bool) -> Journal {
-        let (run_states, sizes) = (vec![RunState::Running; replicas], [replicas].into());
+        let run_states = vec![RunState::Running; replicas];
+        let sizes = [replicas].into();
         Journal {
             replicas,
             states: vec![(0, FaultState { run_states, sizes, ..FaultState::default() })],
@@ -59,7 +60,8 @@ impl Journal {
 
     /// Records actions that the cluster carried out in this order during `time`.
     pub(super) fn record(&mut self, time: Range<u64>, actions: &[Action]) {
-        let (senders_cut, mut state) = (self.senders_cut, self.states[self.index_at(time.start)].1.clone());
+        let senders_cut = self.senders_cut;
+        let mut state = self.states[self.index_at(time.start)].1.clone();
         if !time.is_empty() {
             // A process that restarts has open links until it is told of their faults.
             let forgets = |id| senders_cut && actions.contains(&Action::Fault(Fault::Restart(id)));

@@ -126,11 +126,12 @@ impl EvaluatedCycles {
 
     /// Returns the medians over the cycles. They have confidence intervals in real time, and are exact in virtual time.
     pub(super) fn metrics(&self, tolerance: &Tolerance, seed: u64, bandwidth: Option<f64>) -> Vec<Metric> {
-        let (episode, seen) = (tolerance.episode, Vec::from_iter(self.all.iter().map(|cycle| &cycle.seen)));
-        let (cycles, served) =
-            (self.each(|cycle| Some(cycle.result.clone())), self.each(|cycle| cycle.served));
-        let (unrecovered, of_reads) =
-            (self.each(|cycle| cycle.unrecovered_ns), self.each(|cycle| cycle.of_reads.clone()));
+        let episode = tolerance.episode;
+        let seen = Vec::from_iter(self.all.iter().map(|cycle| &cycle.seen));
+        let cycles = self.each(|cycle| Some(cycle.result.clone()));
+        let served = self.each(|cycle| cycle.served);
+        let unrecovered = self.each(|cycle| cycle.unrecovered_ns);
+        let of_reads = self.each(|cycle| cycle.of_reads.clone());
         let changes: Vec<_> = seen.iter().filter_map(|one| one.change).collect();
         let disks: Vec<_> = seen.iter().flat_map(|one| one.disks.iter().copied()).collect();
         let mut others = procedure_metrics(episode.state_bytes().is_some(), &changes);

@@ -153,7 +153,8 @@ mod tests {
 
     #[test]
     fn links_are_healed_only_when_necessary() {
-        let (slow, dead) = (degrade(5, 0.0), degrade(0, 1.0));
+        let slow = degrade(5, 0.0);
+        let dead = degrade(0, 1.0);
         for (ends, others, given) in [
             (slow, vec![], vec![Fault::Heal]),
             (slow, vec![dead, OTHER_CUT], vec![dead]),

@@ -179,7 +179,9 @@ impl EpisodeRun<'_> {
     /// Runs all cycles, and stops at the first that does not complete. In that case there are no metrics, because the
     /// earlier cycles' metrics would be mistaken for those of all cycles.
     fn measure(&mut self) -> Result<(), EventError> {
-        let (job, tolerance, episode) = (self.job, self.tolerance, self.tolerance.episode);
+        let job = self.job;
+        let tolerance = self.tolerance;
+        let episode = self.tolerance.episode;
         let (bandwidth, costs) = match &episode.load.clock {
             Clock::Real => {
                 self.in_real_time()?;
@@ -208,7 +210,9 @@ impl EpisodeRun<'_> {
     }
 
     fn in_real_time(&mut self) -> Result<(), EventError> {
-        let (job, tolerance, episode) = (self.job, self.tolerance, self.tolerance.episode);
+        let job = self.job;
+        let tolerance = self.tolerance;
+        let episode = self.tolerance.episode;
         // A fault leaves effects that cannot be observed, such as a broadcast tree that has not healed, so each cycle
         // gets a new cluster. Servers take seconds to start, so those with a log are reused: their logs show when all
         // nodes have caught up.
@@ -218,7 +222,8 @@ impl EpisodeRun<'_> {
         let per_cluster = if is_reused { episode.repeats } else { 1 };
         let mut cluster_traces: Vec<ClusterTrace> = Vec::new();
         for first in (0..episode.repeats).step_by(per_cluster).take_while(|_| !interrupt::requested()) {
-            let (cycles, fsync) = (first..first + per_cluster, &mut self.result.fsync);
+            let cycles = first..first + per_cluster;
+            let fsync = &mut self.result.fsync;
             match real_time::run(job, tolerance, cycles, (self.folder, self.progress), fsync) {
                 Ok((run, cluster_trace)) => {
                     let evaluated = self.check(run);

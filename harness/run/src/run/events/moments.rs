@@ -74,8 +74,9 @@ fn moment(
             .flat_map(|one| &one.replicas);
         hit.map(|&id| ReplicaId(id)).chain(roster.down.iter().copied()).collect()
     };
-    let (faulty, all, both) =
-        (out(&|_| true), &roster.members | &roster.next, [&roster.members, &roster.next]);
+    let faulty = out(&|_| true);
+    let all = &roster.members | &roster.next;
+    let both = [&roster.members, &roster.next];
     let severed = SeveredLinks::from_strikes(strikes, from_ns);
     let is_tolerated = both.iter().all(|members| {
         members.len() - severed.max_direct_peers(&(*members - &faulty)) <= tolerance.tolerates(members.len())

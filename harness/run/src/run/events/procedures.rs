@@ -127,7 +127,8 @@ impl Timeline<'_> {
             })?;
             self.catch_up()?;
         }
-        let (done_ns, cpu_after) = (self.cluster.now_ns(), self.cluster.cpu_ns(leader));
+        let done_ns = self.cluster.now_ns();
+        let cpu_after = self.cluster.cpu_ns(leader);
         match procedure {
             Procedure::AddWithCrash => self.inject(Fault::Restart(leader))?,
             Procedure::AddWithCut => self.inject(Fault::Heal)?,
@@ -139,7 +140,8 @@ impl Timeline<'_> {
 
     /// Stops the replicas that were removed. They receive no more commands, so the safety check must not expect any.
     pub(super) fn stop_non_members(&mut self) -> Result<(), EventError> {
-        let (now, members) = (self.cluster.observe()?, self.members.clone());
+        let now = self.cluster.observe()?;
+        let members = self.members.clone();
         let mut others = ReplicaId::all(now.replicas.len())
             .filter(|id| !members.contains(id) && now.replicas[id.index()].live);
         others.try_for_each(|id| self.inject(Fault::Crash(id)))
@@ -180,7 +182,8 @@ impl Timeline<'_> {
 
     /// Requests the wanted members, and waits until one of them is the leader and has applied the change.
     fn set_members(&mut self) -> Result<(), EventError> {
-        let (wanted, replicas) = (self.members.clone(), self.tolerance.episode.replicas());
+        let wanted = self.members.clone();
+        let replicas = self.tolerance.episode.replicas();
         self.begin_member_change();
         self.request_change(
             "the members did not change",
@@ -238,7 +241,8 @@ impl Timeline<'_> {
 
     /// Waits until every running member that is not silenced has applied as much as the most advanced replica has now.
     fn catch_up(&mut self) -> Result<(), EventError> {
-        let (most, members) = (max_delivered(&self.cluster.observe()?), self.running_members()?);
+        let most = max_delivered(&self.cluster.observe()?);
+        let members = self.running_members()?;
         let all_have = |timeline: &mut Timeline, now: &Observation| {
             Ok(members
                 .iter()
@@ -252,7 +256,8 @@ impl Timeline<'_> {
         failure: &str,
         mut holds: impl FnMut(&mut Timeline, &Observation) -> Result<bool, EventError>,
     ) -> Result<Observation, EventError> {
-        let (began_ns, limit) = (self.cluster.now_ns(), self.step_limit);
+        let began_ns = self.cluster.now_ns();
+        let limit = self.step_limit;
         let mut calm_ns = began_ns;
         loop {
             let now = self.cluster.observe()?;

@@ -42,7 +42,8 @@ pub(super) fn false_acknowledgements(
     let mut found: BTreeMap<Option<ReplicaId>, (usize, String)> = BTreeMap::new();
     for request in requests {
         let (Some(at_ns), by) = (request.acknowledged_ns, request.route.acknowledged_by) else { continue };
-        let (first, last) = (journal.index_at(request.sent_ns.min(at_ns)), journal.index_at(at_ns));
+        let first = journal.index_at(request.sent_ns.min(at_ns));
+        let last = journal.index_at(at_ns);
         let key = (first, last, by, request.route.was_resubmitted, request.is_read);
         let (of_replica, least) = reasons.entry(key).or_insert_with(|| {
             let states = journal.states(first, last);
@@ -58,8 +59,8 @@ pub(super) fn false_acknowledgements(
         let why = of_replica.as_deref().or(too_soon.map(|(_, why)| why.as_str()));
         let Some(why) = why.or_else(|| stops.reason(request, at_ns)) else { continue };
         let describe = || {
-            let (at, took) =
-                (describe_time(journal, at_ns, seed), in_unit((at_ns - request.sent_ns) as f64, "ns"));
+            let at = describe_time(journal, at_ns, seed);
+            let took = in_unit((at_ns - request.sent_ns) as f64, "ns");
             format!("the first {at}: in the {took} since its request, {why}")
         };
         found.entry(by).or_insert_with(|| (0, describe())).0 += 1;
@@ -129,8 +130,8 @@ fn least_time(
     request: &SentRequest,
     needs_flush: bool,
 ) -> Option<Duration> {
-    let (by, last) =
-        (request.route.acknowledged_by.filter(|_| !request.route.was_resubmitted)?, states.last()?);
+    let by = request.route.acknowledged_by.filter(|_| !request.route.was_resubmitted)?;
+    let last = states.last()?;
     if last.delays.is_empty() && last.flush_delays.is_empty() {
         return None;
     }
@@ -140,7 +141,8 @@ fn least_time(
         states.iter().map(|state| delay(state)).min().flatten().unwrap_or_default()
     };
     let link = |from, to| least(&|state| state.delays.get(&(from, to)).copied());
-    let (out, back) = (shortest_paths(all(), by, link), shortest_paths(all(), by, |from, to| link(to, from)));
+    let out = shortest_paths(all(), by, link);
+    let back = shortest_paths(all(), by, |from, to| link(to, from));
     let flush = |id| least(&|state| state.flush_delays.get(&id).copied().filter(|_| needs_flush));
     let mut times = Vec::from_iter(all().map(|id| out[&id] + flush(id) + back[&id]));
     times.sort_unstable();
@@ -153,8 +155,8 @@ fn shortest_paths(
     source: ReplicaId,
     delay: impl Fn(ReplicaId, ReplicaId) -> Duration,
 ) -> BTreeMap<ReplicaId, Duration> {
-    let (mut open, mut found) =
-        (BTreeMap::from_iter(replicas.map(|id| (id, delay(source, id)))), BTreeMap::new());
+    let mut open = BTreeMap::from_iter(replicas.map(|id| (id, delay(source, id))));
+    let mut found = BTreeMap::new();
     while let Some((&next, &time)) = open.iter().min_by_key(|(_, time)| **time) {
         open.remove(&next);
         open.iter_mut().for_each(|(&id, best)| *best = (*best).min(time + delay(next, id)));
@@ -172,8 +174,8 @@ fn spread<'a>(
     sources: impl Fn(ReplicaId) -> bool,
     is_open: impl Fn(&FaultState, ReplicaId, ReplicaId) -> bool,
 ) -> Vec<Option<usize>> {
-    let (mut has_arrived, mut since) =
-        (Vec::from_iter(ReplicaId::all(replicas).map(sources)), vec![None; replicas]);
+    let mut has_arrived = Vec::from_iter(ReplicaId::all(replicas).map(sources));
+    let mut since = vec![None; replicas];
     for (position, state) in states.enumerate() {
         let mut to_visit = Vec::from_iter(ReplicaId::all(replicas).filter(|id| has_arrived[id.index()]));
         while let Some(from) = to_visit.pop() {

@@ -41,9 +41,11 @@ impl SeveredLinks {
         if self.0.is_empty() {
             return replicas.len();
         }
-        let (mut left, mut largest) = (Vec::from_iter(replicas.iter().copied()), 0);
+        let mut left = Vec::from_iter(replicas.iter().copied());
+        let mut largest = 0;
         while let Some(first) = left.pop() {
-            let (mut part, mut next) = (vec![first], 0);
+            let mut part = vec![first];
+            let mut next = 0;
             while let Some(&one) = part.get(next) {
                 part.extend(
                     left.extract_if(.., |other| self.is_open(one, *other) || self.is_open(*other, one)),

@@ -85,7 +85,8 @@ impl FaultLoad {
         }
         let tracker = clients.finish();
         let claims = Claims { submitted: tracker.submitted(), acknowledged: tracker.acknowledged() };
-        let (trace, sent) = (tracker.take_trace_apart(), tracker.take_sent());
+        let trace = tracker.take_trace_apart();
+        let sent = tracker.take_sent();
         Ok(FaultLoadRecord { claims, trace, sent, registers: tracker.take_registers() })
     }
 }

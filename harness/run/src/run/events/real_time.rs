@@ -66,7 +66,8 @@ pub(super) fn run(
     (folder, progress): (&Path, &Progress),
     fsync: &mut Option<FsyncCalibration>,
 ) -> Result<(ClusterRun, ClusterTrace), EventError> {
-    let (episode, bandwidth) = (tolerance.episode, job.plan.network.bandwidth_bytes_per_s);
+    let episode = tolerance.episode;
+    let bandwidth = job.plan.network.bandwidth_bytes_per_s;
     let is_server = is_server(&*job.protocol);
     let config = WatchConfig {
         poll_interval: Duration::from_millis(2),
@@ -98,7 +99,9 @@ pub(super) fn run(
     let before = CoreUse::of(&**stage.cluster());
     let mut journal = Journal::new(episode.replicas(), !is_server);
     let (seen, load) = under_load(job, planned, &stage, progress, |epoch, tracker| {
-        let (stage, states, journal) = (&stage, &states, &mut journal);
+        let stage = &stage;
+        let states = &states;
+        let journal = &mut journal;
         let mut cluster = RealTimeCluster { stage, epoch, tracker, states, journal, config };
         if needs_trial_cut(job, episode) {
             let for_commands =
@@ -121,7 +124,8 @@ pub(super) fn run(
             check_after_exit(job, &stage, (&load.claims, 0), None, &mut found);
         }
         found.violations.splice(..0, of_clients.violations.clone());
-        let (submitted, acknowledged) = (load.claims.submitted, load.claims.acknowledged.len());
+        let submitted = load.claims.submitted;
+        let acknowledged = load.claims.acknowledged.len();
         error.or_violations(&Safety { submitted, acknowledged, registers: of_clients.registers, ..found })
     };
     let seen = seen.map_err(with_violations)?;
@@ -192,7 +196,8 @@ fn check_logs(
 fn check_allowing_loss(stage: &Stage, claims: Claims) -> Result<Safety, RunError> {
     let mut early = None;
     if has_settled_below(stage, claims.acknowledged.len())? {
-        let (cluster, limits) = (stage.cluster().clone(), stage.limits());
+        let cluster = stage.cluster().clone();
+        let limits = stage.limits();
         let reading = async move { (cluster.observe(), cluster.audit()) };
         let (now, logs) = stage.call("safety check", limits.settle + limits.grace, reading)?;
         early = Some(safety::check(&logs, &now, &claims)).filter(is_only_loss);
@@ -207,7 +212,8 @@ fn check_allowing_loss(stage: &Stage, claims: Claims) -> Result<Safety, RunError
 /// Returns whether all replicas stopped at the same point, with fewer than `commands` commands.
 fn has_settled_below(stage: &Stage, commands: u64) -> Result<bool, RunError> {
     let began = Instant::now();
-    let (mut held, mut moved) = (None, began);
+    let mut held = None;
+    let mut moved = began;
     while began.elapsed() < stage.limits().settle && !interrupt::requested() {
         let now = stage.observe()?;
         if is_settled(&now, commands) {
@@ -215,7 +221,8 @@ fn has_settled_below(stage: &Stage, commands: u64) -> Result<bool, RunError> {
         }
         let level = is_settled(&now, 0).then(|| max_delivered(&now));
         if level.is_none() || level != held {
-            (held, moved) = (level, Instant::now());
+            held = level;
+            moved = Instant::now();
         } else if moved.elapsed() >= QUIET_PERIOD {
             return Ok(true);
         }
@@ -304,7 +311,8 @@ impl RealTimeCluster<'_> {
             self.pass(time)?;
             self.perform(&actions)?;
         }
-        let (healed, served) = (Instant::now(), self.acknowledged());
+        let healed = Instant::now();
+        let served = self.acknowledged();
         while self.acknowledged() == served && healed.elapsed() < self.config.limit {
             self.pass(POLL_INTERVAL)?;
         }
@@ -317,7 +325,8 @@ impl RealTimeCluster<'_> {
         specs: &[CycleSpec],
         progress: &Progress,
     ) -> Result<Vec<ObservedCycle>, EventError> {
-        let (episode, mut seen) = (tolerance.episode, Vec::new());
+        let episode = tolerance.episode;
+        let mut seen = Vec::new();
         for spec in specs {
             progress.step(&format!("{}, cycle {} of {}", episode.name, spec.index + 1, episode.repeats));
             match spec.run(self, tolerance) {
@@ -399,7 +408,8 @@ impl LoadedCluster for RealTimeCluster<'_> {
     }
 
     fn probe_reads(&self, id: ReplicaId) -> Option<ReadProbe> {
-        let (cluster, (sender, answer)) = (self.stage.cluster().clone(), channel());
+        let cluster = self.stage.cluster().clone();
+        let (sender, answer) = channel();
         let asking = async move { sender.send(cluster.answers_reads(id).await).ok() };
         let spawn = || self.stage.runtime().spawn(asking).abort_handle();
         self.config.is_server.then(spawn).map(|task| ReadProbe { asked: Instant::now(), answer, task })

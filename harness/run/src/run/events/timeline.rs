@@ -91,13 +91,15 @@ impl<'a> Timeline<'a> {
         let leader = self.leader(now);
         self.numbered = self.members.iter().copied().collect();
         self.roles = leader.into_iter().chain(self.followers(leader, |_| true)).collect();
-        let (episode, zero_ns) = (self.tolerance.episode, self.cluster.now_ns());
+        let episode = self.tolerance.episode;
+        let zero_ns = self.cluster.now_ns();
         self.cluster.journal().begin_cycle(self.cycle, zero_ns);
         let pending = |&event: &Event| {
             let due_ns = zero_ns + episode.span_ns(&event).start;
             PendingFault { event, due_ns, next_ns: due_ns }
         };
-        (self.pending, self.leader_rotates) = (episode.faults().map(pending).collect(), leader_rotates);
+        self.pending = episode.faults().map(pending).collect();
+        self.leader_rotates = leader_rotates;
         zero_ns
     }
 
@@ -210,7 +212,8 @@ impl<'a> Timeline<'a> {
         if self.cluster.config().is_real {
             self.faults.watch(self.cluster)?;
         }
-        let (episode, now_ns) = (self.tolerance.episode, self.cluster.now_ns());
+        let episode = self.tolerance.episode;
+        let now_ns = self.cluster.now_ns();
         let is_due = |one: &PendingFault| one.next_ns <= now_ns;
         // In real time a fault begins slightly late. It must still end before a fault that is planned to begin at its
         // end.
@@ -225,7 +228,8 @@ impl<'a> Timeline<'a> {
             self.calm_ns = now_ns;
         }
         if self.watches_disks() {
-            let (members, down) = (&self.members, &self.roster.down);
+            let members = &self.members;
+            let down = &self.roster.down;
             self.faults.restart_after_failed_flush(self.cluster, |id| {
                 members.contains(&id) && !down.contains(&id)
             })?;
@@ -252,7 +256,8 @@ impl<'a> Timeline<'a> {
     /// Returns whether a pending fault has waited too long for its replicas. It keeps waiting as long as another fault
     /// is in force.
     fn give_up_if_overdue(&mut self, index: usize, leader: Option<ReplicaId>) -> Result<bool, RunError> {
-        let (PendingFault { event, due_ns, .. }, limit) = (&self.pending[index], self.cluster.config().limit);
+        let PendingFault { event, due_ns, .. } = &self.pending[index];
+        let limit = self.cluster.config().limit;
         let waited = Duration::from_nanos(self.cluster.now_ns() - self.calm_ns.max(*due_ns));
         if waited < limit || !self.faults.in_force.is_empty() {
             return Ok(false);
@@ -267,8 +272,8 @@ impl<'a> Timeline<'a> {
     /// Followers that still take part are chosen first, and two identical faults affect different followers. Other
     /// faults are not avoided, so that a harmless fault never changes which replicas the others affect.
     fn targets(&self, event: &Event, leader: Option<ReplicaId>, now: &Observation) -> Option<Vec<ReplicaId>> {
-        let (exclusive_fault, is_live) =
-            (event.exclusive_fault(), |id: ReplicaId| now.replicas[id.index()].live);
+        let exclusive_fault = event.exclusive_fault();
+        let is_live = |id: ReplicaId| now.replicas[id.index()].live;
         let is_seized = |id| {
             exclusive_fault.is_some()
                 && self.faults.at(id).any(|other| other.exclusive_fault() == exclusive_fault)
@@ -314,7 +319,8 @@ impl<'a> Timeline<'a> {
 
     /// Begins a pending fault if its replicas are available, and returns whether it did.
     fn begin(&mut self, index: usize, leader: Option<ReplicaId>) -> Result<bool, EventError> {
-        let (PendingFault { event, due_ns, next_ns }, now) = (&self.pending[index], self.cluster.observe()?);
+        let PendingFault { event, due_ns, next_ns } = &self.pending[index];
+        let now = self.cluster.observe()?;
         let Some(hit) = self.targets(event, leader, &now) else { return Ok(false) };
         let mut injected =
             InjectedFault::new(*event, hit, leader.filter(|_| !self.tolerance.leaderless), now);

@@ -86,7 +86,8 @@ impl VirtualLoad {
             let route = self.clients.simulation.take_route(answered.id);
             let sent = self.sent.get_mut(answered.id.0 as usize);
             if let (Some(sent), Ok(_)) = (sent, answered.outcome) {
-                (sent.acknowledged_ns, sent.route) = (Some(answered.answered.0), route);
+                sent.acknowledged_ns = Some(answered.answered.0);
+                sent.route = route;
                 self.acknowledged += 1;
             }
         }

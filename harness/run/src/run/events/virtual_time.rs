@@ -74,7 +74,8 @@ impl<'a> SimulatedEpisode<'a> {
             }
         }
         rates.sort_by(f64::total_cmp);
-        let (min_bandwidth, bandwidth) = (rates.first().copied(), rates.last().copied());
+        let min_bandwidth = rates.first().copied();
+        let bandwidth = rates.last().copied();
         Ok(SimulatedEpisode { job, tolerance, spec, clients, bandwidth, min_bandwidth, events: 0 })
     }
 
@@ -90,10 +91,11 @@ impl<'a> SimulatedEpisode<'a> {
 
     /// Runs one cycle. Its seed determines elections, losses, the clients' offsets, and the moment of a fault.
     pub(super) fn run(&mut self, index: usize, is_loaded: bool) -> Result<ClusterRun, EventError> {
-        let (job, episode) = (self.job, self.tolerance.episode);
+        let job = self.job;
+        let episode = self.tolerance.episode;
         let seed = self.spec.seed.wrapping_add(index as u64);
-        let (spec, mut random) =
-            (SimulationSpec { seed, ..self.spec.clone() }, ChaCha8Rng::seed_from_u64(seed));
+        let spec = SimulationSpec { seed, ..self.spec.clone() };
+        let mut random = ChaCha8Rng::seed_from_u64(seed);
         let has_operator = episode.procedures().next().is_some();
         let offset = fault_offset(episode, spec.timing, seed);
         let rate = (self.clients, episode.load.rate_per_s);
@@ -108,7 +110,8 @@ impl<'a> SimulatedEpisode<'a> {
         let cycles = seen.as_ref().map_or(&[][..], std::slice::from_ref);
         let violations =
             false_acknowledgements(self.tolerance, &load.journal, cycles, &load.sent, Some(seed));
-        let (submitted, acknowledged) = (load.clients.submitted(), load.acknowledged());
+        let submitted = load.clients.submitted();
+        let acknowledged = load.acknowledged();
         let found = Safety { violations, submitted, acknowledged, ..Safety::default() };
         let seen = seen.map_err(|error| error.or_violations(&found))?;
         let work = load.clients.simulation.observe().total();

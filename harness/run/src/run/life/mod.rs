@@ -32,7 +32,8 @@ const BURST_SIZE: u64 = 64;
 
 /// Returns the number of commands in a life that covers three compactions of the job's protocol.
 fn default_commands(job: &Job) -> Result<u64, RunError> {
-    let (descriptor, settings) = (job.protocol.descriptor(), job.checked_settings()?);
+    let descriptor = job.protocol.descriptor();
+    let settings = job.checked_settings()?;
     let intervals =
         descriptor.settings().filter(|tunable| tunable.role == Role::SnapshotInterval).map(|tunable| {
             settings.get(tunable) * if tunable.name.ends_with("_batches") { BURST_SIZE as f64 } else { 1.0 }
@@ -85,7 +86,8 @@ fn minima_of_lives(
     // Later lives have as many commands as the first, regardless of the machine's speed.
     let until = |commands| Lifespan { commands: Some(commands), limit_s: 2.0 * span.limit_s };
     progress.step(&format!("life 1 of {LIVES}"));
-    let (mut life, mut profiled) = (live(span, None)?, None);
+    let mut life = live(span, None)?;
+    let mut profiled = None;
     let mut lives = vec![life.clone()];
     for number in 2..=LIVES {
         if life.was_overloaded || !life.safety.violations.is_empty() || interrupt::requested() {

@@ -44,9 +44,11 @@ pub(super) fn live(
 ) -> Result<Life, RunError> {
     let heap_before = HeapCounts::now().filter(|_| !is_program(&*job.protocol) && !is_server(&*job.protocol));
     let closed = launch_serving(job, &job.plan, folder)?;
-    let (shape, cluster) = (slice_shape(job, &closed)?, closed.stage().cluster());
+    let shape = slice_shape(job, &closed)?;
+    let cluster = closed.stage().cluster();
     let mut life = Life { slice_commands: shape.commands, ..Life::default() };
-    let (started, before) = (Instant::now(), CoreUse::of(&**cluster));
+    let started = Instant::now();
+    let before = CoreUse::of(&**cluster);
     while life.commands() < commands && started.elapsed().as_secs_f64() < limit_s && !interrupt::requested() {
         progress.step(&format!("{} commands", life.commands()));
         let slice =

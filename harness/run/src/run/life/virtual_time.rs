@@ -32,12 +32,15 @@ pub fn simulated_life(
     let planned_commands = span.commands.map_or_else(|| default_commands(job), Ok)?;
     let spec = simulation_spec(job, "lan", job.plan.replicas, job.plan.seed)?;
     let mut life = Life { slice_commands, planned_commands, ..Life::default() };
-    let (mut clock, before) = (OwnClock::of_this_thread(), thread_live_bytes());
+    let mut clock = OwnClock::of_this_thread();
+    let before = thread_live_bytes();
     let mut clients = VirtualClients::start(&*job.protocol, &spec, job.plan.payload_bytes)?;
     // The election is not part of the life.
     clients.send(clients.now(), clients.now() + CLIENT_TIMEOUT);
     clients.drain()?;
-    let (born, mut spent_ns, mut failed) = (clients.now(), 0, 0);
+    let born = clients.now();
+    let mut spent_ns = 0;
+    let mut failed = 0;
     while life.was_cut_short()
         && !life.was_overloaded
         && (spent_ns as f64) < span.limit_s * 1e9

@@ -38,14 +38,16 @@ pub(in crate::run) fn check_after_exit(
         registers.judge(&mut found);
     }
     if !found.violations.is_empty() {
-        let (submitted, acknowledged) = (claims.submitted, claims.acknowledged.len());
+        let submitted = claims.submitted;
+        let acknowledged = claims.acknowledged.len();
         safety.include(Safety { checked: true, submitted, acknowledged, ..found });
     }
 }
 
 /// Returns `None` if no node has exited, or if too few remain to be read.
 fn check_remaining_logs(job: &Job, stage: &Stage, claims: &Claims, sent_again: u64) -> Option<Safety> {
-    let (began, limits) = (Instant::now(), stage.limits());
+    let began = Instant::now();
+    let limits = stage.limits();
     let may_lose = allows_loss(job.protocol.promise(), "") || stage.cluster().order() != Order::Total;
     let mut missing = claims.clone();
     loop {

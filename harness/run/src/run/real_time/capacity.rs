@@ -39,9 +39,11 @@ pub(crate) fn estimate(job: &Job, enough_per_s: f64, folder: &Path) -> Result<f6
 /// Returns the highest throughput found by doubling the rate. `commits_at` offers a rate and returns the commits per
 /// second. A single machine stall does not end the search.
 fn find_max_throughput(enough_per_s: f64, mut commits_at: impl FnMut(f64) -> f64) -> f64 {
-    let (mut rate, mut most) = (START_PER_S, 0.0_f64);
+    let mut rate = START_PER_S;
+    let mut most = 0.0_f64;
     while most < enough_per_s && !interrupt::requested() {
-        let (before, mut commits) = (most, commits_at(rate));
+        let before = most;
+        let mut commits = commits_at(rate);
         if commits <= MIN_GROWTH_FACTOR * before {
             commits = commits.max(commits_at(rate));
         }

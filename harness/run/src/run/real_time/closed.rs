@@ -32,7 +32,8 @@ impl ClosedStage {
     /// Launches the job's protocol for a scenario.
     pub(crate) fn start(job: &Job, scenario: &Plan, folder: &Path) -> Result<ClosedStage, RunError> {
         let stage = Stage::start(job, scenario, folder)?;
-        let (cluster, runtime) = (stage.cluster().clone(), stage.runtime().clone());
+        let cluster = stage.cluster().clone();
+        let runtime = stage.runtime().clone();
         let workload = job.with_plan(scenario.clone()).workload()?;
         let clients = Arc::new(ClosedLoop::of_workload(cluster, runtime, workload, scenario.timeout()));
         Ok(ClosedStage { stage, clients })

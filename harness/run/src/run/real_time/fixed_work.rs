@@ -73,7 +73,8 @@ struct Runner<'a> {
 
 impl Runner<'_> {
     fn measure(&mut self, job: &Job, work: Lifespan) -> Result<Vec<Metric>, RunError> {
-        let (clients, fewer) = (job.plan.clients, fewer_clients(job.plan.clients));
+        let clients = job.plan.clients;
+        let fewer = fewer_clients(job.plan.clients);
         self.await_turn();
         let warm_up = BlockShape::round(clients, WARM_UP_COMMANDS_PER_CLIENT * clients as u64);
         let in_time = warm_up.sized_to(self.closed, Duration::from_secs_f64(work.limit_s), 0)?.commands;
@@ -85,7 +86,8 @@ impl Runner<'_> {
         if rounds.is_empty() {
             return Ok(Vec::new());
         }
-        let (committed, logged) = (commits(&rounds.concat()), log_bytes()?.saturating_sub(logged_before));
+        let committed = commits(&rounds.concat());
+        let logged = log_bytes()?.saturating_sub(logged_before);
         let with_fewer = self.commit(fewer, commands / FEWER_CLIENTS_DIVISOR)?;
 
         let metrics = [

@@ -68,9 +68,11 @@ impl Generators {
         };
         let settings = job.checked_settings()?;
         let question = |generator| {
-            let (protocol, scenario) = (job.name.clone(), job.plan.clone());
+            let protocol = job.name.clone();
+            let scenario = job.plan.clone();
             let share = GeneratorShare { generator, of };
-            let (invitation, settings) = (invitation.clone(), settings.clone());
+            let invitation = invitation.clone();
+            let settings = settings.clone();
             let part = GeneratorPart { protocol, invitation, scenario, share, settings };
             let mut question = json!(part);
             question["part"] = "generator".into();
@@ -178,7 +180,8 @@ impl Generators {
         if self.all.is_empty() {
             return Vec::new();
         }
-        let (count, error_ns) = (self.all.len() as f64, self.clock_error_ns as f64);
+        let count = self.all.len() as f64;
+        let error_ns = self.clock_error_ns as f64;
         vec![
             Metric::measured(metric::GENERATORS, count, None, 1),
             Metric::measured(metric::GENERATOR_CLOCK_ERROR_NS, error_ns, None, 1),

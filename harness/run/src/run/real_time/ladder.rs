@@ -126,7 +126,8 @@ impl Ladder {
             return self.continue_estimate();
         };
         self.rungs[index].probes.push(probe);
-        let (criteria, rung) = (self.criteria(), &self.rungs[index]);
+        let criteria = self.criteria();
+        let rung = &self.rungs[index];
         let passed = rung.count(|probe| criteria.passes(probe));
         if rung.confirming && 2 * passed.max(rung.probes.len() - passed) > self.rounds() {
             // The remaining probes could not change the majority.
@@ -270,7 +271,8 @@ impl Ladder {
             let lowest = self.rungs.first()?.rate_per_s;
             return (lowest > 1.0).then(|| self.round_rate(lowest / STEP_DOWN_FACTOR));
         };
-        let (held, precision) = (&self.rungs[index], self.limits.precision);
+        let held = &self.rungs[index];
+        let precision = self.limits.precision;
         let narrowing = match self.rungs.get(index + 1).map(|failed| failed.rate_per_s) {
             None => Some(self.round_rate(OVERLOAD_FACTOR * held.rate_per_s)),
             Some(failed) => {
@@ -298,7 +300,8 @@ impl Ladder {
     /// Returns whether a rung's rate is sustainable. A probe is too short to show a very slowly growing backlog, so the
     /// saturated cluster must also commit at least that rate.
     fn holds(&self, index: usize) -> bool {
-        let (criteria, rung) = (self.criteria(), &self.rungs[index]);
+        let criteria = self.criteria();
+        let rung = &self.rungs[index];
         // An even lower capacity would have failed this rung's probes, so it means a collapsed cluster or a slow
         // machine.
         let lowest =

@@ -27,7 +27,8 @@ pub(super) fn measure(job: &Job, folder: &Path, row: &mut Row) -> Result<(), Run
     let Some(measured) = job.plan.measured_phase().map(|index| &job.plan.phases[index]) else {
         return Ok(());
     };
-    let (rate_per_s, duration_s) = (measured.rate_per_s, MEMORY_COMMANDS as f64 / measured.rate_per_s);
+    let rate_per_s = measured.rate_per_s;
+    let duration_s = MEMORY_COMMANDS as f64 / measured.rate_per_s;
     let Some(before) = HeapCounts::now().filter(|_| duration_s <= MAX_DURATION_FACTOR * measured.duration_s)
     else {
         return Ok(());

@@ -84,7 +84,8 @@ impl PhaseRunner<'_> {
             && !interrupt::requested()
         {
             let probed = self.run_on_fresh_cluster(&scenario, turns, load.ladder.take(), row)?;
-            (turns, load.ladder) = (probed.turns, probed.ladder);
+            turns = probed.turns;
+            load.ladder = probed.ladder;
         }
         report(job, load, self.folder, row)?;
         if search.precision > ladder::ROUGH_PRECISION
@@ -105,7 +106,8 @@ impl PhaseRunner<'_> {
         ladder: Option<Ladder>,
         row: &mut Row,
     ) -> Result<LoadRecord, RunError> {
-        let (job, placement) = (self.job, &self.job.plan.placement);
+        let job = self.job;
+        let placement = &self.job.plan.placement;
         let stage = Stage::start(job, &job.plan, self.folder)?;
         row.fsync = row.fsync.or(stage.fsync());
         let hosts = stage.hosts();
@@ -256,7 +258,8 @@ fn run_load(cluster: &Arc<dyn Cluster>, inputs: LoadInputs) -> Result<LoadRecord
         };
         tracker.beside(stalls).recording_parts(ladder.is_none())
     })?;
-    let (pacer, tracker) = (&clients.pacer, clients.tracker.clone());
+    let pacer = &clients.pacer;
+    let tracker = clients.tracker.clone();
     let mut phases: Vec<MeasuredPhase> = Vec::with_capacity(scenario.phases.len());
     for (index, phase) in scenario.phases.iter().enumerate() {
         if interrupt::requested() || cluster.refuses().is_some() {
@@ -292,7 +295,8 @@ fn run_load(cluster: &Arc<dyn Cluster>, inputs: LoadInputs) -> Result<LoadRecord
     }
     drop(watch);
     if let Some(ladder) = &mut ladder {
-        let (first_seed, measures_cpu) = (scenario.phases.len() as u64, inputs.measures_cpu);
+        let first_seed = scenario.phases.len() as u64;
+        let measures_cpu = inputs.measures_cpu;
         let turns = turns.as_deref_mut().map(|turns| turns as &mut (dyn Turns + Send));
         ProbeRunner {
             pacer,
@@ -420,8 +424,10 @@ fn resource_use(
     samples: &[ResourceSample],
     metrics: &mut Vec<Metric>,
 ) -> Option<ResourceUse> {
-    let (first, last) = (record.intervals.first()?, record.intervals.last()?);
-    let (from_s, until_s) = (first.start_ns as f64 / 1e9, (last.start_ns + last.duration_ns) as f64 / 1e9);
+    let first = record.intervals.first()?;
+    let last = record.intervals.last()?;
+    let from_s = first.start_ns as f64 / 1e9;
+    let until_s = (last.start_ns + last.duration_ns) as f64 / 1e9;
     let samples = within(samples, from_s, until_s);
     if samples.is_empty() {
         return None;

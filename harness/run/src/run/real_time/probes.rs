@@ -132,11 +132,14 @@ impl ProbeRunner<'_> {
     /// Waits until every request has ended. Returns the time of the last success, or 0 if there was none during the
     /// wait.
     fn await_last_commit(&self, load: &OpenLoop<'_>) -> u64 {
-        let (mut commits, mut last_commit_ns) = (0, 0);
+        let mut commits = 0;
+        let mut last_commit_ns = 0;
         loop {
-            let (is_over, (_, succeeded, _)) = (load.book.open() == 0, load.book.counts());
+            let is_over = load.book.open() == 0;
+            let (_, succeeded, _) = load.book.counts();
             if succeeded > commits {
-                (commits, last_commit_ns) = (succeeded, self.pacer.now_ns());
+                commits = succeeded;
+                last_commit_ns = self.pacer.now_ns();
             }
             if is_over || interrupt::requested() {
                 drain(self.pacer, load.book);
@@ -166,9 +169,11 @@ pub(super) fn seed_with_exact_count(arrivals: Arrivals, step: PlannedProbe, seed
 /// abandoned requests. The safety check would have to wait for that work, and an external cluster is reused by the next
 /// probe.
 fn await_recovery(pacer: &Pacer, load: &OpenLoop<'_>, plan: &Plan) {
-    let (deadline, in_time) = (Instant::now() + RECOVERY_TIMEOUT, plan.target.response_p99_ms / 1e3);
+    let deadline = Instant::now() + RECOVERY_TIMEOUT;
+    let in_time = plan.target.response_p99_ms / 1e3;
     while Instant::now() < deadline && !interrupt::requested() {
-        let (asked, left) = (Instant::now(), deadline.saturating_duration_since(Instant::now()));
+        let asked = Instant::now();
+        let left = deadline.saturating_duration_since(Instant::now());
         let answered = await_first_commit(pacer, load.cluster, load.book, load.payload, left);
         drain(pacer, load.book);
         // These requests are not reported.

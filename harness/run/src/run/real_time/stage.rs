@@ -142,7 +142,8 @@ impl Stage {
         sent: Option<&Workload>,
     ) -> Result<Safety, RunError> {
         let limit = self.limits.settle + self.limits.grace;
-        let (mut deliveries, mut lost_before) = (0, u64::MAX);
+        let mut deliveries = 0;
+        let mut lost_before = u64::MAX;
         loop {
             // The logs of a failed replica program are no evidence about its protocol.
             if let Some(why) = self.cluster().refuses().filter(|_| !self.is_server) {

@@ -41,7 +41,9 @@ pub(crate) fn run(
     let is_in_memory = job.plan.network.delay_ms == 0.0 && job.plan.storage == StorageConfig::Memory;
     let is_quick = is_in_memory && job.plan.placement.place.is_none() && !is_server(&*job.protocol);
     let passes = if is_quick { PASSES.min(sweep.rounds.div_ceil(2)) } else { 1 };
-    let (mut measured, mut shapes, mut waited) = (Vec::new(), BTreeMap::new(), Vec::new());
+    let mut measured = Vec::new();
+    let mut shapes = BTreeMap::new();
+    let mut waited = Vec::new();
     for pass in 0..passes {
         let rounds = (sweep.rounds + pass) / passes;
         for &replicas in sweep.replicas.iter().take_while(|_| !interrupt::requested()) {

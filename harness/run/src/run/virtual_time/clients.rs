@@ -233,7 +233,9 @@ impl VirtualClients {
     }
 
     fn let_replicas_catch_up(&mut self) {
-        let (mut before, mut wait_ns, mut stands_ns) = (None, SETTLE_TIMEOUT_NS, 0);
+        let mut before = None;
+        let mut wait_ns = SETTLE_TIMEOUT_NS;
+        let mut stands_ns = 0;
         // On a network card, the data that a replica lacks may queue for a long time behind copies of data that it has.
         let patience_ns =
             if self.simulation.card_bytes().is_empty() { 0 } else { STALL_TIMEOUT_S * SECOND_NS };
@@ -254,7 +256,8 @@ impl VirtualClients {
 
     fn check_logs(&self) -> Result<Safety, RunError> {
         let claims = Claims { submitted: self.submitted, acknowledged: self.acknowledged.clone() };
-        let (logs, observation) = (self.simulation.audit(), self.simulation.observe());
+        let logs = self.simulation.audit();
+        let observation = self.simulation.observe();
         // A failed replica that is down stopped because of a disk fault. A failed replica that is running received a
         // snapshot that it could not read.
         let failed = observation.replicas.iter().enumerate().filter(|(_, status)| status.live);

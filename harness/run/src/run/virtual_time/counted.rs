@@ -71,7 +71,8 @@ fn count_on_this_thread(
     let send = |clients: &mut VirtualClients, at: Time| clients.send(at, Time(at.0 + CLIENT_TIMEOUT_NS));
     (0..CLIENTS).for_each(|_| send(&mut clients, Time(0)));
     let mut commit = |wanted: u64, wait: fn(&mut dyn Simulation, Time) -> bool| {
-        let (mut done, mut heap) = (0, ThreadHeapCounts::now().map(|_| ThreadHeapCounts::default()));
+        let mut done = 0;
+        let mut heap = ThreadHeapCounts::now().map(|_| ThreadHeapCounts::default());
         while done < wanted {
             let limit = Time(clients.now().0 + STALL_TIMEOUT_S * SECOND_NS);
             let before = ThreadHeapCounts::now();

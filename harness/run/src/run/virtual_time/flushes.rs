@@ -23,7 +23,8 @@ const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the number of sequential flushes in the job's cluster on a local network, and checks its safety.
 pub fn count_flushes(job: &Job) -> Result<Option<f64>, RunError> {
-    let (spec, mut safety) = (spec(job, "lan", job.plan.replicas, job.plan.seed)?, Safety::default());
+    let spec = spec(job, "lan", job.plan.replicas, job.plan.seed)?;
+    let mut safety = Safety::default();
     let counted = flushes_in_sequence(job, &spec, &mut safety)?;
     require_safe(&safety).map(|()| counted.map(|metric| metric.value))
 }
@@ -53,7 +54,8 @@ pub(super) fn flushes_in_sequence(
 fn median_write_ns(clients: &mut VirtualClients) -> Result<Option<u64>, RunError> {
     let mut times = Vec::new();
     for _ in 0..COMMANDS {
-        let (sent, is_write) = (clients.now() + WRITE_INTERVAL, !clients.next_is_read());
+        let sent = clients.now() + WRITE_INTERVAL;
+        let is_write = !clients.next_is_read();
         clients.send(sent, sent + CLIENT_TIMEOUT);
         let committed = clients.wait()?.into_iter().filter(|answer| is_write && answer.outcome.is_ok());
         times.extend(committed.map(|answer| answer.answered.0 - sent.0));

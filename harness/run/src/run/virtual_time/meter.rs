@@ -135,7 +135,8 @@ pub(super) fn add_commits(count: impl FnOnce() -> usize) {
 /// Runs a piece of a cluster's work, and adds its time and allocations if the meter is on.
 pub(super) fn metered<T>(work: impl FnOnce() -> T) -> T {
     let Some(mut meter) = METER.get().filter(|meter| meter.is_on) else { return work() };
-    let (heap_before, started_ns) = (ThreadHeapCounts::now().unwrap_or_default(), clock_ns());
+    let heap_before = ThreadHeapCounts::now().unwrap_or_default();
+    let started_ns = clock_ns();
     let done = measured_part(|| metered_work_of_a_cluster(work));
     meter.spent.cpu_ns += clock_ns().saturating_sub(started_ns);
     meter.spent.allocations += (ThreadHeapCounts::now().unwrap_or_default() - heap_before).allocations;

@@ -68,7 +68,8 @@ fn measure_failed_hand_over(clients: &mut VirtualClients) -> Result<Option<u64>,
         clients.simulation.inject(Fault::Cut { from, to })?;
     }
     clients.simulation.change(leader, Change::Leader(successor)).ok();
-    let (began, mut writes) = (clients.now(), Vec::new());
+    let began = clients.now();
+    let mut writes = Vec::new();
     for _ in 0..MAX_REQUESTS {
         clients.simulation.run_until(clients.now() + REQUEST_INTERVAL);
         if clients.take_answers().iter().any(|answer| answer.outcome.is_ok() && writes.contains(&answer.id.0))
@@ -112,13 +113,16 @@ fn measure_reads(job: &Job, spec: &SimulationSpec, way: &ReadMode) -> Result<Rea
         let total = clients.simulation.observe().total();
         MessageKind::ALL.map(|kind| total.of(kind).messages).iter().sum::<u64>()
     };
-    let (started, before, heap_before) = (clients.now(), sent(&clients), clients.heap());
+    let started = clients.now();
+    let before = sent(&clients);
+    let heap_before = clients.heap();
     let mut latencies = Latencies::default();
     for _ in 0..READS {
         clients.send_read(clients.now(), NEVER);
         clients.wait()?.iter().for_each(|answered| latencies.record(answered));
     }
-    let (ended, after) = (clients.now(), sent(&clients));
+    let ended = clients.now();
+    let after = sent(&clients);
     let heap = clients.heap().zip(heap_before).map(|(after, before)| after - before);
     // Subtract the heartbeats of an equally long idle period.
     clients.simulation.run_until(Time(2 * ended.0 - started.0));

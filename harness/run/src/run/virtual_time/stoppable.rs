@@ -89,7 +89,8 @@ pub fn isolated<T: Send>(protocol: &dyn Protocol, work: impl FnOnce() -> T + Sen
     if is_program(protocol) {
         return work();
     }
-    let (limit, ignores_interrupt) = (DEADLINE.get(), IGNORES_INTERRUPT.get());
+    let limit = DEADLINE.get();
+    let ignores_interrupt = IGNORES_INTERRUPT.get();
     let done = on_fresh_thread(|| {
         DEADLINE.set(limit);
         IGNORES_INTERRUPT.set(ignores_interrupt);
@@ -144,9 +145,12 @@ struct StandstillDetector {
 impl StandstillDetector {
     /// Returns an error that names the replica, once the cluster is stuck.
     fn check(&mut self, simulation: &dyn Simulation) -> Result<(), String> {
-        let (now, events) = (simulation.now(), simulation.events());
+        let now = simulation.now();
+        let events = simulation.events();
         if now != self.at {
-            (self.at, self.since_events, self.seen) = (now, events, None);
+            self.at = now;
+            self.since_events = events;
+            self.seen = None;
         } else if events - self.since_events >= self.allowed {
             let delivered = |seen: &Observation| seen.replicas.iter().map(|one| one.delivered).sum::<u64>();
             let after = simulation.observe();
@@ -162,7 +166,8 @@ impl StandstillDetector {
                     ));
                 }
             }
-            (self.since_events, self.seen) = (events, Some(after));
+            self.since_events = events;
+            self.seen = Some(after);
         }
         Ok(())
     }

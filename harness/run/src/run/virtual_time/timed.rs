@@ -55,7 +55,8 @@ impl TimedCluster<'_> {
         }
         let mut timed = Vec::new();
         for &(clients, commits) in self.loops.first().into_iter().chain(&self.loops) {
-            let (before, sent) = (cluster.observe(), cluster.sent());
+            let before = cluster.observe();
+            let sent = cluster.sent();
             cluster.closed(clients, commits)?;
             timed.push(TimedLoop {
                 clients,
@@ -118,7 +119,8 @@ impl TimedLoop {
         let of_steps = |of: fn(&TimedStep) -> u64| {
             per_commit(self.steps.iter().filter(|step| replicas.contains(&step.replica)).map(of).sum())
         };
-        let (mut spent, mut deliveries) = (Counters::default(), 0);
+        let mut spent = Counters::default();
+        let mut deliveries = 0;
         for &replica in replicas {
             spent += self.work[replica].0;
             deliveries += self.work[replica].1;
@@ -151,10 +153,12 @@ mod tests {
     fn timed(steps: &[(usize, u64)]) -> TimedLoop {
         let step = |&(replica, ns): &(usize, u64)| {
             let mut step = TimedStep::default();
-            (step.replica, step.ns) = (replica, ns);
+            step.replica = replica;
+            step.ns = ns;
             step
         };
-        let (work, steps) = (vec![(Counters::default(), 10); 3], steps.iter().map(step).collect());
+        let work = vec![(Counters::default(), 10); 3];
+        let steps = steps.iter().map(step).collect();
         TimedLoop { commits: 10, work, steps, ..TimedLoop::default() }
     }
 

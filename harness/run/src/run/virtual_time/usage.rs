@@ -34,7 +34,8 @@ impl MachineUsage {
             let pairs = of(self).iter().zip(of(before));
             pairs.map(|(after, before)| after.saturating_sub(*before)).max().map(|most| most as f64)
         };
-        let (incoming, outgoing) = (most(|all| &all.incoming_bytes), most(|all| &all.outgoing_bytes));
+        let incoming = most(|all| &all.incoming_bytes);
+        let outgoing = most(|all| &all.outgoing_bytes);
         let per_commit = |key: &Key, bytes: Option<f64>| Some(Metric::exact(key, bytes? / commits as f64));
         let share = |key: &Key, busy_ns: Option<f64>| {
             let share = busy_ns.filter(|&ns| ns > 0.0)? / (self.at.0 - before.at.0) as f64;

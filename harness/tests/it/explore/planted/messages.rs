@@ -108,7 +108,9 @@ impl Wire for RaftMessage {
         let mut reader = Reader { what: "mini-raft message", bytes };
         Ok(match reader.tag()? {
             0 => {
-                let (term, last_index, last_term) = (reader.word()?, reader.word()?, reader.word()?);
+                let term = reader.word()?;
+                let last_index = reader.word()?;
+                let last_term = reader.word()?;
                 RaftMessage::RequestVote { term, last_index, last_term }
             }
             1 => RaftMessage::Vote { term: reader.word()?, granted: reader.word()? != 0 },
@@ -121,7 +123,9 @@ impl Wire for RaftMessage {
             },
             3 => RaftMessage::Accepted { term: reader.word()?, matched: reader.word()? },
             4 => {
-                let (term, prev_index, next) = (reader.word()?, reader.word()?, reader.word()?);
+                let term = reader.word()?;
+                let prev_index = reader.word()?;
+                let next = reader.word()?;
                 RaftMessage::Refused { term, prev_index, next }
             }
             other => return Err(reader.unknown(other)),
@@ -177,7 +181,8 @@ impl Wire for RaftRecord {
         let mut reader = Reader { what: "mini-raft record", bytes };
         match reader.tag()? {
             0 => {
-                let (term, vote) = (reader.word()?, reader.word()?);
+                let term = reader.word()?;
+                let vote = reader.word()?;
                 let voted_for = vote.checked_sub(1).map(|id| ReplicaId(id as u32));
                 Ok(RaftRecord::Ballot { term, voted_for })
             }

@@ -127,7 +127,9 @@ impl MiniRaft {
 
     /// Enters a higher term as a follower that has not voted yet (§5.1).
     fn enter_term(&mut self, term: u64, effects: &mut Effects<Self>) {
-        (self.term, self.voted_for, self.leader) = (term, None, None);
+        self.term = term;
+        self.voted_for = None;
+        self.leader = None;
         self.persist_ballot(effects);
         self.follow(effects);
     }
@@ -150,7 +152,8 @@ impl MiniRaft {
         // The candidate's own vote is counted in `synced`, once it is durable.
         self.role = Role::Candidate { votes: BTreeSet::new() };
         self.await_leader(effects);
-        let (last_index, last_term) = (self.log.last_index(), self.log.last_term());
+        let last_index = self.log.last_index();
+        let last_term = self.log.last_term();
         let request = RaftMessage::RequestVote { term: self.term, last_index, last_term };
         // The request must wait for the sync, because an earlier crash would lose the term and the vote.
         for peer in ReplicaId::all(self.replicas).filter(|&peer| peer != self.id) {
@@ -382,7 +385,9 @@ impl Replica for MiniRaft {
         if !self.shows_state {
             return;
         }
-        (state.term, state.last_index, state.commit_index) = (self.term, self.log.last_index(), self.commit);
+        state.term = self.term;
+        state.last_index = self.log.last_index();
+        state.commit_index = self.commit;
         state.set_terms(1, |index| self.log.term(index).unwrap());
         state.set_voters(0, 0..self.replicas as u32, []);
         state.is_leader = matches!(self.role, Role::Leader { .. });

@@ -42,7 +42,8 @@ impl Progress {
     pub fn accepted(&mut self, matched: u64) {
         self.matched = self.matched.max(matched);
         self.next = if self.probing { self.matched + 1 } else { self.next.max(self.matched + 1) };
-        (self.probing, self.waiting) = (self.matched < self.own, false);
+        self.probing = self.matched < self.own;
+        self.waiting = false;
     }
 
     /// Records that the replica lacks the entry at `prev_index` and needs entries from `next` on. Stale refusals are
@@ -51,7 +52,8 @@ impl Progress {
         let overtaken = if self.probing { prev_index + 1 != self.next } else { prev_index <= self.matched };
         if !overtaken {
             self.next = next.max(self.matched + 1);
-            (self.probing, self.waiting) = (true, false);
+            self.probing = true;
+            self.waiting = false;
         }
     }
 }

@@ -265,7 +265,8 @@ fn some_advice() -> Advice {
     tried.status = Status::Verified { effect, disturbed: [("threads waited … %".to_string(), 7)].into() };
     tried.cell = Some(Cell { topology: "wan3".into(), replicas: 3, load: CellLoad::Clients(16) });
     let mut other = recommendation("batch-too-small", 0.3, Confidence::Low);
-    (other.expected, other.with) = (None, Default::default());
+    other.expected = None;
+    other.with = Default::default();
     other.change = Change::Code { place: "some library 1.0".into(), action: "merge appends".into() };
     let seen =
         Finding::new("latency-tail", Resource::System, Severity::Low, "one in a hundred takes long".into());
@@ -307,8 +308,8 @@ fn trial_results_are_carried_over() {
 /// Returns a recommendation whose trial confirmed 25 % less CPU time, with these shifts.
 fn verified_recommendation(rule: &str, setting: &str, shifts: &[(&str, f64, f64)]) -> Recommendation {
     let mut one = recommendation(rule, 0.5, Confidence::Medium);
-    (one.change, one.with) =
-        (Change::Setting { name: setting.into(), from: 0.0, to: 1_000.0 }, Default::default());
+    one.change = Change::Setting { name: setting.into(), from: 0.0, to: 1_000.0 };
+    one.with = Default::default();
     let effect = by_arithmetic(metric::CPU_NS_PER_COMMIT, (0.75, 0.75), "8 pairs").unwrap();
     let shift = |&(metric, before, after): &(&str, f64, f64)| measured::MedianShift {
         metric: metric.into(),
@@ -322,7 +323,8 @@ fn verified_recommendation(rule: &str, setting: &str, shifts: &[(&str, f64, f64)
 
 #[test]
 fn trade_offs_and_driver_settings_are_labelled() {
-    let (cpu, p50) = (("cpu_ns_per_commit", 12e3, 9e3), ("response_ns_p50", 20e3, 550e3));
+    let cpu = ("cpu_ns_per_commit", 12e3, 9e3);
+    let p50 = ("response_ns_p50", 20e3, 550e3);
     let told = |one: &Recommendation| measured::describe_trade_off(one).unwrap();
     let linger = verified_recommendation(UNBATCHED, "linger_us", &[cpu, p50]);
     assert_eq!(told(&linger), "a trade-off: CPU time -25 %, p50 20.0 µs → 550 µs");

@@ -124,7 +124,8 @@ impl Tune {
             None => Vec::new(),
         };
         let line = step_line();
-        let (mut tried, mut unwritten) = (0, None::<HistoryError>);
+        let mut tried = 0;
+        let mut unwritten = None::<HistoryError>;
         let tuning = tune(&trial, &options, calibration.as_ref(), &known, |one| {
             tried += 1;
             line.set_message(format!("{}: {tried} trials", trial.job.id()));

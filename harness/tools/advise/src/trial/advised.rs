@@ -182,7 +182,8 @@ mod tests {
 
     #[test]
     fn a_setting_is_refused_if_its_protocol_cannot_be_launched() {
-        let (one, job) = (untested(), trial(Order::Total, open_loop_scenario(), Goal::MinCost).job);
+        let one = untested();
+        let job = trial(Order::Total, open_loop_scenario(), Goal::MinCost).job;
         assert!(matches!(verify(&one, job, &TrialLength::default()), Ok(Some(Status::Refused { .. }))));
     }
 

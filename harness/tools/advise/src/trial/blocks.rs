@@ -35,7 +35,8 @@ impl Blocks {
     /// replaced only while twice the planned number could still give an interval, and not at all if every round was
     /// disturbed.
     pub(super) fn wants_round(&self, planned: usize) -> bool {
-        let (ran, undisturbed) = (self.rounds.len(), self.undisturbed().count());
+        let ran = self.rounds.len();
+        let undisturbed = self.undisturbed().count();
         let is_in_reach = undisturbed + (2 * planned).saturating_sub(ran) >= MIN_PAIRS;
         ran < planned || (planned >= MIN_PAIRS && (1..MIN_PAIRS).contains(&undisturbed) && is_in_reach)
     }

@@ -122,7 +122,8 @@ impl Trial {
     /// loop if there is no rate.
     pub fn of(job: Job, goal: Goal) -> Trial {
         let job = job.with_plan(with_sweep_size(job.plan.clone()));
-        let (scenario, work) = (&job.plan, job.plan.work.clone());
+        let scenario = &job.plan;
+        let work = job.plan.work.clone();
         let clients = match &work {
             Work::Exact(plan) => plan.clients.iter().copied().max(),
             _ => None,

@@ -151,7 +151,8 @@ pub fn side_by_side(
     let mut refused = trial.check_settings(changed).err().map(|error| error.to_string());
     let mut blocks = Blocks::default();
     while refused.is_none() && blocks.wants_round(length.rounds) {
-        let (number, mut round) = (blocks.rounds.len() as u64, [None, None]);
+        let number = blocks.rounds.len() as u64;
+        let mut round = [None, None];
         for side in order(round.len(), number, length.seed) {
             match trial.block([base, changed][side], length.block, length.seed.wrapping_add(number)) {
                 Ok(sample) => round[side] = Some(sample),

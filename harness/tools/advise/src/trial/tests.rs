@@ -23,7 +23,8 @@ impl Protocol for DescriptorOnly {
 }
 
 pub(super) fn trial(order: Order, scenario: Plan, goal: Goal) -> Trial {
-    let (protocol, settings) = (Arc::new(DescriptorOnly(order)), SettingValues::new());
+    let protocol = Arc::new(DescriptorOnly(order));
+    let settings = SettingValues::new();
     let name = "described".into();
     Trial::of(
         Job { name, protocol, plan: scenario, settings, limits: Limits::default(), may_spin: true },
@@ -150,7 +151,8 @@ fn unset_timing_tunables_take_the_scenarios_values() {
 #[test]
 fn contradictory_settings_are_refused_on_either_side() {
     let trial = trial(Order::Total, open_loop_scenario(), Goal::MinP99);
-    let (none, broken) = (SettingValues::new(), set("heartbeat_ms", 400.0));
+    let none = SettingValues::new();
+    let broken = set("heartbeat_ms", 400.0);
     let found = side_by_side(&trial, &none, &broken, &TrialLength::default()).unwrap();
     let TrialVerdict::Refused { reason } = &found.verdict else { panic!("{found:?}") };
     assert!(reason.contains("election_min_ms = 300 has to be longer than heartbeat_ms = 400"), "{reason}");

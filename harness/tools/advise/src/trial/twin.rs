@@ -113,7 +113,8 @@ impl TwinCosts {
         };
         if let Some(calibration) = &self.calibration {
             let model = calibration.model(&job.name)?;
-            (spec.costs, spec.cores) = (model.costs, model.cores);
+            spec.costs = model.costs;
+            spec.cores = model.cores;
             spec.flushes_ns = calibration.machine_times.flush.times(FLUSH_SAMPLES);
             link = calibration.machine_times.link(link);
         }

@@ -22,7 +22,8 @@ pub struct Aimd {
 impl Aimd {
     /// Creates a controller that begins at `start`. Its value stays within the tunable's range and at most `most`.
     pub fn new(tunable: &Tunable, start: f64, max_value: f64) -> Aimd {
-        let (low, high) = (tunable.range.0, tunable.range.1.min(max_value));
+        let low = tunable.range.0;
+        let high = tunable.range.1.min(max_value);
         let step = ((high - start) / INCREASE_STEPS).max(1.0);
         Aimd { value: start.clamp(low, high), step, low, high }
     }

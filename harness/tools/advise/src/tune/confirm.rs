@@ -132,7 +132,8 @@ impl Confirmer<'_> {
     /// Removes the changes that show no significant gain on top of the others, and returns the proposal with their
     /// names. The simulator may favour a setting that has no effect on this machine.
     fn drop_ineffective_changes(&mut self, proposal: Proposal) -> Result<(Proposal, Vec<String>), TuneError> {
-        let (mut kept, mut ineffective) = (proposal.settings.clone(), Vec::new());
+        let mut kept = proposal.settings.clone();
+        let mut ineffective = Vec::new();
         for (index, name) in proposal.settings.keys().enumerate() {
             if kept.len() == 1 || !self.has_time(ABLATION_SHARE) {
                 break;

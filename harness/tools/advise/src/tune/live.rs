@@ -120,7 +120,9 @@ impl From<RunError> for TuneError {
 
 impl Display for LiveRun {
     fn fmt(&self, f: &mut Formatter<'_>) -> std::fmt::Result {
-        let (tunable, target, place) = (&self.tunable, &self.target, &self.place);
+        let tunable = &self.tunable;
+        let target = &self.target;
+        let place = &self.place;
         writeln!(f, "{}/{}: {tunable} is adapted to meet {target}; {place}", self.scenario, self.protocol)?;
         writeln!(
             f,

@@ -132,7 +132,8 @@ impl<'a> Search<'a> {
         let mut queue = self.screen(reserved, tried)?;
         let mut turn = 0;
         while self.has_budget(reserved) {
-            let (before, from) = (self.best_loss(), self.best_point());
+            let before = self.best_loss();
+            let from = self.best_point();
             turn += 1;
             let proposed = match queue.pop_front() {
                 Some(point) => Some(point),
@@ -161,8 +162,10 @@ impl<'a> Search<'a> {
         tried: &mut dyn FnMut(&SearchTrial),
     ) -> Result<VecDeque<Point>, TuneError> {
         let base = self.space.base();
-        let (base_loss, tolerance) = (self.losses[&base], self.tolerance());
-        let (mut together, mut best) = (base.clone(), vec![base_loss - tolerance; base.len()]);
+        let base_loss = self.losses[&base];
+        let tolerance = self.tolerance();
+        let mut together = base.clone();
+        let mut best = vec![base_loss - tolerance; base.len()];
         let mut further = Vec::new();
         for (place, point) in self.single_tunable_moves() {
             if !self.has_budget(reserved) {
@@ -171,7 +174,8 @@ impl<'a> Search<'a> {
             let loss = self.evaluate(&point, tried)?;
             self.has_effect[place] |= loss.is_finite() && (loss - base_loss).abs() > tolerance;
             if loss < best[place] {
-                (best[place], together[place]) = (loss, point[place]);
+                best[place] = loss;
+                together[place] = point[place];
                 further.extend(self.repeat_move(&base, &point));
             }
         }

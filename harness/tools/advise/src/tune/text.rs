@@ -12,7 +12,9 @@ use crate::trial::{SettingValues, TrialVerdict};
 impl Display for Tuning {
     fn fmt(&self, f: &mut Formatter<'_>) -> std::fmt::Result {
         let target = self.target.as_ref().map_or_else(String::new, |target| format!(", {target}"));
-        let (goal, load, place) = (self.goal.name(), &self.load, &self.place);
+        let goal = self.goal.name();
+        let load = &self.load;
+        let place = &self.place;
         writeln!(f, "{}/{}: {goal}{target}, {load}; {place}", self.scenario, self.protocol)?;
         writeln!(f, "  searched {} in {}", self.tunables.join(", "), self.searched_in)?;
         write!(f, "  {} trials in {} blocks", self.trials, self.blocks)?;

@@ -96,7 +96,8 @@ impl Import {
         if has_violation {
             record_violation();
         }
-        let (mut imported, mut findings) = (Vec::new(), Vec::new());
+        let mut imported = Vec::new();
+        let mut findings = Vec::new();
         for outcome in read {
             match outcome {
                 Ok((one, found)) => {

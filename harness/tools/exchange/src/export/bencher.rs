@@ -27,7 +27,8 @@ pub(super) fn files(
     output: &Path,
 ) -> Result<(Vec<ExportedFile>, Vec<Remark>), ExportError> {
     let mut benchmarks: BTreeMap<&str, BTreeMap<&str, MeasureValue>> = BTreeMap::new();
-    let (mut count, mut left_out) = (0, Vec::new());
+    let mut count = 0;
+    let mut left_out = Vec::new();
     for number in numbers {
         let measure = number.metric.key.name();
         if let Err(reason) =

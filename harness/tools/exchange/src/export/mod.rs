@@ -145,7 +145,9 @@ type CollectedNumbers<'a> = (Vec<ExportedNumber<'a>>, Vec<Remark>, Vec<Remark>);
 /// rows.
 fn collect_numbers(recorded: &NamedRuns) -> Result<CollectedNumbers<'_>, ExportError> {
     let mut rows: BTreeMap<String, &Row> = BTreeMap::new();
-    let (mut numbers, mut left_out, mut disturbed) = (Vec::new(), Vec::new(), Vec::new());
+    let mut numbers = Vec::new();
+    let mut left_out = Vec::new();
+    let mut disturbed = Vec::new();
     for result in recorded.runs.iter().flat_map(|run| &run.rows) {
         let row = format!("{}/{}", result.plan.name, result.protocol);
         if let Some(reason) = reason_not_to_compare(result) {

@@ -33,7 +33,8 @@ fn snapshot_text(export: &Export) -> String {
 fn schema_errors(schema: &str, text: &str) -> Vec<String> {
     let schema: Value = serde_json::from_str(schema).unwrap();
     let instance: Value = serde_json::from_str(text).unwrap();
-    let (mut schemas, mut compiler) = (boon::Schemas::new(), boon::Compiler::new());
+    let mut schemas = boon::Schemas::new();
+    let mut compiler = boon::Compiler::new();
     compiler.add_resource("urn:export", schema).unwrap();
     let index = compiler.compile("urn:export", &mut schemas).unwrap();
     Vec::from_iter(schemas.validate(&instance, index).err().map(|error| format!("{error:#} in {text}")))
@@ -86,7 +87,8 @@ fn open_metrics_errors(text: &str) -> Vec<String> {
     let sample = regex::Regex::new(&format!(r"^({name})\{{{label}(?:,{label})*\}} [-+0-9.eE]+$")).unwrap();
     let metadata = regex::Regex::new(&format!(r"^# (TYPE|HELP) ({name}) .+$")).unwrap();
     let mut errors = Vec::new();
-    let (mut family, mut ended) = (String::new(), Vec::new());
+    let mut family = String::new();
+    let mut ended = Vec::new();
     let Some(body) = text.strip_suffix("# EOF\n") else { return vec!["no end".into()] };
     for line in body.split_terminator('\n') {
         if let Some(found) = metadata.captures(line) {

@@ -148,7 +148,9 @@ impl ClockCandidates {
     fn contradicts_file_order(&self, start: &ClockCandidate, end: &ClockCandidate) -> bool {
         let mut columns = [end.times.iter(), start.times.iter()];
         let mut latest: HashMap<Option<ValueId>, Timestamp> = HashMap::new();
-        let (mut before, mut rises, mut falls) = (None, false, false);
+        let mut before = None;
+        let mut rises = false;
+        let mut falls = false;
         for &(process, is_invocation) in &self.entries {
             let Some(&time) = columns[usize::from(is_invocation)].next() else { return false };
             match latest.insert(process, time) {

@@ -106,7 +106,8 @@ impl ViolationReport {
         let x =
             |process: &str| LEFT + LANE_WIDTH * processes.iter().position(|one| *one == process).unwrap_or(0);
         let y = |at: usize| TOP + ROW_HEIGHT * moments.partition_point(|(moment, ..)| *moment <= at);
-        let (words_x, height) = (LEFT + LANE_WIDTH * processes.len(), TOP + ROW_HEIGHT * (moments.len() + 1));
+        let words_x = LEFT + LANE_WIDTH * processes.len();
+        let height = TOP + ROW_HEIGHT * (moments.len() + 1);
         html! {
             svg width=(words_x + TEXT_WIDTH) height=(height) role="group" aria-label="Space-time diagram" {
                 text x="0" y=(TOP - 14) { "process" }

@@ -100,7 +100,8 @@ impl<'a> Runs<'a> {
     }
 
     fn end_run(&mut self) {
-        let (running, has_begun) = (std::mem::take(&mut self.running), std::mem::take(&mut self.has_begun));
+        let running = std::mem::take(&mut self.running);
+        let has_begun = std::mem::take(&mut self.has_begun);
         let unfinished = ToolRun { rows: rows(&running), is_unfinished: true };
         let Some(summary) = self.summary.take() else {
             return self.ended.extend((has_begun || !running.is_empty()).then_some(unfinished));

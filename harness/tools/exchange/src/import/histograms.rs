@@ -42,7 +42,8 @@ pub(super) fn is_result(line: &str) -> bool {
 
 /// Parses a log. Another run begins where a header is repeated, or where the time of a tag goes back.
 fn parse_log(text: &str, ns_per_unit: f64) -> Result<ParsedFile, String> {
-    let (mut runs, mut tags) = (Vec::new(), Tags::new());
+    let mut runs = Vec::new();
+    let mut tags = Tags::new();
     let mut headers = Vec::new();
     // Editors may leave trailing whitespace and trailing blank lines.
     let lines = text.lines().map(str::trim).enumerate().filter(|(_, line)| !line.is_empty());
@@ -74,14 +75,16 @@ fn parse_log(text: &str, ns_per_unit: f64) -> Result<ParsedFile, String> {
                 "the histogram in line {number} can't be decoded: it is damaged or truncated, or written before 2015"
             ));
         };
-        let (length, last_start) = (interval.duration(), interval.start_timestamp());
+        let length = interval.duration();
+        let last_start = interval.start_timestamp();
         if tags.get(&tag).is_some_and(|all| last_start < all.last_start) {
             runs.push(rows(std::mem::take(&mut tags), ns_per_unit));
         }
         match tags.get_mut(&tag) {
             Some(all) => {
                 all.histogram.add(&histogram).map_err(|error| error.to_string())?;
-                (all.length, all.last_start) = (all.length.saturating_add(length), last_start);
+                all.length = all.length.saturating_add(length);
+                all.last_start = last_start;
             }
             None => {
                 tags.insert(tag, Intervals { histogram, length, last_start });

@@ -70,8 +70,10 @@ fn parse_and_check<'a>(
 ) -> Result<ParsedFile, String> {
     let mut values = Values::new();
     let mut entries: Vec<HistoryEntry> = Vec::new();
-    let (mut clock, mut candidates) = (None, ClockCandidates::default());
-    let (mut location, mut indexes) = (Location::default(), Indexes::default());
+    let mut clock = None;
+    let mut candidates = ClockCandidates::default();
+    let mut location = Location::default();
+    let mut indexes = Indexes::default();
     for form in forms {
         let (line, form) = form?;
         location = location.next(line);
@@ -240,7 +242,9 @@ fn pair_into_operations(entries: &[HistoryEntry], values: &Values) -> Result<Vec
                     "{location}: {name} invokes another operation before the one in {before} has completed"
                 ));
             }
-            let (outcome, ended, ns) = (OperationOutcome::Unknown, None, None);
+            let outcome = OperationOutcome::Unknown;
+            let ended = None;
+            let ns = None;
             operations.push(Operation {
                 location,
                 process,

@@ -23,7 +23,8 @@ pub(super) fn entries(text: &str) -> Option<impl Iterator<Item = EntryResult<'_>
         let is_quoted = |entry: &EntryLine| entry.has_prefix || entry.text.starts_with(['{', '(']);
         match find_entry(line).filter(|entry| is_log || !is_in_error || !is_quoted(entry)) {
             Some(entry) => {
-                (is_in_error, has_entries) = (entry.may_have_error, true);
+                is_in_error = entry.may_have_error;
+                has_entries = true;
                 parse_fields(entry.text).map(|form| Ok((index + 1, form))).or_else(damaged)
             }
             None if has_entries && line.contains("jepsen.core") && line.contains("Running test") => {

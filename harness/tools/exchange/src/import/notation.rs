@@ -253,7 +253,8 @@ impl<'a> Iterator for Entries<'a> {
     fn next(&mut self) -> Option<Self::Item> {
         let entry = self.next_entry()?;
         Some(entry.map(|form| (self.line, form)).map_err(|problem| {
-            (self.at, self.in_list) = (self.text.len(), false);
+            self.at = self.text.len();
+            self.in_list = false;
             format!("line {} is damaged or truncated: {problem}", self.line)
         }))
     }

@@ -29,7 +29,8 @@ pub(super) fn decode(bytes: &[u8], mut histogram: Histogram<u64>) -> Option<Hist
         _ => return None,
     };
     let counts = plain.get(HEADER_BYTES..)?.get(..read_u32(&plain, 4)? as usize)?;
-    let (digits, lowest) = (read_u32(&plain, 12)?, u64::from_be_bytes(plain.get(16..24)?.try_into().ok()?));
+    let digits = read_u32(&plain, 12)?;
+    let lowest = u64::from_be_bytes(plain.get(16..24)?.try_into().ok()?);
     if !(1..=5).contains(&digits) || lowest == 0 {
         return None;
     }
@@ -91,7 +92,10 @@ mod tests {
     #[test]
     fn count_indexes_map_to_values() {
         let mut counts = vec![0; 3_200];
-        (counts[7], counts[2_047], counts[2_049], counts[3_072]) = (5, 1, 2, 1);
+        counts[7] = 5;
+        counts[2_047] = 1;
+        counts[2_049] = 2;
+        counts[3_072] = 1;
         let histogram = read(&encoded(&counts)).unwrap();
         let values: Vec<(u64, u64)> =
             histogram.iter_recorded().map(|one| (one.value_iterated_to(), one.count_at_value())).collect();

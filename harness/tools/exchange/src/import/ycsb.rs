@@ -128,7 +128,8 @@ struct YcsbRun {
 }
 
 fn rows<'a>(lines: impl Iterator<Item = Result<Line<'a>, String>>) -> Result<ParsedFile, String> {
-    let (mut runs, mut run) = (Vec::new(), YcsbRun::default());
+    let mut runs = Vec::new();
+    let mut run = YcsbRun::default();
     // The progress of a run that has not printed its results yet.
     let mut progress: Option<u64> = None;
     for line in lines {
@@ -144,7 +145,8 @@ fn rows<'a>(lines: impl Iterator<Item = Result<Line<'a>, String>>) -> Result<Par
                 continue;
             }
         };
-        let (upper, what) = (section.to_ascii_uppercase(), what.to_ascii_lowercase());
+        let upper = section.to_ascii_uppercase();
+        let what = what.to_ascii_lowercase();
         progress = None;
         match upper.as_str() {
             OVERALL => {

@@ -134,11 +134,14 @@ impl Receipt {
     /// Compares this receipt with the receipt of a new run of its rows.
     pub fn compare(&self, new: &Receipt) -> ReceiptComparison {
         let only_new = new.rows.iter().filter(|row| self.matching_row(row).is_none());
-        let (mut numbers, mut rows, mut checked) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let mut numbers = Vec::new();
+        let mut rows = Vec::new();
+        let mut checked = BTreeSet::new();
         for row in self.rows.iter().chain(only_new) {
             // A receipt may list a row twice, and both copies must be compared.
             let own = Some(row).filter(|_| self.matching_row(row).is_some());
-            let (claimed, found) = (self.entries(own), new.entries(new.matching_row(row)));
+            let claimed = self.entries(own);
+            let found = new.entries(new.matching_row(row));
             for key in claimed.keys().chain(found.keys()).collect::<BTreeSet<_>>() {
                 let Some(one) = compare_entries(row, *key, claimed.get(key), found.get(key)) else {
                     continue;
@@ -214,7 +217,8 @@ fn compare_entries(
         Err(finding) => (finding, None),
     };
     let [claimed, found] = [claimed, found].map(|entry| entry.map(|entry| entry.value));
-    let (name, base) = (name.into(), base.map(String::from));
+    let name = name.into();
+    let base = base.map(String::from);
     Some(ComparedNumber { row: row.id(), name, base, kind, claimed, found, finding, apart_at_most })
 }
 
@@ -311,7 +315,8 @@ fn compare_traffic(
     [claimed, found]: [ValueWithInterval; 2],
     [claimed_batch, found_batch]: [f64; 2],
 ) -> (NumberVerdict, Option<f64>) {
-    let (smaller, larger) = (claimed_batch.min(found_batch), claimed_batch.max(found_batch));
+    let smaller = claimed_batch.min(found_batch);
+    let larger = claimed_batch.max(found_batch);
     let margin = if smaller >= MIN_BATCH { TIME_MARGIN } else { TRAFFIC_MARGIN };
     match test_equivalence(claimed, found, margin) {
         (NumberVerdict::Differs, apart) if larger > TRAFFIC_MARGIN * smaller => {

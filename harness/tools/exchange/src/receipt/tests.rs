@@ -84,7 +84,8 @@ fn traffic_of_batches_has_the_margin_of_times_and_differs_only_at_equal_size() {
     let crosses = Undecided("the interval crosses the margin");
     for batching_row in [0, 1] {
         let with = |ratio: f64, batch: f64| {
-            let (mut receipt, point) = (receipt(100.0, 300.0, 4.0), |one| ValueWithInterval(one, one, one));
+            let mut receipt = receipt(100.0, 300.0, 4.0);
+            let point = |one| ValueWithInterval(one, one, one);
             receipt.rows[1].ratios.values_mut().next().unwrap().insert(name.into(), point(ratio));
             receipt.rows[batching_row].own.insert(metric::COMMANDS_PER_PROPOSAL.name().into(), point(batch));
             receipt
@@ -154,7 +155,8 @@ fn times_may_differ_and_are_inconclusive_on_their_own() {
 #[test]
 fn ratio_adds_errors_in_quadrature() {
     let around = |value: f64, error: f64| ValueWithInterval(value, value / error.exp(), value * error.exp());
-    let (one, zero) = (around(1.0, 0.0), around(0.0, 0.0));
+    let one = around(1.0, 0.0);
+    let zero = around(0.0, 0.0);
     // 0.3 and 0.4 give 0.5, and e to the power of 0.5, times 1.1, is 1.8136.
     assert_eq!(
         ValueWithInterval::ratio(around(6.0, 0.3), around(2.0, 0.4)),
@@ -194,12 +196,14 @@ fn ratios_agree_only_where_the_margin_is_ruled_out() {
         ("bytes_per_commit", 1.1, 1.01, NumberVerdict::Agrees),
         ("bytes_per_commit", 1.5, 1.01, NumberVerdict::Differs),
     ] {
-        let (one, other) = (with(name, 3.0, error), with(name, 3.0 * apart, error));
+        let one = with(name, 3.0, error);
+        let other = with(name, 3.0 * apart, error);
         assert_eq!(finding(&one, &other, name, true), expected, "{name} {apart} {error}");
         assert_eq!(finding(&other, &one, name, true), expected, "{name} {apart} {error}, reversed");
     }
     // Three errors of a factor of 1.1 in quadrature are 1.1 to the power of √3.
-    let (one, mut other) = (with("response_ns_p50", 3.0, 1.1), with("response_ns_p50", 3.6, 1.1));
+    let one = with("response_ns_p50", 3.0, 1.1);
+    let mut other = with("response_ns_p50", 3.6, 1.1);
     let at_most = one.compare(&other).numbers.iter().find_map(|one| one.apart_at_most).unwrap();
     assert!((at_most - 1.2 * 1.1_f64.powf(3_f64.sqrt())).abs() < 1e-9, "{at_most}");
     other.rows[0].disturbed.push("the machine stood still".into());
@@ -223,7 +227,8 @@ fn with_outages(fault_ms: u64, outages_ms: &[u64]) -> Receipt {
         serde_json::from_value(cycle).unwrap()
     };
     let result = &mut run.rows[0];
-    (result.timing.election_min_ms, result.timing.election_max_ms) = (300.0, 600.0);
+    result.timing.election_min_ms = 300.0;
+    result.timing.election_max_ms = 600.0;
     result.metrics.clear();
     let crash = "[[scenario]]\nname = 'crash'\nstorage = 'wal'\n\
                  measure = { kind = 'fault_tolerance', fault = [{ kind = 'crash', target = 'leader' }] }";

@@ -56,7 +56,8 @@ pub(super) fn explain(
     rerun: &dyn Fn(u64) -> String,
     print_text: &dyn Fn(&str),
 ) -> BTreeMap<u64, FindingFiles> {
-    let (mut whole, mut all) = (Vec::new(), BTreeMap::new());
+    let mut whole = Vec::new();
+    let mut all = BTreeMap::new();
     for index in survey.first_of_each_kind() {
         let finding = &survey.report.findings[index];
         let case = uninterrupted(|| search.case(finding.seed));
@@ -76,7 +77,8 @@ pub(super) fn explain(
             Some((case, explained)) => {
                 files = files.replace(&case, &explained);
                 let (faults, commands) = case.counts();
-                let (faults, commands) = (counted(faults, "fault"), counted(commands, "command"));
+                let faults = counted(faults, "fault");
+                let commands = counted(commands, "command");
                 print_text(&format!("\nseed {seed}, shrunk to {faults} and {commands}:"));
                 print_text(&files.describe(search.name, &explained));
             }
@@ -116,7 +118,8 @@ fn shrink(
     registration: &Registration,
     (survey, index): (&mut Survey, usize),
 ) -> Option<(Case, Explained)> {
-    let (seed, line) = (survey.report.findings[index].seed, step_line());
+    let seed = survey.report.findings[index].seed;
+    let line = step_line();
     let progress =
         |size| line.set_message(format!("shrinking seed {seed}: {size} faults and commands are left"));
     let work = || {
@@ -136,7 +139,8 @@ fn replay_command(protocol: &str, schedule: &Path) -> String {
 /// Prints a hang with the command that replays it, and returns the exit code. `replayed` is the schedule file that was
 /// being replayed, if any.
 pub(super) fn report_hang(hang: &Hang, replayed: Option<&Path>, format: Format) -> u8 {
-    let (name, violation) = (&hang.case.protocol, &hang.violation);
+    let name = &hang.case.protocol;
+    let violation = &hang.violation;
     let path = replayed.map_or_else(|| hang.write(&store().home.join(FINDINGS)), |path| Ok(path.into()));
     let replay = match path {
         Ok(path) => format!("replay: {}", replay_command(name, &path)),

@@ -44,20 +44,25 @@ impl ScheduleRun<'_> {
         self.apply_fault(Fault::Heal)?;
         up.iter().try_for_each(|&id| self.apply_fault(Fault::Resume(id)))?;
         let mut end = self.simulation.now() + RECOVERY_TIMEOUT;
-        let (mut probe_at, mut pause) = (self.simulation.now() + PROBE_DELAY, PROBE_DELAY);
-        let (mut rounds, mut progress, mut extensions) = (Vec::new(), self.progress(), 0);
+        let mut probe_at = self.simulation.now() + PROBE_DELAY;
+        let mut pause = PROBE_DELAY;
+        let mut rounds = Vec::new();
+        let mut progress = self.progress();
+        let mut extensions = 0;
         while !self.is_at_limit() && self.watch.violations.is_empty() {
             // Restart replicas that learn only now that a flush had failed.
             up.iter().try_for_each(|&id| self.apply_fault(Fault::Restart(id)))?;
             self.simulation.run_until(self.simulation.now() + 10 * OBSERVE_INTERVAL);
-            let (leader, now) = (self.observe().leader.filter(|id| up.contains(id)), self.simulation.now());
+            let leader = self.observe().leader.filter(|id| up.contains(id));
+            let now = self.simulation.now();
             let is_answered =
                 |first: &u64| (*first..first + PROBES).all(|id| self.acknowledged.contains(CommandId(id)));
             if rounds.iter().any(is_answered) {
                 break;
             }
             if now >= probe_at {
-                (probe_at, pause) = (now + pause, 2 * pause);
+                probe_at = now + pause;
+                pause = 2 * pause;
                 rounds.push(self.submitted);
                 // A replica that was removed would send clients to the crashed leader for ever.
                 (0..PROBES).for_each(|_| self.submit_to(leader, now));
@@ -65,7 +70,8 @@ impl ScheduleRun<'_> {
             // With tiny batches on bad links, earlier commands can take longer, and clients repeat them faster than
             // they commit.
             if now >= end && std::mem::replace(&mut progress, self.progress()) != progress {
-                (end, extensions) = (now + RECOVERY_TIMEOUT, extensions + 1);
+                end = now + RECOVERY_TIMEOUT;
+                extensions += 1;
             } else if now >= end && extensions > 1 {
                 // The cluster was still making progress after the first period. A new leader commits nothing until it
                 // has replicated that backlog.
@@ -103,11 +109,13 @@ impl ScheduleRun<'_> {
     fn wait_idle(&mut self, schedule: &FaultSchedule, least: Duration) -> Result<(), ExploreError> {
         let began = self.simulation.now();
         self.run_until(began + least)?;
-        let (mut moved_at, mut progress) = (began, None);
+        let mut moved_at = began;
+        let mut progress = None;
         while self.recovers_when_idle && !self.is_at_limit() && self.watch.violations.is_empty() {
             // Restart replicas that learn only now that a flush had failed.
             ReplicaId::all(schedule.replicas).try_for_each(|id| self.apply_fault(Fault::Restart(id)))?;
-            let (observation, now) = (self.observe(), self.simulation.now());
+            let observation = self.observe();
+            let now = self.simulation.now();
             let are_members = self.operator.request_members(&observation, &mut *self.simulation);
             let is_settled = self.ended.len() == self.submitted && self.is_level(&observation) && are_members;
             if is_settled && !self.has_unapplied_answers(&IdSet::default()) {
@@ -203,8 +211,10 @@ impl ScheduleRun<'_> {
     /// Sends new commands, and waits until they are answered and all replicas have caught up. Returns whether the check
     /// reached a verdict within the event limit.
     fn probe(&mut self, schedule: &FaultSchedule) -> Result<bool, ExploreError> {
-        let (mut end, mut progress) = (self.simulation.now() + (RECOVERY_TIMEOUT - PROBE_DELAY), None);
-        let (mut first_probe, acknowledged_before) = (self.submitted, self.acknowledged.clone());
+        let mut end = self.simulation.now() + (RECOVERY_TIMEOUT - PROBE_DELAY);
+        let mut progress = None;
+        let mut first_probe = self.submitted;
+        let acknowledged_before = self.acknowledged.clone();
         let probes = if self.order.shows_in_logs() { PROBES } else { REGISTER_PROBES };
         (0..probes).for_each(|_| self.submit(self.simulation.now()));
         let mut probe_again = self.simulation.now() + PROBE_DELAY;

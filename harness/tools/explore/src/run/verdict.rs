@@ -11,7 +11,8 @@ impl ScheduleRun<'_> {
     /// Runs the final checks and returns the outcome. The violations are collected in the watch, not in the outcome.
     pub(super) fn judge(&mut self, schedule: &FaultSchedule, is_cut_off: bool) -> Outcome {
         self.watch.check_new_steps();
-        let (mut logs, observation) = (self.simulation.audit(), self.simulation.observe());
+        let mut logs = self.simulation.audit();
+        let observation = self.simulation.observe();
         // A restart makes a Byzantine replica honest, and its library may then complain about messages that the replica
         // itself had sent.
         let byzantine = schedule.byzantine();

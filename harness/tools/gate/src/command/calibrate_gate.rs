@@ -142,7 +142,8 @@ impl CalibrateGate {
     /// Prints how often `compare` would find a difference between a server and itself. Nothing is stored.
     fn print_server_false_alarms(&self, server: &Registration, policy: &Policy) -> Result<(), Failure> {
         let line = step_line();
-        let (rounds, matches) = (self.rounds as usize, self.windows as usize);
+        let rounds = self.rounds as usize;
+        let matches = self.windows as usize;
         let progress = |what: &str| line.set_message(what.to_string());
         let scenario = super::gate::comparison_scenario()?;
         let found = false_verdicts(server, &scenario, &policy.paired, (rounds, matches), progress);
@@ -164,7 +165,8 @@ impl CalibrateGate {
         policy: &Policy,
         progress: impl Fn(&str),
     ) -> Result<(Vec<NamedBlocks>, BTreeMap<String, BenchNoise>), Failure> {
-        let (protocol, is_apart) = (registration.name.as_str(), is_program(&*registration.protocol));
+        let protocol = registration.name.as_str();
+        let is_apart = is_program(&*registration.protocol);
         if is_apart && self.effects.iter().any(|&effect| effect > 0.0) {
             note!(
                 "{protocol}: only false alarms are counted, because a replica program can't be slowed down from outside"
@@ -188,7 +190,8 @@ impl CalibrateGate {
         let rounds =
             Vec::from_iter(recorded.into_iter().map(|round| names.iter().cloned().zip(round).collect()));
         progress(&format!("{protocol}: judging the windows"));
-        let (quantities, windows) = (&spec.quantities, self.windows as usize);
+        let quantities = &spec.quantities;
+        let windows = self.windows as usize;
         let found = RecordedSides { rounds: &rounds, unchanged: UNCHANGED, quantities, plan, windows }
             .error_rates(&slower);
         Ok((rounds, found))

@@ -34,7 +34,8 @@ impl Coverage {
                  and run `explore --wide`",
             ));
         }
-        let (registration, store) = (suite.get(&self.protocol)?, store());
+        let registration = suite.get(&self.protocol)?;
+        let store = store();
         let (policy, _) = workspace_policy(&store, None)?;
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will leave temporary files behind: {error}");

@@ -98,7 +98,8 @@ impl Acceptances {
         };
         let mut accepted = Acceptances::default();
         for table in tables.slowdown {
-            let (line, one) = (line_of(table.span().start), table.into_inner());
+            let line = line_of(table.span().start);
+            let one = table.into_inner();
             if let Some(left @ 1..) = spent.get_mut(&one.grant()) {
                 *left -= 1;
                 accepted.notes.push(format!(
@@ -112,7 +113,8 @@ impl Acceptances {
             accepted.slowdowns.push((line, one));
         }
         for table in tables.finding {
-            let (line, one) = (line_of(table.span().start), table.into_inner());
+            let line = line_of(table.span().start);
+            let one = table.into_inner();
             check(line, &one.protocol, &one.reason)?;
             accepted.findings.push((line, one));
         }
@@ -144,7 +146,8 @@ impl Acceptances {
             let found = finding.reason.as_deref().and_then(|said| said.split(STORY_MARKER).next());
             let found = found.map(|found| format!("; {found}")).unwrap_or_default();
             finding.reason = Some(format!("accepted in {FILE}, line {line}: {reason}{found}"));
-            (finding.verdict, finding.effect) = (FindingVerdict::Declared, VerdictEffect::Warn);
+            finding.verdict = FindingVerdict::Declared;
+            finding.effect = VerdictEffect::Warn;
         }
         if let Some(line) = unmatched {
             let reason =
@@ -163,11 +166,12 @@ impl Acceptances {
         let violations = blocking
             .clone()
             .filter(|(tier, found)| (*tier, found.verdict) == (Tier::Safety, FindingVerdict::Unsafe));
-        let (mut near, mut entries) = (BTreeMap::new(), Vec::new());
+        let mut near = BTreeMap::new();
+        let mut entries = Vec::new();
         let quoted = |text: &str| toml::Value::from(printable(text)).to_string();
         for (_, found) in violations.take(MAX_PRINTED_FINDINGS) {
-            let (protocol, schedule) =
-                (protocol_of(found), found.row.splitn(3, '/').nth(2).unwrap_or_default());
+            let protocol = protocol_of(found);
+            let schedule = found.row.splitn(3, '/').nth(2).unwrap_or_default();
             let is_unused = |line: &usize| {
                 let used = format!("{FILE}, line {line}:");
                 tiers

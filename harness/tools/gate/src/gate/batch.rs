@@ -111,7 +111,8 @@ impl Batch {
         progress: impl Fn(&str),
         mut explore: impl FnMut(Schedules) -> Result<BatchResult, E>,
     ) -> Result<BatchResult, E> {
-        let (mut all, mut tried) = (BatchResult::default(), 0);
+        let mut all = BatchResult::default();
+        let mut tried = 0;
         while all.schedules < self.count && all.findings.is_empty() {
             progress(&format!("safety/{protocol}: {} of {} {}", all.schedules, self.count, self.name()));
             let count = SCHEDULES_PER_GROUP.min(self.count - all.schedules);
@@ -121,7 +122,9 @@ impl Batch {
                 first_seed: self.first_seed + tried,
                 count,
             })?;
-            (tried, all.schedules, all.findings) = (tried + count, all.schedules + schedules, findings);
+            tried += count;
+            all.schedules += schedules;
+            all.findings = findings;
             let is_rare = self.series != ScheduleSeries::Plain
                 && tried - all.schedules <= tried.div_ceil(SCHEDULES_PER_CUT_OFF);
             let was_stopped = schedules + (undecided.len() as u64) < count;
@@ -277,7 +280,8 @@ impl Batch {
         seed: u64,
         folder: &Path,
     ) -> Finding {
-        let (name, protocol) = (&registration.name, &*registration.protocol);
+        let name = &registration.name;
+        let protocol = &*registration.protocol;
         let Ok(settings) = Settings::checked(registration.settings.clone(), &protocol.descriptor()) else {
             return finding;
         };
@@ -338,7 +342,8 @@ mod tests {
                 .unwrap();
             (explored.schedules, explored.undecided.len())
         };
-        let (plain, varied) = (ScheduleSeries::Plain, ScheduleSeries::Varied(None));
+        let plain = ScheduleSeries::Plain;
+        let varied = ScheduleSeries::Varied(None);
         assert_eq!([run(varied, 100), run(varied, 10), run(plain, 100)], [(1_000, 0), (90, 10), (99, 1)]);
     }
 

@@ -110,7 +110,8 @@ impl Commits {
             });
         };
         let head = head?;
-        let (repository, tip) = (&head.repository, head.repository.commit(name)?);
+        let repository = &head.repository;
+        let tip = head.repository.commit(name)?;
         let runs = |tier: &Tier| options.tiers.contains(tier) && options.policy.runs(*tier);
         let builds = [Tier::Instructions, Tier::Paired].iter().any(runs);
         if let Some(file) = head.changed_file.clone().filter(|_| builds) {
@@ -137,8 +138,8 @@ impl Commits {
                 short_hash(&into)
             ));
         }
-        let (changed_files, manifest) =
-            (repository.changed_files(&commit, &head.commit)?, head.path_of("Cargo.toml"));
+        let changed_files = repository.changed_files(&commit, &head.commit)?;
+        let manifest = head.path_of("Cargo.toml");
         let has = |commit: &str, file: &str| repository.file_at(commit, file).is_some();
         let is_moved =
             || changed_files.iter().any(|file| file.ends_with("Cargo.toml") && !has(&head.commit, file));
@@ -203,7 +204,8 @@ impl Commits {
     /// Returns a workspace file as it was before the change: in the base or, without a base, in the latest commit.
     pub(super) fn file_before_change(&self, path: &str) -> Option<Vec<u8>> {
         let head = self.head.as_ref()?;
-        let (repository, path) = (&head.repository, head.path_of(path));
+        let repository = &head.repository;
+        let path = head.path_of(path);
         let commit = self.base.as_ref().map_or(&head.commit, |base| &base.commit);
         // Git follows no symbolic link in a path.
         let real = repository.place_of(&repository.root.join(&path));

@@ -210,7 +210,8 @@ pub(super) fn count_here(protocol: &Registration, counted: Counted<'_>) -> Workl
 /// Returns the results of `run` in the order of `items`. It is also passed the caller's time limit. No item begins after
 /// an interrupt.
 fn on_all_cores<T: Sync, R: Send>(items: &[T], run: impl Fn(&T, Option<Instant>) -> R + Sync) -> Vec<R> {
-    let (next, done) = (AtomicUsize::new(0), Mutex::new(Vec::with_capacity(items.len())));
+    let next = AtomicUsize::new(0);
+    let done = Mutex::new(Vec::with_capacity(items.len()));
     let limit = time_limit();
     let take = || {
         let index = next.fetch_add(1, Relaxed);

@@ -102,7 +102,8 @@ pub(crate) fn measure_coverage(
     for package in packages {
         let own = lines.within(package.folder());
         let list = own.report().ok_or_else(|| CoverageError::NoCode(package.name.clone()))?;
-        let (library, version) = (&package.name, &package.version);
+        let library = &package.name;
+        let version = &package.version;
         report += &format!("{library} {version}, under {schedules} schedules of {name}: {list}\n");
     }
     let path: PathBuf = store.home.join(FOLDER).join("coverage.lcov");

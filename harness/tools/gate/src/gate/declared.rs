@@ -38,7 +38,8 @@ pub(super) fn excuse(mut report: TierReport, strict: &Policy, own: &Policy) -> T
             finding.reason = Some(format!(
                 "it passes only because the change's policy {edit}: the reviewer decides{found}"
             ));
-            (finding.verdict, finding.effect) = (FindingVerdict::Declared, VerdictEffect::Warn);
+            finding.verdict = FindingVerdict::Declared;
+            finding.effect = VerdictEffect::Warn;
         }
     }
     match &report.status {
@@ -167,7 +168,8 @@ mod tests {
     #[test]
     fn only_what_the_edited_policy_lets_pass_is_declared() {
         let judged = |tier, metric: &str, head, own: &str| {
-            let (own, row) = (policy(own), "long_life/a");
+            let own = policy(own);
+            let row = "long_life/a";
             let strict = stricter_of(&own, &policy(""));
             assert!(strict.runs(tier));
             let ruling = strict.ruling(tier, row, metric);

@@ -60,7 +60,8 @@ impl Failures {
             ("fail in this way", seeds.clone(), base.seeds.get(kind).cloned().unwrap_or_default())
         });
         let tested = by_kind.chain([("fail", self.all(), base.all())]).map(|(what, now, before)| {
-            let (gained, lost) = (&now - &before, before.difference(&now).count());
+            let gained = &now - &before;
+            let lost = before.difference(&now).count();
             let reason =
                 format!("{} of {count} such schedules {what}, and {} on the base", now.len(), before.len());
             (chance_of_at_least(gained.len(), gained.len() + lost), Blame { seeds: gained, reason })
@@ -73,7 +74,8 @@ impl Failures {
 /// Returns the chance of at least `heads` heads in `tosses` tosses of a fair coin.
 fn chance_of_at_least(heads: usize, tosses: usize) -> f64 {
     // The terms are computed as logarithms, because 2⁻ⁿ is zero for more than a thousand tosses.
-    let (mut logarithm, mut chance) = (tosses as f64 * 0.5_f64.ln(), 0.0);
+    let mut logarithm = tosses as f64 * 0.5_f64.ln();
+    let mut chance = 0.0;
     for tails in 0..=tosses - heads {
         chance += logarithm.exp();
         logarithm += ((tosses - tails) as f64 / (tails + 1) as f64).ln();
@@ -123,7 +125,8 @@ impl KnownFailures {
 
     /// Returns one line on the failures among this many schedules, or `None` if there are none.
     pub(super) fn describe(&self, schedules: u64) -> Option<String> {
-        let (command, failing) = (self.command.as_ref()?, self.failing);
+        let command = self.command.as_ref()?;
+        let failing = self.failing;
         let guarantees =
             Vec::from_iter(self.by_guarantee.iter().map(|(name, seeds)| format!("{name} {seeds}")))
                 .join(", ");
@@ -170,7 +173,8 @@ mod tests {
 
     #[test]
     fn failures_that_move_are_no_rise_and_a_rise_of_one_kind_is_not_hidden_by_another() {
-        let (lost, stalled) = (Promise::Durability, Promise::Liveness);
+        let lost = Promise::Durability;
+        let stalled = Promise::Liveness;
         let base = failures(&[(0..30, lost, "a"), (30..60, stalled, "b")]);
         assert_eq!(failures(&[(50..85, lost, "a"), (0..30, stalled, "b")]).rise_from(&base, 100), None);
         let blame = failures(&[(0..60, lost, "a")]).rise_from(&base, 100).unwrap();

@@ -189,7 +189,8 @@ pub fn false_verdicts(
     progress: impl Fn(&str),
 ) -> anyhow::Result<usize> {
     let mut whole = Policy::shipped()?;
-    (whole.paired, whole.rules) = (policy.clone(), Vec::new());
+    whole.paired = policy.clone();
+    whole.rules = Vec::new();
     let itself = std::env::current_exe()?;
     let pairing = Pairing::within(&itself, [server; 2]).with_listed(&[Benchmark::of(commit_on(scenario))]);
     let timings = pairing.timings(&CompareOptions::new(&whole), &mut Findings::default());

@@ -126,7 +126,8 @@ mod tests {
     #[test]
     fn the_counts_of_a_program_are_kept_when_one_of_its_scenarios_fails() {
         let folder = tempfile::tempdir().unwrap();
-        let (program, results) = (folder.path().join("program"), folder.path().join("program.json"));
+        let program = folder.path().join("program");
+        let results = folder.path().join("program.json");
         // Another process writes the script. If this process had it open for writing, a child of another test could
         // inherit the handle and prevent the script from starting.
         let script = r#"printf '#!/bin/sh\ncat "$0.json"\necho FAILED >&2\nexit 1\n' >"$0" && chmod +x "$0""#;

@@ -45,8 +45,10 @@ impl SourceChange {
     /// Returns the changes without the graphs, or `None` if there is no base or there are uncommitted changes. A file
     /// that includes a changed one counts as changed too.
     pub(super) fn between(commits: &Commits) -> Option<SourceChange> {
-        let (changed, (base, head)) = (commits.changed_code()?, commits.both()?);
-        let (repository, sides) = (&head.repository, [&base.commit, &head.commit]);
+        let changed = commits.changed_code()?;
+        let (base, head) = commits.both()?;
+        let repository = &head.repository;
+        let sides = [&base.commit, &head.commit];
         let names = BTreeSet::from_iter(changed.iter().filter_map(|file| file.rsplit('/').next()));
         let mut includers = repository.rust_lines(&head.commit, INCLUDES);
         includers.retain(|(_, line)| line.split(['/', '"']).any(|part| names.contains(part)));
@@ -206,7 +208,8 @@ fn crates_in(path: &str) -> impl Iterator<Item = &str> {
 /// Returns the chosen packages and all their dependencies.
 fn dependency_closure(graph: &Graph, is_chosen: impl Fn(&BuildUnit) -> bool) -> BTreeSet<&str> {
     let own = graph.iter().filter(|(_, unit)| is_chosen(unit));
-    let (mut found, mut next) = (BTreeSet::new(), Vec::from_iter(own.map(|(key, _)| key.as_str())));
+    let mut found = BTreeSet::new();
+    let mut next = Vec::from_iter(own.map(|(key, _)| key.as_str()));
     while let Some(key) = next.pop() {
         if found.insert(key) {
             next.extend(graph.get(key).iter().flat_map(|unit| &unit.dependencies).map(String::as_str));
@@ -285,7 +288,8 @@ mod tests {
 
     #[test]
     fn library_update_reaches_its_adapters_and_new_profile_reaches_all() {
-        let (files, manifest) = (["w/Cargo.toml", "w/Cargo.lock"], "[workspace.dependencies]\nlib = '2'");
+        let files = ["w/Cargo.toml", "w/Cargo.lock"];
+        let manifest = "[workspace.dependencies]\nlib = '2'";
         assert_eq!(reached(&files, "lib 2", manifest).unwrap(), "raft slow-raft own");
         let with_feature = "[workspace.dependencies]\nlib = { version = '1', features = ['a'] }";
         assert_eq!(reached(&files, "lib 1", with_feature).unwrap(), "raft slow-raft own");

@@ -269,7 +269,8 @@ pub fn judge_counts(
     for finding in &mut findings {
         let is_failure = finding.verdict == FindingVerdict::Missing;
         if is_failure && was_never_counted(&finding.row, reference) {
-            (finding.verdict, finding.effect) = (FindingVerdict::New, VerdictEffect::Warn);
+            finding.verdict = FindingVerdict::New;
+            finding.effect = VerdictEffect::Warn;
         }
     }
     let broken: Vec<String> = findings.iter().map(|finding| finding.row.clone()).collect();
@@ -319,7 +320,8 @@ mod tests {
     fn old_scenario_failure_warns_and_new_failure_blocks() {
         let mut failed = consensus_bench_data::files::sample_run().rows.remove(0);
         failed.outcome = Outcome::Failed { reason: "a replica is behind".into() };
-        let (own, other) = (row_of(&failed), format!("other/{}", failed.protocol));
+        let own = row_of(&failed);
+        let other = format!("other/{}", failed.protocol);
         let counted = Counts::from(vec![failed]);
         let effect = |committed: &str| {
             let rows =

@@ -46,8 +46,8 @@ pub fn run_gate(
     let names = Vec::from_iter(suite.all().iter().map(|registration| registration.name.as_str()));
     let suite = &suite.select(&options.protocols)?;
     let sides = Checkouts::find(store, options)?.with_running_program();
-    let (edits, mut strict) =
-        (declared::edits(&sides.commits, options), declared::under_both_policies(&sides.commits, options));
+    let edits = declared::edits(&sides.commits, options);
+    let mut strict = declared::under_both_policies(&sides.commits, options);
     strict.counts_of_base |= sides.commits.base.is_some()
         && has_no_counts(store)
         && sides.commits.file_before_change(EXACT_PATH).is_none();
@@ -66,7 +66,8 @@ pub fn run_gate(
             continue;
         }
         progress(tier.name());
-        let (started, built_for) = (Instant::now(), gate.time.building);
+        let started = Instant::now();
+        let built_for = gate.time.building;
         let ended = gate.run_tier(tier, &progress);
         // A step that Ctrl-C interrupted must not be reported as a missing row or a failed build.
         if interrupt::requested() {
@@ -208,7 +209,8 @@ pub(super) fn gate_report(
         false => tiers.into_iter().map(with_verdict_required).collect(),
     };
     // Adapt every command in the report, so that it can be pasted as it is in this project.
-    let (mut tiers, mut notes) = (tiers, notes);
+    let mut tiers = tiers;
+    let mut notes = notes;
     let texts = tiers.iter_mut().flat_map(|tier| {
         let status = match &mut tier.status {
             TierStatus::Ran => None,
@@ -232,7 +234,8 @@ pub(super) fn gate_report(
 /// Refuses a policy with unknown names. This runs before minutes of judging, and before unselected protocols are
 /// removed from the suite.
 pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) -> Result<(), GateError> {
-    let (policy, path) = (&options.policy, &options.policy_path);
+    let policy = &options.policy;
+    let path = &options.policy_path;
     let names: Vec<&str> = suite.all().iter().map(|registration| registration.name.as_str()).collect();
     policy.check_protocols(path, &names)?;
     let runs = |tier: Tier| options.tiers.contains(&tier) && policy.runs(tier);

@@ -49,9 +49,11 @@ impl Gate<'_> {
         found: &mut SafetyResults,
         progress: &impl Fn(&str),
     ) -> Result<Option<TierStatus>, ExploreError> {
-        let (policy, shard) = (&self.options.policy.safety, shard_of(&self.options.policy));
+        let policy = &self.options.policy.safety;
+        let shard = shard_of(&self.options.policy);
         let reached = Vec::from_iter(self.suite.all().iter().filter(|one| self.is_reached(&one.name)));
-        let (tolerates_known, asked) = (self.tolerates_known(), &self.options.protocols);
+        let tolerates_known = self.tolerates_known();
+        let asked = &self.options.protocols;
         let mut base = tolerates_known.then_some(Base {
             sides: &mut self.sides,
             time: &mut self.time,
@@ -179,7 +181,8 @@ impl SeedRunner<'_, '_> {
             findings.push(without_verdict(&registration.name, reason, self.policy.effect));
             return Ok(0);
         }
-        let (mut schedules, mut known) = (0, Knowledge::default());
+        let mut schedules = 0;
+        let mut known = Knowledge::default();
         for batch in Batch::for_policy(registration, self.policy)? {
             let batch = self.shard.map_or(batch, |shard| batch.for_shard(shard));
             let explored = self.run(batch, registration, &mut known, findings, progress)?;
@@ -212,7 +215,9 @@ impl SeedRunner<'_, '_> {
         findings: &mut Vec<Finding>,
         progress: &impl Fn(&str),
     ) -> Result<BatchResult, ExploreError> {
-        let (name, effect, accepted) = (&registration.name, self.policy.effect, self.accepted);
+        let name = &registration.name;
+        let effect = self.policy.effect;
+        let accepted = self.accepted;
         // A group may be asked for twice: up to the first finding, and then for the comparison with the base.
         let mut done = BTreeMap::<_, BatchResult>::new();
         let mut explore = |asked: Schedules| {
@@ -229,7 +234,8 @@ impl SeedRunner<'_, '_> {
             Ok::<_, ExploreError>(explored)
         };
         let mut batch = batch;
-        let (mut explored, mut why_new) = (batch.run(name, progress, &mut explore)?, None);
+        let mut explored = batch.run(name, progress, &mut explore)?;
+        let mut why_new = None;
         let has_failed =
             !(explored.findings.is_empty() && explored.undecided.is_empty() || interrupt::requested());
         if let Some(base) = self.base.as_mut().filter(|_| has_failed) {
@@ -255,7 +261,8 @@ impl SeedRunner<'_, '_> {
                 Ok(Comparison::New(blame)) => {
                     all.findings.retain(|found| blame.seeds.contains(&found.seed));
                     all.undecided.retain(|seed| blame.seeds.contains(seed));
-                    (explored, why_new) = (all, Some(blame.reason));
+                    explored = all;
+                    why_new = Some(blame.reason);
                 }
                 Err(why) => {
                     why_new = Some(format!(

@@ -46,7 +46,8 @@ pub(super) fn replay_committed(
     paths.sort();
     let mut others = BTreeSet::new();
     for path in &paths {
-        let (case, shown) = (Case::read(path)?, path.strip_prefix(&here).unwrap_or(path).to_string_lossy());
+        let case = Case::read(path)?;
+        let shown = path.strip_prefix(&here).unwrap_or(path).to_string_lossy();
         let name = &case.protocol;
         let Ok(registration) = suite.get(name) else {
             match is_asked_for(name) {
@@ -145,8 +146,8 @@ pub(super) fn explain_finding(
     let has_whole = interrupt::requested() && is_certain_violation(&finding);
     let explain = || {
         let case = shrunk.or_else(|| has_whole.then(|| search.case(search.plan.seed)))?;
-        let (explained, path) =
-            (case.run(on).ok().filter(|ran| !ran.violations.is_empty())?, case.path_in(folder));
+        let explained = case.run(on).ok().filter(|ran| !ran.violations.is_empty())?;
+        let path = case.path_in(folder);
         let case = case.with_situations_of(&explained);
         let files = match case
             .write(&path, &explained.violations)
@@ -186,10 +187,8 @@ pub(super) fn hang_finding(hang: &Hang, folder: &Path, effect: VerdictEffect) ->
 
 /// Returns the lines that name the files of a finding, and the command that keeps it.
 fn describe_files(schedule: &Path, diagram: Option<&Path>) -> Vec<String> {
-    let (kept, schedule) = (
-        format_relative_path(&project_folder(&consensus_bench_command::store()).join(FOLDER)),
-        format_relative_path(schedule),
-    );
+    let kept = format_relative_path(&project_folder(&consensus_bench_command::store()).join(FOLDER));
+    let schedule = format_relative_path(schedule);
     let diagram = diagram.map(|diagram| format!("diagram: {}", format_relative_path(diagram)));
     let keep = format!("to keep it as a regression test: mkdir -p {kept} && cp {schedule} {kept}");
     [format!("schedule: {schedule}")].into_iter().chain(diagram).chain([keep]).collect()

@@ -151,7 +151,8 @@ impl<'a> Checkouts<'a> {
     /// names are equally long, because even the length of a path can change the code layout.
     pub(super) fn check_out(&mut self) -> Result<Option<[PathBuf; 2]>, GateError> {
         if let Some((base, head)) = self.commits.both().filter(|_| self.trees.is_none()) {
-            let (folder, root) = (self.store.home.join(FOLDER), &head.repository.root);
+            let folder = self.store.home.join(FOLDER);
+            let root = &head.repository.root;
             let lock = lock(&folder)?;
             let working =
                 Metadata::of_build(&root.join(&head.workspace_path), &self.build_of(HEAD).arguments);
@@ -172,7 +173,8 @@ impl<'a> Checkouts<'a> {
             }
             self.notes.extend(toolchains.into_iter().chain(links.note()));
             self.notes.extend(compare_lock_files(&trees)?);
-            (self.trees, self.surroundings) = (Some(trees), Some((links, lock)));
+            self.trees = Some(trees);
+            self.surroundings = Some((links, lock));
         }
         Ok(self.trees.as_ref().map(|trees| trees.each_ref().map(|tree| tree.folder.clone())))
     }
@@ -203,7 +205,8 @@ impl<'a> Checkouts<'a> {
         progress: &impl Fn(&str),
     ) -> Result<Option<PathBuf>, GateError> {
         let Some([base, head]) = &self.trees else { return Ok(None) };
-        let (tree, name) = (if side == BASE { base } else { head }, format!("{side} with debug assertions"));
+        let tree = if side == BASE { base } else { head };
+        let name = format!("{side} with debug assertions");
         let build = self.build_of(side);
         let metadata = Metadata::of_build(&tree.folder, &build.arguments)
             .map_err(|output| SourceError::Build { name: name.clone(), output })?;
@@ -333,7 +336,8 @@ fn lock(folder: &Path) -> Result<File, GateError> {
 
 /// Returns a note if the sides have different compilers, or should have. Fails if they can't.
 fn compare_toolchains([base, head]: &[Worktree; 2]) -> Result<Option<String>, SourceError> {
-    let ((before, file_before), (now, file_now)) = (base.toolchain(BASE)?, head.toolchain(HEAD)?);
+    let (before, file_before) = base.toolchain(BASE)?;
+    let (now, file_now) = head.toolchain(HEAD)?;
     match before.zip(now) {
         Some((before, now)) if before != now => Ok(Some(format!("the base is built with {before}, and the head with {now}"))),
         _ if file_before == file_now => Ok(None),

@@ -164,7 +164,9 @@ impl Repository {
         let object = stdout_text(&git(&self.root, &["cat-file", "commit", commit]).ok()?);
         let (header, message) = object.split_once("\n\n")?;
         let mut parents = header.lines().filter_map(|line| line.strip_prefix("parent "));
-        let (into, change, subject) = (parents.next()?, parents.next()?, message.lines().next()?);
+        let into = parents.next()?;
+        let change = parents.next()?;
+        let subject = message.lines().next()?;
         (subject == format!("Merge {change} into {into}")).then(|| into.into())
     }
 

@@ -50,7 +50,8 @@ impl Gate<'_> {
             return nothing("no rule of the policy sets a target for the scenarios that run".into());
         }
         let folder = tempfile::tempdir().map_err(|source| io_error("folder for logs", source))?;
-        let (mut results, mut left_out) = (Vec::new(), Vec::new());
+        let mut results = Vec::new();
+        let mut left_out = Vec::new();
         let limit = self.time.deadline_for(Tier::Targets);
         for job in jobs {
             if Instant::now() > limit {
@@ -138,8 +139,8 @@ fn judge(row: &str, metric: &Metric, result: &Row, policy: &Policy) -> Option<Fi
     if ruling.effect == VerdictEffect::Ignore || !ruling.is_target() {
         return None;
     }
-    let (most, least) =
-        (ruling.at_most.unwrap_or(f64::INFINITY), ruling.at_least.unwrap_or(f64::NEG_INFINITY));
+    let most = ruling.at_most.unwrap_or(f64::INFINITY);
+    let least = ruling.at_least.unwrap_or(f64::NEG_INFINITY);
     let verdict = match kept(result, metric, least, most) {
         ThresholdOutcome::Yes => FindingVerdict::Passed,
         ThresholdOutcome::No => FindingVerdict::Regressed,
@@ -187,12 +188,16 @@ mod tests {
         let run = files::sample_run();
         let mut result = run.rows[0].clone();
         result.protocol = protocol.into();
-        (result.outcome, result.disturbed) = (Outcome::Completed, Vec::new());
+        result.outcome = Outcome::Completed;
+        result.disturbed = Vec::new();
         result.metrics.truncate(2);
         for (metric, name) in result.metrics.iter_mut().zip(["response_ns_p99", "other_ns"]) {
             metric.key = Key::parse(name);
-            (metric.class, metric.unit) = (Class::Wall, "ns".into());
-            (metric.value, metric.lower, metric.upper) = (value, Some(lower), Some(upper));
+            metric.class = Class::Wall;
+            metric.unit = "ns".into();
+            metric.value = value;
+            metric.lower = Some(lower);
+            metric.upper = Some(upper);
         }
         result
     }

@@ -129,7 +129,8 @@ impl<'a> Gate<'a> {
         if self.reached.as_ref().is_some_and(Vec::is_empty) && matches!(tier, Tier::Paired | Tier::Targets) {
             return Ok(not_run(tier, UNREACHED_REASON.into(), false));
         }
-        let (started, left_out) = (Instant::now(), self.time.excluded);
+        let started = Instant::now();
+        let left_out = self.time.excluded;
         let report = match tier {
             Tier::Safety => self.safety(progress),
             Tier::Exact => self.exact(progress),

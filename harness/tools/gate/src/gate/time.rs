@@ -29,14 +29,16 @@ pub(super) struct TimeBudget {
 impl TimeBudget {
     /// Creates a budget that starts now.
     pub(super) fn new(total: Duration, tiers: &[Tier]) -> TimeBudget {
-        let (excluded, building) = (Duration::ZERO, Duration::ZERO);
+        let excluded = Duration::ZERO;
+        let building = Duration::ZERO;
         TimeBudget { total, started: Instant::now(), excluded, building, tiers: tiers.to_vec() }
     }
 
     /// Records a build that began at `started` and has just ended.
     pub(super) fn exclude_build(&mut self, started: Instant) {
         let took = started.elapsed();
-        (self.excluded, self.building) = (self.excluded + took, self.building + took);
+        self.excluded += took;
+        self.building += took;
     }
 
     /// Returns the deadline for a tier that begins now, which leaves the later tiers their shares. A tier keeps its own

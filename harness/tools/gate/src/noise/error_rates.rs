@@ -103,7 +103,8 @@ impl RecordedSides<'_> {
         let blocks =
             |round: &NamedBlocks| sides.iter().map(|side| Some(round.get(*side)?.clone().into())).collect();
         let rounds: Vec<_> = self.rounds.iter().filter_map(blocks).collect();
-        let (mut random, mut by_start) = (ChaCha8Rng::seed_from_u64(self.plan.seed), BTreeMap::new());
+        let mut random = ChaCha8Rng::seed_from_u64(self.plan.seed);
+        let mut by_start = BTreeMap::new();
         let window = |_| {
             let start = random.random_range(0..rounds.len().max(1));
             let replayed =
@@ -128,7 +129,8 @@ pub fn study_of(study: &Study<'_>, plan: &StudyPlan) -> Option<BenchNoise> {
         BlockQuantity::LOAD_QUANTITIES.into_iter().find(|one| one.metric.name() == study.metric)?;
     let quantities = &[BlockQuantity { tolerance, better, needs_quiet: false, ..quantity }];
     let policy = SamplingPolicy { significance, screen_pairs, confirm_pairs, block_ms: 0.0, run_delay: 0.0 };
-    let (rounds, plan) = (study.rounds, &SamplingPlan::new(policy, seed));
+    let rounds = study.rounds;
+    let plan = &SamplingPlan::new(policy, seed);
     let sides = RecordedSides { rounds, unchanged: [study.base, study.copy], quantities, plan, windows };
     (rounds.len() >= screen_pairs + confirm_pairs)
         .then(|| sides.error_rates(study.slower).remove(study.metric))?
@@ -143,7 +145,8 @@ pub fn blocked_unmeasured(
     policy: &Policy,
     (gates, seed): (usize, u64),
 ) -> Option<usize> {
-    let ([base, copy, head], row) = (arms, &row(protocol));
+    let [base, copy, head] = arms;
+    let row = &row(protocol);
     let blocks = |one: &BlockQuantity| {
         policy.ruling(Tier::Paired, row, one.metric.name()).effect == VerdictEffect::Block
     };
@@ -188,7 +191,8 @@ mod tests {
 
     #[test]
     fn a_slower_arm_is_blocked_and_an_unchanged_one_is_not() {
-        let (rounds, policy) = (rounds(60, 0.02), Policy::shipped().unwrap());
+        let rounds = rounds(60, 0.02);
+        let policy = Policy::shipped().unwrap();
         let blocked =
             |rounds, head| blocked_unmeasured("raft-rs", rounds, ["base", "copy", head], &policy, (20, 1));
         assert_eq!(

@@ -172,7 +172,8 @@ fn marked_key(entry: &Summary) -> String {
 
 /// Returns a legend for the marks that occur.
 fn footnotes<'a>(entries: impl IntoIterator<Item = &'a Summary>, numbers: &[Number]) -> String {
-    let (mut disturbed, mut interrupted) = ("", "");
+    let mut disturbed = "";
+    let mut interrupted = "";
     for entry in entries {
         if entry.disturbed {
             disturbed = "\n* disturbed: `cargo consensus-bench history show ID` shows the cause";
@@ -214,7 +215,8 @@ mod tests {
     /// Returns a history with an entry of every kind, recorded a minute apart.
     fn history(folder: &tempfile::TempDir) -> History {
         let mut run = files::sample_run();
-        let (raft, openraft) = (run.rows[0].clone(), run.rows[1].clone());
+        let raft = run.rows[0].clone();
+        let openraft = run.rows[1].clone();
         let mut disturbed = raft.clone();
         disturbed.disturbed = vec!["run delay 3.1 % of wall time".into()];
         let mut interrupted = openraft.clone();

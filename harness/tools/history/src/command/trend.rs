@@ -47,7 +47,8 @@ pub(super) fn run(arguments: &TrendArguments) -> Result<(), Failure> {
     }
     let filter = arguments.filters.filter(None)?;
     let history = open_history()?;
-    let (metric, with_disturbed) = (arguments.metric.clone(), arguments.with_disturbed);
+    let metric = arguments.metric.clone();
+    let with_disturbed = arguments.with_disturbed;
     let options = SeriesOptions { metric, with_disturbed };
     let newest = history.newest_of_series(&filter, &options, MOST_OBSERVATIONS)?;
     if newest.0.entries == 0 {
@@ -80,7 +81,8 @@ fn format_trends(history: &History, trends: &Trends, is_shown: impl Fn(&Trend) -
 
 /// Formats a trend with its name, its sparkline and its changes.
 fn format_trend(history: &History, trend: &Trend, all: &[Trend], fewest: usize) -> String {
-    let (series, count) = (&trend.series, trend.series.observations.len());
+    let series = &trend.series;
+    let count = trend.series.observations.len();
     let place = series.fingerprint.as_ref().map_or("any machine".into(), |print| format!("machine {print}"));
     let mut lines = format!("{} of {}, namespace {}, {place}\n", series.metric, series.key, series.namespace);
     if let Some(conditions) = describe_conditions(history, series, all) {
@@ -107,7 +109,8 @@ fn format_trend(history: &History, trend: &Trend, all: &[Trend], fewest: usize) 
                 let &Drift { from, to, direction, before, after, relative, .. } = drift;
                 let [start, first, last] = [from, from + 1, to].map(|index| &series.observations[index]);
                 let p = trend.changes[drift.changes.clone()].iter().map(|part| part.p).fold(1.0, f64::min);
-                let (first, commit_before) = (first.clone(), start.commit.clone());
+                let first = first.clone();
+                let commit_before = start.commit.clone();
                 let whole = LevelChange {
                     first,
                     index: from + 1,
@@ -161,7 +164,8 @@ fn describe_conditions(history: &History, series: &MetricSeries, all: &[Trend]) 
     let settings = series.settings.iter().map(|(name, value)| format!("{name} = {value}"));
     let mut reported: Vec<String> = settings.collect();
     let row_of = |series: &MetricSeries| Some(history.get(series.observations.last()?.entry).ok()?.row);
-    let (row, newer) = (row_of(series)?, row_of(reference)?);
+    let row = row_of(series)?;
+    let newer = row_of(reference)?;
     if row.has_lost_its_timeline() {
         reported.push("recorded without the events of its timeline".into());
     } else if !newer.has_lost_its_timeline() {
@@ -190,7 +194,8 @@ fn sparkline(trend: &Trend, drifts: &[Drift]) -> String {
         })
         .collect();
     let bars = || segments.iter().flatten().copied();
-    let (least, most) = (bars().fold(f64::INFINITY, f64::min), bars().fold(f64::NEG_INFINITY, f64::max));
+    let least = bars().fold(f64::INFINITY, f64::min);
+    let most = bars().fold(f64::NEG_INFINITY, f64::max);
     let level = |value: f64| {
         let share = (value - least) / (most - least);
         // If all values are equal, draw them at mid-height.

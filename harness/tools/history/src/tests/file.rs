@@ -60,8 +60,10 @@ fn an_empty_file_is_a_history_without_entries() {
 #[test]
 fn concurrent_writers_lose_no_entry() {
     let store = TempStore::new();
-    let (writers, entries) = (6, 5);
-    let (run, result) = (files::sample_run(), result_of("raft-rs", "high_load", 5e6));
+    let writers = 6;
+    let entries = 5;
+    let run = files::sample_run();
+    let result = result_of("raft-rs", "high_load", 5e6);
     let start = std::sync::Barrier::new(writers);
     std::thread::scope(|scope| {
         for _ in 0..writers {

@@ -27,7 +27,8 @@ pub(crate) struct Slope {
 pub(super) fn ramps(values: &[f64], changes: &[usize]) -> Vec<Slope> {
     let ends = Vec::from_iter([0].into_iter().chain(changes.iter().copied()).chain([values.len()]));
     let values = without_outliers(values);
-    let (mut ramps, mut first) = (Vec::new(), 0);
+    let mut ramps = Vec::new();
+    let mut first = 0;
     while first < changes.len() {
         let ramp = (first + 1..=changes.len()).rev().find_map(|end| fit_ramp(&values, &ends, first..end));
         first = ramp.as_ref().map_or(first + 1, |ramp| ramp.changes.end);
@@ -52,7 +53,8 @@ fn without_outliers(values: &[f64]) -> Vec<f64> {
 
 fn fit_ramp(values: &[f64], ends: &[usize], changes: Range<usize>) -> Option<Slope> {
     let ends = &ends[changes.start..changes.end + 2];
-    let (start, span) = (ends[0], &values[ends[0]..ends[ends.len() - 1]]);
+    let start = ends[0];
+    let span = &values[ends[0]..ends[ends.len() - 1]];
     let fit = RampFitter::new(span);
     let stride = span.len().div_ceil(MAX_KNOTS);
     let knots = || (0..span.len()).rev().step_by(stride).chain([0]);
@@ -87,7 +89,8 @@ struct RampFitter {
 impl RampFitter {
     fn new(values: &[f64]) -> RampFitter {
         let mean = values.iter().sum::<f64>() / values.len() as f64;
-        let (mut sums, mut squares) = (vec![(0.0, 0.0)], 0.0);
+        let mut sums = vec![(0.0, 0.0)];
+        let mut squares = 0.0;
         for (index, deviation) in values.iter().map(|value| value - mean).enumerate() {
             let (plain, weighted) = sums[index];
             sums.push((plain + deviation, weighted + index as f64 * deviation));
@@ -100,8 +103,11 @@ impl RampFitter {
     /// 0, 1).
     fn ramp(&self, from: usize, to: usize) -> (f64, f64, f64) {
         let count = self.sums.len() - 1;
-        let (length, later) = ((to - from) as f64, (count - to) as f64);
-        let (start, end, all) = (self.sums[from], self.sums[to], self.sums[count]);
+        let length = (to - from) as f64;
+        let later = (count - to) as f64;
+        let start = self.sums[from];
+        let end = self.sums[to];
+        let all = self.sums[count];
         let x = (length - 1.0) / 2.0 + later;
         let xx = (length - 1.0) * (2.0 * length - 1.0) / (6.0 * length) + later;
         let xy = (end.1 - start.1 - from as f64 * (end.0 - start.0)) / length + all.0 - end.0;

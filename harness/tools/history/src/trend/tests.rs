@@ -101,7 +101,8 @@ fn change_reports_its_time_and_size() {
     let middle = |values: Range<usize>, level: f64| {
         median(&mut values.map(|index| level + noise(index)).collect::<Vec<_>>()).unwrap()
     };
-    let (before, after) = (middle(0..12, 1_000.0), middle(12..20, 1_500.0));
+    let before = middle(0..12, 1_000.0);
+    let after = middle(12..20, 1_500.0);
     assert_eq!((change.before, change.after), (before, after));
     assert!((change.relative.unwrap() - (after / before - 1.0)).abs() < 1e-12);
     assert!(change.p <= DEFAULT_SIGNIFICANCE);
@@ -255,7 +256,8 @@ fn rise_of_a_negative_value_is_a_positive_change() {
 #[test]
 fn long_series_is_truncated_to_its_newest_observations() {
     let mut long = step_series("long", Better::Lower, 1.0, 2.0);
-    let (first, last) = (long.observations[0].clone(), long.observations[19].clone());
+    let first = long.observations[0].clone();
+    let last = long.observations[19].clone();
     long.observations = [vec![first; 5], vec![last; MOST_OBSERVATIONS]].concat();
     let trends = Trends::of(AllSeries { series: vec![long], ..AllSeries::default() }, DEFAULT_SIGNIFICANCE);
     assert_eq!(trends.trends[0].left_out, 5);

@@ -92,7 +92,8 @@ fn time_hand_overs(probes: usize) -> Result<(Vec<u64>, Vec<u64>), RunError> {
         let cluster = scope.spawn(move || {
             keep_to_cores_of(ThreadOwner::Cluster);
             new_runtime()?.block_on(async move {
-                let (mut from_sent, mut from_due) = (Vec::new(), Vec::new());
+                let mut from_sent = Vec::new();
+                let mut from_due = Vec::new();
                 while let Some((due, sent)) = receiver.recv().await {
                     let now = elapsed_ns(epoch);
                     from_sent.push(now.saturating_sub(sent));

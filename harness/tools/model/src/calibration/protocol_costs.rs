@@ -228,7 +228,8 @@ fn measure_primitives(microbenchmarks: &[Microbenchmark]) -> WorkCosts {
 /// because noise only slows a computation down. Like commits, it is measured in CPU time if the system reports that.
 pub fn measure_primitive(run: fn(u64)) -> f64 {
     let time = |repetitions| {
-        let (started, spent) = (Instant::now(), CpuTimes::now());
+        let started = Instant::now();
+        let spent = CpuTimes::now();
         run(repetitions);
         let spent = CpuTimes::now().zip(spent).map(|(now, before)| (now - before).thread_ns);
         spent.map_or_else(|| started.elapsed(), Duration::from_nanos)
@@ -258,7 +259,8 @@ mod tests {
                 state = std::hint::black_box(state.wrapping_mul(0x0100_0000_01b3) ^ round);
             }
         }
-        let (once, often) = (measure_primitive(hash), measure_primitive(|count| hash(count * 10)));
+        let once = measure_primitive(hash);
+        let often = measure_primitive(|count| hash(count * 10));
         assert!(once > 0.0 && often > 3.0 * once, "{once} {often}");
     }
 }

@@ -28,7 +28,8 @@ impl Accuracy {
         }
         let logs = log_folder()
             .map_err(|error| Failure::tool(format!("the folder for logs can't be created: {error}")))?;
-        let (line, mut checks) = (step_line(), Vec::new());
+        let line = step_line();
+        let mut checks = Vec::new();
         for experiment in experiments.iter().take_while(|_| !interrupt::requested()) {
             line.set_message(experiment.quantity_names());
             checks.extend(experiment.run(logs.path()).map_err(to_failure)?);

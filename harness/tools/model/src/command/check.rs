@@ -206,8 +206,10 @@ mod tests {
         };
         assert_eq!(host_problems("a", &fine), Vec::<String>::new());
         let mut bad = fine;
-        (bad.flush.p99_ns, bad.late.most_ns) = (25_000_000, 300_000_000);
-        (bad.stolen, bad.open_files) = (Some(0.1), Some(1_024));
+        bad.flush.p99_ns = 25_000_000;
+        bad.late.most_ns = 300_000_000;
+        bad.stolen = Some(0.1);
+        bad.open_files = Some(1_024);
         let found = host_problems("a", &bad);
         let signs = ["SSD", "steal time is 10 %", "stalled for 300 ms", "ulimit -n"];
         assert_eq!(found.len(), signs.len());

@@ -81,7 +81,9 @@ impl FromStr for PredictionRequest {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (mut load, mut replicas, mut place) = (None, None, None);
+        let mut load = None;
+        let mut replicas = None;
+        let mut place = None;
         for part in text.split(',') {
             let (key, value) = part.split_once('=').ok_or_else(|| format!("`{part}` is not KEY=VALUE"))?;
             let number = |least: f64| {
@@ -148,7 +150,8 @@ impl ModelCommand {
             let modes = Vec::from_iter(
                 names_in_modes(&self.protocol, &*registration.protocol).into_iter().filter(has_rows),
             );
-            let (protocol, runs) = (&self.protocol, self.runs.join(", "));
+            let protocol = &self.protocol;
+            let runs = self.runs.join(", ");
             if !modes.is_empty() {
                 return Err(Failure::baseline(format!(
                     "{runs}: {protocol} has results for each read mode: name one of {}",

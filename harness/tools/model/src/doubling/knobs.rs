@@ -11,7 +11,8 @@ const COMPACTION_SETTING: &str = "compaction_mib";
 
 /// Returns the job with this knob doubled, or `None` if the job does not have the knob.
 pub(super) fn with_knob_doubled(job: &Job, knob: Knob) -> Option<Job> {
-    let (mut plan, mut settings) = (job.plan.clone(), job.settings.clone());
+    let mut plan = job.plan.clone();
+    let mut settings = job.settings.clone();
     match knob {
         Knob::FaultLength => double_faults(&mut plan),
         Knob::Rate => double_rate(&mut plan),

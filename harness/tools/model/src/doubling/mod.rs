@@ -38,7 +38,8 @@ pub fn mark_knob_dependent_metrics(
     knobs: &[Knob],
     (folder, progress): (&Path, &Progress),
 ) -> Doubled {
-    let (mut found, mut violations) = (Doubled::default(), Vec::new());
+    let mut found = Doubled::default();
+    let mut violations = Vec::new();
     let mut run = |job: &Job, knob: Knob| {
         // Histograms of these runs must not replace those of the row.
         let own = tempfile::tempdir_in(folder).map_err(|error| format!("{}: {error}", folder.display()))?;
@@ -55,7 +56,8 @@ pub fn mark_knob_dependent_metrics(
             _ => Ok(other),
         }
     };
-    let (mut marks, mut again) = (Vec::new(), None);
+    let mut marks = Vec::new();
+    let mut again = None;
     for &knob in knobs.iter().take_while(|_| !interrupt::requested()) {
         let Some(doubled) = knobs::with_knob_doubled(job, knob) else { continue };
         let mut judge = || -> Result<Vec<DoubledNumber>, String> {
@@ -82,7 +84,8 @@ pub fn mark_knob_dependent_metrics(
     }
     row.metrics.extend(marks);
     if row.safety.violations.is_empty() && !violations.is_empty() {
-        (row.outcome, row.safety.violations) = (Outcome::Unsafe, violations);
+        row.outcome = Outcome::Unsafe;
+        row.safety.violations = violations;
         row.withhold();
     }
     found
@@ -146,8 +149,10 @@ fn significant_change(number: &Number, other: &Number) -> Option<bool> {
     if !number.kind.is_value() || other.kind == NumberKind::Absent {
         return None;
     }
-    let ((lower, upper), (others_lower, others_upper)) = (number.ends(), other.ends());
-    let (value, others) = (number.metric.value, other.metric.value);
+    let (lower, upper) = number.ends();
+    let (others_lower, others_upper) = other.ends();
+    let value = number.metric.value;
+    let others = other.metric.value;
     // An availability can't double when it is above a half, but the share of failed or late requests can halve.
     let is_availability =
         [metric::AVAILABILITY_RATIO, metric::ON_TIME_RATIO].iter().any(|key| number.metric.key.is(key));

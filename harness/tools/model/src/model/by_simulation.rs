@@ -154,7 +154,8 @@ impl<'a> Simulator<'a> {
         spec.timing = spec.timing.set_by(&settings);
         Situation { replicas, timing: spec.timing, settings: &settings }.check(&protocol)?;
         spec.settings = settings;
-        (spec.costs, spec.cores) = (self.costs.costs, self.costs.cores);
+        spec.costs = self.costs.costs;
+        spec.cores = self.costs.cores;
         spec.durable = self.surroundings.storage == StorageConfig::Wal;
         Ok(spec)
     }
@@ -176,7 +177,8 @@ impl<'a> Simulator<'a> {
             if requests * LENGTHENING_FACTOR > MAX_REQUESTS {
                 return Ok(found);
             }
-            (shorter_p50_ns, requests) = (p50_ns, requests * LENGTHENING_FACTOR);
+            shorter_p50_ns = p50_ns;
+            requests = requests * LENGTHENING_FACTOR;
         }
     }
 
@@ -190,7 +192,8 @@ impl<'a> Simulator<'a> {
         let spec = self.spec(setting.replicas, &job.plan)?;
         let mut cluster = VirtualCluster::start(&*job.protocol, &spec, job.plan.payload_bytes)?;
         cluster.closed(1, WARM_UP_COMMITS)?;
-        let (before, sent) = (cluster.observe(), cluster.sent());
+        let before = cluster.observe();
+        let sent = cluster.sent();
         let simulated = match setting.load.into() {
             LoadKind::Closed { clients } => {
                 let commits = (clients as u64 * COMMITS_PER_CLIENT).max(MIN_COMMITS);

@@ -345,7 +345,8 @@ fn geometric_mean_cell(same: &[MeasuredCell]) -> Option<MeasuredCell> {
         (!logarithms.is_empty()).then(|| (logarithms.iter().sum::<f64>() / logarithms.len() as f64).exp())
     };
     let throughput_per_s = mean(&|cell| Some(cell.throughput_per_s))?;
-    let (p50_ns, p99_ns) = (mean(&|cell| cell.p50_ns), mean(&|cell| cell.p99_ns));
+    let p50_ns = mean(&|cell| cell.p50_ns);
+    let p99_ns = mean(&|cell| cell.p99_ns);
     // A rate that saturated the cluster even once is not sustainable.
     let saturated = same.iter().any(|cell| cell.saturated);
     let cell = MeasuredCell { throughput_per_s, p50_ns, p99_ns, saturated, ..same.first()?.clone() };
@@ -360,7 +361,8 @@ mod tests {
     fn cell(replicas: usize, load: ModelledLoad, throughput_per_s: f64, p99_ns: Option<f64>) -> MeasuredCell {
         let saturated =
             matches!(load, ModelledLoad::Rate(rate) if throughput_per_s < MIN_ACHIEVED_SHARE * rate);
-        let (p50_ns, scenario) = (p99_ns, "s".into());
+        let p50_ns = p99_ns;
+        let scenario = "s".into();
         MeasuredCell { replicas, load, throughput_per_s, noise: None, p50_ns, p99_ns, saturated, scenario }
     }
 
@@ -436,7 +438,8 @@ mod tests {
         };
         assert_eq!(place.name(), "real, channel, links of 5 ms, wal, 128 bytes, batch=7");
         place.network = NetworkConfig::default();
-        (place.topology, place.cores) = (Some("wan3".into()), 1);
+        place.topology = Some("wan3".into());
+        place.cores = 1;
         assert_eq!(place.name(), "virtual, wan3, wal, 128 bytes, work is free, cores shared: 1, batch=7");
     }
 }

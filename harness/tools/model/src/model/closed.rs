@@ -101,7 +101,8 @@ impl CycleLaw {
     /// Returns the cycle time in nanoseconds at the client count that achieves this rate, or `None` if no count does.
     /// By Little's law, an open loop at that rate has about as many commands in flight.
     pub fn cycle_at_rate(&self, replicas: usize, per_s: f64) -> Option<f64> {
-        let (mut few, mut many) = (MAX_CLIENTS.recip(), MAX_CLIENTS);
+        let mut few = MAX_CLIENTS.recip();
+        let mut many = MAX_CLIENTS;
         let is_enough = |clients: f64| self.throughput(replicas, clients) >= per_s;
         if !is_enough(many) {
             // Throughput may fall again with many clients.
@@ -131,7 +132,9 @@ impl CycleLaw {
             };
             self.terms.iter().zip(&self.mean.weights).map(of).sum::<f64>()
         };
-        let (fixed, each, pair) = (part(0.0), part(1.0), part(2.0));
+        let fixed = part(0.0);
+        let each = part(1.0);
+        let pair = part(2.0);
         let lambda = 1e9 / (fixed + each + pair);
         Some([lambda, lambda / 1e9 * (each + pair), lambda / 1e9 * pair])
     }
@@ -289,8 +292,12 @@ mod tests {
     use super::*;
 
     fn cell(replicas: usize, clients: usize, throughput_per_s: f64) -> MeasuredCell {
-        let (load, scenario) = (ModelledLoad::Clients(clients), "s".into());
-        let (noise, p50_ns, p99_ns, saturated) = (None, None, None, false);
+        let load = ModelledLoad::Clients(clients);
+        let scenario = "s".into();
+        let noise = None;
+        let p50_ns = None;
+        let p99_ns = None;
+        let saturated = false;
         MeasuredCell { replicas, load, throughput_per_s, noise, p50_ns, p99_ns, saturated, scenario }
     }
 

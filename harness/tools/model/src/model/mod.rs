@@ -350,7 +350,8 @@ impl PlaceModel {
             beyond.push(format!("{} replicas, but only {first} to {last} were measured", setting.replicas));
         }
         let loads = || cells.iter().filter(|cell| !cell.saturated).map(|cell| cell.load.size());
-        let (least, most) = (loads().fold(f64::INFINITY, f64::min), loads().fold(0.0, f64::max));
+        let least = loads().fold(f64::INFINITY, f64::min);
+        let most = loads().fold(0.0, f64::max);
         let load = setting.load.size();
         let unit = if matches!(setting.load, ModelledLoad::Rate(_)) { "requests/s" } else { "clients" };
         if load < least || load > most {

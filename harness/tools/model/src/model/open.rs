@@ -148,13 +148,15 @@ impl QueueLaw {
             return tried.filter_map(fit_at).min_by(better).map(|(_, law)| law);
         }
         let mut best: Option<(f64, QueueLaw)> = None;
-        let (mut from, mut to) = (least, most.max(least));
+        let mut from = least;
+        let mut to = most.max(least);
         for _ in 0..GRID_PASSES {
             let ratio = (to / from).powf(1.0 / (GRID_POINTS - 1) as f64);
             let tried = (0..GRID_POINTS).filter_map(|step| fit_at(from * ratio.powi(step as i32)));
             best = best.into_iter().chain(tried).min_by(better);
             let correction = best.as_ref()?.1.correction;
-            (from, to) = ((correction / ratio).max(least), (correction * ratio).min(most.max(least)));
+            from = (correction / ratio).max(least);
+            to = (correction * ratio).min(most.max(least));
         }
         best.map(|(_, law)| law)
     }

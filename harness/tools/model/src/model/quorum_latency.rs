@@ -177,7 +177,8 @@ impl Pattern {
 
     /// Returns the change in a command's latency between two networks, each with its usual leader.
     pub fn moved(&self, from: &Sites, to: &Sites, seed: u64) -> Move {
-        let (before, after) = (self.write_latency(from, seed), self.write_latency(to, seed));
+        let before = self.write_latency(from, seed);
+        let after = self.write_latency(to, seed);
         Move { p50_ns: after.p50_ns - before.p50_ns, p99_ns: after.p99_ns - before.p99_ns }
     }
 }
@@ -269,7 +270,8 @@ mod tests {
         // Replica 0 is 1, 5 and 50 ms from the others, and the way back takes twice as long.
         let mut links = uniform_links(4, 100.0, 0.0);
         for (to, delay) in [(1, 1.0), (2, 5.0), (3, 50.0)] {
-            (links[0][to], links[to][0]) = (link(delay, 0.0), link(2.0 * delay, 0.0));
+            links[0][to] = link(delay, 0.0);
+            links[to][0] = link(2.0 * delay, 0.0);
         }
         let commit = |commit| latency_ms(Pattern::Leader { commit }, CommandKind::Write, &links, 0);
         assert_eq!([1, 2, 3, 4].map(commit), [0.0, 3.0, 15.0, 150.0]);
@@ -296,7 +298,8 @@ mod tests {
 
     #[test]
     fn moving_adds_the_difference_in_link_delays() {
-        let (near, far) = (uniform_links(3, 1.0, 0.0), uniform_links(3, 25.0, 0.0));
+        let near = uniform_links(3, 1.0, 0.0);
+        let far = uniform_links(3, 25.0, 0.0);
         let client_delays = [Duration::ZERO; 3];
         let sites = |links| Sites { links, client_delays: &client_delays };
         let by = Pattern::Leader { commit: 2 }.moved(&sites(&near), &sites(&far), 1);

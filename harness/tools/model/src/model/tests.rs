@@ -31,7 +31,8 @@ fn cells() -> Vec<MeasuredCell> {
     };
     let mut cells = Vec::new();
     for replicas in [3usize, 5, 7] {
-        let (n, service) = (replicas as f64, replicas as f64 / 3e5);
+        let n = replicas as f64;
+        let service = replicas as f64 / 3e5;
         for clients in [1usize, 4, 16, 64, 256, 1_024] {
             let cycle = 1e-3 + service * clients as f64;
             cells.push(cell(replicas, ModelledLoad::Clients(clients), clients as f64 / cycle, None, false));

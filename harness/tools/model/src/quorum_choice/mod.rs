@@ -233,7 +233,8 @@ fn evaluate_quorums(
     let times = |access| -> Vec<f64> {
         at.iter().flat_map(|&at| pattern.times_ns(access, sites, at, wishes.seed)).collect()
     };
-    let (reads, writes) = (Latency::of(&times(CommandKind::Read)), Latency::of(&times(CommandKind::Write)));
+    let reads = Latency::of(&times(CommandKind::Read));
+    let writes = Latency::of(&times(CommandKind::Write));
     Choice {
         read,
         write,
@@ -275,7 +276,8 @@ pub fn at_replicas(
     let Some(pattern) = Pattern::of(protocol, &settings, replicas)? else { return Ok(Vec::new()) };
     let at = |replica: usize| {
         let p50 = |access| quantile_of(&pattern.times_ns(access, &sites, replica, seed), 0.5);
-        let (read_p50_ns, write_p50_ns) = (p50(CommandKind::Read), p50(CommandKind::Write));
+        let read_p50_ns = p50(CommandKind::Read);
+        let write_p50_ns = p50(CommandKind::Write);
         AtReplica { replica, region: region(replica), read_p50_ns, write_p50_ns }
     };
     Ok((0..replicas).map(at).collect())

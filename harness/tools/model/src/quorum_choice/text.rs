@@ -64,7 +64,8 @@ fn format_ranking(ranked: &QuorumRanking) -> String {
                 .join(", "),
         };
         let survive = |count: usize| count.to_string();
-        let (r, w) = (choice.read.to_string(), choice.write.to_string());
+        let r = choice.read.to_string();
+        let w = choice.write.to_string();
         vec![
             (index + 1).to_string(),
             r,

@@ -50,7 +50,8 @@ pub fn verify(
     let settings = Settings::checked(values, &descriptor)?;
     let mut simulation = simulate(protocol, &SimulationSpec { settings: settings.clone(), ..spec.clone() })?;
     let workload = Workload::of(&descriptor, &settings, PAYLOAD_BYTES);
-    let (mut reads, mut writes) = (Vec::new(), Vec::new());
+    let mut reads = Vec::new();
+    let mut writes = Vec::new();
     let mut claims = Claims { submitted: 0, acknowledged: IdSet::default() };
     for id in (0..WARM_UP_COMMANDS + MEASURED_COMMANDS).map(CommandId) {
         let now = simulation.now();

@@ -234,7 +234,8 @@ fn compare(
     let found: Vec<(f64, bool)> = blocks.iter().filter_map(of_block).collect();
     let mut values: Vec<f64> = found.iter().map(|&(value, _)| value).collect();
     values.sort_by(f64::total_cmp);
-    let (first, last) = (*values.first()?, *values.last()?);
+    let first = *values.first()?;
+    let last = *values.last()?;
     let middle = values.len() / 2;
     let real =
         if values.len() % 2 == 1 { values[middle] } else { (values[middle - 1] + values[middle]) / 2.0 };

@@ -186,10 +186,8 @@ fn shares_add_up_and_scale_to_cpu_per_commit() {
 
 #[test]
 fn differences_are_as_uncertain_as_both_sides() {
-    let (a, b) = (
-        ValueWithInterval { value: 5.0, lower: 2.0, upper: 6.0 },
-        ValueWithInterval { value: 1.0, lower: 0.5, upper: 5.0 },
-    );
+    let a = ValueWithInterval { value: 5.0, lower: 2.0, upper: 6.0 };
+    let b = ValueWithInterval { value: 1.0, lower: 0.5, upper: 5.0 };
     let less = a.minus(b);
     assert_eq!((less.value, less.lower, less.upper), (4.0, 4.0 - 5.0, 4.0 + 1.0_f64.hypot(0.5)));
     assert_eq!(

@@ -41,7 +41,8 @@ fn named<'a>(places: &'a FunctionCosts, name: &str) -> &'a CodePlace {
 /// the function that uses them too often.
 #[test]
 fn helper_libraries_count_towards_their_caller() {
-    let (keys, votes) = (format!("{LIBRARY}/keys.rs"), format!("{LIBRARY}/votes.rs"));
+    let keys = format!("{LIBRARY}/keys.rs");
+    let votes = format!("{LIBRARY}/votes.rs");
     let decode = ("decode", keys.as_str());
     let collect = ("collect", votes.as_str());
     let found = places(
@@ -92,11 +93,15 @@ fn helper_libraries_count_towards_their_caller() {
 /// Caching the whole state would save all of this.
 #[test]
 fn shared_callee_is_reported_at_its_common_caller() {
-    let (keys, state) = (format!("{LIBRARY}/keys.rs"), format!("{LIBRARY}/state.rs"));
-    let (decode, pow) = (("decode", keys.as_str()), ("curve25519_dalek::field::pow2k", ""));
-    let (new, old, both) =
-        (("new_keys", state.as_str()), ("old_keys", state.as_str()), ("both", state.as_str()));
-    let (tick, receive) = (("tick", keys.as_str()), ("receive", keys.as_str()));
+    let keys = format!("{LIBRARY}/keys.rs");
+    let state = format!("{LIBRARY}/state.rs");
+    let decode = ("decode", keys.as_str());
+    let pow = ("curve25519_dalek::field::pow2k", "");
+    let new = ("new_keys", state.as_str());
+    let old = ("old_keys", state.as_str());
+    let both = ("both", state.as_str());
+    let tick = ("tick", keys.as_str());
+    let receive = ("receive", keys.as_str());
     let found = |besides| {
         places(
             vec![
@@ -124,7 +129,9 @@ fn shared_callee_is_reported_at_its_common_caller() {
 #[test]
 fn recursion_counts_once_and_forwarding_functions_are_detected() {
     let tree = format!("{LIBRARY}/tree.rs");
-    let (walk, visit, begin) = (("walk", tree.as_str()), ("visit", tree.as_str()), ("begin", tree.as_str()));
+    let walk = ("walk", tree.as_str());
+    let visit = ("visit", tree.as_str());
+    let begin = ("begin", tree.as_str());
     let found = places(
         vec![
             stack(&[walk, visit, walk, visit, begin], 60),
@@ -249,7 +256,8 @@ fn caused_events_are_counted_even_without_cpu_samples() {
     };
     let found = found.with_causes(&[seen], &EditablePackages::default(), 1_000);
     let messages = |name: &str| named(&found, name).causes[&CountedEvent::Messages];
-    let (collect, announce) = (messages("collect"), messages("announce"));
+    let collect = messages("collect");
+    let announce = messages("announce");
     assert!((collect.value - 3.0).abs() < 1e-9 && collect.lower < 2.9 && collect.upper > 3.1, "{collect:?}");
     assert!((announce.value - 1.0).abs() < 1e-9);
     assert_eq!(named(&found, "announce").alone.samples, 0);

@@ -326,7 +326,8 @@ mod tests {
             let is_it = |stack: &&Stack| stack.frames.iter().any(|frame| frame.function.ends_with(name));
             messages.stacks.iter().filter(is_it).map(|stack| stack.samples).sum()
         };
-        let (often, seldom) = (by("sends_often"), by("sends_seldom"));
+        let often = by("sends_often");
+        let seldom = by("sends_seldom");
         assert!(messages.looks > 1_000, "{}", messages.looks);
         assert!((2.0..4.5).contains(&(often as f64 / seldom as f64)), "{often} {seldom}");
         assert!(Causes::start().is_some(), "one after the other");

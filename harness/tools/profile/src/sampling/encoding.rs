@@ -38,7 +38,8 @@ pub(super) fn encode_pprof(
     let each_ns = cpu.map_or(0.0, |cpu| cpu.as_nanos() as f64) / samples.max(1) as f64;
     let mut strings = StringTable::default();
     let mut unit = |ty: &str, unit: &str| ValueType { ty: strings.intern(ty), unit: strings.intern(unit) };
-    let (count, time) = (unit("samples", "count"), unit("cpu", "nanoseconds"));
+    let count = unit("samples", "count");
+    let time = unit("cpu", "nanoseconds");
     let thread = strings.intern("thread");
     let mut functions: BTreeMap<&Frame, u64> = BTreeMap::new();
     let mut locations: BTreeMap<(u64, u32), u64> = BTreeMap::new();

@@ -328,7 +328,8 @@ mod system {
             let stack = unsafe { (*context).uc_mcontext.gregs[libc::REG_RSP as usize] as usize };
             let mut words = [0; SCANNED_WORDS];
             let copied = copy_memory(stack, &mut words);
-            let (mut calls, mut known) = ([(CallTarget::ByRegister, 0_usize); MAX_CALLS], 0);
+            let mut calls = [(CallTarget::ByRegister, 0_usize); MAX_CALLS];
+            let mut known = 0;
             let found = words[..copied].iter().filter_map(|&next| Some((call_ending_at(next)?, next)));
             for (place, call) in calls.iter_mut().zip(found) {
                 *place = call;
@@ -363,7 +364,8 @@ mod system {
         fn copy_memory(from: usize, words: &mut [usize; SCANNED_WORDS]) -> usize {
             let mut parts = [libc::iovec { iov_base: null_mut(), iov_len: 0 };
                 size_of::<[usize; SCANNED_WORDS]>() / PAGE_BYTES + 1];
-            let (mut at, end) = (from, from.saturating_add(size_of_val(words)));
+            let mut at = from;
+            let end = from.saturating_add(size_of_val(words));
             for part in &mut parts {
                 // Split at page boundaries, because unmapped memory always begins at one.
                 let next = ((at / PAGE_BYTES + 1) * PAGE_BYTES).min(end);
@@ -460,7 +462,8 @@ mod system {
             // own id.
             let (mut event, mut every, thread): (libc::sigevent, libc::itimerspec, _) =
                 unsafe { (zeroed(), zeroed(), libc::gettid()) };
-            (event.sigev_notify, event.sigev_signo) = (libc::SIGEV_THREAD_ID, libc::SIGPROF);
+            event.sigev_notify = libc::SIGEV_THREAD_ID;
+            event.sigev_signo = libc::SIGPROF;
             event.sigev_notify_thread_id = thread;
             every.it_interval.tv_nsec = (1_000_000_000 / per_s.max(2)).into();
             every.it_value = every.it_interval;

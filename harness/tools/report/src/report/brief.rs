@@ -57,7 +57,8 @@ fn scenario_table(rows: &Rows) -> (Vec<String>, Vec<String>, Vec<String>) {
     let place = common_network_and_storage(rows);
     let heads: Vec<&str> =
         std::iter::once("protocol").chain(columns.iter().map(|column| column.head.as_str())).collect();
-    let (mut lines, mut numbers) = (Vec::new(), Vec::new());
+    let mut lines = Vec::new();
+    let mut numbers = Vec::new();
     for result in rows.shown() {
         let marks = match (result.disturbed.is_empty(), result.outcome == Outcome::Interrupted) {
             (true, false) => "",
@@ -164,7 +165,8 @@ fn notes<'a>(rows: &Rows<'a>) -> Vec<String> {
         ));
     }
     let at_least = |result: &Row| {
-        let (why, name) = (limit_of_search(result)?, &result.protocol);
+        let why = limit_of_search(result)?;
+        let name = &result.protocol;
         Some(format!("≥ {name}: it may sustain more: {why}"))
     };
     notes.extend(rows.shown().filter_map(at_least));

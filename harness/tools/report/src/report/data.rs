@@ -80,14 +80,19 @@ mod tests {
     #[test]
     fn csv_escapes_formulas_in_names_but_not_numbers() {
         let mut chart = cards(&samples::material(), NO_POINT_LIMIT).remove(0).views.remove(0).chart;
-        (chart.x.categories, chart.y.categories) = (vec!["@category".into()], Vec::new());
+        chart.x.categories = vec!["@category".into()];
+        chart.y.categories = Vec::new();
         chart.x.scale = Scale::Categories;
         chart.series.truncate(1);
         let series = &mut chart.series[0];
-        (series.name, series.protocol) = ("-series".into(), Some("=protocol".into()));
+        series.name = "-series".into();
+        series.protocol = Some("=protocol".into());
         series.points.truncate(1);
         let point = &mut series.points[0];
-        (point.x, point.y, point.lower, point.upper) = (0.0, -2.5, Some(-3.0), None);
+        point.x = 0.0;
+        point.y = -2.5;
+        point.lower = Some(-3.0);
+        point.upper = None;
         point.note = "+note".into();
         assert_eq!(csv(&chart).lines().nth(1), Some("'-series,'=protocol,'@category,-2.5,-3,,'+note"));
     }

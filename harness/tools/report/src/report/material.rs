@@ -299,7 +299,8 @@ fn add_machine_times(percentiles: &mut Vec<Percentiles>, scenario: &str, delays:
         // Both histograms have the same bounds, so adding them can't fail.
         Some(known) => known.times.add(&delays).unwrap_or_default(),
         None => {
-            let (scenario, row) = (scenario.into(), MACHINE_ROW.into());
+            let scenario = scenario.into();
+            let row = MACHINE_ROW.into();
             percentiles.push(Percentiles { scenario, row, times: delays });
         }
     }

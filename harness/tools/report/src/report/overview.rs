@@ -20,7 +20,8 @@ use super::story::{self, Board, BoardRow, CheckedTarget, Matrix, RunSummary, ord
 
 /// Renders the heading, which states what ran, where and when.
 pub(super) fn heading(material: &Material) -> Markup {
-    let (protocols, scenarios) = (material.protocols().len(), material.scenarios().len());
+    let protocols = material.protocols().len();
+    let scenarios = material.scenarios().len();
     let started = material.stored().into_iter().map(|run| run.started_unix_s).max().unwrap_or(0);
     let machine = material.stored().pop().map(|run| &run.manifest.machine);
     html! {

@@ -87,12 +87,14 @@ pub fn growth_page(all: &[Growth]) -> String {
 
 /// Renders the page that compares the base `a` with the head `b`.
 pub fn compare_page(a: &Material, b: &Material, comparison: &Comparison) -> String {
-    let (conclusion, profiled) = (compared::conclusion(b, comparison), profiles::differences(a, b));
-    let (drawn_a, drawn_b) = (a.comparable_to(b), b.comparable_to(a));
+    let conclusion = compared::conclusion(b, comparison);
+    let profiled = profiles::differences(a, b);
+    let drawn_a = a.comparable_to(b);
+    let drawn_b = b.comparable_to(a);
     render_within_size_limit(|detail| {
         let looks = Appearances::of(a.protocols().into_iter().chain(b.protocols()));
-        let (cards_a, cards_b) =
-            (charts::cards(&drawn_a, detail.points), charts::cards(&drawn_b, detail.points));
+        let cards_a = charts::cards(&drawn_a, detail.points);
+        let cards_b = charts::cards(&drawn_b, detail.points);
         let sections = [
             section("differences", "What changed", compared::summary(comparison)),
             section("exact", "Exact changes", compared::exact_changes(comparison)),

@@ -137,7 +137,8 @@ fn largest_changes(changes: &[CostChange]) -> impl Iterator<Item = &CostChange> 
 }
 
 fn row(name: &str, change: &CostChange, measured: ComparedCost) -> [Cell; 5] {
-    let (number, signed) = (|value| measured.number(value), |value| measured.signed(value));
+    let number = |value| measured.number(value);
+    let signed = |value| measured.signed(value);
     let (word, class) = match change.is_certain() {
         false => ("?", "muted"),
         true if change.change.value > 0.0 => ("▲ grew", "bad"),

@@ -247,7 +247,8 @@ fn format_margin(ratio: &Ratio, better: Better) -> String {
         value if !value.is_finite() => "∞".to_string(),
         value => quantity::count(value),
     };
-    let (mut lower, mut upper) = (ratio.lower.map(flip), ratio.upper.map(flip));
+    let mut lower = ratio.lower.map(flip);
+    let mut upper = ratio.upper.map(flip);
     if better == Better::Higher {
         (lower, upper) = (upper, lower);
     }
@@ -362,7 +363,8 @@ fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> P
         verdict: if parts.is_empty() { NOTHING.into() } else { parts.join("; ") },
         targets: Targets::of(&rows),
         unsafe_in: named(&|result| {
-            let (verdict, found) = (verdict_of(result), result.safety.violations.join("; "));
+            let verdict = verdict_of(result);
+            let found = result.safety.violations.join("; ");
             verdict.broke_promise().then(|| format!("{}: {verdict}: {found}", result.plan.name))
         }),
         disturbed_in: named(&|result| {

@@ -76,12 +76,10 @@ pub(super) fn next_steps(material: &Material) -> Option<Markup> {
 
 fn warnings(material: &Material, story: &RunSummary) -> Vec<String> {
     let count = |of: fn(&ProtocolStory) -> usize| story.protocols.iter().map(of).sum::<usize>();
-    let (unsafe_rows, disturbed, interrupted, failed) = (
-        count(|one| one.unsafe_in.len()),
-        count(|one| one.disturbed_in.len()),
-        count(|one| one.interrupted_in.len()),
-        count(|one| one.failed_in.len()),
-    );
+    let unsafe_rows = count(|one| one.unsafe_in.len());
+    let disturbed = count(|one| one.disturbed_in.len());
+    let interrupted = count(|one| one.interrupted_in.len());
+    let failed = count(|one| one.failed_in.len());
     let mut warnings = Vec::new();
     if unsafe_rows > 0 {
         warnings.push(format!(

@@ -62,7 +62,8 @@ impl Painter {
 
 /// Renders the summary, without the path of the page.
 pub fn summary(material: &Material, colours: bool) -> String {
-    let (story, paint) = (RunSummary::of(material), Painter(colours));
+    let story = RunSummary::of(material);
+    let paint = Painter(colours);
     let mut lines = vec![paint.bold("Summary")];
     if is_by_family(material) {
         lines.extend(family_lines(material, &story, &paint));
@@ -177,7 +178,8 @@ fn group_lines(group: &BoardGroup, longest: f64) -> Vec<String> {
         };
         let name = truncate(&row.name, wide);
         let filled = (row.metric.value / longest * most as f64).round().clamp(1.0, most as f64) as usize;
-        let (bar, marks) = ("█".repeat(filled), row.marks());
+        let bar = "█".repeat(filled);
+        let marks = row.marks();
         truncate(&format!("  {place:>3} {name:<wide$} {bar:<most$} {}{marks}", row.shown), SUMMARY_WIDTH)
     };
     group.rows.iter().map(line).collect()

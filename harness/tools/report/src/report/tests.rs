@@ -210,7 +210,8 @@ fn a_whole_bench_fits_and_its_charts_keep_their_points() {
 
 #[test]
 fn comparison_page_shows_profile_differences() {
-    let (home_a, home_b) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let home_a = tempfile::tempdir().unwrap();
+    let home_b = tempfile::tempdir().unwrap();
     let side = |name: &str, home: &std::path::Path, hashing: u64| {
         let mut material = samples::material_from_results(name, samples::run());
         material.profiles = vec![samples::profile(home, hashing)];
@@ -222,7 +223,8 @@ fn comparison_page_shows_profile_differences() {
         let tag = regex::Regex::new("<[^>]*>").unwrap();
         tag.replace_all(page, " ").split_whitespace().collect::<Vec<_>>().join(" ")
     };
-    let (a, b) = (side("a", home_a.path(), 100), side("b", home_b.path(), 300));
+    let a = side("a", home_a.path(), 100);
+    let b = side("b", home_b.path(), 300);
     let page = compare_page(&a, &b, &comparison);
     assert!(text(&page).contains("stress/raft-rs: from base to head"), "{}", text(&page));
     // Hashing grew from 100 of 500 samples to 300 of 700.
@@ -360,7 +362,8 @@ fn theme(text: &str) -> BTreeMap<String, [f64; 3]> {
 fn contrast(a: [f64; 3], b: [f64; 3]) -> f64 {
     let linear = |c: f64| if c <= 0.040_45 { c / 12.92 } else { ((c + 0.055) / 1.055).powf(2.4) };
     let luminance = |[r, g, b]: [f64; 3]| 0.2126 * linear(r) + 0.7152 * linear(g) + 0.0722 * linear(b);
-    let (a, b) = (luminance(a), luminance(b));
+    let a = luminance(a);
+    let b = luminance(b);
     (a.max(b) + 0.05) / (a.min(b) + 0.05)
 }
 

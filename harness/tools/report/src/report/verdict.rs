@@ -42,7 +42,8 @@ impl Conclusion {
         let has = |verdict| all.iter().any(|one| one.verdict == verdict);
         let changed =
             |word: &str, verdict| (verdict, format!("{word}: {}", name_changes(&with(verdict), noun)));
-        let (undecided, total) = (with(Verdict::Unknown).len(), quantity::counted(all.len(), noun));
+        let undecided = with(Verdict::Unknown).len();
+        let total = quantity::counted(all.len(), noun);
         let (mark, title) = match exit_code {
             EXIT_UNSAFE => (Verdict::Worse, "Unsafe: a safety check failed".into()),
             EXIT_UNCHECKED => (Verdict::Worse, "Failed: some responses were not checked for safety".into()),

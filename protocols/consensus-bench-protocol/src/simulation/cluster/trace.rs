@@ -59,7 +59,8 @@ impl Trace {
     pub fn look(&self, at: Time, seen: &Observation) {
         for (replica, status) in ReplicaId::all(seen.replicas.len()).zip(&seen.replicas) {
             let sent: u64 = status.counters.traffic.iter().map(|traffic| traffic.messages).sum();
-            let (delivered, digest) = (status.delivered, status.digest as u32);
+            let delivered = status.delivered;
+            let digest = status.digest as u32;
             let what = format!("had sent {sent} messages and applied {delivered} commands ({digest:08x})");
             self.did(at, replica, what);
         }
@@ -71,7 +72,8 @@ impl Trace {
         if Arc::ptr_eq(&self.record, &again.record) {
             return None;
         }
-        let (one, other) = (self.lock(), again.lock());
+        let one = self.lock();
+        let other = again.lock();
         let most = one.kept.len().max(other.kept.len());
         let parts = (0..most).find(|&index| one.kept.get(index) != other.kept.get(index));
         let what = match parts {
@@ -100,7 +102,8 @@ impl Trace {
     pub fn from_text(text: &str) -> Option<Trace> {
         let event = |line: &str| {
             let mut fields = line.splitn(4, ' ');
-            let (at, replica) = (Time(fields.next()?.parse().ok()?), ReplicaId(fields.next()?.parse().ok()?));
+            let at = Time(fields.next()?.parse().ok()?);
+            let replica = ReplicaId(fields.next()?.parse().ok()?);
             Some(TraceEvent { at, replica, given: fields.next()?.parse().ok()?, what: fields.next()?.into() })
         };
         let mut lines = text.lines();

@@ -65,8 +65,8 @@ impl<T> Uplink<T> {
 
     /// Returns the number of bytes that have left by `now`.
     pub(super) fn sent_bytes(&self, now: u64) -> u64 {
-        let (served, busy) =
-            (self.served_by(now), self.connections.iter().filter(|(_, waiting)| *waiting > 0));
+        let served = self.served_by(now);
+        let busy = self.connections.iter().filter(|(_, waiting)| *waiting > 0);
         self.given.saturating_sub(busy.map(|(mark, _)| (mark - served).max(0.0)).sum::<f64>() as u64)
     }
 
@@ -87,7 +87,8 @@ mod tests {
     /// Returns the time at which each message has left a card that sends one byte per nanosecond. A message is given as
     /// its time, connection and size.
     fn left_at(messages: &[(u64, usize, usize)]) -> Vec<u64> {
-        let (mut uplink, mut times) = (Uplink::new(1e9, 4), vec![0; messages.len()]);
+        let mut uplink = Uplink::new(1e9, 4);
+        let mut times = vec![0; messages.len()];
         let mut run_until = |uplink: &mut Uplink<usize>, until| {
             while let Some(at) = uplink.next_at().filter(|&at| at <= until) {
                 times[uplink.take_departed(at).unwrap()] = at;

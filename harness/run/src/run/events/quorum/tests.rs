@@ -61,7 +61,8 @@ fn violation_names_the_replica_the_time_and_the_reason() {
 
 #[test]
 fn every_way_to_lose_the_quorum_is_found() {
-    let (one, two) = (ReplicaId(1), ReplicaId(2));
+    let one = ReplicaId(1);
+    let two = ReplicaId(2);
     let lose = |to| Fault::Degrade { from: ReplicaId(0), to, extra_delay: Duration::ZERO, loss: 1.0 };
     for (faults, reason) in [
         (cuts(&[(0, 1), (0, 2)]), "(replicas 1, 2 could not receive from it)"),
@@ -103,7 +104,8 @@ fn other_replicas_may_forward_commands_and_answers() {
 
 #[test]
 fn command_must_go_out_before_the_answers_come_back() {
-    let (outgoing, incoming) = (cuts(&[(0, 1), (0, 2)]), cuts(&[(1, 0), (2, 0)]));
+    let outgoing = cuts(&[(0, 1), (0, 2)]);
+    let incoming = cuts(&[(1, 0), (2, 0)]);
     let turn = |first: &[Fault], then: &[Fault]| {
         let steps = [(0..0, first.to_vec()), (5..5, [&[Fault::Heal], then].concat())];
         judge(MAJORITY, &journal(3, false, &steps), &[write(1, 9)])
@@ -122,8 +124,8 @@ fn resubmitted_command_needs_only_answers() {
 
 #[test]
 fn only_promised_quorums_are_demanded() {
-    let (isolated, read) =
-        (journal(3, false, &[(0..0, isolation())]), SentRequest { is_read: true, ..write(1, 2) });
+    let isolated = journal(3, false, &[(0..0, isolation())]);
+    let read = SentRequest { is_read: true, ..write(1, 2) };
     for (quorums, of_write, of_read) in [
         (LEADER_MAJORITY, true, false),
         (LEADER_COMMITS_ALONE, false, false),
@@ -153,7 +155,8 @@ fn uncertain_faults_are_not_judged() {
     without_effect.is_reliable = false;
     assert_eq!(judge(MAJORITY, &without_effect, &[write(1, 2)]), "");
     // A process may send before it learns of a cut that came while it was paused or down.
-    let (one, incoming) = (ReplicaId(1), cuts(&[(1, 0), (2, 0)]));
+    let one = ReplicaId(1);
+    let incoming = cuts(&[(1, 0), (2, 0)]);
     for (stop, start) in [(Fault::Pause(one), Fault::Resume(one)), (Fault::Crash(one), Fault::Restart(one))] {
         let steps = [(0..1, vec![stop]), (1..2, incoming.clone()), (5..6, vec![start])];
         assert_eq!(judge(MAJORITY, &journal(3, true, &steps), &[write(3, 9)]), "");

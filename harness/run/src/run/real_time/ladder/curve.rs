@@ -68,7 +68,9 @@ impl Ladder {
     }
 
     pub(super) fn knee(&self) -> Knee {
-        let (criteria, held, failed) = (self.criteria(), self.passed_trial(), self.failed_rates());
+        let criteria = self.criteria();
+        let held = self.passed_trial();
+        let failed = self.failed_rates();
         let is_generator_bound = |rung: &Rung| rung.mostly(|probe| criteria.is_generator_bound(probe));
         // Noise largely decides the rung just above the knee, so a saturated rung is used to identify the bottleneck.
         let saturated = failed.iter().find(|rung| rung.mostly(|probe| criteria.is_saturated(probe)));

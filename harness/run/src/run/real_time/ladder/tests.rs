@@ -33,7 +33,9 @@ impl Queue {
             sent_s = (sent_s + self.sending_s).max(due_ns as f64 / 1e9);
             (due_ns as f64 / 1e9, sent_s)
         }));
-        let (mut responses_ns, mut free_s, mut waiting) = (Vec::new(), 0.0_f64, &requests[..]);
+        let mut responses_ns = Vec::new();
+        let mut free_s = 0.0_f64;
+        let mut waiting = &requests[..];
         while let Some(&(_, first_s)) = waiting.first() {
             let start_s = free_s.max(first_s);
             let batch;
@@ -117,10 +119,11 @@ fn network_delay_is_not_mistaken_for_a_backlog() {
 
 #[test]
 fn a_tight_target_ends_the_ladder_below_the_capacity() {
-    let (queue, target) =
-        (Queue::with_capacity(10_000.0), Target { response_p99_ms: 1.0, ..Target::default() });
+    let queue = Queue::with_capacity(10_000.0);
+    let target = Target { response_p99_ms: 1.0, ..Target::default() };
     let ladder = climb(QUICK, target, 1, |step, seed| queue.probe(step, seed));
-    let (held, broke) = (highest(&ladder), ladder.knee().broke_at_per_s.unwrap());
+    let held = highest(&ladder);
+    let broke = ladder.knee().broke_at_per_s.unwrap();
     assert!((4_000.0..8_000.0).contains(&held) && TRIAL_SHARES[1] * broke <= held + 1.0, "{held} to {broke}");
 }
 
@@ -222,7 +225,8 @@ fn much_steal_time_is_a_disturbance() {
 
 #[test]
 fn stopped_ladder_reports_no_rate() {
-    let (queue, mut ladder) = (Queue::with_capacity(10_000.0), Ladder::new(QUICK, Target::default(), 1));
+    let queue = Queue::with_capacity(10_000.0);
+    let mut ladder = Ladder::new(QUICK, Target::default(), 1);
     for number in 0..20 {
         ladder.record(queue.probe(ladder.next().unwrap(), number));
     }

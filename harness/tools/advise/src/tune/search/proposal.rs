@@ -52,7 +52,8 @@ impl Search<'_> {
     }
 
     fn proposal(&self, point: &Point) -> Proposal {
-        let (base, loss) = (self.losses[&self.space.base()], self.losses[point]);
+        let base = self.losses[&self.space.base()];
+        let loss = self.losses[point];
         let gain = if self.tuned.goal.better() == Better::Higher { base - loss } else { loss - base };
         let expected = (gain.abs() < MISSED_TARGET_PENALTY / 2.0).then(|| gain.exp());
         Proposal { settings: self.space.settings(point), expected }

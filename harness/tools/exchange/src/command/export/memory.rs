@@ -69,10 +69,8 @@ pub(super) fn entries(
         let own = runs.iter().flat_map(|run| &run.rows);
         let own: Vec<&Row> =
             own.filter(|result| result.protocol == protocol && !result.metrics.is_empty()).collect();
-        let (key, value) = (
-            format!("benchmark_results_{protocol}_{}", run.started_unix_s * 1_000),
-            entry_value(run, protocol, &own),
-        );
+        let key = format!("benchmark_results_{protocol}_{}", run.started_unix_s * 1_000);
+        let value = entry_value(run, protocol, &own);
         let all = [
             ("action", json!("store")),
             ("key", json!(key)),

@@ -60,8 +60,10 @@ pub(super) fn parse_runs(text: &str) -> Option<Result<Vec<Vec<ImportedRow>>, Str
 }
 
 fn parse_lines(text: &str) -> Result<Vec<Vec<ImportedRow>>, String> {
-    let (mut runs, mut declarations) = (Vec::new(), Declarations::new());
-    let (mut declared, mut run) = (BTreeSet::new(), BTreeMap::<String, Samples>::new());
+    let mut runs = Vec::new();
+    let mut declarations = Declarations::new();
+    let mut declared = BTreeSet::new();
+    let mut run = BTreeMap::<String, Samples>::new();
     for (index, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
         let damaged = |reason: &str| format!("line {} is damaged or truncated: {reason}", index + 1);
         let Line { kind, metric, data } =
@@ -97,7 +99,9 @@ fn type_of<'a>(name: &str, declarations: &'a Declarations) -> Option<&'a str> {
 
 impl Samples {
     fn add(&mut self, value: f64, at_ns: Option<i64>, is_trend: bool) {
-        (self.count, self.sum, self.last) = (self.count + 1.0, self.sum + value, value);
+        self.count += 1.0;
+        self.sum += value;
+        self.last = value;
         if is_trend {
             self.histogram.get_or_insert_with(empty_histogram).record((value * NS_PER_MS) as u64).ok();
         }

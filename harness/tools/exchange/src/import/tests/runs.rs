@@ -31,7 +31,8 @@ fn any_two_results_in_one_file_are_both_shown_or_refused() {
     let log = format!("#[Histogram log format version 1.3]\n{}", interval(0));
     let results = [YCSB, records, &finished, ETCD, K6, point, OPEN_MESSAGING, &log, LOG, &json, &edn];
     for (first, second) in results.iter().flat_map(|first| results.map(|second| (*first, second))) {
-        let (rows, both) = (outline(first).len() + outline(second).len(), format!("{first}{second}"));
+        let rows = outline(first).len() + outline(second).len();
+        let both = format!("{first}{second}");
         match import_text(&both) {
             Ok(imported) => assert_eq!(imported.rows.len(), rows, "{both}"),
             Err(error) => assert!(first != second || error.contains("history of operations"), "{error}"),
@@ -41,7 +42,8 @@ fn any_two_results_in_one_file_are_both_shown_or_refused() {
 
 #[test]
 fn a_killed_run_of_go_ycsb_is_not_replaced_by_the_next() {
-    let (begin, end) = ("*** properties ***\n".to_string(), "Run finished, takes 2s\n".to_string());
+    let begin = "*** properties ***\n".to_string();
+    let end = "Run finished, takes 2s\n".to_string();
     let killed = go_ycsb("READ", 10, 100) + &go_ycsb("READ_ERROR", 10, 900);
     let shown =
         ["READ, result 1 (unfinished) (10.0) (0.1)", "READ_ERROR, result 1 (unfinished) (90.0) (0.0)"];
@@ -79,7 +81,8 @@ fn runs_of_ycsb_without_requests_or_without_an_end_are_shown() {
     let run = "[OVERALL], RunTime(ms), 1000\n[READ], Operations, 50\n";
     let status =
         |seconds: u32| format!("2026-01-01 10:00:00:000 {seconds} sec: 9 operations; 1 current ops/sec;\n");
-    let (read, aborted) = ("READ, result 2 (50.0) None", "no numbers, result 1 (unfinished) None None");
+    let read = "READ, result 2 (50.0) None";
+    let aborted = "no numbers, result 1 (unfinished) None None";
     assert_eq!(outline(&[status(10), status(0), run.into()].concat()), [aborted, read]);
     assert_eq!(outline(&format!("Starting test.\nStarting test.\n{run}")), [aborted, read]);
     assert_eq!(outline(&format!("{run}Command line: -t\n"))[1], aborted.replace('1', "2"));

@@ -10,8 +10,8 @@ pub(super) fn sequence(operations: &[&str]) -> String {
     let entries = |operation: &&str| {
         let (mark, rest) = operation.split_at(operation.find(|c: char| c.is_ascii_digit()).unwrap());
         let [process, what, value] = Vec::from_iter(rest.splitn(3, ' '))[..] else { panic!("{operation}") };
-        let (asked, is_final) =
-            (if matches!(what, "add" | "enqueue") { value } else { "nil" }, mark == "final ");
+        let asked = if matches!(what, "add" | "enqueue") { value } else { "nil" };
+        let is_final = mark == "final ";
         let kind = if mark.is_empty() || is_final { "ok" } else { mark };
         format!(
             "{{:process {process} :type :invoke :f :{what} :value {asked} :final? {is_final}}}\n\

@@ -110,12 +110,15 @@ fn unexplained_move<'a>(adds: &[Numbered], reads: &[Numbered<'a>]) -> Option<[Nu
     let moments = BTreeSet::from_iter(moments.filter_map(|(at, is_end, index)| Some((at?, is_end, index))));
     // This looks for a later read that is too low. With the sign -1, it finds one that is too high.
     [1, -1].into_iter().find_map(|sign: i128| {
-        let (mut highest, mut open_reads) = (Highest::default(), BTreeMap::new());
+        let mut highest = Highest::default();
+        let mut open_reads = BTreeMap::new();
         // The sums of the negative additions that have begun, and of those that are acknowledged.
-        let (mut begun, mut acknowledged) = (0, 0);
+        let mut begun = 0;
+        let mut acknowledged = 0;
         for &(at, is_end, index) in &moments {
             let Some(&read) = index.checked_sub(adds.len()).map(|index| &reads[index]) else {
-                let (add, amount) = (adds[index].0, sign * i128::from(adds[index].1));
+                let add = adds[index].0;
+                let amount = sign * i128::from(adds[index].1);
                 match (is_end, amount < 0) {
                     (false, true) => begun += amount,
                     (true, true) => acknowledged += amount,
@@ -170,7 +173,9 @@ pub(super) fn check(checker: &mut HistoryChecker, name: &str, operations: &[Oper
     reads.sort_by_key(|(read, _)| read.ended);
     let converges_later = operations.iter().any(|one| one.action == OperationKind::Read && one.is_final);
     checker.has_compared |= !reads.is_empty();
-    let (mut wrong, mut last, mut lagging) = (Vec::new(), None, None);
+    let mut wrong = Vec::new();
+    let mut last = None;
+    let mut lagging = None;
     let may_lag = |read: &Operation| converges_later && !read.is_final;
     // Only additions of one, or only of minus one, certainly reach every value between the bounds.
     let reach_all = [1, -1].iter().any(|unit| adds.iter().all(|(_, amount)| amount == unit));
@@ -187,7 +192,8 @@ pub(super) fn check(checker: &mut HistoryChecker, name: &str, operations: &[Oper
             wrong.push((read, value, initial + least, initial + most));
         }
         between = between.or((least < sum && sum < most && !reach_all && !may_lag(read)).then_some(read));
-        (last, lagging) = (Some(read), None);
+        last = Some(read);
+        lagging = None;
     }
     checker.note_unread(name, operations, count_additions_after(operations, last), last);
     if let (Some(read), Some(failed)) = (lagging, failed_final_read(operations, last)) {

@@ -24,7 +24,9 @@ pub(super) fn group_by_key(operations: Vec<Operation>, values: &mut Values) -> R
             let answer = operation.answer().filter(|_| operation.action.returns_content());
             let answered = answer.and_then(|answer| values.as_list(answer)?.first().copied());
             if let Some(other) = answered.filter(|other| key != NIL && *other != key) {
-                let (location, key, other) = (operation.location, values.format(key), values.format(other));
+                let location = operation.location;
+                let key = values.format(key);
+                let other = values.format(other);
                 return Err(format!(
                     "the operation in {location} asks for key {key}, but returns key {other}"
                 ));
@@ -32,7 +34,8 @@ pub(super) fn group_by_key(operations: Vec<Operation>, values: &mut Values) -> R
             // `nil` is not a key, but the place of a version.
             has_versions |= key == NIL;
             operation.key = Some(key).filter(|key| *key != NIL);
-            (operation.argument, operation.outcome) = (Some(argument), outcome);
+            operation.argument = Some(argument);
+            operation.outcome = outcome;
         }
         keys.entry(operation.key).or_default().push(operation);
     }
@@ -54,7 +57,8 @@ fn strip_versions(operations: &mut [Operation], values: &mut Values) -> bool {
     }
     for operation in operations {
         if let Some((_, argument, outcome)) = split_operation(operation, values) {
-            (operation.argument, operation.outcome) = (Some(argument), outcome);
+            operation.argument = Some(argument);
+            operation.outcome = outcome;
         }
     }
     true

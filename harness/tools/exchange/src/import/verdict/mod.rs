@@ -242,7 +242,8 @@ impl HistoryChecker {
         let counts = object.name == SET.name
             && answers.find(|answer| *answer != NIL).is_some_and(|answer| !self.values.is_collection(answer));
         let object = if counts { &COUNTER } else { object };
-        (self.verdict.checked, self.verdict.promise) = (object.name.into(), object.promise.into());
+        self.verdict.checked = object.name.into();
+        self.verdict.promise = object.promise.into();
         let is_list = |initial: ValueId| initial == NIL || self.values.as_list(initial).is_some();
         let lacks_list = [SET.name, QUEUE.name].contains(&object.name) && !self.initial.is_none_or(is_list);
         let reason_to_skip =

@@ -138,7 +138,8 @@ fn elements_of<'a>(operation: &'a Operation, values: &'a Values) -> Option<&'a [
 }
 
 fn mark_unknown_elements(checker: &mut HistoryChecker, name: &str, taker: &Operation) {
-    let (what, location) = (checker.values.format(taker.what), taker.location);
+    let what = checker.values.format(taker.what);
+    let location = taker.location;
     checker.mark_unchecked(format!("{name}: the elements removed by the `{what}` in {location} are unknown"));
 }
 
@@ -182,10 +183,13 @@ fn undelivered(
         Some((one.argument?, Some(one.began), Some((acknowledged, one.location))))
     });
     let initial = checker.initial_elements().iter().map(|element| (*element, None, None));
-    let (mut copies, mut left) = (Vec::from_iter(initial.chain(enqueued)), Vec::new());
+    let mut copies = Vec::from_iter(initial.chain(enqueued));
+    let mut left = Vec::new();
     copies.sort_unstable();
     for copies in copies.chunk_by(|one, other| one.0 == other.0) {
-        let (element, mut later, mut present) = (copies[0].0, copies.iter().peekable(), BinaryHeap::new());
+        let element = copies[0].0;
+        let mut later = copies.iter().peekable();
+        let mut present = BinaryHeap::new();
         let first = deliveries.partition_point(|(other, _)| *other < element);
         for (_, by) in deliveries[first..].iter().take_while(|(other, _)| *other == element) {
             while let Some((.., since)) = later.next_if(|(_, began, _)| *began < by.ended.or(Some(NEVER))) {

@@ -149,7 +149,8 @@ fn initial_value_candidates(
     refused: &RefusedWrites,
 ) -> (ValueId, Vec<ValueId>) {
     // For each value, the first response that shows it, and the first invocation that may have written it.
-    let (mut seen, mut tried) = (BTreeMap::new(), BTreeMap::new());
+    let mut seen = BTreeMap::new();
+    let mut tried = BTreeMap::new();
     let note = |moments: &mut BTreeMap<ValueId, usize>, value: Option<ValueId>, moment: usize| {
         if let Some(value) = value {
             moments.entry(value).and_modify(|first| *first = moment.min(*first)).or_insert(moment);

@@ -44,7 +44,9 @@ pub(super) fn check(checker: &mut HistoryChecker, name: &str, operations: &[Oper
 
     let settled = adds().filter_map(|add| add.ended).max().unwrap_or(0);
     let last_of_process = BTreeMap::from_iter(reads.iter().map(|read| (read.process, read.location)));
-    let (mut invention, mut losses, mut doubt) = (None, Vec::new(), None);
+    let mut invention = None;
+    let mut losses = Vec::new();
+    let mut doubt = None;
     let converged = PresentElements::new(
         reads.iter().filter(|read| read.is_final).flat_map(|read| shown_by(checker, read)),
     );
@@ -163,7 +165,9 @@ impl SetHistory {
     ) -> Option<UnexplainedResult> {
         let mut copies: BTreeMap<ValueId, usize> = BTreeMap::new();
         elements_of(checker, read).iter().for_each(|element| *copies.entry(*element).or_default() += 1);
-        let (mut unknown, mut early, mut repeated) = (Vec::new(), Vec::new(), Vec::new());
+        let mut unknown = Vec::new();
+        let mut early = Vec::new();
+        let mut repeated = Vec::new();
         for (element, copies) in copies {
             let wrong = match self.tried.count_during(element, read) {
                 added if copies <= added => continue,

@@ -76,7 +76,8 @@ impl<'a, T: Copy> AccessHistory<'a, T> {
                 };
                 let shown = shown.filter(|value| *value != NIL || operation.action == OperationKind::Read);
                 let shown = shown.map(|value| format!(" {}", values.format(value))).unwrap_or_default();
-                let (what, location) = (values.format(operation.what), operation.location);
+                let what = values.format(operation.what);
+                let location = operation.location;
                 let reason = format!(
                     "no operation order explains the result of `{what}{shown}`, invoked in {location}"
                 );

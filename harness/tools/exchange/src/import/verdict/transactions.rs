@@ -173,7 +173,8 @@ fn describe_anomaly(anomaly: &Anomaly, operations: &[Operation], values: &Values
 }
 
 fn describe_link(link: &Link, entry: impl Fn(&usize) -> Location, value: impl Fn(&u64) -> String) -> String {
-    let (from, to) = (entry(&link.from), entry(&link.to));
+    let from = entry(&link.from);
+    let to = entry(&link.to);
     match &link.why {
         DependencyKind::AppendedBefore(key) => format!("{from} appended to {} before {to}", value(key)),
         DependencyKind::SeenBy(key) => format!("{to} saw what {from} appended to {}", value(key)),

@@ -42,7 +42,8 @@ impl Instrumented {
         progress: &dyn Fn(&str),
     ) -> Result<Instrumented, CoverageError> {
         let folder = || tempfile::tempdir().map_err(|error| CoverageError::Tool(error.to_string()));
-        let (runs, of_build_scripts) = (folder()?, folder()?);
+        let runs = folder()?;
+        let of_build_scripts = folder()?;
         let mut command = cargo::instrumented_command(workspace, target);
         // Build scripts and macros are instrumented too, and would otherwise write their counters among the sources.
         command.env("LLVM_PROFILE_FILE", of_build_scripts.path().join("%m.profraw"));

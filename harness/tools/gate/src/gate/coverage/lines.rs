@@ -54,10 +54,15 @@ impl CrateCoverage<'_> {
     /// Returns the totals and, for each file, the functions that were never executed. Returns `None` if the crate has
     /// no line with code.
     pub(super) fn report(&self) -> Option<String> {
-        let (mut executed, mut lines, mut functions, mut missed, mut list) = (0, 0, 0, 0, String::new());
+        let mut executed = 0;
+        let mut lines = 0;
+        let mut functions = 0;
+        let mut missed = 0;
+        let mut list = String::new();
         for (path, file) in &self.files {
             let own = file.lines.values().filter(|was_executed| **was_executed).count();
-            (executed, lines) = (executed + own, lines + file.lines.len());
+            executed += own;
+            lines += file.lines.len();
             let source = std::fs::read_to_string(self.folder.join(path)).unwrap_or_default();
             let source = Vec::from_iter(source.lines());
             let mut heading = Some(format!("{}: {own} of {} lines\n", path.display(), file.lines.len()));
@@ -73,7 +78,8 @@ impl CrateCoverage<'_> {
             }
         }
         let percent = 100.0 * executed as f64 / lines as f64;
-        let (called, these) = (functions - missed, if missed > 0 { " Functions not executed:" } else { "" });
+        let called = functions - missed;
+        let these = if missed > 0 { " Functions not executed:" } else { "" };
         (lines > 0).then(|| {
             format!(
                 "{executed} of {lines} lines were executed ({percent:.1} %), and {called} of {functions} functions.{these}\n{list}"

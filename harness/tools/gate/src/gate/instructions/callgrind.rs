@@ -38,11 +38,15 @@ impl Executed {
     /// Parses a file without compression, in the format of the chapter "Callgrind Format Specification" of valgrind's
     /// manual.
     pub(super) fn parse(text: &str) -> Executed {
-        let (mut executed, mut file, mut function, mut is_call) = (Executed::default(), "", "", false);
+        let mut executed = Executed::default();
+        let mut file = "";
+        let mut function = "";
+        let mut is_call = false;
         for line in text.lines() {
             if line.starts_with(|first: char| first.is_ascii_digit()) {
                 let mut numbers = line.split(' ').map(|number| number.parse::<u64>().unwrap_or(0));
-                let (number, count) = (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0));
+                let number = numbers.next().unwrap_or(0);
+                let count = numbers.next().unwrap_or(0);
                 // The line after `calls=` has the cost of the callee, which is listed under its own name too.
                 if !std::mem::take(&mut is_call) && count > 0 {
                     executed.total += count;

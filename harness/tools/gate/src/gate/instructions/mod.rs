@@ -200,13 +200,15 @@ impl Gate<'_> {
         };
         // A rule may name a row that this change does not reach.
         if self.reached.is_none() {
-            let (workloads, protocols) = (listed_workloads(policy)?, countable_protocols(self.suite));
+            let workloads = listed_workloads(policy)?;
+            let protocols = countable_protocols(self.suite);
             let rows =
                 Vec::from_iter(protocols.iter().flat_map(|name| workloads.iter().map(|one| one.row(name))));
             let of_workloads = rows.iter().map(|row| (row.as_str(), TOTAL_INSTRUCTIONS.name()));
             self.check_names(Tier::Instructions, old.metrics().chain(new.metrics()).chain(of_workloads))?;
         }
-        let (old, new) = (self.only_selected(old), self.only_selected(new));
+        let old = self.only_selected(old);
+        let new = self.only_selected(new);
         let (judged, findings) = judge(&old, &new, reference, policy);
         notes.extend(layout::note());
         Ok(TierReport { judged, findings, notes, ..empty_report(Tier::Instructions) })
@@ -371,7 +373,8 @@ mod tests {
     fn two_counts_of_this_workspace_agree() {
         let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
         let count = || measure(&workspace, &workspace.join("target")).unwrap();
-        let (base, head) = (count(), count());
+        let base = count();
+        let head = count();
         assert!(base.get("instructions/raft-rs", "instructions_per_commit").unwrap() > 1_000.0);
         let (_, found) = judge(&base, &head, ReferenceSource::Base, &Policy::shipped().unwrap());
         assert_eq!(found, []);

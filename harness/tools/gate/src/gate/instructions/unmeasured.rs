@@ -38,7 +38,8 @@ impl Function {
 
 /// Returns the note for the report, or `None` if no function is certainly unmeasured.
 pub(super) fn note(commits: &Commits, program: &Path, executed: &[Executed]) -> Option<String> {
-    let ((base, head), files) = (commits.both()?, commits.changed_code()?);
+    let (base, head) = commits.both()?;
+    let files = commits.changed_code()?;
     let symbols = function_symbols(program)?;
     // Reading the debug information is slow, and most changes leave no function to look up.
     let inlined = LazyCell::new(|| inlined_functions(program));

@@ -38,13 +38,16 @@ impl Gate<'_> {
         mut report: TierReport,
         progress: &impl Fn(&str),
     ) -> Result<TierReport, GateError> {
-        let (policy, workloads) = (&self.options.policy, listed_workloads(&self.options.policy)?);
+        let policy = &self.options.policy;
+        let workloads = listed_workloads(&self.options.policy)?;
         if workloads.is_empty() || report.status != TierStatus::Ran {
             return Ok(report);
         }
         let Some(built) = self.build_programs(progress)? else { return Ok(report) };
-        let (listings, until) = (Listings::of(&built)?, self.time.deadline_for(Tier::Instructions));
-        let (mut out_of_time, mut of_head) = (Vec::new(), Vec::new());
+        let listings = Listings::of(&built)?;
+        let until = self.time.deadline_for(Tier::Instructions);
+        let mut out_of_time = Vec::new();
+        let mut of_head = Vec::new();
         for protocol in countable_protocols(self.suite).iter().filter(|name| self.is_reached(name)) {
             let Some(pairing) = listings.pairing(protocol, None) else { continue };
             let pairing = pairing.with_listed(&listed_benchmarks(policy)?);

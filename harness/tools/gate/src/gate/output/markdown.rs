@@ -293,7 +293,8 @@ mod tests {
 
     fn read(source: &str) -> ParsedMarkdown {
         let mut read = ParsedMarkdown::default();
-        let (mut in_cell, mut in_fence) = (false, false);
+        let mut in_cell = false;
+        let mut in_fence = false;
         for event in Parser::new_ext(source, Options::ENABLE_TABLES | Options::ENABLE_STRIKETHROUGH) {
             let table = read.tables.last_mut();
             match event {

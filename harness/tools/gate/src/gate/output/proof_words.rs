@@ -162,7 +162,8 @@ pub(super) fn may_weaken_guarantee(count: &ChangedCount) -> bool {
 
 fn describe_schedules(proof: &Proof) -> Option<String> {
     let safety = proof.safety.as_ref()?;
-    let (run, asked) = (format_thousands(safety.judged as u64), format_thousands(proof.schedules));
+    let run = format_thousands(safety.judged as u64);
+    let asked = format_thousands(proof.schedules);
     if let Some(first) = safety.findings.iter().find(|found| found.verdict == FindingVerdict::Unsafe) {
         let reason = sanitize(first.reason.as_deref().unwrap_or_default());
         return Some(format!("Under random faults it violates a guarantee: {reason}."));

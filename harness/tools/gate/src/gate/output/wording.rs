@@ -360,7 +360,8 @@ pub(super) fn describe_control(control: &Control) -> String {
     if control.judged == 0 {
         return "no timing looked different, so the base was not measured against itself (A/A)".into();
     }
-    let (judged, largest) = (control.judged, format_fraction(control.largest_shift));
+    let judged = control.judged;
+    let largest = format_fraction(control.largest_shift);
     if control.alarms.is_empty() {
         return format!(
             "base against itself (A/A): no difference in {judged} metrics, largest shift {largest}"
@@ -401,7 +402,8 @@ mod tests {
     #[test]
     fn the_values_of_a_finding_agree_with_its_change() {
         let mut found = samples::everything().tiers.remove(3).findings.remove(0);
-        (found.base, found.head) = (Some(256e3), Some(256e3));
+        found.base = Some(256e3);
+        found.head = Some(256e3);
         found.shift = found.shift.map(|shift| Shift { relative: 0.098, lower: 0.09, upper: 0.11, ..shift });
         let sentence = sentence(Tier::Paired, &found);
         assert!(sentence.starts_with("regressed; 256 µs → 281 µs; +9.8 %"), "{sentence}");

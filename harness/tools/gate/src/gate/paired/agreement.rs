@@ -24,7 +24,8 @@ const CPU: BlockQuantity = BlockQuantity::CPU;
 fn recorded(times: f64, spread: f64, random: &mut ChaCha8Rng) -> Vec<NamedBlocks> {
     let mut block = |times: f64| {
         let ns = 1e3 * times * (1.0 + spread * (random.random::<f64>() - 0.5));
-        let (throughput_per_s, run_delay) = (1e9 / ns, Some(0.5));
+        let throughput_per_s = 1e9 / ns;
+        let run_delay = Some(0.5);
         Block {
             version: BLOCK_VERSION,
             cpu_ns_per_commit: Some(ns),
@@ -67,8 +68,10 @@ fn all_callers_give_the_same_rounds_the_same_verdict() {
     let mut seen = BTreeMap::<_, usize>::new();
     for seed in 0..80 {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
-        let (times, spread) = (random.random_range(0.92..1.1), random.random_range(0.01..0.3));
-        let (rounds, is_trial) = (recorded(times, spread, &mut random), seed % 2 == 0);
+        let times = random.random_range(0.92..1.1);
+        let spread = random.random_range(0.01..0.3);
+        let rounds = recorded(times, spread, &mut random);
+        let is_trial = seed % 2 == 0;
         let policy =
             &Policy::parse("policy.toml".as_ref(), if is_trial { &like_trials } else { "" }).unwrap();
         let plan = &sampling_plan(&policy.paired, seed);
@@ -77,7 +80,8 @@ fn all_callers_give_the_same_rounds_the_same_verdict() {
         let window = [&rounds[start..], &rounds[..start]].concat();
 
         let of_gate = of_comparison(&window, policy, RuleOverrides::default());
-        let (verdict, pairs) = (of_gate.verdict, of_gate.shift.unwrap().pairs);
+        let verdict = of_gate.verdict;
+        let pairs = of_gate.shift.unwrap().pairs;
         let expected = match verdict {
             FindingVerdict::Regressed => TrialVerdict::Worse,
             FindingVerdict::Improved => TrialVerdict::Better,
@@ -112,8 +116,8 @@ fn all_callers_give_the_same_rounds_the_same_verdict() {
 
 #[test]
 fn the_flags_of_criterion_replace_the_tolerance_and_the_significance() {
-    let (rounds, policy) =
-        (recorded(1.1, 0.02, &mut ChaCha8Rng::seed_from_u64(1)), Policy::shipped().unwrap());
+    let rounds = recorded(1.1, 0.02, &mut ChaCha8Rng::seed_from_u64(1));
+    let policy = Policy::shipped().unwrap();
     let verdict = |(tolerance, significance)| {
         of_comparison(&rounds, &policy, RuleOverrides { tolerance, significance }).verdict
     };
@@ -135,9 +139,11 @@ const COMPARISONS: usize = 300;
 fn at_most_one_whole_comparison_in_a_hundred_raises_a_false_alarm() {
     let file = std::fs::read(std::env::var("BLOCKS").unwrap()).unwrap();
     let recorded: BTreeMap<String, Vec<NamedBlocks>> = serde_json::from_slice(&file).unwrap();
-    let (recorded, policy) = (Vec::from_iter(recorded.into_values()), Policy::shipped().unwrap());
+    let recorded = Vec::from_iter(recorded.into_values());
+    let policy = Policy::shipped().unwrap();
     let quantities = BlockQuantity::LOAD_QUANTITIES.map(|one| with_tolerance_of_row(one, &policy, &row("p")));
-    let (plan, mut random) = (sampling_plan(&policy.paired, 1), ChaCha8Rng::seed_from_u64(1));
+    let plan = sampling_plan(&policy.paired, 1);
+    let mut random = ChaCha8Rng::seed_from_u64(1);
     let mut draw = |index: usize| -> Vec<RoundReadings> {
         let rounds = &recorded[index % recorded.len()];
         let mut names = ["base", "copy", "slower by 0"];

@@ -26,7 +26,8 @@ pub(super) fn run(
     count: u64,
     progress: &impl Fn(&str),
 ) -> Result<(), ProveError> {
-    let (name, count) = (&registration.name, count.min(MAX_SCHEDULES));
+    let name = &registration.name;
+    let count = count.min(MAX_SCHEDULES);
     let build = |side| {
         sides
             .build_with_assertions(side, registration.protocol.adapter_type(), progress)

@@ -79,8 +79,10 @@ pub(super) fn apply(patches: &[Patch], [base, head]: &[PathBuf; 2]) -> Result<Ve
     let Some(first) = patches.first() else { return Ok(Vec::new()) };
     let uses = Metadata::read(base, &[]).map_err(|printed| first.not_resolved(&printed))?;
     let read = |tree: &Path| Manifest::read(tree).map_err(io_error_at(tree));
-    let (mut of_base, mut of_head) = (read(base)?, read(head)?);
-    let (mut libraries, mut workspaces) = (Vec::new(), Vec::new());
+    let mut of_base = read(base)?;
+    let mut of_head = read(head)?;
+    let mut libraries = Vec::new();
+    let mut workspaces = Vec::new();
     for patch in patches {
         let (workspace, new) = patch.find(head)?;
         patch.check_use(&uses, &of_base)?;
@@ -99,8 +101,8 @@ pub(super) fn apply(patches: &[Patch], [base, head]: &[PathBuf; 2]) -> Result<Ve
         // Patch the other packages of its workspace too, because a second version of one would have different types.
         for new in &workspace.packages {
             let Some(old) = replaced_dependency(new, &uses, &of_base) else { continue };
-            let (source, original) =
-                (old.source.as_deref(), Metadata::read_with_config(base, old.folder(), &["--no-deps"]));
+            let source = old.source.as_deref();
+            let original = Metadata::read_with_config(base, old.folder(), &["--no-deps"]);
             let original = original.map_err(|printed| patch.not_resolved(&printed))?.workspace_root;
             of_base.patch(&old.name, source, &copy_once(&original, old, base, &mut workspaces)?);
             of_head.patch(
@@ -157,7 +159,8 @@ impl Patch {
     /// Returns the changed package and its workspace. It uses the toolchain of `tree`, because the library may request
     /// another one that the builds don't use.
     fn find(&self, tree: &Path) -> Result<(Metadata, Package), PatchError> {
-        let (package, path) = (self.package.clone(), self.path.clone());
+        let package = self.package.clone();
+        let path = self.path.clone();
         if !path.join("Cargo.toml").is_file() {
             return Err(PatchError::NoManifest { package, path });
         }
@@ -179,8 +182,8 @@ impl Patch {
 
     /// Refuses a package that the workspace does not take from a registry, a repository or a patch.
     fn check_use(&self, uses: &Metadata, manifest: &Manifest) -> Result<(), PatchError> {
-        let (package, mut used) =
-            (self.package.clone(), uses.packages.iter().filter(|one| one.name == self.package));
+        let package = self.package.clone();
+        let mut used = uses.packages.iter().filter(|one| one.name == self.package);
         if used.clone().next().is_none() {
             Err(PatchError::NotUsed { package })
         } else if used.all(|one| one.source.is_none()) && manifest.patch_of(&package).is_none() {
@@ -246,7 +249,8 @@ fn copy_source(from: &Path, to: &Path) -> Result<(), PatchError> {
     fs::create_dir_all(to).map_err(io_error_at(to))?;
     for entry in fs::read_dir(from).map_err(io_error_at(from))? {
         let entry = entry.map_err(io_error_at(from))?;
-        let (path, copy) = (entry.path(), to.join(entry.file_name()));
+        let path = entry.path();
+        let copy = to.join(entry.file_name());
         // Only a package's top-level `target` is skipped. Elsewhere `target` may be a module.
         if path.ends_with(".git")
             || is_package && path.ends_with("target")
@@ -310,7 +314,8 @@ mod tests {
     fn a_library_workspace_is_always_patched_as_a_whole() {
         let folder = tempfile::tempdir().unwrap();
         let top = folder.path().canonicalize().unwrap();
-        let (released, changed) = (top.join("released"), top.join("changed"));
+        let released = top.join("released");
+        let changed = top.join("changed");
         [&released, &changed].into_iter().for_each(|root| library(root));
         write(&changed.join("rust-toolchain.toml"), "toolchain.channel = 'not-installed'");
         write(&changed.join("target/debug/large"), "");

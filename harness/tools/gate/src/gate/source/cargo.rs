@@ -48,8 +48,8 @@ pub(in crate::gate) fn configured_command(folder: &Path) -> Command {
 
 /// Returns a command for a program of the toolchain that builds a folder.
 pub(super) fn with_toolchain(program: &str, folder: &Path) -> Command {
-    let (mut command, folder) =
-        (environment::command(program), std::path::absolute(folder).unwrap_or_else(|_| folder.into()));
+    let mut command = environment::command(program);
+    let folder = std::path::absolute(folder).unwrap_or_else(|_| folder.into());
     let outside = folder_outside(&folder);
     // The gate reports a toolchain that is missing when it checks out the commit.
     let toolchain = toolchain::of_commit(&folder, outside).ok().flatten();

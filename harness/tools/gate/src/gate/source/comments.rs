@@ -27,7 +27,8 @@ pub(in crate::gate) fn is_same_code(file: &str, versions: impl FnOnce() -> [Opti
 /// comments and multi-line block comments count as code, which may cost a measurement but never hides a change.
 fn lines_of_code(text: &str, start: &str, quotes: &[&str]) -> Vec<String> {
     const DIRECTIVES: [&str; 4] = ["//go:", "// +build", "#!", "# -*-"];
-    let (mut open, mut is_continued) = (vec![false; quotes.len()], false);
+    let mut open = vec![false; quotes.len()];
+    let mut is_continued = false;
     let mut is_in_comment = false;
     let is_code = |line: &&str| {
         let words = line.trim();

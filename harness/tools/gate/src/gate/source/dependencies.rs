@@ -33,7 +33,8 @@ pub(in crate::gate) fn reuse(other: &Path, target: &Path, tree: &Path) {
     fs::remove_dir_all(&begun).ok();
     let is_lent = |entry: &str| entry.rsplit_once('-').is_none_or(|(package, _)| !own.contains(package));
     let lend_folder = |folder: PathBuf| {
-        let (from, to) = (other.join(&folder), begun.join(&folder));
+        let from = other.join(&folder);
+        let to = begun.join(&folder);
         copy_folder(&from.join(FINGERPRINT_FOLDER), &to.join(FINGERPRINT_FOLDER), &is_lent)?;
         // Skip programs, which have no extension and are never dependencies.
         copy_folder(&from.join(DEPS_FOLDER), &to.join(DEPS_FOLDER), &|entry| entry.contains('.'))?;
@@ -76,7 +77,8 @@ fn copy_folder(from: &Path, to: &Path, is_wanted: &dyn Fn(&str) -> bool) -> io::
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
-        let (path, copied) = (entry.path(), to.join(entry.file_name()));
+        let path = entry.path();
+        let copied = to.join(entry.file_name());
         let kind = entry.file_type()?;
         if !is_wanted(&entry.file_name().to_string_lossy()) {
             continue;
@@ -155,7 +157,8 @@ mod tests {
         package(&path("base"), "base");
         package(&path("head"), "head");
         let printed = |side: &str, other: &str| {
-            let (tree, target) = (path(side), path(&format!("{side}-target")));
+            let tree = path(side);
+            let target = path(&format!("{side}-target"));
             reuse(&path(&format!("{other}-target")), &target, &tree);
             let worktree = Worktree { root: folder.path().into(), top: tree.clone(), folder: tree };
             let program = worktree.build(side, &[], "own", &target).unwrap();

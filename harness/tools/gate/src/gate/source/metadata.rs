@@ -162,7 +162,8 @@ impl Metadata {
 
     /// Returns a package and all its dependencies, without following the packages in `left_out`.
     pub(in crate::gate) fn reachable<'a>(&'a self, id: &'a str, left_out: &[&str]) -> BTreeSet<&'a str> {
-        let (mut found, mut next) = (BTreeSet::new(), vec![id]);
+        let mut found = BTreeSet::new();
+        let mut next = vec![id];
         while let Some(id) = next.pop() {
             if found.insert(id) {
                 let nodes = self.resolve.iter().flat_map(|resolve| &resolve.nodes);
@@ -181,7 +182,8 @@ impl Metadata {
 
 /// Returns those arguments of a build that change its dependency graph, as flags of `cargo metadata`.
 fn graph_flags(arguments: &[String]) -> Vec<&str> {
-    let (mut flags, mut arguments) = (Vec::new(), arguments.iter().map(String::as_str));
+    let mut flags = Vec::new();
+    let mut arguments = arguments.iter().map(String::as_str);
     while let Some(argument) = arguments.next() {
         match argument {
             "--features" | "-F" | "--config" => flags.extend([argument].into_iter().chain(arguments.next())),

@@ -21,7 +21,8 @@ pub(in crate::gate) fn if_built_from(
     build: &BuildPolicy,
     gate_target: &Path,
 ) -> Option<PathBuf> {
-    let (program, root) = (std::env::current_exe().ok()?.canonicalize().ok()?, root.canonicalize().ok()?);
+    let program = std::env::current_exe().ok()?.canonicalize().ok()?;
+    let root = root.canonicalize().ok()?;
     let workspace = root.join(head.folder.strip_prefix(&head.top).ok()?);
     let usual = Metadata::read(&workspace, &["--no-deps"]).ok()?;
     let is_in =
@@ -42,8 +43,8 @@ pub(in crate::gate) fn if_built_from(
     let sources = sources_in(&std::fs::read_to_string(made.with_extension("d")).ok()?)?;
     let settings = configuration_files(&workspace).into_iter().chain(toolchain::file_of_commit(&workspace));
     let is_committed = |(file, is_source): (PathBuf, bool)| {
-        let (file, generated) =
-            (file.canonicalize().ok()?, [gate_target, usual.build_folder(), &usual.target_directory]);
+        let file = file.canonicalize().ok()?;
+        let generated = [gate_target, usual.build_folder(), &usual.target_directory];
         let Some(place) =
             file.strip_prefix(&root).ok().filter(|_| !generated.iter().any(|folder| is_in(folder, &file)))
         else {

@@ -19,7 +19,8 @@ pub(super) fn check_out(working: &Path, tree: &Path) -> Result<(), SourceError> 
         let (Some(SUBMODULE_MODE), Some(commit)) = (about.split(' ').next(), about.split(' ').nth(1)) else {
             continue;
         };
-        let (known, folder) = (working.join(path), tree.join(path));
+        let known = working.join(path);
+        let folder = tree.join(path);
         let is_checked_out = known.join(".git").exists();
         if is_checked_out && git(&known, &["cat-file", "-e", &format!("{commit}^{{commit}}")]).is_ok() {
             let [from, to] = [&known, &folder].map(|path| path.to_string_lossy());

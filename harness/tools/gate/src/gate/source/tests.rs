@@ -181,14 +181,16 @@ fn a_workspace_keeps_its_place_within_the_repository() {
     let base = program(&repository, "with space/rust", "base");
     program(&repository, "with space/rust", "head");
     let workspace = folder.path().join("with space/rust");
-    let (found, place) = (Repository::of(&workspace).unwrap(), Path::new("with space/rust"));
+    let found = Repository::of(&workspace).unwrap();
+    let place = Path::new("with space/rust");
     assert_eq!(found.root.canonicalize().unwrap(), folder.path().canonicalize().unwrap());
     assert_eq!(found.place_of(&workspace), place);
     assert_eq!([folder.path(), Path::new("/")].map(|path| found.place_of(path)), ["", ""].map(PathBuf::from));
 
     // Check out inside the working tree, like real target directories. There cargo can also find the working tree's
     // manifest.
-    let (top, target) = (workspace.join("target/base"), workspace.join("target/base-target"));
+    let top = workspace.join("target/base");
+    let target = workspace.join("target/base-target");
     let tree = repository.worktree_of(place, &base, &top).unwrap();
     assert_eq!(tree.folder, top.join(place));
     assert_eq!(printed(&tree.build("base", &[], "own", &target).unwrap()), "base");
@@ -252,7 +254,8 @@ fn the_base_is_not_built_with_the_configuration_of_the_working_tree() {
 
 #[test]
 fn submodules_are_those_of_the_commit_and_come_from_the_working_tree() {
-    let (folder, library) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let folder = tempfile::tempdir().unwrap();
+    let library = tempfile::tempdir().unwrap();
     let (repository, library) = (repository(folder.path()), repository(library.path()));
     let first = commit(&library, "a", "1");
     let address = library.root.to_string_lossy();

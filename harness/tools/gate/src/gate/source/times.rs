@@ -44,7 +44,8 @@ pub(super) fn restore(tree: &Path, listed: &str) {
         .ok()
         .and_then(|bytes| parse_record(&bytes))
         .filter(|before| before.links == links);
-    let (before, mut now) = (before.map(|before| before.files).unwrap_or_default(), BTreeMap::new());
+    let before = before.map(|before| before.files).unwrap_or_default();
+    let mut now = BTreeMap::new();
     for (name, blob) in files.into_iter().filter(|(name, _)| tree.join(name).is_file()) {
         let file = tree.join(name);
         if let Some(known) = before.get(name).filter(|known| known.blob == blob) {

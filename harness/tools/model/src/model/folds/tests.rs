@@ -76,7 +76,8 @@ fn prediction_interval_covers_the_held_out_errors() {
     let chosen = choose(&cells(&[3]), &candidates()).unwrap();
     let load = ModelledLoad::Clients(3);
     let found = chosen.predict((3, load), PredictedQuantity::Throughput, false, false).unwrap();
-    let (lower, upper) = (found.lower.unwrap(), found.upper.unwrap());
+    let lower = found.lower.unwrap();
+    let upper = found.upper.unwrap();
     assert!(lower < 30.0 && 33.0 <= upper * 1.001 && lower < found.value && found.value < upper, "{found:?}");
     assert_eq!(chosen.predict((3, load), PredictedQuantity::P99, false, false), None);
 }

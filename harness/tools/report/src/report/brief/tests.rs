@@ -14,7 +14,8 @@ fn sample_row(id: &str) -> Row {
 fn faults_that_failed_do_not_hide_those_that_were_measured() {
     let mut result = sample_row("fault_tolerance");
     let [measured, failed, ..] = &mut result.faults[..] else { panic!("{:?}", result.faults) };
-    let (seen, hidden) = (measured.fault.clone(), failed.fault.clone());
+    let seen = measured.fault.clone();
+    let hidden = failed.fault.clone();
     failed.metrics.clear();
     failed.not_measured = Some("nobody led".into());
     result.outcome = Outcome::Failed { reason: format!("{hidden}: nobody led") };
@@ -47,7 +48,9 @@ fn cells_of(shown: &str, protocol: &str) -> Vec<String> {
 
 fn set_metric(row: &mut Row, name: &str, value: f64) {
     let metric = row.metrics.iter_mut().find(|metric| metric.key.name() == name).unwrap();
-    (metric.value, metric.lower, metric.upper) = (value, None, None);
+    metric.value = value;
+    metric.lower = None;
+    metric.upper = None;
 }
 
 #[test]
@@ -58,7 +61,9 @@ fn scalability_shows_measured_throughput_under_its_cluster_size() {
         let rounds = [(1, 100e3), (4, 300e3), (16, 516e3), (64, 300e3), (256, 310e3)]
             .map(|(clients, rate)| CellRounds { replicas, clients, rounds_per_s: vec![rate; 2] });
         let (found, metrics) = scalability(&rounds, 1);
-        (result.protocol, result.scalability, result.metrics) = (protocol.into(), Some(found), metrics);
+        result.protocol = protocol.into();
+        result.scalability = Some(found);
+        result.metrics = metrics;
         result
     };
     let shown = brief_tables(&[of_size("abd", 5), of_size("pbft", 7)]);
@@ -116,7 +121,8 @@ fn an_outage_that_made_no_request_late_is_explained() {
 fn note_names_the_limit_that_ended_the_search() {
     let mut result = sample_row("throughput");
     let knee = &mut result.throughput.as_mut().unwrap().knee;
-    (knee.sustainable_per_s, knee.broke_at_per_s) = (Some(909.0), None);
+    knee.sustainable_per_s = Some(909.0);
+    knee.broke_at_per_s = None;
     knee.limit = KneeLimit::HighestRate;
     let shown = brief_tables([&result]);
     assert!(shown.contains("limit_per_s was reached"), "{shown}");

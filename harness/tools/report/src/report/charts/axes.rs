@@ -39,7 +39,8 @@ impl Ruler {
         let (mut low, mut high) = finite
             .fold((f64::INFINITY, f64::NEG_INFINITY), |(low, high), value| (low.min(value), high.max(value)));
         if low > high {
-            (low, high) = (0.0, 1.0);
+            low = 0.0;
+            high = 1.0;
         }
         match axis.scale {
             Scale::Linear => {
@@ -50,7 +51,8 @@ impl Ruler {
             Scale::Log => (low, high) = (low - 0.08, high + 0.08),
             Scale::Tail => low = 0.0,
             Scale::Categories => {
-                (low, high) = (-0.5, axis.categories.len().max(1) as f64 - 0.5);
+                low = -0.5;
+                high = axis.categories.len().max(1) as f64 - 0.5;
             }
         }
         if high - low < 1e-9 {
@@ -109,7 +111,8 @@ fn linear_ticks(low: f64, high: f64) -> Vec<f64> {
     let power = 10f64.powf(rough.log10().floor());
     let step = [1.0, 2.0, 5.0, 10.0].map(|factor| factor * power).into_iter().find(|step| *step >= rough);
     let step = step.unwrap_or(power * 10.0);
-    let (first, last) = ((low / step).ceil() as i64, (high / step).floor() as i64);
+    let first = (low / step).ceil() as i64;
+    let last = (high / step).floor() as i64;
     (first..=last).map(|index| index as f64 * step).collect()
 }
 

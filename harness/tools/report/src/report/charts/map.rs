@@ -74,7 +74,8 @@ fn layout(distances: &[Vec<f64>]) -> Vec<(f64, f64)> {
         let pull = |at: usize| {
             let mut moved = (0.0, 0.0);
             for other in (0..count).filter(|&other| other != at) {
-                let (dx, dy) = (places[at].0 - places[other].0, places[at].1 - places[other].1);
+                let dx = places[at].0 - places[other].0;
+                let dy = places[at].1 - places[other].1;
                 let apart = dx.hypot(dy).max(1e-9);
                 // Places without a delay between them would overlap.
                 let wanted = distances[at][other].max(longest * 0.05);
@@ -99,7 +100,8 @@ fn fit_to_picture(places: &[(f64, f64)]) -> Vec<(f64, f64)> {
             .fold((f64::INFINITY, f64::NEG_INFINITY), |(low, high), value| (low.min(value), high.max(value)));
         ((low + high) / 2.0, (high - low).max(1e-9))
     };
-    let ((middle_x, wide), (middle_y, tall)) = (ends(|place| place.0), ends(|place| place.1));
+    let (middle_x, wide) = ends(|place| place.0);
+    let (middle_y, tall) = ends(|place| place.1);
     let scale = ((WIDTH - 2.0 * MARGIN_X) / wide).min((HEIGHT - 2.0 * MARGIN_Y) / tall);
     let at =
         |&(x, y): &(f64, f64)| ((x - middle_x) * scale + WIDTH / 2.0, (y - middle_y) * scale + HEIGHT / 2.0);

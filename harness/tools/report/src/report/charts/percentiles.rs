@@ -27,7 +27,8 @@ fn views_of(material: &Material, rows: &Rows) -> Vec<View> {
         .shown()
         .filter_map(|result| {
             let times = of(&result.row_name())?;
-            let (name, protocol) = (rows.name_of(result), Some(result.protocol.clone()));
+            let name = rows.name_of(result);
+            let protocol = Some(result.protocol.clone());
             Some(ChartSeries { name, protocol, style: Style::Line, points: points(times) })
         })
         .collect();
@@ -35,10 +36,8 @@ fn views_of(material: &Material, rows: &Rows) -> Vec<View> {
         let prefix = generator_prefix(&result.row_name());
         let of_scenario = material.percentiles.iter().filter(|one| one.scenario == rows.scenario);
         for (one, generator) in of_scenario.filter_map(|one| Some((one, one.row.strip_prefix(&prefix)?))) {
-            let (name, protocol) = (
-                format!("{}{generator}", generator_prefix(&rows.name_of(result))),
-                Some(result.protocol.clone()),
-            );
+            let name = format!("{}{generator}", generator_prefix(&rows.name_of(result)));
+            let protocol = Some(result.protocol.clone());
             series.push(ChartSeries { name, protocol, style: Style::Model, points: points(one) });
         }
     }

@@ -38,8 +38,10 @@ pub(super) fn height(chart: &ChartData) -> f64 {
 
 /// Draws rows of marks or of stacked bars.
 pub(super) fn draw(chart: &ChartData, looks: &Appearances) -> Markup {
-    let (stacked, names) = (chart.form == ChartForm::Stacks, &chart.y.categories);
-    let ([within, gap], height) = (spacing(chart), height(chart));
+    let stacked = chart.form == ChartForm::Stacks;
+    let names = &chart.y.categories;
+    let [within, gap] = spacing(chart);
+    let height = height(chart);
     let longest = names.iter().map(|name| name.chars().count()).max().unwrap_or(0) as f64;
     let left = (longest * CHAR_WIDTH + 14.0).clamp(60.0, 210.0);
     let x = Ruler::lay(&chart.x, chart.held().x, left, WIDTH - MARGIN_RIGHT);
@@ -73,7 +75,8 @@ fn draw_frame(
     [within, gap]: [f64; 2],
     top_of: &dyn Fn(usize) -> f64,
 ) -> Markup {
-    let (right, bottom) = (WIDTH - MARGIN_RIGHT, height - MARGIN_BOTTOM);
+    let right = WIDTH - MARGIN_RIGHT;
+    let bottom = height - MARGIN_BOTTOM;
     let longest_name = ((left - 10.0) / CHAR_WIDTH) as usize;
     html! {
         @for tick in x.ticks() {
@@ -135,7 +138,8 @@ fn draw_stacks(chart: &ChartData, looks: &Appearances, x: &Ruler, top_of: &dyn F
         let mut parts = Vec::new();
         for point in &series.points {
             let Some(from) = reached.get_mut(point.y as usize) else { continue };
-            let (start, end) = (x.at(*from), x.at(*from + point.x));
+            let start = x.at(*from);
+            let end = x.at(*from + point.x);
             *from += point.x;
             parts.push((start, end, top_of(point.y as usize), point));
         }

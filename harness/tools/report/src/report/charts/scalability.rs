@@ -52,12 +52,14 @@ fn chart_by_clients(rows: &Rows, replicas: usize) -> ChartData {
     let mut series = Vec::new();
     let mut fits = Vec::new();
     for (result, found) in scalability_results(rows) {
-        let (name, protocol) = (rows.name_of(result), Some(result.protocol.clone()));
+        let name = rows.name_of(result);
+        let protocol = Some(result.protocol.clone());
         let cells: Vec<&ScalabilityCell> =
             found.cells.iter().filter(|cell| cell.replicas == replicas).collect();
         let most = cells.iter().map(|cell| cell.clients).max().unwrap_or(1) as f64;
         if let Some(fit) = found.fits.iter().find(|fit| fit.replicas == replicas) {
-            let (name, protocol) = (format!("fit of {name}, R² {:.3}", fit.r_squared), protocol.clone());
+            let name = format!("fit of {name}, R² {:.3}", fit.r_squared);
+            let protocol = protocol.clone();
             fits.push(ChartSeries { name, protocol, style: Style::Model, points: fit_points(fit, most) });
         }
         let points = cells.iter().map(|cell| measured_point(cell, cell.clients)).collect();
@@ -74,7 +76,9 @@ fn chart_by_clients(rows: &Rows, replicas: usize) -> ChartData {
 
 /// Returns the points of the fitted law, from one client to `most`.
 fn fit_points(fit: &UslFit, most: f64) -> Vec<ChartPoint> {
-    let (lambda, sigma, kappa) = (fit.lambda_per_s.value, fit.sigma.value, fit.kappa.value);
+    let lambda = fit.lambda_per_s.value;
+    let sigma = fit.sigma.value;
+    let kappa = fit.kappa.value;
     let at =
         |clients: f64| lambda * clients / (1.0 + sigma * (clients - 1.0) + kappa * clients * (clients - 1.0));
     (0..=FIT_POINTS)

@@ -34,7 +34,8 @@ pub fn draw(chart: &ChartData, looks: &Appearances) -> Markup {
 pub fn as_file(chart: &ChartData) -> String {
     const LEGEND_HEIGHT: f64 = 24.0;
     let looks = Appearances::of(chart.series.iter().filter_map(|series| series.protocol.as_deref()));
-    let (names, picture) = (looks.protocols(), draw(chart, &looks));
+    let names = looks.protocols();
+    let picture = draw(chart, &looks);
     let top = if names.is_empty() { 0.0 } else { LEGEND_HEIGHT };
     let height = if chart.form == ChartForm::Lines { HEIGHT } else { rows::height(chart) };
     let file = html! {
@@ -54,9 +55,11 @@ pub fn as_file(chart: &ChartData) -> String {
 }
 
 fn draw_line_chart(chart: &ChartData, looks: &Appearances) -> Markup {
-    let (right, bottom) = (WIDTH - RIGHT, HEIGHT - BOTTOM);
+    let right = WIDTH - RIGHT;
+    let bottom = HEIGHT - BOTTOM;
     let held = chart.held();
-    let (x, y) = (Ruler::lay(&chart.x, held.x, LEFT, right), Ruler::lay(&chart.y, held.y, bottom, TOP));
+    let x = Ruler::lay(&chart.x, held.x, LEFT, right);
+    let y = Ruler::lay(&chart.y, held.y, bottom, TOP);
     let most_marks = (TARGET_MARK_COUNT / chart.series.len().max(1)).clamp(8, 40);
     svg_element(
         chart,
@@ -75,7 +78,8 @@ fn draw_line_chart(chart: &ChartData, looks: &Appearances) -> Markup {
 
 /// Draws a band: light shading for a phase, or hatching with a label for a fault.
 fn draw_band(band: &Band, index: usize, x: &Ruler) -> Markup {
-    let (from, to) = (x.at(band.from), x.at(band.to));
+    let from = x.at(band.from);
+    let to = x.at(band.to);
     let class = match (band.is_fault, index % 2) {
         (true, _) => "fault",
         (false, 0) => "phase",
@@ -93,7 +97,8 @@ fn draw_band(band: &Band, index: usize, x: &Ruler) -> Markup {
 }
 
 fn draw_grid(x: &[Tick], y: &[Tick], chart: &ChartData) -> Markup {
-    let (right, bottom) = (WIDTH - RIGHT, HEIGHT - BOTTOM);
+    let right = WIDTH - RIGHT;
+    let bottom = HEIGHT - BOTTOM;
     // Labels on the x axis that would overlap are left out, but their grid lines stay.
     let longest = x.iter().map(|tick| tick.label.chars().count()).max().unwrap_or(0) as f64 * 7.4 + 8.0;
     let mut free = f64::NEG_INFINITY;
@@ -128,7 +133,8 @@ fn draw_grid(x: &[Tick], y: &[Tick], chart: &ChartData) -> Markup {
 }
 
 fn draw_reference(reference: &ReferenceLine, x: &Ruler, y: &Ruler) -> Markup {
-    let (right, bottom) = (WIDTH - RIGHT, HEIGHT - BOTTOM);
+    let right = WIDTH - RIGHT;
+    let bottom = HEIGHT - BOTTOM;
     html! {
         @if reference.of_x {
             path.rule d={ "M" (coord(x.at(reference.at))) " " (coord(TOP)) "V" (coord(bottom)) } {

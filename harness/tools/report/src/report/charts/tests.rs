@@ -186,7 +186,8 @@ fn charts_that_stand_beside_each_other_have_the_same_axes() {
     let looks = Appearances::of(["a"]);
     let tick = regex::Regex::new("<text class=\"tick\"[^>]*>[^<]*").unwrap();
     for form in [ChartForm::Lines, ChartForm::Dots, ChartForm::Stacks] {
-        let (small, large) = (chart(form, 100.0), chart(form, 9e6));
+        let small = chart(form, 100.0);
+        let large = chart(form, 9e6);
         let ticks = |chart: &ChartData| -> Vec<String> {
             let picture = draw(chart, &looks).into_string();
             tick.find_iter(&picture).map(|found| found.as_str().to_string()).collect()

@@ -297,7 +297,8 @@ impl<'a> BoardBuilder<'a> {
         }
         let Metric { unit, better, .. } = first?;
         let groups = groups.into_iter().map(|(_, group)| sorted_with_verdict(group, better)).collect();
-        let (scenario, metric) = (rows.scenario.to_string(), metric.clone());
+        let scenario = rows.scenario.to_string();
+        let metric = metric.clone();
         let note = String::new();
         Some(Board { scenario, metric, label: label.into(), unit, better, card, note, groups })
     }

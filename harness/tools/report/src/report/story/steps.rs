@@ -37,7 +37,8 @@ fn is_worth_recommending(one: &Recommendation) -> bool {
 /// Describes a step with its measured effect, in at most 105 characters. Also returns the command that verifies a code
 /// change, if there is one.
 pub fn step_in_words(material: &Material, step: &Recommendation) -> (String, Option<String>) {
-    let (change, reason) = (change_in_words(step), &step.reason);
+    let change = change_in_words(step);
+    let reason = &step.reason;
     let Change::Code { place, .. } = &step.change else {
         let load = describe_trial_load(material, step);
         let outcome = describe_trade_off(step).map_or_else(String::new, |outcome| format!("; {outcome}"));

@@ -71,7 +71,8 @@ fn worst_verdict<'a>(
 ) -> Option<TargetVerdict<'a>> {
     let judged = steady.iter().filter_map(|result| {
         let found = result.headline(key).filter(|metric| metric.value.is_finite())?;
-        let ((met, limit), number) = (judge(result, found), result.number_of(found));
+        let (met, limit) = judge(result, found);
+        let number = result.number_of(found);
         Some(TargetVerdict {
             met,
             limit,

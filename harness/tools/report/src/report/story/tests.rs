@@ -76,7 +76,8 @@ fn unsafe_rows_are_withheld_and_disturbed_rows_marked() {
     run.rows[0].safety.violations = vec!["two orders".into()];
     run.rows[0].withhold();
     run.rows[1].disturbed = vec!["a noisy neighbour".into()];
-    let (first, second) = (run.rows[0].protocol.clone(), run.rows[1].protocol.clone());
+    let first = run.rows[0].protocol.clone();
+    let second = run.rows[1].protocol.clone();
     let story = RunSummary::of(&material);
     let cell = |protocol: &str| {
         let row = story.matrix.rows.iter().find(|(name, _)| name == protocol).unwrap();
@@ -93,9 +94,12 @@ fn a_documented_loss_of_an_older_result_is_not_called_unsafe() {
     let mut results: Vec<_> = samples::run().rows.into_iter().filter(|row| !row.faults.is_empty()).collect();
     results.truncate(1);
     let row = &mut results[0];
-    (row.protocol, row.implementation) = ("redis".into(), "redis 7.0.15".into());
+    row.protocol = "redis".into();
+    row.implementation = "redis 7.0.15".into();
     row.promise = "acknowledged commands are on one node".into();
-    (row.outcome, row.faults[0].lost, row.safety.lost) = (Outcome::Unsafe, 1, 1);
+    row.outcome = Outcome::Unsafe;
+    row.faults[0].lost = 1;
+    row.safety.lost = 1;
     let lacks = |id| format!("cut_leader: replica {id} did not apply acknowledged command 7");
     row.safety.violations = (0..row.safety.replicas).map(lacks).collect();
     row.withhold();
@@ -148,7 +152,9 @@ fn target_is_judged_by_the_worst_measurement() {
     let p99 = |rows: &mut Vec<Row>, scenario: &str, [lower, value, upper]: [f64; 3]| {
         let result = rows.iter_mut().find(|result| result.plan.name == scenario).unwrap();
         let found = result.metrics.iter_mut().find(|one| one.key.name() == "response_ns_p99").unwrap();
-        (found.lower, found.value, found.upper) = (Some(lower), value, Some(upper));
+        found.lower = Some(lower);
+        found.value = value;
+        found.upper = Some(upper);
     };
     let mut slow = run.rows.clone();
     p99(&mut slow, "resources", [0.9e8, 0.95e8, 1.2e8]);
@@ -187,7 +193,9 @@ fn low_success_ratio_alone_misses_the_latency_target() {
         let mut result = results[0].clone();
         result.plan.target.success = 0.99;
         let found = result.metrics.iter_mut().find(|one| one.key.name() == "success_ratio").unwrap();
-        (found.lower, found.value, found.upper) = (Some(lower), value, Some(upper));
+        found.lower = Some(lower);
+        found.value = value;
+        found.upper = Some(upper);
         let Targets([latency, ..]) = Targets::of(&[&result]);
         latency
     };
@@ -212,12 +220,15 @@ fn material_with(results: Vec<Row>) -> Material {
 
 #[test]
 fn ranking_is_computed_over_all_runs() {
-    let (mut first, mut second) = (sample_results("resources"), sample_results("resources"));
+    let mut first = sample_results("resources");
+    let mut second = sample_results("resources");
     first.iter_mut().chain(&mut second).for_each(|result| result.promise = "the same".into());
     first.retain(|result| result.protocol == "raft-rs");
     second.retain(|result| result.protocol == "openraft");
     let cpu = second[0].metrics.iter_mut().find(|one| one.key.name() == "cpu_ns_per_commit").unwrap();
-    (cpu.lower, cpu.value, cpu.upper) = (Some(0.9), 1.0, Some(1.1));
+    cpu.lower = Some(0.9);
+    cpu.value = 1.0;
+    cpu.upper = Some(1.1);
     second[0].phases.iter_mut().for_each(|phase| phase.intervals.clear());
     let story = RunSummary::of(&Material::together(vec![material_with(first), material_with(second)]));
     let group = &story.costs[0][0].groups[0];
@@ -232,7 +243,9 @@ fn remeasured_row_replaces_the_earlier_one_in_ranking() {
     let mut again = sample_results("resources");
     again.retain(|result| result.protocol == "openraft");
     let cpu = again[0].metrics.iter_mut().find(|one| one.key.name() == "cpu_ns_per_commit").unwrap();
-    (cpu.lower, cpu.value, cpu.upper) = (Some(0.9), 1.0, Some(1.1));
+    cpu.lower = Some(0.9);
+    cpu.value = 1.0;
+    cpu.upper = Some(1.1);
     again[0].phases.iter_mut().for_each(|phase| phase.intervals.clear());
     let story = RunSummary::of(&Material::together(vec![first, material_with(again)]));
     let rows: Vec<_> =
@@ -278,7 +291,9 @@ fn verdicts_on_exact_counts_have_no_chance_caveat() {
     assert_eq!(verdict(bare, Better::Lower), "a is ahead of b");
     let seeds = |[lower, value, upper]: [f64; 3], place: usize| {
         let mut row = exact(row("", value, Some(place), None));
-        (row.metric.lower, row.metric.upper, row.metric.n) = (Some(lower), Some(upper), 5);
+        row.metric.lower = Some(lower);
+        row.metric.upper = Some(upper);
+        row.metric.n = 5;
         row.ratio = (place > 1).then_some(Ratio { value: 1.5, lower: None, upper: None, p: None });
         row.name = place.to_string();
         row

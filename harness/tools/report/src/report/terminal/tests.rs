@@ -110,9 +110,12 @@ fn summary_reports_missed_target_of_protocol_outside_family_table() {
         result.family = if result.protocol == "openraft" { "paxos" } else { "raft" }.into();
     }
     let mut swim = results.iter().find(|result| result.plan.name == "latency").unwrap().clone();
-    (swim.protocol, swim.family) = ("swim".into(), "gossip".into());
+    swim.protocol = "swim".into();
+    swim.family = "gossip".into();
     let success = swim.metrics.iter_mut().find(|metric| metric.key.name() == "success_ratio").unwrap();
-    (success.lower, success.value, success.upper) = (Some(0.1), 0.17, Some(0.2));
+    success.lower = Some(0.1);
+    success.value = 0.17;
+    success.upper = Some(0.2);
     results.push(swim);
     assert!(is_by_family(&material));
     let shown = summary(&material, false);
@@ -221,7 +224,8 @@ fn several_families_are_one_table_with_a_next_step_for_each() {
 
 #[test]
 fn setting_without_confirmed_gain_is_not_recommended() {
-    let (effect, none) = (|| less_cpu_time(0.75), Default::default);
+    let effect = || less_cpu_time(0.75);
+    let none = Default::default;
     for status in [
         Status::Untested,
         Status::Inconclusive { effect: effect(), disturbed: none() },
@@ -284,7 +288,8 @@ fn every_scenario_has_a_summary_with_the_numbers_of_its_table() {
         run.rows.retain(|row| row.plan.name == rows.scenario);
         let table = crate::report::brief::brief_tables(&run.rows);
         let material = samples::material_from_results("one", run);
-        let (story, shown) = (RunSummary::of(&material), summary(&material, false));
+        let story = RunSummary::of(&material);
+        let shown = summary(&material, false);
         let boards = story.headlines.iter().chain(&story.capacity).chain(&story.leader);
         let board = boards.chain(story.costs.iter().flatten()).next().expect(rows.scenario);
         for row in board.groups.iter().flat_map(|group| &group.rows) {

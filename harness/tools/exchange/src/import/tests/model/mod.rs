@@ -13,13 +13,17 @@ use super::*;
 /// Compares `HISTORIES` histories of one kind, by default 1,000.
 fn compare(kind: Kind) {
     let count: u64 = std::env::var("HISTORIES").map_or(1_000, |count| count.parse().unwrap());
-    let (mut safe, mut violated, mut unchecked) = (0, 0, 0);
+    let mut safe = 0;
+    let mut violated = 0;
+    let mut unchecked = 0;
     for seed in 0..count {
         let history = simulation::random_history(kind, seed);
-        let (text, options) = (history.text(), Options { initial: history.initial_text(), ..options() });
+        let text = history.text();
+        let options = Options { initial: history.initial_text(), ..options() };
         let imported = parse_with(Path::new("history"), &text, &options);
         let imported = imported.unwrap_or_else(|error| panic!("seed {seed}: {error}\n{text}"));
-        let (said, model) = (safety(&imported), judge(&history));
+        let said = safety(&imported);
+        let model = judge(&history);
         // Equal times may leave an order open that decides the verdict.
         let has_ties = history.tick > 1;
         let agrees = if imported.is_unsafe() {

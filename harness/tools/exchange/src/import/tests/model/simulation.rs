@@ -48,8 +48,9 @@ pub(super) fn random_history(kind: Kind, seed: u64) -> History {
         has_times: tick > 1 || random.random_bool(0.3),
     };
     let fault_rate = [0.0, 0.2, 0.4, 0.6][random.random_range(0..4)];
-    let (clients, count, closing) =
-        (random.random_range(1..=4), random.random_range(2..=7), random.random_range(0..=4));
+    let clients = random.random_range(1..=4);
+    let count = random.random_range(2..=7);
+    let closing = random.random_range(0..=4);
     let objects = [content.clone(), content];
     let mut simulation =
         Simulation { random, history, objects, fault_rate, position: 0, delayed: Vec::new() };
@@ -167,7 +168,8 @@ impl Simulation {
             self.objects[key] = before;
         }
         let operation = &mut self.history.operations[index];
-        (operation.fate, operation.answer) = (fate, answer);
+        operation.fate = fate;
+        operation.answer = answer;
     }
 
     fn falsify(&mut self, answer: &mut Vec<i64>, call: Call) {
@@ -186,7 +188,8 @@ impl Simulation {
     /// Applies an operation to a correct object, and returns its answer, or `None` if the object refuses it.
     fn apply(&mut self, index: usize) -> Option<Vec<i64>> {
         let Operation { key, call, .. } = self.history.operations[index];
-        let (content, kind) = (&mut self.objects[key], self.history.kind);
+        let content = &mut self.objects[key];
+        let kind = self.history.kind;
         match call {
             Call::Read if kind == Kind::Counter => return Some(vec![content.iter().sum()]),
             Call::Read => return Some(content.clone()),
