@@ -21,7 +21,7 @@ const USUAL_PROTOCOL: &str = "raft-rs";
 /// Returns each path of each chosen protocol, as far as the protocol has it.
 fn rows() -> Vec<(Workload, Registration)> {
     let names = std::env::var(PROTOCOLS_VARIABLE).unwrap_or_else(|_| USUAL_PROTOCOL.into());
-    let names = Vec::from_iter(names.split(',').filter(|name| *name != "all").map(String::from));
+    let names: Vec<_> = names.split(',').filter(|name| *name != "all").map(String::from).collect();
     let suite = Suite::of(consensus_bench_protocols::all()).and_then(|suite| suite.select(&names));
     let suite = suite.unwrap_or_else(|error| panic!("{error}"));
     let all = suite.all().iter().flat_map(|protocol| PATHS.iter().map(move |path| (path, protocol)));

@@ -22,7 +22,7 @@ fn main() {
             .starts_with("CARGO_PROFILE_")
             .then(|| format!(", {}={}", name.display(), value.display()))
     });
-    let overrides = String::from_iter(std::collections::BTreeSet::from_iter(overrides));
+    let overrides = String::from_iter(overrides.collect::<std::collections::BTreeSet<_>>());
     let flags = var("CARGO_ENCODED_RUSTFLAGS").unwrap_or_default().replace(['\x1f', '\n'], " ");
     println!("cargo::rustc-env=CONSENSUS_BENCH_RUSTC={version}");
     println!("cargo::rustc-env=CONSENSUS_BENCH_BUILT_AS={profile}, opt-level {level}{overrides}");

@@ -250,8 +250,8 @@ fn main() -> ExitCode {
     }
     let help = Workspace::new().bench("--help", 0);
     let lines = help.lines().map(str::trim).filter(|line| line.starts_with('-'));
-    let flags =
-        BTreeSet::from_iter(lines.filter_map(|line| line.split(' ').find(|word| word.starts_with("--"))));
+    let flags: BTreeSet<_> =
+        lines.filter_map(|line| line.split(' ').find(|word| word.starts_with("--"))).collect();
     assert!(flags.len() > 20, "{help}");
     flags.into_iter().for_each(|flag| try_flag(flag, &Workspace::new()));
     the_filter_of_a_test_need_not_match_a_benchmark();

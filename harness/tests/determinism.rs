@@ -78,7 +78,7 @@ fn main() -> ExitCode {
         ["explore --seeds 2", "explore --replay one.schedule", "baseline exact", "gate --tier safety"]
     {
         let (has_passed, printed) = call(arguments, "per-process");
-        let words = Vec::from_iter(printed.split_whitespace()).join(" ");
+        let words = printed.split_whitespace().collect::<Vec<_>>().join(" ");
         assert!(!has_passed && words.contains("is not deterministic"), "{arguments}: {printed}");
         assert!(words.contains("timer") && !words.contains("replay:"), "{arguments}: {printed}");
         assert!(!words.contains("no violations"), "{arguments}: {printed}");

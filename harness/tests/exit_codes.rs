@@ -186,7 +186,7 @@ fn call(arguments: &str, trouble: Trouble) -> (Option<i32>, String) {
 
 fn expect(arguments: &str, trouble: Trouble, code: i32, parts: &[&str]) {
     let (ended, printed) = call(arguments, trouble);
-    let words = Vec::from_iter(printed.split_whitespace()).join(" ");
+    let words = printed.split_whitespace().collect::<Vec<_>>().join(" ");
     let is_told = parts.iter().all(|part| printed.contains(part) || words.contains(part));
     assert!(ended == Some(code) && is_told, "{arguments} with {trouble:?}: {ended:?}, {parts:?}:\n{printed}");
 }
@@ -329,7 +329,7 @@ fn only_a_violation_that_the_base_lacks_blocks() {
             .env("CONSENSUS_BENCH_HOME", folder.path().join("target/home"));
         let output = command.output().unwrap();
         let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        (output.status.code(), Vec::from_iter(printed.split_whitespace()).join(" "))
+        (output.status.code(), printed.split_whitespace().collect::<Vec<_>>().join(" "))
     };
     let git = |arguments: &str| assert_eq!(run(Path::new("git"), arguments).0, Some(0), "{arguments}");
     // The base's program passes its arguments on to this one.

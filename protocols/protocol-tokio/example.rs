@@ -191,7 +191,7 @@ impl Member {
         let (sent, accepted) = self.progress[from.index()];
         self.progress[from.index()].1 = accepted.max(length);
         // The primary saved these entries before it sent them, so half of the others complete a majority.
-        let mut lengths = Vec::from_iter(self.peers().map(|peer| self.progress[peer.index()].1));
+        let mut lengths: Vec<_> = self.peers().map(|peer| self.progress[peer.index()].1).collect();
         lengths.sort_unstable();
         let length = lengths[lengths.len() - self.progress.len() / 2];
         if self.term_at(length) == self.term {
@@ -251,7 +251,7 @@ impl Member {
 
     fn send_entries(&mut self, to: ReplicaId) {
         let sent = self.progress[to.index()].0;
-        let entries = Vec::from_iter(self.log[sent..].iter().take(MAX_ENTRIES).cloned());
+        let entries: Vec<_> = self.log[sent..].iter().take(MAX_ENTRIES).cloned().collect();
         self.progress[to.index()].0 += entries.len();
         self.io.outbox.push((to, Packet { entries, ..self.packet(Kind::Accept, sent) }));
     }

@@ -36,7 +36,8 @@ fn with_costs(calibration: &Value, protocol: &str) -> Result<String> {
     let error = 100.0 * own["fit_error_median"].as_f64().unwrap_or(f64::NAN);
     let mark = if own["disturbed"][0].is_string() { ", doubtful" } else { "" };
     let costs = own["costs"].as_object().into_iter().flatten();
-    let costs = Vec::from_iter(costs.map(|(name, ns)| format!("{name} = {:.2}", ns.as_f64().unwrap_or(0.0))));
+    let costs: Vec<_> =
+        costs.map(|(name, ns)| format!("{name} = {:.2}", ns.as_f64().unwrap_or(0.0))).collect();
     Ok(SCENARIOS
         .replace("FIT", &format!("{error:.0} %{mark}"))
         .replace("\"COSTS\"", &format!("{{ {} }}", costs.join(", "))))

@@ -54,10 +54,10 @@ fn order(libraries: Vec<Rates>) -> Option<String> {
     let leads = libraries.iter().filter_map(|(name, rate, with_fewer)| {
         let slower =
             libraries.iter().filter(|other| exceeds(rate, &other.1) && exceeds(with_fewer, &other.2));
-        let slower = Vec::from_iter(slower.map(|other| other.0)).join(" and ");
+        let slower = slower.map(|other| other.0).collect::<Vec<_>>().join(" and ");
         (!slower.is_empty()).then(|| format!("{name} commits more writes per second than {slower}. "))
     });
-    Some(match String::from_iter(leads) {
+    Some(match leads.collect::<String>() {
         none if none.is_empty() => "No two are a quarter apart in both columns of rates.".into(),
         leads => leads + "No other two are a quarter apart in both columns of rates.",
     })
@@ -70,7 +70,7 @@ fn of_other_guarantees(groups: &[Vec<&System>]) -> Option<String> {
         losses.map(|system| format!(" {} lost acknowledged writes when its leader failed.", system.name()));
     let caution = "Compare rows only under one heading, because a server that waits for no disk can lose writes in a power \
                    failure, and Byzantine protocols need a fourth replica and authenticate every message.";
-    (!groups.is_empty()).then(|| caution.to_string() + &String::from_iter(losses))
+    (!groups.is_empty()).then(|| caution.to_string() + &losses.collect::<String>())
 }
 
 #[cfg(test)]

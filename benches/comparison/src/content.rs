@@ -48,7 +48,7 @@ impl Section {
 
     /// Returns the section's blocks with its heading and sources, or `None` if its measurements are missing.
     pub fn blocks(&self, measured: &Measured) -> Option<Vec<Block>> {
-        let sources = Vec::from_iter(self.parts().filter(|part| measured.has(part)));
+        let sources: Vec<_> = self.parts().filter(|part| measured.has(part)).collect();
         let sources = (!sources.is_empty()).then_some(Sources(sources));
         Some([Heading(self.heading)].into_iter().chain((self.body)(measured)?).chain(sources).collect())
     }
@@ -119,13 +119,13 @@ fn writes_on_disk(measured: &Measured) -> Option<Vec<Block>> {
         systems[0].rows[0].scenario.payload_bytes
     );
     let missing = PARTS.iter().filter(|part| part.has_servers() && !measured.has(part));
-    let missing = Vec::from_iter(missing.filter_map(|part| part.name.strip_prefix("disk-")));
+    let missing: Vec<_> = missing.filter_map(|part| part.name.strip_prefix("disk-")).collect();
     if !missing.is_empty() {
         set_up += &format!(" These servers have not been measured yet: {}.", missing.join(", "));
     }
     let remarks = on_disk::disturbances(&systems).into_iter().chain(on_disk::failures(&systems));
     let paragraphs = METHOD_ON_DISK.map(String::from).into_iter().chain(remarks);
-    let of_faults = Vec::from_iter(systems.iter().filter_map(|system| system.row(on_disk::OUTAGES)));
+    let of_faults: Vec<_> = systems.iter().filter_map(|system| system.row(on_disk::OUTAGES)).collect();
     Some(vec![
         Text(set_up),
         List(conclusions::answers(&groups[0])),

@@ -57,18 +57,18 @@ impl Block {
                 let line = |(term, text): &(&str, String)| {
                     format!("- **{}**: {}", markdown_text(term), markdown_text(text))
                 };
-                Vec::from_iter(items.iter().map(line)).join("\n")
+                items.iter().map(line).collect::<Vec<_>>().join("\n")
             }
             Block::Table(table) => with_one_header(table),
             Block::Folded(name, table) => folded(name, with_one_header(table)),
             Block::Method(paragraphs) => folded(
                 "Method and limits",
-                Vec::from_iter(paragraphs.iter().map(|text| markdown_text(text))).join("\n\n"),
+                paragraphs.iter().map(|text| markdown_text(text)).collect::<Vec<_>>().join("\n\n"),
             ),
             Block::Picture(name, chart) => format!("![{}]({name}.svg)", chart.title),
             Block::Sources(parts) => {
                 let line = |part: &&Part| format!("- [{0}]({0}): `{1}`", part.receipt(), part.command());
-                folded("Receipts and commands", Vec::from_iter(parts.iter().map(line)).join("\n"))
+                folded("Receipts and commands", parts.iter().map(line).collect::<Vec<_>>().join("\n"))
             }
         }
     }
@@ -77,8 +77,8 @@ impl Block {
 /// Renders a table as Markdown in which the headings of its groups are rows, so that all columns line up.
 fn with_one_header(table: &Table) -> String {
     let markdown = table.markdown();
-    let header = Vec::from_iter(markdown.lines().filter(|line| line.starts_with('|')).take(2));
+    let header: Vec<_> = markdown.lines().filter(|line| line.starts_with('|')).take(2).collect();
     let body = markdown.lines().filter(|line| !line.is_empty() && !header.contains(line));
     let as_row = |line: &str| if line.starts_with('|') { line.into() } else { format!("| {line} |") };
-    Vec::from_iter(header.iter().copied().chain(body).map(as_row)).join("\n")
+    header.iter().copied().chain(body).map(as_row).collect::<Vec<_>>().join("\n")
 }

@@ -85,7 +85,7 @@ pub fn by_promise<'a, 'b>(systems: &'a [System<'b>]) -> Vec<Vec<&'a System<'b>>>
 /// Returns the table, with a heading for the libraries and one for the servers of each guarantee.
 pub fn table(groups: &[Vec<&System>], cores: usize) -> Table {
     let heads = ["system"].into_iter().chain(COLUMNS.map(|column| column.heading)).chain([TIME_OUT]);
-    let mut table = Table::new(&Vec::from_iter(heads));
+    let mut table = Table::new(&heads.collect::<Vec<_>>());
     for alike in groups.iter().flat_map(|group| group.chunk_by(|one, other| one.is_server == other.is_server))
     {
         let promise = guarantee_in_words(alike[0].promise());
@@ -98,7 +98,11 @@ pub fn table(groups: &[Vec<&System>], cores: usize) -> Table {
             let name = with_version(system.name(), &system.rows[0].implementation);
             let cells = COLUMNS.map(|column| system.cell(column));
             let time_out = system.row(OUTAGES).and_then(election_time_out).unwrap_or(NOTHING.into());
-            Vec::from_iter([name].into_iter().chain(cells).chain([system.with_caveat(TIME_OUT, time_out)]))
+            [name]
+                .into_iter()
+                .chain(cells)
+                .chain([system.with_caveat(TIME_OUT, time_out)])
+                .collect::<Vec<_>>()
         }));
     }
     table
@@ -109,11 +113,11 @@ pub fn disturbances(systems: &[System]) -> Option<String> {
     let of_kind = |(scenario, numbers): (&'static str, &str)| {
         let is_disturbed =
             |system: &&System| system.row(scenario).is_some_and(|row| !row.disturbed.is_empty());
-        let names = Vec::from_iter(systems.iter().filter(is_disturbed).map(System::name));
+        let names: Vec<_> = systems.iter().filter(is_disturbed).map(System::name).collect();
         (!names.is_empty()).then(|| format!("the {numbers} of {}", names.join(", ")))
     };
     let kinds = [(WORK, "rates"), (RESPONSE, "response times"), (OUTAGES, "outages")];
-    let parts = Vec::from_iter(kinds.into_iter().filter_map(of_kind));
+    let parts: Vec<_> = kinds.into_iter().filter_map(of_kind).collect();
     (!parts.is_empty()).then(|| format!("Waits for the shared cores may have worsened {}.", parts.join("; ")))
 }
 

@@ -162,7 +162,7 @@ impl Part {
     pub fn measure(&self, data: &Path, programs: &[String]) -> Result<()> {
         let is_given = |name: &str| programs.iter().any(|program| program.split('=').next() == Some(name));
         let protocols = self.protocols.split(',').filter(|name| *name != VALKEY || is_given(VALKEY));
-        let protocols = Vec::from_iter(protocols).join(",");
+        let protocols = protocols.collect::<Vec<_>>().join(",");
         let scenarios = self.scenario_flags(data)?;
         let double = if self.is_doubled() { " --double" } else { "" };
         let arguments = format!("{} run {scenarios} --protocol {protocols}{double}", self.program);

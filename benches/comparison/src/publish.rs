@@ -22,7 +22,7 @@ pub fn publish(data: &Path, page: &Path) -> Result<()> {
     let mut markdown = format!("# {TITLE}\n");
     for section in SECTIONS {
         let missing = section.parts().filter(|part| !measured.has(part));
-        let missing = Vec::from_iter(missing.map(|part| part.name)).join(" ");
+        let missing = missing.map(|part| part.name).collect::<Vec<_>>().join(" ");
         if let Some(kept) = document::section(&before, section.heading).filter(|_| !missing.is_empty()) {
             eprintln!("{}: section unchanged; to update it, measure {missing}", section.heading);
             markdown += kept;

@@ -40,10 +40,10 @@ fn format_rate(row: &ScenarioResult, cell: &ExactCell) -> Option<String> {
 /// Returns the table of commits per second by card and cluster size.
 pub fn rates(systems: &[System]) -> Table {
     let first = systems.iter().flat_map(|system| &system.rows).take(1);
-    let sizes = Vec::from_iter(first.flat_map(|row| cells(row)).map(|cell| cell.replicas));
-    let of_sizes = Vec::from_iter(sizes.iter().map(|size| format!("{size} replicas")));
+    let sizes: Vec<_> = first.flat_map(|row| cells(row)).map(|cell| cell.replicas).collect();
+    let of_sizes: Vec<_> = sizes.iter().map(|size| format!("{size} replicas")).collect();
     let heads = ["system"].into_iter().chain(of_sizes.iter().map(String::as_str));
-    let mut table = Table::new(&Vec::from_iter(heads.chain(["error of the costs"])));
+    let mut table = Table::new(&heads.chain(["error of the costs"]).collect::<Vec<_>>());
     for (scenario, card) in CARDS {
         table.add_heading(format!("cards of {card}"));
         table.add_rows(systems.iter().filter_map(|system| {
@@ -54,7 +54,7 @@ pub fn rates(systems: &[System]) -> Table {
             });
             let error = system.rows.iter().find_map(|row| Some(row.scenario.about.rsplit_once(FIT)?.1));
             let name = with_version(&row.protocol, &row.implementation);
-            Some(Vec::from_iter([name].into_iter().chain(rates).chain([error.unwrap_or(NOTHING).into()])))
+            Some([name].into_iter().chain(rates).chain([error.unwrap_or(NOTHING).into()]).collect::<Vec<_>>())
         }));
     }
     table

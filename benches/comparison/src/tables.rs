@@ -75,10 +75,10 @@ pub fn outages(rows: &[&ScenarioResult]) -> Table {
     let line = |row: &&ScenarioResult| {
         let name = with_version(&row.protocol, &row.implementation);
         let cells = FAULTS.iter().map(|(fault, _)| format_number(row, &outage_metric_name(fault)));
-        Vec::from_iter([name, election_time_out(row).unwrap_or(NOTHING.into())].into_iter().chain(cells))
+        [name, election_time_out(row).unwrap_or(NOTHING.into())].into_iter().chain(cells).collect::<Vec<_>>()
     };
     let heads = ["system", "election time-out"].into_iter().chain(FAULTS.iter().map(|(_, head)| *head));
-    Table::new(&Vec::from_iter(heads)).with_rows(rows.iter().map(line))
+    Table::new(&heads.collect::<Vec<_>>()).with_rows(rows.iter().map(line))
 }
 
 /// Returns the table of safety verdicts, with links to the upstream documentation. Neighbours with one verdict share a row.
@@ -91,7 +91,7 @@ pub fn verdicts(rows: &[&ScenarioResult]) -> Table {
     let line = |alike: &[&ScenarioResult]| {
         let lost: Option<u64> = alike.iter().map(|row| row.commands_lost()).sum();
         vec![
-            Vec::from_iter(alike.iter().map(|row| row.protocol.as_str())).join(", "),
+            alike.iter().map(|row| row.protocol.as_str()).collect::<Vec<_>>().join(", "),
             alike.iter().map(|row| row.safety.acknowledged).sum::<u64>().to_string(),
             lost.map_or(NOTHING.into(), |lost| lost.to_string()),
             verdict(alike[0]),
@@ -109,7 +109,7 @@ pub fn sheet(measured: &Measured, part: &str) -> Option<(Table, String)> {
     let published = |cell: String| if cell.contains(FOLLOWS_MARK) { FOLLOWS_MARK.into() } else { cell };
     let rows = lines.into_iter().map(|line| {
         let names = [line.name.replace('_', " "), line.result.protocol.clone()];
-        Vec::from_iter(names.into_iter().chain(line.cells.into_iter().map(published)))
+        names.into_iter().chain(line.cells.into_iter().map(published)).collect::<Vec<_>>()
     });
     Some((Table::new(&heads).with_rows(rows), sheet.legend.replace('\n', " ")))
 }
@@ -137,12 +137,15 @@ pub fn messages(rows: &[&ScenarioResult]) -> Table {
         let cell = single_client_cells(row).next()?;
         let of =
             |(name, _)| stable_metric(row, cell, name).map_or(NOTHING.into(), |metric| count(metric.value));
-        Some(Vec::from_iter(
-            [row.protocol.clone(), cell.replicas.to_string()].into_iter().chain(COLUMNS.map(of)),
-        ))
+        Some(
+            [row.protocol.clone(), cell.replicas.to_string()]
+                .into_iter()
+                .chain(COLUMNS.map(of))
+                .collect::<Vec<_>>(),
+        )
     };
     let heads = ["protocol", "replicas"].into_iter().chain(COLUMNS.map(|(_, head)| head));
-    Table::new(&Vec::from_iter(heads)).with_rows(rows.iter().filter_map(line))
+    Table::new(&heads.collect::<Vec<_>>()).with_rows(rows.iter().filter_map(line))
 }
 
 /// Returns a metric for every cluster size, with one client.

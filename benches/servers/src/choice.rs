@@ -156,7 +156,7 @@ fn split(mut arguments: impl Iterator<Item = OsString>) -> (Vec<OsString>, Vec<O
 
 /// Parses `NAME=VALUE` into the variable's name and the value. NAME must be a product, optionally with a suffix.
 fn parse_assignment<'a>(prefix: &str, text: &'a str) -> Result<(String, &'a str), String> {
-    let products = Vec::from_iter(crate::products().iter().map(|(service, _)| service.product().name));
+    let products: Vec<_> = crate::products().iter().map(|(service, _)| service.product().name).collect();
     let (name, value) = text
         .split_once('=')
         .ok_or_else(|| format!("it must begin with a server's name and `=`, as in `{}=`", products[0]))?;
@@ -222,7 +222,7 @@ mod tests {
             CONFIRMATION.0,
         ]);
         let variables = variables(vec![flags.unwrap()]).into_iter();
-        let variables = Vec::from_iter(variables.map(|(name, value)| (name, value.into_string().unwrap())));
+        let variables: Vec<_> = variables.map(|(name, value)| (name, value.into_string().unwrap())).collect();
         let choice = ServerChoice::from(&variables).unwrap();
         assert!(matches!(choice.get("etcd"), Some(Source::Program(path)) if *path == itself));
         let Some(Source::Running(running)) = choice.get("etcd-live") else { panic!("no cluster") };

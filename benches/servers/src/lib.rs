@@ -147,7 +147,7 @@ fn is_wanted(server: &str, arguments: &str) -> bool {
 /// Builds the suite of all servers that are found, and prints a line for each missing one that is wanted.
 fn suite(choice: &ServerChoice) -> Result<Suite, SuiteError> {
     let arguments = std::env::args_os().skip(1).chain(std::env::var_os("CONSENSUS_BENCH_PROTOCOLS"));
-    let arguments = Vec::from_iter(arguments.map(|word| word.to_string_lossy().into_owned())).join(" ");
+    let arguments = arguments.map(|word| word.to_string_lossy().into_owned()).collect::<Vec<_>>().join(" ");
     let mut suite =
         Suite::default().with_clients(products().into_iter().map(|(service, _)| service).collect());
     for (service, registers) in products() {

@@ -42,7 +42,7 @@ impl Driven {
         self.run(async move {
             let started = Instant::now();
             let start = move |first| tokio::spawn(client((first..commands).step_by(clients)));
-            for task in Vec::from_iter((0..commands).take(clients).map(start)) {
+            for task in (0..commands).take(clients).map(start).collect::<Vec<_>>() {
                 task.await.expect("a client should not panic");
             }
             started.elapsed()

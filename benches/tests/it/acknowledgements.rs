@@ -68,7 +68,7 @@ fn run_server(mode: &str, promise: &str, scenario: &str) -> (Option<i32>, String
     std::fs::write(place.path().join("s.toml"), scenario).unwrap();
     let output = place.run("run --file s.toml --protocol ./protocol.toml --no-history");
     let said = text(&output.stdout) + &text(&output.stderr);
-    (output.status.code(), Vec::from_iter(said.split_whitespace()).join(" "))
+    (output.status.code(), said.split_whitespace().collect::<Vec<_>>().join(" "))
 }
 
 #[test]

@@ -196,8 +196,8 @@ fn every_child_that_exits_hangs_or_floods_is_reported_with_the_cause_and_none_ou
         let others = others.map(|trouble| scope.spawn(move || start(trouble)));
         checks.extend(others.into_iter().flat_map(|rows| rows.join().unwrap()));
     });
-    let failed =
-        Vec::from_iter(checks.into_iter().filter_map(|(row, check)| check.join().err().map(|_| row)));
+    let failed: Vec<_> =
+        checks.into_iter().filter_map(|(row, check)| check.join().err().map(|_| row)).collect();
     assert!(failed.is_empty(), "{failed:#?}");
 }
 

@@ -227,7 +227,7 @@ fn each_rate_names_the_resource_that_limits_it() {
         let place = exact_with(keys, &format!("card_bytes_per_s = {card}"), &measure);
         let cell = cells(&place, "raft-rs").pop().unwrap().1;
         let shares = cell.metrics.iter().filter(|one| one.name.starts_with("busiest_") && one.unit == "1");
-        let found = Vec::from_iter(shares.filter(|one| one.value >= 0.9).map(|one| one.name.as_str()));
+        let found: Vec<_> = shares.filter(|one| one.value >= 0.9).map(|one| one.name.as_str()).collect();
         assert_eq!(found.concat(), full, "{measure}");
         let said = place.says("run --file s.toml --protocol raft-rs --verbose");
         assert!(said.lines().any(|line| line.trim_end().ends_with(limit)), "{limit}: {said}");

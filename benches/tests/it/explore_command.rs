@@ -82,7 +82,7 @@ fn finding_replays_from_its_file_and_passes_without_its_setting() {
     let replay =
         said.lines().find_map(|line| line.strip_prefix("replay: ")?.split_once(" explore ")).unwrap().1;
     let story =
-        |said: &str| Vec::from_iter(said.lines().filter(|line| line.contains(" ms  ")).map(String::from));
+        |said: &str| said.lines().filter(|line| line.contains(" ms  ")).map(String::from).collect::<Vec<_>>();
     let again = text(&place.run(&format!("explore {replay}")).stdout);
     assert_eq!(story(&again), story(&said));
     assert!((3..=36).contains(&story(&said).len()) && said.contains("\n> "), "{said}");

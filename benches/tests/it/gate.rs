@@ -152,7 +152,7 @@ fn gate_in_a_git_hook_leaves_the_repository_as_it_was() {
     repository.commit();
     let state = || {
         ["status --porcelain --branch", "ls-files --stage", "worktree list"]
-            .map(|words| repository.git(&Vec::from_iter(words.split(' '))))
+            .map(|words| repository.git(&words.split(' ').collect::<Vec<_>>()))
     };
     let before = state();
     let folder = repository.path().join(".git");

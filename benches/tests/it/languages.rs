@@ -143,7 +143,7 @@ fn the_gate_blocks_a_doubled_message_and_its_hint_names_the_manifest() {
 fn broken(arguments: &str) -> Place {
     let place = example("python");
     std::fs::write(place.path().join("broken.py"), include_str!("broken_replica.py")).unwrap();
-    let arguments = Vec::from_iter(arguments.split(' ').map(|word| format!(", \"{word}\"")));
+    let arguments: Vec<_> = arguments.split(' ').map(|word| format!(", \"{word}\"")).collect();
     edit(&place, "protocol.toml", "\"main.py\"", &format!("\"broken.py\"{}", arguments.concat()));
     place
 }
@@ -270,9 +270,11 @@ fn failing_by(statement: &str) -> (Place, String) {
 fn shrunk_schedule_reproduces_the_same_crash_in_a_new_process() {
     skip::unless!(has_python());
     let (_, said) = failing_by("assert slot != 60, 'late'; assert not (slot == 30 and event.a % 2), 'early'");
-    let causes = Vec::from_iter(
-        said.lines().filter(|line| line.contains(" health: ")).map(|line| line.contains("Error: late;")),
-    );
+    let causes: Vec<_> = said
+        .lines()
+        .filter(|line| line.contains(" health: "))
+        .map(|line| line.contains("Error: late;"))
+        .collect();
     assert!(causes.len() >= 2 && causes[..causes.len() / 2] == causes[causes.len() / 2..], "{said}");
     let (place, said) = failing_by("assert len(PROPOSALS) < 50");
     let replay = said.lines().find_map(|line| line.split_once(" explore --protocol ")).unwrap().1;
@@ -291,7 +293,7 @@ fn stale_read_report_marks_the_read_and_the_newer_write() {
     edit(&place, "main.py", "        elif event.tag == Tag.REQUEST:", reads);
     let said =
         text(&place.run(&format!("explore --protocol {MANIFEST} --seeds 20 --set read_percent=50")).stdout);
-    let marked = Vec::from_iter(said.lines().filter(|line| line.starts_with('>')));
+    let marked: Vec<_> = said.lines().filter(|line| line.starts_with('>')).collect();
     let [.., replacing, stale] = marked[..] else { panic!("{said}") };
     let key = |line: &str| line.split_once(" of key ").and_then(|(_, rest)| rest.chars().next());
     assert!(marked.len() <= 3 && stale.contains("a read of key") && key(replacing) == key(stale), "{said}");

@@ -311,7 +311,7 @@ fn gossip_is_given_the_faults_of_one_replica_and_not_those_of_a_majority() {
     plan.rate_per_s = 20.0;
     plan.faults.retain(|fault| ["crash_follower", "crash_majority"].contains(&fault.name().as_str()));
     for result in results_of(Order::Set, &scenario) {
-        let cycles = Vec::from_iter(result.faults.iter().map(|fault| fault.cycles.len()));
+        let cycles: Vec<_> = result.faults.iter().map(|fault| fault.cycles.len()).collect();
         assert!(
             cycles == [1, 0] && result.safety.acknowledged > 0,
             "{}: {:?}",

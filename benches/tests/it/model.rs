@@ -139,7 +139,8 @@ fn the_simulator_predicts_settings_that_no_formula_covers() {
     let small = BTreeMap::from([("largest_proposal_commands".to_string(), 4.0)]);
     let with_small = cells("raft-rs", &[measure_with("raft-rs", loads(), &small)]).remove(0);
     let simulator = |settings| Simulator::new(registration, &known.surroundings, None, settings).unwrap();
-    let as_it_is = simulator(&BTreeMap::new());
+    let defaults = BTreeMap::new();
+    let as_it_is = simulator(&defaults);
     let changed = simulator(&small);
     let setting = Setting { replicas: 3, load: Load::Clients(128) };
     let predicted = predict(&as_it_is, &changed, &known.cells, setting).unwrap();

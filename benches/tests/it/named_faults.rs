@@ -37,7 +37,8 @@ fn a_role_means_the_same_replica_after_an_election() {
 #[test]
 fn cut_links_stop_a_cluster_only_where_no_path_joins_a_quorum() {
     let demand = |links: &[[u32; 2]]| {
-        let events = Vec::from_iter(links.iter().map(|link| format!("{{ kind = 'cut', link = {link:?} }}")));
+        let events: Vec<_> =
+            links.iter().map(|link| format!("{{ kind = 'cut', link = {link:?} }}")).collect();
         record(VIRTUAL, 3, &events.join(", "))["moments"][0]["demand"].clone()
     };
     assert_eq!(demand(&[[0, 1], [0, 2]]), "go_on");

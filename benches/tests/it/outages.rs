@@ -127,7 +127,7 @@ fn outages_with_unequal_time_outs_are_not_ranked() {
     let place = Place::with("s.toml", scenario);
     let said = |protocols: &str| {
         let said = place.says(&format!("run --file s.toml --protocol {protocols}"));
-        Vec::from_iter(said.split_whitespace()).join(" ")
+        said.split_whitespace().collect::<Vec<_>>().join(" ")
     };
     let none = said("raft-rs,omnipaxos");
     let expected =

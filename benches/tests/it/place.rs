@@ -55,7 +55,7 @@ impl Place {
         let ticks = || -> u64 {
             let stat = std::fs::read_to_string(format!("/proc/{}/stat", child.id())).unwrap();
             assert!(!stat.contains(") Z "), "it ended by itself");
-            let fields = Vec::from_iter(stat.rsplit_once(") ").unwrap().1.split(' '));
+            let fields: Vec<_> = stat.rsplit_once(") ").unwrap().1.split(' ').collect();
             [11, 13].iter().map(|&field| fields[field].parse::<u64>().unwrap()).sum()
         };
         while ticks() < after_ticks {

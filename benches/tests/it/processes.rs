@@ -86,7 +86,7 @@ fn a_replica_whose_process_dies_ends_the_run_with_its_exit() {
     let mut seen = std::time::Instant::now();
     while run.try_wait().unwrap().is_none() {
         let threads = std::fs::read_dir(format!("/proc/{}/task", run.id())).into_iter().flatten().flatten();
-        let threads = Vec::from_iter(threads.map(|thread| thread.path().display().to_string()));
+        let threads: Vec<_> = threads.map(|thread| thread.path().display().to_string()).collect();
         let named = |name: &str| threads.iter().find(|thread| read(format!("{thread}/comm")).trim() == name);
         if let (None, Some(_), Some(parent)) = (killed, named("load"), named("servers")) {
             let children = read(format!("{parent}/children"));

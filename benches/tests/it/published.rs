@@ -18,7 +18,7 @@ fn only_omni_paxos_survives_all_three_cases_of_partial_connectivity() {
             0.1..5.0 => "recovers",
             _ => "stands still",
         };
-        Vec::from_iter(rows(&place, arguments).iter().map(outcome))
+        rows(&place, arguments).iter().map(outcome).collect::<Vec<_>>()
     };
     assert_eq!(outcomes("--protocol omnipaxos"), ["recovers", "recovers", "goes on"]);
     for raft in ["--protocol raft-rs", "--protocol openraft+pre_vote --set check_quorum_flag=1"] {

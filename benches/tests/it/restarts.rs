@@ -56,7 +56,7 @@ fn an_idle_cluster_restores_its_log_after_a_restart_of_all_replicas() {
             simulation.run_until(simulation.now() + 10 * SECOND);
             let lacking =
                 |log: &AppliedLog| acknowledged.iter().filter(|&&id| !log.ids().contains(id)).count();
-            let lacking = Vec::from_iter(simulation.audit().iter().map(|(_, log)| lacking(log)));
+            let lacking: Vec<_> = simulation.audit().iter().map(|(_, log)| lacking(log)).collect();
             assert_eq!(lacking, [0; REPLICAS], "{name}, seed {seed}");
         }
     }

@@ -60,8 +60,8 @@ impl Timeline {
     }
 
     fn text(&self) -> String {
-        let events =
-            Vec::from_iter(self.events.iter().map(|(at, keys)| format!("{{ at_s = 0.{at}, {keys} }}")));
+        let events: Vec<_> =
+            self.events.iter().map(|(at, keys)| format!("{{ at_s = 0.{at}, {keys} }}")).collect();
         format!(
             "[[scenario]]\nname = '{}'\nreplicas = 5\nstorage = 'wal'\ntimeout_ms = 10000\n{}\n\
              measure = {{ kind = 'virtual_fault_tolerance', seeds = 1, rate_per_s = 100, event = [{}] }}\n",
@@ -77,7 +77,7 @@ struct Project(Place);
 
 impl Project {
     fn write(&self, timelines: &[Timeline]) {
-        let names = Vec::from_iter(timelines.iter().map(Timeline::name));
+        let names: Vec<_> = timelines.iter().map(Timeline::name).collect();
         let policy = format!(
             "[scenarios]\nfiles = ['../s.toml']\n[exact]\nscenarios = {names:?}\nseeded_scenarios = []\n"
         );
@@ -85,8 +85,11 @@ impl Project {
             std::fs::create_dir_all(self.0.path().join(folder)).unwrap();
         }
         std::fs::write(self.0.path().join("ci/policy.toml"), policy).unwrap();
-        std::fs::write(self.0.path().join("s.toml"), String::from_iter(timelines.iter().map(Timeline::text)))
-            .unwrap();
+        std::fs::write(
+            self.0.path().join("s.toml"),
+            timelines.iter().map(Timeline::text).collect::<String>(),
+        )
+        .unwrap();
     }
 
     fn run(&self, arguments: &str) -> std::process::Output {
@@ -125,7 +128,7 @@ fn what_run_accepts_the_gate_compare_and_history_accept_and_keep_apart() {
     let both_run = |one: &Timeline| project.accepts(one) && project.accepts(&one.clone().later());
     let first: Vec<Timeline> = SEEDS.map(Timeline::draw).filter(both_run).collect();
     assert!(first.len() >= 8 && first.iter().any(|one| one.reads), "too few timelines run");
-    let changed = |change: fn(Timeline) -> Timeline| Vec::from_iter(first.iter().cloned().map(change));
+    let changed = |change: fn(Timeline) -> Timeline| first.iter().cloned().map(change).collect::<Vec<_>>();
 
     project.write(&first);
     let rows = list(&project.json(RUN, 0)["results"]).len();

@@ -81,9 +81,11 @@ fn delays_on_one_link_add_up() {
 #[test]
 fn all_sorts_of_faults_overlap_on_one_replica_in_either_clock() {
     let kinds = ["slow", "disk_slow", "disk_stall", "pause", "crash"];
-    let events = Vec::from_iter(
-        kinds.iter().zip([0.9, 0.8, 0.7, 0.6, 0.2]).map(|(kind, for_s)| fault(kind, "leader", 0.0, for_s)),
-    );
+    let events: Vec<_> = kinds
+        .iter()
+        .zip([0.9, 0.8, 0.7, 0.6, 0.2])
+        .map(|(kind, for_s)| fault(kind, "leader", 0.0, for_s))
+        .collect();
     for clock in [VIRTUAL, REAL] {
         let row = run("raft-rs", clock, &events);
         let all = &record(&row).strikes;
@@ -241,7 +243,7 @@ impl Drawn {
         let sizes = if ["pbft", "tendermint-mac"].contains(&protocol) { [4, 7] } else { [3, 5] };
         for _ in 0..1_000 {
             let keys = format!("replicas = {}\nseed = {seed}", sizes.choose(&mut random).unwrap());
-            let events = Vec::from_iter((0..random.random_range(2..6)).map(|_| event(&mut random)));
+            let events: Vec<_> = (0..random.random_range(2..6)).map(|_| event(&mut random)).collect();
             if let Ok(row) = try_run(protocol, &file(VIRTUAL, &keys, &events)) {
                 return Drawn { protocol, keys, events, row, random };
             }
@@ -258,7 +260,7 @@ impl Drawn {
 
 /// Draws an event. There are few distinct times, so many events are simultaneous or back to back.
 fn event(random: &mut ChaCha8Rng) -> String {
-    let kind = *Vec::from_iter(EventKind::all()).choose(random).unwrap();
+    let kind = *EventKind::all().collect::<Vec<_>>().choose(random).unwrap();
     let name = kind.name();
     let at_s = *[0.0, 0.0, 0.1, 0.3, 0.9].choose(random).unwrap();
     match kind {

@@ -123,7 +123,7 @@ fn has_heading(page: &Path, anchor: &str) -> bool {
             .trim()
             .chars()
             .filter(|c| c.is_alphanumeric() || " _-".contains(*c));
-        String::from_iter(kept).to_lowercase().replace(' ', "-")
+        kept.collect::<String>().to_lowercase().replace(' ', "-")
     };
     let page = std::fs::read_to_string(page).unwrap();
     lines(&page, false).any(|line| line.starts_with('#') && anchor_of(line) == anchor)

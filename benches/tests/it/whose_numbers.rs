@@ -80,7 +80,7 @@ fn a_library_does_not_spin_beside_a_row_that_cannot() {
     let run: Value =
         serde_json::from_slice(&command.env("CONSENSUS_BENCH_SPIN", "1").output().unwrap().stdout).unwrap();
     let has = |name| {
-        Vec::from_iter(run["results"].as_array().unwrap().iter().map(|row| metric(row, name).is_some()))
+        run["results"].as_array().unwrap().iter().map(|row| metric(row, name).is_some()).collect::<Vec<_>>()
     };
     assert_eq!((has("response_ns_p50"), has("spin_cpu_ns_per_request")), (vec![true; 4], vec![false; 4]));
 }

@@ -131,7 +131,7 @@ fn skew_is_set_on_the_command_line_and_reads_stay_linearizable() {
             assert_eq!(registers["violated_keys"], 0);
             registers["keys"].as_f64().unwrap() / registers["operations"].as_f64().unwrap()
         };
-        Vec::from_iter(run["results"].as_array().unwrap().iter().map(share))
+        run["results"].as_array().unwrap().iter().map(share).collect::<Vec<_>>()
     };
     let even = keys_used(0.0);
     let skewed = keys_used(3.0);
@@ -153,7 +153,7 @@ fn payloads_of_all_sizes_halve_the_bytes_that_a_library_sends() {
             run["results"].as_array().unwrap().iter().flat_map(|row| row["metrics"].as_array().unwrap());
         let named =
             metrics.map(|metric| (metric["name"].as_str().unwrap().to_string(), metric["value"].as_f64()));
-        BTreeMap::from_iter(named)
+        named.collect::<BTreeMap<_, _>>()
     };
     let whole = bytes("");
     let varied = bytes("--set payload_sizes_flag=1");

@@ -181,7 +181,7 @@ mod tests {
         };
         let phases = slowed(&(phase("steady", 1_000) + &phase("stress", 3_000))).phases;
         assert_eq!(
-            Vec::from_iter(phases.iter().map(|phase| (phase.rate_per_s, phase.duration_s))),
+            phases.iter().map(|phase| (phase.rate_per_s, phase.duration_s)).collect::<Vec<_>>(),
             [(20.0, 1.0), (60.0, 1.0)]
         );
         let faults = slowed(

@@ -67,9 +67,8 @@ impl Row {
             let value = *self.settings.get(tunable.name)?;
             (value != tunable.default).then_some((tunable.name, value))
         };
-        let mut workload = BTreeMap::from_iter(
-            [Operation::KEYS, Operation::SKEW, Operation::SIZES].into_iter().filter_map(changed),
-        );
+        let mut workload: BTreeMap<_, _> =
+            [Operation::KEYS, Operation::SKEW, Operation::SIZES].into_iter().filter_map(changed).collect();
         // A log without reads switches to register writes as soon as keys are set, even to their default value.
         let sets_keys =
             [Operation::KEYS, Operation::SKEW].iter().any(|one| self.settings.contains_key(one.name));

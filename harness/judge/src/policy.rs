@@ -490,7 +490,7 @@ impl PolicyRule {
             return Err("`at_most` and `at_least` must be finite numbers".into());
         }
         let matched = Quantity::all().filter(|quantity| matches_pattern(&self.metric, quantity.name));
-        let forms = Vec::from_iter(matched.map(|quantity| quantity.form));
+        let forms: Vec<_> = matched.map(|quantity| quantity.form).collect();
         let is_share = Key::parse(&self.metric).quantity().form == Form::Share
             || (!forms.is_empty() && forms.iter().all(|form| *form == Form::Share));
         if let Some(target) = self.at_least.filter(|target| is_share && *target > 1.0) {

@@ -82,7 +82,7 @@ pub fn replay(
         }
         rounds
     };
-    decide(&Vec::from_iter(series.into_iter().map(replayed)), plan)
+    decide(&series.into_iter().map(replayed).collect::<Vec<_>>(), plan)
 }
 
 /// Returns the verdict on a change that was suspected before these rounds ran, so that all of them are fresh.
@@ -98,16 +98,15 @@ pub fn decide_fresh(
 /// Returns the results of all comparisons. The significance level applies to all suspects together.
 pub(super) fn decide(all: &[MeasuredRounds], plan: &SamplingPlan) -> Vec<PairedResult> {
     let of_rounds = all.iter().enumerate();
-    let asked = Vec::from_iter(
-        of_rounds
-            .flat_map(|(index, one)| one.judgeable_quantities(plan).map(move |quantity| (index, quantity))),
-    );
+    let asked: Vec<_> = of_rounds
+        .flat_map(|(index, one)| one.judgeable_quantities(plan).map(move |quantity| (index, quantity)))
+        .collect();
     let [of_head, of_copy] = [HEAD, COPY].map(|side| {
         let evidence =
             asked.iter().map(|&(index, quantity)| all[index].evidence(plan, quantity, [BASE, side]));
-        judge_all(&Vec::from_iter(evidence), plan.seed)
+        judge_all(&evidence.collect::<Vec<_>>(), plan.seed)
     });
-    let mut results = Vec::from_iter(all.iter().map(|rounds| rounds.without_verdicts(plan)));
+    let mut results: Vec<_> = all.iter().map(|rounds| rounds.without_verdicts(plan)).collect();
     for (((index, quantity), judged), control) in asked.into_iter().zip(of_head).zip(of_copy) {
         let rounds = &all[index];
         let result = &mut results[index];

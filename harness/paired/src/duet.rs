@@ -13,16 +13,16 @@ const MAX_CONCURRENT_COMPARISONS: usize = 4;
 
 /// Calls `work` with each index below `count` and a core of its own, and returns the results in order.
 pub fn on_all_cores<T: Send>(count: usize, work: impl Fn(usize, Option<usize>) -> T + Sync) -> Vec<T> {
-    let mut cores =
-        Vec::from_iter(allowed_cores().into_iter().rev().take(MAX_CONCURRENT_COMPARISONS).map(Some));
+    let mut cores: Vec<_> =
+        allowed_cores().into_iter().rev().take(MAX_CONCURRENT_COMPARISONS).map(Some).collect();
     cores.resize(cores.len().max(1), None);
     let waiting = Mutex::new(0..count);
-    let of_workers = run_concurrently(None, &Vec::from_iter(0..cores.len()), |worker| {
-        Vec::from_iter(
-            std::iter::from_fn(|| locked(&waiting).next()).map(|index| (index, work(index, cores[worker]))),
-        )
+    let of_workers = run_concurrently(None, &(0..cores.len()).collect::<Vec<_>>(), |worker| {
+        std::iter::from_fn(|| locked(&waiting).next())
+            .map(|index| (index, work(index, cores[worker])))
+            .collect::<Vec<_>>()
     });
-    BTreeMap::from_iter(of_workers.into_iter().flatten()).into_values().collect()
+    of_workers.into_iter().flatten().collect::<BTreeMap<_, _>>().into_values().collect()
 }
 
 /// Calls `measure` for all sides concurrently, and returns the results in order. Any processes that it starts are
@@ -37,7 +37,7 @@ pub fn run_concurrently<T: Send>(
         measure(side)
     };
     std::thread::scope(|scope| {
-        let threads = Vec::from_iter(sides.iter().map(|&side| scope.spawn(move || on_core(side))));
+        let threads: Vec<_> = sides.iter().map(|&side| scope.spawn(move || on_core(side))).collect();
         threads
             .into_iter()
             .map(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))

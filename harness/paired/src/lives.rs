@@ -133,7 +133,8 @@ impl ScreenedLives {
     /// Returns the verdicts. `round` runs both lives up to a number of commands.
     fn decide(&self, plan: &SamplingPlan, round: impl FnMut(u64) -> LivesOrError) -> PairedResult {
         let ScreenedLives { rounds, last, suspects, decided, changed } = self;
-        let places = Vec::from_iter(changed.iter().flat_map(|&(pause, gone)| [Some(pause), gone]).flatten());
+        let places: Vec<_> =
+            changed.iter().flat_map(|&(pause, gone)| [Some(pause), gone]).flatten().collect();
         let mut result = confirm(suspects, &places, &last[HEAD], plan, round);
         for &(quantity, verdict) in decided {
             match values(&quantity, last, &[]) {
@@ -174,7 +175,7 @@ fn confirm(
 ) -> PairedResult {
     let last_place = places.iter().map(|pause| pause.after_commands).max().filter(|_| suspects.len() == 1);
     let enough = last_place.map_or(u64::MAX, |last| last + SLICES_AFTER_PAUSE * screened.slice_commands);
-    let slices = Vec::from_iter(places.iter().map(|pause| pause.slice));
+    let slices: Vec<_> = places.iter().map(|pause| pause.slice).collect();
     let mut rounds = MeasuredRounds::of_suspect(suspects.into());
     while !suspects.is_empty() && rounds.next_stage(plan, true).is_some() {
         if plan.is_over() {
@@ -298,7 +299,7 @@ mod tests {
     /// Returns a life whose slices take 1 ms, plus the given pauses.
     fn life(pauses_ms: &[(usize, f64)], aged_factor: f64) -> Life {
         let usual = |slice| if slice >= 800 { aged_factor * 1e6 } else { 1e6 };
-        let mut slices_ns = Vec::from_iter((0..1_000).map(usual));
+        let mut slices_ns: Vec<_> = (0..1_000).map(usual).collect();
         pauses_ms.iter().for_each(|&(slice, ms)| slices_ns[slice] += ms * 1e6);
         Life { slice_commands: 256, slices_ns, heap_bytes: vec![1e6; 1_000], ..Life::default() }
     }
@@ -331,7 +332,7 @@ mod tests {
 
     #[test]
     fn new_pause_is_located_among_longer_shared_pauses() {
-        let own = Vec::from_iter((1..20).map(|index| (50 * index, 10.0 * index as f64)));
+        let own: Vec<_> = (1..20).map(|index| (50 * index, 10.0 * index as f64)).collect();
         let (found, rounds, result) =
             verdicts(|_| [life(&own, 1.0), life(&[&own[..], &[(390, 20.0)]].concat(), 1.0)]);
         assert_eq!((found, rounds), ([Regressed, Passed, Passed], 12));
@@ -343,7 +344,7 @@ mod tests {
 
     #[test]
     fn a_short_pause_that_recurs_is_confirmed_at_its_first_place() {
-        let often = Vec::from_iter((1..20).map(|index| (50 * index, 2.0 + 0.01 * index as f64)));
+        let often: Vec<_> = (1..20).map(|index| (50 * index, 2.0 + 0.01 * index as f64)).collect();
         let (found, _, result) = verdicts(|_| [life(&[(700, 0.3)], 1.0), life(&often, 1.0)]);
         assert_eq!((found[0], result.head_life.unwrap().1.unwrap().slice), (Regressed, 50));
     }

@@ -68,9 +68,9 @@ impl Pauses {
     ) -> Vec<(Pause, f64)> {
         let both = (0..self.by_slice.len().min(other.by_slice.len()))
             .map(|index| (self.by_slice[index], self.counterpart_ns(other, index)));
-        let mut beyond = Vec::from_iter(
-            both.filter(|(pause, there_ns)| pause.ns > (1.0 + tolerance) * there_ns + min_growth_ns),
-        );
+        let mut beyond: Vec<_> = both
+            .filter(|(pause, there_ns)| pause.ns > (1.0 + tolerance) * there_ns + min_growth_ns)
+            .collect();
         beyond.sort_by(|a, b| b.0.ns.total_cmp(&a.0.ns));
         beyond
     }
@@ -98,9 +98,8 @@ impl Pauses {
             let related = gone.filter(|gone| gone.ns >= RELATED_SHARE * pause.ns);
             (pause.ns > (1.0 + tolerance) * before_ns + MIN_GROWTH_NS).then_some((pause, related))
         };
-        let added = Vec::from_iter(
-            self.missing_from(other, tolerance, MIN_GROWTH_NS).into_iter().filter_map(is_added),
-        );
+        let added: Vec<_> =
+            self.missing_from(other, tolerance, MIN_GROWTH_NS).into_iter().filter_map(is_added).collect();
         let least_ns = SIMILAR_SHARE * added.first()?.0.ns;
         added.into_iter().filter(|(pause, _)| pause.ns >= least_ns).min_by_key(|(pause, _)| pause.slice)
     }

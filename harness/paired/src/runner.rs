@@ -45,8 +45,8 @@ pub fn run_comparisons(
 ) -> Vec<PairedResult> {
     let span_of =
         |spec: &PairedComparison| if let ComparisonLoad::Life(span) = spec.load { Some(span) } else { None };
-    let lives = Vec::from_iter(comparisons.iter().filter_map(|spec| Some((spec, span_of(spec)?))));
-    let of_blocks = Vec::from_iter(comparisons.iter().filter(|spec| span_of(spec).is_none()));
+    let lives: Vec<_> = comparisons.iter().filter_map(|spec| Some((spec, span_of(spec)?))).collect();
+    let of_blocks: Vec<_> = comparisons.iter().filter(|spec| span_of(spec).is_none()).collect();
     if !lives.is_empty() {
         progress("side by side: long lives");
     }
@@ -122,7 +122,7 @@ fn run_until_decided(
         }
         Some(())
     };
-    let all = Vec::from_iter(comparisons.iter().map(|spec| Mutex::new(Running::new(spec))));
+    let all: Vec<_> = comparisons.iter().map(|spec| Mutex::new(Running::new(spec))).collect();
     let mut open = Vec::from_iter(&all);
     for number in 0.. {
         // Sides that take turns need the machine to themselves. Each duet needs only a core.
@@ -140,7 +140,7 @@ fn run_until_decided(
         }
     }
     let rounds = all.into_iter().map(|one| one.into_inner().unwrap_or_else(PoisonError::into_inner).rounds);
-    decide(&Vec::from_iter(rounds), plan)
+    decide(&rounds.collect::<Vec<_>>(), plan)
 }
 
 fn last_core() -> Option<usize> {
@@ -234,7 +234,7 @@ impl<'a> CalibratedBlocks<'a> {
                 LoadKind::Closed { .. } => block.cpu_ns_per_commit,
             };
             let pilots = (0..PILOT_BLOCKS).map(|_| blocks.pilot()).collect::<Result<Vec<_>, _>>()?;
-            let cost_ns = median(&mut Vec::from_iter(pilots.into_iter().filter_map(cpu_ns)));
+            let cost_ns = median(&mut pilots.into_iter().filter_map(cpu_ns).collect::<Vec<_>>());
             let iterations = cost_ns.unwrap_or_default() / burn_ns();
             blocks.burns = slowdowns.iter().map(|share| (share * iterations).round() as u64).collect();
         }

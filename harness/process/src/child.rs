@@ -192,7 +192,7 @@ impl ChildExit {
     /// Returns the reason why a suite's program failed. This is its own message if it gave up in an orderly way.
     pub fn reason(&self) -> String {
         let printed = self.stderr.text();
-        let lines = Vec::from_iter(printed.lines().filter(|line| !line.trim().is_empty()));
+        let lines: Vec<_> = printed.lines().filter(|line| !line.trim().is_empty()).collect();
         match (self.status.code().and_then(|code| u8::try_from(code).ok()), &lines[..]) {
             (Some(EXIT_USAGE | EXIT_UNSAFE), [.., message]) | (Some(EXIT_TOOL), [message]) => {
                 message.to_string()

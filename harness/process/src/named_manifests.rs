@@ -87,25 +87,25 @@ pub(crate) fn substitute_paths(hint: &str, program: &str, manifests: &[NamedMani
         let lacks_them = !manifests.is_empty() && !command.contains("--protocol");
         match ALL_PROTOCOL_COMMANDS.iter().find(|start| lacks_them && command.starts_with(**start)) {
             Some(start) => {
-                let flags = String::from_iter(manifests.iter().flat_map(|one| [" --protocol ", &one.typed]));
+                let flags: String = manifests.iter().flat_map(|one| [" --protocol ", &one.typed]).collect();
                 format!("{start}{flags}{}", &text[start.len()..])
             }
             // The history knows protocols only by name.
             None if command.starts_with("history") => text.into(),
             None => {
-                let words = Vec::from_iter(command.split_inclusive(' '));
+                let words: Vec<_> = command.split_inclusive(' ').collect();
                 // Neither the subcommand nor the value of another flag is a protocol.
                 let may_be_one = |before: &str| before == "--protocol " || !before.starts_with("--");
                 let word = |(index, word): (usize, &&str)| match index > 0 && may_be_one(words[index - 1]) {
-                    true => String::from_iter(word.split_inclusive(',').map(typed)),
+                    true => word.split_inclusive(',').map(typed).collect::<String>(),
                     false => word.to_string(),
                 };
-                String::from_iter(words.iter().enumerate().map(word)) + after
+                words.iter().enumerate().map(word).collect::<String>() + after
             }
         }
     };
     let mut parts = hint.split(program);
-    Vec::from_iter(parts.next().map(String::from).into_iter().chain(parts.map(rewritten))).join(program)
+    parts.next().map(String::from).into_iter().chain(parts.map(rewritten)).collect::<Vec<_>>().join(program)
 }
 
 #[cfg(test)]

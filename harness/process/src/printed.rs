@@ -104,8 +104,8 @@ pub(crate) fn finish(has_failed: bool) {
 
 fn last_lines(text: &str) -> Vec<String> {
     let lines = text.lines().rev().filter(|line| !line.trim().is_empty()).take(LAST_LINES);
-    let shown = |line: &str| printable(&String::from_iter(line.chars().take(MAX_LINE_CHARACTERS)));
-    Vec::from_iter(lines).into_iter().rev().map(shown).collect()
+    let shown = |line: &str| printable(&line.chars().take(MAX_LINE_CHARACTERS).collect::<String>());
+    lines.collect::<Vec<_>>().into_iter().rev().map(shown).collect()
 }
 
 /// Shows the end of the collected text if the process ends while its streams are diverted. Rust reports a stack overflow or a

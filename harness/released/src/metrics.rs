@@ -229,8 +229,8 @@ mod tests {
     fn known_phase_metrics_are_those_of_the_harness() {
         let keys = PHASES.iter().copied().cloned().chain(metric::phase_variants());
         assert_eq!(
-            Vec::from_iter(OF_PHASES.iter().map(|known| Key::parse(known.name))),
-            Vec::from_iter(keys)
+            OF_PHASES.iter().map(|known| Key::parse(known.name)).collect::<Vec<_>>(),
+            keys.collect::<Vec<_>>()
         );
     }
 }

@@ -204,7 +204,7 @@ pub fn families(material: &Material) -> Vec<Family<'_>> {
         let steps = story::next_steps(material.advice.as_ref(), found.protocol);
         Some(Family { name: &result.family, protocol: &result.protocol, steps, material })
     };
-    let mut families = Vec::from_iter(story::families(&material.into()).iter().filter_map(family));
+    let mut families: Vec<_> = story::families(&material.into()).iter().filter_map(family).collect();
     families.dedup_by_key(|family| family.name);
     families
 }
@@ -215,7 +215,7 @@ pub fn family_table(families: &[Family]) -> (Table, String) {
     let inner = families.iter().zip(&materials).filter_map(|(family, material)| {
         story::families(material).into_iter().find(|one| one.protocol == family.protocol)
     });
-    story::family_table(&Vec::from_iter(inner))
+    story::family_table(&inner.collect::<Vec<_>>())
 }
 
 #[cfg(test)]

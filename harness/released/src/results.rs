@@ -182,7 +182,8 @@ impl ScenarioResult {
     /// Returns all metrics except those measured with a doubled knob, those of single points of the curve, and
     /// latencies that exclude too many requests (which earlier versions wrote).
     pub fn sound_metrics(&self) -> impl Iterator<Item = &Metric> {
-        let sound = BTreeSet::from_iter(Row::from(self).sound_metrics().map(|metric| metric.key.to_string()));
+        let sound: BTreeSet<_> =
+            Row::from(self).sound_metrics().map(|metric| metric.key.to_string()).collect();
         self.metrics.iter().filter(move |metric| sound.contains(&metric.name))
     }
 

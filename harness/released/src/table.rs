@@ -43,7 +43,7 @@ impl Sheet {
     /// out.
     pub fn fill<'a>(&self, results: &[&'a ScenarioResult]) -> (Vec<&'static str>, Vec<SheetLine<'a>>) {
         let rows = convert::<_, Row>(results.iter().copied());
-        let (heads, lines) = table::filled(self.inner, &Vec::from_iter(&rows));
+        let (heads, lines) = table::filled(self.inner, &rows.iter().collect::<Vec<_>>());
         let lines = lines.into_iter().map(|line| SheetLine {
             name: line.name,
             result: results[line.row],

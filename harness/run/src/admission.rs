@@ -19,8 +19,8 @@ use crate::suite::{Registration, Suite, SuiteError};
 pub fn jobs_of(suite: &Suite, plans: &[Plan], limits: Limits) -> Result<Vec<Job>, SuiteError> {
     let mut jobs = Vec::new();
     for plan in plans {
-        let of_plan =
-            Vec::from_iter(suite_for(suite, plan)?.all().iter().map(|one| job_of(one, plan, limits)));
+        let of_plan: Vec<_> =
+            suite_for(suite, plan)?.all().iter().map(|one| job_of(one, plan, limits)).collect();
         of_plan
             .iter()
             .map(Job::check_support)
@@ -99,7 +99,7 @@ impl Admission {
     /// before a request, which would favour libraries over the other rows of their table.
     fn equalize_spinning(&mut self) {
         let elsewhere = self.admitted.iter().filter(|(_, job)| !job.is_in_this_process());
-        let sleeping = BTreeSet::from_iter(elsewhere.map(|(_, job)| job.plan.name.clone()));
+        let sleeping: BTreeSet<_> = elsewhere.map(|(_, job)| job.plan.name.clone()).collect();
         for (_, job) in &mut self.admitted {
             job.may_spin &= !sleeping.contains(&job.plan.name);
         }

@@ -28,7 +28,7 @@ impl Suite {
     /// cluster size gets its next larger size, and its results say so. Clusters and commands that are too large for a
     /// protocol are refused before anything runs.
     pub fn pairs<S: Pairable>(&self, scenarios: &[S], limits: Limits) -> Result<Vec<S::Pair>, SuiteError> {
-        let plans = Vec::from_iter(scenarios.iter().map(ToInner::to_inner));
+        let plans: Vec<_> = scenarios.iter().map(ToInner::to_inner).collect();
         let all = plans.iter().flat_map(|plan| self.all().iter().map(move |one| (plan, one)));
         all.map(|(plan, one)| Ok(checked_job(one, plan, limits)?.into())).collect()
     }

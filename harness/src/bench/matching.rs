@@ -38,7 +38,7 @@ pub(super) fn match_filter(
         // The filter of `cargo test` is usually meant for a test in another target.
         (true, None) if std::env::args().all(|argument| argument != "--bench") => Err(Unmatched::Elsewhere),
         (true, None) => {
-            let names = Vec::from_iter(suite.all().iter().map(|protocol| protocol.name.as_str()));
+            let names: Vec<_> = suite.all().iter().map(|protocol| protocol.name.as_str()).collect();
             let all = all_scenarios(suite, args).unwrap_or_default();
             let benchmarks: Vec<&str> = all.iter().map(|one| one.plan.name.as_str()).collect();
             let limit = if args.profile {
@@ -69,11 +69,11 @@ fn select_scenarios(
         let done = earlier.filter(|_| scenario.plan.read_percent.is_none()).unwrap_or_default();
         scenario.matching_ids(args).iter().any(|id| !done.contains(id))
     };
-    let own = Vec::from_iter(own.into_iter().filter(is_open));
+    let own: Vec<_> = own.into_iter().filter(is_open).collect();
     if !own.is_empty() || earlier.is_some() {
         return (own, Vec::new());
     }
-    let others = Vec::from_iter(all_scenarios(suite, args).unwrap_or_default().into_iter().filter(is_open));
+    let others: Vec<_> = all_scenarios(suite, args).unwrap_or_default().into_iter().filter(is_open).collect();
     let ids = others.iter().flat_map(|scenario| scenario.matching_ids(args)).collect();
     (others, ids)
 }
@@ -152,7 +152,7 @@ mod tests {
             .unwrap();
             let args = BenchArgs::parse(["--bench", filter].map(String::from)).unwrap();
             let (scenarios, stood_in) = select_scenarios(vec![own], &suite, &args, earlier);
-            (Vec::from_iter(scenarios.into_iter().map(|scenario| scenario.plan.name)).join(" "), stood_in)
+            (scenarios.into_iter().map(|scenario| scenario.plan.name).collect::<Vec<_>>().join(" "), stood_in)
         };
         assert_eq!(run("cost", "no-op", None), ("cost".into(), Vec::new()));
         assert_eq!(run("cost", "no_op", None).0, "");

@@ -43,7 +43,7 @@ fn scenarios(suite: &Suite) -> Result<Vec<TargetScenario>, SetupError> {
         let plan = if has_quick_loads() { for_overview(file.take(name)?) } else { file.take(name)? };
         let mut scenario = TargetScenario::new(plan, suite, ClosedLoopMode::Off)?;
         let applying = suite.all().iter().filter(|one| applies(name, one.protocol.descriptor().family));
-        match Vec::from_iter(applying.map(|one| one.name.clone())) {
+        match applying.map(|one| one.name.clone()).collect::<Vec<_>>() {
             names if names.is_empty() => continue,
             names if names.len() < suite.all().len() => scenario.suite = scenario.suite.select(&names)?,
             _ => {}

@@ -245,7 +245,7 @@ fn measure(session: &mut Session, args: &BenchArgs, scenario: &TargetScenario) {
         true => session.scaled_job(protocol, &plan),
         false => job_of(protocol, &plan, Limits::default()),
     };
-    let jobs = Vec::from_iter(wanted.into_iter().map(|protocol| (id_of(protocol), job(protocol))));
+    let jobs: Vec<_> = wanted.into_iter().map(|protocol| (id_of(protocol), job(protocol))).collect();
     session.run_admitted(&Admission::of(jobs, session.home()));
 }
 

@@ -130,15 +130,20 @@ fn save(store: &Store, name: &str, reference: &str) -> Result<(), Failure> {
             "`{reference}` was stopped or has failed, so it does not replace the baseline `{name}`; choose another name"
         )));
     }
-    let with_programs = Vec::from_iter(runs.iter().map(|run| {
-        let is_timed = run.rows.iter().any(|row| !row.plan.work.is_virtual() || row.is_own_virtual_work());
-        let program = run.rows.first().map(|row| store.program_of(reference, run, row));
-        (
-            run,
-            program
-                .and_then(|found| found.map_err(|error| is_timed && missing.insert(error.to_string())).ok()),
-        )
-    }));
+    let with_programs: Vec<_> = runs
+        .iter()
+        .map(|run| {
+            let is_timed =
+                run.rows.iter().any(|row| !row.plan.work.is_virtual() || row.is_own_virtual_work());
+            let program = run.rows.first().map(|row| store.program_of(reference, run, row));
+            (
+                run,
+                program.and_then(|found| {
+                    found.map_err(|error| is_timed && missing.insert(error.to_string())).ok()
+                }),
+            )
+        })
+        .collect();
     match store.save_with_programs(name, &with_programs) {
         Ok(saved) => print_saved(store, name, &saved),
         Err(SaveError::Store(error)) => return Err(error.into()),

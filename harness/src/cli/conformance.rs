@@ -115,14 +115,14 @@ impl Conformance {
         }
         let ended = locked(&ended);
         let passed = ended.iter().filter(|(_, verdict)| *verdict == Verdict::Passed).count();
-        let failed =
-            Vec::from_iter(ended.iter().filter(|(_, verdict)| matches!(verdict, Verdict::Failed(_))));
+        let failed: Vec<_> =
+            ended.iter().filter(|(_, verdict)| matches!(verdict, Verdict::Failed(_))).collect();
         let skipped = ended.len() - passed - failed.len();
         say!("{}: {passed} passed, {} failed, {skipped} skipped", named.name, failed.len());
         let Some((first, _)) = failed.first() else { return Ok(EXIT_OK) };
         let set =
             with_settings.values.iter().map(|(tunable, value)| format!(" --set {}={value}", tunable.name));
-        let set = Vec::from_iter(set).concat();
+        let set = set.collect::<Vec<_>>().concat();
         let again = format!("cargo consensus-bench conformance {} --check {first}{set}", named.typed);
         say!("To repeat one: {}", with_own_command(again));
         Ok(EXIT_REGRESSION)
@@ -140,9 +140,10 @@ impl<'a> WithSettings<'a> {
         let descriptor = program.descriptor();
         let given = Settings::checked(settings::parse(flags)?, &descriptor)
             .map_err(|refused| Failure::usage(refused.to_string()))?;
-        let values = Vec::from_iter(
-            descriptor.settings().filter_map(|tunable| Some((tunable, *given.values().get(tunable.name)?))),
-        );
+        let values: Vec<_> = descriptor
+            .settings()
+            .filter_map(|tunable| Some((tunable, *given.values().get(tunable.name)?)))
+            .collect();
         if let Some((tunable, _)) = values.iter().find(|(tunable, _)| is_chosen_by_checks(tunable)) {
             return Err(Failure::usage(format!(
                 "`{}` is set by the checks; `--set` accepts only the program's own tunables",
@@ -184,7 +185,7 @@ fn check_server(server: &dyn Protocol, has_manifest: bool) -> Result<u8, Failure
     let descriptor = server.descriptor();
     let (Examined { seen, with_held_disks, doubt }, waited) =
         examine_timed(server, COMMANDS).map_err(Failure::tool)?;
-    let flushes = Vec::from_iter(seen.flushes.iter().map(|flushes| format!("{flushes:.2}")));
+    let flushes: Vec<_> = seen.flushes.iter().map(|flushes| format!("{flushes:.2}")).collect();
     say!("{}, {COMMANDS} commands, one at a time", descriptor.implementation);
     say!(
         "flushes and synchronous writes per command on each node: {} (until {} ms after the last answer)",

@@ -84,7 +84,7 @@ fn visible_flags_and_their_commands() {
         visible_flags(&command)
             .for_each(|(name, _)| users.entry(name.into()).or_default().push(path.clone()));
     }
-    let lines = Vec::from_iter(users.iter().map(|(name, paths)| format!("--{name}: {}", paths.join(", "))));
+    let lines: Vec<_> = users.iter().map(|(name, paths)| format!("--{name}: {}", paths.join(", "))).collect();
     insta::assert_snapshot!(lines.join("\n"));
 }
 
@@ -133,8 +133,8 @@ fn former_spellings_mean_the_same_as_current_ones() {
         program(true).try_get_matches_from(line.words).unwrap_or_else(|error| panic!("{former}: {error}"));
     }
     let name = |former: &'static str| former[2..].split([' ', '=']).next().unwrap();
-    let tested =
-        BTreeSet::from_iter(EQUIVALENTS.iter().map(|(command, _, former, _)| (*command, name(former))));
+    let tested: BTreeSet<_> =
+        EQUIVALENTS.iter().map(|(command, _, former, _)| (*command, name(former))).collect();
     let listed =
         FORMER_FLAGS.iter().flat_map(|flag| flag.commands.iter().map(|command| (*command, flag.name)));
     assert_eq!(tested, listed.collect());
@@ -173,7 +173,7 @@ fn two_spellings_of_one_flag_are_refused_in_one_line() {
 fn no_help_mentions_a_former_spelling() {
     for (path, mut command) in commands("", &program(true)) {
         let help = command.render_long_help().to_string();
-        let mentioned = BTreeSet::from_iter(help.split(|c: char| !c.is_alphanumeric() && c != '-'));
+        let mentioned: BTreeSet<_> = help.split(|c: char| !c.is_alphanumeric() && c != '-').collect();
         for former in FORMER_FLAGS.iter().filter(|former| former.commands.contains(&path.as_str())) {
             assert!(!mentioned.contains(format!("--{}", former.name).as_str()), "{path} --{}", former.name);
         }
@@ -195,9 +195,8 @@ fn completions_offer_nothing_that_is_hidden() {
 fn flags_of_a_suite_are_offered_only_by_commands_that_use_protocols() {
     let program = suite_flags::add::<SuiteFlags>(program(true));
     let offers = |command: &Command| visible_flags(command).any(|(name, _)| name == "own");
-    let offering = Vec::from_iter(
-        commands("", &program).into_iter().filter(|(_, one)| offers(one)).map(|(path, _)| path),
-    );
+    let offering: Vec<_> =
+        commands("", &program).into_iter().filter(|(_, one)| offers(one)).map(|(path, _)| path).collect();
     for (path, is_offered) in
         [("run", true), ("baseline exact", true), ("baseline rm", false), ("history list", false)]
     {

@@ -184,7 +184,7 @@ fn write_files(
     }
     let others = std::fs::read_to_string(&ignored).unwrap_or_default();
     let is_missing = |name: &&&str| !others.lines().any(|line| line.trim().trim_matches('/') == **name);
-    let missing = String::from_iter(built.iter().filter(is_missing).flat_map(|name| ["/", name, "\n"]));
+    let missing: String = built.iter().filter(is_missing).flat_map(|name| ["/", name, "\n"]).collect();
     if !missing.is_empty() {
         let end = if others.is_empty() || others.ends_with('\n') { "" } else { "\n" };
         files.push((ignored, format!("{others}{end}{missing}")));

@@ -186,11 +186,13 @@ impl Recommend {
         if self.run.is_some() {
             return self.runs(suite, store, self.run.iter().cloned().collect());
         }
-        let mut profiles =
-            Vec::from_iter(ProfileFiles::all(store).take(MAX_SEARCHED_RUNS).filter_map(|files| {
+        let mut profiles: Vec<_> = ProfileFiles::all(store)
+            .take(MAX_SEARCHED_RUNS)
+            .filter_map(|files| {
                 let protocol = files.attribution().ok()?.profiled.protocol;
                 Some((files.folder.parent()?.file_name()?.to_string_lossy().into_owned(), protocol))
-            }));
+            })
+            .collect();
         profiles.extend(growing::of_this_build(store).into_iter().map(|one| (String::new(), one.protocol)));
         let is_profiled = |name: &String| profiles.iter().any(|(_, protocol)| protocol == name);
         let mut runs = match self.runs(suite, store, self.newest_with_protocols(suite, store)) {
@@ -219,9 +221,8 @@ impl Recommend {
             runs.iter().flat_map(|run| &run.rows).any(|one| is_row_of(suite, name, &one.protocol))
         };
         let folders = store.run_folders();
-        let mut earlier = Vec::from_iter(
-            folders.iter().filter_map(|folder| folder.file_name()?.to_str().map(String::from)),
-        );
+        let mut earlier: Vec<_> =
+            folders.iter().filter_map(|folder| folder.file_name()?.to_str().map(String::from)).collect();
         earlier.sort_by(|a, b| b.cmp(a));
         for name in &self.protocol {
             if !ids.iter().any(|id| has(id, name)) {

@@ -53,7 +53,7 @@ impl Reproduce {
             .map_err(|error| Failure::tool(format!("can't create a temporary folder: {error}")))?;
         let jobs = claimed.rows.iter().map(|row| self.rebuild_job(&claimed, row, suite, folder.path()));
         let admission = self.admit(jobs.collect::<Result<_, _>>()?)?;
-        check_costs(&Vec::from_iter(admission.admitted.iter().map(|(_, job)| job.clone())))?;
+        check_costs(&admission.admitted.iter().map(|(_, job)| job.clone()).collect::<Vec<_>>())?;
         // Older receipts have rows for jobs that did not run.
         let is_admitted = |row: &ReceiptRow| admission.admitted.iter().any(|(id, _)| *id == row.id());
         claimed.rows.retain(|row| row.safety.submitted > 0 || is_admitted(row));

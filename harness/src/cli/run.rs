@@ -174,7 +174,7 @@ impl Run {
                     sizes().find_map(|&size| check_size(&one.protocol.descriptor(), size).err())?,
                 ))
             });
-            let mut refusals = Vec::from_iter(refusals);
+            let mut refusals: Vec<_> = refusals.collect();
             if !refusals.is_empty() && refusals.len() == suite.all().len() {
                 return Err(SuiteError::from(refusals.remove(0).1).into());
             }

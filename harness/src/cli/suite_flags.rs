@@ -39,8 +39,8 @@ fn add_below(command: Command, path: &[&str], flags: &[Arg]) -> Command {
 
 /// Returns a note for each of `Flags` that was given to a command that uses no protocols.
 pub(super) fn ineffective<Flags: Args>(matches: &ArgMatches) -> Vec<String> {
-    let levels = Vec::from_iter(std::iter::successors(Some(matches), |level| Some(level.subcommand()?.1)));
-    let path = Vec::from_iter(levels.iter().filter_map(|level| level.subcommand_name()));
+    let levels: Vec<_> = std::iter::successors(Some(matches), |level| Some(level.subcommand()?.1)).collect();
+    let path: Vec<_> = levels.iter().filter_map(|level| level.subcommand_name()).collect();
     if !uses_no_protocols(&path) {
         return Vec::new();
     }

@@ -46,13 +46,13 @@ impl Session {
         }
         say!("\nWith each benchmark parameter doubled ({FOLLOWS_MARK} marks a result that changed with it):");
         for result in &self.results.rows {
-            let mut lines =
-                Vec::from_iter(self.knobs.iter().filter_map(|&knob| self.describe_changes(result, knob)));
+            let mut lines: Vec<_> =
+                self.knobs.iter().filter_map(|&knob| self.describe_changes(result, knob)).collect();
             match result.doubled.as_deref() {
                 None => lines.push("not checked with every knob".into()),
                 Some([]) => lines.push("its scenario has none of these knobs".into()),
                 Some(tried) if lines.is_empty() => {
-                    let knobs = Vec::from_iter(tried.iter().map(|knob| knob.in_words()));
+                    let knobs: Vec<_> = tried.iter().map(|knob| knob.in_words()).collect();
                     lines.push(format!("no result depends on {}", knobs.join(", ")));
                 }
                 Some(_) => {}
@@ -70,7 +70,7 @@ impl Session {
             let shown = |value| Number::of(&Metric { value, n: 0, ..doubled.clone() }).value_text();
             Some(format!("{key} {} → {}", shown(value), shown(doubled.value)))
         };
-        let mut changes = Vec::from_iter(row.metrics.iter().filter_map(change));
+        let mut changes: Vec<_> = row.metrics.iter().filter_map(change).collect();
         let more = if self.details { 0 } else { changes.len().saturating_sub(MAX_LISTED_CHANGES) };
         changes.truncate(changes.len() - more);
         let more = if more > 0 { format!(" and {more} more (--verbose lists them)") } else { String::new() };

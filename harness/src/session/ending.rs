@@ -53,7 +53,7 @@ impl Session {
         }
         let rows = self.rows()[self.shown_rows..].to_vec();
         self.shown_rows += rows.len();
-        let mut rows = Vec::from_iter(&rows);
+        let mut rows: Vec<_> = rows.iter().collect();
         if let Some(overview) = &self.overview {
             rows.retain(|row| !overview.summarised.contains(&row.plan.name.as_str()));
             // The overview's summary prints these notes, so mark them as already printed.

@@ -69,7 +69,7 @@ fn percentiles_of_blocks() {
                 };
                 all.iter().find(reaches).unwrap().0
             };
-            bootstrap_interval(&Vec::from_iter(0..12), 200, seed, of_drawn).unwrap()
+            bootstrap_interval(&(0..12).collect::<Vec<_>>(), 200, seed, of_drawn).unwrap()
         });
     }
 }
@@ -87,11 +87,12 @@ fn medians_of_cycles() {
 fn ratios_of_pairs() {
     for count in [6, 12, 30] {
         assert_covers(&format!("geometric mean of {count} ratios"), 1.0, |random, seed| {
-            let pairs = Vec::from_iter(log_normal(random, 0.2, count).into_iter().map(|ratio| (1.0, ratio)));
+            let pairs: Vec<_> =
+                log_normal(random, 0.2, count).into_iter().map(|ratio| (1.0, ratio)).collect();
             paired_ratio(&pairs, 200, seed).map(|found| (found.lower, found.upper)).unwrap()
         });
         assert_covers(&format!("shift of {count} pairs"), 0.0, |random, _| {
-            hodges_lehmann_interval(&Vec::from_iter((0..count).map(|_| normal(random)))).unwrap()
+            hodges_lehmann_interval(&(0..count).map(|_| normal(random)).collect::<Vec<_>>()).unwrap()
         });
     }
 }
@@ -113,7 +114,7 @@ fn slopes() {
     for count in [6, 12] {
         assert_covers(&format!("slope of {count} points"), 2.0, |random, _| {
             let points = (0..count).map(|x| (f64::from(x), 2.0 * f64::from(x) + normal(random)));
-            theil_sen(&Vec::from_iter(points)).unwrap().interval.unwrap()
+            theil_sen(&points.collect::<Vec<_>>()).unwrap().interval.unwrap()
         });
     }
 }
@@ -131,9 +132,9 @@ fn shares() {
 fn parameters_by_the_jackknife() {
     for count in [4, 10] {
         assert_covers(&format!("jackknife of {count} observations"), 0.0, |random, _| {
-            let sample = Vec::from_iter((0..count).map(|_| normal(random)));
+            let sample: Vec<_> = (0..count).map(|_| normal(random)).collect();
             let sum: f64 = sample.iter().sum();
-            let without = Vec::from_iter(sample.iter().map(|one| (sum - one) / f64::from(count - 1)));
+            let without: Vec<_> = sample.iter().map(|one| (sum - one) / f64::from(count - 1)).collect();
             jackknife_interval(sum / f64::from(count), &without).unwrap()
         });
     }
@@ -146,7 +147,7 @@ fn parameters_of_the_scalability_law() {
     assert_covers("contention of 5 loads with 8 rounds", law.sigma, |random, seed| {
         let rounds = [1.0, 4.0, 16.0, 64.0, 256.0].map(|clients| {
             let noise = log_normal(random, 0.05, 8);
-            (clients, Vec::from_iter(noise.into_iter().map(|noise| noise * law.throughput(clients))))
+            (clients, noise.into_iter().map(|noise| noise * law.throughput(clients)).collect::<Vec<_>>())
         });
         let points = rounds.each_ref().map(|(clients, rates)| LoadPoint { clients: *clients, rates });
         fit_usl(&points, 200, seed).unwrap().intervals.unwrap().sigma

@@ -40,7 +40,7 @@ mod tests {
 
     #[test]
     fn intervals_have_the_ranks_of_the_sign_test() {
-        let ranks = |count: u32| median_interval(&mut Vec::from_iter((1..=count).map(f64::from)));
+        let ranks = |count: u32| median_interval(&mut (1..=count).map(f64::from).collect::<Vec<_>>());
         let expected = [None, Some((1.0, 6.0)), Some((2.0, 9.0)), Some((40.0, 61.0))];
         assert_eq!([5, 6, 10, 100].map(ranks), expected);
     }

@@ -114,7 +114,7 @@ fn solve_active_columns(
             return Some(());
         }
         let solver = Cholesky::new(chosen.len(), |row, column| normal[chosen[row]][chosen[column]])?;
-        let mut free = solver.solve(&Vec::from_iter(chosen.iter().map(|&column| target[column])));
+        let mut free = solver.solve(&chosen.iter().map(|&column| target[column]).collect::<Vec<_>>());
         // The ridge term shrinks the solution. One refinement step undoes this where the rows determine the solution.
         let lost = solver.solve(&free);
         free.iter_mut().zip(lost).for_each(|(value, lost)| *value += RIDGE * lost);

@@ -40,8 +40,8 @@ pub(super) fn stripped(program: &[u8], symbols: Symbols) -> Option<Vec<u8>> {
         offset as u64
     };
     let empty = *sections.iter().next()?;
-    let mut headers =
-        Vec::from_iter(sections.iter().map(|section| if is_removed(section) { empty } else { *section }));
+    let mut headers: Vec<_> =
+        sections.iter().map(|section| if is_removed(section) { empty } else { *section }).collect();
     for section in &mut headers {
         if section.sh_offset(ENDIAN) >= loaded_end
             && ![SHT_NULL, SHT_NOBITS].contains(&section.sh_type(ENDIAN))
@@ -75,9 +75,9 @@ mod tests {
         };
         let functions = |program: &[u8]| {
             let file = object::File::parse(program).unwrap();
-            Vec::from_iter(
-                file.symbols().map(|symbol| (symbol.name().unwrap().to_string(), symbol.address())),
-            )
+            file.symbols()
+                .map(|symbol| (symbol.name().unwrap().to_string(), symbol.address()))
+                .collect::<Vec<_>>()
         };
         assert!(functions(&less) == functions(&whole));
         assert!(for_debuggers(&whole) > 0);

@@ -47,7 +47,7 @@ pub(super) fn render(
     notes_of_fault: &[FaultNote],
 ) -> String {
     let heads = ["fault", "protocol"].into_iter().chain(columns.iter().map(|(head, _)| *head));
-    let mut table = Table::new(&Vec::from_iter(heads));
+    let mut table = Table::new(&heads.collect::<Vec<_>>());
     let mut notes = Vec::new();
     let is_measured = |row: &&Row| row.faults.iter().any(|fault| fault.not_measured.is_none());
     for name in fault_names(rows) {
@@ -65,7 +65,7 @@ pub(super) fn render(
     notes.extend(rows.iter().flat_map(|row| faults_not_measured(row)));
     notes.extend(rows.iter().copied().filter(is_measured).map(safety_summary));
     let above = [Some(table.terminal()), legend, shares_note(rows, &fault_names(rows)), remark];
-    Vec::from_iter(above.into_iter().flatten().chain(notes)).join("\n")
+    above.into_iter().flatten().chain(notes).collect::<Vec<_>>().join("\n")
 }
 
 /// Formats a metric of a fault, with the number of its cycles if some lack it.
@@ -91,7 +91,7 @@ fn counts_time(rows: &[&Row]) -> bool {
 }
 
 fn format_timeouts(rows: &[&Row]) -> String {
-    let timeouts = Vec::from_iter(rows.iter().map(|row| format!("{} s", row.plan.timeout_ms / 1e3)));
+    let timeouts: Vec<_> = rows.iter().map(|row| format!("{} s", row.plan.timeout_ms / 1e3)).collect();
     distinct(timeouts.iter().map(String::as_str)).join(" or ")
 }
 
@@ -112,8 +112,11 @@ pub fn shares_note(rows: &[&Row], names: &[&str]) -> Option<String> {
     lengths.sort_by_key(|(_, names)| names.len());
     let (usual, _) = lengths.pop()?;
     let others = lengths.iter().map(|(length, names)| format!("{length} for {}", names.join(", ")));
-    let others =
-        if lengths.is_empty() { String::new() } else { format!(" ({})", Vec::from_iter(others).join("; ")) };
+    let others = if lengths.is_empty() {
+        String::new()
+    } else {
+        format!(" ({})", others.collect::<Vec<_>>().join("; "))
+    };
     Some(match counts_time(rows) {
         true => format!("Shares are of the time with commits during {usual} of fault{others}."),
         false => format!(

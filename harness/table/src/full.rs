@@ -28,14 +28,14 @@ pub fn full_tables(rows: &[Row]) -> String {
             tables[..index].iter().flatten().any(is_namesake).then(|| format!("\n{NAME_CLASH_WARNING}"));
         format!("{}{}\n{}{}", heading(rows[0]), warning.unwrap_or_default(), render_body(rows), notes(rows))
     };
-    Vec::from_iter(tables.iter().enumerate().map(shown)).join("\n\n")
+    tables.iter().enumerate().map(shown).collect::<Vec<_>>().join("\n\n")
 }
 
 fn render_body(rows: &[&Row]) -> String {
     let Layout { full, details, .. } = Layout::of(rows);
     let first = (!full.is_empty()).then(|| render_table(&full, rows));
     let parts = first.into_iter().chain(details.iter().map(|render| render(rows)));
-    Vec::from_iter(parts.filter(|part| !part.is_empty())).join("\n\n")
+    parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n\n")
 }
 
 fn heading(row: &Row) -> String {
@@ -77,9 +77,9 @@ fn render_table(columns: &[Column], rows: &[&Row]) -> String {
         true => column.head.replace('/', "/\n").replace(" (", "\n("),
         false => column.head.clone(),
     };
-    let heads = Vec::from_iter(columns.iter().map(head));
-    let heads = Vec::from_iter(["protocol"].into_iter().chain(heads.iter().map(String::as_str)));
-    render_wide_table(&heads, &Vec::from_iter(rows.iter().map(|row| row_cells(columns, row))))
+    let heads: Vec<_> = columns.iter().map(head).collect();
+    let heads: Vec<_> = ["protocol"].into_iter().chain(heads.iter().map(String::as_str)).collect();
+    render_wide_table(&heads, &rows.iter().map(|row| row_cells(columns, row)).collect::<Vec<_>>())
 }
 
 fn row_cells(columns: &[Column], row: &Row) -> Vec<String> {

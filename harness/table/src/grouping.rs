@@ -68,7 +68,7 @@ mod tests {
         assert!(!share_a_table(&loss("loss = 0.2"), &loss("loss = 0.6")));
 
         let rows = [usual, later, swapped];
-        assert_eq!(Vec::from_iter(by_table(&rows, |_, _| true).iter().map(Vec::len)), [2, 1]);
+        assert_eq!(by_table(&rows, |_, _| true).iter().map(Vec::len).collect::<Vec<_>>(), [2, 1]);
         assert_eq!(full_tables(&rows).matches(NAME_CLASH_WARNING).count(), 1);
     }
 }

@@ -44,7 +44,7 @@ pub fn latency_table(rows: &[&Row]) -> String {
     for result in &rows {
         let shown = |key: &Key| format_with_bounds(result.metric(key).map(|metric| result.number_of(metric)));
         let cells = PERCENTILES.map(shown);
-        percentiles.push(Vec::from_iter(std::iter::once(result.row_name()).chain(cells)));
+        percentiles.push(std::iter::once(result.row_name()).chain(cells).collect::<Vec<_>>());
         parts.add_row(part_row(result));
     }
     let samples = rows[0].metric(metric::RESPONSE_NS_MEAN).map_or(0, |metric| metric.n);

@@ -60,7 +60,7 @@ impl Layout {
     /// Returns the layout of rows that [share a table](crate::share_a_table).
     pub fn of(rows: &[&Row]) -> Layout {
         let Some(&first) = rows.first() else { return Layout::default() };
-        let shown = &Vec::from_iter(crate::shown_rows(rows));
+        let shown = &crate::shown_rows(rows).collect::<Vec<_>>();
         match &first.plan.work {
             Work::Load => loads::load(first, shown),
             Work::Latency => loads::latency(first, shown),

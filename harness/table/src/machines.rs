@@ -41,7 +41,7 @@ fn not_modelled_note(row: &Row) -> Option<String> {
     let has_reads = row.settings.get("read_percent").is_some_and(|&percent| percent > 0.0);
     let reads =
         has_reads.then_some("reads that a follower answers alone, so more replicas serve no more reads");
-    let missing = Vec::from_iter(disk.into_iter().chain(reads));
+    let missing: Vec<_> = disk.into_iter().chain(reads).collect();
     (!missing.is_empty()).then(|| format!("Not modelled: {}", missing.join("; ")))
 }
 

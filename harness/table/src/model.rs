@@ -148,7 +148,7 @@ impl Table {
         }
         let group = |rows: &[Row]| match rows {
             [Row::Heading(text)] => heading(text),
-            _ => table(&Vec::from_iter(rows.iter().filter_map(Row::cells))),
+            _ => table(&rows.iter().filter_map(Row::cells).collect::<Vec<_>>()),
         };
         self.rows.chunk_by(|one, next| one.cells().is_some() && next.cells().is_some()).map(group).collect()
     }

@@ -18,9 +18,9 @@ pub(super) fn notes(rows: &[&Row]) -> String {
     let mut notes = String::new();
     let mut note = |line: String| notes += &format!("\n{line}");
     let loads = rows[0].plan.work.needs_phases() && !rows[0].plan.phases.is_empty();
-    let shown = Vec::from_iter(shown_rows(rows));
+    let shown: Vec<_> = shown_rows(rows).collect();
     let numbers = shown.iter().flat_map(|row| row.sound_metrics().map(row.classifier()));
-    legend(&Vec::from_iter(numbers)).into_iter().for_each(&mut note);
+    legend(&numbers.collect::<Vec<_>>()).into_iter().for_each(&mut note);
     if loads && !shown.is_empty() {
         note("Times are response times; - means not measured.".into());
         if shown.iter().any(|row| row.metric(metric::CPU_NS_PER_COMMIT).is_some()) {
@@ -98,7 +98,7 @@ pub(super) fn notes(rows: &[&Row]) -> String {
 pub fn note_on_power_failures(rows: &[&Row]) -> Option<String> {
     let weaker = rows.iter().filter(|row| excludes_power_failures(&row.promise));
     let names =
-        Vec::from_iter(std::collections::BTreeSet::from_iter(weaker.map(|row| row.protocol.as_str())));
+        Vec::from_iter(weaker.map(|row| row.protocol.as_str()).collect::<std::collections::BTreeSet<_>>());
     (!names.is_empty())
         .then(|| format!("{}: survives crashes of processes, but not of machines", names.join(", ")))
 }

@@ -53,7 +53,7 @@ pub fn legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<String> 
 /// Returns notes on the response times of these rows, such as which are mostly queueing and what the floor is.
 pub fn response_notes(rows: &[&Row]) -> Vec<String> {
     let queueing = rows.iter().filter_map(|row| Some(format!("{} ({})", row.protocol, row.queueing()?)));
-    let queueing = Vec::from_iter(queueing).join(", ");
+    let queueing = queueing.collect::<Vec<_>>().join(", ");
     let mut notes = Vec::new();
     if !queueing.is_empty() {
         notes.push(format!("{QUEUEING_MARK} mostly queueing at this rate: {queueing}"));
@@ -79,7 +79,7 @@ pub fn response_notes(rows: &[&Row]) -> Vec<String> {
         }
         // Within one run either all rows spin or none does, but a table may hold rows of several runs.
         let slept = rows.iter().filter(|row| row.metric(metric::SPIN_CPU_NS_PER_REQUEST).is_none());
-        let slept = Vec::from_iter(slept.map(|row| row.protocol.as_str())).join(", ");
+        let slept = slept.map(|row| row.protocol.as_str()).collect::<Vec<_>>().join(", ");
         if !slept.is_empty() {
             notes.push(format!(
                 "For {slept}, threads slept instead of spinning, which adds tens of µs to the response times"

@@ -30,7 +30,7 @@ pub(super) fn split_table(table: &Table, columns: usize) -> Vec<Table> {
         heads.iter().enumerate().map(|(at, head)| column_width_range(head, cells(at))).collect();
 
     // Key columns get at most half of the width. Any other column must fit beside them, with broken words if necessary.
-    let mut keys = Vec::from_iter(0..count_key_columns(&rows, heads.len()));
+    let mut keys: Vec<_> = (0..count_key_columns(&rows, heads.len())).collect();
     while keys.len() > 1 && min_table_width(&keys, &ranges) > columns / 2 {
         keys.pop();
     }
@@ -80,7 +80,7 @@ fn column_width_range<'a>(head: &'a str, cells: impl Iterator<Item = &'a String>
 
 /// Returns the number of leading columns needed to distinguish the rows.
 fn count_key_columns(rows: &[Vec<String>], all: usize) -> usize {
-    let distinct = |count| BTreeSet::from_iter(rows.iter().map(|row| &row[..row.len().min(count)])).len();
+    let distinct = |count| rows.iter().map(|row| &row[..row.len().min(count)]).collect::<BTreeSet<_>>().len();
     (1..all).find(|&count| distinct(count) == rows.len()).unwrap_or(1)
 }
 

@@ -58,7 +58,7 @@ fn render_scenario(analysis: &Analysis, key: TableKey) -> String {
         String::new()
     };
     let mut lines = vec![format!("{scenario}{suffix}: ranking of protocols{among}")];
-    let with_places = Vec::from_iter(rankings.iter().copied().filter(|ranking| !ranking.places.is_empty()));
+    let with_places: Vec<_> = rankings.iter().copied().filter(|ranking| !ranking.places.is_empty()).collect();
     if !with_places.is_empty() {
         lines.push(render_table(&with_places, short));
     }

@@ -105,7 +105,7 @@ pub(super) fn series_table(sheet: &Sheet, rows: &[&Row]) -> String {
 /// Renders the sheets that accompany the table of faults if some events affect disks or members.
 pub(crate) fn extra_sheet_tables(rows: &[&Row]) -> String {
     let shown = |sheet: &Sheet| Some(format!("{}\n{}", render_sheet(sheet, rows)?, sheet.legend));
-    Vec::from_iter(sheets_for_topic(Topic::Events).into_iter().filter_map(shown)).join("\n\n")
+    sheets_for_topic(Topic::Events).into_iter().filter_map(shown).collect::<Vec<_>>().join("\n\n")
 }
 
 fn membership_cells(row: &Row, fault: &FaultResult) -> Vec<Option<String>> {

@@ -59,7 +59,7 @@ pub fn latency_targets<'a>(rows: impl Iterator<Item = &'a Row>) -> Option<String
     let mut targets = rows.filter_map(|row| Some((row, row.throughput.as_ref()?.knee.target_p99_ms)));
     let (_, first_ms) = targets.next()?;
     let others = targets.filter(|&(_, ms)| ms != first_ms);
-    let others = Vec::from_iter(others.map(|(row, ms)| format!("{}: {ms} ms", printable(&row.protocol))));
+    let others: Vec<_> = others.map(|(row, ms)| format!("{}: {ms} ms", printable(&row.protocol))).collect();
     Some(if others.is_empty() {
         format!("{first_ms} ms")
     } else {

@@ -30,14 +30,16 @@ pub(crate) fn describe_timeline(row: &Row) -> Vec<String> {
 /// Returns a line for each event that did not run as planned in some cycle. The line describes the event's worst cycle.
 pub fn timeline_departures(row: &Row) -> Vec<String> {
     let cycles = row.record.cycles_of(TIMELINE);
-    let mut strikes = Vec::from_iter(
-        cycles.iter().flat_map(numbered_strikes).filter(|(_, one)| describe_deviation(one).is_some()),
-    );
+    let mut strikes: Vec<_> = cycles
+        .iter()
+        .flat_map(numbered_strikes)
+        .filter(|(_, one)| describe_deviation(one).is_some())
+        .collect();
     strikes.sort_by(|(a, one), (b, other)| {
         one.event.order(&other.event).then(a.cmp(b)).then(other.began_ns.cmp(&one.began_ns))
     });
     strikes.dedup_by_key(|(number, strike)| (*number, strike.event));
-    let mut lines = Vec::from_iter(strikes.into_iter().map(|(_, strike)| describe_strike(strike)));
+    let mut lines: Vec<_> = strikes.into_iter().map(|(_, strike)| describe_strike(strike)).collect();
     let worst = cycles.iter().max_by_key(|cycle| cycle.missed.len());
     lines.extend(worst.into_iter().flat_map(describe_missed_events));
     truncate_list(lines).into_iter().map(|line| format!("{TIMELINE}, {}: {line}", row.protocol)).collect()
@@ -56,7 +58,7 @@ fn describe_events(record: &CycleRecord) -> impl Iterator<Item = String> {
 }
 
 fn describe_strike(strike: &Strike) -> String {
-    let replicas = Vec::from_iter(strike.replicas.iter().map(u32::to_string));
+    let replicas: Vec<_> = strike.replicas.iter().map(u32::to_string).collect();
     let whom = match &replicas[..] {
         [one] => format!("replica {one}"),
         several if several.len() > MAX_LISTED => format!("{} replicas", several.len()),
@@ -78,7 +80,7 @@ fn describe_deviation(strike: &Strike) -> Option<String> {
     let due_s = strike.event.at_s.unwrap_or(0.0);
     let late = (strike.began_ns >= nanos(due_s) + MAX_ON_TIME_DELAY_NS).then(|| format!("due at {due_s} s"));
     let idle = strike.met_no_flush.then(|| "no effect, as nothing was flushed".to_string());
-    let remarks = Vec::from_iter(late.into_iter().chain(idle));
+    let remarks: Vec<_> = late.into_iter().chain(idle).collect();
     (!remarks.is_empty()).then(|| format!(" ({})", remarks.join("; ")))
 }
 

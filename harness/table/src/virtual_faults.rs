@@ -44,7 +44,7 @@ fn legend(seeds: usize, timeout_ms: f64) -> String {
 /// Returns a note on the faults whose cluster size differs from the scenario's.
 fn cluster_size_note(row: &Row) -> Option<String> {
     let episodes = row.plan.episodes().into_iter().filter(|episode| episode.members != row.plan.replicas);
-    let others = Vec::from_iter(episodes.map(|episode| format!("{} of {}", episode.name, episode.members)));
+    let others: Vec<_> = episodes.map(|episode| format!("{} of {}", episode.name, episode.members)).collect();
     (!others.is_empty()).then(|| format!("Faults with a different cluster size: {}", others.join(", ")))
 }
 

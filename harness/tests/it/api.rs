@@ -134,6 +134,6 @@ fn paths_are_followed_through_modules_renames_and_globs() {
         "outer::whole mod",
         "outer::whole::N const",
     ];
-    assert_eq!(Vec::from_iter(surface.lines("outer")), expected);
+    assert_eq!(surface.lines("outer").into_iter().collect::<Vec<_>>(), expected);
     assert_eq!(surface.holes("outer"), ["inner::whole", "inner::shapes::*"]);
 }

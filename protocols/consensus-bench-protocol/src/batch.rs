@@ -46,7 +46,7 @@ mod tests {
         let mut bytes = Vec::new();
         batch.encode(&mut bytes);
         let read = |end: usize| Batch::decode(bytes[..end].to_vec().into());
-        assert_eq!(Vec::from_iter((0..=bytes.len()).filter(|&end| read(end).is_ok())), [0, 12, 27]);
+        assert_eq!((0..=bytes.len()).filter(|&end| read(end).is_ok()).collect::<Vec<_>>(), [0, 12, 27]);
         assert_eq!(read(batch.encoded_len()), Ok(batch));
     }
 }

@@ -115,7 +115,10 @@ mod tests {
 
         mempool.execute(&batch, &mut effects);
         mempool.execute(&batch, &mut effects);
-        assert_eq!(Vec::from_iter(effects.delivered()), [(Slot(1), &Command::new(CommandId(2), b"payload"))]);
+        assert_eq!(
+            effects.delivered().collect::<Vec<_>>(),
+            [(Slot(1), &Command::new(CommandId(2), b"payload"))]
+        );
         mempool.take_in(batch.0, &mut effects);
         assert_eq!(effects.replies, [(CommandId(2), Slot(1), 0)]);
         assert_eq!(mempool.batch(9, |_| false).0, [command(0, b"y"), command(3, b"y")]);

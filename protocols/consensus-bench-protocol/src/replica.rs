@@ -96,7 +96,7 @@ impl std::fmt::Display for Change {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Change::Members(members) => {
-                write!(f, "the members {:?}", Vec::from_iter(members.iter().map(|id| id.0)))
+                write!(f, "the members {:?}", members.iter().map(|id| id.0).collect::<Vec<_>>())
             }
             Change::Leader(next) => write!(f, "a transfer of the leadership to {next}"),
             Change::Compact { .. } => f.write_str("a compaction of its log"),

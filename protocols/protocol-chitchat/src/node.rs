@@ -138,8 +138,8 @@ fn deliver(port: &Port<Node>, delivered: &Mutex<IdSet>, value: &str) {
 async fn report_failures(port: Port<Node>, mut members: watch::Receiver<BTreeMap<ChitchatId, NodeState>>) {
     let mut before = BTreeSet::new();
     while members.changed().await.is_ok() {
-        let live =
-            BTreeSet::from_iter(members.borrow().keys().map(|id| replica_at(id.gossip_advertise_addr)));
+        let live: BTreeSet<_> =
+            members.borrow().keys().map(|id| replica_at(id.gossip_advertise_addr)).collect();
         before.symmetric_difference(&live).for_each(|&peer| port.suspect(peer, !live.contains(&peer)));
         before = live;
     }

@@ -15,7 +15,7 @@ fn a_crash_is_detected_by_all_and_taken_back() {
         fault.into_iter().for_each(|fault| simulation.inject(fault).unwrap());
         simulation.run_until(Time(simulation.now().0 + 5 * SECOND));
         let live = simulation.observe().replicas.into_iter().filter(|replica| replica.live);
-        Vec::from_iter(live.flat_map(|replica| replica.suspects))
+        live.flat_map(|replica| replica.suspects).collect::<Vec<_>>()
     };
     assert_eq!(suspicions_after(None), []);
     assert_eq!(suspicions_after(Some(Fault::Crash(victim))), [victim; 4]);

@@ -100,8 +100,8 @@ impl Arguments {
 
 /// Runs the checks of these protocols, as the `main` function of a test target with `harness = false`.
 pub fn run(protocols: impl IntoIterator<Item = Checks>) -> ExitCode {
-    let protocols = Vec::from_iter(protocols);
-    let all = Vec::from_iter(protocols.iter().flat_map(Checks::list));
+    let protocols: Vec<_> = protocols.into_iter().collect();
+    let all: Vec<_> = protocols.iter().flat_map(Checks::list).collect();
     if let Some((_, protocol, check)) =
         std::env::var(CHECK_VARIABLE).ok().and_then(|index| all.get(index.parse::<usize>().ok()?))
     {
@@ -114,7 +114,7 @@ pub fn run(protocols: impl IntoIterator<Item = Checks>) -> ExitCode {
     }
     let arguments = Arguments::parse(std::env::args().skip(1));
     let names = all.iter().map(|(name, ..)| name.as_str()).enumerate();
-    let wanted = Vec::from_iter(names.filter(|(_, name)| arguments.wants(name)));
+    let wanted: Vec<_> = names.filter(|(_, name)| arguments.wants(name)).collect();
     if arguments.has("--list") {
         wanted.iter().for_each(|(_, name)| print(&format!("{name}: test")));
         return ExitCode::SUCCESS;
@@ -166,10 +166,9 @@ fn run_in_child(index: usize) -> (Verdict, String) {
     };
     let (printed, answer) = output.rsplit_once(VERDICT_MARKER).unwrap_or((&output, ""));
     let failed = |why: &str| {
-        let lines = Vec::from_iter(printed.lines());
-        let last = String::from_iter(
-            lines[lines.len().saturating_sub(LAST_LINES)..].iter().flat_map(|line| ["\n  ", line]),
-        );
+        let lines: Vec<_> = printed.lines().collect();
+        let last: String =
+            lines[lines.len().saturating_sub(LAST_LINES)..].iter().flat_map(|line| ["\n  ", line]).collect();
         Verdict::Failed(if last.is_empty() {
             why.into()
         } else {

@@ -76,7 +76,7 @@ impl ChildOutput {
     /// Returns the last few lines that are not empty, each shortened. A line that is repeated counts once.
     pub fn last_lines(&self) -> Vec<String> {
         let text = self.text();
-        let mut lines = Vec::from_iter(text.lines().map(str::trim).filter(|line| !line.is_empty()));
+        let mut lines: Vec<_> = text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
         lines.dedup();
         let last = &lines[lines.len().saturating_sub(LAST_LINES)..];
         last.iter().map(|line| to_single_line(&extract_message(line))).collect()

@@ -101,7 +101,7 @@ fn find_cause(text: &str) -> Option<String> {
 
 /// Returns the line with the most specific error phrase. If several lines contain that phrase, returns the last.
 pub(crate) fn find_known_cause(text: &str) -> Option<String> {
-    let lines = Vec::from_iter(last_messages(text).map(|line| (line.to_lowercase(), line)));
+    let lines: Vec<_> = last_messages(text).map(|line| (line.to_lowercase(), line)).collect();
     let with = |phrase: &&str| lines.iter().find(|(lower, _)| lower.contains(phrase));
     let full = lines.iter().find(|(_, line)| is_full(line));
     let (_, line) = full.or_else(|| CAUSE_PHRASES.iter().find_map(with))?;
@@ -116,13 +116,13 @@ fn last_messages(text: &str) -> impl Iterator<Item = String> {
 
 /// Returns the text as one line that can be printed in a terminal. A long text loses its middle.
 pub(crate) fn to_single_line(words: &str) -> String {
-    let letters = Vec::from_iter(strip_escapes(words).replace('\n', " ").trim().chars());
+    let letters: Vec<_> = strip_escapes(words).replace('\n', " ").trim().chars().collect();
     if letters.len() <= MAX_MESSAGE_CHARS {
         return String::from_iter(letters);
     }
     let start = 2 * MAX_MESSAGE_CHARS / 3 - 1;
     let end = letters.len() - MAX_MESSAGE_CHARS / 3;
-    String::from_iter(letters[..start].iter().chain(&['…']).chain(&letters[end..]))
+    letters[..start].iter().chain(&['…']).chain(&letters[end..]).collect::<String>()
 }
 
 /// Returns whether a line is part of a stack trace: `at org.apache.Main.run(Main.java:12)`,

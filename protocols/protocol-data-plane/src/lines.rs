@@ -126,7 +126,7 @@ impl Client for Connection {
     async fn status(&self) -> Result<Status, Failure> {
         let line = self.send_request("status")?.next().await?;
         let status = || {
-            let ["ok", leader, term, held] = Vec::from_iter(line.split(' '))[..] else { return None };
+            let ["ok", leader, term, held] = line.split(' ').collect::<Vec<_>>()[..] else { return None };
             let leader = match leader {
                 "-" => None,
                 id => Some(id.parse().map(ReplicaId).ok().filter(|id| id.index() < self.nodes)?),
@@ -188,7 +188,7 @@ async fn receive(reader: impl AsyncRead + Unpin, pending: &Mutex<Pending>) -> St
 async fn send(mut writer: impl AsyncWrite + Unpin, mut queued: UnboundedReceiver<String>) -> String {
     let mut requests = Vec::new();
     while queued.recv_many(&mut requests, 1_024).await > 0 {
-        if let Err(error) = writer.write_all(String::from_iter(requests.drain(..)).as_bytes()).await {
+        if let Err(error) = writer.write_all(requests.drain(..).collect::<String>().as_bytes()).await {
             return error.to_string();
         }
     }

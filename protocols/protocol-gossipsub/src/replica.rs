@@ -150,7 +150,7 @@ impl Node {
     /// Redials lost connections. The swarm drops a connection whose peer does not complete the negotiation in time.
     fn redial_lost(&mut self, effects: &mut Effects<Self>) {
         let is_lost = |peer: &ReplicaId| !self.swarm.is_connected(&self.peers[peer.index()]);
-        for peer in Vec::from_iter(self.connections.keys().copied().filter(is_lost)) {
+        for peer in self.connections.keys().copied().filter(is_lost).collect::<Vec<_>>() {
             self.dial(peer, effects);
         }
     }

@@ -140,7 +140,7 @@ impl Experiment<'_> {
             if attempt > 0 {
                 traced = self.trace_writes(TRIALS.into()).await?.0;
             }
-            let sibling_files = || Vec::from_iter(traced.iter().map(DurableWrites::sibling_files));
+            let sibling_files = || traced.iter().map(DurableWrites::sibling_files).collect::<Vec<_>>();
             let before = sibling_files();
             early = self.answer_despite_held_disks(&traced, hold).await?;
             has_new_files = sibling_files() != before;
@@ -160,7 +160,7 @@ impl Experiment<'_> {
                 Some(format!("with the flushes of any majority {held}, every answer waits")),
             ),
             Some((nodes, after)) => {
-                let nodes = Vec::from_iter(nodes.iter().map(|id| id.index().to_string())).join(" and ");
+                let nodes = nodes.iter().map(|id| id.index().to_string()).collect::<Vec<_>>().join(" and ");
                 let after = after.as_secs_f64() * 1e3;
                 let seen =
                     format!("with the flushes of nodes {nodes} {held}, an answer came after {after:.1} ms");
@@ -180,7 +180,7 @@ impl Experiment<'_> {
     /// Pauses all nodes except the leader, and returns the time until a command is acknowledged, if one is.
     async fn acknowledgement_of_leader_alone(&mut self) -> io::Result<Option<Duration>> {
         let leader = self.cluster.observe().leader.unwrap_or(ReplicaId(0));
-        let others = Vec::from_iter(ReplicaId::all(NODES).filter(|&id| id != leader));
+        let others: Vec<_> = ReplicaId::all(NODES).filter(|&id| id != leader).collect();
         for &other in &others {
             self.cluster.inject(Fault::Pause(other)).await.map_err(io::Error::other)?;
         }
@@ -258,9 +258,9 @@ impl Experiment<'_> {
         traced: &[DurableWrites],
         hold: Duration,
     ) -> io::Result<Option<(Vec<ReplicaId>, Duration)>> {
-        let holds = Vec::from_iter(traced.iter().map(|traced| traced.hold_options(hold)));
+        let holds: Vec<_> = traced.iter().map(|traced| traced.hold_options(hold)).collect();
         'majorities: for free in ReplicaId::all(NODES) {
-            let held = Vec::from_iter(ReplicaId::all(NODES).filter(|id| *id != free));
+            let held: Vec<_> = ReplicaId::all(NODES).filter(|id| *id != free).collect();
             let mut fastest = hold;
             for variant in 0..holds.iter().map(Vec::len).max().unwrap_or(1) {
                 for &id in &held {

@@ -119,7 +119,7 @@ impl Witness {
         let sent_to = |id: &ReplicaId| now.calls[id.index()].sent - before.calls[id.index()].sent;
         let has_acknowledged =
             |id: &ReplicaId| now.calls[id.index()].last_acknowledged > before.calls[id.index()].sent;
-        let sources = Vec::from_iter(ReplicaId::all(nodes).map(|id| self.sources(id, nodes)));
+        let sources: Vec<_> = ReplicaId::all(nodes).map(|id| self.sources(id, nodes)).collect();
         for from in ReplicaId::all(nodes).filter(has_acknowledged) {
             // This node is about to be blamed for acknowledging without a majority, so a few commands are enough.
             let reached = sources.iter().filter(|sources| sources.contains(&from)).count();
@@ -169,7 +169,7 @@ mod tests {
                 sent: earlier + sent,
                 last_acknowledged: earlier + acknowledged,
             });
-            let calls = Vec::from_iter(calls);
+            let calls: Vec<_> = calls.collect();
             Commands { held: held.into(), submitted: calls.iter().map(|calls| calls.sent).sum(), calls }
         };
         let as_cut = |from, to| Fault::Cut { from, to };

@@ -74,11 +74,11 @@ pub(crate) fn check_node(node: &Node, children: &[u32]) -> io::Result<Reached> {
 }
 
 fn read_node(node: &Node, children: &[u32]) -> io::Result<Reached> {
-    let families = Vec::from_iter(children.iter().map(|&child| members(child)));
+    let families: Vec<_> = children.iter().map(|&child| members(child)).collect();
     families.iter().flatten().try_for_each(check_signals)?;
     let sockets_of_family = |family: &Vec<Process>| {
         let each = family.iter().map(|process| sockets_of(process.id)).collect::<Option<Vec<_>>>()?;
-        Some(BTreeSet::from_iter(each.into_iter().flatten()))
+        Some(each.into_iter().flatten().collect::<BTreeSet<_>>())
     };
     let sockets = families.iter().map(sockets_of_family).collect::<Option<Vec<_>>>();
     let table = tcp_sockets();
@@ -184,7 +184,7 @@ mod tests {
             ("systemd-run --scope etcd", false, None),
             ("./docker/etcd --name su", false, None),
         ] {
-            let words = Vec::from_iter(line.split(' '));
+            let words: Vec<_> = line.split(' ').collect();
             let error = check_command(Command::new(words[0]).args(&words[1..]), is_root).err();
             assert_eq!(error.is_some(), refusal.is_some(), "{line}");
             assert!(

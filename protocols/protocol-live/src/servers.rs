@@ -211,7 +211,7 @@ impl Servers {
         let mut last_search = locked(&self.last_search);
         if last_search.is_none_or(|at| at.elapsed() >= MIN_SEARCH_INTERVAL) {
             for node in self.nodes.iter().filter(|node| self.is_wrapped(node.id)) {
-                let family = Vec::from_iter(self.children_of(node).into_iter().flat_map(descendants));
+                let family: Vec<_> = self.children_of(node).into_iter().flat_map(descendants).collect();
                 if let Some(server) = locked(&self.wrapped).get_mut(&node.id) {
                     server.look(&family);
                 }
@@ -278,8 +278,8 @@ impl Servers {
 
 impl Drop for Servers {
     fn drop(&mut self) {
-        let supervised =
-            Vec::from_iter(self.processes.all().into_iter().flat_map(|(_, child)| descendants(child)));
+        let supervised: Vec<_> =
+            self.processes.all().into_iter().flat_map(|(_, child)| descendants(child)).collect();
         for error in self.nodes.iter().filter_map(|node| end_strays(node, &supervised).err()) {
             notices::print(format_args!("warning: a process was left running: {error}"));
         }

@@ -60,7 +60,7 @@ pub(crate) fn files_of(process: u32) -> Option<Vec<PathBuf>> {
     if files.as_ref().is_err_and(is_denied) {
         return None;
     }
-    let targets = Vec::from_iter(files.into_iter().flatten().flatten().map(|file| read_link(file.path())));
+    let targets: Vec<_> = files.into_iter().flatten().flatten().map(|file| read_link(file.path())).collect();
     let may_see = !targets.iter().any(|target| target.as_ref().is_err_and(is_denied));
     may_see.then(|| targets.into_iter().flatten().collect())
 }

@@ -57,7 +57,7 @@ fn hex_escape(path: &[u8]) -> String {
 }
 
 fn hex_unescape(path: &str) -> String {
-    let bytes = Vec::from_iter(path.split("\\x").filter_map(|byte| u8::from_str_radix(byte, 16).ok()));
+    let bytes: Vec<_> = path.split("\\x").filter_map(|byte| u8::from_str_radix(byte, 16).ok()).collect();
     String::from_utf8_lossy(&bytes).into()
 }
 
@@ -68,9 +68,12 @@ impl DurableWrites {
             .into_iter()
             .chain(ASYNC_CALLS.map(|(call, _)| call));
         // The `?` lets the tracer ignore calls that an architecture lacks.
-        let calls = Vec::from_iter(
-            DURABLE_FLUSH_CALLS.into_iter().chain(WRITE_CALLS).chain(others).map(|call| format!("?{call}")),
-        );
+        let calls: Vec<_> = DURABLE_FLUSH_CALLS
+            .into_iter()
+            .chain(WRITE_CALLS)
+            .chain(others)
+            .map(|call| format!("?{call}"))
+            .collect();
         ["-z", "-y", "-xx", "-s0", &format!("--trace={}", calls.join(","))].map(String::from).into()
     }
 
@@ -120,7 +123,7 @@ impl DurableWrites {
             let calls = calls.join(",");
             vec![format!("--trace={calls}"), format!("--inject={calls}:delay_enter={}us", time.as_micros())]
         };
-        let flushes = of(Vec::from_iter(self.calls.iter().copied().chain(DURABLE_FLUSH_CALLS)));
+        let flushes = of(self.calls.iter().copied().chain(DURABLE_FLUSH_CALLS).collect::<Vec<_>>());
         let mut writes = of(WRITE_CALLS.into());
         writes.extend(self.path_options());
         match (self.calls.is_empty(), self.files.is_empty()) {
@@ -148,9 +151,11 @@ impl DurableWrites {
     /// Lists all files in the folders of the synchronous files. A new file may be the next log segment, which is not
     /// held.
     pub(crate) fn sibling_files(&self) -> BTreeSet<PathBuf> {
-        let folders = BTreeSet::from_iter(
-            self.files.iter().filter_map(|path| Some(PathBuf::from(hex_unescape(path)).parent()?.to_owned())),
-        );
+        let folders: BTreeSet<_> = self
+            .files
+            .iter()
+            .filter_map(|path| Some(PathBuf::from(hex_unescape(path)).parent()?.to_owned()))
+            .collect();
         folders.iter().flat_map(fs::read_dir).flatten().flatten().map(|entry| entry.path()).collect()
     }
 }

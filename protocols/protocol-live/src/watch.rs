@@ -56,11 +56,11 @@ impl LiveCluster {
     /// Describes the nodes that should answer but do not, with their output. Several are described, because the first
     /// may only be overloaded while another hangs.
     pub(crate) fn describe_silent_nodes(&self) -> Option<String> {
-        let silent = Vec::from_iter(self.silent_nodes());
+        let silent: Vec<_> = self.silent_nodes().collect();
         let id = silent.first()?;
         let describe = |&id: &ReplicaId| self.with_output(id, &format!("node {id} does not answer"));
         Some(match open_files::reserve(0) {
-            Ok(()) => Vec::from_iter(silent.iter().take(MAX_DESCRIBED_NODES).map(describe)).join("; "),
+            Ok(()) => silent.iter().take(MAX_DESCRIBED_NODES).map(describe).collect::<Vec<_>>().join("; "),
             Err(error) => {
                 format!("node {id} can't be reached, because the benchmark has reached a limit: {error}")
             }

@@ -40,7 +40,7 @@ impl WrappedServer {
             return;
         }
         let is_server = |id: &u32| command_line(*id).is_some_and(|line| self.command_lines.contains(&line));
-        let found = Vec::from_iter(family.iter().copied().filter(is_server).filter_map(Process::read));
+        let found: Vec<_> = family.iter().copied().filter(is_server).filter_map(Process::read).collect();
         if !found.is_empty() {
             self.processes = found;
             self.gone_since = None;

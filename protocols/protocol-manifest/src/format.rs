@@ -272,7 +272,7 @@ impl TunableTable {
 
 /// Refuses a tunable of the manifest that has the name of another tunable, or a name that is reserved.
 pub(crate) fn check_distinct(all: &[Tunable], reserved: &[&str]) -> Result<(), String> {
-    let mut names = BTreeSet::from_iter(reserved.iter().copied());
+    let mut names: BTreeSet<_> = reserved.iter().copied().collect();
     match all.iter().find(|tunable| !names.insert(tunable.name)) {
         Some(twice) => Err(format!("the name `{}` is taken: give the tunable another name", twice.name)),
         None => Ok(()),
@@ -294,7 +294,7 @@ fn check_name(what: &str, name: &str, separator: char) -> Result<(), String> {
     {
         return Ok(());
     }
-    let shown = String::from_iter(name.chars().take(MAX_NAME_BYTES));
+    let shown: String = name.chars().take(MAX_NAME_BYTES).collect();
     Err(format!(
         "{what} {shown:?} is not valid: write up to {MAX_NAME_BYTES} lower-case letters, digits and `{separator}`, beginning with a letter"
     ))

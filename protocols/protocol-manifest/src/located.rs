@@ -80,7 +80,7 @@ impl Located {
 
     /// Adds a remedy to the error for a program that cannot be started.
     fn explain_start_failure(&self, program: &str, failure: String) -> String {
-        let words = Vec::from_iter(program.split_whitespace());
+        let words: Vec<_> = program.split_whitespace().collect();
         match words.len() {
             0 | 1 if !program.contains('/') && self.folder.join(program).is_file() => {
                 format!("{failure}; write \"./{program}\" for the file beside the manifest")

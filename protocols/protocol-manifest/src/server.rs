@@ -71,7 +71,11 @@ impl ManifestService {
                 _ => majorities,
             },
             // A timing tunable can be set only if a template uses it.
-            tunables: Vec::from_iter(own.into_iter().chain(times).filter(|one| used.contains(one.name)))
+            tunables: own
+                .into_iter()
+                .chain(times)
+                .filter(|one| used.contains(one.name))
+                .collect::<Vec<_>>()
                 .leak(),
             constraints: &[],
             manners: false,
@@ -224,8 +228,8 @@ fn used_placeholders(table: &ServerTable, tunables: &[Tunable]) -> Result<BTreeS
     fill(peer, |name| PEER_PLACEHOLDERS.contains(&name).then(String::new)).map_err(|why| {
         Slip::at("server.peer", format!("`peer`: {why}; available: {}", PEER_PLACEHOLDERS.join(", ")))
     })?;
-    let known =
-        Vec::from_iter(NODE_PLACEHOLDERS.into_iter().chain(tunables.iter().map(|tunable| tunable.name)));
+    let known: Vec<_> =
+        NODE_PLACEHOLDERS.into_iter().chain(tunables.iter().map(|tunable| tunable.name)).collect();
     let mut used = BTreeSet::new();
     let command = table.command[1..].iter().map(|word| ("command".to_string(), word));
     let join = table.join.iter().map(|word| ("join".to_string(), word));

@@ -18,7 +18,7 @@ pub(crate) fn fill(
         let Some((name, after)) = rest.strip_prefix('{').and_then(|inner| inner.split_once('}')) else {
             return Err("unmatched brace: write `{{` or `}}` for a literal brace".into());
         };
-        let shown = || String::from_iter(name.escape_debug().take(40));
+        let shown = || name.escape_debug().take(40).collect::<String>();
         filled += &value_of(name).ok_or_else(|| format!("unknown placeholder `{{{}}}`", shown()))?;
         rest = after;
     }

@@ -88,7 +88,7 @@ impl Hosted {
         endpoint.spawn(report_views(raft.clone(), port.clone(), log.clone(), lease));
         if founds_cluster {
             let raft = raft.clone();
-            let members = BTreeMap::from_iter((0..replicas as u64).map(|id| (id, ())));
+            let members: BTreeMap<_, _> = (0..replicas as u64).map(|id| (id, ())).collect();
             // This is refused only if another leader was elected first.
             endpoint.spawn(async move { drop(raft.initialize(members).await) });
         }
@@ -116,7 +116,7 @@ impl Library for Hosted {
 
     fn read(&mut self, mut reads: Vec<Command>) -> Vec<Command> {
         let apart = reads.extract_if(.., |read| self.reads.bypasses_log(read.id()));
-        let tickets = Vec::from_iter(apart.map(|read| ticket(&self.port, read.id())));
+        let tickets: Vec<_> = apart.map(|read| ticket(&self.port, read.id())).collect();
         if !tickets.is_empty() {
             self.endpoint.spawn(self.reads.answer(self.raft.clone(), tickets));
         }

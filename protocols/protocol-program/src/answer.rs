@@ -191,7 +191,7 @@ mod tests {
             items in vec((63..79_u8, prop_oneof![0..4_u64, any::<u64>()], 0..4_u64, vec(any::<u8>(), 0..12)), 0..6),
             damage in vec(any::<(prop::sample::Index, u8)>(), 0..3),
         ) {
-            let mut bytes = frame_of(&Vec::from_iter(items.iter().map(|(tag, a, b, data)| (*tag, *a, *b, &data[..]))));
+            let mut bytes = frame_of(&items.iter().map(|(tag, a, b, data)| (*tag, *a, *b, &data[..])).collect::<Vec<_>>());
             for (place, byte) in damage {
                 *place.get_mut(&mut bytes) = byte;
             }

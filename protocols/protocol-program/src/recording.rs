@@ -79,7 +79,7 @@ impl Recording {
             return None;
         }
         let count = self.exchanges.partition_point(|exchange| exchange.at <= until);
-        let taken = Vec::from_iter(self.exchanges.drain(..count));
+        let taken: Vec<_> = self.exchanges.drain(..count).collect();
         self.bytes_in_memory -= taken.iter().map(|exchange| exchange.frame.bytes_in_memory()).sum::<usize>();
         Some(Frames { exchanges: taken, file: self.file.clone() })
     }
@@ -145,6 +145,9 @@ mod tests {
         all.iter().for_each(|frame| recording.add(frame, b""));
         assert_eq!((recording.bytes_in_memory, recording.bytes_in_file), (MAX_MEMORY_BYTES, 8));
         let frames = recording.take_until(Instant::now()).unwrap();
-        assert_eq!(Vec::from_iter(frames.exchanges.iter().map(|one| frames.read(&one.frame).unwrap())), all);
+        assert_eq!(
+            frames.exchanges.iter().map(|one| frames.read(&one.frame).unwrap()).collect::<Vec<_>>(),
+            all
+        );
     }
 }

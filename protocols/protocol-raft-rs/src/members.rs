@@ -79,7 +79,7 @@ pub(crate) fn step_towards(
     let leaving = known.difference(wanted).copied().filter(|old| votes(old) || !rules.keeps_learners);
     let changes = learners.map(|id| (ConfChangeType::AddNode, id)).chain(leaving.map(|id| (leave, id)));
     if rules.is_joint {
-        let changes = Vec::from_iter(changes);
+        let changes: Vec<_> = changes.collect();
         return !changes.is_empty() && propose_jointly(node, &changes);
     }
     if let Some(change) = changes.clone().find(|&(_, id)| node_id(id) != raft.id) {

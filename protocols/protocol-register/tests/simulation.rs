@@ -195,7 +195,7 @@ fn the_same_seed_gives_the_same_run_and_another_seed_another() {
         }
         let mut simulation = Abd.simulate(&spec).unwrap();
         let answers: Vec<_> = (0..20)
-            .map(|round| batch(&mut *simulation, &Vec::from_iter(round * 20..(round + 1) * 20)))
+            .map(|round| batch(&mut *simulation, &(round * 20..(round + 1) * 20).collect::<Vec<_>>()))
             .collect();
         (answers, simulation.observe(), simulation.events())
     };
@@ -221,7 +221,7 @@ fn disjoint_quorums_are_refused_with_the_nearest_valid_sizes() {
     for sum_of_six in [(1.0, 5.0), (5.0, 1.0), (3.0, 3.0)] {
         let values = [("read_quorum", sum_of_six.0), ("write_quorum", sum_of_six.1), ("keys", 5.0)];
         let mut simulation = Abd.simulate(&spec(5, &values, &Abd)).unwrap();
-        assert_eq!(batch(&mut *simulation, &Vec::from_iter(0..100)).len(), 100);
+        assert_eq!(batch(&mut *simulation, &(0..100).collect::<Vec<_>>()).len(), 100);
     }
     assert!(Dynamo.simulate(&spec(5, &[("read_quorum", 1.0), ("write_quorum", 1.0)], &Dynamo)).is_ok());
 }

@@ -105,7 +105,7 @@ impl Chain {
 
     /// Executes the finalized blocks, or returns the request for a missing block.
     pub(crate) fn execute(&mut self, effects: &mut SimplexEffects) -> Option<Packet> {
-        let blocks = Vec::from_iter(ancestry(&self.blocks, self.finalized.1, self.executed.0));
+        let blocks: Vec<_> = ancestry(&self.blocks, self.finalized.1, self.executed.0).collect();
         let before = blocks.last().map_or(self.finalized.1, |oldest| oldest.position.parent);
         if before != self.executed.1 {
             assert!(

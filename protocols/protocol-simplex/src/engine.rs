@@ -64,7 +64,7 @@ pub(crate) fn start(
         fetch_retry_delay: timing.heartbeat,
         forward: ForwardPolicy::Disabled,
     };
-    let mut others = Vec::from_iter(keys.participants().iter().cloned());
+    let mut others: Vec<_> = keys.participants().iter().cloned().collect();
     others.remove(me.index());
     let [votes, certificates, resolver] =
         [Channel::Votes, Channel::Certificates, Channel::Resolver].map(|channel| {

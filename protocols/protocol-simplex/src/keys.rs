@@ -38,7 +38,7 @@ pub(crate) struct Keys {
 impl Keys {
     pub(crate) fn new(spec: &ClusterSpec) -> Self {
         let key = |index: usize| PrivateKey::from_seed(spec.seed.wrapping_add(index as u64));
-        let mut replicas = Vec::from_iter((0..spec.replicas).map(key));
+        let mut replicas: Vec<_> = (0..spec.replicas).map(key).collect();
         replicas.sort_by_cached_key(PrivateKey::public_key);
         Keys { replicas, clients: key(spec.replicas), is_ideal: spec.virtual_time }
     }

@@ -33,7 +33,7 @@ fn a_crash_leaves_redb_as_a_killed_process_does() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("replica-0.wal");
     let open = || Wal::open_in::<Command>(&Redb, &FaultyDisk::default(), &path).unwrap();
-    let records = Vec::from_iter((0..10).map(|id| Command::new(CommandId(id), b"record")));
+    let records: Vec<_> = (0..10).map(|id| Command::new(CommandId(id), b"record")).collect();
     let (log, _) = open();
     let (sender, flushed) = channel();
     log.append(&records);

@@ -248,11 +248,10 @@ impl Trial {
             return assert!(!Dimensions::new().must_run(&other.case), "{}", text(&output.stderr));
         }
         let verdicts = |row: &ScenarioResult| {
-            Vec::from_iter(
-                row.faults
-                    .iter()
-                    .map(|fault| (fault.fault.clone(), fault.tolerated, fault.lost, fault.applied_twice)),
-            )
+            row.faults
+                .iter()
+                .map(|fault| (fault.fault.clone(), fault.tolerated, fault.lost, fault.applied_twice))
+                .collect::<Vec<_>>()
         };
         assert!(other.row(&output).is_none_or(|other| verdicts(&other) == verdicts(row)));
     }

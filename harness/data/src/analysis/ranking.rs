@@ -44,7 +44,7 @@ pub(super) fn rankings(group: &Group) -> Vec<Ranking> {
 /// Returns the names of the ranked metrics that at least one row has.
 fn ranked_keys<'a>(group: &Group<'a>) -> Vec<&'a Key> {
     let has = |key: &&Key| group.rows.iter().any(|row| entry(row, key).is_ok());
-    let mut keys = Vec::from_iter(RANKED_METRICS.into_iter().filter(has));
+    let mut keys: Vec<_> = RANKED_METRICS.into_iter().filter(has).collect();
     for metric in group.rows.iter().flat_map(|row| &row.metrics) {
         let key = &metric.key;
         let is_ranked = key.quantity().is_ranked_in_parts && key.is_plain();
@@ -111,7 +111,7 @@ fn entry<'a>(row: &'a Row, key: &Key) -> Result<Entry<'a>, String> {
 /// the outage. If no two of several rows have the same timeouts, it excludes them all.
 fn exclude_differing_timeouts(entries: &mut Vec<Entry>, not_ranked: &mut Vec<NotRanked>) {
     let in_force = |entry: &Entry| (entry.row.timing.heartbeat_ms, entry.row.election_window_ms());
-    let timings = Vec::from_iter(entries.iter().map(in_force));
+    let timings: Vec<_> = entries.iter().map(in_force).collect();
     let count = |one: &&_| timings.iter().filter(|other| other == one).count();
     let usual = timings.iter().rev().max_by_key(count).filter(|one| count(one) > 1 || timings.len() == 1);
     for other in entries.extract_if(.., |entry| Some(&in_force(entry)) != usual) {
@@ -131,7 +131,7 @@ fn exclude_changing_orders(entries: &mut Vec<Entry>, not_ranked: &mut Vec<NotRan
         is_faster(row, other, metric::THROUGHPUT_PER_S) == Some(true)
             && is_faster(other, row, metric::FEWER_CLIENTS_PER_S) == Some(true)
     };
-    let rows = Vec::from_iter(entries.iter().map(|entry| entry.row));
+    let rows: Vec<_> = entries.iter().map(|entry| entry.row).collect();
     let changes = |row| rows.iter().any(|other| is_overtaken(row, other) || is_overtaken(other, row));
     for changing in entries.extract_if(.., |entry| changes(entry.row)) {
         not_ranked.push(NotRanked { protocol: changing.row.row_name(), reason: OTHER_ORDER.into() });

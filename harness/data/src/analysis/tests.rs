@@ -529,7 +529,10 @@ fn fixed_work_is_ranked_only_if_both_numbers_in_flight_agree() {
     let beside = |rates, commands| {
         let Ranking { places, not_ranked, .. } =
             ranking(&[fixed("a", [200.0, 100.0], 4e5), fixed("b", rates, commands)]);
-        (Vec::from_iter(places.iter().map(|one| one.place)), not_ranked.first().map(|one| one.reason.clone()))
+        (
+            places.iter().map(|one| one.place).collect::<Vec<_>>(),
+            not_ranked.first().map(|one| one.reason.clone()),
+        )
     };
     assert_eq!(beside([100.0, 50.0], 4e5), (vec![1, 2], None));
     assert_eq!(beside([100.0, 95.0], 4e5), (vec![1, 1], None));

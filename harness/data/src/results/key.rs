@@ -239,7 +239,7 @@ impl From<Fields> for Key {
     fn from(fields: Fields) -> Key {
         let prefix = fields.part.prefix();
         let words = [prefix.as_str(), fields.subject.as_deref().unwrap_or_default(), fields.quantity.name];
-        let mut name = Vec::from_iter(words.into_iter().filter(|word| !word.is_empty())).join("_");
+        let mut name = words.into_iter().filter(|word| !word.is_empty()).collect::<Vec<_>>().join("_");
         name += fields.variant.suffix();
         match &fields.part {
             Part::Host(host) => name += &format!("{OF}{host}"),

@@ -144,7 +144,7 @@ impl Number {
 
     /// Returns the reason why the number can't be ranked or compared as a property of the system, or `None` if it can.
     pub fn doubt(&self) -> Option<String> {
-        let knobs = Vec::from_iter(self.follows.iter().map(|knob| knob.in_words()));
+        let knobs: Vec<_> = self.follows.iter().map(|knob| knob.in_words()).collect();
         match self.reason {
             Some(reason) if self.kind == NumberKind::Absent => Some(reason.into()),
             Some(reason) => Some(format!("{}: {reason}", self.value_text())),
@@ -276,7 +276,7 @@ impl Row {
     /// metrics at each call. Use it to classify all of them.
     #[doc(hidden)]
     pub fn classifier(&self) -> impl Fn(&Metric) -> Number {
-        let keys = BTreeSet::from_iter(self.metrics.iter().map(|metric| &metric.key));
+        let keys: BTreeSet<_> = self.metrics.iter().map(|metric| &metric.key).collect();
         move |metric| self.classify(metric, &|key| keys.contains(key))
     }
 

@@ -184,7 +184,7 @@ impl EventChecker<'_> {
         use FaultKind::{Cut, CutIncoming, CutOutgoing, Loss, PartialConnectivity, Slow};
         let checker = self.checker;
         let own_key = key(if event.link.is_some() { "link" } else { "replica" });
-        let written = Vec::from_iter(event.named().map(|named| named.to_string())).join(" to ");
+        let written = event.named().map(|named| named.to_string()).collect::<Vec<_>>().join(" to ");
         let require = |holds, allowed| checker.require(holds, &own_key, &written, allowed);
         let ways = [event.target.is_some(), event.replica.is_some(), event.link.is_some()];
         require(

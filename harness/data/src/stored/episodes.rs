@@ -25,7 +25,7 @@ pub(super) fn reconstruct_work(row: &Row) -> Work {
         Work::Resources if row.plan.phases.is_empty() => Work::Groups { counts: groups_in(row) },
         Work::Events { load, faults: listed, .. } => {
             // Among events with the same name, the first one is kept.
-            let by_name = BTreeMap::from_iter(listed.iter().rev().map(|event| (event.name(), *event)));
+            let by_name: BTreeMap<_, _> = listed.iter().rev().map(|event| (event.name(), *event)).collect();
             let find = |name: &str| by_name.get(name).copied();
             if row.faults.iter().all(|fault| find(&fault.fault).is_some()) {
                 return Work::apart(load, listed);

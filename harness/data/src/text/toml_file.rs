@@ -109,7 +109,7 @@ fn one_line(error: &Error, text: &str) -> String {
 pub fn at_key(text: &str, path: &[String], index: usize, message: &str) -> String {
     let keys = FileKey::all(text);
     let table = keys.iter().filter(|key| key.path == path[..path.len() - 1]).map(|key| key.table_offset);
-    let table = BTreeSet::from_iter(table).into_iter().nth(index);
+    let table = table.collect::<BTreeSet<_>>().into_iter().nth(index);
     let is_it =
         |key: &&FileKey| Some(key.table_offset) == table && path.split_last() == Some((&key.name, &key.path));
     format_at_offset(text, keys.iter().find(is_it).map(|key| key.offset), message)
@@ -181,8 +181,9 @@ fn suggest_spelling(error: &Error) -> Option<String> {
     let (_, rest) =
         message.split_once("unknown field `").or_else(|| message.split_once("unknown variant `"))?;
     let (typed, expected) = rest.split_once("`, expected ")?;
-    let letters =
-        |word: &str| Vec::from_iter(word.to_lowercase().chars().filter(|letter| letter.is_alphanumeric()));
+    let letters = |word: &str| {
+        word.to_lowercase().chars().filter(|letter| letter.is_alphanumeric()).collect::<Vec<_>>()
+    };
     let typed = letters(typed);
     let is_near = |name: &&str| {
         let name = letters(name);
@@ -197,7 +198,7 @@ fn suggest_spelling(error: &Error) -> Option<String> {
             _ => false,
         }
     };
-    let near = Vec::from_iter(expected.split('`').skip(1).step_by(2).filter(is_near));
+    let near: Vec<_> = expected.split('`').skip(1).step_by(2).filter(is_near).collect();
     near.first().filter(|_| near.len() == 1).map(|name| format!("write `{name}` instead"))
 }
 
@@ -207,8 +208,8 @@ fn suggest_same_unit(error: &Error) -> Option<String> {
     let unit = |name: &str| name.rmatch_indices('_').nth(2).map(|(start, _)| name[start..].to_string());
     let written = unit(unknown_key(error)?)?;
     let (_, expected) = error.message().split_once(", expected ")?;
-    let alike =
-        Vec::from_iter(expected.split('`').skip(1).step_by(2).filter(|name| name.ends_with(&written)));
+    let alike: Vec<_> =
+        expected.split('`').skip(1).step_by(2).filter(|name| name.ends_with(&written)).collect();
     alike.first().filter(|_| alike.len() == 1).map(|name| format!("write `{name}` instead"))
 }
 
@@ -230,7 +231,7 @@ fn suggest_list(error: &Error) -> Option<String> {
         .strip_suffix("\", expected a sequence")?;
     let words = words.split([' ', ',']).filter(|word| !word.is_empty());
     let item = |word: &str| if word.parse::<f64>().is_ok() { word.into() } else { format!("\"{word}\"") };
-    Some(printable(&format!("write a list, as in [{}]", Vec::from_iter(words.map(item)).join(", "))))
+    Some(printable(&format!("write a list, as in [{}]", words.map(item).collect::<Vec<_>>().join(", "))))
 }
 
 /// Suggests writing a table that is only implied by the header of a subtable, and therefore lacks its own keys.
@@ -367,8 +368,8 @@ impl<'a> SchemaIndex<'a> {
         let places =
             || self.keys.iter().filter(|(name, _)| *name == key).map(|(_, table)| table).filter(fits);
         let place = places().min_by_key(|table| (table.path.len(), &table.path))?;
-        let kinds =
-            Vec::from_iter(places().filter(|table| table.path == place.path).filter_map(|table| table.kind));
+        let kinds: Vec<_> =
+            places().filter(|table| table.path == place.path).filter_map(|table| table.kind).collect();
         let has_kind = file
             .iter()
             .filter(|key| key.name == "kind" && key.path == place.path)
@@ -410,7 +411,7 @@ impl<'a> SchemaIndex<'a> {
         let (_, expected) = error.message().split_once(", expected ")?;
         let names =
             self.keys.iter().map(|(name, _)| *name).filter(|name| expected.contains(&format!("`{name}`")));
-        let similar = BTreeSet::from_iter(names.filter(is_similar));
+        let similar: BTreeSet<_> = names.filter(is_similar).collect();
         similar.first().filter(|_| similar.len() == 1).map(|name| format!("write `{name}` instead"))
     }
 

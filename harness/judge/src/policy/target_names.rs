@@ -15,7 +15,7 @@ impl Policy {
     /// Nothing is checked if a job runs in virtual time, where metric names depend on the topologies.
     /// [`Policy::check_names`] does the full check once there are results.
     pub fn check_targets(&self, path: &Path, jobs: &[impl ToInner<Job>]) -> Result<(), PolicyError> {
-        let jobs = Vec::from_iter(jobs.iter().map(ToInner::to_inner));
+        let jobs: Vec<_> = jobs.iter().map(ToInner::to_inner).collect();
         if jobs.iter().any(|job| job.plan.work.is_virtual()) {
             return Ok(());
         }
@@ -30,7 +30,7 @@ impl Policy {
 
 /// Returns the metrics that a real run may have.
 fn possible_metrics(job: &Job) -> Vec<String> {
-    let after = |part: Part, keys: &[&Key]| Vec::from_iter(keys.iter().map(|key| key.at(part.clone())));
+    let after = |part: Part, keys: &[&Key]| keys.iter().map(|key| key.at(part.clone())).collect::<Vec<_>>();
     let longest_outage = metric::UNAVAILABILITY_NS.with(Variant::Highest);
     let of_faults = [metric::FAULTS, &[&longest_outage]].concat();
     let own: Vec<Key> = match &job.plan.work {

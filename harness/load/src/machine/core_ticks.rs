@@ -89,7 +89,7 @@ mod tests {
             let lines = ["cpu ", "cpu0", "cpu1", "cpu2"].into_iter().zip(ticks);
             let lines =
                 lines.map(|(name, steal)| format!("{name} 1 2 3 {} 5 6 7 {steal} 9 10\n", 10 * steal));
-            CoresReading::parse(&String::from_iter(lines), cores)
+            CoresReading::parse(&lines.collect::<String>(), cores)
         })
     }
 

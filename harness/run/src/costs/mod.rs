@@ -206,7 +206,7 @@ pub fn check_costs(jobs: &[Job]) -> Result<(), CalibrationError> {
 pub(crate) fn doubts_about_costs(job: &Job) -> Result<Vec<String>, CalibrationError> {
     let calibration = of_this_machine()?;
     let of_machine = calibration.disturbed.iter().filter(|_| job.plan.storage == StorageConfig::Wal);
-    let reasons = BTreeSet::from_iter(calibration.of(&job.name)?.disturbed.iter().chain(of_machine));
+    let reasons: BTreeSet<_> = calibration.of(&job.name)?.disturbed.iter().chain(of_machine).collect();
     Ok(reasons.iter().map(|reason| format!("its calibrated costs are unreliable: {reason}")).collect())
 }
 

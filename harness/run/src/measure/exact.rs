@@ -168,7 +168,7 @@ pub(crate) fn message_variant_metrics(
     let messages = (record.after.total() - record.before.total()).of(MessageKind::Protocol).messages;
     let commands = (messages as f64 / all.value).round();
     let metric = |&(variant, count): &(&str, u64)| {
-        let variant = String::from_iter(variant.chars().filter(char::is_ascii_alphanumeric));
+        let variant: String = variant.chars().filter(char::is_ascii_alphanumeric).collect();
         Metric::exact(&metric::SENT_PER_COMMIT.about(&variant), count as f64 / commands)
     };
     variants.iter().map(metric).filter(|metric| metric.value.is_finite()).collect()

@@ -171,7 +171,7 @@ fn breaking_point(intervals: &[Interval], target: &Target) -> Option<Metric> {
 fn steady_p99<'a>(phases: impl Iterator<Item = &'a PhaseResult>) -> Option<f64> {
     let steady = phases.filter(|phase| phase.phase == PhaseKind::Steady).last()?;
     let whole = steady.metrics.iter().find(|metric| metric.key == metric::RESPONSE_NS_P99)?.value;
-    let mut of_intervals = Vec::from_iter(steady.intervals.iter().map(|interval| interval.p99_ns));
+    let mut of_intervals: Vec<_> = steady.intervals.iter().map(|interval| interval.p99_ns).collect();
     of_intervals.sort_unstable();
     Some(
         whole

@@ -133,7 +133,7 @@ mod tests {
     fn only_real_time_plans_are_shortened_and_stay_valid() {
         let plans = Plans::of_profile("quick").unwrap();
         let short = |name| for_overview(plans.take(name).unwrap());
-        let faults = Vec::from_iter(short("fault_tolerance").work.events().map(|event| event.name()));
+        let faults: Vec<_> = short("fault_tolerance").work.events().map(|event| event.name()).collect();
         assert_eq!(faults, ["crash_leader"]);
         assert_eq!(short("virtual_byzantine"), plans.take("virtual_byzantine").unwrap());
         for name in ["low_load", "stress", "scalability"] {

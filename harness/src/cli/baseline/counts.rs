@@ -42,8 +42,8 @@ pub(super) fn write_counts(suite: &Suite, store: &Store, protocols: &[String]) -
     line.finish_and_clear();
     let counted = &counts;
     if interrupt::requested() {
-        let broken =
-            Vec::from_iter(counted.rows.iter().filter(|one| one.outcome == Outcome::Unsafe).cloned());
+        let broken: Vec<_> =
+            counted.rows.iter().filter(|one| one.outcome == Outcome::Unsafe).cloned().collect();
         let code = report_uncounted(&Counts::from(broken), &Vec::new());
         note!("interrupted: the committed counts are unchanged");
         return Ok(unless_interrupted(code));

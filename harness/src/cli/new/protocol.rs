@@ -182,7 +182,7 @@ impl Template {
         let missing = needed
             .into_iter()
             .filter(|(name, _)| self == Template::Tokio && !dependencies.contains_key(*name));
-        let added = String::from_iter(missing.flat_map(|(_, line)| ["\n", line]));
+        let added: String = missing.flat_map(|(_, line)| ["\n", line]).collect();
         Some(manifest.replacen(contract, &format!("{contract}{added}"), 1))
     }
 }

@@ -43,7 +43,7 @@ pub(super) fn print(comparison: &ReceiptComparison, verbose: bool) {
     let mut sums = Table::new(&[&["numbers"][..], &FINDING_LABELS].concat());
     let mut notes = Vec::new();
     for (kind, name) in KIND_LABELS {
-        let all = Vec::from_iter(comparison.numbers.iter().filter(|one| one.kind == kind));
+        let all: Vec<_> = comparison.numbers.iter().filter(|one| one.kind == kind).collect();
         let sum =
             |finding| all.iter().filter(|one| finding_label(one.finding) == finding).count().to_string();
         sums.add_row([name.to_string()].into_iter().chain(FINDING_LABELS.map(sum)));

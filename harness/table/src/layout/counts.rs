@@ -30,7 +30,7 @@ pub(super) fn layout(first: &Row, plan: &ExactPlan, shown: &[&Row]) -> Layout {
     let load = describe_first_load(plan);
     let is_deployed = first.plan.deployment.is_some();
     let (about, short) = if is_deployed && !has_places {
-        let sizes = BTreeSet::from_iter(shown.iter().flat_map(|row| cells(row)).map(|cell| cell.replicas));
+        let sizes: BTreeSet<_> = shown.iter().flat_map(|row| cells(row)).map(|cell| cell.replicas).collect();
         (
             description_or(first, "the most commits per second, by cluster size"),
             sizes.into_iter().map(size_throughput_column).collect(),
@@ -66,7 +66,7 @@ pub(super) fn layout(first: &Row, plan: &ExactPlan, shown: &[&Row]) -> Layout {
     let headline = headline(shown, &label, &headline_key).unwrap_or_default();
     let reading =
         shown.iter().filter(|row| cells(row).iter().any(|cell| cell.metric(WRITE_LATENCY).is_some()));
-    let reading = Vec::from_iter(reading.map(|row| row.protocol.as_str())).join(", ");
+    let reading = reading.map(|row| row.protocol.as_str()).collect::<Vec<_>>().join(", ");
     let note = match has_places {
         true => "these times cover only writes",
         false if is_deployed => "keys that were not written yet have no value in messages between replicas",

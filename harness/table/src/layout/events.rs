@@ -33,7 +33,7 @@ pub(super) fn layout(load: &EventLoad, rows: &[&Row], shown: &[&Row]) -> Layout 
     let first = rows[0];
     let topic = rows[0].topic();
     let faults = shown.iter().flat_map(|row| &row.faults);
-    let measured = Vec::from_iter(faults.filter(|fault| fault.not_measured.is_none()));
+    let measured: Vec<_> = faults.filter(|fault| fault.not_measured.is_none()).collect();
     let details: Vec<fn(&[&Row]) -> String> = match (sheet_for_topic(topic), &load.clock) {
         (Some(_), _) => vec![topic_sheet_table],
         (None, Clock::Real) => vec![faults_table, extra_sheet_tables],
@@ -87,7 +87,7 @@ fn timer_notes(shown: &[&Row], episodes: &[String]) -> Vec<String> {
         "A late replica delays each message by 80 % of the time-out, so gaps are about that long".into()
     });
     let gossip = shown.iter().filter(|row| row.family == "gossip").map(|row| row.protocol.as_str());
-    let gossip = Vec::from_iter(gossip).join(", ");
+    let gossip = gossip.collect::<Vec<_>>().join(", ");
     let gossip = (!gossip.is_empty())
         .then(|| format!("{gossip}: gossip has no leader; its outage depends on its own repair time-outs"));
     late.into_iter().chain(gossip).collect()
@@ -153,7 +153,7 @@ fn disk_fault_column((name, head): (&'static str, &str)) -> Column {
         let fault = row.faults.iter().find(|fault| fault.fault == name && fault.not_measured.is_none())?;
         let DiskSights { unavailable, replica, .. } = DiskSights::in_row(row, fault);
         let served = fault.number(metric::AVAILABILITY_RATIO).map(|share| share.value_text());
-        let value = Vec::from_iter(unavailable.into_iter().chain(served).chain([replica])).join(", ");
+        let value = unavailable.into_iter().chain(served).chain([replica]).collect::<Vec<_>>().join(", ");
         Some(Shown { value, bounds: None, number: fault_number(row, fault, metric::UNAVAILABILITY_NS) })
     })
 }

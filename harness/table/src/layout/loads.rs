@@ -217,7 +217,7 @@ fn without_interval(mut number: Number) -> Shown {
 fn last_p99(row: &Row) -> Option<String> {
     let recovery = row.phases.iter().find(|phase| phase.phase == PhaseKind::Recovery)?;
     let last = recovery.intervals.iter().rev().take(5).filter(|interval| interval.succeeded > 0);
-    let mut times = Vec::from_iter(last.map(|interval| interval.p99_ns));
+    let mut times: Vec<_> = last.map(|interval| interval.p99_ns).collect();
     times.sort_unstable();
     Some(quantity::in_unit(*times.get(times.len() / 2)? as f64, "ns"))
 }

@@ -13,7 +13,7 @@ use crate::scalability::scalability_table;
 
 pub(super) fn layout(first: &Row, sweep: &Sweep, shown: &[&Row]) -> Layout {
     let cells = shown.iter().flat_map(|row| &row.scalability).flat_map(|found| &found.cells);
-    let sizes = BTreeSet::from_iter(cells.map(|cell| cell.replicas));
+    let sizes: BTreeSet<_> = cells.map(|cell| cell.replicas).collect();
     let replicas = sizes.first().copied().unwrap_or(first.plan.replicas);
     let clients = sweep.clients.iter().copied().max().unwrap_or(1);
     let most = counted(clients, "client");

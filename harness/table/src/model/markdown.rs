@@ -16,7 +16,7 @@ impl Table {
                 |column| self.heads.get(column).map(|head: &Cell| head.markdown(" ")).unwrap_or_default();
             let rule = (0..columns).map(|column| if self.is_right_aligned(column) { "--:|" } else { "---|" });
             let mut lines =
-                vec![line((0..columns).map(head).collect()), format!("|{}", String::from_iter(rule))];
+                vec![line((0..columns).map(head).collect()), format!("|{}", rule.collect::<String>())];
             lines.extend(
                 rows.iter().map(|cells| line(cells.iter().map(|cell| cell.markdown("<br>")).collect())),
             );
@@ -33,7 +33,7 @@ impl Cell {
     }
 
     fn markdown(&self, line_break: &str) -> String {
-        let text = Vec::from_iter(self.text.lines().map(markdown_text)).join(line_break);
+        let text = self.text.lines().map(markdown_text).collect::<Vec<_>>().join(line_break);
         // Nothing can be escaped within backticks.
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-./=+:,".contains(c);
         match self.style {
@@ -47,7 +47,7 @@ impl Cell {
 
 /// Escapes text so that Markdown shows it literally and on one line, also within a table.
 pub fn markdown_text(text: &str) -> String {
-    let letters = Vec::from_iter(printable(text).chars());
+    let letters: Vec<_> = printable(text).chars().collect();
     let is_in_word = |at: usize| {
         at > 0
             && letters[at - 1].is_alphanumeric()

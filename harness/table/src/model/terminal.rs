@@ -13,7 +13,7 @@ impl Table {
     }
 
     fn to_comfy_table(&self, rows: &[&[Cell]]) -> comfy_table::Table {
-        let text = |cell: &Cell| Vec::from_iter(cell.text.split('\n').map(printable)).join("\n");
+        let text = |cell: &Cell| cell.text.split('\n').map(printable).collect::<Vec<_>>().join("\n");
         let mut table = comfy_table::Table::new();
         // Ignore the terminal's width and colours, so that a table looks the same in a file.
         table.force_no_tty().load_preset(if self.is_compact {

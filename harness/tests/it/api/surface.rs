@@ -78,7 +78,7 @@ impl<'a> Surface<'a> {
                     Target::Item(home, at) => {
                         let item = &self.source.modules[home].definitions[*at];
                         let fixed = item.fixed.iter().map(|fixed| format!(" {{{}}}", fixed.join(", ")));
-                        lines.insert(format!("{shown} {}{}", item.kind, String::from_iter(fixed)));
+                        lines.insert(format!("{shown} {}{}", item.kind, fixed.collect::<String>()));
                         let methods = self.methods.get(&target).into_iter().flatten().copied();
                         lines.extend(
                             item.members.iter().chain(methods).map(|name| format!("{shown}::{name}")),

@@ -115,7 +115,7 @@ pub fn change_in_words(one: &Recommendation) -> String {
         Change::Surroundings { action } => action.clone(),
     };
     let others = one.with.iter().map(|(name, to)| format!(", and {name} to {to}{}", owner(name)));
-    change + &String::from_iter(others)
+    change + &others.collect::<String>()
 }
 
 /// Returns whether a recommendation changes a setting of consensus-bench, which the author of a protocol can't ship.
@@ -144,7 +144,7 @@ pub fn describe_trade_off(one: &Recommendation) -> Option<String> {
     let (gain, mut price) = match &one.status {
         Status::Verified { effect, .. } if is_measured(one) => {
             let others = shifts.iter().filter(|shift| shift.metric != effect.metric);
-            (format_gain(effect), Vec::from_iter(others.map(MedianShift::describe)))
+            (format_gain(effect), others.map(MedianShift::describe).collect::<Vec<_>>())
         }
         Status::Rescued { .. } if is_measured(one) => {
             ("commits where the current settings do not".into(), Vec::new())

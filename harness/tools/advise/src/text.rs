@@ -131,7 +131,7 @@ fn format_prediction(one: &Recommendation) -> Option<String> {
 /// Formats the predicted and the measured effect of a change for one table cell.
 fn format_effect_cell(one: &Recommendation) -> String {
     let expected = format_prediction(one).map(|expected| format!("expected: {expected}"));
-    let parts = Vec::from_iter(expected.into_iter().chain(describe_trade_off(one)));
+    let parts: Vec<_> = expected.into_iter().chain(describe_trade_off(one)).collect();
     if parts.is_empty() { "not predicted".into() } else { parts.join("; ") }
 }
 

@@ -11,7 +11,7 @@ fn origin_of(run: &Run) -> [(&'static str, Option<String>); 6] {
     let machine = &run.manifest.machine;
     let build = run.build.as_ref();
     let short = |commit: &String| {
-        String::from_iter(commit.chars().take(SHORT_HASH_LEN).chain(commit.ends_with('+').then_some('+')))
+        commit.chars().take(SHORT_HASH_LEN).chain(commit.ends_with('+').then_some('+')).collect::<String>()
     };
     [
         ("commit", run.manifest.commit.as_ref().map(short)),
@@ -28,12 +28,12 @@ fn origin_of(run: &Run) -> [(&'static str, Option<String>); 6] {
 
 /// Returns a note on each side whose rows have several origins, and one on what differs between the sides.
 pub(super) fn notes(sides: [&NamedRuns; 2]) -> Vec<String> {
-    let origins = sides.map(|side| Vec::from_iter(side.runs.iter().map(origin_of)));
+    let origins = sides.map(|side| side.runs.iter().map(origin_of).collect::<Vec<_>>());
     let mut notes = Vec::new();
     let mut differences = Vec::new();
     for (index, (what, _)) in origins[0].first().into_iter().flatten().enumerate() {
         let values = origins.each_ref().map(|side| {
-            let mut values = Vec::from_iter(side.iter().filter_map(|origin| origin[index].1.as_deref()));
+            let mut values: Vec<_> = side.iter().filter_map(|origin| origin[index].1.as_deref()).collect();
             values.sort_unstable();
             values.dedup();
             values

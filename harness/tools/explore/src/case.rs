@@ -100,7 +100,7 @@ impl Case {
     /// Writes the schedule file, with the first violation as a comment at the top.
     pub fn write(&self, path: &Path, violations: &[Violation]) -> Result<(), FileError> {
         let comment = violations.iter().take(1).map(|violation| format!("# {violation}\n"));
-        write_in_new_folder(path, &String::from_iter(comment.chain([self.to_text()])))
+        write_in_new_folder(path, &comment.chain([self.to_text()]).collect::<String>())
     }
 
     /// Returns the cluster size, and the settings that were given or drawn.
@@ -124,7 +124,7 @@ impl Case {
             .first()
             .filter(|first| !first.what.starts_with(MEMORY_GROWTH_PREFIX))
             .map(|first| Story::new(&history, first.promise, &watch.blame));
-        let situations = Vec::from_iter(watch.situations.iter().map(|(_, one)| *one).take(MAX_SITUATIONS));
+        let situations: Vec<_> = watch.situations.iter().map(|(_, one)| *one).take(MAX_SITUATIONS).collect();
         let violations = ran.outcome.violations;
         let is_cut_off = ran.is_cut_off;
         // Situations are expected to differ on another protocol.
@@ -180,10 +180,13 @@ impl Explained {
             // The other clauses follow from the first.
             None => format!("{}: {}", first.promise.violated_by(), first.what.split("; ").next()?),
         };
-        let others = String::from_iter(later.iter().map(|later| match later.promise.is_guarantee() {
-            true => format!(" It also violates {}.", later.promise.name()),
-            false => " A replica then failed.".into(),
-        }));
+        let others: String = later
+            .iter()
+            .map(|later| match later.promise.is_guarantee() {
+                true => format!(" It also violates {}.", later.promise.name()),
+                false => " A replica then failed.".into(),
+            })
+            .collect();
         Some(printable(&format!("{protocol} {}.{others}", what.trim_end_matches('.'))))
     }
 
@@ -215,7 +218,7 @@ impl Explained {
             .then(|| format!("the trace ends after {MAX_ENTRIES} steps\n"));
         write_atomically(
             &written.trace,
-            String::from_iter(steps.chain(cut).chain([title + "\n"])).as_bytes(),
+            steps.chain(cut).chain([title + "\n"]).collect::<String>().as_bytes(),
         )?;
         Ok(Some(written))
     }

@@ -406,9 +406,11 @@ fn format_verdict(survey: &Survey, is_repeatable: bool) -> String {
         (stalled, "STALLED"),
         (survey.undecided.len(), "without a verdict"),
     ];
-    let found = Vec::from_iter(
-        counts.iter().filter(|(count, _)| *count > 0).map(|(count, what)| format!("{count} {what}")),
-    );
+    let found: Vec<_> = counts
+        .iter()
+        .filter(|(count, _)| *count > 0)
+        .map(|(count, what)| format!("{count} {what}"))
+        .collect();
     match (found.is_empty(), is_repeatable && survey.report.seeds > 0) {
         (true, false) => "no verdict".into(),
         (true, true) => "no violations".into(),

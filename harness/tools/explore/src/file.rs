@@ -63,7 +63,8 @@ impl Case {
         let commands = self.schedule.commands_us.iter().enumerate();
         let commands = commands.map(|(id, &at_us)| (at_us, format!("command # {id}")));
         let events = self.schedule.events.iter().map(|timed| (timed.at_us, format!("{:#}", timed.event)));
-        let mut timed = Vec::from_iter(commands.chain(events).chain([(horizon_us, "all faults end".into())]));
+        let mut timed: Vec<_> =
+            commands.chain(events).chain([(horizon_us, "all faults end".into())]).collect();
         timed.sort_by_key(|(at_us, _)| *at_us);
         lines.extend(timed.into_iter().map(|(at_us, what)| format!("{:>13}  {what}", ms(at_us))));
         lines.extend(
@@ -79,7 +80,7 @@ impl Case {
         let mut parser = Parser::new();
         for (number, line) in (1..).zip(text.lines()) {
             let words =
-                Vec::from_iter(line.split('#').next().unwrap_or_default().split_whitespace()).join(" ");
+                line.split('#').next().unwrap_or_default().split_whitespace().collect::<Vec<_>>().join(" ");
             if !words.is_empty() {
                 parser
                     .parse_line(&words)
@@ -450,7 +451,7 @@ mod tests {
     #[test]
     fn settings_are_not_compared_in_pairs() {
         const SETTINGS: usize = 200_000;
-        let settings = String::from_iter((0..SETTINGS).map(|number| format!("setting s{number:06}=1\n")));
+        let settings: String = (0..SETTINGS).map(|number| format!("setting s{number:06}=1\n")).collect();
         assert_eq!(Case::parse(&format!("{SHORT}\n{settings}")).unwrap().settings.len(), SETTINGS);
     }
 

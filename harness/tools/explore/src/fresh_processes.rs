@@ -64,13 +64,12 @@ impl Case {
         let traces = std::thread::scope(|scope| {
             let files = (0..REPEAT_PROCESSES).map(|number| folder.path().join(number.to_string()));
             let program = &program;
-            let threads =
-                Vec::from_iter(files.map(|file| scope.spawn(move || self.trace_in_child(program, on, file))));
-            Vec::from_iter(
-                threads
-                    .into_iter()
-                    .map(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))),
-            )
+            let threads: Vec<_> =
+                files.map(|file| scope.spawn(move || self.trace_in_child(program, on, file))).collect();
+            threads
+                .into_iter()
+                .map(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+                .collect::<Vec<_>>()
         });
         if interrupt::requested() {
             std::panic::resume_unwind(Box::new(StopReason::Interrupted));

@@ -30,7 +30,7 @@ pub struct Hang {
 impl Hang {
     fn from_running(running: &RunningSchedule, stack_of: StackOf) -> Hang {
         let (at, replica) = running.witness.latest_round();
-        let functions = Vec::from_iter(stack_of(&running.thread).iter().map(|name| format!("`{name}`")));
+        let functions: Vec<_> = stack_of(&running.thread).iter().map(|name| format!("`{name}`")).collect();
         let place = match functions.is_empty() {
             true => String::new(),
             false => format!(", in {}", functions.join(", called by ")),

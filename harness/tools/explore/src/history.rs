@@ -166,7 +166,7 @@ impl LinkedEntry {
                 format!("drop the messages in flight to and from {replica}")
             }
             EntryKind::Members(members) => {
-                format!("has the members {:?}", Vec::from_iter(members.iter().map(|id| id.0)))
+                format!("has the members {:?}", members.iter().map(|id| id.0).collect::<Vec<_>>())
             }
             EntryKind::Answer(Answered { id, output, .. }, operation) => match operation {
                 Operation::Append => format!("acknowledges command {}", id.0),

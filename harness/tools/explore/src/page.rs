@@ -101,7 +101,7 @@ impl<'a> Diagram<'a> {
             Some(Step::Flushes(_) | Step::Flushed(_) | Step::Logged(_) | Step::Shows(_)) => false,
             _ => true,
         };
-        let mut rows = BTreeSet::from_iter((0..history.len()).rev().filter(is_drawn).take(latest));
+        let mut rows: BTreeSet<_> = (0..history.len()).rev().filter(is_drawn).take(latest).collect();
         rows.extend(&story.shown);
         rows.extend(&story.culprits);
         let is_send = |index: usize| matches!(history[index].step(), Some(Step::Sent(..)));
@@ -223,7 +223,7 @@ impl<'a> Diagram<'a> {
         let entry = &self.history[index];
         let effects =
             self.history[index..].iter().take(MAX_LOOKAHEAD).filter(|later| later.cause == Some(index));
-        let effects = Vec::from_iter(effects.take(MAX_EFFECTS).map(line));
+        let effects: Vec<_> = effects.take(MAX_EFFECTS).map(line).collect();
         html! {
             // The row is the target of the link, so that the page stays where it is.
             style { (PreEscaped(format!("body:has(#s{index}:target,#l{index}:target) #d{index}{{display:block}}"))) }

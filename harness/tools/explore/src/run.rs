@@ -351,8 +351,8 @@ impl<'a> ScheduleRun<'a> {
         }
         let command = self.workload.command(id);
         let holds = |id: &ReplicaId| self.simulation.has_flushed(*id, command.encoded()) != Some(false);
-        let holders =
-            Vec::from_iter(ReplicaId::all(self.run_states.len()).filter(holds).take(self.min_holders));
+        let holders: Vec<_> =
+            ReplicaId::all(self.run_states.len()).filter(holds).take(self.min_holders).collect();
         self.suspect_holders = (holders.len() < self.min_holders).then_some(holders);
     }
 

@@ -12,7 +12,7 @@ pub fn are_alike(one: &Violation, other: &Violation) -> bool {
         let ends: &[char] = if violation.promise == Promise::Health { &[';'] } else { &[';', ':'] };
         let (shape, _) = extract_numbers(violation.what.split(ends).next().unwrap_or_default());
         let words = shape.split(|letter: char| !letter.is_alphabetic());
-        (violation.promise, String::from_iter(words.filter(|word| !["and", "more"].contains(word))))
+        (violation.promise, words.filter(|word| !["and", "more"].contains(word)).collect::<String>())
     };
     kind(one) == kind(other)
 }

@@ -49,9 +49,9 @@ impl Story {
         };
         // In a stall nothing new happens, so the causes of the latest steps are only more steps of the same kind.
         let followed = culprits.iter().take(if promise == Promise::Liveness { 0 } else { 2 });
-        let round =
-            Vec::from_iter(followed.clone().take(1).flat_map(|&culprit| inputs_of_round(history, culprit)));
-        let mut path = BTreeSet::from_iter(culprits.iter().chain(&round).copied());
+        let round: Vec<_> =
+            followed.clone().take(1).flat_map(|&culprit| inputs_of_round(history, culprit)).collect();
+        let mut path: BTreeSet<_> = culprits.iter().chain(&round).copied().collect();
         for culprit in followed.clone() {
             let oldest = shown_causes(culprit).last().unwrap_or(*culprit);
             path.extend(shown_causes(culprit));
@@ -123,11 +123,11 @@ impl Story {
                 (Some(_), folded @ 1..) => {
                     format!("{} (after {folded} similar)", short_description(&history[index]))
                 }
-                _ => Vec::from_iter(alike.iter().map(|&one| short_description(&history[one]))).join(", "),
+                _ => alike.iter().map(|&one| short_description(&history[one])).collect::<Vec<_>>().join(", "),
             };
             (index, format!("{} {} {words}", self.mark(index), history[index].format_prefix()))
         };
-        let shown = Vec::from_iter(self.shown.iter().copied());
+        let shown: Vec<_> = self.shown.iter().copied().collect();
         shown.chunk_by(|&one, &next| self.share_a_line(history, [one, next])).map(line).collect()
     }
 
@@ -194,14 +194,16 @@ fn stall_steps(history: &[LinkedEntry]) -> Vec<usize> {
     let mut standing = BTreeSet::new();
     let mut repeating = BTreeSet::new();
     let views = latest(history, |one| matches!(one.step(), Some(Step::Entered(..))));
-    let mut found =
-        Vec::from_iter(views.filter(|&index| standing.insert(history[index].replica)).take(MAX_PER_KIND));
+    let mut found: Vec<_> =
+        views.filter(|&index| standing.insert(history[index].replica)).take(MAX_PER_KIND).collect();
     let recent = history.iter().enumerate().rev().take(history.len() / 10);
-    let mut receipts = Vec::from_iter(recent.filter_map(|(index, one)| {
-        let step @ Step::Received(received) = one.step()? else { return None };
-        let kind = received.words.split([' ', '(']).next();
-        repeating.insert((one.replica, received.peer, kind)).then_some((is_routine(step), index))
-    }));
+    let mut receipts: Vec<_> = recent
+        .filter_map(|(index, one)| {
+            let step @ Step::Received(received) = one.step()? else { return None };
+            let kind = received.words.split([' ', '(']).next();
+            repeating.insert((one.replica, received.peer, kind)).then_some((is_routine(step), index))
+        })
+        .collect();
     receipts.sort_by_key(|(is_routine, _)| *is_routine);
     found.extend(receipts.into_iter().map(|(_, index)| index).take(MAX_PER_KIND));
     found
@@ -258,7 +260,7 @@ fn answers_under_faults(history: &[LinkedEntry]) -> Vec<usize> {
 
 /// Returns the latest leader changes.
 fn leader_changes(history: &[LinkedEntry]) -> Vec<usize> {
-    let mut claims = Vec::from_iter((0..history.len()).filter(|&index| history[index].is_claim_to_lead()));
+    let mut claims: Vec<_> = (0..history.len()).filter(|&index| history[index].is_claim_to_lead()).collect();
     // If proposers take turns within one view, only the first turn is kept.
     claims.dedup_by_key(|index| history[*index].term);
     claims.into_iter().rev().take(MAX_PER_KIND).collect()

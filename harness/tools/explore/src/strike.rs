@@ -97,7 +97,7 @@ impl StrikeFault {
             StrikeFault::Isolate => cut_off(&[id]),
             StrikeFault::IsolateWith(places) => cut_off(&[id, behind(places)]),
             StrikeFault::IsolateWithLast(count) => {
-                cut_off(&Vec::from_iter(all().skip(replicas.saturating_sub(count as usize)).chain([id])))
+                cut_off(&all().skip(replicas.saturating_sub(count as usize)).chain([id]).collect::<Vec<_>>())
             }
             StrikeFault::Crash => (fault_events([Fault::Crash(id)]), fault_events([Fault::Restart(id)])),
             StrikeFault::Reboot => (fault_events([Fault::Crash(id), Fault::Restart(id)]), Vec::new()),

@@ -106,7 +106,7 @@ impl Survey {
         let mut firsts: Vec<(usize, &Violation)> = Vec::new();
         for (index, finding) in self.report.findings.iter().enumerate() {
             let Some(new) = finding.violations.first() else { continue };
-            let known = Vec::from_iter(firsts.iter().filter(|(_, known)| known.promise == new.promise));
+            let known: Vec<_> = firsts.iter().filter(|(_, known)| known.promise == new.promise).collect();
             // Crashes with different messages are different bugs.
             let is_another_crash = new.promise == Promise::Health
                 && known.len() < MAX_CRASHES

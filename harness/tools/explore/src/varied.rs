@@ -111,8 +111,8 @@ impl FaultSchedule {
 }
 
 fn draw_size(protocol: &Descriptor, settings: &Settings, random: &mut ChaCha8Rng) -> usize {
-    let sizes =
-        Vec::from_iter(CLUSTER_SIZES.into_iter().filter(|&size| is_valid_config(protocol, settings, size)));
+    let sizes: Vec<_> =
+        CLUSTER_SIZES.into_iter().filter(|&size| is_valid_config(protocol, settings, size)).collect();
     sizes.choose(random).copied().unwrap_or(protocol.size_for(ScheduleParameters::default().replicas))
 }
 
@@ -178,8 +178,8 @@ fn draw_strikes(protocol: &dyn Protocol, plan: &ScheduleParameters, random: &mut
     faults.extend(tasks.map(|task| StrikeFault::Task(task, 0)));
     let kinds_of_faults = random.random_range(1..=4);
     let kinds_of_triggers = random.random_range(1..=3);
-    let faults = Vec::from_iter(faults.choose_multiple(random, kinds_of_faults).copied());
-    let triggers = Vec::from_iter(Trigger::ALL.choose_multiple(random, kinds_of_triggers).copied());
+    let faults: Vec<_> = faults.choose_multiple(random, kinds_of_faults).copied().collect();
+    let triggers: Vec<_> = Trigger::ALL.choose_multiple(random, kinds_of_triggers).copied().collect();
     let longest_wait_us = *[0, 0, 20_000, 300_000].choose(random).unwrap_or(&0);
     let longest_us = *[None, None, Some(20_000), Some(800_000)].choose(random).unwrap_or(&None);
     let strike = |_| {

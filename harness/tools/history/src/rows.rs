@@ -132,7 +132,7 @@ mod tests {
         assert_eq!(series(&history), [vec![1, 3], vec![2]]);
         assert_eq!(history.get(EntryId(2)).unwrap().row, crash_at(0.6));
         let alike = history.series_like(&crash_at(0.6), None, &SeriesOptions::default()).unwrap();
-        assert_eq!(Vec::from_iter(alike.iter().map(|one| one.observations.len())), [1]);
+        assert_eq!(alike.iter().map(|one| one.observations.len()).collect::<Vec<_>>(), [1]);
         assert!(history.export(&Filter::default(), ExportFormat::Json).unwrap().contains("\"at_s\": 0.6"));
         history.prune_at(Prune::Expired, i64::MAX).unwrap();
         let left = history.connection.query_row("SELECT count(*) FROM plans", [], |row| row.get::<_, i64>(0));

@@ -79,13 +79,13 @@ pub struct Drift {
 
 /// Returns the drifts of a series, oldest first.
 pub fn drifts(Trend { series, changes, .. }: &Trend) -> Vec<Drift> {
-    let values = Vec::from_iter(series.observations.iter().map(|observation| observation.value));
+    let values: Vec<_> = series.observations.iter().map(|observation| observation.value).collect();
     let drift = |Slope { changes, from, to, before, after }| {
         let direction = direction(series.better, before, after);
         let relative = relative_change(before, after);
         Drift { changes, from, to, direction, before, after, relative }
     };
-    drift::ramps(&values, &Vec::from_iter(changes.iter().map(|change| change.index)))
+    drift::ramps(&values, &changes.iter().map(|change| change.index).collect::<Vec<_>>())
         .into_iter()
         .map(drift)
         .collect()
@@ -144,8 +144,8 @@ impl Trends {
             .zip(older)
             .map(|(series, older)| Trend::from_series(series, older, significance));
         // Unchanged series are sorted after improved ones.
-        let mut ranked =
-            Vec::from_iter(trends.map(|trend| (trend.badness().unwrap_or(f64::NEG_INFINITY), trend)));
+        let mut ranked: Vec<_> =
+            trends.map(|trend| (trend.badness().unwrap_or(f64::NEG_INFINITY), trend)).collect();
         ranked.sort_by(|a, b| b.0.total_cmp(&a.0));
         let trends = ranked.into_iter().map(|(_, trend)| trend).collect();
         Trends {

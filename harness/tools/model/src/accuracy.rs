@@ -309,7 +309,7 @@ impl Experiment {
 
     /// Returns the names of the measured quantities, for a progress line.
     pub fn quantity_names(&self) -> String {
-        Vec::from_iter(self.answers.iter().map(|answer| answer.quantity)).join(", ")
+        self.answers.iter().map(|answer| answer.quantity).collect::<Vec<_>>().join(", ")
     }
 
     /// Runs the experiment like any other job, with logs in `folder`. Returns no checks if it is interrupted.
@@ -407,7 +407,7 @@ pub fn format_checks(checks: &[AnswerCheck]) -> String {
     table.add_rows(checks.iter().map(AnswerCheck::row));
     let mut lines = vec![table.compact().terminal()];
     for of_run in checks.chunk_by(|a, b| a.disturbed == b.disturbed) {
-        let quantities = Vec::from_iter(of_run.iter().map(|check| check.answer.quantity)).join(", ");
+        let quantities = of_run.iter().map(|check| check.answer.quantity).collect::<Vec<_>>().join(", ");
         lines.extend(of_run[0].disturbed.iter().map(|reason| format!("* {quantities}: {reason}")));
     }
     lines.push(

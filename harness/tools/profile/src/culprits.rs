@@ -14,7 +14,7 @@ pub fn inclusive_samples(stacks: &[Stack]) -> BTreeMap<String, u64> {
     let authors = EditablePackages::of(stacks);
     let mut samples = BTreeMap::new();
     for stack in stacks {
-        for function in BTreeSet::from_iter(author_functions(stack, &authors)) {
+        for function in author_functions(stack, &authors).collect::<BTreeSet<_>>() {
             *samples.entry(function).or_default() += stack.samples;
         }
     }

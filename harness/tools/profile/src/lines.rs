@@ -84,7 +84,9 @@ fn enclosing_type(source: &[String]) -> Option<String> {
         |line: &str| line.is_empty() || ["/", "{", ">", "where"].iter().any(|start| line.starts_with(start));
     let start = source.iter().rposition(|line| indent(line) < depth && !is_skipped(line.trim_start()))?;
     let length = source[start..].iter().position(|line| line.contains('{'))? + 1;
-    implementing_type(&Vec::from_iter(source[start..start + length].iter().map(|line| line.trim())).join(" "))
+    implementing_type(
+        &source[start..start + length].iter().map(|line| line.trim()).collect::<Vec<_>>().join(" "),
+    )
 }
 
 /// Returns the name of the function that a line declares, such as `step` for `pub(crate) async fn step<T>(`.

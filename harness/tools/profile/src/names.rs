@@ -10,8 +10,8 @@ pub fn function_symbols(program: &Path) -> Option<Vec<String>> {
     let bytes = std::fs::read(program).ok()?;
     let file = object::read::elf::ElfFile64::<object::Endianness>::parse(&*bytes).ok()?;
     let functions = file.symbols().filter(|symbol| symbol.kind() == SymbolKind::Text);
-    let mut all =
-        Vec::from_iter(functions.filter_map(|symbol| Some((symbol.address(), symbol.name_bytes().ok()?))));
+    let mut all: Vec<_> =
+        functions.filter_map(|symbol| Some((symbol.address(), symbol.name_bytes().ok()?))).collect();
     all.sort_unstable();
     let alone = all.chunk_by(|a, b| a.0 == b.0).filter(|same| same.len() == 1);
     Some(alone.map(|same| format!("{:#}", backtrace::SymbolName::new(same[0].1))).collect())
@@ -39,7 +39,7 @@ pub fn short_name(name: &str) -> String {
 /// `None` for any other block.
 pub fn implementing_type(head: &str) -> Option<String> {
     let is_qualifier = |word: &&str| word.starts_with("pub") || *word == "unsafe";
-    let head = Vec::from_iter(head.split_whitespace().skip_while(is_qualifier)).join(" ");
+    let head = head.split_whitespace().skip_while(is_qualifier).collect::<Vec<_>>().join(" ");
     let rest = match head.strip_prefix("impl<") {
         Some(generics) => generics.get(find_closing_bracket(generics) + 1..)?,
         None => head.strip_prefix("impl ").or_else(|| head.strip_prefix("trait "))?,

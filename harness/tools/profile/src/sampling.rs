@@ -411,7 +411,7 @@ mod tests {
         let busy = std::thread::Builder::new().name("busy".into());
         black_box(busy.spawn(|| spin_for_the_profiler(400_000_000)).unwrap().join().unwrap());
         let samples = sampling.stop().unwrap();
-        let of_busy = Vec::from_iter(samples.stacks.iter().filter(|stack| stack.thread == "busy").cloned());
+        let of_busy: Vec<_> = samples.stacks.iter().filter(|stack| stack.thread == "busy").cloned().collect();
         let count = |stacks: &[Stack]| stacks.iter().map(|stack| stack.samples).sum::<u64>();
         let all = count(&of_busy);
         // The slowest tick, of 100 Hz, gives 40 samples.

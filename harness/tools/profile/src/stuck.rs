@@ -21,7 +21,7 @@ pub fn stack_of_thread(name: &str) -> Vec<String> {
     // The system names the main thread after the program.
     let own = std::fs::read_to_string("/proc/self/comm").ok().filter(|_| name == "main");
     let name = own.as_deref().map_or(name.get(..MAX_THREAD_NAME_BYTES).unwrap_or(name), str::trim_end);
-    let stacks = Vec::from_iter(samples.stacks.iter().filter(|stack| stack.thread == name));
+    let stacks: Vec<_> = samples.stacks.iter().filter(|stack| stack.thread == name).collect();
     let all: u64 = stacks.iter().map(|stack| stack.samples).sum();
     let is_shared = |frame: &&Frame| {
         let with_it =

@@ -313,7 +313,11 @@ impl Cluster for RunningCluster {
     fn change(&self, at: ReplicaId, change: Change) -> Result<(), ChangeError> {
         change.check(
             at,
-            &Vec::from_iter(self.nodes.iter().map(|node| node.live.load(Relaxed) || self.is_multi_process)),
+            &self
+                .nodes
+                .iter()
+                .map(|node| node.live.load(Relaxed) || self.is_multi_process)
+                .collect::<Vec<_>>(),
         )?;
         self.nodes[at.index()].post(Event::Change(change)).map_err(|_| ChangeError::Down(at))
     }

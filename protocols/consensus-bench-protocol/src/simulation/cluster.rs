@@ -457,7 +457,7 @@ impl<R: Replica> Simulation for SimulatedCluster<R> {
     }
 
     fn change(&mut self, at: ReplicaId, change: Change) -> Result<(), ChangeError> {
-        change.check(at, &Vec::from_iter(self.nodes.iter().map(|node| node.replica.is_some())))?;
+        change.check(at, &self.nodes.iter().map(|node| node.replica.is_some()).collect::<Vec<_>>())?;
         self.post(at, InboxItem::Change(change));
         Ok(())
     }

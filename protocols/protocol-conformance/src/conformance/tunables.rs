@@ -53,7 +53,7 @@ pub(super) fn settings_take_effect(protocol: &dyn Protocol, is_checked: impl Fn(
             .any(|background| has_effect(protocol, tunable, &TRIED, &background))
     };
     let hidden = all.iter().filter(|tunable| is_checked(tunable.name) && !shows(tunable));
-    let hidden = Vec::from_iter(hidden.map(|tunable| tunable.name));
+    let hidden: Vec<_> = hidden.map(|tunable| tunable.name).collect();
     assert!(hidden.is_empty(), "these settings change nothing: {}", hidden.join(", "));
 }
 

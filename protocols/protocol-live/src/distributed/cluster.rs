@@ -353,7 +353,7 @@ impl Cluster for DistributedCluster {
     }
 
     fn change(&self, at: ReplicaId, change: Change) -> Result<(), ChangeError> {
-        change.check(at, &Vec::from_iter(self.replicas.iter().map(|replica| replica.link.is_up())))?;
+        change.check(at, &self.replicas.iter().map(|replica| replica.link.is_up()).collect::<Vec<_>>())?;
         self.replicas[at.index()].link.ask(Task::Change(at, change), drop);
         Ok(())
     }

@@ -16,14 +16,14 @@ static UNMARKED: Mutex<BTreeMap<u32, BTreeSet<(u32, u64)>>> = Mutex::new(BTreeMa
 
 /// Returns the ids of a child and all its living descendants, or only the child if the system does not list them.
 pub(crate) fn family_of(child: u32) -> Vec<u32> {
-    let members = Vec::from_iter(members(child).iter().map(|process| process.id));
+    let members: Vec<_> = members(child).iter().map(|process| process.id).collect();
     if members.is_empty() { vec![child] } else { members }
 }
 
 /// Returns a child and its living descendants, the oldest first. This reads every process of the machine.
 pub(crate) fn members(child: u32) -> Vec<Process> {
     let marked = Process::younger().map(|process| (mark_of(&process), process));
-    let all = Vec::from_iter(marked.filter(|(mark, _)| *mark != Some(GUARD_MARK)));
+    let all: Vec<_> = marked.filter(|(mark, _)| *mark != Some(GUARD_MARK)).collect();
     let is_reused = is_reused(child);
     let seen = locked(&UNMARKED).get(&child).cloned().unwrap_or_default();
     let (mut found, mut others): (Vec<_>, Vec<_>) = all.into_iter().partition(|(mark, process)| {
@@ -37,7 +37,7 @@ pub(crate) fn members(child: u32) -> Vec<Process> {
         next += 1;
     }
     found.iter().for_each(|(mark, process)| remember(child, process, *mark));
-    let mut members = Vec::from_iter(found.into_iter().map(|(_, process)| process));
+    let mut members: Vec<_> = found.into_iter().map(|(_, process)| process).collect();
     members.sort_by_key(|process| (process.started, process.id));
     members
 }

@@ -37,7 +37,7 @@ impl Process {
         // The name, in parentheses, may contain any character. The state, which follows it, is field 3 of proc(5).
         let (id, rest) = stat.split_once(" (")?;
         let (name, fields) = rest.rsplit_once(") ")?;
-        let fields = Vec::from_iter(fields.split(' ').take(20));
+        let fields: Vec<_> = fields.split(' ').take(20).collect();
         let field = |number: usize| fields.get(number - 3).copied();
         Some(Process {
             id: id.parse().ok()?,
@@ -80,7 +80,7 @@ impl Process {
         let folder = format!("/proc/{}/task", self.id);
         let lists = numbered_entries(&folder)
             .filter_map(|thread| read_to_string(format!("{folder}/{thread}/children")).ok());
-        Some(String::from_iter(lists).split_ascii_whitespace().filter_map(|id| id.parse().ok()).collect())
+        Some(lists.collect::<String>().split_ascii_whitespace().filter_map(|id| id.parse().ok()).collect())
     }
 
     /// Returns the number after a label in one of the process's files, such as `status` or `limits`.

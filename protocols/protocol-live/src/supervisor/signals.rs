@@ -52,7 +52,7 @@ pub(crate) fn kill_all(
     // A process is stopped first, because a child that it started just before its death could not be recognised.
     for _ in 0..MAX_ROUNDS {
         let known = |one: &Process| all.iter().any(|other: &Process| other.id == one.id);
-        let new = Vec::from_iter(find().into_iter().filter(|one| !known(one)));
+        let new: Vec<_> = find().into_iter().filter(|one| !known(one)).collect();
         let stopped = new.iter().filter(|one| !is_dying(one) && send(one, Signal::STOP).is_ok()).count();
         all.extend(new);
         if stopped == 0 {
@@ -85,7 +85,7 @@ impl Paused {
             let is_new = |one: &Process| {
                 Some(one.id.into()) != tracer && stopped.iter().all(|other| other.id != one.id)
             };
-            let new = Vec::from_iter(members(child).into_iter().filter(is_new));
+            let new: Vec<_> = members(child).into_iter().filter(is_new).collect();
             // Parents stop first and continue last, because `su` and `sudo` stop themselves if they see a stopped child.
             for process in &new {
                 send(process, Signal::STOP)?;

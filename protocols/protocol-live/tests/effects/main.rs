@@ -158,7 +158,8 @@ async fn a_server_that_exits_below_a_living_wrapper_is_noticed() {
     let environment = std::fs::read_to_string(format!("/proc/{wrapper}/environ")).unwrap();
     let server = environment.split('\0').find(|variable| variable.starts_with("SERVER=")).unwrap();
     std::fs::write(format!("{}/end", server.split(' ').nth(5).unwrap()), "").unwrap();
-    let failures = || Vec::from_iter(cluster.observe().replicas.into_iter().filter_map(|node| node.failure));
+    let failures =
+        || cluster.observe().replicas.into_iter().filter_map(|node| node.failure).collect::<Vec<_>>();
     wait_until("the exit", async || !failures().is_empty()).await;
     let failures = failures();
     assert!(failures[0].starts_with("the server exited, but its wrapper still runs; "), "{failures:?}");

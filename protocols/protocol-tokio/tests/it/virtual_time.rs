@@ -59,7 +59,7 @@ fn each_source_of_nondeterminism_follows_the_seed() {
             branches.push(tokio::select! { () = async {} => 'a', () = async {} => 'b' });
         }
         notes.push(("select!", branches));
-        notes.push(("hash order", format!("{:?}", HashSet::<u8>::from_iter(0..64))));
+        notes.push(("hash order", format!("{:?}", (0..64).collect::<HashSet<u8>>())));
         notes.push(("rand", rand::random::<u128>().to_string()));
         let from_system = rand::TryRngCore::try_next_u64(&mut rand::rngs::OsRng);
         notes.push(("the system's generator", from_system.unwrap().to_string()));

@@ -123,10 +123,10 @@ fn an_outage_recurs_if_commits_stop_again_during_its_fault() {
 fn commit_rate_is_zero_only_during_an_outage() {
     let zeros = |fault: &FaultResult| {
         let rates = fault.commit_rates().unwrap().per_s;
-        Vec::from_iter((0..250).filter(|&bin| rates[bin] == 0.0))
+        (0..250).filter(|&bin| rates[bin] == 0.0).collect::<Vec<_>>()
     };
     let mut fault = row_with_gaps(&[(10, 12), (50, 65)]).faults.remove(0);
-    assert_eq!(zeros(&fault), Vec::from_iter(50..65));
+    assert_eq!(zeros(&fault), (50..65).collect::<Vec<_>>());
     // At 20 requests/s, three of five bins are empty.
     let cycle = &mut fault.cycles[0];
     cycle.rate_before_per_s = 20.0;
@@ -135,7 +135,7 @@ fn commit_rate_is_zero_only_during_an_outage() {
     assert!(fault.commit_rates().unwrap().per_s.iter().all(|rate| (rate - 20.0).abs() < 1e-9));
     fault.cycles[0].unavailability_ns = 510 * MS;
     fault.cycles[0].timeline.as_mut().unwrap().commits[51..75].fill(0);
-    assert_eq!(zeros(&fault), Vec::from_iter(51..75));
+    assert_eq!(zeros(&fault), (51..75).collect::<Vec<_>>());
 }
 
 #[test]

@@ -198,7 +198,7 @@ mod tests {
             ("joining_1GB_20mb", "fault_tolerance", joining_events(&[20, 1_000])),
         ] {
             let stored = scenario(name, kind, 3).unwrap().as_stored();
-            assert_eq!(Vec::from_iter(stored.work.events().copied()), events, "{name}");
+            assert_eq!(stored.work.events().copied().collect::<Vec<_>>(), events, "{name}");
         }
         assert_eq!(scenario("groups_500", "resources", 3).unwrap().work, Work::Groups { counts: vec![500] });
     }

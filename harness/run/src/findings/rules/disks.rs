@@ -145,7 +145,7 @@ mod tests {
                     met_no_flush: false,
                 }
             };
-            let mut strikes = Vec::from_iter(episode.events.iter().map(strike));
+            let mut strikes: Vec<_> = episode.events.iter().map(strike).collect();
             strikes.sort_by_key(|strike| strike.began_ns);
             let from_s = -(strikes[0].began_ns as f64) / 1e9;
             let cycles = vec![CycleRecord { strikes, ..CycleRecord::default() }];

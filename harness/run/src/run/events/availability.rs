@@ -27,7 +27,7 @@ pub(super) fn served(trace: &[RequestEnd], marks: &FaultMarks, during: &[Range<u
     let response_ns = |one: &RequestEnd| one.ended_ns.saturating_sub(one.intended_ns);
     let is_calm =
         |one: &&RequestEnd| one.acknowledged && (marks.calm_ns..marks.fault_ns).contains(&one.ended_ns);
-    let mut calm_ns = Vec::from_iter(trace.iter().filter(is_calm).map(response_ns));
+    let mut calm_ns: Vec<_> = trace.iter().filter(is_calm).map(response_ns).collect();
     calm_ns.sort_unstable();
     let limit_ns = nearest_rank(&calm_ns, 0.5).unwrap_or(0) + ON_TIME_DELAY_MS * 1_000_000;
     let due = || trace.iter().filter(|one| during.iter().any(|time| time.contains(&one.intended_ns)));
@@ -101,7 +101,7 @@ mod tests {
             ended_ns: answer(due_ms).unwrap_or(due_ms + 1) * MS,
             acknowledged: answer(due_ms).is_some(),
         };
-        let found = served(&Vec::from_iter((0..6_000).map(end)), &marks(), times)?;
+        let found = served(&(0..6_000).map(end).collect::<Vec<_>>(), &marks(), times)?;
         Some((found.available, found.on_time))
     }
 
@@ -145,10 +145,10 @@ mod tests {
     fn cycles_give_their_median_and_their_range() {
         let cycles = [0.5, 0.1, 0.6].map(|on_time| Served { available: 1.0, on_time });
         let real = availability_metrics(&cycles);
-        let real = Vec::from_iter(real.iter().map(|one| (one.value, one.lower, one.upper, one.n)));
+        let real: Vec<_> = real.iter().map(|one| (one.value, one.lower, one.upper, one.n)).collect();
         assert_eq!(real, [(1.0, Some(1.0), Some(1.0), 3), (0.5, Some(0.1), Some(0.6), 3)]);
         let seeds = virtual_availability_metrics(&cycles);
-        assert_eq!(Vec::from_iter(seeds.iter().map(|one| one.value)), [1.0, 1.0, 1.0, 0.5, 0.1, 0.6]);
+        assert_eq!(seeds.iter().map(|one| one.value).collect::<Vec<_>>(), [1.0, 1.0, 1.0, 0.5, 0.1, 0.6]);
         assert_eq!((availability_metrics(&[]), virtual_availability_metrics(&[])), (Vec::new(), Vec::new()));
     }
 }

@@ -101,7 +101,7 @@ mod tests {
             RequestEnd { intended_ns: ms * MS, ended_ns: ended * MS, acknowledged: true }
         };
         unrecovered_ns(
-            &Vec::from_iter((0..3_000).map(request)),
+            &(0..3_000).map(request).collect::<Vec<_>>(),
             outage.start * MS..outage.end * MS,
             record,
             0,

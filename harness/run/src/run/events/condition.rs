@@ -87,7 +87,7 @@ mod tests {
     fn of(kinds: &[&str]) -> ReplicaCondition {
         let event =
             |name: &&str| Event::new(EventKind::all().find(|kind| kind.name() == *name).unwrap(), None);
-        ReplicaCondition::sum(ID, Vec::from_iter(kinds.iter().map(event)).iter())
+        ReplicaCondition::sum(ID, kinds.iter().map(event).collect::<Vec<_>>().iter())
     }
 
     #[test]

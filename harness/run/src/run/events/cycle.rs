@@ -191,13 +191,13 @@ fn cycle_record(timeline: &Timeline, steps: &[CompletedProcedure], zero_ns: u64)
         ended_ns: step.done_ns - zero_ns,
         met_no_flush: false,
     };
-    let mut strikes =
-        Vec::from_iter(timeline.faults.over.iter().map(of_fault).chain(steps.iter().map(of_step)));
+    let mut strikes: Vec<_> =
+        timeline.faults.over.iter().map(of_fault).chain(steps.iter().map(of_step)).collect();
     strikes
         .sort_by(|one, other| one.began_ns.cmp(&other.began_ns).then_with(|| one.event.order(&other.event)));
     let rosters =
         timeline.rosters.iter().map(|(from_ns, roster)| (from_ns.saturating_sub(zero_ns), roster.clone()));
-    let moments = moments(timeline.tolerance, &strikes, &Vec::from_iter(rosters));
+    let moments = moments(timeline.tolerance, &strikes, &rosters.collect::<Vec<_>>());
     CycleRecord { strikes, missed: timeline.missed.clone(), moments }
 }
 
@@ -315,7 +315,7 @@ fn wait_or_restart(
     let members = timeline.members.clone();
     let may_be_stuck = |(id, disk): &(ReplicaId, DiskCycle)| !disk.restart_needed && members.contains(id);
     let disks = timeline.faults.over.iter().flat_map(|injected| &injected.disks);
-    let suspects = BTreeSet::from_iter(disks.filter(|one| may_be_stuck(one)).map(|(id, _)| *id));
+    let suspects: BTreeSet<_> = disks.filter(|one| may_be_stuck(one)).map(|(id, _)| *id).collect();
     if !suspects.is_empty() {
         if let Some(now) = wait(timeline, poll_interval, config.restart_timeout, &state)? {
             return Ok(Some(now));

@@ -205,8 +205,8 @@ impl FaultTracker {
     /// Applies the faults now in force to the replicas that one fault affects.
     fn update_replicas(&mut self, cluster: &mut dyn LoadedCluster, index: usize) -> Result<(), EventError> {
         let injected = &self.in_force[index];
-        let hit =
-            Vec::from_iter(injected.hit.iter().map(|&id| (id, injected.during.replicas[id.index()].live)));
+        let hit: Vec<_> =
+            injected.hit.iter().map(|&id| (id, injected.during.replicas[id.index()].live)).collect();
         hit.into_iter().map(|(id, is_live)| self.update(cluster, id, is_live)).fold(Ok(()), Result::and)
     }
 
@@ -279,9 +279,11 @@ impl FaultTracker {
         cluster: &mut dyn LoadedCluster,
         should_run: impl Fn(ReplicaId) -> bool,
     ) -> Result<(), EventError> {
-        for id in BTreeSet::from_iter(
-            self.with_failed_flush().filter(|&id| should_run(id) && !self.is_down_by_fault(id)),
-        ) {
+        for id in self
+            .with_failed_flush()
+            .filter(|&id| should_run(id) && !self.is_down_by_fault(id))
+            .collect::<BTreeSet<_>>()
+        {
             if !cluster.observe()?.replicas[id.index()].live {
                 let disks = self.over.iter_mut().flat_map(|injected| &mut injected.disks);
                 disks

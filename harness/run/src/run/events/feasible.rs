@@ -9,7 +9,7 @@ use super::tolerance::Tolerance;
 /// faults are feasible.
 pub(super) fn find_infeasible_fault(tolerance: &Tolerance) -> Option<String> {
     let episode = tolerance.episode;
-    let faults = Vec::from_iter(episode.faults());
+    let faults: Vec<_> = episode.faults().collect();
     faults.iter().enumerate().find_map(|(index, event)| {
         let why = infeasibility_reason(tolerance, event, &faults[..=index])?;
         let target =
@@ -43,7 +43,7 @@ fn infeasibility_reason(tolerance: &Tolerance, event: &Event, so_far: &[&Event])
     let mut leaders = 0;
     let mut followers = 0;
     // A fault on a named replica waits until an earlier fault of the same kind on it ends, so each replica counts once.
-    let mut named = Vec::from_iter(alike.clone().filter_map(|other| other.replica));
+    let mut named: Vec<_> = alike.clone().filter_map(|other| other.replica).collect();
     named.sort_unstable();
     named.dedup();
     for other in alike.filter(|other| other.target.is_some()) {

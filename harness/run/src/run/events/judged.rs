@@ -127,7 +127,7 @@ impl EvaluatedCycles {
     /// Returns the medians over the cycles. They have confidence intervals in real time, and are exact in virtual time.
     pub(super) fn metrics(&self, tolerance: &Tolerance, seed: u64, bandwidth: Option<f64>) -> Vec<Metric> {
         let episode = tolerance.episode;
-        let seen = Vec::from_iter(self.all.iter().map(|cycle| &cycle.seen));
+        let seen: Vec<_> = self.all.iter().map(|cycle| &cycle.seen).collect();
         let cycles = self.each(|cycle| Some(cycle.result.clone()));
         let served = self.each(|cycle| cycle.served);
         let unrecovered = self.each(|cycle| cycle.unrecovered_ns);
@@ -160,9 +160,10 @@ impl EvaluatedCycles {
             let gap = consensus_bench_stats::median(&mut self.each(|cycle| Some(cycle.gap_before_ns)));
             metrics
                 .extend(gap.map(|ns| Metric::measured(metric::GAP_BEFORE_NS, ns, None, seen.len() as u64)));
-            metrics.extend(succession_metrics(&Vec::from_iter(seen.iter().map(|one| one.succession)), seed));
+            metrics
+                .extend(succession_metrics(&seen.iter().map(|one| one.succession).collect::<Vec<_>>(), seed));
             if matches!(episode.events[..], [event] if event.kind == EventKind::Fault(FaultKind::Crash)) {
-                metrics.extend(restart_metric(&Vec::from_iter(seen.iter().map(|one| one.marks.clone()))));
+                metrics.extend(restart_metric(&seen.iter().map(|one| one.marks.clone()).collect::<Vec<_>>()));
             }
             metrics.extend(disk_metrics(&disks, seed));
             return metrics;
@@ -213,7 +214,7 @@ fn is_overloaded(ends: &[RequestEnd], marks: &FaultMarks) -> bool {
             .filter(|one| one.acknowledged)
             .map(|one| one.ended_ns)
             .filter(|at| period.contains(at));
-        let times = Vec::from_iter([period.start].into_iter().chain(served).chain([period.end]));
+        let times: Vec<_> = [period.start].into_iter().chain(served).chain([period.end]).collect();
         let gap_ns = times.windows(2).map(|pair| pair[1].saturating_sub(pair[0])).max().unwrap_or(0);
         let due = ends.iter().filter(|one| period.contains(&one.intended_ns)).count() as f64;
         let excused = gap_ns as f64 / period.end.saturating_sub(period.start).max(1) as f64;

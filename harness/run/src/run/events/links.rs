@@ -39,8 +39,10 @@ impl LinkConditions {
         let mut sum = LinkConditions::default();
         for faults in events {
             // An event lists a link twice if it affects both of its ends.
-            for (link, own) in
-                BTreeMap::from_iter(faults.iter().filter_map(|&fault| LinkCondition::from_fault(fault)))
+            for (link, own) in faults
+                .iter()
+                .filter_map(|&fault| LinkCondition::from_fault(fault))
+                .collect::<BTreeMap<_, _>>()
             {
                 let all = sum.0.entry(link).or_default();
                 all.is_cut |= own.is_cut;

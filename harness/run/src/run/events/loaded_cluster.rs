@@ -104,7 +104,7 @@ pub(super) trait LoadedCluster {
         if faults.is_empty() {
             return Ok(());
         }
-        perform_and_record(self, &Vec::from_iter(faults.into_iter().map(Action::Fault)))
+        perform_and_record(self, &faults.into_iter().map(Action::Fault).collect::<Vec<_>>())
     }
 
     /// Starts a read from one replica, or returns `None` if clients cannot query it.

@@ -242,9 +242,9 @@ impl EpisodeRun<'_> {
         if !self.is_safe {
             return Ok(());
         }
-        let waited = CoreUse::disturbance(&Vec::from_iter(
-            cluster_traces.iter().map(|cluster_trace| cluster_trace.waited_share),
-        ));
+        let waited = CoreUse::disturbance(
+            &cluster_traces.iter().map(|cluster_trace| cluster_trace.waited_share).collect::<Vec<_>>(),
+        );
         if let Some(why) = waited.filter(|_| self.result.disturbed.is_empty()) {
             self.result.disturbed.push(format!("in {}, {why}", episode.name));
         }

@@ -39,7 +39,7 @@ impl Roster {
 pub(super) fn moments(tolerance: &Tolerance, strikes: &[Strike], rosters: &[(u64, Roster)]) -> Vec<Moment> {
     let last_ns = strikes.iter().map(|strike| strike.ended_ns).max().unwrap_or(0);
     let of_strikes = strikes.iter().flat_map(|one| [one.began_ns, one.held_ns, one.lifted_ns, one.ended_ns]);
-    let mut times = Vec::from_iter(of_strikes.chain(rosters.iter().map(|(from_ns, _)| *from_ns)));
+    let mut times: Vec<_> = of_strikes.chain(rosters.iter().map(|(from_ns, _)| *from_ns)).collect();
     times.retain(|&time| time <= last_ns);
     times.sort_unstable();
     times.dedup();
@@ -47,7 +47,7 @@ pub(super) fn moments(tolerance: &Tolerance, strikes: &[Strike], rosters: &[(u64
         let (_, roster) = rosters.iter().rfind(|(from_ns, _)| *from_ns <= pair[0])?;
         Some(moment(tolerance, strikes, roster, (pair[0], pair[1])))
     };
-    let mut moments = Vec::from_iter(times.windows(2).filter_map(moment));
+    let mut moments: Vec<_> = times.windows(2).filter_map(moment).collect();
     moments.dedup_by(|next, last| {
         let is_same =
             (&next.members, &next.faulty, next.demand) == (&last.members, &last.faulty, last.demand);
@@ -161,7 +161,7 @@ mod tests {
                 met_no_flush: false,
             }
         };
-        let strikes = Vec::from_iter(episode.events.iter().zip(hit).map(strike));
+        let strikes: Vec<_> = episode.events.iter().zip(hit).map(strike).collect();
         moments(&tolerance(episode, quorums), &strikes, rosters).iter().map(|moment| moment.demand).collect()
     }
 

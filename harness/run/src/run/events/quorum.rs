@@ -115,7 +115,7 @@ fn missing_quorum(
     }
     let reached = replicas - absent.values().map(Vec::len).sum::<usize>();
     (reached < quorum).then(|| {
-        let why = Vec::from_iter(absent.iter().map(|(absence, ids)| absence.describe(ids))).join("; ");
+        let why = absent.iter().map(|(absence, ids)| absence.describe(ids)).collect::<Vec<_>>().join("; ");
         format!(
             "it could reach only {reached} of the {quorum} replicas that it needs, including itself ({why})"
         )
@@ -144,7 +144,7 @@ fn least_time(
     let out = shortest_paths(all(), by, link);
     let back = shortest_paths(all(), by, |from, to| link(to, from));
     let flush = |id| least(&|state| state.flush_delays.get(&id).copied().filter(|_| needs_flush));
-    let mut times = Vec::from_iter(all().map(|id| out[&id] + flush(id) + back[&id]));
+    let mut times: Vec<_> = all().map(|id| out[&id] + flush(id) + back[&id]).collect();
     times.sort_unstable();
     times.get(quorum.checked_sub(1)?).copied()
 }
@@ -155,7 +155,7 @@ fn shortest_paths(
     source: ReplicaId,
     delay: impl Fn(ReplicaId, ReplicaId) -> Duration,
 ) -> BTreeMap<ReplicaId, Duration> {
-    let mut open = BTreeMap::from_iter(replicas.map(|id| (id, delay(source, id))));
+    let mut open: BTreeMap<_, _> = replicas.map(|id| (id, delay(source, id))).collect();
     let mut found = BTreeMap::new();
     while let Some((&next, &time)) = open.iter().min_by_key(|(_, time)| **time) {
         open.remove(&next);
@@ -174,10 +174,10 @@ fn spread<'a>(
     sources: impl Fn(ReplicaId) -> bool,
     is_open: impl Fn(&FaultState, ReplicaId, ReplicaId) -> bool,
 ) -> Vec<Option<usize>> {
-    let mut has_arrived = Vec::from_iter(ReplicaId::all(replicas).map(sources));
+    let mut has_arrived: Vec<_> = ReplicaId::all(replicas).map(sources).collect();
     let mut since = vec![None; replicas];
     for (position, state) in states.enumerate() {
-        let mut to_visit = Vec::from_iter(ReplicaId::all(replicas).filter(|id| has_arrived[id.index()]));
+        let mut to_visit: Vec<_> = ReplicaId::all(replicas).filter(|id| has_arrived[id.index()]).collect();
         while let Some(from) = to_visit.pop() {
             if from == by || state.run_states[from.index()] == RunState::Running {
                 since[from.index()].get_or_insert(position);
@@ -208,7 +208,7 @@ enum Absence {
 impl Absence {
     fn describe(self, ids: &[u32]) -> String {
         let (noun, was) = if ids.len() == 1 { ("replica", "was") } else { ("replicas", "were") };
-        let who = format!("{noun} {}", Vec::from_iter(ids.iter().map(u32::to_string)).join(", "));
+        let who = format!("{noun} {}", ids.iter().map(u32::to_string).collect::<Vec<_>>().join(", "));
         match self {
             Absence::Down => format!("{who} {was} down"),
             Absence::Paused => format!("{who} {was} paused"),

@@ -14,7 +14,7 @@ impl SeveredLinks {
         let in_force =
             strikes.iter().filter(|one| one.event.severs() && (one.held_ns..one.lifted_ns).contains(&at_ns));
         let faults = in_force.flat_map(|one| {
-            one.event.on_links(0, None, &Vec::from_iter(one.replicas.iter().copied().map(ReplicaId)))
+            one.event.on_links(0, None, &one.replicas.iter().copied().map(ReplicaId).collect::<Vec<_>>())
         });
         let link = |fault| match fault {
             Fault::Cut { from, to } | Fault::Degrade { from, to, .. } => Some((from, to)),
@@ -41,7 +41,7 @@ impl SeveredLinks {
         if self.0.is_empty() {
             return replicas.len();
         }
-        let mut left = Vec::from_iter(replicas.iter().copied());
+        let mut left: Vec<_> = replicas.iter().copied().collect();
         let mut largest = 0;
         while let Some(first) = left.pop() {
             let mut part = vec![first];

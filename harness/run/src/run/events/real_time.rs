@@ -86,8 +86,8 @@ pub(super) fn run(
     let plan = Plan { replicas: episode.replicas(), ..job.plan.clone() };
     let timing = job.launch_spec(&plan, folder)?.timing;
     let offset = |index: usize| fault_offset(episode, timing, job.plan.seed.wrapping_add(index as u64));
-    let specs =
-        Vec::from_iter(cycles.clone().map(|index| CycleSpec { index, offset: offset(index), bandwidth }));
+    let specs: Vec<_> =
+        cycles.clone().map(|index| CycleSpec { index, offset: offset(index), bandwidth }).collect();
     // Clusters with the same seed would draw the same election timeouts.
     let seed = job.plan.seed.wrapping_add(cycles.start as u64);
     let job = &Job { limits, plan: Plan { seed, ..job.plan.clone() }, ..job.clone() };
@@ -306,7 +306,7 @@ impl RealTimeCluster<'_> {
         let links =
             ReplicaId::all(replicas).flat_map(|from| ReplicaId::all(replicas).map(move |to| (from, to)));
         let cut = |(from, to)| Action::Fault(self.config.heal_mode.adapt_fault(Fault::Cut { from, to }));
-        let cuts = Vec::from_iter(links.filter(|(from, to)| from != to).map(cut));
+        let cuts: Vec<_> = links.filter(|(from, to)| from != to).map(cut).collect();
         for actions in [cuts, vec![Action::Fault(Fault::Heal)]] {
             self.pass(time)?;
             self.perform(&actions)?;

@@ -310,8 +310,8 @@ impl<'a> Timeline<'a> {
 
     /// Returns the members other than the leader that satisfy `passes`. Each cycle rotates the list by one.
     fn followers(&self, leader: Option<ReplicaId>, passes: impl Fn(&ReplicaId) -> bool) -> Vec<ReplicaId> {
-        let mut others =
-            Vec::from_iter(self.members.iter().copied().filter(|id| Some(*id) != leader && passes(id)));
+        let mut others: Vec<_> =
+            self.members.iter().copied().filter(|id| Some(*id) != leader && passes(id)).collect();
         let turn = self.cycle.checked_rem(others.len()).unwrap_or(0);
         others.rotate_left(turn);
         others

@@ -103,7 +103,7 @@ impl Life {
             after_commands: self.slice_commands * (slice as u64 + 1),
             ns: self.excess_ns(slice),
         };
-        let mut pauses = Vec::from_iter((1..self.slices_ns.len()).map(pause));
+        let mut pauses: Vec<_> = (1..self.slices_ns.len()).map(pause).collect();
         pauses.sort_by(|a, b| b.ns.total_cmp(&a.ns));
         pauses
     }

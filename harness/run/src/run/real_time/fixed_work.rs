@@ -133,7 +133,7 @@ fn turn_sizes(clients: usize, commands: u64) -> Vec<Vec<u64>> {
     let fitting = commands / (ROUNDS * COMMANDS_PER_CLIENT_AND_TURN * clients as u64);
     let per_round = fitting.clamp(1, USUAL_TURNS_PER_ROUND.max(commands / (ROUNDS * MAX_COMMANDS_PER_TURN)));
     let all = ROUNDS * per_round;
-    let sizes = Vec::from_iter((0..all).map(|turn| (commands + turn) / all));
+    let sizes: Vec<_> = (0..all).map(|turn| (commands + turn) / all).collect();
     sizes.chunks(per_round as usize).map(<[u64]>::to_vec).collect()
 }
 

@@ -103,7 +103,7 @@ impl Rung {
 
     /// Returns the median over the probes, or 0 if there are none.
     pub(super) fn median(&self, of: impl Fn(&Probe) -> f64) -> f64 {
-        median(&mut Vec::from_iter(self.probes.iter().map(of))).unwrap_or(0.0)
+        median(&mut self.probes.iter().map(of).collect::<Vec<_>>()).unwrap_or(0.0)
     }
 
     /// Returns the share of steal time in all probes together, because one probe spans too few of the kernel's ticks.
@@ -113,6 +113,6 @@ impl Rung {
     }
 
     pub(super) fn cpu_ns_per_commit(&self) -> Option<f64> {
-        median(&mut Vec::from_iter(self.probes.iter().filter_map(|probe| probe.cpu_ns_per_commit)))
+        median(&mut self.probes.iter().filter_map(|probe| probe.cpu_ns_per_commit).collect::<Vec<_>>())
     }
 }

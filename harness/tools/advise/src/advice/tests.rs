@@ -19,7 +19,7 @@ pub(crate) fn metric(name: &str, value: f64) -> Metric {
 /// Returns the advice on results whose kind of failure is known only from its message, as in older files.
 fn advice_on(run: &Run) -> Advice {
     advise(
-        &Vec::from_iter(run.rows.iter().cloned().map(Row::with_inferred_fields)),
+        &run.rows.iter().cloned().map(Row::with_inferred_fields).collect::<Vec<_>>(),
         |_| None,
         &Background::default(),
     )
@@ -317,7 +317,7 @@ fn verified_recommendation(rule: &str, setting: &str, shifts: &[(&str, f64, f64)
         after,
     };
     let status = Status::Verified { effect, disturbed: Default::default() };
-    measured::enter_trial(&mut one, status, &Vec::from_iter(shifts.iter().map(shift)), 0);
+    measured::enter_trial(&mut one, status, &shifts.iter().map(shift).collect::<Vec<_>>(), 0);
     one
 }
 

@@ -47,7 +47,7 @@ impl Blocks {
 
     /// Judges the undisturbed rounds. If they are too few, the numbers cover all rounds but lead to no verdict.
     pub(super) fn judge(&self, trial: &Trial, refused: Option<String>) -> SideBySide {
-        let undisturbed = Vec::from_iter(self.undisturbed());
+        let undisturbed: Vec<_> = self.undisturbed().collect();
         let decides = undisturbed.len() >= MIN_PAIRS.min(self.rounds.len());
         let counted = if decides { undisturbed } else { self.rounds.iter().collect() };
         let basis = |pairs: usize| {
@@ -57,8 +57,8 @@ impl Blocks {
                 left_out => format!("{pairs} pairs of blocks in {time}, excluding {left_out} disturbed"),
             }
         };
-        let effects =
-            Vec::from_iter(Sample::METRICS.iter().filter_map(|(name, _)| effect_on(name, &counted, basis)));
+        let effects: Vec<_> =
+            Sample::METRICS.iter().filter_map(|(name, _)| effect_on(name, &counted, basis)).collect();
         let goal = trial.goal.metric();
         let side = |side: usize| counted.iter().filter_map(|round| round[side].clone()).collect();
         let mut found = SideBySide {

@@ -177,7 +177,7 @@ impl Confirmer<'_> {
 /// Returns the basis of a gain, followed by its price if it has one. [`Finalist`] is a released type and has no other
 /// field for the price.
 fn with_price(basis: &str, found: &SideBySide) -> String {
-    let price = Vec::from_iter(found.price().iter().map(MedianShift::describe));
+    let price: Vec<_> = found.price().iter().map(MedianShift::describe).collect();
     match found.verdict == TrialVerdict::Better && !price.is_empty() {
         true => format!("{basis}; a trade-off: {}", price.join(", ")),
         false => basis.into(),

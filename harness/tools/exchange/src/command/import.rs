@@ -91,7 +91,7 @@ impl Import {
         options.initial = self.initial.clone();
         // Resolve the destination first, because reading the files may take a long time.
         let folder = self.beside.as_deref().map(run_folder).transpose()?;
-        let read = Vec::from_iter(self.files.iter().map(|file| import_with_findings(file, &options)));
+        let read: Vec<_> = self.files.iter().map(|file| import_with_findings(file, &options)).collect();
         let has_violation = read.iter().flatten().any(|(imported, _)| imported.is_unsafe());
         if has_violation {
             record_violation();

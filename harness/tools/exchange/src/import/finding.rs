@@ -123,7 +123,7 @@ impl ViolationReport {
                     }
                 }
                 @for process in &processes {
-                    text x=(x(process)) y=(TOP - 14) text-anchor="middle" { (String::from_iter(process.chars().take(6))) }
+                    text x=(x(process)) y=(TOP - 14) text-anchor="middle" { (process.chars().take(6).collect::<String>()) }
                     line.lane x1=(x(process)) y1=(TOP - 8) x2=(x(process)) y2=(height) {}
                 }
                 @for one in &self.operations {

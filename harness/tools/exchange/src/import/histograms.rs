@@ -107,7 +107,7 @@ fn rows(tags: Tags, ns_per_unit: f64) -> ToolRun {
             ns: percentiles(&histogram, ns_per_unit),
         }
     };
-    Vec::from_iter(tags.into_iter().map(row)).into()
+    tags.into_iter().map(row).collect::<Vec<_>>().into()
 }
 
 /// Returns an empty histogram that resizes automatically.

@@ -214,7 +214,7 @@ fn overlap_ties(entries: &mut [HistoryEntry]) -> bool {
 
 /// Moves all invocations of a clock tick before all its completions, even within one process.
 fn widen_to_ticks(operations: &mut [Operation], entries: &[HistoryEntry]) {
-    let mut order = Vec::from_iter(0..entries.len());
+    let mut order: Vec<_> = (0..entries.len()).collect();
     order.sort_by_key(|&index| (entries[index].at, entries[index].kind != EntryType::Invoke));
     let mut moved = vec![0; entries.len()];
     order.into_iter().enumerate().for_each(|(new, old)| moved[old] = new);

@@ -207,18 +207,27 @@ impl YcsbRun {
     /// Returns the run's rows, or `None` if no line of it was read.
     fn finish(self) -> Option<ToolRun> {
         let length_s = self.overall.get("runtime(ms)").map(|ms| ms / 1e3).filter(|length_s| *length_s > 0.0);
-        let mut rows = Vec::from_iter(self.rows.into_values().map(|(row, counts)| {
-            ImportedRow {
-                per_s: counts.operations.zip(length_s).map(|(operations, length_s)| operations / length_s),
-                // Failed requests are counted in the `Return=` lines, but not in `Operations`.
-                success: (counts.answered > 0.0)
-                    .then(|| counts.succeeded / counts.answered.max(counts.operations.unwrap_or_default()))
-                    .or(row.requests.to_ascii_uppercase().ends_with("-FAILED").then_some(0.0)),
-                // YCSB prints zeros for the percentiles of no requests.
-                ns: if counts.operations == Some(0.0) { Vec::new() } else { row.ns },
-                ..row
-            }
-        }));
+        let mut rows: Vec<_> = self
+            .rows
+            .into_values()
+            .map(|(row, counts)| {
+                ImportedRow {
+                    per_s: counts
+                        .operations
+                        .zip(length_s)
+                        .map(|(operations, length_s)| operations / length_s),
+                    // Failed requests are counted in the `Return=` lines, but not in `Operations`.
+                    success: (counts.answered > 0.0)
+                        .then(|| {
+                            counts.succeeded / counts.answered.max(counts.operations.unwrap_or_default())
+                        })
+                        .or(row.requests.to_ascii_uppercase().ends_with("-FAILED").then_some(0.0)),
+                    // YCSB prints zeros for the percentiles of no requests.
+                    ns: if counts.operations == Some(0.0) { Vec::new() } else { row.ns },
+                    ..row
+                }
+            })
+            .collect();
         // The rate of all requests adds something only if the other rows have none.
         let per_s = self.overall.get("throughput(ops/sec)").copied();
         if per_s.is_some() && rows.iter().all(|row| row.per_s.is_none()) {
@@ -266,6 +275,6 @@ mod tests {
             run.add(section, "99thpercentilelatency(us)", count);
         }
         let rows = concat_runs(Vec::from_iter(run.finish()));
-        assert_eq!(Vec::from_iter(ParsedFile::from(rows).rows.iter().map(|row| row.ns.len())), [1, 0]);
+        assert_eq!(ParsedFile::from(rows).rows.iter().map(|row| row.ns.len()).collect::<Vec<_>>(), [1, 0]);
     }
 }

@@ -241,8 +241,8 @@ fn with_outages(fault_ms: u64, outages_ms: &[u64]) -> Receipt {
 #[test]
 fn one_row_of_faults_has_verdicts_that_can_fail() {
     let claimed = with_outages(8_000, &[330, 410, 570, 400, 1_900]);
-    let verdicts =
-        Vec::from_iter(claimed.rows[0].verdicts.iter().map(|(name, one)| (name.as_str(), one.yes)));
+    let verdicts: Vec<_> =
+        claimed.rows[0].verdicts.iter().map(|(name, one)| (name.as_str(), one.yes)).collect();
     assert_eq!(
         verdicts,
         [
@@ -275,7 +275,7 @@ fn receipt_contains_no_absolute_path() {
     assert!(!written(&receipt).1.contains("/home"));
     assert_eq!(receipt.manifest.command, ["suite"]);
     assert_eq!(receipt.rows[0].outcome, Outcome::Failed { reason: "`replica-0.wal`: 5 MB/s".into() });
-    assert_eq!(Vec::from_iter(receipt.manifest.topologies.keys()), ["1/map.toml", "2/map.toml"]);
+    assert_eq!(receipt.manifest.topologies.keys().collect::<Vec<_>>(), ["1/map.toml", "2/map.toml"]);
     assert_eq!(receipt.rows[0].plan.work.topologies_mut(), ["1/map.toml", "2/map.toml"]);
 }
 
@@ -288,7 +288,7 @@ fn free_text_from_a_receipt_is_quoted() {
     claimed.rows[0].implementation = advice.into();
     claimed.rows[0].disturbed = vec![advice.into()];
     let lines = claimed.differences(&here);
-    let with_advice = Vec::from_iter(lines.iter().filter(|line| line.contains("sh fix")));
+    let with_advice: Vec<_> = lines.iter().filter(|line| line.contains("sh fix")).collect();
     assert_eq!(with_advice.len(), 3, "{lines:?}");
     assert!(with_advice.iter().all(|line| line.contains("\"1' is too old: run 'sh fix'\"")), "{lines:?}");
 }

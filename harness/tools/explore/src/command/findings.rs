@@ -272,6 +272,11 @@ impl FindingFiles {
         let paths = paths
             .filter_map(|(what, path)| Some(printable(&format!("{what}: {}", path.as_ref()?.display()))));
         let headline = explained.headline(protocol).into_iter();
-        Vec::from_iter(headline.chain(self.story.iter().cloned()).chain(violation).chain(paths)).join("\n")
+        headline
+            .chain(self.story.iter().cloned())
+            .chain(violation)
+            .chain(paths)
+            .collect::<Vec<_>>()
+            .join("\n")
     }
 }

@@ -30,13 +30,13 @@ impl ScheduleRun<'_> {
         let byzantine = schedule.byzantine();
         // It is unknown which of the operator's membership changes have taken effect by now.
         let may_fail = tolerates(schedule.replicas).min(tolerates(self.operator.min_members()));
-        let mut up = Vec::from_iter(ReplicaId::all(schedule.replicas));
+        let mut up: Vec<_> = ReplicaId::all(schedule.replicas).collect();
         up.rotate_left((schedule.seed % schedule.replicas as u64) as usize);
         let leader = self.observe().leader;
         // Until a cluster has committed something, its first replica may be the only one that knows the members.
         let founder = self.acknowledged.is_empty().then_some(ReplicaId(0));
         up.sort_by_key(|id| (byzantine.contains(id), Some(*id) == founder, Some(*id) != leader));
-        let away = Vec::from_iter(up.drain(..may_fail.saturating_sub(byzantine.len())));
+        let away: Vec<_> = up.drain(..may_fail.saturating_sub(byzantine.len())).collect();
         if away.is_empty() || self.order == Order::Set {
             return Ok(true);
         }
@@ -77,7 +77,7 @@ impl ScheduleRun<'_> {
                 // has replicated that backlog.
                 return Ok(false);
             } else if now >= end {
-                let down = Vec::from_iter(away.iter().map(ReplicaId::to_string)).join(", ");
+                let down = away.iter().map(ReplicaId::to_string).collect::<Vec<_>>().join(", ");
                 let what = format!(
                     "a bare majority answered no new commands in {RECOVERY_TIMEOUT:?}; down: {down}, and all other faults have ended"
                 );
@@ -121,7 +121,7 @@ impl ScheduleRun<'_> {
             if is_settled && !self.has_unapplied_answers(&IdSet::default()) {
                 break;
             }
-            let counts = Vec::from_iter(observation.replicas.iter().map(|replica| replica.delivered));
+            let counts: Vec<_> = observation.replicas.iter().map(|replica| replica.delivered).collect();
             let state = (self.ended.len(), counts.clone());
             if progress.replace(state.clone()).is_some_and(|before| before != state) {
                 moved_at = now;

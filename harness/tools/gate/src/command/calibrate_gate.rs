@@ -181,14 +181,14 @@ impl CalibrateGate {
             return Ok(Default::default());
         };
         let effects = self.effects.iter().filter(|&&effect| effect == 0.0 || !is_apart);
-        let slower = Vec::from_iter(effects.map(|&by| (format!("slower by {by}"), by)));
+        let slower: Vec<_> = effects.map(|&by| (format!("slower by {by}"), by)).collect();
         let (names, slowdowns): (Vec<String>, Vec<f64>) =
             UNCHANGED.map(|name| (name.into(), 0.0)).into_iter().chain(slower.clone()).unzip();
         let plan = &sampling_plan(&policy.paired, USUAL_SEED);
         let recorded = record_rounds(&spec, plan, &slowdowns, self.rounds as usize, &progress)
             .map_err(|failure| pair_error(protocol, &failure).unwrap_or(PairError::Interrupted))?;
-        let rounds =
-            Vec::from_iter(recorded.into_iter().map(|round| names.iter().cloned().zip(round).collect()));
+        let rounds: Vec<_> =
+            recorded.into_iter().map(|round| names.iter().cloned().zip(round).collect()).collect();
         progress(&format!("{protocol}: judging the windows"));
         let quantities = &spec.quantities;
         let windows = self.windows as usize;

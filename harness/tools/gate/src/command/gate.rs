@@ -369,7 +369,7 @@ fn reproduce_command() -> String {
         let is_dropped = std::mem::replace(&mut is_path, *argument == "--write");
         !(is_dropped || is_path || argument.starts_with("--write="))
     };
-    let arguments =
-        Vec::from_iter(typed_arguments().iter().filter(is_kept).map(|argument| as_typed(argument)));
+    let arguments: Vec<_> =
+        typed_arguments().iter().filter(is_kept).map(|argument| as_typed(argument)).collect();
     with_own_command(format!("cargo consensus-bench {}", arguments.join(" ")))
 }

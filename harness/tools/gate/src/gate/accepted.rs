@@ -253,8 +253,9 @@ impl KnownFinding {
 
     /// Returns whether the violations are equal except for white space and the tier's name, which reports add.
     fn has_violation_of(&self, finding: &Finding) -> bool {
-        let letters =
-            |text: &str| String::from_iter(printable(text.trim_start_matches("safety: ")).split_whitespace());
+        let letters = |text: &str| {
+            printable(text.trim_start_matches("safety: ")).split_whitespace().collect::<String>()
+        };
         letters(violation_of(finding)) == letters(&self.violation)
     }
 }
@@ -392,7 +393,8 @@ mod tests {
     #[test]
     fn entries_are_not_compared_in_pairs() {
         let entry = |number| SLOWER.replace("= 10", &format!("= 1{number:05}"));
-        let [text, of_base] = [0..10_000, 9_999..20_000].map(|numbers| String::from_iter(numbers.map(entry)));
+        let [text, of_base] =
+            [0..10_000, 9_999..20_000].map(|numbers| numbers.map(entry).collect::<String>());
         let accepted = Acceptances::parse(&text, &of_base, &["a"]).unwrap();
         assert_eq!((accepted.slowdowns.len(), accepted.notes.len()), (9_999, 1));
         assert!(accepted.notes[0].contains("line 59996: "), "{:?}", accepted.notes);

@@ -329,8 +329,8 @@ mod tests {
     fn rare_cut_offs_are_replaced_and_frequent_ones_reported() {
         let run = |series, one_in: u64| {
             let explore = |Schedules { first_seed, count, .. }| {
-                let undecided =
-                    Vec::from_iter((first_seed..first_seed + count).filter(|seed| seed % one_in == 1));
+                let undecided: Vec<_> =
+                    (first_seed..first_seed + count).filter(|seed| seed % one_in == 1).collect();
                 Ok::<_, ()>(BatchResult {
                     schedules: count - undecided.len() as u64,
                     findings: Vec::new(),
@@ -358,6 +358,6 @@ mod tests {
             };
             all.for_shard(Shard { number, of: 3 }).run("a", |_| {}, explore).unwrap();
         }
-        assert_eq!(seeds, Vec::from_iter(0..250));
+        assert_eq!(seeds, (0..250).collect::<Vec<_>>());
     }
 }

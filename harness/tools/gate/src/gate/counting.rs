@@ -81,7 +81,8 @@ impl Counts {
             let (_, task) = tasks.iter().find(|(other, _)| other.starts_with(&format!("{row}:")))?;
             Some((row, task.clone()))
         };
-        tasks.extend(Vec::from_iter(workloads.iter().map(CountedWorkload::row).filter_map(of_first_mode)));
+        tasks
+            .extend(workloads.iter().map(CountedWorkload::row).filter_map(of_first_mode).collect::<Vec<_>>());
         Ok(Counts { rows, tasks, workloads })
     }
 
@@ -180,9 +181,8 @@ fn count_workloads(
     workloads: &[Workload],
     progress: impl Fn(&str) + Sync,
 ) -> Vec<CountedWorkload> {
-    let all = Vec::from_iter(
-        suite.all().iter().flat_map(|one| workloads.iter().map(move |workload| (one, workload))),
-    );
+    let all: Vec<_> =
+        suite.all().iter().flat_map(|one| workloads.iter().map(move |workload| (one, workload))).collect();
     on_all_cores(&all, |&(protocol, workload), _| {
         let outcome = count_here(protocol, Counted::Workload(workload));
         progress(&workload.row(&protocol.name));

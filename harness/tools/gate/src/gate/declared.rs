@@ -90,7 +90,7 @@ pub(super) fn edits(commits: &Commits, options: &GateOptions) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut declare = |kind: &str, edits: Vec<String>| {
         let more = edits.len().checked_sub(MAX_LISTED_EDITS + 1).map(|more| format!("and {} more", more + 1));
-        let listed = Vec::from_iter(edits.into_iter().take(MAX_LISTED_EDITS).chain(more)).join(", ");
+        let listed = edits.into_iter().take(MAX_LISTED_EDITS).chain(more).collect::<Vec<_>>().join(", ");
         findings.extend((!listed.is_empty()).then(|| Finding {
             verdict: FindingVerdict::Declared,
             reason: Some(format!("{listed}: the reviewer decides")),
@@ -129,7 +129,7 @@ fn differences(key: &str, before: Option<&Value>, now: Option<&Value>) -> Vec<St
     match (before, now) {
         _ if before == now => Vec::new(),
         (Some(Value::Table(before)), Some(Value::Table(now))) => {
-            let names = BTreeSet::from_iter(before.keys().chain(now.keys()));
+            let names: BTreeSet<_> = before.keys().chain(now.keys()).collect();
             names
                 .into_iter()
                 .flat_map(|name| differences(&below(name), before.get(name), now.get(name)))
@@ -139,11 +139,11 @@ fn differences(key: &str, before: Option<&Value>, now: Option<&Value>) -> Vec<St
             Some((before, now)) => differences(key, Some(&before), Some(&now)),
             None => {
                 let [before, now] =
-                    [before, now].map(|list| BTreeSet::from_iter(list.iter().map(Value::to_string)));
+                    [before, now].map(|list| list.iter().map(Value::to_string).collect::<BTreeSet<_>>());
                 let removed = before.difference(&now).map(|entry| format!("{key} loses {entry}"));
-                let mut edits = Vec::from_iter(
-                    removed.chain(now.difference(&before).map(|entry| format!("{key} gains {entry}"))),
-                );
+                let mut edits: Vec<_> = removed
+                    .chain(now.difference(&before).map(|entry| format!("{key} gains {entry}")))
+                    .collect();
                 edits.extend(edits.is_empty().then(|| format!("{key} is reordered")));
                 edits
             }

@@ -127,9 +127,12 @@ impl KnownFailures {
     pub(super) fn describe(&self, schedules: u64) -> Option<String> {
         let command = self.command.as_ref()?;
         let failing = self.failing;
-        let guarantees =
-            Vec::from_iter(self.by_guarantee.iter().map(|(name, seeds)| format!("{name} {seeds}")))
-                .join(", ");
+        let guarantees = self
+            .by_guarantee
+            .iter()
+            .map(|(name, seeds)| format!("{name} {seeds}"))
+            .collect::<Vec<_>>()
+            .join(", ");
         let base = match (self.of_base, self.only_on_head) {
             (None, _) => "there is no earlier program to compare with".into(),
             (Some(before), 0) => format!("{before} fail on the base"),
@@ -178,7 +181,7 @@ mod tests {
         let base = failures(&[(0..30, lost, "a"), (30..60, stalled, "b")]);
         assert_eq!(failures(&[(50..85, lost, "a"), (0..30, stalled, "b")]).rise_from(&base, 100), None);
         let blame = failures(&[(0..60, lost, "a")]).rise_from(&base, 100).unwrap();
-        assert_eq!(blame.seeds, BTreeSet::from_iter(30..60));
+        assert_eq!(blame.seeds, (30..60).collect::<BTreeSet<_>>());
         assert_eq!(blame.reason, "60 of 100 such schedules fail in this way, and 30 on the base");
     }
 

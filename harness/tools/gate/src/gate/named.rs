@@ -199,9 +199,8 @@ pub fn false_verdicts(
         sampling_plan(policy, USUAL_SEED).adapted_to_servers(&mut specs, |_| is_server(&*server.protocol));
     let Some(spec) = specs.first() else { return Ok(0) };
     let recorded = record_rounds(spec, &plan, &[0.0; COPY + 1], rounds, progress)?;
-    let mut drawn = Vec::from_iter(
-        recorded.into_iter().map(|round| Vec::from_iter(round.into_iter().map(Readings::from))),
-    );
+    let mut drawn: Vec<_> =
+        recorded.into_iter().map(|round| round.into_iter().map(Readings::from).collect::<Vec<_>>()).collect();
     let mut random = ChaCha8Rng::seed_from_u64(plan.seed);
     // A server's rounds are few, so each comparison also shuffles the roles of its sides.
     let differs = |_: &usize| {

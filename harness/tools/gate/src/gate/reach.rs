@@ -49,15 +49,17 @@ impl SourceChange {
         let (base, head) = commits.both()?;
         let repository = &head.repository;
         let sides = [&base.commit, &head.commit];
-        let names = BTreeSet::from_iter(changed.iter().filter_map(|file| file.rsplit('/').next()));
+        let names: BTreeSet<_> = changed.iter().filter_map(|file| file.rsplit('/').next()).collect();
         let mut includers = repository.rust_lines(&head.commit, INCLUDES);
         includers.retain(|(_, line)| line.split(['/', '"']).any(|part| names.contains(part)));
         let program_wide = sides.iter().flat_map(|side| repository.rust_lines(side, PROGRAM_WIDE));
         let is_test = |file: &PathBuf| file.iter().any(|part| part == "tests" || part == "examples");
         let of_programs = |lines: Vec<(String, String)>| {
-            Vec::from_iter(
-                lines.into_iter().map(|(file, _)| PathBuf::from(file)).filter(|file| !is_test(file)),
-            )
+            lines
+                .into_iter()
+                .map(|(file, _)| PathBuf::from(file))
+                .filter(|file| !is_test(file))
+                .collect::<Vec<_>>()
         };
         Some(SourceChange {
             files: changed.iter().map(PathBuf::from).chain(of_programs(includers)).collect(),
@@ -71,16 +73,20 @@ impl SourceChange {
     /// Returns the names of the protocols that the change reaches, and a sentence that names both groups. `program` is
     /// the name of the program that holds the suite.
     pub(super) fn reached(&self, suite: &Suite, program: &str) -> (Vec<String>, String) {
-        let adapters = Vec::from_iter(suite.all().iter().map(|one| Adapter {
-            name: &one.name,
-            path: one.protocol.adapter_type(),
-            implementation: one.protocol.descriptor().implementation,
-        }));
-        let all = Vec::from_iter(adapters.iter().map(|one| one.name));
+        let adapters: Vec<_> = suite
+            .all()
+            .iter()
+            .map(|one| Adapter {
+                name: &one.name,
+                path: one.protocol.adapter_type(),
+                implementation: one.protocol.descriptor().implementation,
+            })
+            .collect();
+        let all: Vec<_> = adapters.iter().map(|one| one.name).collect();
         let (reached, note) = match self.reached_among(&adapters, program) {
             Err(cause) => (all, format!("the change may reach every protocol, through {cause}")),
             Ok(reached) => {
-                let others = Vec::from_iter(all.into_iter().filter(|name| !reached.contains(name)));
+                let others: Vec<_> = all.into_iter().filter(|name| !reached.contains(name)).collect();
                 let listed = |names: &[&str]| if names.is_empty() { "none".into() } else { names.join(", ") };
                 let note = format!(
                     "protocols that the change reaches: {}; unaffected, so neither explored nor timed: {}",
@@ -98,20 +104,23 @@ impl SourceChange {
     fn reached_among<'a>(&self, adapters: &[Adapter<'a>], program: &str) -> Result<Vec<&'a str>, String> {
         let is_built =
             |file: &&PathBuf| !NOT_BUILT.iter().any(|name| file.starts_with(self.workspace_path.join(name)));
-        let files = Vec::from_iter(self.files.iter().filter(is_built));
+        let files: Vec<_> = self.files.iter().filter(is_built).collect();
         let Some(first) = files.first() else { return Ok(Vec::new()) };
         let (base, head) = self.graphs.as_ref().ok_or_else(|| first.display().to_string())?;
         let [before, now] = self
             .manifests
             .each_ref()
             .map(|text| text.as_deref().and_then(split_manifest).unwrap_or_default().1);
-        let chosen_anew =
-            BTreeSet::from_iter(before.symmetric_difference(&now).map(|(package, _)| package.as_str()));
-        let mut changed = BTreeSet::from_iter(head.iter().filter_map(|(key, now)| {
-            // Cargo unifies the features of all members, which can hide a feature that the manifest adds.
-            let is_chosen_anew = chosen_anew.contains(key.split(' ').next().unwrap_or_default());
-            (base.get(key) != Some(now) || is_chosen_anew).then_some(key.as_str())
-        }));
+        let chosen_anew: BTreeSet<_> =
+            before.symmetric_difference(&now).map(|(package, _)| package.as_str()).collect();
+        let mut changed: BTreeSet<_> = head
+            .iter()
+            .filter_map(|(key, now)| {
+                // Cargo unifies the features of all members, which can hide a feature that the manifest adds.
+                let is_chosen_anew = chosen_anew.contains(key.split(' ').next().unwrap_or_default());
+                (base.get(key) != Some(now) || is_chosen_anew).then_some(key.as_str())
+            })
+            .collect();
         for file in files {
             changed.extend(self.package_of(file, head).map_err(|()| file.display().to_string())?);
         }
@@ -119,14 +128,13 @@ impl SourceChange {
         let code_of = |adapter: &Adapter<'_>| packages_of_type(head, adapter.path);
         // The package of an adapter that uses the harness may also list the other protocols.
         let is_apart = |code: &BTreeSet<&str>| harness.is_empty() || !code.is_superset(&harness);
-        let of_adapters = BTreeSet::from_iter(adapters.iter().map(code_of).filter(is_apart).flatten());
+        let of_adapters: BTreeSet<_> = adapters.iter().map(code_of).filter(is_apart).flatten().collect();
         let of_program = dependency_closure(head, |unit| unit.programs.iter().any(|name| name == program));
         // A package of the program that belongs to no adapter lists or configures the protocols.
         let joins_them =
             |key: &str| !of_adapters.contains(key) && (of_program.is_empty() || of_program.contains(key));
-        let program_wide = BTreeSet::from_iter(
-            self.program_wide.iter().filter_map(|file| self.package_of(file, head).ok()?),
-        );
+        let program_wide: BTreeSet<_> =
+            self.program_wide.iter().filter_map(|file| self.package_of(file, head).ok()?).collect();
         let affects_all =
             |key: &str| program_wide.contains(key) && (of_program.is_empty() || of_program.contains(key));
         if let Some(shared) =
@@ -140,7 +148,8 @@ impl SourceChange {
             // code here.
             code.is_subset(&harness) || !code.is_disjoint(&changed)
         };
-        let libraries = BTreeSet::from_iter(adapters.iter().filter(is_changed).map(|one| one.implementation));
+        let libraries: BTreeSet<_> =
+            adapters.iter().filter(is_changed).map(|one| one.implementation).collect();
         Ok(adapters.iter().filter(|one| libraries.contains(one.implementation)).map(|one| one.name).collect())
     }
 
@@ -173,7 +182,7 @@ impl SourceChange {
 /// library.
 pub(super) fn own_packages(graph: &Graph, adapter_type: &str) -> BTreeSet<String> {
     let names = |keys: BTreeSet<&str>| {
-        BTreeSet::from_iter(keys.iter().flat_map(|key| key.split(' ').take(1)).map(String::from))
+        keys.iter().flat_map(|key| key.split(' ').take(1)).map(String::from).collect::<BTreeSet<_>>()
     };
     let harness = dependency_closure(graph, |unit| unit.library.as_deref() == Some(HARNESS_LIBRARY));
     &names(packages_of_type(graph, adapter_type)) - &names(harness)
@@ -209,7 +218,7 @@ fn crates_in(path: &str) -> impl Iterator<Item = &str> {
 fn dependency_closure(graph: &Graph, is_chosen: impl Fn(&BuildUnit) -> bool) -> BTreeSet<&str> {
     let own = graph.iter().filter(|(_, unit)| is_chosen(unit));
     let mut found = BTreeSet::new();
-    let mut next = Vec::from_iter(own.map(|(key, _)| key.as_str()));
+    let mut next: Vec<_> = own.map(|(key, _)| key.as_str()).collect();
     while let Some(key) = next.pop() {
         if found.insert(key) {
             next.extend(graph.get(key).iter().flat_map(|unit| &unit.dependencies).map(String::as_str));

@@ -285,7 +285,7 @@ pub fn judge_counts(
         let tasks = edited.filter_map(|row| Some((row.to_string(), reference.task(row)?.to_string())));
         let with_new_tasks = before.clone().with_tasks(tasks);
         let mut declared = judge(&with_new_tasks);
-        let with_values = BTreeSet::from_iter(declared.iter().map(|finding| finding.row.clone()));
+        let with_values: BTreeSet<_> = declared.iter().map(|finding| finding.row.clone()).collect();
         declared.extend(judge(before).into_iter().filter(|finding| !with_values.contains(&finding.row)));
         findings.extend(declared.into_iter().map(|finding| {
             let what = match has_task_changed(before, reference, &finding.row) {

@@ -43,7 +43,7 @@ pub fn run_gate(
     progress: impl Fn(&str) + Sync,
 ) -> Result<GateReport, GateError> {
     check_policy(suite, store, options)?;
-    let names = Vec::from_iter(suite.all().iter().map(|registration| registration.name.as_str()));
+    let names: Vec<_> = suite.all().iter().map(|registration| registration.name.as_str()).collect();
     let suite = &suite.select(&options.protocols)?;
     let sides = Checkouts::find(store, options)?.with_running_program();
     let edits = declared::edits(&sides.commits, options);

@@ -51,7 +51,7 @@ impl Gate<'_> {
     ) -> Result<Option<TierStatus>, ExploreError> {
         let policy = &self.options.policy.safety;
         let shard = shard_of(&self.options.policy);
-        let reached = Vec::from_iter(self.suite.all().iter().filter(|one| self.is_reached(&one.name)));
+        let reached: Vec<_> = self.suite.all().iter().filter(|one| self.is_reached(&one.name)).collect();
         let tolerates_known = self.tolerates_known();
         let asked = &self.options.protocols;
         let mut base = tolerates_known.then_some(Base {
@@ -97,7 +97,7 @@ fn describe_coverage_gaps(protocols: &[&Registration]) -> Option<String> {
             gaps.entry(gap).or_default().push(&registration.name);
         }
     }
-    let gaps = Vec::from_iter(gaps.iter().map(|(gap, names)| format!("{gap} ({})", names.join(", "))));
+    let gaps: Vec<_> = gaps.iter().map(|(gap, names)| format!("{gap} ({})", names.join(", "))).collect();
     (!gaps.is_empty()).then(|| format!("not covered: {}", gaps.join("; ")))
 }
 

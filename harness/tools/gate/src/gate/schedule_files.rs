@@ -82,7 +82,7 @@ pub(super) fn replay_committed(
         });
     }
     if !others.is_empty() {
-        let others = Vec::from_iter(others).join(", ");
+        let others = others.into_iter().collect::<Vec<_>>().join(", ");
         replayed.notes.push(format!("the schedules in {FOLDER} for other protocols were not run: {others}"));
     }
     Ok(())
@@ -119,7 +119,7 @@ pub(super) fn violation_finding(
     let what = violation.what.split("; ").next().unwrap_or_default();
     // Later violations are part of the text that an acceptance must match, so that it cannot hide a new kind of
     // violation.
-    let later = String::from_iter(later.iter().map(|later| format!(", then {}", later.promise.name())));
+    let later: String = later.iter().map(|later| format!(", then {}", later.promise.name())).collect();
     let promise = violation.promise.name();
     Some(Finding {
         verdict: FindingVerdict::Unsafe,

@@ -216,8 +216,8 @@ impl<'a> Checkouts<'a> {
         }
         let with_assertions =
             |package| format!("--config=profile.release.package.{package}.debug-assertions=true");
-        let arguments =
-            Vec::from_iter(build.arguments.iter().cloned().chain(packages.iter().map(with_assertions)));
+        let arguments: Vec<_> =
+            build.arguments.iter().cloned().chain(packages.iter().map(with_assertions)).collect();
         let built_one = |package: &str| progress(&format!("building {name}: {package}"));
         Ok(Some(tree.build_with_progress(
             &name,

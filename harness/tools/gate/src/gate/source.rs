@@ -328,10 +328,10 @@ pub(super) fn run_build(
 
 /// Returns the last lines of a failed build, after its first error and that error's location if they came earlier.
 fn excerpt(printed: &str) -> String {
-    let lines = Vec::from_iter(printed.lines());
+    let lines: Vec<_> = printed.lines().collect();
     let (earlier, last) = lines.split_at(lines.len().saturating_sub(MAX_ERROR_LINES));
     let first_error = earlier.iter().skip_while(|line| !line.starts_with("error")).take(2);
-    Vec::from_iter(first_error.chain(last).copied()).join("\n")
+    first_error.chain(last).copied().collect::<Vec<_>>().join("\n")
 }
 
 impl Drop for Worktree {

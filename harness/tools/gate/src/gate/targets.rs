@@ -91,7 +91,8 @@ impl Gate<'_> {
 /// Judges the results of real runs. Returns the number of metrics with a threshold, and their findings. Such a metric
 /// is reported as missing if a row lacks it while other rows have it, and so is a run that failed.
 pub fn judge_targets(rows: &[Row], policy: &Policy) -> (usize, Vec<Finding>) {
-    let keys = BTreeSet::from_iter(rows.iter().flat_map(|result| &result.metrics).map(|metric| &metric.key));
+    let keys: BTreeSet<_> =
+        rows.iter().flat_map(|result| &result.metrics).map(|metric| &metric.key).collect();
     let mut findings = Vec::new();
     for result in rows {
         let row = row_of(result);

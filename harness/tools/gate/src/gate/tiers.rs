@@ -269,7 +269,8 @@ fn reason_nothing_judged(tier: Tier) -> &'static str {
 
 /// Returns the status of a tier that had no time for these rows. The tier fails if any of them could block.
 pub(super) fn status_after_skipping(tier: Tier, rows: &[String], policy: &Policy) -> TierStatus {
-    let rows = Vec::from_iter(rows.iter().filter(|row| row_may_block(policy, tier, row)).map(String::as_str));
+    let rows: Vec<_> =
+        rows.iter().filter(|row| row_may_block(policy, tier, row)).map(String::as_str).collect();
     match rows.is_empty() {
         true => TierStatus::Ran,
         false => TierStatus::Failed {

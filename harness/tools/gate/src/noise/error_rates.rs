@@ -65,8 +65,9 @@ impl RecordedSides<'_> {
         let [base, copy] = self.unchanged;
         // While the copy plays the head, a third unchanged side is the control.
         let third = slower.iter().find(|(_, asked)| *asked == 0.0).map(|(side, _)| side.as_str());
-        let unchanged = self.replay_windows(&Vec::from_iter([base, copy].into_iter().chain(third)));
-        let slowed = Vec::from_iter(slower.iter().map(|(side, _)| self.replay_windows(&[base, side, copy])));
+        let unchanged = self.replay_windows(&[base, copy].into_iter().chain(third).collect::<Vec<_>>());
+        let slowed: Vec<_> =
+            slower.iter().map(|(side, _)| self.replay_windows(&[base, side, copy])).collect();
         let noise = |quantity: &BlockQuantity| {
             let verdicts = |results: &[PairedResult]| -> Vec<Judgement> {
                 results.iter().filter_map(|result| result.metrics.get(quantity.metric).copied()).collect()
@@ -89,7 +90,9 @@ impl RecordedSides<'_> {
                 rounds: self.rounds.len(),
                 windows: judged.len(),
                 false_alarms: judged.iter().filter(|judged| is_change(judged)).count(),
-                detectable: median(&mut Vec::from_iter(judged.iter().map(|judged| judged.shift.detectable)))?,
+                detectable: median(
+                    &mut judged.iter().map(|judged| judged.shift.detectable).collect::<Vec<_>>(),
+                )?,
                 effects: slower.iter().zip(&slowed).filter_map(effect).collect(),
             };
             Some((quantity.metric.to_string(), noise))
@@ -151,7 +154,7 @@ pub fn blocked_unmeasured(
         policy.ruling(Tier::Paired, row, one.metric.name()).effect == VerdictEffect::Block
     };
     let quantities = BlockQuantity::LOAD_QUANTITIES.into_iter().filter(blocks);
-    let quantities = &Vec::from_iter(quantities.map(|one| with_tolerance_of_row(one, policy, row)));
+    let quantities = &quantities.map(|one| with_tolerance_of_row(one, policy, row)).collect::<Vec<_>>();
     let plan = &sampling_plan(&policy.paired, seed);
     let sides = RecordedSides { rounds, unchanged: [base, copy], quantities, plan, windows: gates };
     let is_blocked =

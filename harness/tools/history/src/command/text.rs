@@ -182,7 +182,7 @@ fn footnotes<'a>(entries: impl IntoIterator<Item = &'a Summary>, numbers: &[Numb
             interrupted = "\n~ interrupted: the numbers cover the part that ran";
         }
     }
-    let signs = String::from_iter(legend(numbers).iter().map(|line| format!("\n{line}")));
+    let signs: String = legend(numbers).iter().map(|line| format!("\n{line}")).collect();
     format!("{signs}{disturbed}{interrupted}")
 }
 

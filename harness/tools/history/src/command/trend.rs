@@ -180,8 +180,8 @@ fn describe_conditions(history: &History, series: &MetricSeries, all: &[Trend]) 
 fn sparkline(trend: &Trend, drifts: &[Drift]) -> String {
     let values: Vec<f64> = trend.series.observations.iter().map(|Observation { value, .. }| *value).collect();
     let is_step = |number: &usize| !drifts.iter().any(|drift| drift.changes.contains(number));
-    let mut ends =
-        Vec::from_iter((0..trend.changes.len()).filter(is_step).map(|number| trend.changes[number].index));
+    let mut ends: Vec<_> =
+        (0..trend.changes.len()).filter(is_step).map(|number| trend.changes[number].index).collect();
     ends.push(values.len());
     let per_bar = values.len().div_ceil(SPARKLINE_WIDTH);
     let mut start = 0;

@@ -25,7 +25,7 @@ pub(crate) struct Slope {
 
 /// Returns the ramps in a series with change points at these indexes, oldest first.
 pub(super) fn ramps(values: &[f64], changes: &[usize]) -> Vec<Slope> {
-    let ends = Vec::from_iter([0].into_iter().chain(changes.iter().copied()).chain([values.len()]));
+    let ends: Vec<_> = [0].into_iter().chain(changes.iter().copied()).chain([values.len()]).collect();
     let values = without_outliers(values);
     let mut ramps = Vec::new();
     let mut first = 0;
@@ -43,7 +43,7 @@ fn without_outliers(values: &[f64]) -> Vec<f64> {
         let start = index.saturating_sub(2).min(values.len().saturating_sub(5));
         median(&mut values[start..values.len().min(start + 5)].to_vec()).unwrap_or(values[index])
     };
-    let mut jumps = Vec::from_iter(values.windows(2).map(|pair| (pair[1] - pair[0]).abs()));
+    let mut jumps: Vec<_> = values.windows(2).map(|pair| (pair[1] - pair[0]).abs()).collect();
     let far = 4.0 * median(&mut jumps).unwrap_or_default();
     let kept = |(index, value): (usize, &f64)| {
         Some(around(index)).filter(|usual| (value - usual).abs() > far).unwrap_or(*value)
@@ -130,8 +130,8 @@ mod tests {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
             (state >> 40) as f64 / f64::from(1 << 23) - 1.0
         };
-        let values = Vec::from_iter((0..60).map(|run| level(f64::from(run)) + noise()));
-        ramps(&values, &Vec::from_iter(change_points(&values, 0.01, 1).iter().map(|change| change.index)))
+        let values: Vec<_> = (0..60).map(|run| level(f64::from(run)) + noise()).collect();
+        ramps(&values, &change_points(&values, 0.01, 1).iter().map(|change| change.index).collect::<Vec<_>>())
     }
 
     #[test]

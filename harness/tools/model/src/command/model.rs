@@ -147,9 +147,10 @@ impl ModelCommand {
         if fitted.model.places.is_empty() {
             let has_rows =
                 |name: &String| runs.iter().flat_map(|run| &run.rows).any(|row| row.protocol == *name);
-            let modes = Vec::from_iter(
-                names_in_modes(&self.protocol, &*registration.protocol).into_iter().filter(has_rows),
-            );
+            let modes: Vec<_> = names_in_modes(&self.protocol, &*registration.protocol)
+                .into_iter()
+                .filter(has_rows)
+                .collect();
             let protocol = &self.protocol;
             let runs = self.runs.join(", ");
             if !modes.is_empty() {

@@ -153,7 +153,7 @@ mod tests {
             let mut job = job_of(Suite::default().get("reference").unwrap(), &phases, Limits::default());
             job = job.with_plan(Plan { work, ..job.plan.clone() });
             let knobs = Knob::ALL.into_iter().filter(|&knob| with_knob_doubled(&job, knob).is_some());
-            assert_eq!(Vec::from_iter(knobs), expected, "{:?}", job.plan.work);
+            assert_eq!(knobs.collect::<Vec<_>>(), expected, "{:?}", job.plan.work);
         }
     }
 }

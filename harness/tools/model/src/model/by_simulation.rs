@@ -178,7 +178,7 @@ impl<'a> Simulator<'a> {
                 return Ok(found);
             }
             shorter_p50_ns = p50_ns;
-            requests = requests * LENGTHENING_FACTOR;
+            requests *= LENGTHENING_FACTOR;
         }
     }
 

@@ -183,7 +183,7 @@ impl DeployedModel {
 
     /// Fits a model as [`Model::fit`] describes.
     pub(crate) fn fit(protocol: &str, runs: &[impl ToInner<Run>]) -> Result<DeployedModel, FitError> {
-        let runs = &Vec::from_iter(runs.iter().map(ToInner::to_inner));
+        let runs = &runs.iter().map(ToInner::to_inner).collect::<Vec<_>>();
         let mut timed_machines = BTreeSet::new();
         let mut commits = BTreeSet::new();
         for run in runs {

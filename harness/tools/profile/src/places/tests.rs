@@ -279,12 +279,12 @@ fn second_profile_shows_growth_with_more_clients() {
 #[test]
 fn cost_spread_over_callees_is_attributed_to_their_caller() {
     let file = format!("{LIBRARY}/votes.rs");
-    let names = Vec::from_iter((0..10).map(|index| format!("part_{index}")));
+    let names: Vec<_> = (0..10).map(|index| format!("part_{index}")).collect();
     let below = |name: &String| stack(&[(name, &file), ("collect", &file), ("on_vote", &file)], 4);
     let found = places(names.iter().map(below).chain([stack(&[], 60)]).collect(), Vec::new());
     let spread = found.with_spread_cost(0.05);
     assert_eq!(
-        Vec::from_iter(spread.iter().map(|one| (one.name.as_str(), one.alone.samples))),
+        spread.iter().map(|one| (one.name.as_str(), one.alone.samples)).collect::<Vec<_>>(),
         [("collect", 40)]
     );
 }

@@ -24,7 +24,7 @@ pub(super) fn section(material: &Material, cards: &[Card]) -> Markup {
         return html! { p.muted { "Not analysed yet: run " code { (command) } "." } };
     };
     let links = LinkTargets { cards, profiled: !material.profiles.is_empty() };
-    let defects = Vec::from_iter(advice.symptoms.iter().filter(|one| is_defect(one)));
+    let defects: Vec<_> = advice.symptoms.iter().filter(|one| is_defect(one)).collect();
     let item = |one: &Recommendation| html! { li data-protocol=(one.protocol) { (render_recommendation(one, &links)) } };
     // A full resource was observed, and has no setting that a trial could change.
     let is_full_resource = |one: &Recommendation| DEPLOYMENT_RULES.contains(&one.rule.as_str());

@@ -33,13 +33,13 @@ pub fn tables_with_new_notes<'a>(
     let mut once = |(mut lines, legend, notes): (Vec<String>, Vec<String>, Vec<String>)| {
         // The first line of a legend may explain several kinds of bounds.
         let mut fresh = |line: &String| {
-            Vec::from_iter(line.split("; ").filter(|part| said.insert(part.to_string()))).join("; ")
+            line.split("; ").filter(|part| said.insert(part.to_string())).collect::<Vec<_>>().join("; ")
         };
         lines.extend(legend.iter().map(&mut fresh).filter(|line| !line.is_empty()));
         lines.extend(notes.into_iter().filter(|note| note.starts_with('*') || said.insert(note.clone())));
         lines.join("\n")
     };
-    Vec::from_iter(by_scenario(results).iter().map(|rows| once(scenario_table(rows)))).join("\n\n")
+    by_scenario(results).iter().map(|rows| once(scenario_table(rows))).collect::<Vec<_>>().join("\n\n")
 }
 
 /// Returns a table with its heading, its legend, and its notes.
@@ -47,10 +47,10 @@ fn scenario_table(rows: &Rows) -> (Vec<String>, Vec<String>, Vec<String>) {
     let Layout { about, short: columns, notes: of_columns, sheet, episodes, .. } = Layout::of(&rows.all);
     if let Some(sheet) = sheet {
         let head = format!("{}: {}", rows.title, sheet.title.to_lowercase());
-        let shown = Vec::from_iter(rows.shown());
+        let shown: Vec<_> = rows.shown().collect();
         let table = render_sheet(sheet, &shown);
         let numbers = rows.shown().flat_map(|row| row.sound_metrics().map(row.classifier()));
-        let legend = legend(&Vec::from_iter(numbers));
+        let legend = legend(&numbers.collect::<Vec<_>>());
         let notes = sheet_note(sheet, &shown).into_iter().chain(notes(rows)).collect();
         return ([head].into_iter().chain(table).collect(), legend, notes);
     }
@@ -85,9 +85,10 @@ fn scenario_table(rows: &Rows) -> (Vec<String>, Vec<String>, Vec<String>) {
         table.push(render_split_if_wide(&heads, &lines));
     }
     let mut parts = Vec::new();
-    if let Some(note) =
-        shares_note(&Vec::from_iter(rows.shown()), &Vec::from_iter(episodes.iter().map(String::as_str)))
-    {
+    if let Some(note) = shares_note(
+        &rows.shown().collect::<Vec<_>>(),
+        &episodes.iter().map(String::as_str).collect::<Vec<_>>(),
+    ) {
         parts.push(note);
         let mut faults = rows.shown().flat_map(|row| &row.faults);
         if faults.any(|fault| episodes.contains(&fault.fault) && has_uncounted_outage(fault)) {
@@ -99,7 +100,7 @@ fn scenario_table(rows: &Rows) -> (Vec<String>, Vec<String>, Vec<String>) {
     }
     parts.extend(of_columns);
     if shows_phases(rows) {
-        parts.extend(response_notes(&Vec::from_iter(rows.shown())));
+        parts.extend(response_notes(&rows.shown().collect::<Vec<_>>()));
     }
     parts.extend(notes(rows));
     (table, legend(&numbers), parts)
@@ -170,7 +171,7 @@ fn notes<'a>(rows: &Rows<'a>) -> Vec<String> {
         Some(format!("≥ {name}: it may sustain more: {why}"))
     };
     notes.extend(rows.shown().filter_map(at_least));
-    notes.extend(read_notes(&Vec::from_iter(rows.shown())));
+    notes.extend(read_notes(&rows.shown().collect::<Vec<_>>()));
     notes.extend(rows.shown().next().and_then(machines_note));
     notes.extend(rows.shown().flat_map(faults_not_measured));
     notes.extend(rows.all.iter().flat_map(|row| timeline_departures(row)));

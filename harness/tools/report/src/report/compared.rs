@@ -20,13 +20,17 @@ const CAVEAT: &str = "Runs made at different times also differ in background loa
 
 /// Returns the verdict on the stored numbers of both sides.
 pub(super) fn conclusion(head: &Material, comparison: &Comparison) -> Conclusion {
-    let metrics = Vec::from_iter(comparison.rows.iter().flat_map(|row| {
-        row.metrics.iter().map(|metric| Judgement {
-            subject: &row.name,
-            quantity: &metric.name,
-            verdict: metric.verdict,
+    let metrics: Vec<_> = comparison
+        .rows
+        .iter()
+        .flat_map(|row| {
+            row.metrics.iter().map(|metric| Judgement {
+                subject: &row.name,
+                quantity: &metric.name,
+                verdict: metric.verdict,
+            })
         })
-    }));
+        .collect();
     let protocols = RunSummary::of(head).protocols;
     let is_cut_short = head.stored().iter().any(|run| !run.complete);
     let lacks_rows = !(comparison.refused.is_empty() && comparison.only_in_b.is_empty());

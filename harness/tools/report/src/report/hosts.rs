@@ -79,6 +79,6 @@ mod tests {
         let mut result = samples::rows().remove(0);
         result.metrics =
             vec![cpu_of_rung(5_000.0, 900.0, 5), Metric::measured(&Key::parse("cores@a"), 2.0, None, 1)];
-        assert_eq!(Vec::from_iter(by_host(&result).into_keys()), ["a"]);
+        assert_eq!(by_host(&result).into_keys().collect::<Vec<_>>(), ["a"]);
     }
 }

@@ -157,7 +157,7 @@ impl Material {
         let mut all = Material::of_runs(&names.join(" + "), Vec::new());
         for mut part in parts {
             all.drop_rows(|row| part.results().any(|later| supersedes(later, row)));
-            let new = Vec::from_iter(part.results().map(|row| (row.plan.name.clone(), row.row_name())));
+            let new: Vec<_> = part.results().map(|row| (row.plan.name.clone(), row.row_name())).collect();
             all.percentiles.retain(|one| !new.iter().any(|(scenario, row)| one.belongs_to(scenario, row)));
             all.percentiles.append(&mut part.percentiles);
             all.runs.append(&mut part.runs);

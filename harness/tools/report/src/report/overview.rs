@@ -63,7 +63,7 @@ pub(super) fn rankings(story: &RunSummary, cards: &[Card], looks: &Appearances) 
     let costs = (!story.costs.is_empty())
         .then(|| html! { @for boards in &story.costs { (cost_table(boards, cards, looks)) } });
     let is_rate = |board: &Board| board.metric.has_quantity_of(metric::THROUGHPUT_PER_S);
-    let about_costs = match Vec::from_iter(story.costs.iter().flatten().map(is_rate)) {
+    let about_costs = match story.costs.iter().flatten().map(is_rate).collect::<Vec<_>>() {
         rates if !rates.contains(&true) => "What does a commit cost in each protocol?",
         rates if rates.contains(&false) => {
             "What does a commit cost, and what rate does the deployment reach?"

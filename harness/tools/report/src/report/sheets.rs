@@ -22,7 +22,7 @@ pub(super) fn section(material: &Material, looks: &Appearances) -> Option<Markup
 }
 
 fn table(sheet: &Sheet, rows: &Rows, looks: &Appearances) -> Option<Markup> {
-    let shown = Vec::from_iter(rows.shown());
+    let shown: Vec<_> = rows.shown().collect();
     let (heads, lines) = filled(sheet, &shown);
     let length = lines.first().map(|_| lines.len())?;
     let mut table = Table::new(&heads).scrolling(format!("Table of {}", rows.title));

@@ -137,7 +137,7 @@ impl RunSummary {
         let capacity = boards.capacity();
         let costs = boards.costs();
         let leader = boards.leader_outages();
-        let ranked = Vec::from_iter(capacity.iter().chain(&leader).chain(costs.iter().flatten()));
+        let ranked: Vec<_> = capacity.iter().chain(&leader).chain(costs.iter().flatten()).collect();
         let headlines = boards.headlines(&ranked);
         let protocols = material.protocols().into_iter().map(|protocol| {
             let is_ranked = ranked.iter().any(|board| board.row_of(protocol).is_some());
@@ -222,7 +222,7 @@ impl BoardGroup {
         let has_order = |row: &BoardRow| row.place.is_some() || (is_exact(row) && row.metric.unit != "ns");
         if !has_order(first) || !has_order(second) {
             let rows = self.rows.iter().map(|row| format!("{} {}", row.name, row.shown));
-            return format!("not ranked: {}", Vec::from_iter(rows).join(", "));
+            return format!("not ranked: {}", rows.collect::<Vec<_>>().join(", "));
         }
         let by = second.ratio.as_ref().map(|ratio| format_margin(ratio, better)).unwrap_or_default();
         let sure = match second.ratio {

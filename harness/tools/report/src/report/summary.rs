@@ -58,7 +58,7 @@ pub(super) fn families(material: &Material) -> Option<Markup> {
 /// Renders the best next steps of each family, or returns `None` if there are none or the families have no table.
 pub(super) fn next_steps(material: &Material) -> Option<Markup> {
     let families = story::families(material);
-    let steps = Vec::from_iter(families.iter().flat_map(|family| &family.steps));
+    let steps: Vec<_> = families.iter().flat_map(|family| &family.steps).collect();
     (families.iter().any(Family::is_answered) && !steps.is_empty()).then(|| {
         html! {
             ul.brief {

@@ -113,7 +113,7 @@ fn family_lines(material: &Material, story: &RunSummary, paint: &Painter) -> Vec
         (is_shown || has_failed || misses).then(|| ProtocolStory { disturbed_in: Vec::new(), ..one.clone() })
     };
     lines.extend(
-        problem_lines(material, &Vec::from_iter(story.protocols.iter().filter_map(shown)), paint)
+        problem_lines(material, &story.protocols.iter().filter_map(shown).collect::<Vec<_>>(), paint)
             .into_iter()
             .filter(|line| !line.is_empty()),
     );
@@ -212,8 +212,8 @@ fn crash_sparklines(material: &Material, paint: &Painter) -> Vec<String> {
     let scenarios = material.scenarios();
     let with_fault = scenarios.iter().find(|rows| rows.shown().any(|row| leader_crash_rates(row).is_some()));
     let Some(rows) = with_fault else { return Vec::new() };
-    let series =
-        Vec::from_iter(rows.shown().filter_map(|row| Some((rows.name_of(row), leader_crash_rates(row)?))));
+    let series: Vec<_> =
+        rows.shown().filter_map(|row| Some((rows.name_of(row), leader_crash_rates(row)?))).collect();
     // The lines share their mark, so they show the period in which all rows were observed.
     let timelines = || series.iter().map(|(_, rates)| rates.timeline);
     let from_s = timelines().map(|one| one.from_s).fold(f64::MIN, f64::max);
@@ -225,7 +225,7 @@ fn crash_sparklines(material: &Material, paint: &Painter) -> Vec<String> {
             let at_s = from_s + (until_s - from_s) * (index as f64 + 0.5) / CRASH_SAMPLES as f64;
             Some(per_s.get(((at_s - timeline.from_s) / timeline.bin_s) as usize)?.ceil() as u64)
         };
-        let rates = Vec::from_iter((0..CRASH_SAMPLES).filter_map(sample));
+        let rates: Vec<_> = (0..CRASH_SAMPLES).filter_map(sample).collect();
         format!("  {:<wide$} {}", truncate(name, wide), sparkline(&rates, SPARKLINE_WIDTH))
     };
     let crash_at = ((-from_s / (until_s - from_s)).clamp(0.0, 1.0) * SPARKLINE_WIDTH as f64) as usize;

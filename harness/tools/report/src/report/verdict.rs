@@ -38,7 +38,7 @@ impl Conclusion {
     /// Summarizes the judgements, each of which the title calls a `noun`. `exit_code` is the code of a run that fails
     /// on regressions. The title is a pass only if that code is 0.
     pub(super) fn new(all: &[Judgement], noun: &str, exit_code: u8) -> Conclusion {
-        let with = |verdict| Vec::from_iter(all.iter().filter(|one| one.verdict == verdict));
+        let with = |verdict| all.iter().filter(|one| one.verdict == verdict).collect::<Vec<_>>();
         let has = |verdict| all.iter().any(|one| one.verdict == verdict);
         let changed =
             |word: &str, verdict| (verdict, format!("{word}: {}", name_changes(&with(verdict), noun)));
@@ -127,7 +127,8 @@ mod tests {
             quantity: ["p50", "p99"][index % 2],
             verdict,
         };
-        Conclusion::new(&Vec::from_iter(verdicts.iter().enumerate().map(judgement)), "cell", exit_code).title
+        Conclusion::new(&verdicts.iter().enumerate().map(judgement).collect::<Vec<_>>(), "cell", exit_code)
+            .title
     }
 
     #[test]

@@ -300,7 +300,7 @@ mod tests {
         let machines = cards(10.0).machines;
         let region = |id| machines.client_delay(CommandId(id), ONE) / 1_000_000;
         assert_eq!([0, 1, 2].map(region), [1, 2, 3]);
-        let pairs = std::collections::BTreeSet::from_iter((0..27).map(|id| (region(id), id % 3)));
+        let pairs: std::collections::BTreeSet<_> = (0..27).map(|id| (region(id), id % 3)).collect();
         assert_eq!(pairs.len(), 9);
     }
 }

@@ -2,7 +2,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use protocol_core::simulation::Route;
-use protocol_core::{Action, Fault, Members, Quorums};
+use protocol_core::{Action, Fault, Quorums};
 
 use super::super::tolerance::tests::{
     LEADER_COMMITS_ALONE, LEADER_MAJORITY, LEADERLESS_MAJORITY, LEADERLESS_WRITES_ALONE, QuorumsFn, episode,
@@ -29,7 +29,7 @@ fn journal(replicas: usize, senders_cut: bool, steps: &[(Range<u64>, Vec<Fault>)
     for (time, faults) in steps {
         journal.record(
             time.start * MS..time.end * MS,
-            &Vec::from_iter(faults.iter().copied().map(Action::Fault)),
+            &faults.iter().copied().map(Action::Fault).collect::<Vec<_>>(),
         );
     }
     journal
@@ -139,13 +139,13 @@ fn only_promised_quorums_are_demanded() {
 
 #[test]
 fn flexible_quorums_and_fewer_members_need_fewer_replicas() {
-    let crashes = Vec::from_iter((2..5).map(|id| Fault::Crash(ReplicaId(id))));
+    let crashes: Vec<_> = (2..5).map(|id| Fault::Crash(ReplicaId(id))).collect();
     let mut two_left = journal(5, false, &[(0..0, crashes)]);
     assert_eq!(
         judge(|_, _| Ok(Quorums::from([("commit", 2), ("election", 4)])), &two_left, &[write(1, 2)]),
         ""
     );
-    two_left.request_members(5 * MS, &Members::from_iter(ReplicaId::all(3)));
+    two_left.request_members(5 * MS, &ReplicaId::all(3).collect());
     assert!(judge(MAJORITY, &two_left, &[write(1, 2), write(4, 6), write(7, 8)]).contains("1 command "));
 }
 

@@ -53,7 +53,7 @@ impl Ladder {
         };
         let rungs = self.rungs.iter().enumerate().filter(|(_, rung)| !rung.probes.is_empty());
         let rungs = rungs.map(|(index, rung)| (rung, self.holds(index)));
-        let mut all = Vec::from_iter(rungs.filter(|&(rung, held)| !is_overruled(rung, held)));
+        let mut all: Vec<_> = rungs.filter(|&(rung, held)| !is_overruled(rung, held)).collect();
         all.extend(trials().map(|trial| (trial, trial.mostly(|probe| criteria.passes(probe)))));
         all.sort_by(|a, b| a.0.rate_per_s.total_cmp(&b.0.rate_per_s));
         all

@@ -29,10 +29,12 @@ impl Queue {
         let seed = super::super::probes::seed_with_exact_count(Arrivals::Poisson, step, seed << 32);
         let due = ArrivalSchedule::new(Arrivals::Poisson, step.rate_per_s, step.duration_s, seed);
         let mut sent_s = 0.0_f64;
-        let requests = Vec::from_iter(due.map(|due_ns| {
-            sent_s = (sent_s + self.sending_s).max(due_ns as f64 / 1e9);
-            (due_ns as f64 / 1e9, sent_s)
-        }));
+        let requests: Vec<_> = due
+            .map(|due_ns| {
+                sent_s = (sent_s + self.sending_s).max(due_ns as f64 / 1e9);
+                (due_ns as f64 / 1e9, sent_s)
+            })
+            .collect();
         let mut responses_ns = Vec::new();
         let mut free_s = 0.0_f64;
         let mut waiting = &requests[..];

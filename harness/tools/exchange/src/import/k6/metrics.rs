@@ -78,7 +78,8 @@ fn is_built_in_time(name: &str) -> bool {
 /// Returns the rows of a run, beginning with its requests.
 pub(super) fn rows(metrics: &BTreeMap<String, K6Metric>) -> Vec<ImportedRow> {
     let mut rows: IndexMap<String, ImportedRow> = IndexMap::new();
-    let mut shown = Vec::from_iter(metrics.iter().filter(|(name, _)| !DETAILS.contains(&split_tags(name).0)));
+    let mut shown: Vec<_> =
+        metrics.iter().filter(|(name, _)| !DETAILS.contains(&split_tags(name).0)).collect();
     shown.sort_by_key(|(name, _)| !split_tags(name).0.ends_with(DURATION_SUFFIX));
     for (name, metric) in shown {
         // Some built-in metrics describe the same requests, and so share a row.

@@ -20,7 +20,7 @@ pub(super) fn rows(summary: &Value) -> Option<Vec<ImportedRow>> {
         .or_else(|| Some(value(iterations?.1, "count")? / value(iterations?.1, "rate")?))
         .filter(|length_s| *length_s > 0.0);
     let parse = |&(name, metric): &(&str, &Value)| (name.to_string(), parse_metric(name, metric, length_s));
-    let mut rows = metrics::rows(&BTreeMap::from_iter(listed.iter().map(parse)));
+    let mut rows = metrics::rows(&listed.iter().map(parse).collect::<BTreeMap<_, _>>());
     rows.extend(listed.iter().flat_map(|(name, metric)| failed_thresholds(name, metric)));
     Some(rows)
 }
@@ -52,7 +52,7 @@ fn parse_metric(name: &str, metric: &Value, length_s: Option<f64>) -> K6Metric {
         let ms = usual.or_else(|| of(&format!("p({percent})"))).or_else(|| of(&format!("p{percent}")));
         Some((percent, ms? * NS_PER_MS))
     };
-    let ns = Vec::from_iter(PERCENTILES.into_iter().filter_map(percentile));
+    let ns: Vec<_> = PERCENTILES.into_iter().filter_map(percentile).collect();
     // `--summary-export` states no types, so there the fields have to show them.
     let by_fields = match (of("passes"), of("value"), of("count")) {
         (Some(_), ..) => "rate",

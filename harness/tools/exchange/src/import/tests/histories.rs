@@ -325,7 +325,7 @@ fn an_unknown_clock_that_contradicts_the_file_leaves_no_verdict() {
     let apart = apart
         .lines()
         .map(|line| line.replace("start", if line.contains("\"ok\"") { "end" } else { "start" }));
-    assert_verdict(&Vec::from_iter(apart).join("\n"), Unchecked("by `start` and `end`"));
+    assert_verdict(&apart.collect::<Vec<_>>().join("\n"), Unchecked("by `start` and `end`"));
     // These raise no doubt: a clock that agrees with the file, operation ids, and numbers that decrease within a
     // process.
     for numbers in

@@ -9,7 +9,9 @@ use super::*;
 pub(super) fn sequence(operations: &[&str]) -> String {
     let entries = |operation: &&str| {
         let (mark, rest) = operation.split_at(operation.find(|c: char| c.is_ascii_digit()).unwrap());
-        let [process, what, value] = Vec::from_iter(rest.splitn(3, ' '))[..] else { panic!("{operation}") };
+        let [process, what, value] = rest.splitn(3, ' ').collect::<Vec<_>>()[..] else {
+            panic!("{operation}")
+        };
         let asked = if matches!(what, "add" | "enqueue") { value } else { "nil" };
         let is_final = mark == "final ";
         let kind = if mark.is_empty() || is_final { "ok" } else { mark };

@@ -75,7 +75,7 @@ fn the_benchmark_of_etcd_has_rates_percentiles_and_errors() {
         (imported.tool.as_str(), read.per_s, read.success),
         ("etcd benchmark", Some(4_500.0), Some(1.0))
     );
-    let times = Vec::from_iter(read.ns.iter().map(|(percent, ns)| (*percent, ns.round())));
+    let times: Vec<_> = read.ns.iter().map(|(percent, ns)| (*percent, ns.round())).collect();
     assert_eq!(times, [(50.0, 3.5e6), (99.0, 12e6), (99.9, 25e6), (100.0, 30e6)]);
     let errors =
         "\nError distribution:\n  [600]\tetcdserver: too many requests\n  [400]\t[::1]:2379: 5% in use\n";

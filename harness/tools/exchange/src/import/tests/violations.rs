@@ -29,7 +29,8 @@ fn violations_cite_line_numbers_of_the_file() {
 fn the_operations_of_a_violation_are_listed_and_drawn() {
     let (_, findings) = read(Path::new("jepsen.log"), STALE, &options()).unwrap();
     let story = findings[0].operations_table();
-    let lines = Vec::from_iter(story.lines().map(|line| Vec::from_iter(line.split_whitespace()).join(" ")));
+    let lines: Vec<_> =
+        story.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
     for wanted in
         ["> line 3 0 write <b> succeeded", "> line 6 0 write 2 succeeded", "> line 8 1 read returned <b>"]
     {

@@ -107,7 +107,7 @@ fn unexplained_move<'a>(adds: &[Numbered], reads: &[Numbered<'a>]) -> Option<[Nu
     let of_operations = adds.iter().chain(reads).enumerate();
     let moments = of_operations
         .flat_map(|(index, (one, _))| [(Some(one.began), false, index), (one.ended, true, index)]);
-    let moments = BTreeSet::from_iter(moments.filter_map(|(at, is_end, index)| Some((at?, is_end, index))));
+    let moments: BTreeSet<_> = moments.filter_map(|(at, is_end, index)| Some((at?, is_end, index))).collect();
     // This looks for a later read that is too low. With the sign -1, it finds one that is too high.
     [1, -1].into_iter().find_map(|sign: i128| {
         let mut highest = Highest::default();

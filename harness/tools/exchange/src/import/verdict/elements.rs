@@ -57,8 +57,8 @@ impl Additions {
         values: &Values,
     ) -> bool {
         let added = self.began.keys().chain(self.refused.keys());
-        let added = BTreeSet::from_iter(added.map(|element| values.type_of(*element)));
-        let returned = BTreeSet::from_iter(returned.map(|element| values.type_of(element)));
+        let added: BTreeSet<_> = added.map(|element| values.type_of(*element)).collect();
+        let returned: BTreeSet<_> = returned.map(|element| values.type_of(element)).collect();
         !added.is_empty() && !returned.is_empty() && added.is_disjoint(&returned)
     }
 }
@@ -79,14 +79,14 @@ impl HistoryChecker {
         count: usize,
         elements: impl IntoIterator<Item = Cited>,
     ) -> (String, Vec<Location>) {
-        let first = Vec::from_iter(elements.into_iter().take(MAX_NAMED_ELEMENTS));
+        let first: Vec<_> = elements.into_iter().take(MAX_NAMED_ELEMENTS).collect();
         let more = (count > first.len()).then(|| format!("{} more", count - first.len()));
         let named = first.iter().map(|(element, location)| {
             self.values.format(*element)
                 + &location.map(|location| format!(" ({location})")).unwrap_or_default()
         });
         (
-            Vec::from_iter(named.chain(more)).join(", "),
+            named.chain(more).collect::<Vec<_>>().join(", "),
             first.iter().filter_map(|(_, location)| *location).collect(),
         )
     }

@@ -172,7 +172,7 @@ impl HistoryChecker {
         /// The maximum number of operations in a finding. A cycle of transactions may be longer.
         const MAX_SHOWN_OPERATIONS: usize = 40;
         if self.findings.len() < MAX_LISTED {
-            let wanted = BTreeSet::from_iter(named.iter().chain(&context).take(MAX_SHOWN_OPERATIONS));
+            let wanted: BTreeSet<_> = named.iter().chain(&context).take(MAX_SHOWN_OPERATIONS).collect();
             let shown = operations.iter().filter(|operation| wanted.contains(&operation.location));
             let shown = shown.map(|one| OperationView::new(one, named.contains(&one.location), &self.values));
             self.findings.push(ViolationReport::new(&reason, shown.collect()));

@@ -52,16 +52,19 @@ pub(super) fn check(checker: &mut HistoryChecker, name: &str, operations: &[Oper
     };
     let missed_by = |drain: &Operation| {
         let due = remaining.iter().filter(|(_, acknowledged)| is_before(*acknowledged, drain.began));
-        Vec::from_iter(due.map(|(element, since)| (*element, since.map(|(_, enqueue)| enqueue))))
+        due.map(|(element, since)| (*element, since.map(|(_, enqueue)| enqueue))).collect::<Vec<_>>()
     };
     let due = missed_by(last).len();
     checker.note_unread(name, operations, remaining.len() - due, Some(last));
     checker.has_compared |= due > 0;
-    let takers = Vec::from_iter(operations.iter().filter(|one| {
-        matches!(one.action, OperationKind::Dequeue | OperationKind::Drain)
-            && one.outcome != OperationOutcome::Refused
-            && elements_of(one, &checker.values).is_none()
-    }));
+    let takers: Vec<_> = operations
+        .iter()
+        .filter(|one| {
+            matches!(one.action, OperationKind::Dequeue | OperationKind::Drain)
+                && one.outcome != OperationOutcome::Refused
+                && elements_of(one, &checker.values).is_none()
+        })
+        .collect();
     let judged = least_explained(&drains, &remaining, &takers).unwrap_or(last);
     let missing = missed_by(judged);
     let takers = takers.into_iter().filter(|one| explains_from(one) < judged.ended);
@@ -103,11 +106,11 @@ fn least_explained<'a>(
     remaining: &[(ValueId, Since)],
     takers: &[&Operation],
 ) -> Option<&'a Operation> {
-    let mut acknowledged = Vec::from_iter(remaining.iter().map(|(_, since)| *since));
+    let mut acknowledged: Vec<_> = remaining.iter().map(|(_, since)| *since).collect();
     acknowledged.sort_unstable();
     let moments = |is_chosen: fn(&Operation) -> bool| {
-        let mut moments =
-            Vec::from_iter(takers.iter().filter(|one| is_chosen(one)).map(|one| explains_from(one)));
+        let mut moments: Vec<_> =
+            takers.iter().filter(|one| is_chosen(one)).map(|one| explains_from(one)).collect();
         moments.sort_unstable();
         moments
     };
@@ -183,7 +186,7 @@ fn undelivered(
         Some((one.argument?, Some(one.began), Some((acknowledged, one.location))))
     });
     let initial = checker.initial_elements().iter().map(|element| (*element, None, None));
-    let mut copies = Vec::from_iter(initial.chain(enqueued));
+    let mut copies: Vec<_> = initial.chain(enqueued).collect();
     let mut left = Vec::new();
     copies.sort_unstable();
     for copies in copies.chunk_by(|one, other| one.0 == other.0) {

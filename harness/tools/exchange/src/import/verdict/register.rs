@@ -165,8 +165,8 @@ fn initial_value_candidates(
     let early = accesses.iter().filter(|(operation, _)| operation.began < first_end);
     let is_possible =
         |value: &ValueId| *value == NIL || refused.get(value).is_none_or(|write| write.began > seen[value]);
-    let candidates =
-        BTreeSet::from_iter(early.filter_map(|(_, access)| access.value_read()).filter(is_possible));
+    let candidates: BTreeSet<_> =
+        early.filter_map(|(_, access)| access.value_read()).filter(is_possible).collect();
     let is_unwritten = |value: &&ValueId| seen[*value] < tried.get(*value).copied().unwrap_or(usize::MAX);
     match candidates.iter().filter(is_unwritten).min_by_key(|value| seen[*value]) {
         Some(value) => (*value, Vec::new()),

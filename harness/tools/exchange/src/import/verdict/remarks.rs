@@ -49,7 +49,7 @@ impl Remarks {
             let more = self.initial.len().saturating_sub(MAX_LISTED_ASSUMPTIONS);
             let more = (more > 0).then(|| format!("{more} more held the values that were read"));
             let listed = self.initial.iter().take(MAX_LISTED_ASSUMPTIONS).cloned().chain(more);
-            clauses.push(format!("assuming that initially {}", Vec::from_iter(listed).join(", ")));
+            clauses.push(format!("assuming that initially {}", listed.collect::<Vec<_>>().join(", ")));
         }
         clauses
     }

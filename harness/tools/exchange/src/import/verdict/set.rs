@@ -12,8 +12,8 @@ use super::{
 };
 
 pub(super) fn check(checker: &mut HistoryChecker, name: &str, operations: &[Operation]) {
-    let mut reads =
-        Vec::from_iter(operations.iter().filter(|one| one.action == OperationKind::Read && one.is_done()));
+    let mut reads: Vec<_> =
+        operations.iter().filter(|one| one.action == OperationKind::Read && one.is_done()).collect();
     reads.sort_by_key(|read| read.began);
     let is_list =
         |read: &&Operation| read.answer().is_some_and(|answer| checker.values.as_list(answer).is_some());
@@ -37,13 +37,13 @@ pub(super) fn check(checker: &mut HistoryChecker, name: &str, operations: &[Oper
     checker.has_compared |= has_read || set.known.count_before(last) > 0;
 
     let adds = || operations.iter().filter(|one| one.action == OperationKind::Add);
-    let at_last = BTreeSet::from_iter(elements_of(checker, last).iter().copied());
+    let at_last: BTreeSet<_> = elements_of(checker, last).iter().copied().collect();
     let late = adds().filter(|add| add.is_done() && !add.is_done_before(last.began));
     let unread = late.filter_map(|add| add.argument).filter(|element| !at_last.contains(element)).count();
     checker.note_unread(name, operations, unread, Some(last));
 
     let settled = adds().filter_map(|add| add.ended).max().unwrap_or(0);
-    let last_of_process = BTreeMap::from_iter(reads.iter().map(|read| (read.process, read.location)));
+    let last_of_process: BTreeMap<_, _> = reads.iter().map(|read| (read.process, read.location)).collect();
     let mut invention = None;
     let mut losses = Vec::new();
     let mut doubt = None;
@@ -112,7 +112,7 @@ impl PresentElements {
         for (element, since) in evidence {
             known.entry(element).and_modify(|known: &mut Since| *known = since.min(*known)).or_insert(since);
         }
-        let mut by_time = Vec::from_iter(known.iter().map(|(element, since)| (*since, *element)));
+        let mut by_time: Vec<_> = known.iter().map(|(element, since)| (*since, *element)).collect();
         by_time.sort_unstable();
         PresentElements { since: known, by_time }
     }

@@ -142,7 +142,7 @@ impl AccessHistory<'_, RegisterAccess> {
                 };
                 let entries: BTreeSet<Location> =
                     both.iter().flat_map(|one| self.first_and_last(&effects, *one)).flatten().collect();
-                let locations = Vec::from_iter(entries.iter().map(Location::to_string)).join(", ");
+                let locations = entries.iter().map(Location::to_string).collect::<Vec<_>>().join(", ");
                 SearchOutcome::Violated(UnexplainedResult::new(
                     format!("{what}, as the operations invoked in {locations} show"),
                     entries,

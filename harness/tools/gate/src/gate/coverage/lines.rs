@@ -64,7 +64,7 @@ impl CrateCoverage<'_> {
             executed += own;
             lines += file.lines.len();
             let source = std::fs::read_to_string(self.folder.join(path)).unwrap_or_default();
-            let source = Vec::from_iter(source.lines());
+            let source: Vec<_> = source.lines().collect();
             let mut heading = Some(format!("{}: {own} of {} lines\n", path.display(), file.lines.len()));
             for (&line, was_executed) in &file.functions {
                 let Some(name) = source.get(line.wrapping_sub(1)).and_then(|text| function_name(text)) else {

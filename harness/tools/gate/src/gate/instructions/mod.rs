@@ -202,8 +202,8 @@ impl Gate<'_> {
         if self.reached.is_none() {
             let workloads = listed_workloads(policy)?;
             let protocols = countable_protocols(self.suite);
-            let rows =
-                Vec::from_iter(protocols.iter().flat_map(|name| workloads.iter().map(|one| one.row(name))));
+            let rows: Vec<_> =
+                protocols.iter().flat_map(|name| workloads.iter().map(|one| one.row(name))).collect();
             let of_workloads = rows.iter().map(|row| (row.as_str(), TOTAL_INSTRUCTIONS.name()));
             self.check_names(Tier::Instructions, old.metrics().chain(new.metrics()).chain(of_workloads))?;
         }

@@ -82,8 +82,8 @@ fn unmeasured(
     may_be_inlined: impl Fn(&str) -> bool,
 ) -> Option<Vec<Function>> {
     let files = || executed.iter().flat_map(|one| &one.lines).map(|(file, lines)| (Path::new(file), lines));
-    let lines =
-        BTreeSet::from_iter(files().filter(|(file, _)| file.ends_with(path)).flat_map(|(_, lines)| lines));
+    let lines: BTreeSet<_> =
+        files().filter(|(file, _)| file.ends_with(path)).flat_map(|(_, lines)| lines).collect();
     let before = functions_of(before);
     let mut changed = functions_of(after);
     changed.retain(|one| before.iter().all(|old| (&old.name, &old.body) != (&one.name, &one.body)));
@@ -150,7 +150,7 @@ fn collect_functions(items: TokenStream, owner: Option<&str>, found: &mut Vec<Fu
                         body: body.to_string(),
                     });
                 } else if let Some(index) = at("impl") {
-                    let text = TokenStream::from_iter(head.drain(index..)).to_string();
+                    let text = head.drain(index..).collect::<TokenStream>().to_string();
                     let owner = implementing_type(&text.replace(" <", "<").replace(" :: ", "::"));
                     collect_functions(body.stream(), owner.as_deref(), found);
                 } else if at("mod").is_some() {

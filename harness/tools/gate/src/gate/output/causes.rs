@@ -226,9 +226,8 @@ pub(super) fn describe_finding(tier: Tier, finding: &Finding) -> String {
         .filter(|_| tier == Tier::Paired)
         .map(wording::format_interval)
         .unwrap_or_default();
-    let about = Vec::from_iter(
-        [scenario, place.trim(), &interval, &remark].into_iter().filter(|part| !part.is_empty()),
-    );
+    let about: Vec<_> =
+        [scenario, place.trim(), &interval, &remark].into_iter().filter(|part| !part.is_empty()).collect();
     let values = finding.base.or(finding.head).map_or(String::new(), |_| format!(": {values}{per}{change}"));
     format!("{name}{values} ({})", about.join("; "))
 }

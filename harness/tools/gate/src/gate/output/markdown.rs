@@ -108,7 +108,7 @@ impl Page {
         let table = table.markdown();
         let mut lines = table.lines();
         // The header, its separator and the first row.
-        let first = Vec::from_iter(lines.by_ref().take(3)).join("\n");
+        let first = lines.by_ref().take(3).collect::<Vec<_>>().join("\n");
         self.block(heading, &first, lines.map(String::from));
         true
     }
@@ -253,7 +253,7 @@ fn cell(text: &str) -> Cell {
 /// Escapes text so that Markdown shows it literally, on one line. Commands between backticks become code.
 pub(super) fn text(text: &str) -> String {
     let text = shortened(text);
-    let parts = Vec::from_iter(text.split('`'));
+    let parts: Vec<_> = text.split('`').collect();
     // A mention is escaped with backticks too, and a bar would end a table's cell even in code.
     if parts.len() % 2 == 0 || text.contains("``") || text.contains(['@', '|']) {
         return markdown_text(&text);

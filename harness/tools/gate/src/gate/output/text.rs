@@ -20,7 +20,7 @@ pub(super) fn summary(report: &GateReport) -> String {
     )];
     parts.extend(
         (!causes.is_empty())
-            .then(|| Vec::from_iter(causes.iter().map(|cause| paragraph(cause, ""))).join("\n")),
+            .then(|| causes.iter().map(|cause| paragraph(cause, "")).collect::<Vec<_>>().join("\n")),
     );
     parts.extend(stories(report));
     parts.push(tiers(report));
@@ -60,7 +60,7 @@ fn path_command(report: &GateReport) -> Option<String> {
 /// Returns the paragraphs of the notes. An entry is not wrapped, so that it can be copied.
 fn notes(report: &GateReport) -> impl Iterator<Item = String> {
     wording::notes(report)
-        .map(|(note, entry)| Vec::from_iter([paragraph(&note, "")].into_iter().chain(entry)).join("\n"))
+        .map(|(note, entry)| [paragraph(&note, "")].into_iter().chain(entry).collect::<Vec<_>>().join("\n"))
 }
 
 fn stories(report: &GateReport) -> impl Iterator<Item = String> {
@@ -82,7 +82,7 @@ fn tiers(report: &GateReport) -> String {
         let notes = tier.notes.iter().map(|note| wording::sanitize(note));
         wording::not_run_reason(tier).into_iter().chain(notes).map(|line| (tier.tier.to_string(), line))
     });
-    Vec::from_iter([table.terminal()].into_iter().chain(merge_remarks(said))).join("\n")
+    [table.terminal()].into_iter().chain(merge_remarks(said)).collect::<Vec<_>>().join("\n")
 }
 
 /// Renders a table of the paired measurements, and a table for each other row with changes.

@@ -297,7 +297,7 @@ pub(super) fn remark(finding: &Finding) -> String {
     let owner = finding.owner.as_ref().map(|owner| format!("owner: {owner}"));
     let reason =
         finding.reason.as_ref().and_then(|reason| reason.split(STORY_MARKER).next()).map(String::from);
-    sanitize(&Vec::from_iter(reason.into_iter().chain(owner)).join("; "))
+    sanitize(&reason.into_iter().chain(owner).collect::<Vec<_>>().join("; "))
 }
 
 /// Returns the name and the story lines, without the headline, of each finding that has a story.
@@ -317,7 +317,7 @@ pub(super) fn headline_of_story(finding: &Finding) -> Option<&str> {
 pub(super) fn notes(report: &GateReport) -> impl Iterator<Item = (String, Option<String>)> {
     report.notes.iter().map(|note| match note.split_once(ENTRY_MARKER) {
         Some((said, entry)) => {
-            (sanitize(said) + ":", Some(Vec::from_iter(entry.lines().map(printable)).join("\n")))
+            (sanitize(said) + ":", Some(entry.lines().map(printable).collect::<Vec<_>>().join("\n")))
         }
         None => (sanitize(note), None),
     })

@@ -139,7 +139,7 @@ const COMPARISONS: usize = 300;
 fn at_most_one_whole_comparison_in_a_hundred_raises_a_false_alarm() {
     let file = std::fs::read(std::env::var("BLOCKS").unwrap()).unwrap();
     let recorded: BTreeMap<String, Vec<NamedBlocks>> = serde_json::from_slice(&file).unwrap();
-    let recorded = Vec::from_iter(recorded.into_values());
+    let recorded: Vec<_> = recorded.into_values().collect();
     let policy = Policy::shipped().unwrap();
     let quantities = BlockQuantity::LOAD_QUANTITIES.map(|one| with_tolerance_of_row(one, &policy, &row("p")));
     let plan = sampling_plan(&policy.paired, 1);

@@ -92,7 +92,7 @@ pub(super) fn first_shared_failure(
 ) -> Option<FailedTest> {
     head.failed.first()?;
     progress("running the failed tests on the base");
-    let names = Vec::from_iter(head.failed.iter().map(|test| test.name.as_str()));
+    let names: Vec<_> = head.failed.iter().map(|test| test.name.as_str()).collect();
     cargo_test(&head.packages, &names, tree, target).ok()?.failed.into_iter().next()
 }
 
@@ -133,7 +133,7 @@ fn packages_to_test(metadata: &Metadata, touched: &Touched) -> Vec<String> {
     };
     // Don't follow dependencies through an adapter. Its own tests cover the change, and a suite of other adapters takes
     // minutes to build.
-    let adapters = Vec::from_iter(metadata.members().filter(has_tests).map(|package| package.id.as_str()));
+    let adapters: Vec<_> = metadata.members().filter(has_tests).map(|package| package.id.as_str()).collect();
     let reaches =
         |package: &&Package| metadata.reachable(&package.id, &adapters).iter().any(|id| changed.contains(id));
     let (reached, others): (Vec<_>, Vec<_>) = metadata.members().filter(has_tests).partition(reaches);

@@ -339,14 +339,13 @@ mod tests {
                 );
                 write(&tree.join("src/lib.rs"), "");
             }
-            let patches = Vec::from_iter(
-                named.iter().map(|name| Patch { package: name.to_string(), path: changed.clone() }),
-            );
+            let patches: Vec<_> =
+                named.iter().map(|name| Patch { package: name.to_string(), path: changed.clone() }).collect();
             assert_eq!(apply(&patches, &trees).unwrap().len(), named.len());
             for tree in &trees {
                 let packages = Metadata::read(tree, &["--locked"]).unwrap().packages;
                 assert_eq!(
-                    Vec::from_iter(packages.iter().map(|one| one.name.as_str())),
+                    packages.iter().map(|one| one.name.as_str()).collect::<Vec<_>>(),
                     ["library", "suite", "types"]
                 );
                 assert!(packages.iter().all(|one| one.folder().starts_with(tree)));

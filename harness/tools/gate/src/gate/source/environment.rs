@@ -69,8 +69,8 @@ pub(super) fn configuration_files(folder: &Path) -> Vec<std::path::PathBuf> {
 fn of_user(mut variables: Vec<(OsString, OsString)>, here: &Path) -> Vec<(OsString, OsString)> {
     let is_from_cargo = variables.iter().any(|(name, _)| name == "CARGO");
     let table = |file| std::fs::read_to_string(file).ok()?.parse::<toml::Table>().ok()?.remove("env");
-    let configured =
-        Vec::from_iter(configuration_files(here).into_iter().filter(|_| is_from_cargo).filter_map(table));
+    let configured: Vec<_> =
+        configuration_files(here).into_iter().filter(|_| is_from_cargo).filter_map(table).collect();
     // Cargo exports the table `[env]` too, and makes its relative paths absolute.
     let is_configured = |name: &str, value: &OsStr| {
         let mut entries = configured.iter().filter_map(|table| table.get(name));
@@ -104,7 +104,7 @@ mod tests {
             .split(' ')
             .filter_map(|one| one.split_once('='))
             .map(|(name, value)| (name.into(), value.into()));
-        let kept = Vec::from_iter(of_user(all.collect(), folder.path()).into_iter().map(|(name, _)| name));
+        let kept: Vec<_> = of_user(all.collect(), folder.path()).into_iter().map(|(name, _)| name).collect();
         assert_eq!(kept, ["OVERRIDDEN", "RUSTFLAGS", "CARGO_HOME", "GIT_SSH_COMMAND", "CC"]);
     }
 }

@@ -26,7 +26,7 @@ pub(super) fn git(folder: &Path, arguments: &[&str]) -> Result<ChildExit, Source
 
 /// Runs a command that writes the files of a commit.
 pub(super) fn check_out(folder: &Path, arguments: &[&str]) -> Result<(), SourceError> {
-    git(folder, &Vec::from_iter(CHECKOUT_OPTIONS.split(' ').chain(arguments.iter().copied()))).map(drop)
+    git(folder, &CHECKOUT_OPTIONS.split(' ').chain(arguments.iter().copied()).collect::<Vec<_>>()).map(drop)
 }
 
 /// Returns the entries that a command with `-z` lists.

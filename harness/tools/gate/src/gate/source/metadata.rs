@@ -103,7 +103,7 @@ impl Metadata {
         let host = output_of(with_toolchain("rustc", folder).args(["--print", "host-tuple"]), TOOL_TIMEOUT);
         let host = stdout_text(&host.map_err(|error| format!("rustc: {error}"))?);
         let flags = ["--filter-platform", &host].into_iter().chain(graph_flags(arguments));
-        Metadata::read(folder, &Vec::from_iter(flags))
+        Metadata::read(folder, &flags.collect::<Vec<_>>())
     }
 
     /// Reads the metadata of `folder` with the toolchain and the configuration of `other`.
@@ -132,7 +132,8 @@ impl Metadata {
 
     /// Returns the build graph, with keys that are the same in any checkout.
     pub(in crate::gate) fn graph(&self) -> Graph {
-        let by_id = BTreeMap::from_iter(self.packages.iter().map(|package| (package.id.as_str(), package)));
+        let by_id: BTreeMap<_, _> =
+            self.packages.iter().map(|package| (package.id.as_str(), package)).collect();
         let key =
             |id: &str| by_id.get(id).map(|one| format!("{} {} {:?}", one.name, one.version, one.source));
         let is_built = |edge: &&Edge| edge.dep_kinds.iter().any(|one| one.kind.as_deref() != Some("dev"));

@@ -59,9 +59,10 @@ pub(in crate::gate) fn if_built_from(
         )
     };
     // Cargo's list has no manifests.
-    let folders = BTreeSet::from_iter(sources.iter().flat_map(|file| file.ancestors()).chain([&*workspace]));
+    let folders: BTreeSet<_> =
+        sources.iter().flat_map(|file| file.ancestors()).chain([&*workspace]).collect();
     let manifests = folders.into_iter().map(|folder| folder.join("Cargo.toml")).filter(|file| file.is_file());
-    let settings = Vec::from_iter(settings.chain(manifests)).into_iter();
+    let settings = settings.chain(manifests).collect::<Vec<_>>().into_iter();
     let mut files = sources
         .into_iter()
         .map(|file| (file, true))

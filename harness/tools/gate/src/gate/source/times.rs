@@ -37,8 +37,8 @@ pub(super) fn restore(tree: &Path, listed: &str) {
     let is_link = |name: &str| tree.join(name).is_symlink();
     let (links, files): (Vec<_>, Vec<_>) =
         listed.split('\0').filter_map(parse_entry).partition(|(name, _)| is_link(name));
-    let links =
-        BTreeMap::from_iter(links.into_iter().map(|(name, blob)| (name.to_string(), blob.to_string())));
+    let links: BTreeMap<_, _> =
+        links.into_iter().map(|(name, blob)| (name.to_string(), blob.to_string())).collect();
     // Cargo looks only at the time of a link's target, so it would miss a link that now leads to another old file.
     let before = std::fs::read(&path)
         .ok()

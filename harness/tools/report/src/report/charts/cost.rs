@@ -108,6 +108,6 @@ fn chart(
         Axis::of(label, unit, Scale::Log),
         series,
     );
-    chart.notes.extend(read_notes(&Vec::from_iter(rows.shown())));
+    chart.notes.extend(read_notes(&rows.shown().collect::<Vec<_>>()));
     chart
 }

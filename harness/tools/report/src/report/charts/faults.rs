@@ -44,9 +44,8 @@ pub(super) fn outage_card(material: &Material) -> Option<Card> {
 }
 
 fn outage_chart(rows: &Rows, name: &str) -> ChartData {
-    let cycles = Vec::from_iter(
-        rows.shown().filter_map(|row| Some((row, measured_fault(row, name)?.commit_rates()?))),
-    );
+    let cycles: Vec<_> =
+        rows.shown().filter_map(|row| Some((row, measured_fault(row, name)?.commit_rates()?))).collect();
     let series = cycles.iter().map(|(result, rates)| ChartSeries {
         name: rows.name_of(result),
         protocol: Some(result.protocol.clone()),
@@ -164,7 +163,7 @@ fn measured_fault<'a>(row: &'a Row, name: &str) -> Option<&'a FaultResult> {
 
 /// Returns the names of the faults that any row measured, in order of first appearance.
 fn measured_faults<'a>(rows: &Rows<'a>) -> Vec<&'a str> {
-    let mut names = consensus_bench_table::fault_names(&Vec::from_iter(rows.shown()));
+    let mut names = consensus_bench_table::fault_names(&rows.shown().collect::<Vec<_>>());
     names.retain(|name| rows.shown().any(|row| measured_fault(row, name).is_some()));
     names
 }

@@ -42,6 +42,6 @@ fn view_of(rows: &Rows) -> Option<View> {
         Axis::named("requests", loads.into()),
         rows.shown().map(series).collect(),
     );
-    chart.notes.extend(read_notes(&Vec::from_iter(rows.shown())));
+    chart.notes.extend(read_notes(&rows.shown().collect::<Vec<_>>()));
     Some(view(&rows.title, "commits per second", chart))
 }

@@ -27,7 +27,8 @@ const VIEWS: [(&str, &str, CurveGetter); 3] = [
 ];
 
 fn views_of(rows: &Rows) -> Vec<View> {
-    let found = Vec::from_iter(rows.shown().filter_map(|result| Some((result, result.throughput.as_ref()?))));
+    let found: Vec<_> =
+        rows.shown().filter_map(|result| Some((result, result.throughput.as_ref()?))).collect();
     let Some((_, first)) = found.first() else { return Vec::new() };
     let target = first.knee.target_p99_ms;
     let mut views = Vec::new();
@@ -74,9 +75,9 @@ fn points(summary: &ThroughputSummary, of: impl Fn(&CurvePoint) -> Option<f64>) 
     rates.sort_by(|a, b| a.offered_per_s.total_cmp(&b.offered_per_s));
     let holds = |point: &CurvePoint| point.held && point.generator_kept_up;
     let value =
-        |alike: &[&CurvePoint]| median(&mut Vec::from_iter(alike.iter().filter_map(|point| of(point))));
-    let mut held =
-        Vec::from_iter(rates.iter().copied().filter(|one| holds(one) && one.offered_per_s <= knee));
+        |alike: &[&CurvePoint]| median(&mut alike.iter().filter_map(|point| of(point)).collect::<Vec<_>>());
+    let mut held: Vec<_> =
+        rates.iter().copied().filter(|one| holds(one) && one.offered_per_s <= knee).collect();
     let mut points = Vec::new();
     while let Some(rate) = held.last().map(|highest| highest.offered_per_s) {
         let alike = held.split_off(held.partition_point(|point| point.offered_per_s * MERGE_FACTOR < rate));

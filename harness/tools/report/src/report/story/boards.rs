@@ -119,9 +119,11 @@ impl<'a> BoardBuilder<'a> {
         // Prefer saturation, because at a constant rate much of the CPU time is spent on wake-ups.
         let saturated =
             self.material.results().any(|row| row.metric(metric::SATURATED_CPU_NS_PER_COMMIT).is_some());
-        let kinds = Vec::from_iter(
-            [IS_FIXED_WORK].into_iter().chain(saturated.then_some(IS_THROUGHPUT)).chain(COST_SOURCES),
-        );
+        let kinds: Vec<_> = [IS_FIXED_WORK]
+            .into_iter()
+            .chain(saturated.then_some(IS_THROUGHPUT))
+            .chain(COST_SOURCES)
+            .collect();
         self.cover_all_protocols(&kinds, |rows| self.cost_boards(rows))
     }
 
@@ -151,8 +153,8 @@ impl<'a> BoardBuilder<'a> {
             }
             let at_rate = format_offered_rates(rows).filter(|_| metric == metric::CPU_NS_PER_COMMIT);
             let at_rate = at_rate.map(|rate| format!("At {rate}; wake-ups between requests are included."));
-            let reads = read_notes(&Vec::from_iter(rows.shown())).into_iter().map(|note| note + ".");
-            let notes = Vec::from_iter([board.note].into_iter().chain(at_rate).chain(reads));
+            let reads = read_notes(&rows.shown().collect::<Vec<_>>()).into_iter().map(|note| note + ".");
+            let notes: Vec<_> = [board.note].into_iter().chain(at_rate).chain(reads).collect();
             board.note = notes.join(" ").trim().into();
             Some(board)
         };
@@ -224,14 +226,14 @@ impl<'a> BoardBuilder<'a> {
         let rankings = self.material.rankings.iter();
         let rankings = rankings.filter(|one| one.scenario == rows.scenario && one.metric == outage.name());
         let left_out = rankings.flat_map(|one| &one.not_ranked).filter(|one| one.reason == UNEQUAL_TIMEOUTS);
-        let left_out = BTreeSet::from_iter(left_out.map(|one| &one.protocol));
+        let left_out: BTreeSet<_> = left_out.map(|one| &one.protocol).collect();
         let describe = |row: &Row| {
             let name = rows.name_of(row);
             let is_named =
                 left_out.contains(&row.row_name()) && group.rows.iter().any(|one| one.name == name);
             is_named.then(|| election_time_out(row).map_or(name.to_string(), |span| format!("{name} {span}")))
         };
-        let named = Vec::from_iter(rows.shown().filter_map(describe)).join(", ");
+        let named = rows.shown().filter_map(describe).collect::<Vec<_>>().join(", ");
         if !named.is_empty() {
             let has_places = group.rows.iter().any(|row| row.place.is_some());
             let ranked = if has_places { format!("{}; ", group.verdict) } else { String::new() };
@@ -249,8 +251,8 @@ impl<'a> BoardBuilder<'a> {
         let mut shown: BTreeSet<String> = BTreeSet::new();
         let mut all = Vec::new();
         for rows in self.scenarios_matching(kinds) {
-            let mut boards =
-                Vec::from_iter(boards_of(rows).into_iter().map(|board| with_clock_note(rows, board)));
+            let mut boards: Vec<_> =
+                boards_of(rows).into_iter().map(|board| with_clock_note(rows, board)).collect();
             for board in &mut boards {
                 board.groups.retain(|group| group.rows.iter().any(|row| !shown.contains(&row.protocol)));
             }
@@ -306,7 +308,7 @@ impl<'a> BoardBuilder<'a> {
 
 /// Formats the rates of a constant load, which may differ between the rows.
 fn format_offered_rates(rows: &Rows) -> Option<String> {
-    let mut rates = Vec::from_iter(rows.shown().filter_map(matrix::constant_rate));
+    let mut rates: Vec<_> = rows.shown().filter_map(matrix::constant_rate).collect();
     rates.sort();
     rates.dedup();
     (!rates.is_empty()).then(|| rates.join(" or "))

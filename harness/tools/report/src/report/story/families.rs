@@ -153,7 +153,8 @@ pub fn families(material: &Material) -> Vec<Family<'_>> {
     let protocols = distinct(real().map(|row| row.protocol.as_str()));
     let most = protocols.iter().map(|protocol| count(protocol)).max().unwrap_or(0);
     let shown = protocols.into_iter().filter(|protocol| 2 * count(protocol) > most);
-    let mut firsts = Vec::from_iter(shown.filter_map(|protocol| real().find(|row| row.protocol == protocol)));
+    let mut firsts: Vec<_> =
+        shown.filter_map(|protocol| real().find(|row| row.protocol == protocol)).collect();
     firsts.sort_by_cached_key(|first| real().position(|row| row.family == first.family));
     firsts.into_iter().map(|first| Family::new(material, first)).collect()
 }
@@ -171,7 +172,7 @@ impl<'a> Family<'a> {
                 of_harness: (measure == Measure::Cpu).then(|| share_of_harness(material, row)).flatten(),
             })
         };
-        let entries = Vec::from_iter(Measure::ALL.into_iter().filter_map(entry));
+        let entries: Vec<_> = Measure::ALL.into_iter().filter_map(entry).collect();
         let timed = entries.iter().find(|entry| entry.measure == Measure::P50);
         let is_floor = |row: &&Row| {
             timed.is_some_and(|timed| timed.row.plan.name == row.plan.name)
@@ -202,9 +203,10 @@ impl<'a> Family<'a> {
 /// Returns the table with the columns that were measured, and a legend of at most three lines.
 pub fn family_table(families: &[Family]) -> (Table, String) {
     let is_measured = |measure: &Measure| families.iter().any(|family| family.entry(*measure).is_some());
-    let measures = Vec::from_iter(Measure::ALL.into_iter().filter(is_measured));
+    let measures: Vec<_> = Measure::ALL.into_iter().filter(is_measured).collect();
     let heads = ["protocol", "family"].into_iter().chain(measures.iter().map(|measure| measure.head()));
-    let mut table = Table::new(&Vec::from_iter(heads)).right_aligned(&Vec::from_iter(2..2 + measures.len()));
+    let mut table =
+        Table::new(&heads.collect::<Vec<_>>()).right_aligned(&(2..2 + measures.len()).collect::<Vec<_>>());
     for family in families {
         let cells = measures.iter().map(|&measure| family.entry(measure).map_or(NOTHING.into(), Entry::text));
         let names = [family.protocol, family.name].map(String::from);
@@ -212,7 +214,7 @@ pub fn family_table(families: &[Family]) -> (Table, String) {
     }
     let lines = [describe_throughput(families), describe_others(families), describe_exceptions(families)];
     let lines = lines.into_iter().filter(|sentences| !sentences.is_empty());
-    (table, Vec::from_iter(lines.map(|sentences| sentences.join(". ") + ".")).join("\n"))
+    (table, lines.map(|sentences| sentences.join(". ") + ".").collect::<Vec<_>>().join("\n"))
 }
 
 fn entries<'a>(families: &'a [Family], measure: Measure) -> impl Iterator<Item = &'a Entry<'a>> {
@@ -221,7 +223,7 @@ fn entries<'a>(families: &'a [Family], measure: Measure) -> impl Iterator<Item =
 
 /// Returns the distinct texts that `text` gives for the rows of a column, or `None` if there are none.
 fn conditions(families: &[Family], measure: Measure, text: fn(&Row) -> Option<String>) -> Option<String> {
-    let texts = Vec::from_iter(entries(families, measure).filter_map(|entry| text(entry.row)));
+    let texts: Vec<_> = entries(families, measure).filter_map(|entry| text(entry.row)).collect();
     Some(distinct(texts.iter().map(String::as_str)).join(" or ")).filter(|texts| !texts.is_empty())
 }
 
@@ -237,7 +239,7 @@ fn describe_throughput(families: &[Family]) -> Vec<String> {
         work(Measure::Throughput),
         work(Measure::DurableThroughput).map(|work| format!("with TCP and log {work}")),
     ];
-    let works = Vec::from_iter(works.into_iter().flatten()).join("; ");
+    let works = works.into_iter().flatten().collect::<Vec<_>>().join("; ");
     let target =
         conditions(families, Measure::Sustained, |row| Some(row.plan.target.response_p99_ms.to_string()));
     let sentences = [
@@ -286,7 +288,7 @@ fn describe_others(families: &[Family]) -> Vec<String> {
 fn describe_exceptions(families: &[Family]) -> Vec<String> {
     let all = || families.iter().flat_map(|family| &family.entries);
     let gossip = families.iter().filter(|family| family.name == "gossip");
-    let gossip = Vec::from_iter(gossip.map(|family| family.protocol)).join(", ");
+    let gossip = gossip.map(|family| family.protocol).collect::<Vec<_>>().join(", ");
     let has_durable = entries(families, Measure::DurableThroughput).next().is_some();
     let cut_short =
         distinct(all().filter(|entry| was_cut_short(entry.row)).map(|entry| entry.row.protocol.as_str()));
@@ -297,7 +299,7 @@ fn describe_exceptions(families: &[Family]) -> Vec<String> {
         all().any(|entry| entry.number.recurs).then(|| "recurring: the longest of several stops".into()),
         all().any(Entry::is_disturbed).then(|| "*: other programs delayed it".into()),
     ];
-    let rows = Vec::from_iter(families.iter().filter_map(|family| Some(family.entries.first()?.row)));
+    let rows: Vec<_> = families.iter().filter_map(|family| Some(family.entries.first()?.row)).collect();
     read_notes(&rows)
         .into_iter()
         .chain(note_on_power_failures(&rows))

@@ -45,8 +45,8 @@ impl Targets {
     /// Checks all results of one protocol against the targets. Rising loads and faults are excluded, because they are
     /// meant to miss the targets.
     pub fn of(rows: &[&impl ToInner<Row>]) -> Targets {
-        let rows = Vec::from_iter(rows.iter().map(|&row| row.to_inner()));
-        let rows = &Vec::from_iter(rows.iter().map(|row| &**row));
+        let rows: Vec<_> = rows.iter().map(|&row| row.to_inner()).collect();
+        let rows = &rows.iter().map(|row| &**row).collect::<Vec<_>>();
         let steady: Vec<&Row> = rows
             .iter()
             .copied()

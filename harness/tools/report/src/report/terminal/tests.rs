@@ -69,7 +69,7 @@ fn the_summary_is_one_table_with_a_short_legend() {
 #[test]
 fn a_star_marks_times_and_rates_but_neither_cpu_time_nor_memory() {
     let shown = summary(&with_fixed_work(|row| row.disturbed.push("busy".into())), false);
-    let starred = Vec::from_iter(cells_of_raft_rs(&shown).into_iter().filter(|cell| cell.ends_with('*')));
+    let starred: Vec<_> = cells_of_raft_rs(&shown).into_iter().filter(|cell| cell.ends_with('*')).collect();
     assert_eq!(starred, ["410k (390k to 430k) *", "80.0k to 190k *", "7.00 ms *"], "{shown}");
 }
 

@@ -135,7 +135,8 @@ impl History {
         fields.extend(operation.is_final.then(|| ("final?", "true".into())));
         fields.extend(self.has_times.then(|| ("time", (position / self.tick).to_string())));
         let separator = if self.is_json { ": " } else { " " };
-        let fields = Vec::from_iter(fields.into_iter().map(|(name, value)| word(name) + separator + &value));
+        let fields: Vec<_> =
+            fields.into_iter().map(|(name, value)| word(name) + separator + &value).collect();
         let entry = format!("{{{}}}\n", fields.join(", "));
         if self.is_json { entry.replace("nil", "null") } else { entry }
     }

@@ -61,7 +61,7 @@ impl Object<'_> {
     ) -> bool {
         let has_effect = |one: &Operation| one.is_ok() || one.fate == Fate::Unknown && one.call != Call::Read;
         let chosen = self.operations.iter().copied().filter(|one| has_effect(one) && is_chosen(one));
-        let mut to_try = vec![(start, Vec::from_iter(chosen))];
+        let mut to_try = vec![(start, chosen.collect::<Vec<_>>())];
         while let Some((state, left)) = to_try.pop() {
             if !left.iter().any(|one| one.is_ok()) && accepts(&state) {
                 return true;
@@ -266,7 +266,7 @@ impl Object<'_> {
             }),
             (Call::Dequeue, _) => (0..queue.copies.len()).map(|index| queue.without(index)).collect(),
             _ => vec![Queue {
-                copies: Vec::from_iter(queue.copies.iter().map(|copy| (copy.0, false))),
+                copies: queue.copies.iter().map(|copy| (copy.0, false)).collect(),
                 ..queue.clone()
             }],
         };
@@ -307,7 +307,7 @@ impl Queue {
         // Equal copies are interchangeable.
         let copies =
             [true, false].map(|is_due| self.copies.iter().position(|copy| *copy == (element, is_due)));
-        let mut queues = Vec::from_iter(copies.into_iter().flatten().map(|index| self.without(index)));
+        let mut queues: Vec<_> = copies.into_iter().flatten().map(|index| self.without(index)).collect();
         if queues.is_empty() && has_duplicates && self.known.contains(&element) {
             queues.push(self.clone());
         }
