@@ -164,7 +164,11 @@ mod tests {
                 let folder = edit.package.as_ref().map_or(&root, |name| &libraries[name]);
                 edit.applied_to(&fs::read_to_string(folder.join(&edit.file)).unwrap()).unwrap();
             }
-            if let Some(patch) = change.patch {
+        }
+        for folder in ["", "cheats", "slow"] {
+            let files =
+                fs::read_dir(root.join(FOLDER).join(folder)).unwrap().map(|entry| entry.unwrap().path());
+            for patch in files.filter(|file| file.extension() == Some("patch".as_ref())) {
                 run_checked(Command::new("git").current_dir(&root).args(["apply", "--check"]).arg(patch))
                     .unwrap();
             }
