@@ -301,16 +301,16 @@ impl Session {
         let line = ProgressLine::show(id, &progress, self.options.verbosity);
         let row = run_with_fresh_lives(job, &folder.path, &progress);
         drop(line);
-        if let Some(path) =
-            CodePath::named(&job.plan.name).filter(|_| job.plan.work == Work::Path && self.shows_rows())
-        {
-            self.want_growth(path, &protocol_of(job));
-        }
         self.record_row(id, job, &folder, row);
     }
 
     /// Records the row that a job produced, and runs the job's post hooks.
     fn record_row(&mut self, id: &str, job: &Job, folder: &RunFolder, mut row: Row) {
+        if let Some(path) =
+            CodePath::named(&job.plan.name).filter(|_| job.plan.work == Work::Path && self.shows_rows())
+        {
+            self.want_growth(path, &protocol_of(job));
+        }
         self.run_doubled(id, job, folder, &mut row);
         match &row.outcome {
             Outcome::Unsafe => {

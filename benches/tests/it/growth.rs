@@ -26,6 +26,13 @@ fn growing_traffic_reaches_the_table_the_report_and_the_advice() {
 }
 
 #[test]
+fn protocols_that_run_together_each_get_their_growth() {
+    let printed = Place::new().says("run --scenario large_commands --protocol raft-rs,swim");
+    let table = printed.split_once("last step").map_or("", |(_, table)| table);
+    assert!(table.contains("large_commands/raft-rs") && table.contains("large_commands/swim"), "{printed}");
+}
+
+#[test]
 fn no_count_grows_with_the_length_of_a_partition() {
     for protocol in ["dynamo", "abd", "openraft"] {
         for workload in ["long_partition", "long_outage"] {

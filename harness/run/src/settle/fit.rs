@@ -25,6 +25,9 @@ pub(super) fn fitted(plan: &Plan, one: &Registration) -> Plan {
     let mut plan = Plan { read_percent: None, ..plan.clone() };
     let protocol = one.protocol.descriptor();
     round_cluster_sizes(&protocol, &mut plan);
+    if let (Work::Path, Some(largest)) = (&plan.work, protocol.particulars.largest_payload_bytes) {
+        plan.payload_bytes = plan.payload_bytes.min(largest);
+    }
     if protocol.order == Order::Set {
         adapt_to_gossip(&mut plan);
     } else {
