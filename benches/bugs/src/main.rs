@@ -13,7 +13,7 @@ use std::process::{Command, ExitCode};
 
 use anyhow::{Context, Result, bail, ensure};
 
-use change::Change;
+use change::{Change, Kind};
 use programs::Builder;
 
 /// The exit codes that refuse a change: a regression, changed counts, or a violated guarantee.
@@ -50,7 +50,11 @@ fn run(study: &str, tree: &Path, work: &Path, operands: &[String]) -> Result<Exi
             precision::judge_all(&mut Builder::new(tree, work, &changes)?, work, &changes)
         }
         ("programs", names) => {
-            let changes = select(Change::of_costs(tree)?, names)?;
+            let mut changes = Change::of_costs(tree)?;
+            if !names.is_empty() {
+                changes.extend(Change::bugs(tree)?.into_iter().filter(|bug| bug.kind != Kind::Performance));
+            }
+            let changes = select(changes, names)?;
             let mut builder = Builder::new(tree, work, &changes)?;
             for change in &changes {
                 builder.unchanged(&change.protocol)?;
