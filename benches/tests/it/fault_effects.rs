@@ -65,10 +65,10 @@ fn a_delay_that_commands_avoid_is_neither_a_pass_nor_a_violation() {
 
 #[test]
 fn an_overloaded_cluster_has_no_outage() {
-    for rate in [700, 1_000, 5_000] {
+    for (rate, seconds) in [(530, 20), (700, 2), (1_000, 2), (5_000, 2)] {
         let scenario = format!(
             "[[scenario]]\nname = 'a'\nstorage = 'wal'\nmeasure = {{ kind = 'virtual_fault_tolerance', seeds = 1, \
-             rate_per_s = {rate}, topology = 'metro', fault = [{{ kind = 'crash', target = 'follower', for_s = 2.0 }}] }}"
+             rate_per_s = {rate}, topology = 'metro', fault = [{{ kind = 'crash', target = 'follower', for_s = {seconds}.0 }}] }}"
         );
         let settings = "--set max_size_per_msg_bytes=0 --set max_inflight_messages=1";
         let output = Place::with("s.toml", &scenario)

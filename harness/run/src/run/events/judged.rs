@@ -1,5 +1,7 @@
 //! Computes an episode's cycles and metrics from the observations of its clusters.
 
+use std::ops::Range;
+
 use consensus_bench_data::metric::{self, Kind};
 use consensus_bench_data::plan::{Clock, EventKind};
 use consensus_bench_data::results::{FaultCycle, Metric, Safety};
@@ -22,6 +24,10 @@ use crate::measure::{
 const MIN_SERVED_SHARE: f64 = 0.9;
 /// The fewest requests of a period that can show an overload.
 const MIN_DUE_REQUESTS: f64 = 30.0;
+/// The number of parts of a period whose response times are compared.
+const PARTS: usize = 4;
+/// The least share of load above the capacity that counts as a growing queue.
+const MIN_EXCESS_LOAD: f64 = 0.005;
 
 /// One cycle, with what follows from the requests during it.
 pub(super) struct EvaluatedCycle {
@@ -204,25 +210,39 @@ impl EvaluatedCycles {
     }
 }
 
-/// Returns whether the cluster fell behind its load both before and after the events. The longest gap between two answers is
-/// excused, because a short period may end in a stall of the machine, or between two commits on slow links. Failures are
-/// not excused, because a heavy overload leaves no answers at all.
+/// Returns whether the cluster fell behind its load both before and after the events.
 fn is_overloaded(ends: &[RequestEnd], marks: &FaultMarks) -> bool {
-    [marks.calm_ns..marks.fault_ns, marks.ended_ns..marks.watched_ns].iter().all(|period| {
-        let served = ends
-            .iter()
-            .filter(|one| one.acknowledged)
-            .map(|one| one.ended_ns)
-            .filter(|at| period.contains(at));
-        let times: Vec<_> = [period.start].into_iter().chain(served).chain([period.end]).collect();
-        let gap_ns = times.windows(2).map(|pair| pair[1].saturating_sub(pair[0])).max().unwrap_or(0);
-        let due = ends.iter().filter(|one| period.contains(&one.intended_ns)).count() as f64;
-        let excused = gap_ns as f64 / period.end.saturating_sub(period.start).max(1) as f64;
-        let served = (times.len() - 2) as f64;
-        let ended = ends.iter().filter(|one| period.contains(&one.ended_ns)).count() as f64;
-        due >= MIN_DUE_REQUESTS
-            && (served < (MIN_SERVED_SHARE - excused) * due || served < MIN_SERVED_SHARE * ended)
-    })
+    let before = marks.calm_ns..marks.fault_ns;
+    let after = marks.ended_ns..marks.watched_ns;
+    (serves_too_few(ends, &before) || has_growing_queue(ends, &before)) && serves_too_few(ends, &after)
+}
+
+/// Returns whether many requests failed in a period, or far fewer were served than were due. The longest gap between two answers
+/// is excused, because a short period may end in a stall of the machine, or between two commits on slow links.
+fn serves_too_few(ends: &[RequestEnd], period: &Range<u64>) -> bool {
+    let ended: Vec<&RequestEnd> = ends.iter().filter(|one| period.contains(&one.ended_ns)).collect();
+    let answers = ended.iter().filter(|one| one.acknowledged).map(|one| one.ended_ns);
+    let times: Vec<u64> = [period.start].into_iter().chain(answers).chain([period.end]).collect();
+    let served = (times.len() - 2) as f64;
+    let gap_ns = times.windows(2).map(|pair| pair[1].saturating_sub(pair[0])).max().unwrap_or(0);
+    let excused = gap_ns as f64 / period.end.saturating_sub(period.start).max(1) as f64;
+    let due = ends.iter().filter(|one| period.contains(&one.intended_ns)).count() as f64;
+    let many_failed = ended.len() >= PARTS && served < MIN_SERVED_SHARE * ended.len() as f64;
+    many_failed || due >= MIN_DUE_REQUESTS && served < (MIN_SERVED_SHARE - excused) * due
+}
+
+/// Returns whether response times rose through all parts of a period. That shows a load slightly above the capacity long
+/// before any request fails.
+fn has_growing_queue(ends: &[RequestEnd], period: &Range<u64>) -> bool {
+    let ended: Vec<&RequestEnd> = ends.iter().filter(|one| period.contains(&one.ended_ns)).collect();
+    if ended.len() < PARTS {
+        return false;
+    }
+    let shortest_ns =
+        |part: &[&RequestEnd]| part.iter().map(|one| one.ended_ns.saturating_sub(one.intended_ns)).min();
+    let waits_ns: Vec<u64> = ended.chunks(ended.len() / PARTS).take(PARTS).filter_map(shortest_ns).collect();
+    let least_rise_ns = MIN_EXCESS_LOAD * (period.end - period.start) as f64 / PARTS as f64;
+    waits_ns.windows(2).all(|pair| pair[1] as f64 > pair[0] as f64 + least_rise_ns)
 }
 
 /// Returns the 99th percentile of the requests that began and ended before the first event. Requests still in flight
