@@ -61,6 +61,14 @@ enum Flawed {
     Panics,
     /// The first request can't be simulated in two of three schedules.
     Unsimulated,
+    /// It refuses virtual time, unless it is repaired.
+    Refuses,
+    /// A request is printed, and overflows the stack.
+    Recurses,
+}
+
+fn recurse(depth: u64) -> u64 {
+    if std::hint::black_box(depth) == u64::MAX { 0 } else { recurse(depth + 1) + 1 }
 }
 
 /// A replica with its flaw and its cluster's seed.
@@ -87,6 +95,10 @@ impl Replica for FlawedReplica {
                     .unwrap();
                 std::thread::park();
             }
+            (Flawed::Recurses, Input::Requests(_)) => {
+                eprintln!("{PRINTED}");
+                std::hint::black_box(recurse(0));
+            }
             (Flawed::Panics, Input::Requests(_)) => assert!(self.2.is_multiple_of(3), "an old bug"),
             (Flawed::Unsimulated, Input::Requests(_)) => {
                 assert!(self.2.is_multiple_of(3), "it {}", LaunchError::NOT_SIMULATED)
@@ -109,14 +121,27 @@ impl Replica for FlawedReplica {
 
 impl Protocol for Flawed {
     fn descriptor(&self) -> Descriptor {
-        let name =
-            ["forks", "fails", "interrupts", "hangs", "prints", "exits", "faults", "panics", "unsimulated"]
-                [*self as usize];
+        let name = [
+            "forks",
+            "fails",
+            "interrupts",
+            "hangs",
+            "prints",
+            "exits",
+            "faults",
+            "panics",
+            "unsimulated",
+            "refuses",
+            "recurses",
+        ][*self as usize];
         Descriptor { name, ..PrimaryBackup.descriptor() }
     }
 
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
         let flaw = *self;
+        if flaw == Flawed::Refuses && std::env::var_os(REPAIRED).is_none() {
+            return Err(LaunchError::NotSimulated { protocol: "refuses", why: "it has threads" });
+        }
         if flaw == Flawed::Fails {
             return Err(LaunchError::Library("it never starts".into()));
         }
@@ -308,8 +333,13 @@ fn the_last_words_of_a_library_are_shown_however_it_ends_the_process() {
         1,
         &["the library ended the process", "printed.log", PRINTED],
     );
-    let (code, printed) = call(&format!("{arguments} faults"), Trouble::Nothing);
-    assert!(code.is_none() && printed.contains(PRINTED), "{code:?}: {printed}");
+    for (protocol, cause) in [("faults", "has crashed"), ("recurses", "has overflowed its stack")] {
+        let (code, printed) = call(&format!("{arguments} {protocol}"), Trouble::Nothing);
+        assert!(
+            code.is_none() && printed.contains(PRINTED) && printed.contains(cause),
+            "{code:?}: {printed}"
+        );
+    }
 }
 
 fn a_restart_of_all_replicas_reveals_a_log_that_is_not_restored() {
@@ -356,6 +386,7 @@ fn only_a_violation_that_the_base_lacks_blocks() {
         ("panics", "UNUSED", "warn", 0, "known: of 288 schedules, "),
         ("panics", "UNUSED", "block", 6, "an old bug"),
         ("panics", REPAIRED, "warn", 6, "the base shows nothing of this kind"),
+        ("refuses,primary-backup", REPAIRED, "warn", 1, "although the base can"),
         ("forks", "UNUSED", "warn", 1, "forks passes no schedule"),
         ("unsimulated", "UNUSED", "warn", 1, LaunchError::NOT_SIMULATED),
     ] {
@@ -379,6 +410,8 @@ fn main() -> ExitCode {
             Flawed::Faults,
             Flawed::Panics,
             Flawed::Unsimulated,
+            Flawed::Refuses,
+            Flawed::Recurses,
         ];
         let flawed = flawed.map(|one| Arc::new(one) as Arc<dyn Protocol>);
         let suite =

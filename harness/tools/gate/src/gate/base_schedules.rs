@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use consensus_bench_explore::Violation;
-use consensus_bench_paired::request::ChildRequest;
+use consensus_bench_paired::request::{ChildRequest, Schedules};
 use consensus_bench_paired::{BASE, HEAD};
 use consensus_bench_process::child::{ChildError, QUICK, ask, run_for_answer};
 use serde::Deserialize;
@@ -63,6 +63,18 @@ impl Base<'_, '_> {
         }
     }
 
+    /// Returns whether the base runs a schedule of the protocol.
+    pub(super) fn simulates(&mut self, protocol: &str, progress: &impl Fn(&str)) -> bool {
+        let request = ChildRequest::Schedules(Schedules {
+            protocol: protocol.into(),
+            byzantine: 0,
+            first_seed: 0,
+            count: 1,
+        });
+        let program = self.program(protocol, progress).ok().flatten();
+        program.is_some_and(|program| ask::<BatchResult>(&program, &request, REPLAY_TIMEOUT).is_ok())
+    }
+
     /// Compares the head's results of a batch with the base's. `shown` collects the kinds that the base has shown.
     pub(super) fn compare(
         &mut self,
@@ -95,7 +107,7 @@ impl Base<'_, '_> {
         let mut groups = further.groups();
         let mut searched = batch.count;
         let started = Instant::now();
-        while let Some((_, seeds)) = head.seeds.iter().find(|(kind, _)| !shown.contains(kind)) {
+        while let Some(seeds) = head.of_new_kind(shown) {
             let Some(group) = groups.next().filter(|_| started.elapsed() < TIME_FOR_FAILING_SEEDS) else {
                 let reason = format!("the base shows nothing of this kind in {searched} such schedules");
                 return Ok(Comparison::New(Blame { seeds: seeds.clone(), reason }));

@@ -50,13 +50,22 @@ impl Failures {
         failures
     }
 
+    /// Returns the seeds of a kind that is not among those `shown` by the base. If more edited lines panic than in the base, the
+    /// rarest of them is the new one.
+    pub(super) fn of_new_kind(&self, shown: &BTreeSet<Kind>) -> Option<&BTreeSet<u64>> {
+        let (edited, kept): (Vec<_>, Vec<_>) = self.seeds.iter().partition(|(kind, _)| is_edited(kind));
+        let has_more = edited.len() > shown.iter().filter(|kind| is_edited(kind)).count();
+        let rarest = edited.into_iter().filter(|_| has_more).min_by_key(|(_, seeds)| seeds.len());
+        Some(kept.into_iter().find(|(kind, _)| !shown.contains(kind)).or(rarest)?.1)
+    }
+
     pub(super) fn all(&self) -> BTreeSet<u64> {
         self.seeds.values().flatten().copied().collect()
     }
 
     /// Returns the clearest rise of all failing seeds or those of one kind, if any. Both programs ran `count` seeds.
     pub(super) fn rise_from(&self, base: &Failures, count: u64) -> Option<Blame> {
-        let by_kind = self.seeds.iter().map(|(kind, seeds)| {
+        let by_kind = self.seeds.iter().filter(|(kind, _)| !is_edited(kind)).map(|(kind, seeds)| {
             ("fail in this way", seeds.clone(), base.seeds.get(kind).cloned().unwrap_or_default())
         });
         let tested = by_kind.chain([("fail", self.all(), base.all())]).map(|(what, now, before)| {
@@ -69,6 +78,10 @@ impl Failures {
         let (chance, blame) = tested.min_by(|a, b| a.0.total_cmp(&b.0))?;
         (chance * (self.seeds.len() + 1) as f64 <= SIGNIFICANCE).then_some(blame)
     }
+}
+
+fn is_edited((_, place): &Kind) -> bool {
+    matches!(place, Some(Place::Edited(..)))
 }
 
 /// Returns the chance of at least `heads` heads in `tosses` tosses of a fair coin.
@@ -207,6 +220,16 @@ mod tests {
         );
         assert_eq!(new_kinds(Promise::Health, "replica 1 panicked at src/log.rs:9:1: no entry"), 1);
         assert_eq!(new_kinds(Promise::Agreement, "two leaders"), 1);
+    }
+
+    #[test]
+    fn a_known_panic_on_an_edited_line_hides_no_second_one() {
+        let at = |line| (Promise::Health.name(), Some(Place::Edited("log.rs".into(), line)));
+        let shown = BTreeSet::from([at(7)]);
+        let mut head = Failures { seeds: [(at(9), (0..60).collect())].into() };
+        assert_eq!(head.of_new_kind(&shown), None);
+        head.seeds.insert(at(3), [70].into());
+        assert_eq!(head.of_new_kind(&shown), Some(&[70].into()));
     }
 
     #[test]

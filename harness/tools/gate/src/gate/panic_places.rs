@@ -17,8 +17,9 @@ const BEFORE_PLACE: &str = "panicked at ";
 pub(super) enum Place {
     /// A line that both sides have, with its number in the base.
     Line(PathBuf, usize),
-    /// Any line that the change edits. These count as one place, so that code can move.
-    Edited,
+    /// A line that the change edits, with its number on its own side. Only the number of such places is compared, so that
+    /// code can move.
+    Edited(PathBuf, usize),
 }
 
 /// The lines of base and head that one edit replaces.
@@ -60,12 +61,12 @@ impl Places {
         let file = match path.strip_prefix(&self.roots[side]) {
             Ok(file) => file.to_path_buf(),
             Err(_) if !is_outside(path) => self.workspace.join(path),
-            Err(_) if self.changes_dependencies => return Some(Place::Edited),
+            Err(_) if self.changes_dependencies => return Some(Place::Edited(path.into(), line)),
             Err(_) => return Some(Place::Line(path.into(), line)),
         };
         let hunks = self.hunks.get(&file).map_or(&[][..], Vec::as_slice);
         if hunks.iter().any(|hunk| hunk[side].contains(&line)) {
-            return Some(Place::Edited);
+            return Some(Place::Edited(file, line));
         }
         let above = hunks.iter().rfind(|hunk| hunk[side].end <= line);
         Some(Place::Line(file, above.map_or(line, |hunk| line - hunk[side].end + hunk[BASE].end)))
@@ -132,19 +133,11 @@ mod tests {
         let in_head = |line| at(&places, HEAD, &format!("/library/src/log.rs:{line}"));
         assert_eq!([2, 3, 19, 21].map(in_base), [2, 5, 21, 22].map(in_head));
         assert_ne!(in_base(7), in_head(7));
-        assert_eq!(
-            [in_base(20), in_head(4), at(&places, HEAD, "src/new.rs:9")],
-            [const { Place::Edited }; 3]
-        );
+        let is_edited = |place: Place| matches!(place, Place::Edited(..));
+        assert_eq!([in_base(20), in_head(4), at(&places, HEAD, "src/new.rs:9")].map(is_edited), [true; 3]);
 
-        assert_ne!(
-            at(&places, BASE, "raft-0.7.0/src/raft.rs:7"),
-            at(&places, HEAD, "raft-0.7.0/src/raft.rs:8")
-        );
+        assert!(!is_edited(at(&places, HEAD, "raft-0.7.0/src/raft.rs:7")));
         places.changes_dependencies = true;
-        assert_eq!(
-            at(&places, BASE, "raft-0.7.0/src/raft.rs:7"),
-            at(&places, HEAD, "raft-0.7.1/src/raft.rs:8")
-        );
+        assert!(is_edited(at(&places, HEAD, "raft-0.7.1/src/raft.rs:8")));
     }
 }

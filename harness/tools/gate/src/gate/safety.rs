@@ -8,6 +8,7 @@ use std::time::Instant;
 use consensus_bench_explore::{ExploreError, FINDINGS, Violation, check_determinism_of, out_of_reach};
 use consensus_bench_load::interrupt;
 use consensus_bench_paired::request::Schedules;
+use consensus_bench_run::place::is_server;
 use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::{Registration, Suite};
 use protocol_core::LaunchError;
@@ -160,7 +161,16 @@ impl SeedRunner<'_, '_> {
             match self.run_all(registration, findings, progress) {
                 Ok(schedules) => *judged += schedules as usize,
                 Err(error) => match registration.simulates() {
-                    Err(why @ LaunchError::NotSimulated { .. }) => notes.push(format!("not explored: {why}")),
+                    Err(why @ LaunchError::NotSimulated { .. }) => {
+                        let name = &registration.name;
+                        let base = self.base.as_mut().filter(|_| !is_server(&*registration.protocol));
+                        if base.is_some_and(|base| base.simulates(name, progress)) {
+                            let reason = format!("{why}, although the base can");
+                            findings.push(without_verdict(name, reason, self.policy.effect));
+                        } else {
+                            notes.push(format!("not explored: {why}"));
+                        }
+                    }
                     _ => return Err(error),
                 },
             }
