@@ -140,7 +140,7 @@ mod sudden_end {
         unsafe {
             let mut own: libc::sigaction = std::mem::zeroed();
             let mut former: libc::sigaction = std::mem::zeroed();
-            own.sa_sigaction = show_end as Handler as libc::sighandler_t;
+            own.sa_sigaction = after_signal as Handler as libc::sighandler_t;
             own.sa_flags = libc::SA_SIGINFO | libc::SA_ONSTACK;
             libc::sigaction(signal, &own, &mut former);
             let is_function = former.sa_flags & libc::SA_SIGINFO != 0 && former.sa_sigaction > libc::SIG_IGN;
@@ -163,25 +163,35 @@ mod sudden_end {
         unsafe { libc::_exit(code.into()) }
     }
 
-    extern "C" fn show_end(signal: c_int, details: *mut siginfo_t, context: *mut c_void) {
+    extern "C" fn after_signal(signal: c_int, details: *mut siginfo_t, context: *mut c_void) {
+        // SAFETY: this call is safe in a handler. A thread's stack for handlers has no room for a second one.
+        unsafe { libc::signal(libc::SIGABRT, libc::SIG_DFL) };
+        if let Some(collected) = COLLECTED.get().filter(|_| IS_DIVERTED.load(SeqCst)) {
+            show_end(collected);
+            dup2_stderr(Stream::Errors).ok();
+        }
         let former = SIGNALS.iter().zip(FORMER.get().into_iter().flatten()).find(|(one, _)| **one == signal);
         if let Some((_, Some(former))) = former {
             former(signal, details, context);
-        }
-        if let Some(collected) = COLLECTED.get().filter(|_| IS_DIVERTED.load(SeqCst)) {
-            let mut end = [0; SHOWN_BYTES];
-            let length = rustix::fs::fstat(&collected.file).map_or(0, |file| file.st_size.unsigned_abs());
-            let read =
-                collected.file.read_at(&mut end, length.saturating_sub(SHOWN_BYTES as u64)).unwrap_or(0);
-            end.iter_mut()
-                .filter(|byte| byte.is_ascii_control() && **byte != b'\n')
-                .for_each(|byte| *byte = b' ');
-            Stream::Errors.write_all(&end[..read]).ok();
         }
         // SAFETY: both calls are safe in a handler. The signal ends the process when the handler returns.
         unsafe {
             libc::signal(signal, libc::SIG_DFL);
             libc::raise(signal);
+        }
+    }
+
+    #[inline(never)]
+    fn show_end(Collected { file, path, .. }: &Collected) {
+        let mut end = [0; SHOWN_BYTES];
+        let length = rustix::fs::fstat(file).map_or(0, |file| file.st_size.unsigned_abs());
+        let read = file.read_at(&mut end, length.saturating_sub(SHOWN_BYTES as u64)).unwrap_or(0);
+        end.iter_mut()
+            .filter(|byte| byte.is_ascii_control() && **byte != b'\n')
+            .for_each(|byte| *byte = b' ');
+        let head = b"error: the process has crashed; what the library printed is in ";
+        for part in [head, path.as_os_str().as_encoded_bytes(), b"\n", &end[..read]] {
+            Stream::Errors.write_all(part).ok();
         }
     }
 }
