@@ -234,7 +234,7 @@ const OTHER_TEST: &str = "some_unit_test";
 fn the_filter_of_a_test_need_not_match_a_benchmark() {
     let home = tempfile::tempdir().unwrap();
     let mut target = std::process::Command::new(std::env::current_exe().unwrap());
-    target.arg(OTHER_TEST).current_dir(&home).env_clear();
+    target.args([OTHER_TEST, "--skip", "slow", "--test-threads=1"]).current_dir(&home).env_clear();
     assert!(target.output().unwrap().status.success());
     Workspace::new().bench(OTHER_TEST, 5);
 }

@@ -247,7 +247,7 @@ fn split_baseline_flag(arguments: impl IntoIterator<Item = String>) -> Option<(S
 }
 
 /// Pairs each flag with its value, as Criterion does. Positional arguments have no value.
-fn pair_flags(arguments: impl IntoIterator<Item = String>) -> Vec<(String, Option<String>)> {
+pub(super) fn pair_flags(arguments: impl IntoIterator<Item = String>) -> Vec<(String, Option<String>)> {
     let mut arguments = arguments.into_iter();
     let mut flags = Vec::new();
     while let Some(mut argument) = arguments.next() {

@@ -24,6 +24,7 @@ use super::args::{BenchArgs, CriterionFlags, hide_baseline_from_criterion};
 use super::aside::OutputCapture;
 use super::profiler::{PprofProfiler, count_commits};
 use super::samples::{SampleStore, is_under_cargo_criterion};
+use super::test_flags;
 use super::times::{LoopTiming, times_table};
 use crate::session::Session;
 
@@ -50,6 +51,7 @@ pub fn with_criterion(benchmarks: impl FnOnce(&mut Criterion)) {
 
 /// Returns the usual Criterion instance with `defaults` applied. The command line overrides them.
 pub(super) fn configured_criterion(defaults: impl FnOnce(Criterion) -> Criterion) -> Criterion {
+    test_flags::hide_from_criterion();
     // Validate the flags first, because Criterion panics on a filter that is not a regular expression, and on some values.
     BenchArgs::from_env();
     CriterionFlags::from_env();

@@ -16,6 +16,7 @@ mod profiles;
 mod samples;
 mod target;
 mod target_scenario;
+mod test_flags;
 mod times;
 
 use std::process::ExitCode;
@@ -131,7 +132,10 @@ pub fn comprehensive(suite: &Suite) -> ExitCode {
 
 /// Runs a target, unless this process was started to measure a part of another run.
 fn run(suite: &Suite, target: impl FnOnce() -> Result<BenchTarget, SetupError>) -> ExitCode {
-    let measure = || target().map_or_else(|error| usage_error(&error), |target| target.run(suite));
+    let measure = || {
+        test_flags::hide_from_criterion();
+        target().map_or_else(|error| usage_error(&error), |target| target.run(suite))
+    };
     take_over(suite).unwrap_or_else(|| with_final_code(measure))
 }
 
