@@ -169,3 +169,15 @@ fn the_adapters_of_raft_and_paxos_show_their_inner_state() {
     let said = Place::new().says("explore --seeds 1 --protocol raft-rs,openraft,omnipaxos");
     assert!(said.contains("not covered") && !said.contains("inner invariants"), "{said}");
 }
+
+/// Each of these schedules fails if its bug of the track record is put back.
+#[test]
+fn the_committed_schedules_pass() {
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../ci/schedules");
+    let files: Vec<_> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
+    assert!(!files.is_empty());
+    for file in files {
+        let output = Place::new().command("explore --replay").arg(&file).output().unwrap();
+        assert!(output.status.success(), "{}: {}", file.display(), String::from_utf8_lossy(&output.stdout));
+    }
+}
