@@ -34,6 +34,7 @@ static HAS_VIOLATION: AtomicBool = AtomicBool::new(false);
 pub fn record_violation() {
     HAS_VIOLATION.store(true, Relaxed);
     interrupt::set_exit_code(EXIT_UNSAFE);
+    printed::CODE_AFTER_EXIT.store(EXIT_UNSAFE, Relaxed);
     output::divert_unwritten();
 }
 

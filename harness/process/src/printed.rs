@@ -8,7 +8,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering::SeqCst};
 
 use protocol_core::notices::{Stream, keep_streams};
 use rustix::fs::{OFlags, fcntl_setfl};
@@ -35,6 +35,8 @@ struct Collected {
 
 static COLLECTED: OnceLock<Collected> = OnceLock::new();
 static IS_DIVERTED: AtomicBool = AtomicBool::new(false);
+/// The code that replaces a library's own. It is that of a failure, until a violation is recorded.
+pub(crate) static CODE_AFTER_EXIT: AtomicU8 = AtomicU8::new(1);
 
 /// Starts to collect what is printed, to be saved in the folder `home`. If that fails, the streams stay as they are.
 pub fn divert(home: fn() -> PathBuf) {
@@ -158,9 +160,9 @@ mod sudden_end {
             return finish(false);
         }
         note!("error: the library ended the process; let its adapter return an error or panic instead");
-        let code = crate::exit::final_code(crate::exit::EXIT_TOOL);
+        finish(true);
         // SAFETY: the process is ending already.
-        unsafe { libc::_exit(code.into()) }
+        unsafe { libc::_exit(CODE_AFTER_EXIT.load(SeqCst).into()) }
     }
 
     extern "C" fn after_signal(signal: c_int, details: *mut siginfo_t, context: *mut c_void) {

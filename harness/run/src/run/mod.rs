@@ -26,6 +26,7 @@ pub use consensus_bench_data::plan::{generators, use_generators};
 pub use events::bears_faults;
 pub use live::{Adapt, LiveInterval, LiveLoad, live_real, live_virtual};
 pub(crate) use real_time::capacity::estimate as estimate_capacity;
+pub use real_time::check_operations;
 pub(crate) use real_time::open;
 pub use real_time::{ClosedStage, GeneratorPart, RunningLoad, Stage, await_first_commit};
 pub use virtual_time::{

@@ -2,7 +2,7 @@
 
 pub(super) mod after_exit;
 pub(crate) mod capacity;
-pub(super) mod closed;
+mod closed;
 mod first_commit;
 pub(crate) mod fixed_work;
 mod generator;
@@ -18,7 +18,7 @@ mod rung;
 mod stage;
 pub(crate) mod sweep;
 
-pub use closed::ClosedStage;
+pub use closed::{ClosedStage, check_operations};
 pub use first_commit::await_first_commit;
 pub use generator::GeneratorPart;
 pub use stage::{RunningLoad, Stage};
