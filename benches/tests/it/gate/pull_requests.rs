@@ -22,6 +22,10 @@ fn committed_schedule_is_replayed_and_reported_in_the_comment() {
         comment.contains("\nviolation: integrity: leader 4 counts") && comment.contains("MsgAppend of term"),
         "{comment}"
     );
+    repository.write("ci/schedules/b.schedule", panics);
+    let said = gate(panics, 6).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(said.matches("What happened").count() == 1 && said.contains("1 more failing schedule"), "{said}");
+    std::fs::remove_file(repository.path().join("ci/schedules/b.schedule")).unwrap();
     gate(&panics.replace("batch_append_flag=1", "batch_append_flag=0"), 0);
     let moved = panics.replace("batch_append_flag=1", "batch_append_flag=0").replace("format 1", "format 2")
         + "situation: replica 6 leads term 9, acknowledged commands 0";

@@ -18,7 +18,7 @@ use super::base_schedules::{Base, Comparison, TIME_FOR_FAILING_SEEDS};
 use super::batch::{Batch, BatchResult, run_schedules};
 use super::error::GateError;
 use super::known::{Kind, KnownFailures};
-use super::schedule_files::{SafetyResults, replay_committed};
+use super::schedule_files::{SafetyResults, keep_last_stories, replay_committed};
 use super::tiers::{Gate, UNREACHED_REASON, empty_report, is_certain_violation, not_run, unfinished};
 use crate::policy::{SafetyPolicy, Shard, shard_of};
 use crate::report::{Finding, FindingVerdict, STORY_MARKER, Tier, TierReport, TierStatus, VerdictEffect};
@@ -32,6 +32,7 @@ impl Gate<'_> {
         }
         let mut found = SafetyResults::default();
         let ended = stoppable(None, || self.run_files_and_seeds(&mut found, progress));
+        keep_last_stories(&mut found.findings, |one| self.accepted.excuse_for(Tier::Safety, one).is_none());
         let has_violation = found.findings.iter().any(is_certain_violation);
         let report = safety_report(found.judged, found.findings, found.notes);
         match ended {

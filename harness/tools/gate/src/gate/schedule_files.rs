@@ -88,6 +88,21 @@ pub(super) fn replay_committed(
     Ok(())
 }
 
+/// Leaves each protocol one story among its new findings. The last one is kept, because that is a seed's if any seed
+/// has failed, and a seed is shrunk for this very bug.
+pub(super) fn keep_last_stories(findings: &mut [Finding], is_new: impl Fn(&Finding) -> bool) {
+    let mut told = BTreeSet::new();
+    for finding in findings.iter_mut().rev().filter(|one| is_new(one)) {
+        let protocol = finding.row.split('/').nth(1);
+        if let Some(reason) = &mut finding.reason
+            && let Some(start) = reason.find(STORY_MARKER)
+            && !told.insert(protocol)
+        {
+            reason.truncate(start);
+        }
+    }
+}
+
 /// Returns the schedule files in a folder and its subfolders.
 fn schedules_in(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
     let entries = match std::fs::read_dir(folder) {
