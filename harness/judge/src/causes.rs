@@ -12,9 +12,8 @@ use crate::findings::Findings;
 use crate::pairing::{Host, Pairing};
 use crate::report::{FindingVerdict, Tier, size_of_change};
 
-/// The most timings that are profiled, and the most for one metric of one protocol.
-const MAX_TIMINGS: usize = 8;
-const MAX_TIMINGS_OF_METRIC: usize = 2;
+/// The most timings that are profiled.
+const MAX_TIMINGS: usize = 12;
 
 /// A confirmed regression, with what a profiler needs to repeat it.
 #[derive(Clone, Copy)]
@@ -38,6 +37,12 @@ pub struct Explanation {
     pub causes: Vec<String>,
     /// The differential flame graph as SVG, if both sides have reported their stacks.
     pub graph: Option<String>,
+}
+
+/// Returns the first function in the causes of a regression, such as `step` for `+2 ms in step (raft); +1 ms in send`.
+pub fn main_function(causes: &str) -> Option<&str> {
+    let (_, function) = causes.strip_prefix('+')?.split("; ").next()?.split_once(" in ")?;
+    function.split(" (").next()
 }
 
 /// A regression that can be profiled, with the place of its finding.
@@ -94,8 +99,7 @@ pub(crate) fn add_causes(
     }
     ranked.sort_by_key(|(rank, _)| *rank);
     let counts = ranked.iter().filter(|(rank, one)| one.tier == Tier::Exact && *rank == 1);
-    let timings =
-        ranked.iter().filter(|(rank, one)| one.tier == Tier::Paired && *rank <= MAX_TIMINGS_OF_METRIC);
+    let timings = ranked.iter().filter(|(_, one)| one.tier == Tier::Paired);
     for (_, one) in counts.chain(timings.take(MAX_TIMINGS)) {
         let found = &mut found[one.pairing];
         let finding = &mut found.of_tier(one.tier).findings[one.finding];

@@ -17,7 +17,7 @@ pub mod seeds;
 mod timings;
 
 pub use blocks::why_not_judged;
-pub use causes::{Explanation, Regression};
+pub use causes::{Explanation, Regression, main_function};
 pub use comparison::{Observer, compare};
 pub use findings::{Findings, describe_unsupported, row_finding, unfinished_finding};
 pub use pairing::{CompareOptions, Host, Pairing, RuleOverrides, Surveys};

@@ -140,7 +140,7 @@ pub fn answer_of(
         Some(EXIT_OK) => Ok(ended.answer()),
         // Clap also exits with this code for an unknown subcommand.
         Some(EXIT_USAGE) => Err(ChildError::NotUnderstood { program, reason }),
-        Some(EXIT_UNSAFE) => Err(ChildError::Unsafe { reason }),
+        Some(EXIT_UNSAFE) => Err(ChildError::Unsafe { reason: reason.replace("SAFETY VIOLATION: ", "") }),
         _ => Err(ChildError::Failed { program, reason }),
     }
 }

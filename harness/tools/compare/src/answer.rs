@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use consensus_bench_data::escape::{as_typed, printable};
-use consensus_bench_judge::Findings;
 use consensus_bench_judge::report::{Finding, FindingVerdict};
+use consensus_bench_judge::{Findings, main_function};
 use consensus_bench_table::quantity::{NOTHING, counted};
 use consensus_bench_table::{Cell, Table, distinct};
 
@@ -140,17 +140,20 @@ impl Answer {
     }
 
     /// Returns the values with this verdict, the largest change first. Each protocol's largest comes before all others, then
-    /// those with causes, and then those that the grid shows.
+    /// the largest for each further function, and then those that the grid shows.
     pub fn changed(&self, verdict: Verdict) -> Vec<Value<'_>> {
         let mut changed: Vec<_> =
             self.values().into_iter().filter(|value| value.verdict() == verdict).collect();
         changed.sort_by(|a, b| a.by_importance(b));
         let mut protocols = BTreeSet::new();
         let mut places = BTreeSet::new();
+        let mut functions = BTreeSet::new();
         changed.sort_by_cached_key(|value| {
+            let function = value.causes.first().and_then(|cause| main_function(cause));
+            let has_new_function = function.is_some_and(|name| functions.insert((value.protocol(), name)));
             match (protocols.insert(value.protocol()), places.insert(value.place())) {
                 (true, _) => 0,
-                _ if !value.causes.is_empty() => 1,
+                _ if has_new_function => 1,
                 (_, true) => 2,
                 _ => 3,
             }
@@ -219,6 +222,7 @@ impl Answer {
             let mut rows = all.iter().filter(|(.., why)| *why == reason);
             let (label, first, _) = rows.next()?;
             let more = Some(rows.count()).filter(|more| *more > 0).map(|more| format!(" and {more} more"));
+            let reason = reason.replace(&format!("{label}: "), "");
             Some(format!("{label}: {}{}: {reason}", first.trim(), more.unwrap_or_default()))
         };
         let lines = distinct(all.iter().map(|(.., why)| *why)).into_iter().filter_map(line);
@@ -299,6 +303,28 @@ mod tests {
         let answer =
             Answer { sides: ["before".into(), "this run".into()], findings, not_judged, notes: Vec::new() };
         insta::assert_snapshot!(answer.screen());
+    }
+
+    #[test]
+    fn a_small_loss_in_another_function_is_listed_before_further_losses_in_the_same_one() {
+        let mut answer = Answer::default();
+        let large = PATHS.iter().map(|path| (format!("{}/a", path.name), 2.0, "+2 ms in scan (a)"));
+        for (row, relative, cause) in large.chain([("own/a".into(), 0.1, "+1 ms in audit (a)")]) {
+            answer.findings.timings.findings.push(finding(&row, "total_cpu_ns", Regressed, relative));
+            answer.findings.causes.insert((row, "total_cpu_ns".into()), vec![cause.into()]);
+        }
+        assert!(answer.screen().contains("in audit"), "{}", answer.screen());
+    }
+
+    #[test]
+    fn a_violation_is_announced_once() {
+        let mut answer = Answer::default();
+        answer.findings.timings.findings.push(Finding {
+            verdict: FindingVerdict::Unsafe,
+            reason: Some("SAFETY VIOLATION: SAFETY VIOLATION: slot 3 differs".into()),
+            ..Finding::about("commit/a", VerdictEffect::Block)
+        });
+        assert_eq!(answer.left_out(), ["SAFETY VIOLATION: commit/a: slot 3 differs"]);
     }
 
     #[test]

@@ -92,8 +92,13 @@ fn grown_functions(sides: [&FunctionSamples; 2], totals: [f64; 2]) -> Vec<(Strin
         grown.retain(|one| !losses.iter().any(|lost| MOVED_RATIO.contains(&(lost.cost / one.cost))));
         grown.sort_by(|a, b| b.z_score.total_cmp(&a.z_score));
         if let Some(best) = grown.first() {
-            let certain = grown.iter().filter(|one| one.z_score > MIN_RELATIVE_Z_SCORE * best.z_score);
+            let mut certain: Vec<_> =
+                grown.iter().filter(|one| one.z_score > MIN_RELATIVE_Z_SCORE * best.z_score).collect();
+            // A caller grows by as much as the function that it calls, but had a cost before, or has little of its own.
+            let own = |one: &Excess<'_>| sides[1].functions.get(one.function).copied();
+            certain.sort_by(|a, b| b.new_share.total_cmp(&a.new_share).then(own(b).cmp(&own(a))));
             return certain
+                .iter()
                 .take(MAX_NAMED_FUNCTIONS)
                 .map(|one| (one.function.into(), one.cost.min(whole)))
                 .collect();
@@ -114,6 +119,8 @@ struct Costs<'a> {
 struct Excess<'a> {
     function: &'a str,
     cost: f64,
+    /// The excess as a share of the function's whole cost.
+    new_share: f64,
     z_score: f64,
 }
 
@@ -139,7 +146,8 @@ impl<'a> Costs<'a> {
             let cost = self.per_sample * here as f64 - other.per_sample * there as f64;
             let z_score = cost / (self.variance(here) + other.variance(there)).sqrt();
             if z_score > MIN_Z_SCORE {
-                excesses.push(Excess { function, cost, z_score });
+                let new_share = cost / (self.per_sample * here as f64);
+                excesses.push(Excess { function, cost, new_share, z_score });
             }
         }
         excesses
@@ -202,6 +210,16 @@ mod tests {
         let head = within(&[("receive", 545), ("decode", 145)]);
         let [(name, ns)] = &grown_functions([&base, &head], [1_000.0, 1_100.0])[..] else { panic!() };
         assert_eq!((name.as_str(), ns.round()), ("decode", 100.0));
+    }
+
+    #[test]
+    fn a_function_that_takes_nearly_all_time_comes_before_its_callers() {
+        let base =
+            FunctionSamples { within: samples(&[("read", 90), ("send", 500)]).functions, ..samples(&[]) };
+        let within = samples(&[("read", 990), ("ask", 980), ("check", 980), ("send", 10)]).functions;
+        let head = FunctionSamples { within, ..samples(&[("check", 980)]) };
+        let grown = grown_functions([&base, &head], [1_000.0, 50_000.0]);
+        assert_eq!(grown.iter().map(|(name, _)| name).collect::<Vec<_>>(), ["check", "ask", "read"]);
     }
 
     #[test]

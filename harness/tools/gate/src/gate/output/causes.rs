@@ -1,12 +1,13 @@
 //! Summarises findings in a few lines. One change affects a cost in many benchmarks, so each cost of a protocol gets one
-//! line with its largest change. Gains have lines of their own, so that losses never crowd them out.
+//! line with its largest change, and one more for each other function behind it. Gains have lines of their own, so that losses never crowd them out.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use consensus_bench_data::escape::as_typed;
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::Better;
+use consensus_bench_judge::main_function;
 use consensus_bench_run::workloads::{COUNTS, CodePath};
 use consensus_bench_table::{distinct, quantity};
 
@@ -18,6 +19,8 @@ use crate::report::{Finding, FindingVerdict, GateReport, Tier, VerdictEffect};
 pub(super) const ALONE: &str = "To measure that workload alone:";
 /// The most lines for losses, for gains, and for each other verdict. The rest are only counted.
 const MAX_LINES: usize = 4;
+/// The most lines if each names another function.
+const MAX_LINES_WITH_FUNCTIONS: usize = 8;
 /// Metrics with their names, and the words after their values.
 const CAUSE_METRICS: [(&Key, &str, &str); 19] = [
     (metric::SENT_PER_COMMIT, "", " per commit"),
@@ -66,7 +69,7 @@ pub(super) fn causes(report: &GateReport) -> Vec<String> {
     }
     let mut causes: Vec<Cause<'_>> = groups
         .into_iter()
-        .map(|((tier, protocol, ..), findings)| Cause::new(tier, protocol, findings))
+        .flat_map(|((tier, protocol, ..), findings)| Cause::by_function(tier, protocol, findings))
         .collect();
     causes.sort_by(|a, b| by_importance(a.findings[0], b.findings[0]));
     let severity = |cause: &Cause<'_>| wording::severity_key(cause.findings[0]);
@@ -74,14 +77,18 @@ pub(super) fn causes(report: &GateReport) -> Vec<String> {
 }
 
 /// Returns the first lines of causes with one verdict, and a line that counts the rest. Each protocol's largest change is
-/// preferred, and then the changes whose functions are known.
+/// preferred, and then the largest for each further function.
 fn lines_of(causes: &[Cause<'_>]) -> Vec<String> {
     let mut ranked: Vec<(usize, &Cause<'_>)> = causes.iter().enumerate().collect();
-    ranked.sort_by_key(|&(index, cause)| {
-        let is_first = causes[..index].iter().all(|other| other.protocol != cause.protocol);
-        (!is_first, !is_first && cause.findings[0].reason.is_none())
+    let mut protocols = BTreeSet::new();
+    let mut functions = BTreeSet::new();
+    ranked.sort_by_cached_key(|(_, cause)| {
+        let has_new_function =
+            function_of(cause.findings[0]).is_some_and(|name| functions.insert((cause.protocol, name)));
+        (!protocols.insert(cause.protocol), !has_new_function)
     });
-    let rest = if ranked.len() > MAX_LINES + 1 { ranked.split_off(MAX_LINES) } else { Vec::new() };
+    let shown = functions.len().clamp(MAX_LINES, MAX_LINES_WITH_FUNCTIONS);
+    let rest = if ranked.len() > shown + 1 { ranked.split_off(shown) } else { Vec::new() };
     ranked.sort_by_key(|&(index, _)| index);
     let more = rest.first().map(|(_, cause)| {
         let values = rest.iter().map(|(_, cause)| cause.findings.len()).sum();
@@ -93,6 +100,10 @@ fn lines_of(causes: &[Cause<'_>]) -> Vec<String> {
         ))
     });
     ranked.iter().map(|(_, cause)| cause.line()).chain(more).collect()
+}
+
+fn function_of(finding: &Finding) -> Option<&str> {
+    main_function(finding.reason.as_deref()?)
 }
 
 /// Returns `worse` or `better` for a confirmed change of a cost.
@@ -138,9 +149,21 @@ fn cause_rank(metric: &str) -> Option<usize> {
 }
 
 impl<'a> Cause<'a> {
-    fn new(tier: Tier, protocol: &'a str, mut findings: Vec<&'a Finding>) -> Self {
+    /// Divides findings by the function that they name. Those without one stay with the largest.
+    fn by_function(tier: Tier, protocol: &'a str, mut findings: Vec<&'a Finding>) -> Vec<Self> {
         findings.sort_by(|a, b| by_importance(a, b));
-        Cause { tier, protocol, findings }
+        let mut causes: Vec<Self> = Vec::new();
+        for finding in findings {
+            let function = function_of(finding);
+            match causes
+                .iter_mut()
+                .find(|cause| function.is_none() || function_of(cause.findings[0]) == function)
+            {
+                Some(cause) => cause.findings.push(finding),
+                None => causes.push(Cause { tier, protocol, findings: vec![finding] }),
+            }
+        }
+        causes
     }
 
     fn verdict(&self) -> String {
@@ -155,9 +178,10 @@ impl<'a> Cause<'a> {
 
     fn line(&self) -> String {
         let first = self.findings[0];
-        if let Some(headline) = wording::headline_of_story(first) {
+        let told = self.findings.iter().find_map(|one| Some((one, wording::headline_of_story(one)?)));
+        if let Some((finding, headline)) = told {
             // The remark has the violation, the command that repeats it, and how the base compares.
-            let remark = wording::remark(first);
+            let remark = wording::remark(finding);
             let repeat = remark.split_once("; ").map_or("", |(_, rest)| rest);
             let others = match self.findings.len() - 1 {
                 0 => String::new(),
@@ -282,6 +306,24 @@ mod tests {
         assert!(lines(&changes[..1]).starts_with("worse: "));
         assert!(lines(&changes[8..]).starts_with("better: "));
         assert_eq!(lines(&[]), "no relevant change: 50 metrics judged");
+    }
+
+    #[test]
+    fn each_function_behind_one_cost_has_a_line() {
+        let finding = |number: u8| Finding {
+            metric: metric::TOTAL_INSTRUCTIONS.to_string(),
+            verdict: FindingVerdict::Regressed,
+            better: Better::Lower,
+            base: Some(100.0),
+            head: Some(200.0 - f64::from(number)),
+            reason: Some(format!("+80 in scan{}; +9 in step", number / 2)),
+            ..Finding::about(&format!("path{number}/a"), VerdictEffect::Block)
+        };
+        let tier =
+            TierReport { findings: (0..12).map(finding).collect(), ..empty_report(Tier::Instructions) };
+        let lines = causes(&GateReport { tiers: vec![tier], ..samples::pass() });
+        assert_eq!(lines.len(), 6, "{lines:?}");
+        assert!(lines[5].ends_with("(path10; +80 in scan5; +9 in step); 1 other benchmark too"), "{lines:?}");
     }
 
     #[test]
