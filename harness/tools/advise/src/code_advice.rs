@@ -365,7 +365,11 @@ fn advise_on_hotspot(place: &CodePlace, read: &ReadProfile, diagnosis: Diagnosis
         .alone
         .ns_per_commit
         .map_or(String::new(), |ns| format!(": {} per commit", quantity::in_unit(ns.value, "ns")));
-    let path = match place.path.as_slice() {
+    // An async function and its future have the same name.
+    let mut callers = place.path.clone();
+    callers.dedup();
+    callers.pop_if(|last| *last == place.name);
+    let path = match callers.as_slice() {
         [] => String::new(),
         path => format!(", called through {}", path[path.len().saturating_sub(MAX_CALLERS)..].join(" → ")),
     };

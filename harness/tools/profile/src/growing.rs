@@ -78,8 +78,11 @@ pub fn text(all: &[Growth]) -> String {
     for growth in all {
         let mut cells = growth.value_texts();
         cells.resize(3, String::new());
-        let mark = if growth.is_stopped { "> " } else { "" };
-        cells.push(growth.factor().map_or("no verdict".into(), |factor| format!("{mark}× {factor:.1}")));
+        cells.push(match growth.factor() {
+            _ if growth.is_stopped => "stopped".into(),
+            Some(factor) => format!("× {factor:.1}"),
+            None => "no verdict".into(),
+        });
         table.add_row([growth.row(), growth.cost()].into_iter().chain(cells));
         lines.extend(growth.remarks());
     }
