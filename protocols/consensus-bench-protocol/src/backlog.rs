@@ -6,8 +6,8 @@
 
 use std::collections::VecDeque;
 
-use crate::cluster::SubmitError;
 use crate::command::CommandId;
+use crate::request::SubmitError;
 
 /// The number of unanswered requests below which no cluster becomes overloaded.
 const USUAL_WINDOW: usize = 4096;

@@ -107,6 +107,7 @@ mod registers;
 mod replica;
 mod replica_cluster;
 mod replicas;
+mod request;
 mod role;
 mod seat;
 mod settings;
@@ -131,8 +132,7 @@ pub use change::{ChangeError, Standing};
 pub use client::{Offer, SharedClient};
 pub use client_rule::{ClientRule, Seal};
 pub use cluster::{
-    Answers, Cluster, Committed, Fault, FaultError, HostUse, HostsMeasured, Observation, ProcessUse,
-    ReplicaStatus, Reply, Request, Span, SubmitError,
+    Cluster, Fault, FaultError, HostUse, HostsMeasured, Observation, ProcessUse, ReplicaStatus, Span,
 };
 pub use command::{Command, CommandId, CommandSource};
 pub use constraint::{Constraint, Situation};
@@ -166,6 +166,7 @@ pub use replica::{
 };
 pub use replica_cluster::{Boot, DriverOptions, ReplicaCluster};
 pub use replicas::{ClusterSpec, Replicas};
+pub use request::{Answers, Committed, Reply, Request, SubmitError};
 pub use role::Role;
 pub use seat::Seat;
 pub use settings::Settings;

@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 
-use crate::cluster::{Answers, Cluster, Committed, Reply, Request, SubmitError};
+use crate::cluster::Cluster;
 use crate::command::{Command, CommandId};
 use crate::lock::locked;
+use crate::request::{Answers, Committed, Reply, Request, SubmitError};
 
 /// The timeout of [`submit_and_wait`].
 pub const SUBMIT_DEADLINE: Duration = Duration::from_secs(10);

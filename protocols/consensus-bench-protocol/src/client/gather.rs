@@ -4,10 +4,10 @@ use std::sync::{Arc, Mutex};
 
 use super::votes::{Verdict, Votes};
 use crate::client_rule::ClientRule;
-use crate::cluster::{Acknowledgements, Answers, Committed, Reply, Request, SubmitError};
 use crate::command::CommandId;
 use crate::lock::locked;
 use crate::replica::ReplicaId;
+use crate::request::{Acknowledgements, Answers, Committed, Reply, Request, SubmitError};
 
 /// The state of commands with consecutive ids that were sent to several replicas.
 pub(super) struct Gather {

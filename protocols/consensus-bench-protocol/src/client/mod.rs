@@ -16,8 +16,8 @@ use gather::Gather;
 pub(crate) use votes::{Verdict, Votes};
 
 use crate::client_rule::{ClientRule, Seal};
-use crate::cluster::{Request, SubmitError};
 use crate::replica::ReplicaId;
+use crate::request::{Request, SubmitError};
 use crate::seat::Seat;
 
 /// The delay before a retry when no leader is known.

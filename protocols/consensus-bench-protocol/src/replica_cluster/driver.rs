@@ -11,7 +11,6 @@ use super::task::ErasedDriver;
 use super::waiting::WaitingRequests;
 use crate::applied::Application;
 use crate::client::SharedClient;
-use crate::cluster::{Acknowledgements, Committed, Request, SubmitError};
 use crate::command::{Command, CommandId};
 use crate::held::HeldMessages;
 use crate::lock::locked;
@@ -21,6 +20,7 @@ use crate::replica::{
     AfterFailedFlush, Delivery, Effects, Input, Replica, ReplicaId, Slot, SyncToken, Time, TimerChange,
     TimerId,
 };
+use crate::request::{Acknowledgements, Committed, Request, SubmitError};
 use crate::storage::Wal;
 
 /// The state that one replica's task owns. Dropping it simulates a crash: waiting requests go back to the client, and

@@ -11,10 +11,11 @@ use crate::accusations::Accusations;
 use crate::applied::Application;
 use crate::behaviour::Behaviour;
 use crate::client::SharedClient;
-use crate::cluster::{ReplicaStatus, Request};
+use crate::cluster::ReplicaStatus;
 use crate::counters::CounterCell;
 use crate::lock::locked;
 use crate::replica::{Change, ReplicaId, SyncToken, Time};
+use crate::request::Request;
 
 /// An event that is sent to a replica's task.
 pub(super) enum Event {

@@ -9,8 +9,8 @@ use tokio::sync::OwnedMutexGuard;
 use super::node::{Event, Node, return_requests};
 use super::waiting::WaitingRequests;
 use crate::client::SharedClient;
-use crate::cluster::SubmitError;
 use crate::replica::{ReplicaId, Time};
+use crate::request::SubmitError;
 
 /// The interval at which waiting requests are checked for expired deadlines.
 const EXPIRY_INTERVAL: Duration = Duration::from_millis(50);

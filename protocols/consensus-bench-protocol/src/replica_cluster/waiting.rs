@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 
 use super::batches::{BatchTimes, Batches};
-use crate::cluster::{Request, SubmitError};
 use crate::command::CommandId;
+use crate::request::{Request, SubmitError};
 
 /// A map from command ids to requests. Ids are dense and are mostly removed in order, so the map is an array with an
 /// offset rather than a hash table.
@@ -108,9 +108,9 @@ impl WaitingRequests {
 #[expect(clippy::disallowed_methods, reason = "deadlines of the real clock")]
 mod tests {
     use super::*;
-    use crate::cluster::{Answers, Committed, Reply};
     use crate::command::Command;
     use crate::replica::Time;
+    use crate::request::{Answers, Committed, Reply};
     use std::sync::Arc;
     use std::time::{Duration, Instant};
 

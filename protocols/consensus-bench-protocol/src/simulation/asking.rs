@@ -6,9 +6,9 @@ use super::node::InboxItem;
 use super::retries::BACKOFF_NS;
 use super::{Answered, Cards, Clients, Events, Packet};
 use crate::client_rule::ClientRule;
-use crate::cluster::SubmitError;
 use crate::command::CommandId;
 use crate::replica::{Replica, ReplicaId, Time};
+use crate::request::SubmitError;
 
 /// The interval at which clients check whether commands can leave their backlog, as the real generator does.
 const POLL_INTERVAL_NS: u64 = 1_000_000;

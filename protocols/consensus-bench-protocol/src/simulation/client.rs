@@ -9,9 +9,9 @@ use super::{Answered, Spread};
 use crate::backlog::Backlog;
 use crate::client::{Verdict, Votes};
 use crate::client_rule::ClientRule;
-use crate::cluster::SubmitError;
 use crate::command::{Command, CommandId};
 use crate::replica::{ReplicaId, Slot, Time};
+use crate::request::SubmitError;
 
 /// A command that has not been answered yet. Times are in nanoseconds.
 #[derive(Clone, Debug)]

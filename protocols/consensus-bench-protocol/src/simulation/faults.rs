@@ -4,9 +4,10 @@ use super::cluster::SimulatedCluster;
 use super::node::InboxItem;
 use crate::behaviour::Behaviour;
 use crate::client_rule::ClientRule;
-use crate::cluster::{Fault, FaultError, SubmitError};
+use crate::cluster::{Fault, FaultError};
 use crate::disk_fault::{DiskFault, DiskFaultError};
 use crate::replica::{Replica, ReplicaId};
+use crate::request::SubmitError;
 
 impl<R: Replica> SimulatedCluster<R> {
     pub(super) fn crash(&mut self, fault: Fault, id: ReplicaId) -> Result<(), FaultError> {

@@ -7,7 +7,6 @@ use super::disk::Flushed;
 use super::node::{InboxItem, SimNode};
 use super::{Answered, Costs, Packet, Passed, Step, Witness};
 use crate::client_rule::ClientRule;
-use crate::cluster::SubmitError;
 use crate::held::HeldMessages;
 use crate::network::FRAME_HEADER_BYTES;
 use crate::operation::Mix;
@@ -15,6 +14,7 @@ use crate::replica::{
     AfterFailedFlush, Delivery, EffectQueues, Input, Rejection, Replica, ReplicaId, SyncToken, Time,
     TimerChange, View,
 };
+use crate::request::SubmitError;
 use crate::wire::{Message, Wire};
 
 /// The maximum number of items handled per wake-up.
