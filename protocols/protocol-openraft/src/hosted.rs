@@ -21,10 +21,9 @@ use crate::gate::GatedTasks;
 use crate::log_store::{LogStore, Record};
 use crate::network::{Carrier, Endpoint, Links, TransportConfig};
 use crate::reads::Reads;
-use crate::replica::{MONITOR_INTERVAL, has_lost_its_quorum, stop_reason};
-use crate::responder::{RequestTicket, Responder};
+use crate::responder::{MONITOR_INTERVAL, RequestTicket, Responder, has_lost_its_quorum};
 use crate::state_machine::StateMachine;
-use crate::types::{Proposal, Raft, Rpc, TypeConfig};
+use crate::types::{Proposal, Raft, Rpc, TypeConfig, stop_reason};
 
 pub(crate) type Port = protocol_tokio::Port<Hosted>;
 

@@ -66,7 +66,7 @@ pub struct LogStore<E: Environment = RealTime> {
     id: u64,
     log: Arc<Mutex<Log>>,
     /// The times at which the entries that this replica appended as leader became durable.
-    flushed: Arc<EntryTimes>,
+    flushed: Arc<EntryTimes<LogId>>,
     environment: PhantomData<E>,
 }
 
@@ -146,7 +146,7 @@ impl<E: Environment> LogStore<E> {
     }
 
     /// Returns the times at which entries became durable, or `None` if the log is not on disk.
-    pub(crate) fn flushed(&self) -> Option<Arc<EntryTimes>> {
+    pub(crate) fn flushed(&self) -> Option<Arc<EntryTimes<LogId>>> {
         self.log().disk.is_durable().then(|| self.flushed.clone())
     }
 

@@ -10,20 +10,24 @@ use std::time::Instant;
 
 use protocol_core::locked;
 
-use crate::types::LogId;
-
 /// The maximum number of marks. It is reached when nothing looks them up, for example while nothing is committed. The
 /// oldest mark is dropped first, and its entries then get the time of the next mark.
 const MAX_MARKS: usize = 16_384;
 
 /// Timestamps, each with the last entry that had passed by then. The entries of one leader pass in the order of their
 /// ids.
-#[derive(Debug, Default)]
-pub(crate) struct EntryTimes(Mutex<VecDeque<(LogId, Instant)>>);
+#[derive(Debug)]
+pub(crate) struct EntryTimes<Id>(Mutex<VecDeque<(Id, Instant)>>);
 
-impl EntryTimes {
+impl<Id> Default for EntryTimes<Id> {
+    fn default() -> Self {
+        EntryTimes(Mutex::default())
+    }
+}
+
+impl<Id: Copy + Ord> EntryTimes<Id> {
     /// Records that all entries up to `last` have passed now. Does nothing if they had passed before.
-    pub(crate) fn passed(&self, last: LogId) {
+    pub(crate) fn passed(&self, last: Id) {
         let mut marks = locked(&self.0);
         if marks.back().is_some_and(|&(known, _)| known >= last) {
             return;
@@ -37,7 +41,7 @@ impl EntryTimes {
 
     /// Returns the time at which an entry passed, if it has. Entries must be looked up in order, because the marks of
     /// earlier entries are discarded.
-    pub(crate) fn time_of(&self, entry: LogId) -> Option<Instant> {
+    pub(crate) fn time_of(&self, entry: Id) -> Option<Instant> {
         let mut marks = locked(&self.0);
         while marks.front().is_some_and(|&(last, _)| last < entry) {
             // Keep the latest mark, so that `passed` can tell which entries were already recorded.
@@ -55,6 +59,7 @@ mod tests {
     use openraft::vote::leader_id_std::CommittedLeaderId;
 
     use super::*;
+    use crate::types::LogId;
 
     fn log_id(term: u64, index: u64) -> LogId {
         LogId { leader_id: CommittedLeaderId::new(term), index }

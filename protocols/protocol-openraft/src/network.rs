@@ -27,7 +27,7 @@ use crate::append_stream::{Incoming, Outgoing, Reply};
 use crate::gate::{GatedRuntime, GatedTasks};
 use crate::hosted::Port;
 use crate::marks::EntryTimes;
-use crate::types::{Answer, Question, Raft, Rpc, Snapshot, TypeConfig};
+use crate::types::{Answer, LogId, Question, Raft, Rpc, Snapshot, TypeConfig};
 
 /// The lowest assumed rate at which a follower saves a snapshot. The follower responds only after saving it.
 const SLOW_DISK_BYTES_PER_S: u64 = 10_000_000;
@@ -67,7 +67,7 @@ pub(crate) struct Endpoint {
     backlog: Mutex<VecDeque<(ReplicaId, Rpc)>>,
     raft: OnceLock<Raft>,
     /// The times at which entries were first sent to any peer.
-    pub(crate) sent: Arc<EntryTimes>,
+    pub(crate) sent: Arc<EntryTimes<LogId>>,
     /// The followers whose latest stream has timed out without any response.
     pub(crate) silent: Mutex<BTreeSet<ReplicaId>>,
     open: AtomicBool,

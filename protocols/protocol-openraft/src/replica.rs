@@ -5,9 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use openraft::Config;
 use openraft::async_runtime::WatchReceiver;
-use openraft::errors::Fatal;
-use openraft::{Config, Instant as _};
 use protocol_core::{
     Application, Change, CounterCell, Fault, FaultError, FaultyDisk, Inbox, LaunchError, Network, Offer,
     ReplicaId, ReplicaStatus, Request, Settings, SharedClient, StorageSpec, locked,
@@ -21,14 +20,12 @@ use crate::gate::GatedTasks;
 use crate::log_store::LogStore;
 use crate::network::{Carrier, Endpoint, Links, TransportConfig};
 use crate::reads::Reads;
-use crate::responder::{PendingRequests, fail_expired};
+use crate::responder::{MONITOR_INTERVAL, PendingRequests, fail_expired, has_lost_its_quorum};
 use crate::state_machine::StateMachine;
-use crate::types::{Raft, Rpc};
+use crate::types::{Raft, Rpc, stop_reason};
 
 /// The maximum number of requests that are accepted at once.
 const MAX_ACCEPT_BATCH: usize = 1024;
-/// The interval between checks for expired requests, and for a leader's loss of its quorum.
-pub(crate) const MONITOR_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The externally visible state of one replica, which persists across restarts.
 #[derive(Default)]
@@ -336,21 +333,5 @@ impl Monitor {
         self.node.mark_down();
         *locked(&self.node.failure) = Some(stop_reason(&self.raft));
         self.waiting.reject_all(None);
-    }
-}
-
-/// Returns whether no quorum has acknowledged this leader for the length of a lease. The library then refuses new
-/// commands, but keeps the pending ones until it learns of another leader, which an isolated replica never does.
-pub(crate) fn has_lost_its_quorum(raft: &Raft, lease: Duration) -> bool {
-    let acknowledged = raft.data_metrics().borrow_watched().last_quorum_acked;
-    // A single replica needs no acknowledgement, and never has one.
-    acknowledged.is_some_and(|acknowledged| acknowledged.elapsed() > lease)
-}
-
-/// Returns the reason why the library has stopped. It stops by itself when its log or the application fails.
-pub(crate) fn stop_reason(raft: &Raft) -> String {
-    match &raft.metrics().borrow_watched().running_state {
-        Err(Fatal::Stopped) | Ok(()) => "the library stopped".to_string(),
-        Err(fatal) => fatal.to_string(),
     }
 }

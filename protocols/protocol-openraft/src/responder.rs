@@ -9,9 +9,10 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use openraft::OptionalSend;
+use openraft::async_runtime::WatchReceiver;
 use openraft::errors::ClientWriteError;
 use openraft::raft::{ClientWriteResponse, ClientWriteResult};
+use openraft::{Instant as _, OptionalSend};
 use protocol_core::{
     Application, CommandId, Committed, Flush, Milestones, ReplicaId, Request, SharedClient, Slot,
     SubmitError, locked,
@@ -20,7 +21,10 @@ use protocol_core::{
 use crate::environment::{Environment, RealTime, Ticket};
 use crate::hosted::Port;
 use crate::marks::EntryTimes;
-use crate::types::{LogId, Proposal, TypeConfig};
+use crate::types::{LogId, Proposal, Raft, TypeConfig};
+
+/// The interval between checks for expired requests, and for a leader's loss of its quorum.
+pub(crate) const MONITOR_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The pending requests of one running replica.
 pub(crate) struct PendingRequests {
@@ -28,9 +32,9 @@ pub(crate) struct PendingRequests {
     client: Arc<SharedClient>,
     application: Application,
     /// The times at which entries were first sent to any peer.
-    sent: Arc<EntryTimes>,
+    sent: Arc<EntryTimes<LogId>>,
     /// The times at which entries became durable in the replica's own log, if that log is on disk.
-    flushed: Option<Arc<EntryTimes>>,
+    flushed: Option<Arc<EntryTimes<LogId>>>,
     table: Mutex<RequestTable>,
 }
 
@@ -63,8 +67,8 @@ impl PendingRequests {
         id: ReplicaId,
         client: Arc<SharedClient>,
         application: Application,
-        sent: Arc<EntryTimes>,
-        flushed: Option<Arc<EntryTimes>>,
+        sent: Arc<EntryTimes<LogId>>,
+        flushed: Option<Arc<EntryTimes<LogId>>>,
     ) -> Self {
         PendingRequests { id, client, application, sent, flushed, table: Mutex::default() }
     }
@@ -151,6 +155,14 @@ pub(crate) fn fail_expired(requests: &mut Vec<Request>) {
     for request in requests.extract_if(.., |request| request.deadline <= now) {
         request.reply.answer(Err(SubmitError::TimedOut));
     }
+}
+
+/// Returns whether no quorum has acknowledged this leader for the length of a lease. The library then refuses new
+/// commands, but keeps the pending ones until it learns of another leader, which an isolated replica never does.
+pub(crate) fn has_lost_its_quorum(raft: &Raft, lease: Duration) -> bool {
+    let acknowledged = raft.data_metrics().borrow_watched().last_quorum_acked;
+    // A single replica needs no acknowledgement, and never has one.
+    acknowledged.is_some_and(|acknowledged| acknowledged.elapsed() > lease)
 }
 
 impl RequestTable {

@@ -9,6 +9,8 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use openraft::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf};
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::Fatal;
 use openraft::raft::{
     AppendEntriesRequest, AppendError, ConflictHint, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
@@ -65,6 +67,14 @@ pub type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
 pub type Snapshot = SnapshotOf<TypeConfig, Bytes>;
 /// The membership, with the entry that established it.
 pub type StoredMembership = StoredMembershipOf<TypeConfig>;
+
+/// Returns the reason why the library has stopped. It stops by itself when its log or the application fails.
+pub(crate) fn stop_reason(raft: &Raft) -> String {
+    match &raft.metrics().borrow_watched().running_state {
+        Err(Fatal::Stopped) | Ok(()) => "the library stopped".to_string(),
+        Err(fatal) => fatal.to_string(),
+    }
+}
 
 /// A command inside a log entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
