@@ -1,4 +1,4 @@
-//! Counts the instructions of every workload with callgrind: `cargo bench -p consensus-bench-instructions`.
+//! Counts the instructions of every routine with callgrind: `cargo bench -p consensus-bench-instructions`.
 //! docs/reference/tiers.md describes the counts, and `consensus-bench gate` compares them.
 
 #![expect(
@@ -9,16 +9,16 @@
 
 use std::hint::black_box;
 
-use consensus_bench_instructions::Workload;
+use consensus_bench_instructions::Routine;
 // The macros refer to the crate by this name.
 use iai_callgrind as gungraun;
 use iai_callgrind::{Callgrind, LibraryBenchmarkConfig, library_benchmark, library_benchmark_group, main};
 
-fn prepare(name: &str) -> Box<dyn Workload> {
+fn prepare(name: &str) -> Box<dyn Routine> {
     consensus_bench_instructions::prepare(name).unwrap_or_else(|error| panic!("{error}"))
 }
 
-fn check(mut done: Box<dyn Workload>) {
+fn check(mut done: Box<dyn Routine>) {
     done.check().unwrap_or_else(|what| panic!("counts are withheld: {what}"));
 }
 
@@ -42,7 +42,7 @@ fn check(mut done: Box<dyn Workload>) {
 #[bench::encode("encode")]
 #[bench::decode("decode")]
 #[bench::simulator("simulator")]
-fn workload(mut ready: Box<dyn Workload>) -> Box<dyn Workload> {
+fn workload(mut ready: Box<dyn Routine>) -> Box<dyn Routine> {
     black_box(ready.run());
     ready
 }

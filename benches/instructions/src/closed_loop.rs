@@ -9,7 +9,7 @@ use protocol_core::{
     Time,
 };
 
-use crate::Workload;
+use crate::Routine;
 
 const REPLICAS: usize = 3;
 const CLIENTS: usize = 64;
@@ -100,7 +100,7 @@ impl ClosedLoop {
     }
 }
 
-impl Workload for ClosedLoop {
+impl Routine for ClosedLoop {
     fn run(&mut self) -> u64 {
         self.commit(COMMITS) as u64
     }

@@ -1,8 +1,8 @@
-//! The workloads whose instructions are counted: the commits of every protocol in virtual time, on one thread with
+//! The routines whose instructions are counted: the commits of every protocol in virtual time, on one thread with
 //! fixed seeds, and the harness's own hot paths. They are deterministic, so a count reveals changes that are too small
 //! for a timer.
 //!
-//! The bench target counts instructions under callgrind. The binary `instruction-workloads` runs the same workloads
+//! The bench target counts instructions under callgrind. The binary `instruction-workloads` runs the same routines
 //! without valgrind, and reports their numbers of operations and their heap allocations.
 
 mod closed_loop;
@@ -14,27 +14,27 @@ use consensus_bench::gate::instructions::Per;
 pub use closed_loop::ClosedLoop;
 pub use relay::{Relay, RelayMessage};
 
-/// A prepared workload, of which one run is counted.
-pub trait Workload {
-    /// Runs the workload, and returns the number of operations.
+/// A prepared routine, of which one run is counted.
+pub trait Routine {
+    /// Runs the routine, and returns the number of operations.
     fn run(&mut self) -> u64;
 
     /// Checks the run. If the check fails, the run's counts are not reported.
     fn check(&mut self) -> Result<(), String>;
 }
 
-/// Returns the name and unit of every workload, in the order of the tables.
+/// Returns the name and unit of every routine, in the order of the tables.
 pub fn names() -> Vec<(&'static str, Per)> {
     let protocols = consensus_bench_protocols::all();
     let protocols = protocols.iter().map(|protocol| (protocol.descriptor().name, Per::Commit));
     protocols.chain(paths::ALL.iter().map(|(name, _)| (*name, Per::Operation))).collect()
 }
 
-/// Prepares the workload with this name. Fails if it is unknown or cannot start.
+/// Prepares the routine with this name. Fails if it is unknown or cannot start.
 ///
 /// From then on the tokio host, which openraft brings into this program, seeds the thread's random numbers. The hash
 /// tables of some libraries draw their keys from them, and different keys cause different work.
-pub fn prepare(name: &str) -> Result<Box<dyn Workload>, String> {
+pub fn prepare(name: &str) -> Result<Box<dyn Routine>, String> {
     protocol_core::simulation::mark_thread_as_fresh();
     if let Some((_, make)) = paths::ALL.iter().find(|(path, _)| *path == name) {
         return make().map_err(|error| format!("{name}: {error}"));
@@ -54,12 +54,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_workload_is_repeatable_and_passes_its_check() {
+    fn every_routine_is_repeatable_and_passes_its_check() {
         for (name, _) in names() {
             let run = || {
-                let mut workload = prepare(name).unwrap();
-                let operations = workload.run();
-                workload.check().unwrap_or_else(|what| panic!("{name}: {what}"));
+                let mut routine = prepare(name).unwrap();
+                let operations = routine.run();
+                routine.check().unwrap_or_else(|what| panic!("{name}: {what}"));
                 operations
             };
             let operations = run();

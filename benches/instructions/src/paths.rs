@@ -10,7 +10,7 @@ use protocol_core::{
 use protocol_raft_rs::RaftMessage;
 use raft::eraftpb::{Entry, Message, MessageType};
 
-use crate::{Relay, Workload};
+use crate::{Relay, Routine};
 
 const CALLS: u64 = 10_000;
 const CLIENTS: usize = 64;
@@ -22,8 +22,8 @@ const PHASES: Phases =
 const NO_TIMEOUT: Duration = Duration::from_secs(86_400);
 const NEVER: Time = Time(u64::MAX);
 
-/// The constructor of a workload.
-type Constructor = fn() -> Result<Box<dyn Workload>, LaunchError>;
+/// The constructor of a routine.
+type Constructor = fn() -> Result<Box<dyn Routine>, LaunchError>;
 
 /// All hot paths, in the order of the tables.
 pub const ALL: [(&str, Constructor); 6] = [
@@ -35,12 +35,12 @@ pub const ALL: [(&str, Constructor); 6] = [
     ("simulator", || Ok(Box::new(SimulatorEvents::start()?))),
 ];
 
-/// The workload that records samples in a recorder's histograms.
+/// The routine that records samples in a recorder's histograms.
 struct RecordSamples {
     recorder: Recorder,
 }
 
-impl Workload for RecordSamples {
+impl Routine for RecordSamples {
     fn run(&mut self) -> u64 {
         let mut latency = 1u64;
         for _ in 0..CALLS {
@@ -56,12 +56,12 @@ impl Workload for RecordSamples {
     }
 }
 
-/// The workload that registers requests in the `Book` and answers them at once. The `Book` reads the real clock.
+/// The routine that registers requests in the `Book` and answers them at once. The `Book` reads the real clock.
 struct AnswerRequests {
     book: Book,
 }
 
-impl Workload for AnswerRequests {
+impl Routine for AnswerRequests {
     fn run(&mut self) -> u64 {
         let committed = Committed { slot: Slot(1), output: 0, phases: Phases::default() };
         for _ in 0..CALLS {
@@ -82,13 +82,13 @@ fn poisson_schedule() -> Schedule {
     Schedule::new(Arrivals::Poisson, CALLS as f64, 1.0, 1)
 }
 
-/// The workload that draws the arrival times of a Poisson process.
+/// The routine that draws the arrival times of a Poisson process.
 struct DrawArrivals {
     due: Schedule,
     last: u64,
 }
 
-impl Workload for DrawArrivals {
+impl Routine for DrawArrivals {
     fn run(&mut self) -> u64 {
         let mut count = 0;
         for due in &mut self.due {
@@ -107,13 +107,13 @@ impl Workload for DrawArrivals {
     }
 }
 
-/// The workload that encodes a leader's message with entries.
+/// The routine that encodes a leader's message with entries.
 struct Encode {
     message: RaftMessage,
     buffer: Vec<u8>,
 }
 
-impl Workload for Encode {
+impl Routine for Encode {
     fn run(&mut self) -> u64 {
         for _ in 0..CALLS {
             self.buffer.clear();
@@ -127,13 +127,13 @@ impl Workload for Encode {
     }
 }
 
-/// The workload that decodes a leader's message with entries.
+/// The routine that decodes a leader's message with entries.
 struct Decode {
     encoded: bytes::Bytes,
     same: bool,
 }
 
-impl Workload for Decode {
+impl Routine for Decode {
     fn run(&mut self) -> u64 {
         for _ in 0..CALLS {
             let decoded = RaftMessage::decode(self.encoded.clone());
@@ -171,7 +171,7 @@ fn encoded(message: &RaftMessage) -> bytes::Bytes {
     buffer.into()
 }
 
-/// The workload that runs simulator events for a protocol that does almost nothing.
+/// The routine that runs simulator events for a protocol that does almost nothing.
 struct SimulatorEvents {
     simulation: Box<dyn Simulation>,
     next_id: u64,
@@ -202,7 +202,7 @@ impl SimulatorEvents {
     }
 }
 
-impl Workload for SimulatorEvents {
+impl Routine for SimulatorEvents {
     fn run(&mut self) -> u64 {
         self.run_events(CALLS)
     }

@@ -4,6 +4,7 @@
 //!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
+pub mod command_maker;
 pub mod interrupt;
 pub mod load;
 pub mod load_kind;
@@ -18,4 +19,3 @@ pub mod reference;
 pub mod resources;
 pub mod safety;
 pub mod spin;
-pub mod workload;

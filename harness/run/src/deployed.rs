@@ -9,7 +9,7 @@ use consensus_bench_data::plan::Plans;
 use consensus_bench_data::plan::{Deployment, Plan};
 use consensus_bench_data::scenario::usual_profile;
 use consensus_bench_data::topology::{self, Topology};
-use consensus_bench_load::workload::Workload;
+use consensus_bench_load::command_maker::CommandMaker;
 use protocol_core::simulation::Machines;
 use protocol_core::{Costs, LaunchError, Protocol, Simulation, SimulationSpec};
 
@@ -79,9 +79,9 @@ impl Protocol for DeployedProtocol {
     protocol_core::forward_description!(protocol);
 
     fn simulate(&self, spec: &SimulationSpec) -> Result<Box<dyn Simulation>, LaunchError> {
-        let workload = Workload::of(&self.descriptor(), &spec.settings, self.payload_bytes);
+        let maker = CommandMaker::of(&self.descriptor(), &spec.settings, self.payload_bytes);
         let machines = Machines::new(self.deployment.card(), &self.client_delays(spec)?)
-            .with_values(move |id| workload.value_bytes(id));
+            .with_values(move |id| maker.value_bytes(id));
         let costs = scale_to_cores(spec.costs, self.deployment.cores);
         let mut simulation = self.protocol.simulate(&SimulationSpec { costs, ..spec.clone() })?;
         if !simulation.deploy(machines) {

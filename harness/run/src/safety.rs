@@ -19,8 +19,8 @@ use protocol_core::{AppliedLog, Cluster, CommandId, IdSet, Observation, Order, R
 pub use consensus_bench_load::safety::{Registers, linearizable, search, transactions};
 
 use consensus_bench_data::results::Safety;
+use consensus_bench_load::command_maker::CommandMaker;
 use consensus_bench_load::interrupt;
-use consensus_bench_load::workload::Workload;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// The time that replicas get to catch up after Ctrl-C.
@@ -201,12 +201,12 @@ pub fn check(logs: &[(ReplicaId, AppliedLog)], observation: &Observation, claims
     }
 }
 
-/// Describes the first replica whose log has a payload that the workload did not send.
+/// Describes the first replica whose log has a payload that no client sent.
 pub(crate) fn describe_wrong_payload<'a>(
     logs: impl IntoIterator<Item = &'a (ReplicaId, AppliedLog)>,
-    workload: &Workload,
+    maker: &CommandMaker,
 ) -> Option<String> {
-    logs.into_iter().find_map(|(id, log)| Some(format!("replica {id} {}", workload.other_payload(log)?)))
+    logs.into_iter().find_map(|(id, log)| Some(format!("replica {id} {}", maker.other_payload(log)?)))
 }
 
 /// Returns the conflicts between totally ordered logs. Replicas may lag, so they need not have settled.

@@ -1,4 +1,4 @@
-//! Runs every workload once without valgrind, checks it, and prints its number of operations and its heap allocations
+//! Runs every routine once without valgrind, checks it, and prints its number of operations and its heap allocations
 //! as JSON. Instruction counts cover a whole run, and are divided by this number of operations.
 
 use std::collections::BTreeMap;
@@ -36,11 +36,11 @@ fn main() -> ExitCode {
 }
 
 fn run(name: &'static str, per: Per) -> Result<Counted, String> {
-    let mut workload = prepare(name)?;
+    let mut routine = prepare(name)?;
     let before = ThreadHeapCounts::now().ok_or("heap allocations are not being counted")?;
-    let operations = workload.run();
+    let operations = routine.run();
     let after = ThreadHeapCounts::now().ok_or("heap allocations are not being counted")?;
-    workload.check()?;
+    routine.check()?;
     let ThreadHeapCounts { allocations, allocated_bytes } = after - before;
     Ok(Counted { per, operations, allocations, allocated_bytes })
 }

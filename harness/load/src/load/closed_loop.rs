@@ -13,10 +13,10 @@ use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
 use super::SpanTotals;
+use crate::command_maker::CommandMaker;
 use crate::machine::CpuTimes;
 use crate::resources::thread_live_bytes;
 use crate::safety::{Journal, Registers};
-use crate::workload::Workload;
 
 /// The time that a client waits after a failure, so that a cluster without a leader is not flooded.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(1);
@@ -45,7 +45,7 @@ struct Clients {
     me: Weak<Clients>,
     cluster: Arc<dyn Cluster>,
     runtime: Handle,
-    workload: Workload,
+    maker: CommandMaker,
     deadline: Duration,
     round_over: Notify,
     round: Mutex<Round>,
@@ -119,7 +119,7 @@ impl Round {
         }
     }
 
-    fn next_command(&mut self, workload: &Workload) -> Command {
+    fn next_command(&mut self, maker: &CommandMaker) -> Command {
         let id = CommandId(self.next_id);
         self.next_id += 1;
         if let Some(timed) = &mut self.timed {
@@ -129,7 +129,7 @@ impl Round {
             let at = self.next_step();
             self.journal.invoke(id, at);
         }
-        workload.command_from(&mut self.commands, id)
+        maker.command_from(&mut self.commands, id)
     }
 
     fn next_step(&mut self) -> u64 {
@@ -149,7 +149,7 @@ impl Round {
     }
 
     /// Records a commit, and returns its client's next command, if the round has one.
-    fn acknowledge(&mut self, id: CommandId, committed: Committed, workload: &Workload) -> Option<Command> {
+    fn acknowledge(&mut self, id: CommandId, committed: Committed, maker: &CommandMaker) -> Option<Command> {
         self.record_answer(id, &Ok(committed));
         self.acknowledged.insert(id);
         if id.0 < self.first_id {
@@ -161,7 +161,7 @@ impl Round {
         }
         self.to_acknowledge = self.to_acknowledge.saturating_sub(1);
         self.to_send = self.to_send.checked_sub(1)?;
-        Some(self.next_command(workload))
+        Some(self.next_command(maker))
     }
 
     fn record_answer(&mut self, id: CommandId, outcome: &Result<Committed, SubmitError>) {
@@ -188,26 +188,26 @@ impl ClosedLoop {
         Self::of_workload(
             cluster,
             runtime,
-            Workload::plain(payload_bytes).with_registers(registers),
+            CommandMaker::plain(payload_bytes).with_registers(registers),
             deadline,
         )
     }
 
-    /// Creates clients that send the commands of `workload` and check the values that they read.
+    /// Creates clients that send the commands of `maker` and check the values that they read.
     #[doc(hidden)]
     pub fn of_workload(
         cluster: Arc<dyn Cluster>,
         runtime: Handle,
-        workload: Workload,
+        maker: CommandMaker,
         deadline: Duration,
     ) -> Self {
-        let registers = workload.registers();
+        let registers = maker.registers();
         ClosedLoop {
             shared: Arc::new_cyclic(|me| Clients {
                 me: me.clone(),
                 cluster,
                 runtime,
-                workload,
+                maker,
                 deadline,
                 round_over: Notify::new(),
                 round: Mutex::new(Round { registers, ..Round::default() }),
@@ -230,7 +230,7 @@ impl ClosedLoop {
             let first_wave = commands.min(clients as u64);
             round.to_send = commands - first_wave;
             round.to_acknowledge = commands;
-            (0..first_wave).map(|_| round.next_command(&shared.workload)).collect()
+            (0..first_wave).map(|_| round.next_command(&shared.maker)).collect()
         };
         let _end = EndOfRound(shared);
         let started = Instant::now();
@@ -347,7 +347,7 @@ impl Clients {
             tokio::time::sleep(PAUSE_AFTER_FAILURE).await;
             let next = {
                 let mut round = again.round();
-                (failed.0 >= round.first_id).then(|| round.next_command(&again.workload))
+                (failed.0 >= round.first_id).then(|| round.next_command(&again.maker))
             };
             if let Some(next) = next {
                 again.submit(next);
@@ -365,7 +365,7 @@ impl Answers for Clients {
             drop(round);
             return self.submit_after_pause(id);
         };
-        let next = round.acknowledge(id, committed, &self.workload);
+        let next = round.acknowledge(id, committed, &self.maker);
         self.release(round);
         if let Some(next) = next {
             self.submit(next);
@@ -378,7 +378,7 @@ impl Answers for Clients {
         let deadline = sent + self.deadline;
         let mut round = self.round();
         for (reply, committed) in all.drain(..) {
-            let next = round.acknowledge(reply.id(), committed, &self.workload);
+            let next = round.acknowledge(reply.id(), committed, &self.maker);
             if let Some((reply, command)) = reply.pass_on(next.as_ref().map(Command::id)).zip(next) {
                 requests.push(Request::new(command, sent, deadline, reply));
             }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use protocol_core::{Answers, Cluster, CommandId, CommandSource, Reply, Request};
 
-use crate::workload::PayloadSizes;
+use crate::command_maker::PayloadSizes;
 
 /// The way from a backlog to its cluster. The references are weak, because the tracker owns the outlet, and the
 /// cluster's requests own the tracker.

@@ -12,12 +12,12 @@ use super::outlet::Outlet;
 use super::outside_stalls::{OutsideStalls, Response, StallWindows};
 use super::share::GeneratorShare;
 use super::trace::{RequestEnd, SentRequest, Trace};
+use crate::command_maker::{CommandMaker, PayloadSizes};
 use crate::machine::CpuTimes;
 use crate::machine::stalls::{Stalls, stalled_ns};
 use crate::recorder::{Recorder, new_histogram};
 use crate::safety::{Journal, Registers};
 use crate::spin::Spin;
-use crate::workload::{PayloadSizes, Workload};
 
 /// The times of the requests in flight, indexed by consecutive ids.
 #[derive(Debug, Default)]
@@ -169,10 +169,10 @@ impl RequestTracker {
         }
     }
 
-    /// Configures the tracker with the payload sizes of `workload`, and with the registers that check its reads.
+    /// Configures the tracker with the payload sizes of `maker`, and with the registers that check its reads.
     #[doc(hidden)]
-    pub fn of_workload(self, workload: &Workload) -> Self {
-        RequestTracker { sizes: workload.sizes(), ..self }.watched(workload.registers())
+    pub fn of_workload(self, maker: &CommandMaker) -> Self {
+        RequestTracker { sizes: maker.sizes(), ..self }.watched(maker.registers())
     }
 
     /// Returns the payload of command `id`, as a part of the largest payload.

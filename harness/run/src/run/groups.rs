@@ -152,8 +152,8 @@ impl<'a> Groups<'a> {
         let known = loops.len();
         for cluster in &clusters[known..] {
             let runtime = host.runtime().clone();
-            let workload = job.workload()?;
-            loops.push(Arc::new(ClosedLoop::of_workload(cluster.clone(), runtime, workload, STEP_TIMEOUT)));
+            let maker = job.command_maker()?;
+            loops.push(Arc::new(ClosedLoop::of_workload(cluster.clone(), runtime, maker, STEP_TIMEOUT)));
         }
         host.call("first commands", STEP_TIMEOUT, send_one_to_each(loops[known..].to_vec()))??;
         Ok(())

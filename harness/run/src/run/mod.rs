@@ -39,8 +39,8 @@ use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::{ClusterQuorums, Metric, Outcome, Safety, TimingUsed};
 use consensus_bench_data::scenario::StorageConfig;
 use consensus_bench_data::topology::{self, Topology, TopologyError};
+use consensus_bench_load::command_maker::CommandMaker;
 use consensus_bench_load::load::ClosedLoopError;
-use consensus_bench_load::workload::Workload;
 
 use crate::costs::CalibrationError;
 use crate::histogram_log::LogError;
@@ -204,8 +204,8 @@ impl Job {
     }
 
     /// Returns the commands that the job's clients send.
-    pub(crate) fn workload(&self) -> Result<Workload, RunError> {
-        Ok(Workload::of(&self.protocol.descriptor(), &self.checked_settings()?, self.plan.payload_bytes))
+    pub(crate) fn command_maker(&self) -> Result<CommandMaker, RunError> {
+        Ok(CommandMaker::of(&self.protocol.descriptor(), &self.checked_settings()?, self.plan.payload_bytes))
     }
 
     /// Returns the time after which the load phases count as hung.

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use consensus_bench_load::workload::Workload;
+use consensus_bench_load::command_maker::CommandMaker;
 use protocol_core::simulation::{Seen, Step};
 use protocol_core::{Command, Descriptor, Family, Order, ReplicaId, Slot, View};
 
@@ -21,7 +21,7 @@ pub(super) struct BlamedViolation {
 pub(super) struct Invariants {
     family: Family,
     order: Order,
-    workload: Workload,
+    maker: CommandMaker,
     /// The first delivery of each slot.
     slots: BTreeMap<Slot, FirstDelivery>,
     /// The first claim to lead each term.
@@ -47,11 +47,11 @@ struct Incarnation {
 }
 
 impl Invariants {
-    pub(super) fn new(protocol: &Descriptor, workload: &Workload, replicas: usize) -> Invariants {
+    pub(super) fn new(protocol: &Descriptor, maker: &CommandMaker, replicas: usize) -> Invariants {
         Invariants {
             family: protocol.family,
             order: protocol.order,
-            workload: workload.clone(),
+            maker: maker.clone(),
             slots: BTreeMap::new(),
             leaders: BTreeMap::new(),
             incarnations: vec![Incarnation::default(); replicas],
@@ -157,7 +157,7 @@ impl Invariants {
     }
 
     fn check_payload(&self, seen: &Seen, applied: &Command) -> Result<(), BlamedViolation> {
-        let Some(what) = self.workload.payload_mismatch(applied) else { return Ok(()) };
+        let Some(what) = self.maker.payload_mismatch(applied) else { return Ok(()) };
         let what = format!("replica {} {what}", seen.replica);
         Err(blamed_violation(Promise::Validity, what, [seen]))
     }
@@ -177,7 +177,7 @@ mod tests {
     use super::*;
 
     fn applied(slot: u64, id: u64) -> Step {
-        Step::Applied(Slot(slot), Workload::plain(4).command(CommandId(id)))
+        Step::Applied(Slot(slot), CommandMaker::plain(4).command(CommandId(id)))
     }
 
     fn leads(term: u64, leader: u32) -> Step {
@@ -186,7 +186,7 @@ mod tests {
 
     /// Returns the violation that the last step causes. The earlier steps must be valid.
     fn verdict(family: Family, steps: &[(u32, Step)]) -> Option<String> {
-        let mut invariants = Invariants::new(&Descriptor::new("p", family), &Workload::plain(4), 3);
+        let mut invariants = Invariants::new(&Descriptor::new("p", family), &CommandMaker::plain(4), 3);
         let seen = |(replica, step): &(u32, Step)| Seen {
             at: Time(0),
             replica: ReplicaId(*replica),

@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
+use consensus_bench_load::command_maker::CommandMaker;
 use consensus_bench_load::resources::thread_live_bytes;
-use consensus_bench_load::workload::Workload;
 use consensus_bench_run::place::is_program;
 use consensus_bench_run::run::simulate;
 use consensus_bench_table::quantity;
@@ -74,7 +74,7 @@ pub(super) fn find_growth(
     let settings = Settings::checked(values, &descriptor)?;
     // The cluster has no durable logs, because simulated disks use memory too.
     let usual = SimulationSpec::uniform(schedule.replicas, Duration::from_millis(1), schedule.seed);
-    let workload = Workload::of(&descriptor, &settings, PAYLOAD_BYTES);
+    let maker = CommandMaker::of(&descriptor, &settings, PAYLOAD_BYTES);
     let before = thread_live_bytes().unwrap_or(0);
     let mut simulation =
         simulate(protocol, &SimulationSpec { timing: usual.timing.set_by(&settings), settings, ..usual })?;
@@ -83,7 +83,7 @@ pub(super) fn find_growth(
     for first in (0..PART_ENDS[PART_ENDS.len() - 1]).step_by(BURST_SIZE as usize) {
         let now = simulation.now();
         (first..first + BURST_SIZE)
-            .for_each(|id| simulation.submit(now, workload.command(CommandId(id)), now + BURST_TIMEOUT));
+            .for_each(|id| simulation.submit(now, maker.command(CommandId(id)), now + BURST_TIMEOUT));
         let mut answered = 0;
         while answered < BURST_SIZE && simulation.run_until_answer(now + BURST_TIMEOUT) {
             answered += simulation.take_answers().len() as u64;

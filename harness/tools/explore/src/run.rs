@@ -6,7 +6,7 @@ mod verdict;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use consensus_bench_load::workload::Workload;
+use consensus_bench_load::command_maker::CommandMaker;
 use consensus_bench_run::control::{RunState, update_run_states};
 use consensus_bench_run::run::{isolated, simulate};
 use consensus_bench_run::safety::Registers;
@@ -153,7 +153,7 @@ struct ScheduleRun<'a> {
     order: Order,
     /// The mix of reads and writes, or `None` if commands only append.
     mix: Option<Mix>,
-    workload: Workload,
+    maker: CommandMaker,
     /// Whether writes too may go to a replica that is not the leader.
     asks_any_replica: bool,
     simulation: Box<dyn Simulation>,
@@ -208,8 +208,8 @@ impl<'a> ScheduleRun<'a> {
         let variation = schedule.variation.as_ref();
         let delay = Duration::from_micros(schedule.conditions.delay_us);
         // Each schedule uses different payloads.
-        let workload = Workload::of(&descriptor, settings, 0).with_payload(&schedule.seed.to_le_bytes());
-        watch.invariants = Some(Invariants::new(&descriptor, &workload, schedule.replicas));
+        let maker = CommandMaker::of(&descriptor, settings, 0).with_payload(&schedule.seed.to_le_bytes());
+        watch.invariants = Some(Invariants::new(&descriptor, &maker, schedule.replicas));
         let mut run = ScheduleRun {
             watch,
             order: descriptor.order,
@@ -239,8 +239,8 @@ impl<'a> ScheduleRun<'a> {
             // Gossip repairs a lost update only if a later one reveals the gap.
             recovers_when_idle: protocol.recovers_when_idle() && descriptor.order != Order::Set,
             idle_stall: None,
-            registers: workload.registers().filter(|_| promised),
-            workload,
+            registers: maker.registers().filter(|_| promised),
+            maker,
             answered: BTreeMap::new(),
             digests: BTreeMap::new(),
             observation_trace,
@@ -263,7 +263,7 @@ impl<'a> ScheduleRun<'a> {
 
     /// Submits the next command, first to `asked` if the simulation lets clients choose a replica.
     fn submit_to(&mut self, asked: Option<ReplicaId>, at: Time) {
-        let command = self.workload.command(CommandId(self.submitted));
+        let command = self.maker.command(CommandId(self.submitted));
         self.submitted += 1;
         if let Some(registers) = &mut self.registers {
             registers.invoke(command.id(), at.0);
@@ -349,7 +349,7 @@ impl<'a> ScheduleRun<'a> {
         {
             return;
         }
-        let command = self.workload.command(id);
+        let command = self.maker.command(id);
         let holds = |id: &ReplicaId| self.simulation.has_flushed(*id, command.encoded()) != Some(false);
         let holders: Vec<_> =
             ReplicaId::all(self.run_states.len()).filter(holds).take(self.min_holders).collect();

@@ -34,8 +34,8 @@ impl ClosedStage {
         let stage = Stage::start(job, scenario, folder)?;
         let cluster = stage.cluster().clone();
         let runtime = stage.runtime().clone();
-        let workload = job.with_plan(scenario.clone()).workload()?;
-        let clients = Arc::new(ClosedLoop::of_workload(cluster, runtime, workload, scenario.timeout()));
+        let maker = job.with_plan(scenario.clone()).command_maker()?;
+        let clients = Arc::new(ClosedLoop::of_workload(cluster, runtime, maker, scenario.timeout()));
         Ok(ClosedStage { stage, clients })
     }
 

@@ -5,13 +5,13 @@ use std::sync::mpsc::{Receiver, channel};
 
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::scenario::Phase;
+use consensus_bench_load::command_maker::CommandMaker;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{
     GeneratorShare, OpenLoop, OtherGenerators, Pacer, PartOfPhase, Recorder, RequestTracker, drain,
     run_phase_with_others,
 };
 use consensus_bench_load::progress::Progress;
-use consensus_bench_load::workload::Workload;
 use consensus_bench_process::output::{note, say};
 use protocol_core::{Cluster, IdSet, Settings};
 use protocol_live::said_to_us;
@@ -71,14 +71,14 @@ impl GeneratorPart {
         let cluster = runtime.block_on(protocol.join(&self.invitation))?;
         // The coordinator reports and handles Ctrl-C.
         interrupt::listen_silently()?;
-        let workload = Workload::of(&protocol.descriptor(), &self.settings, self.scenario.payload_bytes);
-        self.handle_requests(&cluster, &workload, &spawn_request_reader())
+        let maker = CommandMaker::of(&protocol.descriptor(), &self.settings, self.scenario.payload_bytes);
+        self.handle_requests(&cluster, &maker, &spawn_request_reader())
     }
 
     fn handle_requests(
         self,
         cluster: &Arc<dyn Cluster>,
-        workload: &Workload,
+        maker: &CommandMaker,
         requests: &Receiver<GeneratorRequest>,
     ) -> anyhow::Result<()> {
         let GeneratorPart { scenario, share, .. } = self;
@@ -86,7 +86,7 @@ impl GeneratorPart {
         let watch = StallWatch::start(&pacer, None);
         let in_flight = scenario.max_in_flight.div_ceil(share.of as usize);
         let tracker = RequestTracker::new(pacer.epoch(), scenario.timeout(), in_flight)
-            .of_workload(workload)
+            .of_workload(maker)
             .of_share(share);
         let tracker = Arc::new(tracker.beside(watch.as_ref().map(|watch| watch.stalls().clone())));
         let progress = Progress::default();
@@ -103,7 +103,7 @@ impl GeneratorPart {
                         cluster,
                         book: &tracker,
                         arrivals: scenario.arrivals,
-                        payload: workload.payload(),
+                        payload: maker.payload(),
                         timeout: scenario.timeout(),
                         seed,
                         progress: &progress,

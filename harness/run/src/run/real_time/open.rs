@@ -6,9 +6,9 @@ use std::time::Duration;
 use consensus_bench_data::machine::{ThreadOwner, keep_to_cores_of};
 use consensus_bench_data::results::Safety;
 use consensus_bench_data::scenario::{Arrivals, Phase};
+use consensus_bench_load::command_maker::CommandMaker;
 use consensus_bench_load::load::{OpenLoop, Pacer, PhaseRecord, RequestTracker, drain, run_phase};
 use consensus_bench_load::progress::Progress;
-use consensus_bench_load::workload::Workload;
 use protocol_core::Cluster;
 
 use super::super::RunError;
@@ -23,7 +23,7 @@ pub struct OpenLoad {
     pub arrivals: Arrivals,
     /// The handle to which progress is reported.
     pub progress: Progress,
-    workload: Workload,
+    maker: CommandMaker,
     timeout: Duration,
     max_in_flight: usize,
     seed: u64,
@@ -37,7 +37,7 @@ impl OpenLoad {
         Ok(OpenLoad {
             arrivals: scenario.arrivals,
             progress: Progress::default(),
-            workload: job.workload()?,
+            maker: job.command_maker()?,
             timeout: scenario.timeout(),
             max_in_flight: scenario.max_in_flight,
             seed: scenario.seed,
@@ -59,9 +59,9 @@ impl OpenLoad {
     ) -> Result<OpenClients, RunError> {
         keep_to_cores_of(ThreadOwner::Generator);
         let tracker =
-            RequestTracker::new(pacer.epoch(), self.timeout, self.max_in_flight).of_workload(&self.workload);
+            RequestTracker::new(pacer.epoch(), self.timeout, self.max_in_flight).of_workload(&self.maker);
         let tracker = Arc::new(adapt(tracker));
-        await_first_commit(&pacer, cluster, &tracker, self.workload.payload(), self.start_limit)?;
+        await_first_commit(&pacer, cluster, &tracker, self.maker.payload(), self.start_limit)?;
         Ok(OpenClients { pacer, tracker, cluster: cluster.clone(), load: self })
     }
 }
@@ -79,12 +79,12 @@ pub struct OpenClients {
 impl OpenClients {
     /// Returns the inputs of the phase with this number. Phases with different numbers get different arrivals.
     pub(crate) fn open_loop(&self, number: u64) -> OpenLoop<'_> {
-        let OpenLoad { arrivals, progress, workload, timeout, seed, .. } = &self.load;
+        let OpenLoad { arrivals, progress, maker, timeout, seed, .. } = &self.load;
         OpenLoop {
             cluster: &self.cluster,
             book: &self.tracker,
             arrivals: *arrivals,
-            payload: workload.payload(),
+            payload: maker.payload(),
             timeout: *timeout,
             seed: seed.wrapping_add(number << 32),
             progress,

@@ -11,8 +11,8 @@ use consensus_bench_data::metric::{self, Key, Part};
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::{FsyncCalibration, Metric, Safety};
 use consensus_bench_data::scenario::StorageConfig;
+use consensus_bench_load::command_maker::CommandMaker;
 use consensus_bench_load::interrupt;
-use consensus_bench_load::workload::Workload;
 use protocol_core::{AppliedLog, Cluster, Fault, FaultError, LaunchError, Observation, ReplicaId, Span};
 use tempfile::TempDir;
 use tokio::runtime::Handle;
@@ -36,7 +36,7 @@ pub struct Stage {
     limits: Limits,
     is_server: bool,
     /// The commands that the harness's own loads send.
-    workload: Workload,
+    maker: CommandMaker,
     fsync: Option<FsyncCalibration>,
     _logs: TempDir,
 }
@@ -52,9 +52,10 @@ impl Stage {
         };
         let spec = job.launch_spec(plan, logs.path())?;
         let host = Host::launch(job.protocol.clone(), spec, job.limits.start)?;
-        let workload = Workload::of(&job.protocol.descriptor(), &job.checked_settings()?, plan.payload_bytes);
+        let maker =
+            CommandMaker::of(&job.protocol.descriptor(), &job.checked_settings()?, plan.payload_bytes);
         let is_server = is_server(&*job.protocol);
-        Ok(Stage { host, limits: job.limits, is_server, workload, fsync, _logs: logs })
+        Ok(Stage { host, limits: job.limits, is_server, maker, fsync, _logs: logs })
     }
 
     /// Returns the cluster, for calls that do not block.
@@ -132,14 +133,14 @@ impl Stage {
     /// Checks the logs after a load of the harness, including the payloads. `sent_again` is the number of commands that
     /// other generators resent.
     pub(crate) fn check_load(&self, claims: Claims, sent_again: u64) -> Result<Safety, RunError> {
-        self.check_against(claims, sent_again, Some(&self.workload))
+        self.check_against(claims, sent_again, Some(&self.maker))
     }
 
     fn check_against(
         &self,
         claims: Claims,
         sent_again: u64,
-        sent: Option<&Workload>,
+        sent: Option<&CommandMaker>,
     ) -> Result<Safety, RunError> {
         let limit = self.limits.settle + self.limits.grace;
         let mut deliveries = 0;

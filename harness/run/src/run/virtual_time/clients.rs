@@ -2,8 +2,8 @@
 //! safety check. The loads that are built on them decide what to send and when.
 
 use consensus_bench_data::results::Safety;
+use consensus_bench_load::command_maker::CommandMaker;
 use consensus_bench_load::resources::thread_live_bytes;
-use consensus_bench_load::workload::Workload;
 use protocol_core::{
     Answered, Command, CommandId, CommandSource, IdSet, LaunchError, Order, Protocol, ReplicaId, Simulation,
     SimulationSpec, Time,
@@ -28,7 +28,7 @@ const SHORT_WAITS_MS: [u64; 4] = [64, 128, 256, 512];
 /// All clients of one simulation.
 pub(crate) struct VirtualClients {
     pub(crate) simulation: Box<dyn Simulation>,
-    workload: Workload,
+    maker: CommandMaker,
     commands: CommandSource,
     submitted: u64,
     open: usize,
@@ -63,10 +63,10 @@ impl VirtualClients {
         payload_bytes: usize,
     ) -> Self {
         let descriptor = protocol.descriptor();
-        let mut workload = Workload::of(&descriptor, &spec.settings, payload_bytes);
+        let mut maker = CommandMaker::of(&descriptor, &spec.settings, payload_bytes);
         // Only a deployment carries the values of reads back to their clients.
         if !simulation.card_bytes().is_empty() {
-            workload = workload.with_empty_reads();
+            maker = maker.with_empty_reads();
         }
         VirtualClients {
             simulation,
@@ -75,9 +75,9 @@ impl VirtualClients {
             open: 0,
             has_given_up: false,
             acknowledged: IdSet::default(),
-            registers: workload.registers(),
+            registers: maker.registers(),
             checker_bytes: 0,
-            workload,
+            maker,
             is_ordered: descriptor.order == Order::Total,
             delivery_ns: spec.costs.delivery_ns,
             heap: ThreadHeapCounts::now()
@@ -131,7 +131,7 @@ impl VirtualClients {
     }
 
     fn next_command(&mut self, at: Time) -> Command {
-        let command = self.workload.command_from(&mut self.commands, CommandId(self.submitted));
+        let command = self.maker.command_from(&mut self.commands, CommandId(self.submitted));
         self.tell_checker(|registers| registers.invoke(command.id(), at.0));
         self.submitted += 1;
         self.open += 1;
@@ -266,7 +266,7 @@ impl VirtualClients {
             return Err(RunError::Failed(format!("replica {id} stopped: {why}")));
         }
         let mut safety = check_unless_behind(&logs, &observation, &claims).map_err(RunError::Failed)?;
-        safety.violations.extend(describe_wrong_payload(&logs, &self.workload));
+        safety.violations.extend(describe_wrong_payload(&logs, &self.maker));
         Ok(safety)
     }
 

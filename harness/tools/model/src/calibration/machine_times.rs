@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use consensus_bench_data::machine::{ThreadOwner, keep_to_cores_of};
 use consensus_bench_data::scenario::Arrivals;
+use consensus_bench_load::command_maker::CommandMaker;
 use consensus_bench_load::load::{ArrivalSchedule, Pacer};
-use consensus_bench_load::workload::Workload;
 use consensus_bench_run::run::RunError;
 use consensus_bench_stats::Spread;
 use protocol_core::{
@@ -130,10 +130,10 @@ fn time_links(probes: usize) -> Result<Vec<u64>, RunError> {
             let counters = vec![Arc::default(), Arc::default()];
             let spec = NetworkSpec { link, ..NetworkSpec::channel() };
             let network = Network::open(&spec, inboxes, counters, 1).await?;
-            let workload = Workload::plain(PAYLOAD_BYTES);
+            let maker = CommandMaker::plain(PAYLOAD_BYTES);
             for id in 0..probes.div_ceil(LINK_DELAYS.len()) as u64 {
                 let sent = Instant::now();
-                network.send(ReplicaId(0), ReplicaId(1), Probe(workload.command(CommandId(id))));
+                network.send(ReplicaId(0), ReplicaId(1), Probe(maker.command(CommandId(id))));
                 arrivals.recv().await;
                 late.push(elapsed_ns(sent).saturating_sub(delay.as_nanos() as u64));
             }
@@ -154,14 +154,14 @@ fn time_flushes(folder: &Path, rounds: usize, pause: Duration) -> Result<Vec<u64
     new_runtime()?.block_on(async move {
         let (flushed, mut flushes): (_, UnboundedReceiver<std::io::Result<()>>) = unbounded_channel();
         let mut times = Vec::new();
-        let workload = Workload::plain(PAYLOAD_BYTES);
+        let maker = CommandMaker::plain(PAYLOAD_BYTES);
         for round in 0..(WARM_UP_ROUNDS + rounds) as u64 {
             if !pause.is_zero() {
                 tokio::time::sleep(pause).await;
             }
             let started = Instant::now();
             for log in &logs {
-                log.append(&[workload.command(CommandId(round))]);
+                log.append(&[maker.command(CommandId(round))]);
                 let flushed = flushed.clone();
                 log.sync(move |outcome| drop(flushed.send(outcome)));
             }

@@ -1,6 +1,6 @@
 //! Measures the read and write latencies of a pair of quorums in the simulator.
 
-use consensus_bench_load::workload::Workload;
+use consensus_bench_load::command_maker::CommandMaker;
 use consensus_bench_run::run::{RunError, simulate};
 use consensus_bench_run::safety::{Claims, check};
 use protocol_core::{CommandId, IdSet, Operation, Protocol, Settings, SimulationSpec, Time};
@@ -49,13 +49,13 @@ pub fn verify(
     }
     let settings = Settings::checked(values, &descriptor)?;
     let mut simulation = simulate(protocol, &SimulationSpec { settings: settings.clone(), ..spec.clone() })?;
-    let workload = Workload::of(&descriptor, &settings, PAYLOAD_BYTES);
+    let maker = CommandMaker::of(&descriptor, &settings, PAYLOAD_BYTES);
     let mut reads = Vec::new();
     let mut writes = Vec::new();
     let mut claims = Claims { submitted: 0, acknowledged: IdSet::default() };
     for id in (0..WARM_UP_COMMANDS + MEASURED_COMMANDS).map(CommandId) {
         let now = simulation.now();
-        simulation.submit(now, workload.command(id), Time(u64::MAX));
+        simulation.submit(now, maker.command(id), Time(u64::MAX));
         claims.submitted += 1;
         if !simulation.run_until_answer(Time(now.0 + COMMAND_TIMEOUT_S * SECOND_NS)) {
             return Err(RunError::Stalled(COMMAND_TIMEOUT_S).into());

@@ -1,4 +1,4 @@
-//! The commands that clients send. Every load takes its commands from a `Workload`, in real and in virtual time.
+//! The commands that clients send. Every load takes its commands from a `CommandMaker`, in real and in virtual time.
 //!
 //! A command's id determines whether it reads or writes, its key and its size (see [`Operation`]). Generators,
 //! replicas, the clients of servers and the safety check therefore agree on a command without communicating.
@@ -12,9 +12,9 @@ use crate::safety::Registers;
 /// The byte that fills a payload, unless a load has its own payload.
 const FILLER: u8 = 0x5A;
 
-/// The commands of a run: their payloads, and which of them read and write which keys.
+/// The maker of a run's commands, which knows their payloads, and which of them read and write which keys.
 #[derive(Clone, Debug)]
-pub struct Workload {
+pub struct CommandMaker {
     payload: Vec<u8>,
     sizes: PayloadSizes,
     /// The sizes that replicas apply. They differ from the sent sizes if the protocol truncates payloads itself.
@@ -43,24 +43,24 @@ impl PayloadSizes {
     }
 }
 
-impl Workload {
-    /// Creates the workload that `settings` define for a protocol.
-    pub fn of(protocol: &Descriptor, settings: &Settings, payload_bytes: usize) -> Workload {
+impl CommandMaker {
+    /// Creates the maker of the commands that `settings` define for a protocol.
+    pub fn of(protocol: &Descriptor, settings: &Settings, payload_bytes: usize) -> CommandMaker {
         // The clients of servers truncate payloads by the same rule, even for programs that submit commands themselves.
         let applied_sizes =
             if settings.get(&Operation::SIZES) != 0.0 { PayloadSizes::Varied } else { PayloadSizes::Equal };
-        Workload {
+        CommandMaker {
             sizes: if protocol.lists(&Operation::SIZES) { PayloadSizes::Equal } else { applied_sizes },
             applied_sizes,
             may_be_sealed: protocol.fault_model == FaultModel::Byzantine,
             registers: Registers::of(protocol, settings),
-            ..Workload::plain(payload_bytes)
+            ..CommandMaker::plain(payload_bytes)
         }
     }
 
-    /// Creates a workload whose commands have one size and whose answers are not checked.
-    pub fn plain(payload_bytes: usize) -> Workload {
-        Workload {
+    /// Creates a maker whose commands have one size and whose answers are not checked.
+    pub fn plain(payload_bytes: usize) -> CommandMaker {
+        CommandMaker {
             payload: vec![FILLER; payload_bytes],
             sizes: PayloadSizes::Equal,
             applied_sizes: PayloadSizes::Equal,
@@ -71,13 +71,13 @@ impl Workload {
     }
 
     /// Replaces the payload.
-    pub fn with_payload(self, payload: &[u8]) -> Workload {
-        Workload { payload: payload.into(), ..self }
+    pub fn with_payload(self, payload: &[u8]) -> CommandMaker {
+        CommandMaker { payload: payload.into(), ..self }
     }
 
     /// Removes the payload of reads, for a cluster that sends [their values](Self::value_bytes) with its answers.
-    pub fn with_empty_reads(self) -> Workload {
-        Workload { has_empty_reads: true, ..self }
+    pub fn with_empty_reads(self) -> CommandMaker {
+        CommandMaker { has_empty_reads: true, ..self }
     }
 
     /// Returns the size of the value in the answer to a command, which is 0 unless it is a read. Every key counts as
@@ -96,8 +96,8 @@ impl Workload {
         if self.has_empty_reads && self.is_read(id) { &[] } else { sizes.payload_of(id, &self.payload) }
     }
 
-    pub(crate) fn with_registers(self, registers: Option<Registers>) -> Workload {
-        Workload { registers, ..self }
+    pub(crate) fn with_registers(self, registers: Option<Registers>) -> CommandMaker {
+        CommandMaker { registers, ..self }
     }
 
     /// Returns the payload of the largest command.
@@ -161,12 +161,12 @@ mod tests {
     /// Counts how many of 10,000 commands have each payload size from 0 to 4 bytes.
     fn sizes(protocol: &Descriptor, flag: f64) -> [u32; 5] {
         let settings = Settings::checked([(Operation::SIZES.name.into(), flag)].into(), protocol).unwrap();
-        let workload = Workload::of(protocol, &settings, 4);
+        let maker = CommandMaker::of(protocol, &settings, 4);
         let mut source = CommandSource::default();
         let mut counts = [0; 5];
         for id in (0..10_000).map(CommandId) {
-            let command = workload.command(id);
-            assert_eq!((command.id(), &command), (id, &workload.command_from(&mut source, id)));
+            let command = maker.command(id);
+            assert_eq!((command.id(), &command), (id, &maker.command_from(&mut source, id)));
             counts[command.payload().len()] += 1;
         }
         counts
