@@ -32,13 +32,13 @@ impl Step {
     }
 }
 
-struct Trial<'a> {
+struct TestedCluster<'a> {
     protocol: &'a dyn Protocol,
     settings: Settings,
     replicas: usize,
 }
 
-impl Trial<'_> {
+impl TestedCluster<'_> {
     fn quorums(&self) -> Quorums {
         (self.protocol.descriptor().quorums)(self.replicas, &self.settings).unwrap()
     }
@@ -98,10 +98,11 @@ fn every_protocol_goes_on_with_a_quorum_and_stops_with_one_less() {
         let descriptor = registration.protocol.descriptor();
         let sizes = [3, 4, 5].into_iter().filter(|&replicas| descriptor.fits(replicas));
         for replicas in sizes {
-            let trial = Trial { protocol: &*registration.protocol, settings: Settings::default(), replicas };
+            let cluster =
+                TestedCluster { protocol: &*registration.protocol, settings: Settings::default(), replicas };
             match descriptor.order {
-                Order::Set => assert_eq!(trial.quorums(), Quorums::new()),
-                _ => trial.check(),
+                Order::Set => assert_eq!(cluster.quorums(), Quorums::new()),
+                _ => cluster.check(),
             }
         }
     }
@@ -121,9 +122,12 @@ fn quorums_that_are_set_are_those_that_count() {
         let protocol = &*suite.get(name).unwrap().protocol;
         let set: BTreeMap<String, f64> = set.map(|(name, value)| (name.into(), value)).into();
         let settings = Settings::checked(set, &protocol.descriptor()).unwrap();
-        let trial = Trial { protocol, settings, replicas };
-        assert_ne!(trial.quorums(), (protocol.descriptor().quorums)(replicas, &Settings::default()).unwrap());
-        trial.check();
+        let cluster = TestedCluster { protocol, settings, replicas };
+        assert_ne!(
+            cluster.quorums(),
+            (protocol.descriptor().quorums)(replicas, &Settings::default()).unwrap()
+        );
+        cluster.check();
     }
 }
 

@@ -5,7 +5,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::*;
 
-const TRIALS: u64 = 1_000;
+const REPETITIONS: u64 = 1_000;
 const MIN_COVERAGE: f64 = 0.93;
 
 /// Draws a standard normal value with the Box–Muller transform.
@@ -26,7 +26,7 @@ fn assert_covers(what: &str, truth: f64, mut interval: impl FnMut(&mut ChaCha8Rn
         let (lower, upper) = interval(&mut random, seed);
         (lower..=upper).contains(&truth)
     };
-    let share = (0..TRIALS).filter(holds).count() as f64 / TRIALS as f64;
+    let share = (0..REPETITIONS).filter(holds).count() as f64 / REPETITIONS as f64;
     println!("{what}: {:.1} %", share * 100.0);
     assert!(share >= MIN_COVERAGE, "{what}: {share}");
 }

@@ -108,8 +108,8 @@ fn curve_row(name: &str, point: &CurvePoint, cpu_ns: Option<f64>) -> Vec<String>
     ]
 }
 
-/// Formats the highest rate of a search with the length of its trial, as in `52.0k/s for 10.0 s`. Earlier versions ran
-/// no trial, so their rates are called estimates.
+/// Formats the highest rate of a search with the length of its endurance run, as in `52.0k/s for 10.0 s`. Earlier
+/// versions had no such run, so their rates are called estimates.
 pub fn sustained_text(row: &Row) -> Option<String> {
     let rate = row.number(metric::SUSTAINABLE_PER_S)?.value_text();
     Some(match row.number(metric::SUSTAINED_FOR_NS) {

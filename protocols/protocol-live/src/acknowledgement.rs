@@ -38,7 +38,7 @@ const LATE_FLUSH_TIME: Duration = Duration::from_millis(150);
 const MIN_HOLD: Duration = Duration::from_millis(150);
 const HOLD_LATENCY_FACTOR: u32 = 8;
 /// The number of commands that are timed with each majority.
-const TRIALS: u32 = 3;
+const ATTEMPTS: u32 = 3;
 /// The maximum number of attempts. An early response proves nothing if the command may have gone to a new file.
 const MAX_ATTEMPTS: usize = 3;
 
@@ -138,7 +138,7 @@ impl Experiment<'_> {
         let mut has_new_files = true;
         for attempt in 0..MAX_ATTEMPTS {
             if attempt > 0 {
-                traced = self.trace_writes(TRIALS.into()).await?.0;
+                traced = self.trace_writes(ATTEMPTS.into()).await?.0;
             }
             let sibling_files = || traced.iter().map(DurableWrites::sibling_files).collect::<Vec<_>>();
             let before = sibling_files();
@@ -303,9 +303,9 @@ impl Experiment<'_> {
 
     /// Returns the latency of a response that arrived before a held flush could have finished, if there is one.
     async fn early_answer(&mut self, hold: Duration) -> Option<Duration> {
-        for trial in 0..TRIALS {
+        for attempt in 0..ATTEMPTS {
             // A single-threaded server blocks in the flush of an earlier command, and may flush at fixed intervals.
-            sleep(hold * trial * 7 / 4).await;
+            sleep(hold * attempt * 7 / 4).await;
             if let Some(time) = self.submit().await.ok().filter(|time| *time < hold) {
                 return Some(time);
             }

@@ -54,7 +54,7 @@ fn try_all(dimensions: &Dimensions, cases: &[Case]) {
     let work = || {
         while let Some(case) = cases.get(next.fetch_add(1, Relaxed)) {
             let must_run = dimensions.must_run(case);
-            match catch_unwind(|| Trial::new(*case).try_it(must_run)) {
+            match catch_unwind(|| PreparedCase::new(*case).try_it(must_run)) {
                 Ok(has_run) => _ = ran.fetch_add(usize::from(has_run), Relaxed),
                 Err(_) => wrong.lock().unwrap().push(format!("{case:?}\n{}", case.file())),
             }
@@ -72,7 +72,7 @@ fn try_all(dimensions: &Dimensions, cases: &[Case]) {
 }
 
 /// A case in a folder of its own.
-struct Trial {
+struct PreparedCase {
     case: Case,
     place: Place,
     /// The settings that the case applies, by flags or by a file.
@@ -80,8 +80,8 @@ struct Trial {
     flags: String,
 }
 
-impl Trial {
-    fn new(case: Case) -> Trial {
+impl PreparedCase {
+    fn new(case: Case) -> PreparedCase {
         let place = Place::with("s.toml", case.file());
         let tunables =
             consensus_bench_suite::suite().get(case.protocol).unwrap().protocol.descriptor().tunables;
@@ -100,7 +100,7 @@ impl Trial {
                 format!("{flags} --set {name}={value}")
             })
         };
-        Trial { case, place, settings, flags }
+        PreparedCase { case, place, settings, flags }
     }
 
     /// Runs and checks the case. Returns `false` if it was refused.
@@ -242,7 +242,7 @@ impl Trial {
     fn check_other_clock(&self, row: &ScenarioResult) {
         let is_virtual = !self.case.is_virtual;
         let network = TransportKind::Channel;
-        let other = Trial::new(Case { is_virtual, network, in_processes: false, ..self.case });
+        let other = PreparedCase::new(Case { is_virtual, network, in_processes: false, ..self.case });
         let output = other.place.run(&other.run(""));
         if output.status.code() == Some(EXIT_USAGE.into()) {
             return assert!(!Dimensions::new().must_run(&other.case), "{}", text(&output.stderr));

@@ -38,29 +38,29 @@ fn verdict(has_seeds: [bool; 2], count: impl Fn(usize, u64) -> f64 + Sync) -> Op
     judged(has_seeds, Effort::SIMULATION, count).0.pop().map(|one| one.verdict)
 }
 
-/// Returns a count near 1,000 with a skewed spread of 5 %, which is independent for each trial, side and seed.
-fn chaotic(trial: u64, side: usize, seed: u64) -> f64 {
-    let mut random = ChaCha8Rng::seed_from_u64(trial << 20 | seed << 1 | side as u64);
+/// Returns a count near 1,000 with a skewed spread of 5 %, which is independent for each repetition, side and seed.
+fn chaotic(repetition: u64, side: usize, seed: u64) -> f64 {
+    let mut random = ChaCha8Rng::seed_from_u64(repetition << 20 | seed << 1 | side as u64);
     950.0 - 50.0 * random.random::<f64>().ln()
 }
 
 #[test]
 fn another_history_is_no_change() {
     for effort in [Effort::SIMULATION, Effort::CALLGRIND] {
-        let alarms =
-            (0..500).flat_map(|trial| judged(BOTH, effort, |side, seed| chaotic(trial, side, seed)).0);
+        let alarms = (0..500)
+            .flat_map(|repetition| judged(BOTH, effort, |side, seed| chaotic(repetition, side, seed)).0);
         assert_eq!(alarms.count(), 0, "{effort:?}");
     }
 }
 
 #[test]
 fn a_change_of_twice_the_spread_is_found_and_its_repair_is_better() {
-    let found = (0..100).filter(|&trial| {
-        let count = |side: usize, seed| chaotic(trial, side, seed) * [1.0, 1.1][side];
+    let found = (0..100).filter(|&repetition| {
+        let count = |side: usize, seed| chaotic(repetition, side, seed) * [1.0, 1.1][side];
         let both_ways = [verdict(BOTH, count), verdict(BOTH, |side, seed| count(1 - side, seed))];
         assert!(
             [[Some(Regressed), Some(Improved)], [None; 2]].contains(&both_ways),
-            "{trial}: {both_ways:?}"
+            "{repetition}: {both_ways:?}"
         );
         both_ways[0].is_some()
     });

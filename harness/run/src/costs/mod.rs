@@ -168,7 +168,7 @@ impl CostModel {
             let smallest = plan.replicas.first().copied().unwrap_or(1);
             let protocol = &*job.protocol;
             let spec = &SimulationSpec::uniform(smallest, Duration::ZERO, 1);
-            // The trial must not use up random numbers of this thread, which later simulations draw.
+            // This check must not use up random numbers of this thread, which later simulations draw.
             let tried = on_fresh_thread(|| {
                 let tried = protocol.simulate(spec).map(drop);
                 consensus_bench_load::resources::release_lane();

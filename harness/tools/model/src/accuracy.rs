@@ -134,7 +134,7 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
     let durable = experiment("fixed_work_wal", &[WORK], &[durable])?
         .with_setting(FLUSHES, 1.0)
         .with_work_of(FIXED_WORK_S);
-    // A trial that fails at the capacity is repeated at nine tenths of it.
+    // An endurance run that fails at the capacity is repeated at nine tenths of it.
     let sustained = rate("sustained", metric::SUSTAINABLE_PER_S, LOOSE_TOLERANCE + TIGHT_TOLERANCE);
     let sustained = experiment("throughput", &[WORK], &[sustained])?.without_ramp();
 

@@ -47,12 +47,12 @@ impl Drop for Daemon {
 
 /// Returns whether this machine can run the server by a script, and prints a note if not.
 pub fn is_available(script: &str) -> bool {
-    let mut trial = Command::new("sh");
-    trial.args(["-c", &script.replace("sleep 600", "true")]).env("SERVER", "true").stdin(Stdio::null());
+    let mut dry_run = Command::new("sh");
+    dry_run.args(["-c", &script.replace("sleep 600", "true")]).env("SERVER", "true").stdin(Stdio::null());
     let changes_user = script.contains("nobody") || script.contains("--reuid");
     let is_available = Path::new(PYTHON).exists()
         && (!changes_user || rustix::process::geteuid().is_root())
-        && trial.output().is_ok_and(|output| output.status.success());
+        && dry_run.output().is_ok_and(|output| output.status.success());
     if !is_available {
         skip::unavailable(format!("it needs {PYTHON}, and root for another user: {script}"));
     }

@@ -187,7 +187,7 @@ fn fires_every_timer(runtime: &mut Runtime, mut now: Time) -> Option<()> {
 /// thread, and a wait that is not intercepted would never end.
 fn self_test() -> Result<SelectSeed, &'static str> {
     let (sender, outcome) = mpsc::channel();
-    let trial = move || {
+    let check = move || {
         let select_seed = SelectSeed::find()?;
         let start = Time(300_000);
         let sleep = Duration::from_millis(7);
@@ -204,7 +204,7 @@ fn self_test() -> Result<SelectSeed, &'static str> {
             .map(|()| select_seed)
             .ok_or(NOT_INTERCEPTED)
     };
-    let thread = std::thread::Builder::new().spawn(move || sender.send(trial()).ok());
+    let thread = std::thread::Builder::new().spawn(move || sender.send(check()).ok());
     thread.map_err(|_| "the host can't start a thread: raise the limit of processes")?;
     outcome.recv_timeout(patient(Duration::from_secs(60))).unwrap_or(Err(NOT_INTERCEPTED))
 }

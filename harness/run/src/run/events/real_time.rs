@@ -44,10 +44,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const EXIT_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Replicas whose progress is unchanged for this long without load are assumed to deliver nothing more.
 const QUIET_PERIOD: Duration = Duration::from_secs(1);
-/// The number of commands that should be due during a trial cut, which is well above the entries of an election.
-const TRIAL_CUT_COMMANDS: f64 = 30.0;
-/// The range of a trial cut's length in seconds. The nodes must report their state at least once during it.
-const TRIAL_CUT_S: Range<f64> = 0.3..3.0;
+/// The number of commands that should be due during a test cut, which is well above the entries of an election.
+const TEST_CUT_COMMANDS: f64 = 30.0;
+/// The range of a test cut's length in seconds. The nodes must report their state at least once during it.
+const TEST_CUT_S: Range<f64> = 0.3..3.0;
 
 /// The data of one cluster that a failover trace needs.
 pub(super) struct ClusterTrace {
@@ -103,9 +103,9 @@ pub(super) fn run(
         let states = &states;
         let journal = &mut journal;
         let mut cluster = RealTimeCluster { stage, epoch, tracker, states, journal, config };
-        if needs_trial_cut(job, episode) {
+        if needs_test_cut(job, episode) {
             let for_commands =
-                (TRIAL_CUT_COMMANDS / episode.load.rate_per_s).clamp(TRIAL_CUT_S.start, TRIAL_CUT_S.end);
+                (TEST_CUT_COMMANDS / episode.load.rate_per_s).clamp(TEST_CUT_S.start, TEST_CUT_S.end);
             cluster.try_cut(episode.replicas(), Duration::from_secs_f64(for_commands))?;
         }
         cluster.cycles(tolerance, &specs, progress)
@@ -146,7 +146,7 @@ pub(super) fn run(
 }
 
 /// Returns whether the episode has link faults that a server's nodes could evade by talking past the proxy.
-fn needs_trial_cut(job: &Job, episode: &Episode) -> bool {
+fn needs_test_cut(job: &Job, episode: &Episode) -> bool {
     let is_here = job.plan.placement.hosts.is_none() && job.protocol.descriptor().order != Order::Set;
     is_server(&*job.protocol)
         && is_here

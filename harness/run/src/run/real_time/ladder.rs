@@ -8,9 +8,9 @@
 //! second of a saturated cluster, counted until its last answer, cannot exceed the capacity, and so they bound the
 //! highest rate.
 //!
-//! Short probes only propose a rate. It counts as sustained once a fresh cluster has held it throughout a *trial*, which
-//! is long enough to include compactions, pauses and slow periods of the machine. After a failed trial, a lower rate is
-//! tried.
+//! Short probes only propose a rate. It counts as sustained once a fresh cluster has held it throughout an *endurance
+//! run*, which is long enough to include compactions, pauses and slow periods of the machine. After a failed endurance
+//! run, a lower rate is tried.
 
 mod curve;
 #[cfg(test)]
@@ -39,13 +39,14 @@ const STEP_DOWN_FACTOR: f64 = 4.0;
 const MIN_REQUESTS: f64 = 10.0;
 const MAX_ADDED_RUNGS: usize = 12;
 const MAX_ROUNDS: usize = 5;
-/// A search with a coarser precision than this repeats no probes, and its trials are as short as a confirming probe.
+/// A search with a coarser precision than this repeats no probes, and its endurance runs are as short as a confirming
+/// probe.
 pub(super) const ROUGH_PRECISION: f64 = 0.25;
-/// The rates of successive trials, as shares of the rate that the probes propose.
-const TRIAL_SHARES: [f64; 8] = [1.0, 0.9, 0.8, 0.65, 0.5, 0.3, 0.15, 0.05];
-/// A trial takes this many times as long as a confirming probe, up to `MAX_TRIAL_S`.
-const TRIAL_FACTOR: f64 = 20.0;
-const MAX_TRIAL_S: f64 = 30.0;
+/// The rates of successive endurance runs, as shares of the rate that the probes propose.
+const ENDURANCE_SHARES: [f64; 8] = [1.0, 0.9, 0.8, 0.65, 0.5, 0.3, 0.15, 0.05];
+/// An endurance run takes this many times as long as a confirming probe, up to `MAX_ENDURANCE_S`.
+const ENDURANCE_FACTOR: f64 = 20.0;
+const MAX_ENDURANCE_S: f64 = 30.0;
 /// The factor by which the rate stays below a rate limit, so that the limit admits the bursts of random arrivals.
 const RATE_LIMIT_HEADROOM: f64 = 1.1;
 
@@ -84,8 +85,8 @@ pub(super) struct Ladder {
     /// The rungs by ascending rate. The list is empty during the estimate.
     rungs: Vec<Rung>,
     added_rungs: usize,
-    /// The trials by descending rate, each with one probe.
-    trials: Vec<Rung>,
+    /// The endurance runs by descending rate, each with one probe.
+    endurance_runs: Vec<Rung>,
     steps: VecDeque<PlannedProbe>,
     /// The time of a fixed computation before each probe.
     pub(super) computations_ns: Vec<f64>,
@@ -93,7 +94,7 @@ pub(super) struct Ladder {
 
 impl Ladder {
     pub(super) fn new(limits: KneeSearch, target: Target, seed: u64) -> Ladder {
-        let (estimate_rungs, rungs, trials, steps) = Default::default();
+        let (estimate_rungs, rungs, endurance_runs, steps) = Default::default();
         let mut ladder = Ladder {
             limits,
             target,
@@ -101,7 +102,7 @@ impl Ladder {
             estimate_rungs,
             rungs,
             added_rungs: 0,
-            trials,
+            endurance_runs,
             steps,
             computations_ns: Vec::new(),
         };
@@ -117,9 +118,9 @@ impl Ladder {
     /// Records the result of the [next](Ladder::next) probe.
     pub(super) fn record(&mut self, probe: Probe) {
         let Some(step) = self.steps.pop_front() else { return };
-        if let Some(trial) = self.trials.last_mut() {
-            trial.probes.push(probe);
-            return self.add_trial();
+        if let Some(run) = self.endurance_runs.last_mut() {
+            run.probes.push(probe);
+            return self.add_endurance_run();
         }
         let Some(index) = self.rungs.iter().position(|rung| rung.rate_per_s == step.rate_per_s) else {
             self.estimate_rungs.last_mut().into_iter().for_each(|rung| rung.probes.push(probe));
@@ -137,36 +138,41 @@ impl Ladder {
             self.rate_to_add().into_iter().for_each(|rate_per_s| self.add_rung(rate_per_s));
         }
         if self.steps.is_empty() {
-            self.add_trial();
+            self.add_endurance_run();
         }
     }
 
     pub(super) fn probes_so_far(&self) -> u64 {
-        let all = [&self.estimate_rungs, &self.rungs, &self.trials].into_iter().flatten();
+        let all = [&self.estimate_rungs, &self.rungs, &self.endurance_runs].into_iter().flatten();
         all.map(|rung| rung.probes.len() as u64).sum()
     }
 
-    /// Plans the next trial, unless one has passed, all have failed, or the probes propose no rate.
-    fn add_trial(&mut self) {
-        let next = self.confirmed().zip(TRIAL_SHARES.get(self.trials.len()));
-        let Some((index, share)) = next.filter(|_| self.passed_trial().is_none()) else { return };
+    /// Plans the next endurance run, unless one has passed, all have failed, or the probes propose no rate.
+    fn add_endurance_run(&mut self) {
+        let next = self.confirmed().zip(ENDURANCE_SHARES.get(self.endurance_runs.len()));
+        let Some((index, share)) = next.filter(|_| self.passed_endurance_run().is_none()) else { return };
         let proposed = self.rungs[index].rate_per_s;
-        let rate_per_s = if self.trials.is_empty() { proposed } else { self.round_rate(share * proposed) };
-        if self.trials.last().is_none_or(|failed| rate_per_s < failed.rate_per_s) {
-            self.trials.push(Rung { rate_per_s, confirming: true, probes: Vec::new() });
-            self.steps.push_back(PlannedProbe { rate_per_s, duration_s: self.trial_s(), begins_round: true });
+        let rate_per_s =
+            if self.endurance_runs.is_empty() { proposed } else { self.round_rate(share * proposed) };
+        if self.endurance_runs.last().is_none_or(|failed| rate_per_s < failed.rate_per_s) {
+            self.endurance_runs.push(Rung { rate_per_s, confirming: true, probes: Vec::new() });
+            self.steps.push_back(PlannedProbe {
+                rate_per_s,
+                duration_s: self.endurance_s(),
+                begins_round: true,
+            });
         }
     }
 
-    fn trial_s(&self) -> f64 {
+    fn endurance_s(&self) -> f64 {
         let KneeSearch { confirm_s, precision, .. } = self.limits;
         let longer =
-            if precision > ROUGH_PRECISION { 0.0 } else { MAX_TRIAL_S.min(TRIAL_FACTOR * confirm_s) };
+            if precision > ROUGH_PRECISION { 0.0 } else { MAX_ENDURANCE_S.min(ENDURANCE_FACTOR * confirm_s) };
         confirm_s.max(longer)
     }
 
-    fn passed_trial(&self) -> Option<&Rung> {
-        self.trials.last().filter(|trial| trial.mostly(|probe| self.criteria().passes(probe)))
+    fn passed_endurance_run(&self) -> Option<&Rung> {
+        self.endurance_runs.last().filter(|run| run.mostly(|probe| self.criteria().passes(probe)))
     }
 
     /// Returns the index of the highest confirmed rung that holds.

@@ -16,7 +16,7 @@ impl Ladder {
     /// Adds the ladder's metrics to the result of the scenario's phases.
     pub(in super::super) fn report(&self, scenario: &Plan, result: &mut Row) {
         derived_metrics(scenario, Some((self.knee(), self.curve())), result);
-        let held_ns = self.passed_trial().map(|_| self.trial_s() * 1e9);
+        let held_ns = self.passed_endurance_run().map(|_| self.endurance_s() * 1e9);
         result.metrics.extend(held_ns.map(|ns| Metric::measured(metric::SUSTAINED_FOR_NS, ns, None, 1)));
         result.metrics.extend(self.saturated_cpu());
         let cpu = |(rung, _): (&Rung, bool)| {
@@ -28,9 +28,9 @@ impl Ladder {
         result.disturbed.extend(self.disturbance());
     }
 
-    /// Returns the rate that the short probes proposed for the first trial.
+    /// Returns the rate that the short probes proposed for the first endurance run.
     pub(super) fn young_rate(&self) -> Option<Metric> {
-        let proposed_per_s = self.trials.first()?.rate_per_s;
+        let proposed_per_s = self.endurance_runs.first()?.rate_per_s;
         Some(Metric::measured(metric::YOUNG_SUSTAINABLE_PER_S, proposed_per_s, None, 1))
     }
 
@@ -41,27 +41,26 @@ impl Ladder {
         Some(Metric::measured(metric::FIXED_COMPUTATION_NS, middle, range, times.len() as u64))
     }
 
-    /// Returns the measured rungs and trials by ascending rate, each with whether it held. A trial overrules the short
-    /// probes at its own rate, and those that held at a higher one.
+    /// Returns the measured rungs and endurance runs by ascending rate, each with whether it held. An endurance run
+    /// overrules the short probes at its own rate, and those that held at a higher one.
     fn judged_rates(&self) -> Vec<(&Rung, bool)> {
         let criteria = self.criteria();
-        let trials = || self.trials.iter().filter(|trial| !trial.probes.is_empty());
+        let endurance_runs = || self.endurance_runs.iter().filter(|run| !run.probes.is_empty());
         let is_overruled = |rung: &Rung, held: bool| {
-            trials().any(|trial| {
-                trial.rate_per_s == rung.rate_per_s || held && trial.rate_per_s < rung.rate_per_s
-            })
+            endurance_runs()
+                .any(|run| run.rate_per_s == rung.rate_per_s || held && run.rate_per_s < rung.rate_per_s)
         };
         let rungs = self.rungs.iter().enumerate().filter(|(_, rung)| !rung.probes.is_empty());
         let rungs = rungs.map(|(index, rung)| (rung, self.holds(index)));
         let mut all: Vec<_> = rungs.filter(|&(rung, held)| !is_overruled(rung, held)).collect();
-        all.extend(trials().map(|trial| (trial, trial.mostly(|probe| criteria.passes(probe)))));
+        all.extend(endurance_runs().map(|run| (run, run.mostly(|probe| criteria.passes(probe)))));
         all.sort_by(|a, b| a.0.rate_per_s.total_cmp(&b.0.rate_per_s));
         all
     }
 
     /// Returns the rates above the sustained one that did not hold, in ascending order. A stopped search has none.
     fn failed_rates(&self) -> Vec<&Rung> {
-        let sustained = self.passed_trial().map_or(0.0, |trial| trial.rate_per_s);
+        let sustained = self.passed_endurance_run().map_or(0.0, |run| run.rate_per_s);
         let failed =
             self.judged_rates().into_iter().filter(|(rung, held)| !held && rung.rate_per_s > sustained);
         failed.map(|(rung, _)| rung).filter(|_| self.steps.is_empty()).collect()
@@ -69,7 +68,7 @@ impl Ladder {
 
     pub(super) fn knee(&self) -> Knee {
         let criteria = self.criteria();
-        let held = self.passed_trial();
+        let held = self.passed_endurance_run();
         let failed = self.failed_rates();
         let is_generator_bound = |rung: &Rung| rung.mostly(|probe| criteria.is_generator_bound(probe));
         // Noise largely decides the rung just above the knee, so a saturated rung is used to identify the bottleneck.
@@ -85,7 +84,7 @@ impl Ladder {
         Knee {
             target_p99_ms: self.target.response_p99_ms,
             target_success: self.target.success,
-            sustainable_per_s: held.map(|trial| trial.rate_per_s),
+            sustainable_per_s: held.map(|run| run.rate_per_s),
             broke_at_per_s: failed.first().map(|rung| rung.rate_per_s).filter(|_| limit == KneeLimit::Target),
             limit,
         }

@@ -94,7 +94,7 @@ fn highest_rate_is_just_below_capacity_for_any_probe_length() {
             let limits = KneeSearch { probe_s, confirm_s: 2.0 * probe_s, ..QUICK };
             let ladder = climb_with_queue(limits, Queue::with_capacity(capacity), seed);
             let ratio = highest(&ladder) / capacity;
-            // A rate that fails its longer trial is lowered by a tenth.
+            // A rate that fails its longer endurance run is lowered by a tenth.
             assert!((0.9 * 0.95..=1.0).contains(&ratio), "{capacity}/s, {probe_s} s, seed {seed}: {ratio}");
             assert!(ladder.curve().iter().all(|point| !point.held || point.offered_per_s <= capacity));
             assert_eq!(ladder.knee().limit, KneeLimit::Target);
@@ -126,7 +126,10 @@ fn a_tight_target_ends_the_ladder_below_the_capacity() {
     let ladder = climb(QUICK, target, 1, |step, seed| queue.probe(step, seed));
     let held = highest(&ladder);
     let broke = ladder.knee().broke_at_per_s.unwrap();
-    assert!((4_000.0..8_000.0).contains(&held) && TRIAL_SHARES[1] * broke <= held + 1.0, "{held} to {broke}");
+    assert!(
+        (4_000.0..8_000.0).contains(&held) && ENDURANCE_SHARES[1] * broke <= held + 1.0,
+        "{held} to {broke}"
+    );
 }
 
 #[test]
@@ -157,21 +160,24 @@ fn only_a_slightly_lower_capacity_overrules_a_passed_rate() {
 }
 
 #[test]
-fn a_rate_is_sustained_only_after_its_trial() {
+fn a_rate_is_sustained_only_after_its_endurance_run() {
     // The cluster is slower in a long run than in short probes, as one is that ages or compacts.
     let with_lasting = |capacity_per_s: f64| {
-        let mut trials = Vec::new();
+        let mut endurance_runs = Vec::new();
         let ladder = climb(QUICK, Target::default(), 1, |step, seed| {
-            let is_trial = step.duration_s > QUICK.confirm_s;
-            trials.extend(is_trial.then_some(step));
-            Queue::with_capacity(if is_trial { capacity_per_s } else { 10_000.0 }).probe(step, seed)
+            let is_endurance_run = step.duration_s > QUICK.confirm_s;
+            endurance_runs.extend(is_endurance_run.then_some(step));
+            Queue::with_capacity(if is_endurance_run { capacity_per_s } else { 10_000.0 }).probe(step, seed)
         });
-        (ladder, trials)
+        (ladder, endurance_runs)
     };
-    let (ladder, trials) = with_lasting(7_000.0);
-    assert!(trials.iter().all(|trial| trial.duration_s == 10.0 && trial.begins_round), "{trials:?}");
-    let [.., failed, passed] = trials[..] else { panic!("{trials:?}") };
-    assert!((6_000.0..7_000.0).contains(&passed.rate_per_s), "{trials:?}");
+    let (ladder, endurance_runs) = with_lasting(7_000.0);
+    assert!(
+        endurance_runs.iter().all(|run| run.duration_s == 10.0 && run.begins_round),
+        "{endurance_runs:?}"
+    );
+    let [.., failed, passed] = endurance_runs[..] else { panic!("{endurance_runs:?}") };
+    assert!((6_000.0..7_000.0).contains(&passed.rate_per_s), "{endurance_runs:?}");
     let knee = ladder.knee();
     assert_eq!(
         (knee.sustainable_per_s, knee.broke_at_per_s),
@@ -180,8 +186,8 @@ fn a_rate_is_sustained_only_after_its_trial() {
     let held = ladder.curve().into_iter().rfind(|point| point.held);
     assert_eq!(held.map(|point| point.offered_per_s), knee.sustainable_per_s);
 
-    let (collapsing, trials) = with_lasting(100.0);
-    assert_eq!((collapsing.knee().sustainable_per_s, trials.len()), (None, TRIAL_SHARES.len()));
+    let (collapsing, endurance_runs) = with_lasting(100.0);
+    assert_eq!((collapsing.knee().sustainable_per_s, endurance_runs.len()), (None, ENDURANCE_SHARES.len()));
 }
 
 #[test]
