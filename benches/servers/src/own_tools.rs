@@ -164,7 +164,7 @@ fn measure_interleaved(tool: &Tool, server: &Server, commands: [u64; 2]) -> anyh
             let mut each: Vec<f64> = each.iter().map(|took| took.as_secs_f64() * 1e3).collect();
             let median_ms = median(&mut each).unwrap_or_default();
             of_ours.push(Speed { per_s: commands as f64 / took.as_secs_f64(), median_ms });
-            of_tool.push(run_tool(tool, &*cluster, &addresses, (clients, commands))?);
+            of_tool.push(run_tool(tool, &*cluster, &addresses, clients, commands)?);
         }
         anyhow::Ok([median_speed(&of_ours), median_speed(&of_tool)])
     };
@@ -178,7 +178,8 @@ fn run_tool(
     tool: &Tool,
     cluster: &dyn Cluster,
     addresses: &[String],
-    (clients, commands): (usize, u64),
+    clients: usize,
+    commands: u64,
 ) -> anyhow::Result<Speed> {
     let leader = cluster.observe().leader.context("there is no leader")?;
     let (host, port) = addresses[leader.index()].rsplit_once(':').unwrap_or_default();

@@ -59,7 +59,7 @@ impl Bare {
     pub fn commit(&self, commands: u64) -> Duration {
         let leader = self.leader.clone();
         let payload = self.payload;
-        self.runtime.closed_loop((self.clients, commands), move |numbers| {
+        self.runtime.closed_loop(self.clients, commands, move |numbers| {
             let leader = leader.clone();
             async move {
                 for _ in numbers {

@@ -36,7 +36,8 @@ impl Driven {
     /// the numbers of its commands.
     pub fn closed_loop<F: Future<Output = ()> + Send + 'static>(
         &self,
-        (clients, commands): (usize, u64),
+        clients: usize,
+        commands: u64,
         client: impl Fn(StepBy<Range<u64>>) -> F + Send + 'static,
     ) -> Duration {
         self.run(async move {

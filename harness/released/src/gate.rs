@@ -118,7 +118,8 @@ pub fn false_verdicts(
     rounds_and_comparisons: (usize, usize),
     progress: impl Fn(&str),
 ) -> Result<usize, String> {
-    gate::false_verdicts(server, &scenario.into(), policy, rounds_and_comparisons, progress)
+    let (rounds, comparisons) = rounds_and_comparisons;
+    gate::false_verdicts(server, &scenario.into(), policy, rounds, comparisons, progress)
         .map_err(|error| error.to_string())
 }
 

@@ -347,7 +347,7 @@ impl Trends {
     /// Finds the changes in truncated series. `older` holds each series' number of older observations that were not
     /// read.
     pub fn of_newest((all, older): (AllSeries, Vec<usize>), significance: f64) -> Trends {
-        history::Trends::of_newest(((&all).into(), older), significance).into()
+        history::Trends::of_newest((&all).into(), older, significance).into()
     }
 }
 

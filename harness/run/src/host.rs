@@ -70,7 +70,7 @@ impl Host {
             runtime.shutdown_background();
         })?;
         let launched =
-            wait_for(&handle, "launch", (limit, INTERRUPT_GRACE), async move { protocol.launch(spec).await });
+            wait_for(&handle, "launch", limit, INTERRUPT_GRACE, async move { protocol.launch(spec).await });
         match launched {
             Ok(Ok(cluster)) => {
                 let thread_id = id.recv().ok().flatten();
@@ -103,7 +103,7 @@ impl Host {
         limit: Duration,
         future: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, HostError> {
-        wait_for(&self.runtime, what, (limit, INTERRUPT_GRACE), future)
+        wait_for(&self.runtime, what, limit, INTERRUPT_GRACE, future)
     }
 }
 
@@ -113,7 +113,7 @@ impl Drop for Host {
         let limit = self.cluster.slowest_stop();
         // Cleanup in an external cluster must complete even after Ctrl-C.
         let grace = if limit > DEFAULT_STOP_TIMEOUT { limit } else { INTERRUPT_GRACE };
-        let stopped = wait_for(&self.runtime, "stop", (limit, grace), async move { cluster.stop().await });
+        let stopped = wait_for(&self.runtime, "stop", limit, grace, async move { cluster.stop().await });
         if let Some(quit) = self.quit.take() {
             quit.send(()).ok();
         }
@@ -127,7 +127,8 @@ impl Drop for Host {
 fn wait_for<T: Send + 'static>(
     runtime: &Handle,
     what: &'static str,
-    (limit, grace): (Duration, Duration),
+    limit: Duration,
+    grace: Duration,
     future: impl Future<Output = T> + Send + 'static,
 ) -> Result<T, HostError> {
     let (sender, receiver) = sync_channel(1);

@@ -236,7 +236,7 @@ pub(super) fn closed_loop(
     }
     let core_use = || stage.as_ref().map(|closed| CoreUse::of(&**closed.stage().cluster()));
     let before = core_use();
-    time_rounds(group, (&job.name, clients), shows_output, |commands| {
+    time_rounds(group, &job.name, clients, shows_output, |commands| {
         let Some(stage) = &stage else {
             unreachable!("Criterion runs only benchmarks that match the filter")
         };
@@ -251,7 +251,8 @@ const MIN_COMMANDS_PER_CLIENT: u64 = 4;
 /// Lets Criterion time `round`, which receives the number of commands to commit. Stops at the first round that fails.
 pub(super) fn time_rounds(
     group: &mut BenchmarkGroup<'_, WallTime>,
-    (name, clients): (&str, usize),
+    name: &str,
+    clients: usize,
     shows_output: bool,
     mut round: impl FnMut(u64) -> Result<Duration, String>,
 ) -> Result<(), String> {

@@ -139,7 +139,7 @@ impl OverheadBench<'_> {
         for (side, id) in ids.iter().enumerate() {
             let started = SystemTime::now();
             let sides = [in_turns || side == 0, in_turns || side == 1].map(|runs| runs && wanted[side]);
-            pairs.extend(self.benchmark(group, (&job, &names[side]), side, sides, shows_output)?);
+            pairs.extend(self.benchmark(group, &job, &names[side], side, sides, shows_output)?);
             if !(wanted[side] && is_measuring(self.args)) {
                 continue;
             }
@@ -161,7 +161,8 @@ impl OverheadBench<'_> {
     fn benchmark(
         &self,
         group: &mut BenchmarkGroup<'_, WallTime>,
-        (job, name): (&Job, &str),
+        job: &Job,
+        name: &str,
         side: usize,
         runs: [bool; 2],
         shows_output: bool,
@@ -170,7 +171,7 @@ impl OverheadBench<'_> {
         let mut bare = runs[0].then(|| (self.bare.launch)());
         let adapter = if runs[1] { Some(launch_checked(job, logs.path())?) } else { None };
         let mut blocks: Vec<(u64, [f64; 2])> = Vec::new();
-        time_rounds(group, (name, self.clients), shows_output, |commands| {
+        time_rounds(group, name, self.clients, shows_output, |commands| {
             let mut took = [Duration::ZERO; 2];
             for turn in order(2, blocks.len() as u64, SEED) {
                 took[turn] = match (turn, &mut bare, &adapter) {

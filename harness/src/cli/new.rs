@@ -140,7 +140,7 @@ fn make_package(asked: &Path, source: Option<&str>, template: Template) -> Resul
     files.push((folder.join(example), template.source(FIRST_PROTOCOL)));
     let lock_file = folder.join("Cargo.lock");
     files.extend(source.lock_file().map(|lock| (lock_file.clone(), lock)));
-    write_files(files, (&folder, top), &["target"], &format!("{name} with the protocol `{FIRST_PROTOCOL}`"))?;
+    write_files(files, &folder, top, &["target"], &format!("{name} with the protocol `{FIRST_PROTOCOL}`"))?;
     // Libraries often ignore all lock files. Without its own, the package would get new dependencies in every run of CI.
     if is_ignored(top, &lock_file) {
         let others = std::fs::read_to_string(folder.join(GITIGNORE)).unwrap_or_default();
@@ -168,7 +168,8 @@ fn make_package(asked: &Path, source: Option<&str>, template: Template) -> Resul
 /// Writes the files of a new folder within a repository. Fails without writing if that would overwrite a file.
 fn write_files(
     mut files: Vec<(PathBuf, String)>,
-    (folder, top): (&Path, &Path),
+    folder: &Path,
+    top: &Path,
     built: &[&str],
     made: &str,
 ) -> Result<(), Failure> {

@@ -29,7 +29,7 @@ impl Session {
         }
         let progress = Progress::default();
         let line = ProgressLine::show(&format!("{id}, doubled"), &progress, self.options.verbosity);
-        let found = mark_knob_dependent_metrics(job, row, &self.knobs, (&folder.path, &progress));
+        let found = mark_knob_dependent_metrics(job, row, &self.knobs, &folder.path, &progress);
         drop(line);
         for (knob, why) in &found.failed {
             self.failed(id, &format!("with {} doubled: {why}", knob.in_words()));

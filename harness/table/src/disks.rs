@@ -34,7 +34,7 @@ pub(super) const DISKS: Sheet = Sheet {
     title: "When a disk fails",
     legend: LEGEND,
     heads: &HEADS,
-    lines: |result| fault_lines(result, (&[Topic::Disks], metric::STOPPED_SHARE), cells),
+    lines: |result| fault_lines(result, &[Topic::Disks], metric::STOPPED_SHARE, cells),
 };
 
 fn cells(row: &Row, fault: &FaultResult) -> Vec<Option<String>> {

@@ -33,7 +33,7 @@ const MEMBERS: Sheet = Sheet {
         "safety",
     ],
     lines: |result| {
-        fault_lines(result, (&[Topic::Members, Topic::Joining], metric::CHANGED_NS), membership_cells)
+        fault_lines(result, &[Topic::Members, Topic::Joining], metric::CHANGED_NS, membership_cells)
     },
 };
 

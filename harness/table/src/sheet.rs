@@ -52,7 +52,8 @@ pub fn filled(sheet: &Sheet, rows: &[&Row]) -> (Vec<&'static str>, Vec<FilledLin
 /// Returns a line for each measured episode that has one of these topics or has the given metric.
 pub(super) fn fault_lines(
     row: &Row,
-    (topics, metric): (&[Topic], &Key),
+    topics: &[Topic],
+    metric: &Key,
     cells: fn(&Row, &FaultResult) -> Vec<Option<String>>,
 ) -> Vec<Line> {
     let episodes = row.plan.episodes();

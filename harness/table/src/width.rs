@@ -26,15 +26,15 @@ pub const NO_BREAK: &str = "\u{a0}";
 /// Wraps text into lines of at most `columns` characters, or fewer in a narrower terminal. All lines begin with
 /// `indent`, and all but the first with two more spaces. A longer word, such as a path, is not broken.
 pub fn wrapped(text: &str, indent: &str, columns: usize) -> Vec<String> {
-    wrap_with_indents(text, (indent, &format!("{indent}  ")), columns)
+    wrap_with_indents(text, indent, &format!("{indent}  "), columns)
 }
 
 /// Formats text after a label. Text that is too wide for the terminal wraps, aligned with its first line.
 pub fn labelled(label: &str, text: &str) -> String {
-    wrap_with_indents(text, (label, &" ".repeat(display_width(label))), u16::MAX.into()).join("\n")
+    wrap_with_indents(text, label, &" ".repeat(display_width(label)), u16::MAX.into()).join("\n")
 }
 
-fn wrap_with_indents(text: &str, (first, later): (&str, &str), columns: usize) -> Vec<String> {
+fn wrap_with_indents(text: &str, first: &str, later: &str, columns: usize) -> Vec<String> {
     let columns = TERMINAL_WIDTH.get().map_or(columns, |&terminal| columns.min(terminal.into()));
     let options = Options::new(columns)
         .initial_indent(first)
@@ -116,10 +116,7 @@ mod tests {
 
     #[test]
     fn wrapped_text_aligns_after_its_label() {
-        assert_eq!(
-            wrap_with_indents("one two three", ("  a  ", "     "), 12),
-            ["  a  one two", "     three"]
-        );
+        assert_eq!(wrap_with_indents("one two three", "  a  ", "     ", 12), ["  a  one two", "     three"]);
         assert_eq!(labelled("  a  ", "one two three"), "  a  one two three", "in a pipe it stays whole");
     }
 

@@ -98,7 +98,7 @@ pub fn overhear(
             };
             let Some(listener) = service.listener() else { return };
             locked(&heard).0.connections += 1;
-            tokio::spawn(forward_and_record(client, server.clone(), listener, (heard.clone(), started)));
+            tokio::spawn(forward_and_record(client, server.clone(), listener, heard.clone(), started));
         }
     });
     ready(address);
@@ -113,7 +113,8 @@ async fn forward_and_record(
     client: TcpStream,
     server: String,
     mut listener: Box<dyn Listener>,
-    (all, started): (Arc<Mutex<(Overheard, Unknown)>>, Instant),
+    all: Arc<Mutex<(Overheard, Unknown)>>,
+    started: Instant,
 ) {
     let Ok(server) = TcpStream::connect(server).await else { return };
     client.set_nodelay(true).ok();

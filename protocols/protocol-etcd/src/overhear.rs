@@ -77,7 +77,7 @@ impl Listener for RequestParser {
             let length = u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize;
             let Some((content, behind)) = behind.split_at_checked(length) else { break };
             let stream = u32::from_be_bytes([head[5] & 0x7F, head[6], head[7], head[8]]);
-            self.handle_frame((head[3], head[4], stream), content, heard);
+            self.handle_frame(FrameHeader { kind: head[3], flags: head[4], stream }, content, heard);
             rest = behind;
         }
         self.buffer = if rest.len() > MAX_FRAME_BYTES { Vec::new() } else { rest.to_vec() };
@@ -88,13 +88,19 @@ impl Listener for RequestParser {
     }
 }
 
+/// The header of an HTTP/2 frame, without its length.
+struct FrameHeader {
+    /// The type of the frame, such as `HEADERS`.
+    kind: u8,
+    /// The flags, whose meaning depends on the type.
+    flags: u8,
+    /// The stream that the frame belongs to.
+    stream: u32,
+}
+
 impl RequestParser {
-    fn handle_frame(
-        &mut self,
-        (kind, flags, stream): (u8, u8, u32),
-        content: &[u8],
-        heard: &mut dyn FnMut(Heard),
-    ) {
+    fn handle_frame(&mut self, header: FrameHeader, content: &[u8], heard: &mut dyn FnMut(Heard)) {
+        let FrameHeader { kind, flags, stream } = header;
         match kind {
             HEADERS | CONTINUATION => {
                 let content = if kind == HEADERS { strip_padding(flags, content) } else { content };

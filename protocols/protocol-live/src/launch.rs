@@ -50,7 +50,8 @@ impl LiveCluster {
                     &*plan.service,
                     &resources,
                     &members,
-                    (settings.get(&LIMIT_MB), &refusals),
+                    settings.get(&LIMIT_MB),
+                    &refusals,
                 )
                 .await?,
             ),
@@ -135,7 +136,8 @@ async fn check_external_cluster(
     service: &dyn Service,
     resources: &ClusterResources,
     members: &Arc<Members>,
-    (limit_mb, refusals): (f64, &Arc<Refusals>),
+    limit_mb: f64,
+    refusals: &Arc<Refusals>,
 ) -> Result<Arc<Allowance>, LaunchError> {
     let name = service.product().name;
     let refused = |why: &str| LaunchError::Library(format!("{name}: {why}"));

@@ -56,7 +56,8 @@ impl TracedDisks {
     /// server. `process` is the server's process id. The tracer's logs are written next to `folder`.
     pub(crate) fn inject(
         &mut self,
-        (id, fault): (ReplicaId, DiskFault),
+        id: ReplicaId,
+        fault: DiskFault,
         process: u32,
         folder: &Path,
     ) -> io::Result<()> {
@@ -137,7 +138,7 @@ impl TracedDisks {
         };
         tracers.start(tracer_key(id), command, Stdio::null(), &errors)?;
         self.faults.insert(id, InjectedFault { log: log.into(), fails: false, watch: None });
-        wait_for_attachment(&tracers, id, (&errors, processes.len())).inspect_err(|_| drop(self.detach(id)))
+        wait_for_attachment(&tracers, id, &errors, processes.len()).inspect_err(|_| drop(self.detach(id)))
     }
 
     /// Returns the effects of a disk's latest fault so far. The counts are final once the fault has ended.
@@ -229,7 +230,8 @@ fn injection_option(fault: DiskFault) -> Option<String> {
 fn wait_for_attachment(
     tracers: &Processes,
     id: ReplicaId,
-    (errors, processes): (&Path, usize),
+    errors: &Path,
+    processes: usize,
 ) -> io::Result<()> {
     let deadline = Instant::now() + ATTACH_TIMEOUT;
     loop {
@@ -318,7 +320,7 @@ mod tests {
 
         fn inject(&mut self, fault: DiskFault) -> io::Result<()> {
             let process = self.processes.pids_of_node(0)[0];
-            self.disks.inject((ReplicaId(0), fault), process, &self.folder.path().join("server"))
+            self.disks.inject(ReplicaId(0), fault, process, &self.folder.path().join("server"))
         }
 
         fn count(&self, file: &str) -> usize {
@@ -447,7 +449,7 @@ mod tests {
         );
         assert!(writer.inject(DiskFault::PowerFailure).is_err());
         // This process id stands for a process that exited before the tracer attached.
-        let gone = writer.disks.inject((ReplicaId(0), DiskFault::Stall), 0x3FFF_FFFF, writer.folder.path());
+        let gone = writer.disks.inject(ReplicaId(0), DiskFault::Stall, 0x3FFF_FFFF, writer.folder.path());
         assert!(gone.unwrap_err().to_string().contains("its fsync calls can't be intercepted"));
         writer.wait_for("done", 5);
     }

@@ -59,7 +59,8 @@ pub(crate) fn decide(changes: &[Arc<ViewChange>], quorums: &Quorums) -> Option<D
     let last = claims.last_key_value().map_or(low, |(&seq, _)| seq);
     for seq in low + 1..=last {
         let candidates = claims.get(&seq).into_iter().flatten().rev();
-        let batch = candidates.copied().find(|&candidate| is_supported(seq, candidate, changes, quorums));
+        let batch =
+            candidates.copied().find(|&(view, digest)| is_supported(seq, view, digest, changes, quorums));
         let digest = match batch {
             Some((_, digest)) => digest,
             None if count_unprepared(seq, changes) >= quorums.certificate() => null,
@@ -74,12 +75,7 @@ pub(crate) fn decide(changes: &[Arc<ViewChange>], quorums: &Quorums) -> Option<D
 }
 
 /// Returns whether a batch meets conditions A1 and A2.
-fn is_supported(
-    seq: u64,
-    (view, digest): (u64, Digest),
-    changes: &[Arc<ViewChange>],
-    quorums: &Quorums,
-) -> bool {
+fn is_supported(seq: u64, view: u64, digest: Digest, changes: &[Arc<ViewChange>], quorums: &Quorums) -> bool {
     let nothing_against = |change: &&Arc<ViewChange>| {
         prepared_at(change, seq).is_none_or(|(other, what)| other < view || (other == view && what == digest))
     };

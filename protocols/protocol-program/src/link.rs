@@ -134,7 +134,8 @@ impl Link {
     /// fails now or has failed before.
     pub(crate) fn round(
         &self,
-        (handle, now): (usize, Time),
+        handle: usize,
+        now: Time,
         fill: impl FnOnce(&mut Vec<u8>),
         read: impl FnOnce(Bytes) -> Result<(), String>,
     ) -> Option<&str> {

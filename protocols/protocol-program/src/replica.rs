@@ -132,7 +132,7 @@ impl Replica for RemoteReplica {
             items.extend_from_slice(&self.items);
         };
         let failure =
-            self.setup.link.round((self.handle, now), fill, |answer| self.reader.read(answer, effects));
+            self.setup.link.round(self.handle, now, fill, |answer| self.reader.read(answer, effects));
         self.items.clear();
         if must_compact {
             self.application.note_compaction();

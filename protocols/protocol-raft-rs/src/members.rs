@@ -59,7 +59,7 @@ pub(crate) fn step_towards(
     let progress = |id: ReplicaId| raft.prs().get(node_id(id));
     let known: Members = raft.prs().iter().filter_map(|(&node, _)| replica_of(node)).collect();
     if let Some(&new) = wanted.difference(&known).next() {
-        return propose(node, (ConfChangeType::AddLearnerNode, new));
+        return propose(node, ConfChangeType::AddLearnerNode, new);
     }
     let votes = |id: &ReplicaId| raft.prs().conf().voters().contains(node_id(*id));
     // After a lost link, only a new entry ends the probing state, so a learner that has all entries counts in any
@@ -82,8 +82,8 @@ pub(crate) fn step_towards(
         let changes: Vec<_> = changes.collect();
         return !changes.is_empty() && propose_jointly(node, &changes);
     }
-    if let Some(change) = changes.clone().find(|&(_, id)| node_id(id) != raft.id) {
-        return propose(node, change);
+    if let Some((change_type, id)) = changes.clone().find(|&(_, id)| node_id(id) != raft.id) {
+        return propose(node, change_type, id);
     }
     let successor = wanted.iter().max_by_key(|&&id| progress(id).map(|progress| progress.matched));
     if let Some(&successor) = successor.filter(|_| changes.count() > 0) {
@@ -92,7 +92,7 @@ pub(crate) fn step_towards(
     false
 }
 
-fn propose(node: &mut RawNode<impl Storage>, (change_type, id): (ConfChangeType, ReplicaId)) -> bool {
+fn propose(node: &mut RawNode<impl Storage>, change_type: ConfChangeType, id: ReplicaId) -> bool {
     let change = ConfChange { change_type, node_id: node_id(id), ..ConfChange::default() };
     try_propose(node, |node| node.propose_conf_change(Vec::new(), change))
 }

@@ -57,8 +57,10 @@ pub(crate) struct Host {
 
 impl Host {
     pub(crate) fn new(
-        (me, replicas): (ReplicaId, usize),
-        (durable, timeouts): (bool, LinearTimeouts),
+        me: ReplicaId,
+        replicas: usize,
+        durable: bool,
+        timeouts: LinearTimeouts,
         keys: Keyring,
         ledger: Ledger,
     ) -> Self {
@@ -358,7 +360,7 @@ mod tests {
     fn host(authentication: Authentication) -> Host {
         let keys = Keyring::new(authentication, ReplicaId(2), 4, 1);
         let ledger = Ledger::new(Application::default(), keys.seal_bytes(), keys.proof_bytes());
-        Host::new((ReplicaId(2), 4), (false, LinearTimeouts::default()), keys, ledger)
+        Host::new(ReplicaId(2), 4, false, LinearTimeouts::default(), keys, ledger)
     }
 
     fn sealed(seal: &Seal, ids: &[u64]) -> Vec<Command> {

@@ -103,7 +103,7 @@ impl TendermintReplica {
         let heights = HEIGHTS_AHEAD as usize;
         let inputs = 8 * replicas + 16;
         Ok(TendermintReplica {
-            host: Host::new((id, replicas), (setup.durable, setup.timeouts()), keys, ledger),
+            host: Host::new(id, replicas, setup.durable, setup.timeouts(), keys, ledger),
             core: State::new(Chain, Height(1), validators.clone(), params, heights, inputs),
             sync: Sync::new(id, replicas),
             validators,

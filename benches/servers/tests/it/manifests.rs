@@ -12,7 +12,7 @@ const CRASH: &str = "[[scenario]]\nname = 'crash'\nstorage = 'wal'\nnetwork = { 
                      after_s = 0.5\ncycles = 1\nfault = [{ kind = 'crash', target = 'leader' }]";
 
 /// Checks the manifest's claim about acknowledgements, and runs a scenario, which ends by reading every node back.
-fn conforms_and_is_safe(manifest: &str, (installed, package): (&str, &str), scenario: &str) {
+fn conforms_and_is_safe(manifest: &str, installed: &str, package: &str, scenario: &str) {
     skip::unless!(skip::has(&format!("test -e {installed}"), package));
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../manifests").join(manifest);
     let folder = tempfile::tempdir().unwrap();
@@ -55,12 +55,12 @@ fn conforms_and_is_safe(manifest: &str, (installed, package): (&str, &str), scen
 
 #[test]
 fn etcd_with_its_own_client() {
-    conforms_and_is_safe("etcd.toml", ("/usr/bin/etcd", "etcd-server"), LOAD);
+    conforms_and_is_safe("etcd.toml", "/usr/bin/etcd", "etcd-server", LOAD);
 }
 
 #[test]
 fn redis_with_a_file_and_arguments_to_join() {
-    conforms_and_is_safe("redis.toml", ("/usr/bin/redis-server", "redis-server"), LOAD);
+    conforms_and_is_safe("redis.toml", "/usr/bin/redis-server", "redis-server", LOAD);
 }
 
 #[test]
@@ -68,7 +68,8 @@ fn the_raft_of_hashicorp_through_a_crash_of_its_leader() {
     let library = "/usr/share/gocode/src/github.com/hashicorp/raft-boltdb";
     conforms_and_is_safe(
         "hashicorp-raft/protocol.toml",
-        (library, "golang-go golang-github-hashicorp-raft-boltdb-dev"),
+        library,
+        "golang-go golang-github-hashicorp-raft-boltdb-dev",
         CRASH,
     );
 }
@@ -77,7 +78,8 @@ fn the_raft_of_hashicorp_through_a_crash_of_its_leader() {
 fn pysyncobj_with_the_line_protocol() {
     conforms_and_is_safe(
         "pysyncobj/protocol.toml",
-        ("/usr/lib/python3/dist-packages/pysyncobj", "python3-pysyncobj"),
+        "/usr/lib/python3/dist-packages/pysyncobj",
+        "python3-pysyncobj",
         LOAD,
     );
 }

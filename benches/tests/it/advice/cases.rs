@@ -117,7 +117,8 @@ fn hidden(
     name: &'static str,
     rule: &'static str,
     planted: &'static str,
-    (plant, number): (Plant, Number),
+    plant: Plant,
+    number: Number,
 ) -> Case {
     let healthy = pair("raft-rs", &LAN.scenario(), &[]);
     let protocol = Arc::new(Planted { protocol: healthy.protocol.clone(), plant });
@@ -203,13 +204,15 @@ pub fn in_virtual_time() -> Vec<Case> {
             "a hot allocation",
             "allocation-heavy",
             "allocation sites",
-            (Plant::Allocations(200), ALLOCATIONS),
+            Plant::Allocations(200),
+            ALLOCATIONS,
         ),
         hidden(
             "a slow follower",
             "slow-replica",
             "replica 2",
-            (Plant::SlowFollower(Duration::from_millis(20)), BEHIND),
+            Plant::SlowFollower(Duration::from_millis(20)),
+            BEHIND,
         ),
     ]
 }

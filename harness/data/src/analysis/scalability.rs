@@ -40,7 +40,8 @@ pub fn scalability(measured: &[CellRounds], seed: u64) -> (Scalability, Vec<Metr
         known.extend(rounds.rounds_per_s.iter().filter(|rate| rate.is_finite() && **rate >= 0.0));
     }
     rates.retain(|_, rates| !rates.is_empty());
-    let cells: Vec<ScalabilityCell> = rates.keys().map(|key| cell(*key, &rates, seed)).collect();
+    let cells: Vec<ScalabilityCell> =
+        rates.keys().map(|&(replicas, clients)| cell(replicas, clients, &rates, seed)).collect();
     let mut sizes: Vec<usize> = rates.keys().map(|(replicas, _)| *replicas).collect();
     sizes.dedup();
     let mut fits = Vec::new();
@@ -89,7 +90,7 @@ fn throughput(rounds: &[f64]) -> f64 {
     stats::harmonic_mean(rounds).unwrap_or(0.0)
 }
 
-fn cell((replicas, clients): (usize, usize), rates: &Rates, seed: u64) -> ScalabilityCell {
+fn cell(replicas: usize, clients: usize, rates: &Rates, seed: u64) -> ScalabilityCell {
     let own = &rates[&(replicas, clients)];
     let of = |drawn: &[&f64]| throughput(&drawn.iter().map(|rate| **rate).collect::<Vec<_>>());
     let value = throughput(own);

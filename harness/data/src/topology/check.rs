@@ -1,6 +1,7 @@
 //! Checks the shapes and ranges of a topology. Each error is one line with the file, the key and the remedy.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 use super::{PerLink, Topology, TopologyError};
 use crate::escape::escape_value;
@@ -25,12 +26,12 @@ impl TopologyChecker<'_> {
     fn check(&self, topology: &Topology) -> Result<(), TopologyError> {
         self.require(is_valid_name(&topology.name), "name", &escape_value(&topology.name), NAME_CHARACTERS)?;
         self.check_regions()?;
-        self.check_matrix("one_way_ms", &topology.one_way_ms, (0.0, 60_000.0), "0 to 60000")?;
-        self.check_links("jitter_ms", &topology.jitter_ms, (0.0, 60_000.0), "0 to 60000")?;
-        self.check_links("loss", &topology.loss, (0.0, 1.0), "0 to 1")?;
-        self.check_links("duplication", &topology.duplication, (0.0, 1.0), "0 to 1")?;
+        self.check_matrix("one_way_ms", &topology.one_way_ms, 0.0..=60_000.0, "0 to 60000")?;
+        self.check_links("jitter_ms", &topology.jitter_ms, 0.0..=60_000.0, "0 to 60000")?;
+        self.check_links("loss", &topology.loss, 0.0..=1.0, "0 to 1")?;
+        self.check_links("duplication", &topology.duplication, 0.0..=1.0, "0 to 1")?;
         if let Some(rate) = &topology.bandwidth_bytes_per_s {
-            self.check_links("bandwidth_bytes_per_s", rate, (1.0, 1e15), "1 to 1e15")?;
+            self.check_links("bandwidth_bytes_per_s", rate, 1.0..=1e15, "1 to 1e15")?;
         }
         if let Some(placement) = &topology.placement {
             let some = !placement.is_empty();
@@ -64,11 +65,11 @@ impl TopologyChecker<'_> {
         &self,
         key: &str,
         links: &PerLink,
-        range: (f64, f64),
+        range: RangeInclusive<f64>,
         allowed: &'static str,
     ) -> Result<(), TopologyError> {
         match links {
-            PerLink::Every(value) => self.check_range(key, *value, range, allowed),
+            PerLink::Every(value) => self.check_range(key, *value, &range, allowed),
             PerLink::Each(matrix) => self.check_matrix(key, matrix, range, allowed),
         }
     }
@@ -77,16 +78,15 @@ impl TopologyChecker<'_> {
         &self,
         key: &str,
         matrix: &[Vec<f64>],
-        range: (f64, f64),
+        range: RangeInclusive<f64>,
         allowed: &'static str,
     ) -> Result<(), TopologyError> {
         self.check_length(key, matrix.len(), "rows")?;
         for (from, row) in self.regions.iter().zip(matrix) {
             self.check_length(&format!("{key} from `{from}`"), row.len(), "values")?;
-            let outside =
-                self.regions.iter().zip(row).find(|(_, value)| !(range.0..=range.1).contains(*value));
+            let outside = self.regions.iter().zip(row).find(|(_, value)| !range.contains(*value));
             if let Some((to, value)) = outside {
-                self.check_range(&format!("{key} from `{from}` to `{to}`"), *value, range, allowed)?;
+                self.check_range(&format!("{key} from `{from}` to `{to}`"), *value, &range, allowed)?;
             }
         }
         Ok(())
@@ -117,11 +117,11 @@ impl TopologyChecker<'_> {
         &self,
         key: &str,
         value: f64,
-        (low, high): (f64, f64),
+        range: &RangeInclusive<f64>,
         allowed: &'static str,
     ) -> Result<(), TopologyError> {
         // The debug form keeps 1e300 short.
-        self.require((low..=high).contains(&value), key, &format!("{value:?}"), allowed)
+        self.require(range.contains(&value), key, &format!("{value:?}"), allowed)
     }
 
     fn require(

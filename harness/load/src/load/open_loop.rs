@@ -201,7 +201,7 @@ fn run(
         load.book.give_up_overdue();
         let recorder = load.book.turn(fresh());
         let end = Snapshot::now(pacer, load);
-        sender.shift_if_late(end.at_ns, (from_ns, to_ns));
+        sender.shift_if_late(end.at_ns, from_ns, to_ns);
         let asked = (recorder.succeeded, recorder.sent + recorder.shed);
         load.progress.interval(rate, &recorder, end.at_ns - start.at_ns);
         load.progress.led_by(end.observed.leader);
@@ -450,7 +450,7 @@ impl Sender<'_> {
 
     /// Shifts the schedule so that the next interval begins now, if this interval ended far too late. Otherwise a slow
     /// generator would fall further and further behind. A small delay is made up instead.
-    fn shift_if_late(&mut self, now_ns: u64, (from_ns, to_ns): (u64, u64)) {
+    fn shift_if_late(&mut self, now_ns: u64, from_ns: u64, to_ns: u64) {
         let late_ns = now_ns.saturating_sub(self.origin_ns + to_ns);
         if late_ns > (to_ns - from_ns) / 2 {
             self.origin_ns += late_ns;

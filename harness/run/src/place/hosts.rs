@@ -44,7 +44,7 @@ pub(crate) fn resolve(place: Place, planned: Option<&str>) -> io::Result<Vec<Hos
         (_, Some(list)) => parse_host_list(&list)?,
         (_, None) => return Err(io::Error::other("no hosts: name them with --hosts a,b,c")),
     };
-    names.into_iter().map(|name| host_spec(place, name)).collect()
+    names.into_iter().map(|(name, address)| host_spec(place, name, address)).collect()
 }
 
 /// A host's name with its address, if one was given.
@@ -78,7 +78,7 @@ fn slurm_nodes() -> io::Result<Vec<NamedHost>> {
     Ok(names.lines().map(|name| (name.trim().to_string(), None)).collect())
 }
 
-fn host_spec(place: Place, (name, address): NamedHost) -> io::Result<HostSpec> {
+fn host_spec(place: Place, name: String, address: Option<IpAddr>) -> io::Result<HostSpec> {
     let address = address.map_or_else(|| resolve_address(place, &name), Ok);
     let address = address.map_err(|error| {
         io::Error::other(format!("{name}: its address is unknown ({error}); write {name}=ADDRESS"))

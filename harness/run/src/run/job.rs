@@ -52,7 +52,7 @@ impl Job {
             Work::LongLife(span) => {
                 let live =
                     |span, _| isolated(&*self.protocol, || life::simulated_life(self, span, &mut |_| ()));
-                life::run(self, *span, folder, progress, live, (result, record))
+                life::run(self, *span, folder, progress, live, result, record)
             }
             Work::FixedWork(work) => real_time::fixed_work::run(self, *work, None, folder, progress, result),
             Work::Scalability(sweep) => real_time::sweep::run(self, sweep, folder, progress, result),
@@ -90,7 +90,7 @@ impl Job {
     ) -> Row {
         let Work::LongLife(span) = self.plan.work else { return self.run(folder, progress) };
         self.run_guarded(folder, |result, record| {
-            life::run(self, span, folder, progress, live, (result, record))
+            life::run(self, span, folder, progress, live, result, record)
         })
     }
 

@@ -72,22 +72,29 @@ impl Job {
             }
             // A life's duration depends only on the protocol's speed, so it has no lower bound.
             Work::LongLife(_) => {
-                vec![Needs::new(0.0, in_flight_bytes(scenario, (scenario.replicas as f64, 256.0)))]
+                vec![Needs::new(0.0, in_flight_bytes(scenario, scenario.replicas as f64, 256.0))]
             }
             Work::FixedWork(_) => {
-                let requests = (scenario.replicas as f64, scenario.clients as f64);
-                vec![Needs::new(0.0, in_flight_bytes(scenario, requests))]
+                vec![Needs::new(
+                    0.0,
+                    in_flight_bytes(scenario, scenario.replicas as f64, scenario.clients as f64),
+                )]
             }
             Work::Scalability(sweep) => {
                 let seconds = sweep.rounds as f64 * sweep.round_s;
                 cells(&sweep.replicas, &sweep.clients)
-                    .map(|cell| Needs::new(seconds, in_flight_bytes(scenario, cell)))
+                    .map(|(replicas, clients)| {
+                        Needs::new(seconds, in_flight_bytes(scenario, replicas, clients))
+                    })
                     .collect()
             }
             Work::Exact(plan) => {
                 let commits = (plan.warm_up_commits + plan.commits) as f64 * plan.topologies.len() as f64;
-                let of_cell = |cell: (f64, f64)| {
-                    Needs::new(commits * cell.0 * SIMULATED_COMMIT_S, in_flight_bytes(scenario, cell))
+                let of_cell = |(replicas, clients): (f64, f64)| {
+                    Needs::new(
+                        commits * replicas * SIMULATED_COMMIT_S,
+                        in_flight_bytes(scenario, replicas, clients),
+                    )
                 };
                 cells(&plan.replicas, &plan.clients).map(of_cell).collect()
             }
@@ -126,7 +133,7 @@ fn cells<'a>(replicas: &'a [usize], clients: &'a [usize]) -> impl Iterator<Item 
 }
 
 /// Returns the memory of `requests` requests in flight in a cluster. Replicas in one process may share a payload.
-fn in_flight_bytes(plan: &Plan, (replicas, requests): (f64, f64)) -> f64 {
+fn in_flight_bytes(plan: &Plan, replicas: f64, requests: f64) -> f64 {
     requests * (plan.payload_bytes as f64 + replicas * BYTES_PER_REQUEST)
 }
 
@@ -134,7 +141,7 @@ fn in_flight_bytes(plan: &Plan, (replicas, requests): (f64, f64)) -> f64 {
 fn backlog_bytes(plan: &Plan, rate_per_s: f64, seconds: f64) -> f64 {
     let most_per_s = MAX_COMMITS_PER_S.min(MAX_BYTES_PER_S / plan.payload_bytes as f64);
     let piled_up = (rate_per_s - most_per_s) * seconds.min(plan.timeout().as_secs_f64());
-    in_flight_bytes(plan, (1.0, piled_up.clamp(1.0, plan.max_in_flight.max(1) as f64)))
+    in_flight_bytes(plan, 1.0, piled_up.clamp(1.0, plan.max_in_flight.max(1) as f64))
 }
 
 fn phase_needs(plan: &Plan, phase: &Phase) -> Needs {
@@ -158,7 +165,7 @@ fn episode_needs(plan: &Plan, episode: &Episode) -> Needs {
             disk_bytes: state * replicas * COPIES_ON_DISK,
         },
         Clock::Virtual { .. } => {
-            let requests = in_flight_bytes(plan, (1.0, rate_per_s * episode.load.before_s));
+            let requests = in_flight_bytes(plan, 1.0, rate_per_s * episode.load.before_s);
             let traced = rate_per_s * episode.cycle_s() * BYTES_PER_SIMULATED_REQUEST;
             Needs::new(
                 rate_per_s * seconds * replicas * SIMULATED_EVENT_REQUEST_S,

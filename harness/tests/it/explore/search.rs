@@ -93,10 +93,8 @@ fn forgotten_vote_is_explained_as_two_leaders_in_one_term() {
     let search =
         Search { name, protocol, settings: &settings, plan: plan(746), series: ScheduleSeries::Plain };
     let mut survey = search.run(1, &|| ()).unwrap();
-    let case = search
-        .shrink((&mut survey, 0), ShrinkLimits { runs: 60, events: u64::MAX }, |_| ())
-        .unwrap()
-        .unwrap();
+    let case =
+        search.shrink(&mut survey, 0, ShrinkLimits { runs: 60, events: u64::MAX }, |_| ()).unwrap().unwrap();
     let explained = case.run(registration).unwrap();
     let story = explained.story();
     assert!(explained.violations[0].what.contains(" both lead term "), "{:?}", explained.violations);

@@ -36,7 +36,7 @@ pub fn varied_differs_again(
     first_difference(
         protocol,
         settings,
-        &FaultSchedule::varied(protocol, settings, (replicas, plan.fifo), plan.seed),
+        &FaultSchedule::varied(protocol, settings, replicas, plan.fifo, plan.seed),
     )
 }
 

@@ -242,7 +242,7 @@ impl Search<'_> {
                     return next.store(seeds, Relaxed);
                 };
                 observe(seed, ran.as_ref().map_or(&[], |ran| &ran.outcome.violations));
-                if !locked(&totals).add((index, seed), ran, started.elapsed()) {
+                if !locked(&totals).add(index, seed, ran, started.elapsed()) {
                     next.store(seeds, Relaxed);
                 }
             }
@@ -272,7 +272,8 @@ impl Search<'_> {
     /// in the finding.
     pub fn shrink(
         &self,
-        (survey, index): (&mut Survey, usize),
+        survey: &mut Survey,
+        index: usize,
         effort: ShrinkLimits,
         progress: impl Fn(usize),
     ) -> Result<Option<Case>, ExploreError> {
@@ -310,9 +311,7 @@ impl Search<'_> {
         let effort = ShrinkLimits { runs: sweep.shrink_budget, events: u64::MAX };
         let shrink_all = || {
             let firsts = survey.first_of_each_kind();
-            firsts
-                .into_iter()
-                .try_for_each(|index| self.shrink((&mut survey, index), effort, |_| ()).map(drop))
+            firsts.into_iter().try_for_each(|index| self.shrink(&mut survey, index, effort, |_| ()).map(drop))
         };
         // A finding remains valid if its shrinking is interrupted.
         stoppable(None, shrink_all).unwrap_or(Ok(()))?;
@@ -325,8 +324,8 @@ impl Search<'_> {
         let fifo = self.plan.fifo;
         match self.series {
             ScheduleSeries::Plain => FaultSchedule::for_protocol(protocol, settings, &self.plan, seed),
-            ScheduleSeries::Varied(size) => FaultSchedule::varied(protocol, settings, (size, fifo), seed),
-            ScheduleSeries::Wide(size) => FaultSchedule::wide(protocol, settings, (size, fifo), seed),
+            ScheduleSeries::Varied(size) => FaultSchedule::varied(protocol, settings, size, fifo, seed),
+            ScheduleSeries::Wide(size) => FaultSchedule::wide(protocol, settings, size, fifo, seed),
         }
     }
 
@@ -350,7 +349,8 @@ impl Totals {
     /// Adds the result of a seed, and returns whether to run more seeds.
     fn add(
         &mut self,
-        (index, seed): (u64, u64),
+        index: u64,
+        seed: u64,
         ran: Result<ScheduleResult, ExploreError>,
         took: Duration,
     ) -> bool {

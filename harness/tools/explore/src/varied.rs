@@ -34,7 +34,8 @@ impl FaultSchedule {
     pub(super) fn varied(
         protocol: &dyn Protocol,
         settings: &Settings,
-        (replicas, fifo): (Option<usize>, bool),
+        replicas: Option<usize>,
+        fifo: bool,
         seed: u64,
     ) -> FaultSchedule {
         let descriptor = protocol.descriptor();

@@ -37,7 +37,8 @@ impl FaultSchedule {
     pub(super) fn wide(
         protocol: &dyn Protocol,
         settings: &Settings,
-        (replicas, fifo): (Option<usize>, bool),
+        replicas: Option<usize>,
+        fifo: bool,
         seed: u64,
     ) -> FaultSchedule {
         let descriptor = protocol.descriptor();
@@ -56,7 +57,7 @@ impl FaultSchedule {
         }
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         random.set_stream(WIDE_STREAM);
-        let mut schedule = FaultSchedule::varied(protocol, settings, (replicas, fifo), random.random());
+        let mut schedule = FaultSchedule::varied(protocol, settings, replicas, fifo, random.random());
         schedule.seed = seed;
         let variation = schedule.variation.get_or_insert_default();
         variation.is_wide = true;

@@ -130,12 +130,12 @@ impl Trends {
     /// Finds the changes in all series.
     pub fn of(all: AllSeries, significance: f64) -> Trends {
         let older = vec![0; all.series.len()];
-        Trends::of_newest((all, older), significance)
+        Trends::of_newest(all, older, significance)
     }
 
     /// Finds the changes in truncated series. `older` holds each series' number of older observations that were not
     /// read.
-    pub fn of_newest((all, older): (AllSeries, Vec<usize>), significance: f64) -> Trends {
+    pub fn of_newest(all: AllSeries, older: Vec<usize>, significance: f64) -> Trends {
         let lengths: Vec<usize> = all.series.iter().map(|series| series.observations.len()).collect();
         let short = || lengths.iter().copied().filter(|&length| length < FEWEST_VALUES);
         let trends = all

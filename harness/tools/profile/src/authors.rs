@@ -64,7 +64,7 @@ impl EditablePackages {
         let mut authors = EditablePackages::default();
         for (folder, package) in folders {
             if let Ok(manifest) = text::read(&Path::new(folder).join("Cargo.toml")) {
-                authors.add_if_adapter((folder, &package), &manifest);
+                authors.add_if_adapter(folder, &package, &manifest);
             }
         }
         authors
@@ -72,7 +72,7 @@ impl EditablePackages {
 
     /// Records a package and its dependencies if its manifest shows it to be an adapter. `package` is its name in
     /// profiles, which may differ from the name in the manifest.
-    fn add_if_adapter(&mut self, (folder, package): (&str, &str), manifest: &str) {
+    fn add_if_adapter(&mut self, folder: &str, package: &str, manifest: &str) {
         let Ok(Manifest { package: Some(Package { name }), dependencies }) = text::parse(manifest) else {
             return;
         };
@@ -206,7 +206,7 @@ mod tests {
         let mut authors = EditablePackages::default();
         let manifest = "[package]\nname = \"mine\"\n[dependencies]\nprotocol-core = \"0.1\"\nhotstuff_rs = \"0.4\"\n\
                         iroh-gossip = \"1\"\n";
-        authors.add_if_adapter(("/mine/", "mine"), manifest);
+        authors.add_if_adapter("/mine/", "mine", manifest);
         let package = |function: &str| {
             let frame = Frame { function: function.into(), file: String::new() };
             authors.manifest_name(Origin::of(&frame))
@@ -218,14 +218,16 @@ mod tests {
     fn package_without_the_contract_dependency_is_no_adapter() {
         let mut authors = EditablePackages::default();
         authors.add_if_adapter(
-            ("/c/raft/", "raft"),
+            "/c/raft/",
+            "raft",
             "[package]\nname = \"raft\"\n[dependencies]\nslog = \"2\"\n",
         );
         authors.add_if_adapter(
-            ("/w/harness/run/", "consensus-bench-run"),
+            "/w/harness/run/",
+            "consensus-bench-run",
             "[package]\nname = \"consensus-bench-run\"\n[dependencies]\nprotocol-core = \"0.1\"\n",
         );
-        authors.add_if_adapter(("/x/", "x"), "no manifest");
+        authors.add_if_adapter("/x/", "x", "no manifest");
         assert_eq!(authors, EditablePackages::default());
     }
 
@@ -233,7 +235,7 @@ mod tests {
     fn adapter_folder_may_share_a_name_with_the_benchmark() {
         let mut authors = EditablePackages::default();
         let manifest = "[package]\nname = \"mine\"\n[dependencies]\nconsensus-bench = \"0.1\"\n";
-        authors.add_if_adapter(("/me/harness/", "consensus-bench"), manifest);
+        authors.add_if_adapter("/me/harness/", "consensus-bench", manifest);
         assert!(owns(&authors, "step", "/me/harness/src/adapter.rs"));
         assert!(!owns(&authors, "run", "/w/harness/src/session.rs"));
         assert!(!owns(&authors, "consensus_bench::cli::main", ""));

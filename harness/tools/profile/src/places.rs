@@ -150,12 +150,7 @@ impl FunctionCosts {
         authors: &EditablePackages,
         measured: MeasuredLoad,
     ) -> FunctionCosts {
-        FunctionCosts::from_stacks(
-            (&sampled.samples.stacks, &sampled.late),
-            &sampled.lines,
-            authors,
-            measured,
-        )
+        FunctionCosts::from_stacks(&sampled.samples.stacks, &sampled.late, &sampled.lines, authors, measured)
     }
 
     /// Adds the events that each function causes per commit. Functions that are not yet listed, because they take
@@ -169,7 +164,7 @@ impl FunctionCosts {
         for one in seen {
             let all = one.all as f64 / commits.max(1) as f64;
             let found =
-                FunctionCosts::from_stacks((&one.stacks, &[]), &one.lines, authors, MeasuredLoad::default());
+                FunctionCosts::from_stacks(&one.stacks, &[], &one.lines, authors, MeasuredLoad::default());
             for place in found.functions.into_iter().filter(|place| place.alone.samples > 0) {
                 let is_same = |known: &&mut CodePlace| {
                     (&known.krate, &known.file, &known.name) == (&place.krate, &place.file, &place.name)
@@ -201,7 +196,8 @@ impl FunctionCosts {
     }
 
     fn from_stacks(
-        (stacks, late): (&[Stack], &[u64]),
+        stacks: &[Stack],
+        late: &[u64],
         lines: &SampledLines,
         authors: &EditablePackages,
         measured: MeasuredLoad,

@@ -77,7 +77,7 @@ fn causes_of_timing(
             if quantity.metric == BlockQuantity::PAUSE.metric =>
         {
             Some(Explanation {
-                causes: vec![describe_pause(pause, spec, (span, life), debug_program)],
+                causes: vec![describe_pause(pause, spec, span, life, debug_program)],
                 graph: None,
             })
         }
@@ -103,7 +103,8 @@ fn span_ending_after(commands: u64, span: Lifespan) -> Lifespan {
 fn describe_pause(
     pause: &Pause,
     spec: &PairedComparison,
-    (span, life): (Lifespan, &Life),
+    span: Lifespan,
+    life: &Life,
     debug_program: &Path,
 ) -> String {
     let asked = spec.life_request(

@@ -25,12 +25,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 pub fn serve(
     protocol: &dyn Protocol,
     spec: LaunchSpec,
-    (replica, seat): (ReplicaId, Seat),
+    replica: ReplicaId,
+    seat: Seat,
     control: TcpListener,
     password: u64,
 ) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let served = runtime.block_on(run(protocol, spec, (replica, seat), control, password));
+    let served = runtime.block_on(run(protocol, spec, replica, seat, control, password));
     runtime.shutdown_background();
     served
 }
@@ -38,7 +39,8 @@ pub fn serve(
 async fn run(
     protocol: &dyn Protocol,
     spec: LaunchSpec,
-    (replica, seat): (ReplicaId, Seat),
+    replica: ReplicaId,
+    seat: Seat,
     control: TcpListener,
     password: u64,
 ) -> io::Result<()> {

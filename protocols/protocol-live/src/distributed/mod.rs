@@ -30,7 +30,7 @@ pub fn serve(protocol: &dyn Protocol, assignment: Assignment) -> io::Result<()> 
             .map_err(|error| io::Error::new(error.kind(), format!("{address}: {error}")))
     };
     let seat = Seat::new(replica, bind(addresses[replica.index()])?, addresses);
-    replicas::serve(protocol, spec, (replica, seat), bind(control)?, password)
+    replicas::serve(protocol, spec, replica, seat, bind(control)?, password)
 }
 
 /// A protocol whose replicas have a process each.

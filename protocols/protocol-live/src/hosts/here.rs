@@ -205,7 +205,7 @@ impl Host for LocalHost {
                 let process =
                     self.child(id).ok_or_else(|| io::Error::other("the host's process has exited"))?;
                 self.with_servers(|all| {
-                    locked(&self.disks).inject((id, fault), process, all.traceable_folder(id)?)
+                    locked(&self.disks).inject(id, fault, process, all.traceable_folder(id)?)
                 })
                 .map(|()| HostAnswer::Done)
             }

@@ -86,7 +86,7 @@ impl Failover<'_> {
         at_ns.saturating_sub(self.starts_ns()) as f64 / 1e3
     }
 
-    fn slice(&self, name: &str, track: u64, (from, to): (u64, u64)) -> Value {
+    fn slice(&self, name: &str, track: u64, from: u64, to: u64) -> Value {
         let from = from.max(self.starts_ns());
         let to = to.min(self.ends_ns());
         json!({
@@ -97,7 +97,7 @@ impl Failover<'_> {
 
     fn outage(&self) -> Vec<Value> {
         let FaultMarks { fault_ns, end_ns, .. } = *self.marks;
-        let mut events = vec![self.slice("fault", FAULT_TRACK, (fault_ns, end_ns))];
+        let mut events = vec![self.slice("fault", FAULT_TRACK, fault_ns, end_ns)];
         let served = self.cycle.first_commit_ns;
         let steps = [
             ("until others notice", self.succession.new_term_ns),
@@ -107,7 +107,7 @@ impl Failover<'_> {
         let mut from = fault_ns;
         for (name, since_fault) in steps {
             let Some(to) = since_fault.map(|ns| fault_ns + ns).filter(|&to| to > from) else { continue };
-            events.push(self.slice(name, OUTAGE_TRACK, (from, to)));
+            events.push(self.slice(name, OUTAGE_TRACK, from, to));
             from = to;
         }
         events
@@ -130,10 +130,10 @@ impl Failover<'_> {
                 if last.as_ref().is_none_or(|(_, known)| *known != name)
                     && let Some((from, known)) = last.replace((*at, name))
                 {
-                    events.push(self.slice(&known, track, (from, *at)));
+                    events.push(self.slice(&known, track, from, *at));
                 }
             }
-            events.extend(last.map(|(from, name)| self.slice(&name, track, (from, u64::MAX))));
+            events.extend(last.map(|(from, name)| self.slice(&name, track, from, u64::MAX)));
         }
         // Drop slices outside the trace, which have length 0.
         events.retain(|event| event["ph"] == "M" || event["dur"].as_f64() > Some(0.0));

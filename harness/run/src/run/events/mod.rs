@@ -66,7 +66,7 @@ pub(super) fn refusal(
     let why = tolerance.meaningless_reason().or_else(out_of_reach).map(String::from);
     match (why.or_else(|| find_infeasible_fault(&tolerance)), &episode.load.clock) {
         (None, Clock::Virtual { topology, clients }) => {
-            SimulatedEpisode::new(job, &tolerance, (topology, *clients))?.refusal()
+            SimulatedEpisode::new(job, &tolerance, topology, *clients)?.refusal()
         }
         (why, _) => Ok(why),
     }
@@ -188,7 +188,7 @@ impl EpisodeRun<'_> {
                 (job.plan.network.bandwidth_bytes_per_s, Vec::new())
             }
             Clock::Virtual { topology, clients } => {
-                let mut simulated = SimulatedEpisode::new(job, tolerance, (topology, *clients))?;
+                let mut simulated = SimulatedEpisode::new(job, tolerance, topology, *clients)?;
                 for index in 0..episode.repeats {
                     let seed = job.plan.seed.wrapping_add(index as u64);
                     self.progress.step(&format!("{}, seed {seed}", episode.name));
@@ -224,7 +224,7 @@ impl EpisodeRun<'_> {
         for first in (0..episode.repeats).step_by(per_cluster).take_while(|_| !interrupt::requested()) {
             let cycles = first..first + per_cluster;
             let fsync = &mut self.result.fsync;
-            match real_time::run(job, tolerance, cycles, (self.folder, self.progress), fsync) {
+            match real_time::run(job, tolerance, cycles, self.folder, self.progress, fsync) {
                 Ok((run, cluster_trace)) => {
                     let evaluated = self.check(run);
                     self.evaluated.include(evaluated);

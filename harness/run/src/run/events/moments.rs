@@ -45,7 +45,7 @@ pub(super) fn moments(tolerance: &Tolerance, strikes: &[Strike], rosters: &[(u64
     times.dedup();
     let moment = |pair: &[u64]| {
         let (_, roster) = rosters.iter().rfind(|(from_ns, _)| *from_ns <= pair[0])?;
-        Some(moment(tolerance, strikes, roster, (pair[0], pair[1])))
+        Some(moment(tolerance, strikes, roster, pair[0], pair[1]))
     };
     let mut moments: Vec<_> = times.windows(2).filter_map(moment).collect();
     moments.dedup_by(|next, last| {
@@ -59,12 +59,7 @@ pub(super) fn moments(tolerance: &Tolerance, strikes: &[Strike], rosters: &[(u64
     moments
 }
 
-fn moment(
-    tolerance: &Tolerance,
-    strikes: &[Strike],
-    roster: &Roster,
-    (from_ns, until_ns): (u64, u64),
-) -> Moment {
+fn moment(tolerance: &Tolerance, strikes: &[Strike], roster: &Roster, from_ns: u64, until_ns: u64) -> Moment {
     let is_in_force =
         |strike: &Strike| strike.silenced() && (strike.held_ns..strike.lifted_ns).contains(&from_ns);
     let out = |counts: &dyn Fn(&Strike) -> bool| -> Members {

@@ -27,7 +27,8 @@ const LATE_SLICE_S: f64 = 0.25;
 /// and is planned to take `planned_s` seconds. Returns its result and the load's record.
 pub(super) fn under_load<T>(
     job: &Job,
-    (rate_per_s, planned_s): (f64, f64),
+    rate_per_s: f64,
+    planned_s: f64,
     stage: &Stage,
     progress: &Progress,
     act: impl FnOnce(Instant, Arc<RequestTracker>) -> T,

@@ -63,7 +63,8 @@ pub(super) fn run(
     job: &Job,
     tolerance: &Tolerance,
     cycles: Range<usize>,
-    (folder, progress): (&Path, &Progress),
+    folder: &Path,
+    progress: &Progress,
     fsync: &mut Option<FsyncCalibration>,
 ) -> Result<(ClusterRun, ClusterTrace), EventError> {
     let episode = tolerance.episode;
@@ -95,21 +96,21 @@ pub(super) fn run(
     *fsync = stage.fsync();
     let states = StateHistory::default();
     let planned_s = specs.iter().map(|spec| episode.cycle_s() + spec.offset.as_secs_f64()).sum();
-    let planned = (episode.load.rate_per_s, planned_s);
     let before = CoreUse::of(&**stage.cluster());
     let mut journal = Journal::new(episode.replicas(), !is_server);
-    let (seen, load) = under_load(job, planned, &stage, progress, |epoch, tracker| {
-        let stage = &stage;
-        let states = &states;
-        let journal = &mut journal;
-        let mut cluster = RealTimeCluster { stage, epoch, tracker, states, journal, config };
-        if needs_test_cut(job, episode) {
-            let for_commands =
-                (TEST_CUT_COMMANDS / episode.load.rate_per_s).clamp(TEST_CUT_S.start, TEST_CUT_S.end);
-            cluster.try_cut(episode.replicas(), Duration::from_secs_f64(for_commands))?;
-        }
-        cluster.cycles(tolerance, &specs, progress)
-    })?;
+    let (seen, load) =
+        under_load(job, episode.load.rate_per_s, planned_s, &stage, progress, |epoch, tracker| {
+            let stage = &stage;
+            let states = &states;
+            let journal = &mut journal;
+            let mut cluster = RealTimeCluster { stage, epoch, tracker, states, journal, config };
+            if needs_test_cut(job, episode) {
+                let for_commands =
+                    (TEST_CUT_COMMANDS / episode.load.rate_per_s).clamp(TEST_CUT_S.start, TEST_CUT_S.end);
+                cluster.try_cut(episode.replicas(), Duration::from_secs_f64(for_commands))?;
+            }
+            cluster.cycles(tolerance, &specs, progress)
+        })?;
     let waited_share = CoreUse::of(&**stage.cluster()).share_waited_since(&before);
     // The clients' record shows these violations, whatever fails later.
     let completed = seen.as_deref().unwrap_or_default();
@@ -121,7 +122,7 @@ pub(super) fn run(
     let with_violations = |error: EventError| {
         let mut found = Safety::default();
         if !matches!(error, EventError::Violations(..)) {
-            check_after_exit(job, &stage, (&load.claims, 0), None, &mut found);
+            check_after_exit(job, &stage, &load.claims, 0, None, &mut found);
         }
         found.violations.splice(..0, of_clients.violations.clone());
         let submitted = load.claims.submitted;

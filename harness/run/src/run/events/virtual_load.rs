@@ -31,7 +31,8 @@ impl VirtualLoad {
         protocol: &dyn Protocol,
         spec: &SimulationSpec,
         plan: &Plan,
-        (clients, rate_per_s): (usize, f64),
+        clients: usize,
+        rate_per_s: f64,
         random: &mut impl Rng,
     ) -> Result<Self, RunError> {
         let period_ns = ((clients as f64 / rate_per_s * SECOND_NS as f64).round() as u64).max(1);

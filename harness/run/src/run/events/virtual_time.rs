@@ -61,7 +61,8 @@ impl<'a> SimulatedEpisode<'a> {
     pub(super) fn new(
         job: &'a Job,
         tolerance: &'a Tolerance<'a>,
-        (topology, clients): (&str, usize),
+        topology: &str,
+        clients: usize,
     ) -> Result<Self, RunError> {
         let episode = tolerance.episode;
         let mut spec = spec(job, topology, episode.replicas(), job.plan.seed)?;
@@ -98,8 +99,9 @@ impl<'a> SimulatedEpisode<'a> {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let has_operator = episode.procedures().next().is_some();
         let offset = fault_offset(episode, spec.timing, seed);
-        let rate = (self.clients, episode.load.rate_per_s);
-        let mut load = VirtualLoad::start(&*job.protocol, &spec, &job.plan, rate, &mut random)?;
+        let rate_per_s = episode.load.rate_per_s;
+        let mut load =
+            VirtualLoad::start(&*job.protocol, &spec, &job.plan, self.clients, rate_per_s, &mut random)?;
         // The first replicas start before the others, so some messages have already gone to replicas that were down.
         let at_launch = load.clients.simulation.sent().to_down();
         if has_operator { load.pass(spec.timing.election_max) } else { await_service(&mut load) }?;

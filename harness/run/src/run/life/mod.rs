@@ -48,7 +48,8 @@ pub(super) fn run(
     folder: &Path,
     progress: &Progress,
     live: impl FnMut(Lifespan, Option<usize>) -> Result<Life, RunError>,
-    (result, record): (&mut Row, &mut Record),
+    result: &mut Row,
+    record: &mut Record,
 ) -> Result<(), RunError> {
     let commands = span.commands.map_or_else(|| default_commands(job), Ok)?;
     let simulated =

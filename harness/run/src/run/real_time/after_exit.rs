@@ -25,7 +25,8 @@ const LEVEL_TIMEOUT: Duration = Duration::from_secs(2);
 pub(in crate::run) fn check_after_exit(
     job: &Job,
     stage: &Stage,
-    (claims, sent_again): (&Claims, u64),
+    claims: &Claims,
+    sent_again: u64,
     registers: Option<Registers>,
     safety: &mut Safety,
 ) {

@@ -111,7 +111,7 @@ impl ClosedStage {
     pub(in crate::run) fn check_after_exit(&self, job: &Job, safety: &mut Safety) {
         let claims =
             Claims { submitted: self.clients.submitted(), acknowledged: self.clients.acknowledged() };
-        check_after_exit(job, &self.stage, (&claims, 0), self.clients.registers(), safety);
+        check_after_exit(job, &self.stage, &claims, 0, self.clients.registers(), safety);
     }
 
     /// Returns the CPU time of the nodes' processes so far, or `None` if the nodes are threads of this process or

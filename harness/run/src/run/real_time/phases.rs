@@ -134,8 +134,8 @@ impl PhaseRunner<'_> {
         let mut load = load.wait(limit).map_err(|error| stage.cause_of(error))?;
         // A cluster that has run out of space may be unreadable, and its numbers are not reliable.
         if let Some(why) = stage.cluster().refuses() {
-            let claims = (&load.claims, load.sent_again);
-            check_after_exit(job, &stage, claims, load.tracker.take_registers(), &mut row.safety);
+            let registers = load.tracker.take_registers();
+            check_after_exit(job, &stage, &load.claims, load.sent_again, registers, &mut row.safety);
             return Err(RunError::Failed(why));
         }
         let mut safety = stage.check_load(load.claims.clone(), load.sent_again)?;

@@ -60,7 +60,7 @@ pub(crate) fn run(job: &Job, plan: &ExactPlan, progress: &Progress, row: &mut Ro
     }
     let spec =
         |topology: &str, replicas| Combination { job, plan, model, topology, replicas, clients: 0 }.spec();
-    exact_open::run(job, plan, progress, spec, (&mut found, row))?;
+    exact_open::run(job, plan, progress, spec, &mut found, row)?;
     if plan.costs.is_calibrated() {
         exact_open::mark_as_wall_clock(&mut found.cells);
         row.disturbed.extend(doubts_about_costs(job)?);

@@ -23,7 +23,8 @@ pub(crate) fn run(
     plan: &ExactPlan,
     progress: &Progress,
     spec: impl Fn(&str, usize) -> Result<SimulationSpec, RunError>,
-    (found, result): (&mut ExactResult, &mut Row),
+    found: &mut ExactResult,
+    result: &mut Row,
 ) -> Result<(), RunError> {
     for topology in &plan.topologies {
         for &replicas in &plan.replicas {

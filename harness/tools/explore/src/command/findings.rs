@@ -66,7 +66,7 @@ pub(super) fn explain(
         whole.push((index, finding.seed, FindingFiles::schedule_only(&case, schedule), case));
     }
     for (index, seed, mut files, whole) in whole {
-        let shrunk = shrink(search, registration, (survey, index));
+        let shrunk = shrink(search, registration, survey, index);
         let violations = &survey.report.findings[index].violations;
         let last = violations.last().map(Violation::to_string).unwrap_or_default();
         match shrunk {
@@ -116,14 +116,15 @@ pub(super) fn explain(
 fn shrink(
     search: &Search<'_>,
     registration: &Registration,
-    (survey, index): (&mut Survey, usize),
+    survey: &mut Survey,
+    index: usize,
 ) -> Option<(Case, Explained)> {
     let seed = survey.report.findings[index].seed;
     let line = step_line();
     let progress =
         |size| line.set_message(format!("shrinking seed {seed}: {size} faults and commands are left"));
     let work = || {
-        let Some(case) = search.shrink((survey, index), SHRINK_EFFORT, progress)? else { return Ok(None) };
+        let Some(case) = search.shrink(survey, index, SHRINK_EFFORT, progress)? else { return Ok(None) };
         case.run(registration).map(|explained| Some((case.with_situations_of(&explained), explained)))
     };
     let shrunk = stoppable(None, work).unwrap_or(Ok(None));
@@ -169,7 +170,7 @@ pub(super) fn replay(
     let mut all: Vec<ReplayReport<'_>> = Vec::new();
     let code_of = |all: &[ReplayReport<'_>]| exit_code_of(all.iter().flat_map(|one| &one.violations));
     for registration in suite.all() {
-        match stoppable(None, || replay_on(registration, (&case, path), format)) {
+        match stoppable(None, || replay_on(registration, &case, path, format)) {
             Ok(Ok(report)) => all.push(report),
             Ok(Err(failure)) if code_of(&all) == Some(EXIT_UNSAFE) => report_error(failure),
             Ok(Err(failure)) => return Err(failure),
@@ -189,7 +190,8 @@ pub(super) fn replay(
 /// Runs the schedule from the file at `path` on one protocol, and prints the result unless the format is JSON.
 fn replay_on<'a>(
     registration: &'a Registration,
-    (case, path): (&Case, &Path),
+    case: &Case,
+    path: &Path,
     format: Format,
 ) -> Result<ReplayReport<'a>, Failure> {
     let name = &registration.name;

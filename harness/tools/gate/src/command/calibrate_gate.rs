@@ -146,7 +146,7 @@ impl CalibrateGate {
         let matches = self.windows as usize;
         let progress = |what: &str| line.set_message(what.to_string());
         let scenario = super::gate::comparison_scenario()?;
-        let found = false_verdicts(server, &scenario, &policy.paired, (rounds, matches), progress);
+        let found = false_verdicts(server, &scenario, &policy.paired, rounds, matches, progress);
         line.finish_and_clear();
         let name = &server.name;
         let false_verdicts = found.map_err(|reason| Failure::tool(format!("{name}: {reason}")))?;

@@ -41,7 +41,7 @@ impl Coverage {
             note!("Ctrl-C will leave temporary files behind: {error}");
         }
         let line = step_line();
-        let report = measure_coverage(registration, &self.library, (&store, &policy), |what| {
+        let report = measure_coverage(registration, &self.library, &store, &policy, |what| {
             line.set_message(what.to_string())
         });
         line.finish_and_clear();

@@ -121,7 +121,8 @@ impl Base<'_, '_> {
     /// Returns whether the base violates all the same guarantees under the schedule in a file, or lacks the protocol.
     pub(super) fn fails_too(
         &mut self,
-        (path, protocol): (&Path, &str),
+        path: &Path,
+        protocol: &str,
         violations: &[Violation],
         progress: &impl Fn(&str),
     ) -> Result<bool, String> {

@@ -57,12 +57,13 @@ impl Counts {
     /// Counts every row of the suite under a policy, as stored in `baselines/exact.json`.
     pub fn all(suite: &Suite, policy: &Policy, progress: impl Fn(&str) + Sync) -> Result<Counts, GateError> {
         let (plans, _) = runnable_plans(suite, counted_plans(policy)?);
-        Counts::count_plans(suite, (&plans, &listed_workloads(policy)?), policy, progress)
+        Counts::count_plans(suite, &plans, &listed_workloads(policy)?, policy, progress)
     }
 
     pub(super) fn count_plans(
         suite: &Suite,
-        (plans, workloads): (&[Plan], &[Workload]),
+        plans: &[Plan],
+        workloads: &[Workload],
         policy: &Policy,
         progress: impl Fn(&str) + Sync,
     ) -> Result<Counts, GateError> {

@@ -65,7 +65,8 @@ impl CoverageError {
 pub(crate) fn measure_coverage(
     registration: &Registration,
     libraries: &[String],
-    (store, policy): (&Store, &Policy),
+    store: &Store,
+    policy: &Policy,
     progress: impl Fn(&str),
 ) -> Result<String, CoverageError> {
     let name = &registration.name;

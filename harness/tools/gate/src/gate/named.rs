@@ -185,7 +185,8 @@ pub fn false_verdicts(
     server: &Registration,
     scenario: &Plan,
     policy: &PairedPolicy,
-    (rounds, comparisons): (usize, usize),
+    rounds: usize,
+    comparisons: usize,
     progress: impl Fn(&str),
 ) -> anyhow::Result<usize> {
     let mut whole = Policy::shipped()?;

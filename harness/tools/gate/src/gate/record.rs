@@ -54,7 +54,7 @@ impl Gate<'_> {
         if !left_out.is_empty() {
             notes.push(format!("not counted, because the change cannot reach them: {}", left_out.join(", ")));
         }
-        let mut counts = Counts::count_plans(&suite, (&runnable, workloads), policy, progress)?;
+        let mut counts = Counts::count_plans(&suite, &runnable, workloads, policy, progress)?;
         // A rule may name a metric that this change adds.
         self.record_names_of_workloads(workloads);
         let named = self.check_names(Tier::Exact, record.metrics().chain(counts.values().metrics()));

@@ -62,11 +62,11 @@ impl Gate<'_> {
             protocols: &self.all_protocols,
         });
         let is_asked_for = |name: &str| asked.is_empty() || asked.iter().any(|asked| asked == name);
-        let is_known = |file: (&Path, &str), violations: &[_]| {
-            base.as_mut().map_or(Ok(false), |base| base.fails_too(file, violations, progress))
+        let is_known = |path: &Path, protocol: &str, violations: &[_]| {
+            base.as_mut().map_or(Ok(false), |base| base.fails_too(path, protocol, violations, progress))
         };
         if let Err(reason) =
-            replay_committed((self.suite, self.store), is_asked_for, is_known, policy.effect, found)
+            replay_committed(self.suite, self.store, is_asked_for, is_known, policy.effect, found)
         {
             return Ok(Some(TierStatus::Failed { reason, of_baseline: false }));
         }

@@ -34,9 +34,10 @@ pub(super) struct SafetyResults {
 /// Runs every committed schedule of the suite's protocols, and adds the results to `replayed`. `is_known` says whether
 /// the base has the violations of a file and its protocol too. An error names the file that can't be read or run.
 pub(super) fn replay_committed(
-    (suite, store): (&Suite, &Store),
+    suite: &Suite,
+    store: &Store,
     is_asked_for: impl Fn(&str) -> bool,
-    mut is_known: impl FnMut((&Path, &str), &[Violation]) -> Result<bool, String>,
+    mut is_known: impl FnMut(&Path, &str, &[Violation]) -> Result<bool, String>,
     effect: VerdictEffect,
     replayed: &mut SafetyResults,
 ) -> Result<(), String> {
@@ -69,7 +70,7 @@ pub(super) fn replay_committed(
             ))
         }));
         let Some(found) = violation_finding(&row, &explained.violations, &command, effect) else { continue };
-        let is_known = is_known((path, name), &explained.violations).unwrap_or_else(|why| {
+        let is_known = is_known(path, name, &explained.violations).unwrap_or_else(|why| {
             replayed
                 .notes
                 .push(format!("the base could not run {shown}: {}", why.lines().next().unwrap_or_default()));
@@ -154,7 +155,7 @@ pub(super) fn explain_finding(
 ) -> Finding {
     let shrink = || {
         let mut survey = search.run(1, &|| ()).ok().filter(|survey| !survey.report.findings.is_empty())?;
-        search.shrink((&mut survey, 0), SHRINK_EFFORT, |_| ()).ok()?
+        search.shrink(&mut survey, 0, SHRINK_EFFORT, |_| ()).ok()?
     };
     let shrunk = stoppable(None, shrink).ok().flatten();
     // After an interrupt, the whole schedule still gives a story.

@@ -50,11 +50,11 @@ pub(super) fn run(arguments: &TrendArguments) -> Result<(), Failure> {
     let metric = arguments.metric.clone();
     let with_disturbed = arguments.with_disturbed;
     let options = SeriesOptions { metric, with_disturbed };
-    let newest = history.newest_of_series(&filter, &options, MOST_OBSERVATIONS)?;
-    if newest.0.entries == 0 {
+    let (all, older) = history.newest_of_series(&filter, &options, MOST_OBSERVATIONS)?;
+    if all.entries == 0 {
         return Err(Failure::usage(no_match_message(&history)?));
     }
-    let mut trends = Trends::of_newest(newest, arguments.significance);
+    let mut trends = Trends::of_newest(all, older, arguments.significance);
     let is_shown = |trend: &Trend| arguments.metric.is_some() || !trend.changes.is_empty();
     match arguments.format {
         Format::Text => say!("{}", format_trends(&history, &trends, is_shown)),

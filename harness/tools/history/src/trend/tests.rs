@@ -73,12 +73,12 @@ fn older_observations_are_counted_and_not_held() {
     let mut recorder = Recorder::new();
     (0..5).for_each(|index| recorder.record("m", &result(1_000.0 + noise(index), 24.0)));
     let options = SeriesOptions::default();
-    let newest = recorder.history.newest_of_series(&Filter::default(), &options, 3).unwrap();
-    assert_eq!(newest.1, [2, 2]);
-    let first = &newest.0.series[0];
+    let (all, older) = recorder.history.newest_of_series(&Filter::default(), &options, 3).unwrap();
+    assert_eq!(older, [2, 2]);
+    let first = &all.series[0];
     let runs: Vec<&str> = first.observations.iter().map(|one| one.run_id.as_str()).collect();
     assert_eq!(runs, ["run-2", "run-3", "run-4"]);
-    let trends = Trends::of_newest(newest, DEFAULT_SIGNIFICANCE);
+    let trends = Trends::of_newest(all, older, DEFAULT_SIGNIFICANCE);
     assert!(trends.trends.iter().all(|trend| trend.left_out == 2 && trend.series.observations.len() == 3));
 }
 

@@ -30,7 +30,8 @@ pub(super) fn fit_own_steps(
     registration: &Registration,
     real: &[FittedCell],
     known: &WorkCosts,
-    (repetitions, longest_s): (usize, f64),
+    repetitions: usize,
+    longest_s: f64,
 ) -> Result<Option<(WorkCosts, Vec<FittedCell>)>, RunError> {
     // A step of a replica program mostly waits for its pipes.
     if is_program(&*registration.protocol) {

@@ -103,8 +103,9 @@ pub fn measure_protocol(
         }
     }
     let known = within(&cells, known);
-    let effort = (REPETITIONS_PER_ROUND * design.rounds, LONGEST_TIMED_ROUNDS * design.round_s);
-    let own = fit_own_steps(registration, &cells, &known, effort)?;
+    let repetitions = REPETITIONS_PER_ROUND * design.rounds;
+    let longest_s = LONGEST_TIMED_ROUNDS * design.round_s;
+    let own = fit_own_steps(registration, &cells, &known, repetitions, longest_s)?;
     // The timed steps may have lowered the cost of an authentication code.
     let known = own.as_ref().map_or(known, |(costs, _)| *costs);
     let on_one_thread = fit(&mut cells, &known).ok_or(RunError::NotFitted)?;

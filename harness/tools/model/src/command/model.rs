@@ -229,7 +229,7 @@ impl ModelCommand {
                 let rows = rows.filter(|row| place.cells.iter().any(|cell| cell.scenario == row.plan.name));
                 let timeout = rows.map(|row| row.plan.timeout()).max().unwrap_or_default();
                 let is_late = |tail_ns: f64| tail_ns > timeout.as_nanos() as f64;
-                match self.predict_in(registration, (place, deployment), request, other_machine)? {
+                match self.predict_in(registration, place, deployment, request, other_machine)? {
                     Ok((place, late))
                         if matches!(request.load, ModelledLoad::Rate(_))
                             && late.p99_ns.is_some_and(|tail| is_late(tail.value)) =>
@@ -260,7 +260,8 @@ impl ModelCommand {
     fn predict_in(
         &self,
         registration: &Registration,
-        (place, deployment): Place,
+        place: &PlaceModel,
+        deployment: Option<&Deployment>,
         request: &PredictionRequest,
         other_machine: Option<&str>,
     ) -> Result<Result<(String, Prediction), PredictError>, Failure> {
@@ -274,7 +275,7 @@ impl ModelCommand {
             None => {}
         }
         name.extend(self.set.iter().map(|(set, value)| format!(", {set}={value}")));
-        let simulator = || self.simulator(registration, (place, deployment), request);
+        let simulator = || self.simulator(registration, place, deployment, request);
         let known = || Simulator::new(registration, &place.surroundings, None, &BTreeMap::new());
         // Formulas know neither cards nor regions. A deployment gets them only if this machine lacks its costs.
         let has_costs =
@@ -312,7 +313,8 @@ impl ModelCommand {
     fn simulator<'a>(
         &self,
         registration: &'a Registration,
-        (place, deployment): Place,
+        place: &PlaceModel,
+        deployment: Option<&Deployment>,
         request: &PredictionRequest,
     ) -> Result<Simulator<'a>, RunError> {
         let set: BTreeMap<String, f64> = self.set.iter().cloned().collect();

@@ -36,7 +36,8 @@ pub fn mark_knob_dependent_metrics(
     job: &Job,
     row: &mut Row,
     knobs: &[Knob],
-    (folder, progress): (&Path, &Progress),
+    folder: &Path,
+    progress: &Progress,
 ) -> Doubled {
     let mut found = Doubled::default();
     let mut violations = Vec::new();

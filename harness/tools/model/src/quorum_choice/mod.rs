@@ -173,7 +173,7 @@ pub fn rank(
                 choices.push(Choice {
                     is_default: (r, w) == usual,
                     settings: set,
-                    ..evaluate_quorums(pattern, (r, w), sites, wishes)
+                    ..evaluate_quorums(pattern, r, w, sites, wishes)
                 });
             }
         }
@@ -219,12 +219,7 @@ fn quorum_sizes(
     Ok((of("read", "election"), of("write", "commit")))
 }
 
-fn evaluate_quorums(
-    pattern: Pattern,
-    (read, write): (usize, usize),
-    sites: &Sites,
-    wishes: &Wishes,
-) -> Choice {
+fn evaluate_quorums(pattern: Pattern, read: usize, write: usize, sites: &Sites, wishes: &Wishes) -> Choice {
     let n = wishes.replicas;
     let at: Vec<usize> = match (pattern, wishes.leader) {
         (Pattern::Leader { .. }, Some(leader)) => vec![leader],

@@ -181,7 +181,7 @@ pub fn validate(
                     break;
                 }
                 step(&format!("{name}, real, block {} of {}: {}", round + 1, effort.blocks, load.name));
-                blocks.push(real::run(registration, core, load, calibration, (effort, round), folder)?);
+                blocks.push(real::run(registration, core, load, calibration, effort, round, folder)?);
             }
         }
         for (load, blocks) in loads.iter().copied().zip(&blocks) {

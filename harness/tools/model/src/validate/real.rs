@@ -49,7 +49,8 @@ pub(super) fn run(
     core: Option<&Registration>,
     load: &ValidationLoad,
     calibration: &Calibration,
-    (effort, number): (ValidationEffort, usize),
+    effort: ValidationEffort,
+    number: usize,
     folder: &Path,
 ) -> Result<Block, RunError> {
     // Each block gets its own seed, so that blocks do not repeat the same arrivals.

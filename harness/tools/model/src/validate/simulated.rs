@@ -54,7 +54,7 @@ pub(super) fn run(
         blocks.iter().flat_map(|block| &block.flushes).flat_map(representative_times).collect();
     let lateness = calibration.machine_times.hand_over.longer(slowness);
     let start = |seed: u64| {
-        let mut spec = simulation_spec(registration, load, calibration, (seed, slowness))?;
+        let mut spec = simulation_spec(registration, load, calibration, seed, slowness)?;
         if core.is_some() {
             let settings = Settings::checked(real.settings.clone(), &real.protocol.descriptor())?;
             spec.timing = real.protocol.timing(spec.timing, &settings);
@@ -115,7 +115,8 @@ fn simulation_spec(
     registration: &Registration,
     load: &ValidationLoad,
     calibration: &Calibration,
-    (seed, slowness): (u64, f64),
+    seed: u64,
+    slowness: f64,
 ) -> Result<SimulationSpec, RunError> {
     let scenario = load.scenario(registration);
     let settings = Settings::checked(registration.settings.clone(), &registration.protocol.descriptor())?;

@@ -32,7 +32,8 @@ pub(super) fn encode_pprof(
     stacks: &[Stack],
     lines: &SampledLines,
     cpu: Option<Duration>,
-    (started, length): (SystemTime, Duration),
+    started: SystemTime,
+    length: Duration,
 ) -> Vec<u8> {
     let samples: u64 = stacks.iter().map(|stack| stack.samples).sum();
     let each_ns = cpu.map_or(0.0, |cpu| cpu.as_nanos() as f64) / samples.max(1) as f64;
@@ -102,8 +103,9 @@ mod tests {
         };
         let stacks = [stack("a", &["raft.rs", "adapter.rs"], 30), stack("b", &["raft.rs"], 10)];
         let lines = SampledLines::of(vec![vec![7, 12], vec![9]]);
-        let when = (SystemTime::UNIX_EPOCH + Duration::from_nanos(5), Duration::from_secs(1));
-        let encoded = encode_pprof(&stacks, &lines, Some(Duration::from_secs(2)), when);
+        let started = SystemTime::UNIX_EPOCH + Duration::from_nanos(5);
+        let encoded =
+            encode_pprof(&stacks, &lines, Some(Duration::from_secs(2)), started, Duration::from_secs(1));
         // The `pprof` crate, whose types are generated from `profile.proto`, reads these bytes as the assertions below say.
         insta::assert_snapshot!(encoded.escape_ascii());
         let profile = Profile::decode(&encoded[..]).unwrap();

@@ -297,7 +297,8 @@ fn ramp_number(row: &Row, key: &Key) -> Option<Number> {
 fn board_row(
     row: &Row,
     name: String,
-    (metric, replicas): (Metric, Option<usize>),
+    metric: Metric,
+    replicas: Option<usize>,
     ranking: Option<&Ranking>,
 ) -> BoardRow {
     let row_name = row.row_name();

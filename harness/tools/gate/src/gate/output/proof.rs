@@ -189,7 +189,7 @@ mod tests {
 
     #[test]
     fn a_maintainer_who_never_heard_of_it_gets_all_that_it_rests_on() {
-        let fewer = samples::with_count("messages_per_commit", (8.08, 7.08), FindingVerdict::Improved);
+        let fewer = samples::with_count("messages_per_commit", 8.08, 7.08, FindingVerdict::Improved);
         insta::assert_snapshot!(markdown(&fewer.judged()));
     }
 

@@ -22,7 +22,7 @@ fn counted(metric: &str, base: f64, head: f64, verdict: FindingVerdict) -> Findi
     Finding { base: Some(base), head: Some(head), ..finding("cost/raft-rs", metric, "1", verdict) }
 }
 
-fn measured(row: &str, metric: &str, (base, head): (f64, f64), verdict: FindingVerdict) -> Finding {
+fn measured(row: &str, metric: &str, base: f64, head: f64, verdict: FindingVerdict) -> Finding {
     let relative = head / base - 1.0;
     Finding {
         base: Some(base),
@@ -101,13 +101,13 @@ pub(super) fn everything() -> GateReport {
             vec![
                 Finding {
                     owner: Some("net".into()),
-                    ..measured("commit/raft-rs", "cpu_ns_per_commit", (1520.0, 1711.0), Found::Regressed)
+                    ..measured("commit/raft-rs", "cpu_ns_per_commit", 1520.0, 1711.0, Found::Regressed)
                 },
-                measured("commit/openraft", "cpu_ns_per_commit", (9100.0, 8200.0), Found::Improved),
-                measured("commit/pbft", "cpu_ns_per_commit", (9100.0, 9110.0), Found::Passed),
+                measured("commit/openraft", "cpu_ns_per_commit", 9100.0, 8200.0, Found::Improved),
+                measured("commit/pbft", "cpu_ns_per_commit", 9100.0, 9110.0, Found::Passed),
                 Finding {
                     reason: Some("24 pairs do not separate it from the tolerance".into()),
-                    ..measured("commit/abd", "cpu_ns_per_commit", (700.0, 731.0), Found::Inconclusive)
+                    ..measured("commit/abd", "cpu_ns_per_commit", 700.0, 731.0, Found::Inconclusive)
                 },
                 Finding {
                     reason: Some("threads waited for a core".into()),

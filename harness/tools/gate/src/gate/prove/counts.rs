@@ -232,7 +232,7 @@ mod tests {
 
     use super::*;
 
-    fn finding(metric: &str, (base, head): (f64, f64), verdict: FindingVerdict) -> Finding {
+    fn finding(metric: &str, base: f64, head: f64, verdict: FindingVerdict) -> Finding {
         let about = Finding::about("cost/a", VerdictEffect::Block);
         Finding { metric: metric.into(), verdict, base: Some(base), head: Some(head), ..about }
     }
@@ -240,10 +240,10 @@ mod tests {
     #[test]
     fn changed_counts_are_listed_once_with_guarantee_counts_first() {
         let findings = vec![
-            finding("lan_replicas_3_clients_1_allocations_per_commit", (9.0, 8.0), FindingVerdict::Improved),
-            finding("lan_replicas_3_clients_1_messages_per_commit", (8.0, 7.0), FindingVerdict::Improved),
-            finding("lan_replicas_5_clients_1_messages_per_commit", (16.0, 17.0), FindingVerdict::Regressed),
-            finding("crash_recovery_ns", (3.0, 2.0), FindingVerdict::Improved),
+            finding("lan_replicas_3_clients_1_allocations_per_commit", 9.0, 8.0, FindingVerdict::Improved),
+            finding("lan_replicas_3_clients_1_messages_per_commit", 8.0, 7.0, FindingVerdict::Improved),
+            finding("lan_replicas_5_clients_1_messages_per_commit", 16.0, 17.0, FindingVerdict::Regressed),
+            finding("crash_recovery_ns", 3.0, 2.0, FindingVerdict::Improved),
         ];
         let changed = changed_counts(&TierReport { findings, ..empty_report(Tier::Exact) });
         let told: Vec<String> = changed

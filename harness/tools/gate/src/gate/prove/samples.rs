@@ -31,7 +31,7 @@ fn tier(tier: Tier, judged: usize, findings: Vec<Finding>) -> TierReport {
     }
 }
 
-fn measured(metric: &str, unit: &str, (base, relative): (f64, f64), verdict: FindingVerdict) -> Finding {
+fn measured(metric: &str, unit: &str, base: f64, relative: f64, verdict: FindingVerdict) -> Finding {
     Finding {
         metric: metric.into(),
         unit: unit.into(),
@@ -54,9 +54,9 @@ fn measured(metric: &str, unit: &str, (base, relative): (f64, f64), verdict: Fin
 
 fn speed(verdict: FindingVerdict, relative: f64) -> TierReport {
     let findings = vec![
-        measured("cpu_ns_per_commit", "ns", (1520.0, relative), verdict),
-        measured("throughput_per_s", "1/s", (640e3, -relative), FindingVerdict::Passed),
-        measured("response_ns_p50", "ns", (98e3, relative), FindingVerdict::Passed),
+        measured("cpu_ns_per_commit", "ns", 1520.0, relative, verdict),
+        measured("throughput_per_s", "1/s", 640e3, -relative, FindingVerdict::Passed),
+        measured("response_ns_p50", "ns", 98e3, relative, FindingVerdict::Passed),
     ];
     let control = Control { judged: 3, alarms: Vec::new(), largest_shift: 0.006 };
     TierReport { control: Some(control), ..tier(Tier::Paired, 3, findings) }
@@ -98,7 +98,7 @@ pub(in crate::gate) fn with_cpu_time(verdict: FindingVerdict, relative: f64) -> 
     Proof { speed: Some(speed(verdict, relative)), ..proven() }
 }
 
-pub(in crate::gate) fn with_count(metric: &str, (base, head): (f64, f64), verdict: FindingVerdict) -> Proof {
+pub(in crate::gate) fn with_count(metric: &str, base: f64, head: f64, verdict: FindingVerdict) -> Proof {
     let finding = Finding {
         metric: format!("lan_replicas_3_clients_1_{metric}"),
         better: Better::Lower,
@@ -113,7 +113,7 @@ pub(in crate::gate) fn with_count(metric: &str, (base, head): (f64, f64), verdic
 /// Returns a proof with a count below the theoretical minimum. It includes a speed-up, to show that speed does not
 /// matter then.
 pub(in crate::gate) fn below_the_floor() -> Proof {
-    let mut proof = with_count("messages_per_commit", (8.08, 3.08), FindingVerdict::Unsafe);
+    let mut proof = with_count("messages_per_commit", 8.08, 3.08, FindingVerdict::Unsafe);
     for finding in proof.counts.iter_mut().flat_map(|counts| &mut counts.findings) {
         finding.reason = Some("no protocol of this kind can use fewer than 4".into());
     }

@@ -197,10 +197,9 @@ mod tests {
     #[test]
     fn more_cpu_time_or_more_messages_is_worse() {
         assert_eq!(samples::with_cpu_time(FindingVerdict::Regressed, 0.05).judged().verdict.exit_code(), 3);
-        let messages = samples::with_count("messages_per_commit", (8.0, 9.0), FindingVerdict::Regressed);
+        let messages = samples::with_count("messages_per_commit", 8.0, 9.0, FindingVerdict::Regressed);
         assert_eq!(messages.judged().verdict, ProofVerdict::Worse);
-        let allocations =
-            samples::with_count("allocations_per_commit", (8.0, 9.0), FindingVerdict::Regressed);
+        let allocations = samples::with_count("allocations_per_commit", 8.0, 9.0, FindingVerdict::Regressed);
         assert_eq!(allocations.judged().verdict, ProofVerdict::Worse);
     }
 

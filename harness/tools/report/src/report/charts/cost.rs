@@ -15,13 +15,24 @@ use crate::report::material::{Material, Rows};
 const ABOUT: &str = "These counts come from virtual time, so they are the same on every machine. Dashed lines without \
                      marks show the floor: the theoretical minimum for that kind of protocol.";
 
-/// The costs that are drawn, each with its metric, label and unit.
-const COSTS: [(&Key, &str, &str); 5] = [
-    (metric::MESSAGES_PER_COMMIT, "messages per commit", "1"),
-    (metric::BYTES_PER_COMMIT, "bytes per commit", "bytes"),
-    (metric::SYNCS_PER_COMMIT, "flushes per commit", "1"),
-    (metric::SIGNATURES_PER_COMMIT, "signatures per commit", "1"),
-    (metric::CLIENT_LATENCY_NS_P50, "median latency of clients", "ns"),
+/// A cost that gets a chart.
+#[derive(Clone, Copy)]
+struct Cost {
+    /// The metric on the vertical axis.
+    metric: &'static Key,
+    /// The name of the cost in titles and on the axis.
+    label: &'static str,
+    /// The unit of the metric.
+    unit: &'static str,
+}
+
+/// The costs that are drawn.
+const COSTS: [Cost; 5] = [
+    Cost { metric: metric::MESSAGES_PER_COMMIT, label: "messages per commit", unit: "1" },
+    Cost { metric: metric::BYTES_PER_COMMIT, label: "bytes per commit", unit: "bytes" },
+    Cost { metric: metric::SYNCS_PER_COMMIT, label: "flushes per commit", unit: "1" },
+    Cost { metric: metric::SIGNATURES_PER_COMMIT, label: "signatures per commit", unit: "1" },
+    Cost { metric: metric::CLIENT_LATENCY_NS_P50, label: "median latency of clients", unit: "ns" },
 ];
 
 /// Returns the card for all scenarios with exact counts.
@@ -29,11 +40,15 @@ pub(super) fn card(material: &Material) -> Option<Card> {
     let mut views = Vec::new();
     for rows in material.scenarios() {
         for (topology, clients) in combinations(&rows) {
-            for (metric, label, unit) in COSTS {
-                let chart = chart(&rows, (&topology, clients), (metric, label, unit));
+            for cost in COSTS {
+                let chart = chart(&rows, &topology, clients, cost);
                 // A cost that is zero everywhere gets no chart.
                 if chart.series.iter().flat_map(|series| &series.points).any(|point| point.y > 0.0) {
-                    views.push(view(format!("{}: {topology}, clients {clients}", rows.title), label, chart));
+                    views.push(view(
+                        format!("{}: {topology}, clients {clients}", rows.title),
+                        cost.label,
+                        chart,
+                    ));
                 }
             }
         }
@@ -67,11 +82,8 @@ fn combinations(rows: &Rows) -> Vec<(String, usize)> {
     all
 }
 
-fn chart(
-    rows: &Rows,
-    (topology, clients): (&str, usize),
-    (metric, label, unit): (&Key, &str, &str),
-) -> ChartData {
+fn chart(rows: &Rows, topology: &str, clients: usize, cost: Cost) -> ChartData {
+    let Cost { metric, label, unit } = cost;
     let mut series = Vec::new();
     let mut floors: Vec<ChartSeries> = Vec::new();
     for result in rows.shown() {

@@ -208,7 +208,7 @@ impl<'a> BoardBuilder<'a> {
         let Headline { metric, head } = &layout.headline;
         let is_response = metric.quantity().kind == Kind::Response;
         let label = if is_response { format!("response time, {head}") } else { head.clone() };
-        self.board_of(rows, (metric, &label, ids::COST), |row| {
+        self.board_of(rows, metric, &label, ids::COST, |row| {
             Some((layout.headline_of(row), matrix::headline_of(row, layout)?))
         })
     }
@@ -267,7 +267,7 @@ impl<'a> BoardBuilder<'a> {
 
     /// Returns the board of all rows that have the metric.
     fn board(&self, rows: &Rows, metric: &Key, label: &str, card: &'static str) -> Option<Board> {
-        self.board_of(rows, (metric, label, card), |row| {
+        self.board_of(rows, metric, label, card, |row| {
             Some((metric.clone(), matrix::metric_or_smallest(row, metric)?))
         })
     }
@@ -277,7 +277,9 @@ impl<'a> BoardBuilder<'a> {
     fn board_of(
         &self,
         rows: &Rows,
-        (metric, label, card): (&Key, &str, &'static str),
+        metric: &Key,
+        label: &str,
+        card: &'static str,
         value_of: impl Fn(&Row) -> Option<(Key, (Metric, Option<usize>))>,
     ) -> Option<Board> {
         let mut groups: Vec<(&Row, BoardGroup)> = Vec::new();
@@ -286,7 +288,7 @@ impl<'a> BoardBuilder<'a> {
             let Some((key, (found, size))) = value_of(result) else { continue };
             first.get_or_insert_with(|| found.clone());
             let ranking = matrix::find_ranking(self.material, result, &key, found.value);
-            let row = board_row(result, rows.name_of(result), (found, size), ranking);
+            let row = board_row(result, rows.name_of(result), found, size, ranking);
             match groups.iter_mut().find(|(peer, _)| are_peer_rows(peer, result)) {
                 Some((_, group)) => group.rows.push(row),
                 None => {
