@@ -112,7 +112,7 @@ impl Finding {
 }
 
 /// Returns an effect whose ratio was calculated from measurements, or `None` unless both ends are positive and finite.
-pub fn by_arithmetic(key: &Key, (lower, upper): (f64, f64), basis: &str) -> Option<Effect> {
+pub fn by_arithmetic(key: &Key, lower: f64, upper: f64, basis: &str) -> Option<Effect> {
     let (lower, upper) = (lower.min(upper), lower.max(upper));
     // The midpoint of two ratios is their geometric mean.
     let ratio = (lower * upper).sqrt();
@@ -122,7 +122,7 @@ pub fn by_arithmetic(key: &Key, (lower, upper): (f64, f64), basis: &str) -> Opti
 
 /// Returns the best possible effect of a change. Only a trial can show how much of it is achieved.
 pub fn best_case_effect(key: &Key, ratio: f64, condition: &str) -> Option<Effect> {
-    by_arithmetic(key, (ratio, ratio), &format!("the best case, in which {condition}"))
+    by_arithmetic(key, ratio, ratio, &format!("the best case, in which {condition}"))
 }
 
 /// Formats a time given in nanoseconds for display.

@@ -244,7 +244,7 @@ fn advise_on_excess<'a>(
         let action = format!("check which of its {name} the protocol needs");
         (impact >= WORTH_A_LOOK).then(|| Recommendation {
             confidence: Confidence::Medium,
-            ..new_recommendation(place, profile, rule, impact, (reason, action), vec![evidence])
+            ..new_recommendation(place, profile, rule, impact, reason, action, vec![evidence])
         })
     })
 }
@@ -410,7 +410,7 @@ fn advise_on_hotspot(place: &CodePlace, read: &ReadProfile, diagnosis: Diagnosis
         Some(measured) if measured.throughput.value < MIN_CPU_SENSITIVITY => describe_longest_wait(profile),
         _ => String::new(),
     };
-    new_recommendation(place, profile, rule, share.value, (reason + &worth, action), evidence)
+    new_recommendation(place, profile, rule, share.value, reason + &worth, action, evidence)
 }
 
 /// Builds a recommendation for a function.
@@ -419,7 +419,8 @@ fn new_recommendation(
     profile: &Attribution,
     rule: &str,
     impact: f64,
-    (reason, action): (String, String),
+    reason: String,
+    action: String,
     evidence: Vec<Evidence>,
 ) -> Recommendation {
     Recommendation {

@@ -184,7 +184,7 @@ mod tests {
 
     use super::*;
 
-    fn effect(metric: &str, (lower, upper): (f64, f64), basis: &str) -> Effect {
+    fn effect(metric: &str, lower: f64, upper: f64, basis: &str) -> Effect {
         Effect { metric: metric.into(), ratio: (lower * upper).sqrt(), lower, upper, basis: basis.into() }
     }
 
@@ -218,7 +218,7 @@ mod tests {
             expected: Some(effect("response_ns_p50", (0.5, 0.5), "the best case")),
             confidence: Confidence::High,
             status: Status::Inconclusive {
-                effect: effect("response_ns_p99", (0.6, 0.7), "10 pairs in real time"),
+                effect: effect("response_ns_p99", 0.6, 0.7, "10 pairs in real time"),
                 disturbed: [("threads waited … %".to_string(), 7)].into(),
             },
             ..other.clone()
@@ -230,7 +230,7 @@ mod tests {
         };
         let shifts = [("cpu_ns_per_commit", 12e3, 9e3), ("response_ns_p50", 20e3, 550e3)]
             .map(|(metric, before, after)| MedianShift { metric: metric.into(), before, after });
-        let effect = effect("cpu_ns_per_commit", (0.72, 0.78), "8 pairs in real time");
+        let effect = effect("cpu_ns_per_commit", 0.72, 0.78, "8 pairs in real time");
         enter_trial(&mut traded, Status::Verified { effect, disturbed: Default::default() }, &shifts, 0);
         let bottleneck = Bottleneck {
             resource: Resource::System,

@@ -106,7 +106,7 @@ pub(super) fn timeout_too_long(facts: &Facts) -> Option<Finding> {
         .confidence(Confidence::High)
         .seen(facts, "election_min_ms", timing.election_min_ms, Some(enough / 1e6), "ms")
         .seen(facts, metric::RECOVERY_NS.name(), recovery, None, "ns")
-        .expected(by_arithmetic(metric::RECOVERY_NS, (ratio(saved_most), ratio(saved)), basis));
+        .expected(by_arithmetic(metric::RECOVERY_NS, ratio(saved_most), ratio(saved), basis));
     with_timing_change(facts, found, to)
 }
 

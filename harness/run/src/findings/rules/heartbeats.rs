@@ -40,7 +40,7 @@ pub(super) fn storm(facts: &Facts) -> Option<Finding> {
         .seen(facts, metric::HEARTBEATS_PER_S.name(), heartbeats, None, "1/s")
         .seen(facts, "heartbeats_per_election", per_election, Some(MAX_PER_TIMEOUT), "1")
         .seen(facts, "heartbeat_share_of_messages", share, Some(NEGLIGIBLE_SHARE), "1")
-        .expected(by_arithmetic(metric::HEARTBEATS_PER_S, (fewer, fewer), basis));
+        .expected(by_arithmetic(metric::HEARTBEATS_PER_S, fewer, fewer, basis));
     let knob = facts.knobs_of(Role::Heartbeat).find(|knob| knob.nanoseconds().is_some());
     Some(match knob {
         Some(knob) => {

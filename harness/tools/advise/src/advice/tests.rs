@@ -235,7 +235,7 @@ fn recommendation(rule: &str, impact: f64, confidence: Confidence) -> Recommenda
             unit: "1".into(),
             source: "steady phase".into(),
         }],
-        expected: by_arithmetic(metric::RESPONSE_NS_P50, (0.5, 0.75), "the measured wait"),
+        expected: by_arithmetic(metric::RESPONSE_NS_P50, 0.5, 0.75, "the measured wait"),
         confidence,
         status: Status::Untested,
     }
@@ -261,7 +261,7 @@ fn ranking_weighs_impact_by_confidence_with_generator_first() {
 
 fn some_advice() -> Advice {
     let mut tried = recommendation("window-too-small", 0.5, Confidence::High);
-    let effect = by_arithmetic(metric::RESPONSE_NS_P99, (0.6, 0.7), "10 pairs in real time").unwrap();
+    let effect = by_arithmetic(metric::RESPONSE_NS_P99, 0.6, 0.7, "10 pairs in real time").unwrap();
     tried.status = Status::Verified { effect, disturbed: [("threads waited … %".to_string(), 7)].into() };
     tried.cell = Some(Cell { topology: "wan3".into(), replicas: 3, load: CellLoad::Clients(16) });
     let mut other = recommendation("batch-too-small", 0.3, Confidence::Low);
@@ -310,7 +310,7 @@ fn verified_recommendation(rule: &str, setting: &str, shifts: &[(&str, f64, f64)
     let mut one = recommendation(rule, 0.5, Confidence::Medium);
     one.change = Change::Setting { name: setting.into(), from: 0.0, to: 1_000.0 };
     one.with = Default::default();
-    let effect = by_arithmetic(metric::CPU_NS_PER_COMMIT, (0.75, 0.75), "8 pairs").unwrap();
+    let effect = by_arithmetic(metric::CPU_NS_PER_COMMIT, 0.75, 0.75, "8 pairs").unwrap();
     let shift = |&(metric, before, after): &(&str, f64, f64)| measured::MedianShift {
         metric: metric.into(),
         before,
