@@ -25,7 +25,7 @@ pub struct Knee {
     pub target_p99_ms: f64,
     /// The share of requests that had to succeed.
     pub target_success: f64,
-    /// The highest rate that met the latency target throughout its trial; none if no rate did.
+    /// The highest rate that met the latency target throughout its endurance run; none if no rate did.
     pub sustainable_per_s: Option<f64>,
     /// The lowest higher rate that missed the latency target, which is the upper end of the bracket.
     pub broke_at_per_s: Option<f64>,

@@ -108,7 +108,8 @@ pub(super) fn throughput(first: &Row) -> Layout {
         notes.push("p50 and p99 are medians of short probes on young clusters, and miss pauses that are rarer or come later".into());
     }
     Layout {
-        about: "the highest rate that met the target in a trial, and the CPU time at saturation".into(),
+        about: "the highest rate that met the target in an endurance run, and the CPU time at saturation"
+            .into(),
         short,
         notes,
         headline: Headline::for_metric(metric::SUSTAINABLE_PER_S),

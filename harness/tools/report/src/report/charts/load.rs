@@ -12,7 +12,7 @@ use crate::report::material::{Material, Rows};
 
 const ABOUT: &str = "Each mark is the median of the repeated probes at one rate; further right and lower is better. \
                      The last filled mark of a line is its knee: the highest rate that met the target \
-                     throughout a trial.";
+                     throughout an endurance run.";
 /// The factor within which rates are merged into one mark.
 const MERGE_FACTOR: f64 = 1.1;
 
