@@ -93,7 +93,9 @@ impl ReadProfile {
 
     /// Returns a function's temporary blocks as a share of the allocations of library and adapter.
     fn temporary_share(&self, place: &CodePlace) -> Option<f64> {
-        let blocks = self.temporary.get(&place.place())?;
+        // Debug information may give a few instructions of an inlined function the place of its caller.
+        let allocates = place.causes.contains_key(&CountedEvent::Allocations);
+        let blocks = self.temporary.get(&place.place()).filter(|_| allocates)?;
         let all = self.places.functions.iter().filter_map(|one| one.causes.get(&CountedEvent::Allocations));
         Some(blocks / all.map(|count| count.value).sum::<f64>())
     }

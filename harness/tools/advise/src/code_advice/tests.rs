@@ -197,7 +197,9 @@ fn a_cheap_function_that_frees_its_own_blocks_gets_the_last_place() {
         ..place(&format!("f{line}"), share, &[])
     };
     let shares_with = |blocks: f64| -> Vec<f64> {
-        let functions = vec![function(1, 0.3), function(2, 0.2), function(3, 0.1), function(4, 0.01)];
+        let inlined = CodePlace { line: Some(4), ..place("len", 0.001, &[]) };
+        let functions =
+            vec![function(1, 0.3), function(2, 0.2), function(3, 0.1), function(4, 0.01), inlined];
         let read = ReadProfile {
             profile: profile(),
             temporary: [(functions[3].place(), blocks)].into(),
