@@ -239,10 +239,26 @@ fn the_filter_of_a_test_need_not_match_a_benchmark() {
     Workspace::new().bench(OTHER_TEST, 5);
 }
 
+/// nextest asks for a list, and then runs each benchmark in a process of its own.
+fn a_test_runner_gets_only_benchmarks_that_pass() {
+    let home = tempfile::tempdir().unwrap();
+    let run = |arguments: &str| {
+        let mut target = std::process::Command::new(std::env::current_exe().unwrap());
+        let output = target.args(arguments.split(' ')).current_dir(&home).env_clear().output().unwrap();
+        assert!(output.status.success(), "{arguments}: {}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let refused = "fault_tolerance/primary-backup/fault_tolerance";
+    let listed = run("--list --format terse");
+    assert!(listed.contains(refused) && !listed.contains("disks/"), "{listed}");
+    run(&format!("--exact {refused} --nocapture"));
+}
+
 fn main() -> ExitCode {
     if std::env::var_os(SET_BY_CARGO).is_none() {
         let suite = Suite::of([Arc::new(PrimaryBackup) as Arc<dyn Protocol>]).unwrap();
-        let is_bench = std::env::args().any(|argument| argument == "--bench" || argument == OTHER_TEST);
+        let is_bench = std::env::args()
+            .any(|argument| ["--bench", "--nocapture", "terse", OTHER_TEST].contains(&&*argument));
         return if is_bench { bench::overview_of(&[], &suite) } else { cli::main(&suite) };
     }
     if !skip::is_selected("bench_flags") {
@@ -255,6 +271,7 @@ fn main() -> ExitCode {
     assert!(flags.len() > 20, "{help}");
     flags.into_iter().for_each(|flag| try_flag(flag, &Workspace::new()));
     the_filter_of_a_test_need_not_match_a_benchmark();
+    a_test_runner_gets_only_benchmarks_that_pass();
     only_a_real_run_that_passes_replaces_a_baseline();
     a_baseline_keeps_its_program_whatever_its_name_and_compiler();
     ExitCode::SUCCESS

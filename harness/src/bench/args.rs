@@ -122,6 +122,11 @@ impl BenchArgs {
     }
 }
 
+/// Returns whether a test runner has started this bench target. Unlike `cargo bench`, it passes no `--bench`.
+pub(super) fn is_started_as_test() -> bool {
+    std::env::args().all(|argument| argument != "--bench")
+}
+
 /// Describes an invalid filter in one line. The regex error has several lines, which show the pattern with a marker
 /// below it.
 fn describe_filter_error(error: &regex::Error) -> String {

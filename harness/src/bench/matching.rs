@@ -8,7 +8,7 @@ use consensus_bench_judge::benchmark::{COMMIT, split_row};
 use consensus_bench_run::suite::Suite;
 use consensus_bench_store::Store;
 
-use super::args::BenchArgs;
+use super::args::{BenchArgs, is_started_as_test};
 use super::environment::configured_plans;
 use super::target_scenario::{ClosedLoopMode, SetupError, TargetScenario, selects_whole};
 use crate::call::Call;
@@ -36,7 +36,7 @@ pub(super) fn match_filter(
     match (scenarios.is_empty(), earlier) {
         (true, Some(_)) => Err(Unmatched::Elsewhere),
         // The filter of `cargo test` is usually meant for a test in another target.
-        (true, None) if std::env::args().all(|argument| argument != "--bench") => Err(Unmatched::Elsewhere),
+        (true, None) if is_started_as_test() => Err(Unmatched::Elsewhere),
         (true, None) => {
             let names: Vec<_> = suite.all().iter().map(|protocol| protocol.name.as_str()).collect();
             let all = all_scenarios(suite, args).unwrap_or_default();

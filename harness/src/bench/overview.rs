@@ -7,7 +7,7 @@ use consensus_bench_run::settle::shorten::for_overview;
 use consensus_bench_run::suite::Suite;
 use protocol_core::Family;
 
-use super::args::BenchArgs;
+use super::args::{BenchArgs, is_started_as_test};
 use super::environment::{FILE_VARIABLE, chosen_protocols, configured_plans, has_quick_loads};
 use super::matching::all_scenarios;
 use super::target::{BenchTarget, OVERVIEW};
@@ -26,8 +26,10 @@ const SUMMARISED_SCENARIOS: [&str; 5] =
 pub(super) fn target(usual: &[&str], suite: &Suite, args: &BenchArgs) -> Result<BenchTarget, SetupError> {
     let suite = suite.select(&chosen_protocols(usual, args))?;
     let all = all_scenarios(&suite, args)?;
+    // A test runner runs all that is listed, so it gets only what `cargo test` runs.
+    let lists_all = args.list && !is_started_as_test();
     let Some(named) =
-        named_protocols(&all, &suite, args).filter(|_| !args.list && variable(FILE_VARIABLE).is_none())
+        named_protocols(&all, &suite, args).filter(|_| !lists_all && variable(FILE_VARIABLE).is_none())
     else {
         return Ok(BenchTarget::new(OVERVIEW, all));
     };

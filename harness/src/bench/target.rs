@@ -19,7 +19,7 @@ use consensus_bench_run::suite::Suite;
 use consensus_bench_store::{check_name, exit_code_of};
 use consensus_bench_table::fit_terminal;
 
-use super::args::{BenchArgs, CriterionFlags};
+use super::args::{BenchArgs, CriterionFlags, is_started_as_test};
 use super::closed::{ClosedLoops, criterion, is_measuring};
 use super::environment::has_quick_loads;
 use super::matching::{self, Unmatched};
@@ -169,7 +169,7 @@ impl BenchTarget {
         if has_loops {
             loops.finish();
         }
-        let is_relied_on = matching::required_filter(&args).is_some()
+        let is_relied_on = matching::required_filter(&args).is_some() && !is_started_as_test()
             || args.baseline.is_some()
             || args.save_baseline.is_some();
         let ran_nothing = !(has_loops || session.only_compares() || args.list) && session.rows().is_empty();
