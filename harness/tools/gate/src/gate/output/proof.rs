@@ -80,8 +80,9 @@ fn measurements_table(proof: &Proof) -> String {
             super::wording::format_head(Tier::Paired, finding),
         ];
         let [before, after] = values;
-        let interval =
-            format!("{} to {}", format_signed_percent(shift.lower), format_signed_percent(shift.upper));
+        // One pair of long lives gives no interval.
+        let [lower, upper] = [shift.lower, shift.upper].map(format_signed_percent);
+        let interval = if shift.lower < shift.upper { format!("{lower} to {upper}") } else { String::new() };
         Some([
             measured_name(finding).replace('`', ""),
             before,

@@ -14,7 +14,7 @@ use crate::gate::error::GateError;
 use crate::gate::options::{BASE, HEAD};
 use crate::gate::tiers::{Gate, empty_report};
 use crate::policy::{COST_SCENARIO, listed_workloads, plans_named};
-use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect, add_part};
+use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect, add_part, size_of_change};
 
 /// The allowance for rounding errors in a ratio.
 const ROUNDING_TOLERANCE: f64 = 1e-9;
@@ -63,8 +63,8 @@ pub(in crate::gate) struct ChangedCount {
     pub(in crate::gate) others: usize,
 }
 
-/// Returns every kind of count that changed, first those that guarantees depend on. If a count got worse anywhere, that
-/// place is shown.
+/// Returns every kind of count that changed, first those that guarantees depend on. Each is shown where it changed most,
+/// or where it rose most if it got worse anywhere.
 pub(in crate::gate) fn changed_counts(counts: &TierReport) -> Vec<ChangedCount> {
     let mut changed: Vec<(usize, ChangedCount)> = Vec::new();
     // A row that the base lacks was not compared, and only gets a note.
@@ -72,7 +72,9 @@ pub(in crate::gate) fn changed_counts(counts: &TierReport) -> Vec<ChangedCount> 
         let is_new_row = finding.verdict == FindingVerdict::New && finding.metric.is_empty();
         !is_new_row && !is_per_message_type(finding) && finding.verdict != FindingVerdict::Passed
     };
-    for finding in counts.findings.iter().filter(is_told) {
+    let mut told: Vec<&Finding> = counts.findings.iter().filter(is_told).collect();
+    told.sort_by(|a, b| size_of_change(b).total_cmp(&size_of_change(a)));
+    for finding in told {
         let (location, metric) = split_metric(&finding.metric);
         let known = KNOWN_COUNTS.iter().position(|(name, ..)| *name == metric);
         let (name, role) = known.map_or((plain_name(&metric), Role::Cost), |index| {
@@ -235,6 +237,16 @@ mod tests {
     fn finding(metric: &str, base: f64, head: f64, verdict: FindingVerdict) -> Finding {
         let about = Finding::about("cost/a", VerdictEffect::Block);
         Finding { metric: metric.into(), verdict, base: Some(base), head: Some(head), ..about }
+    }
+
+    #[test]
+    fn a_count_is_shown_where_it_changed_most() {
+        let findings = [9.0, 5.0, 8.0].map(|head| Finding {
+            better: consensus_bench_data::results::Better::Lower,
+            ..finding("total_messages", 10.0, head, FindingVerdict::Improved)
+        });
+        let changed = changed_counts(&TierReport { findings: findings.into(), ..empty_report(Tier::Exact) });
+        assert_eq!((changed[0].head, changed[0].others), (Some(5.0), 2));
     }
 
     #[test]
