@@ -215,7 +215,7 @@ mod tests {
             cell: Some(Cell { topology: "wan3".into(), replicas: 3, load: CellLoad::Clients(16) }),
             change: Change::Setting { name: "window_messages".into(), from: 1.0, to: 256.0 },
             with: [("batch_commands".to_string(), 64.0)].into(),
-            expected: Some(effect("response_ns_p50", (0.5, 0.5), "the best case")),
+            expected: Some(effect("response_ns_p50", 0.5, 0.5, "the best case")),
             confidence: Confidence::High,
             status: Status::Inconclusive {
                 effect: effect("response_ns_p99", 0.6, 0.7, "10 pairs in real time"),
