@@ -37,6 +37,16 @@ pub struct FunctionSamples {
     pub(super) outline: String,
 }
 
+impl FunctionSamples {
+    /// Returns the samples of a function without those of its callees.
+    fn own_of(&self, function: &str) -> u64 {
+        let name = without_type(without_package(function));
+        let namesakes =
+            self.functions.iter().filter(|(other, _)| without_type(without_package(other)) == name);
+        namesakes.map(|(_, samples)| samples).sum()
+    }
+}
+
 /// Returns the collapsed stacks as a flame graph shows them.
 pub(super) fn outline_of(stacks: &[Stack]) -> String {
     Outline::of(&OwnedStacks::of(stacks)).folded.text()
@@ -95,7 +105,7 @@ fn grown_functions(sides: [&FunctionSamples; 2], totals: [f64; 2]) -> Vec<(Strin
             let mut certain: Vec<_> =
                 grown.iter().filter(|one| one.z_score > MIN_RELATIVE_Z_SCORE * best.z_score).collect();
             // A caller grows by as much as the function that it calls, but had a cost before, or has little of its own.
-            let own = |one: &Excess<'_>| sides[1].functions.get(one.function).copied();
+            let own = |one: &Excess<'_>| sides[1].own_of(one.function);
             certain.sort_by(|a, b| b.new_share.total_cmp(&a.new_share).then(own(b).cmp(&own(a))));
             return certain
                 .iter()
@@ -217,7 +227,7 @@ mod tests {
         let base =
             FunctionSamples { within: samples(&[("read", 90), ("send", 500)]).functions, ..samples(&[]) };
         let within = samples(&[("read", 990), ("ask", 980), ("check", 980), ("send", 10)]).functions;
-        let head = FunctionSamples { within, ..samples(&[("check", 980)]) };
+        let head = FunctionSamples { within, ..samples(&[("raft/src/reads.rs: check", 980)]) };
         let grown = grown_functions([&base, &head], [1_000.0, 50_000.0]);
         assert_eq!(grown.iter().map(|(name, _)| name).collect::<Vec<_>>(), ["check", "ask", "read"]);
     }
