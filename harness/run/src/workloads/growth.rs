@@ -22,11 +22,12 @@ use crate::suite::Registration;
 
 /// The factor by which a cost per unit may rise when the size grows fourfold.
 pub const TOLERATED_FACTOR: f64 = 2.0;
-/// CPU time is measured again while its factor is above this, up to `MAX_REPEATS` times or for `REPEATS_NS`. The fastest run
-/// of each size counts.
+/// CPU time is measured again while its factor is above this, up to `MAX_REPEATS` times or for `REPEATS_NS`. A finding is
+/// measured again for `FINDING_REPEATS_NS`. The fastest run of each size counts.
 const SUSPECT_FACTOR: f64 = 1.3;
 const MAX_REPEATS: u64 = 7;
 const REPEATS_NS: u64 = 1_500_000_000;
+const FINDING_REPEATS_NS: u64 = 30_000_000_000;
 /// No run is stopped before it has taken this much CPU time.
 const SHORTEST_BUDGET_NS: u64 = 5_000_000_000;
 
@@ -273,12 +274,21 @@ fn time_again(runs: &mut [SizedRun], protocol: &Registration) {
     // One disturbed run of a smaller size must not hide growth.
     runs.iter_mut().rev().skip(1).for_each(repeat);
     let round_ns: u64 = runs.iter().map(|run| run.costs.whole_ns).sum();
-    for _ in 0..(REPEATS_NS / round_ns.max(1)).clamp(1, MAX_REPEATS) {
-        if !rises(runs, metric::TOTAL_CPU_NS, SUSPECT_FACTOR) {
-            return;
-        }
+    let mut repeats = 0;
+    while needs_repeat(runs, repeats, round_ns) {
         runs.iter_mut().for_each(repeat);
+        repeats += 1;
     }
+}
+
+/// Returns whether all sizes run again, after `repeats` such rounds of `round_ns` each.
+fn needs_repeat(runs: &[SizedRun], repeats: u64, round_ns: u64) -> bool {
+    [(SUSPECT_FACTOR, REPEATS_NS), (TOLERATED_FACTOR, FINDING_REPEATS_NS)].into_iter().any(
+        |(factor, limit_ns)| {
+            rises(runs, metric::TOTAL_CPU_NS, factor)
+                && repeats < (limit_ns / round_ns.max(1)).clamp(1, MAX_REPEATS)
+        },
+    )
 }
 
 #[cfg(test)]
@@ -288,6 +298,18 @@ mod tests {
 
     fn path() -> &'static CodePath {
         CodePath::named("pending_writes").unwrap()
+    }
+
+    #[test]
+    fn a_slow_workload_is_repeated_more_often_before_it_becomes_a_finding() {
+        let repeats_at = |last_ns: u64| {
+            let runs = [100, last_ns].map(|cpu_ns| {
+                let costs = Costs { cpu_ns, ..Costs::default() };
+                SizedRun { path: path(), units: 1.0, costs, traffic: BTreeMap::new() }
+            });
+            (0..).take_while(|&repeats| needs_repeat(&runs, repeats, REPEATS_NS)).count()
+        };
+        assert_eq!([110, 150, 210].map(repeats_at), [0, 1, 7]);
     }
 
     #[test]
