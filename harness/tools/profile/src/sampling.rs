@@ -286,7 +286,7 @@ fn loss_warning(stacks: &[Stack]) -> Option<String> {
 
 /// Reports a build without line tables. Inlined functions then have no names, and their work is attributed to their
 /// callers.
-fn line_tables_warning(stacks: &[Stack]) -> Option<String> {
+pub(crate) fn line_tables_warning(stacks: &[Stack]) -> Option<String> {
     let is_known = |frame: &Frame| Origin::of(frame).is_local;
     let is_seen = !stacks.is_empty() && !stacks.iter().flat_map(|stack| &stack.frames).any(is_known);
     is_seen.then(|| NO_LINE_TABLES.into())

@@ -11,6 +11,7 @@ use consensus_bench_paired::SideSetup;
 use consensus_bench_paired::request::{ChildRequest, WorkloadsRequest};
 use consensus_bench_paired::workloads::SURVEY_TIMEOUT;
 use consensus_bench_process::child::ask;
+use consensus_bench_process::output::note;
 use consensus_bench_run::resources::keep_free_pages;
 use consensus_bench_run::suite::Registration;
 use consensus_bench_run::workloads::{PLAIN_SEED, Workload};
@@ -19,7 +20,7 @@ use crate::Stack;
 use crate::attribution::attribute_stack;
 use crate::culprits::{culprit, inclusive_samples};
 use crate::grown::{FunctionSamples, explain, outline_of};
-use crate::sampling::{Causes, CountedEvent};
+use crate::sampling::{Causes, CountedEvent, line_tables_warning};
 use crate::simulated::{Enough, sample_events, sample_workload};
 
 /// The workload is repeated until its growth has had the samples of this many seconds, its metered part those of
@@ -99,7 +100,8 @@ pub fn sample_workloads(
     }
 }
 
-/// Returns the function that has most of a workload's cost, or `None` if that cost can't be sampled.
+/// Returns the function that has most of a workload's cost, or `None` if that cost can't be sampled, or if the program
+/// lacks line tables.
 pub(crate) fn main_cause(protocol: &Registration, workload: &Workload, key: &Key) -> Option<String> {
     let stacks = if key == metric::HELD_HEAP_BYTES {
         // The heap may have been allocated before the measured part.
@@ -109,6 +111,10 @@ pub(crate) fn main_cause(protocol: &Registration, workload: &Workload, key: &Key
     } else {
         has_causes(key).then(|| sample_metric(protocol, workload, key.name(), None))?.0
     };
+    if let Some(warning) = line_tables_warning(&stacks) {
+        note!("{warning}");
+        return None;
+    }
     culprit(&stacks).or_else(|| Some(own_samples(&stacks).into_iter().max_by_key(|(_, samples)| *samples)?.0))
 }
 
