@@ -6,11 +6,16 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
+use consensus_bench::resources::CountingAllocator;
 use consensus_bench::suite::Suite;
 use consensus_bench_gate::gate::output::{self, OutputFormat};
 use consensus_bench_gate::gate::{GateOptions, Programs, judge_built};
 use consensus_bench_gate::policy::Policy;
 use consensus_bench_gate::report::Tier;
+
+/// Without it, the gate would say that the measured programs count no allocations.
+#[global_allocator]
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 const FORMATS: [(OutputFormat, &str); 3] =
     [(OutputFormat::Json, "json"), (OutputFormat::Markdown, "md"), (OutputFormat::Text, "txt")];
