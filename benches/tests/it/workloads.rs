@@ -57,6 +57,19 @@ fn gossip_and_registers_take_no_path_that_needs_a_leader() {
 }
 
 #[test]
+fn fresh_seeds_time_the_detection_of_a_crash() {
+    let workload = Workload::Path(CodePath::named("rejoin").unwrap());
+    let detection_s = |protocol, seed| {
+        let outcome = workload.measure_under(suite().get(protocol).unwrap(), seed);
+        Some(outcome.costs().unwrap().counts.get("detection_ns")? / 1e9)
+    };
+    for seed in 1..=32 {
+        assert!((1.0..10.0).contains(&detection_s("swim", seed).unwrap()), "seed {seed}");
+        assert_eq!(detection_s("plumtree", seed), None, "seed {seed}");
+    }
+}
+
+#[test]
 fn gossip_that_misses_a_member_in_its_warm_up_is_still_measured() {
     let workload = Workload::Path(CodePath::named("many_members").unwrap());
     let outcome = workload.measure_under(suite().get("swim").unwrap(), 7);

@@ -3,15 +3,17 @@
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::Better;
 use consensus_bench_paired::counts::CountRule;
+use consensus_bench_run::workloads::CodePath;
 
 use super::Policy;
+use crate::benchmark::split_row;
 use crate::report::Tier;
 
 /// The shipped tolerances of counts and of instructions.
 const COUNT_TOLERANCE: f64 = 0.02;
 const INSTRUCTIONS_TOLERANCE: f64 = 0.0075;
 /// The change of a whole workload that is too small to matter. A log line on a rare path stays below it.
-const SLACK: [(&Key, f64); 11] = [
+const SLACK: [(&Key, f64); 12] = [
     (metric::TOTAL_MESSAGES, 4.0),
     (metric::TOTAL_SENT_BYTES, 1_024.0),
     (metric::TOTAL_FLUSHES, 2.0),
@@ -20,9 +22,11 @@ const SLACK: [(&Key, f64); 11] = [
     (metric::TOTAL_SIGNATURES, 4.0),
     (metric::TOTAL_SIGNATURE_CHECKS, 4.0),
     (metric::TOTAL_ALLOCATIONS, 64.0),
+    // For each replica, so that a new field for each peer does not block in a large cluster.
     (metric::HELD_HEAP_BYTES, 4_096.0),
     // A script looks at a replica only every 64 ms.
     (metric::CATCH_UP_NS_MEAN, 64e6),
+    (metric::DETECTION_NS, 64e6),
     (metric::TOTAL_INSTRUCTIONS, 50_000.0),
 ];
 
@@ -45,7 +49,9 @@ pub fn count_rule(policy: &Policy, tier: Tier, row: &str, metric: &str, better: 
     let slack =
         SLACK.iter().find(|(key, _)| key.name() == metric && !policy.states_tolerance(tier, row, metric));
     let tolerance = policy.ruling(tier, row, metric).tolerance;
-    CountRule { better, tolerance, slack: slack.map_or(0.0, |(_, slack)| *slack) }
+    let path = CodePath::named(split_row(row).0).filter(|_| metric == metric::HELD_HEAP_BYTES.name());
+    let replicas = path.map_or(1, CodePath::replicas) as f64;
+    CountRule { better, tolerance, slack: slack.map_or(0.0, |(_, slack)| replicas * slack) }
 }
 
 /// Returns the rule for the instructions of a workload. If the sides behave differently, the instructions follow the
@@ -85,6 +91,16 @@ mod tests {
             of_base.slack,
             instructions_rule(&policy, "idle/a", false).tolerance,
         ]
+    }
+
+    #[test]
+    fn the_slack_of_the_heap_is_for_each_replica() {
+        let policy = Policy::shipped().unwrap();
+        let rule = |metric| count_rule(&policy, Tier::Exact, "large_cluster/a", metric, Better::Lower);
+        assert_eq!(
+            ["held_heap_bytes", "total_messages"].map(|metric| rule(metric).slack),
+            [64.0 * 4_096.0, 4.0]
+        );
     }
 
     #[test]

@@ -43,7 +43,7 @@ pub use row::protocol_of;
 /// version do the same work.
 pub const WORKLOADS_VERSION: u32 = 1;
 /// The counts of a workload, from causes to effects.
-pub const COUNTS: [&Key; 11] = [
+pub const COUNTS: [&Key; 12] = [
     metric::TOTAL_MESSAGES,
     metric::TOTAL_SENT_BYTES,
     metric::TOTAL_FLUSHES,
@@ -55,6 +55,7 @@ pub const COUNTS: [&Key; 11] = [
     metric::HELD_HEAP_BYTES,
     metric::WAIT_NS_MEAN,
     metric::CATCH_UP_NS_MEAN,
+    metric::DETECTION_NS,
 ];
 /// The relative difference from a committed held heap that is tolerated. The sizes of types vary with compilers.
 pub const HELD_HEAP_TOLERANCE: f64 = 0.02;
@@ -274,7 +275,11 @@ fn play(
         Err(_) if script.misses_size => return Ok(None),
         played => played,
     };
-    let times = Times { wait_ns: script.mean_wait_ns(), catch_up_ns: script.mean_catch_up_ns() };
+    let times = Times {
+        wait_ns: script.mean_wait_ns(),
+        catch_up_ns: script.mean_catch_up_ns(),
+        detection_ns: script.detection_ns,
+    };
     details.traffic = std::mem::take(&mut script.traffic);
     let checked = if manner.is_checked { script.check() } else { Ok(Safety::default()) };
     // A violation explains a failure, and so comes first.
@@ -313,6 +318,7 @@ fn require_complete(row: &Row) -> Result<(), RunError> {
 struct Times {
     wait_ns: Option<u64>,
     catch_up_ns: Option<u64>,
+    detection_ns: Option<u64>,
 }
 
 fn costs_of(spent: Spent, times: Times, job: &Job) -> Costs {
@@ -331,6 +337,7 @@ fn costs_of(spent: Spent, times: Times, job: &Job) -> Costs {
         counts_heap.then_some(held_bytes),
         times.wait_ns,
         times.catch_up_ns,
+        times.detection_ns,
     ];
     let counts = COUNTS.iter().zip(values).filter_map(|(key, value)| Some((key.to_string(), value? as f64)));
     Costs { cpu_ns, whole_ns: cpu_ns, commits, counts: counts.collect(), lacks_allocator }

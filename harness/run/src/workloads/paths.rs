@@ -232,6 +232,11 @@ impl CodePath {
         ALL.iter().filter(|path| path.name == self.name).collect()
     }
 
+    /// Returns the size of its cluster, unless a protocol needs another.
+    pub fn replicas(&self) -> usize {
+        self.replicas
+    }
+
     /// Returns the path with this name.
     pub fn named(name: &str) -> Option<&'static CodePath> {
         PATHS.iter().find(|path| path.name == name)

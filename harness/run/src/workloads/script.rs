@@ -14,6 +14,7 @@ use rand_chacha::ChaCha8Rng;
 use crate::control::{live_leader, max_delivered};
 use crate::job::Job;
 use crate::run::RunError;
+use crate::run::virtual_time::churn::all_suspect;
 use crate::run::virtual_time::simulated::{NEVER, spec};
 use crate::run::virtual_time::{VirtualClients, meter};
 
@@ -28,6 +29,8 @@ const LONGEST_POLL: Duration = Duration::from_millis(64);
 /// The least time for which a varied run watches a replica catch up. If the load ended with the catch-up, the phase of a
 /// timer would decide the number of requests, and so every count.
 const CATCH_UP_WINDOW: Duration = Duration::from_millis(350);
+/// A protocol whose members do not all notice a crash within this time counts as one without a failure detector.
+const DETECTION_LIMIT: Duration = Duration::from_secs(60);
 /// The virtual time after which a wait fails.
 const WAIT_LIMIT: Duration = Duration::from_secs(120);
 /// The clients' timeout for gossip, which may miss a replica and then never answers.
@@ -59,6 +62,8 @@ pub(super) struct Script {
     /// The number of catch-ups in a varied run, and their total time.
     catch_ups: u64,
     catch_ups_ns: u64,
+    /// The time in which all members noticed a crash, if a varied run has waited for that.
+    pub(super) detection_ns: Option<u64>,
     /// The size at which the path is taken, or 0 if it has none.
     pub(super) size: usize,
     /// Whether the protocol has kept the situation from reaching that size.
@@ -86,6 +91,7 @@ impl Script {
             waited_ns: 0,
             catch_ups: 0,
             catch_ups_ns: 0,
+            detection_ns: None,
             is_varied,
             payload_bytes: job.plan.payload_bytes,
             size: 0,
@@ -320,6 +326,23 @@ impl Script {
         if let Some(ended) = ended.filter(|_| self.is_varied) {
             self.catch_ups += 1;
             self.catch_ups_ns += ended.0 - began.0;
+        }
+        Ok(())
+    }
+
+    /// Crashes a member for good, and records when all others have noticed. Only a varied run does so, because the phases of
+    /// timers decide that time.
+    pub(super) fn time_detection(&mut self, member: ReplicaId) -> Played {
+        if !self.is_varied {
+            return Ok(());
+        }
+        self.pause();
+        self.inject(Fault::Crash(member))?;
+        let crashed = self.clients.now();
+        while self.detection_ns.is_none() && self.clients.now() < crashed + DETECTION_LIMIT {
+            self.pass(LONGEST_POLL);
+            let waited_ns = self.clients.now().0 - crashed.0;
+            self.detection_ns = all_suspect(&self.observe(), &[member]).then_some(waited_ns);
         }
         Ok(())
     }

@@ -295,7 +295,8 @@ pub(super) fn rejoin(script: &mut Script) -> Played {
             script.drain()?;
         }
         Ok(())
-    })
+    })?;
+    script.time_detection(member)
 }
 
 /// Has the leader hand over to a follower while requests are open, several times.

@@ -72,7 +72,7 @@ impl VirtualClosedLoop {
 }
 
 /// Returns whether every live replica suspects all `victims`.
-fn all_suspect(observation: &Observation, victims: &[ReplicaId]) -> bool {
+pub(crate) fn all_suspect(observation: &Observation, victims: &[ReplicaId]) -> bool {
     let mut live = observation.replicas.iter().filter(|replica| replica.live);
     live.all(|replica| victims.iter().all(|victim| replica.suspects.contains(victim)))
 }

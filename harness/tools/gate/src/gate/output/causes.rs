@@ -259,7 +259,7 @@ pub(super) fn describe_finding(tier: Tier, finding: &Finding) -> String {
 /// Returns the words for a cost of a whole workload, or `None` for other metrics.
 fn name_of_total(key: &Key) -> Option<&'static str> {
     let mut totals = COUNTS.into_iter().chain([metric::TOTAL_CPU_NS, metric::TOTAL_INSTRUCTIONS]);
-    totals.find(|total| *total == key).map(|total| total.quantity().head)
+    totals.find(|total| *total == key).map(|total| total.quantity().head).filter(|words| !words.is_empty())
 }
 
 #[cfg(test)]
