@@ -242,7 +242,7 @@ mod tests {
     #[test]
     fn a_count_is_shown_where_it_changed_most() {
         let findings = [9.0, 5.0, 8.0].map(|head| Finding {
-            better: consensus_bench_data::results::Better::Lower,
+            better: Better::Lower,
             ..finding("total_messages", 10.0, head, FindingVerdict::Improved)
         });
         let changed = changed_counts(&TierReport { findings: findings.into(), ..empty_report(Tier::Exact) });
