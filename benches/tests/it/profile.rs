@@ -23,6 +23,7 @@ fn bad_input_gets_one_line_and_its_exit_code_and_leaves_nothing() {
         ("profile medium raft-rs", 2, "no scenario `medium`"),
         ("profile high_load zab", 2, "no protocol `zab`"),
         ("profile cost raft-rs --rate 5", 2, "with its own load: leave out `--rate`"),
+        ("profile idle/abd raft-rs", 2, "already names a protocol"),
         ("profile idle/raft-rs --replicas 7", 2, "a fixed cluster and load"),
         ("profile attack/raft-rs", 2, "no such path"),
         ("profile high_load swim", 2, "swim has no closed loop"),

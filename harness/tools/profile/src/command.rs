@@ -161,6 +161,11 @@ impl MakeProfile {
         };
         let mut known = self.source.plans()?;
         if known.take(name).is_err() {
+            if self.protocol.is_some() && split_row(name).1.is_some_and(|named| suite.get(named).is_ok()) {
+                return Err(Failure::usage(format!(
+                    "`{name}` already names a protocol: leave out `{protocol}`"
+                )));
+            }
             known.all.extend(plans_beside(&known));
         }
         let mut plans = chosen_plans(&known, &with_all_paths(&[name.into()], &known))?;
