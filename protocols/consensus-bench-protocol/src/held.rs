@@ -20,17 +20,20 @@ impl<Message> Default for HeldMessages<Message> {
 }
 
 impl<Message> HeldMessages<Message> {
-    /// Adds the messages that a round held back, and notes the sync that the round requested.
+    /// Takes the messages that a round held back, and notes the sync that the round requested.
+    #[inline]
     pub(crate) fn extend(
         &mut self,
-        messages: impl Iterator<Item = (SyncToken, ReplicaId, Message)>,
+        messages: &mut Vec<(SyncToken, ReplicaId, Message)>,
         asked: Option<SyncToken>,
     ) {
         if let Some(token) = asked {
             // A reused token now stands for the latest records.
             self.durable_below = self.durable_below.min(token.0);
         }
-        self.waiting.extend(messages);
+        if !messages.is_empty() {
+            self.waiting.extend(messages.drain(..));
+        }
     }
 
     /// Marks all records up to this token as durable.
@@ -53,7 +56,7 @@ mod tests {
     /// Holds one message for each token, with the token as its content, and returns the messages that may be sent.
     fn hold(held: &mut HeldMessages<u64>, tokens: &[u64], asked: Option<u64>) -> Vec<u64> {
         let messages = tokens.iter().map(|&token| (SyncToken(token), ReplicaId(0), token));
-        held.extend(messages, asked.map(SyncToken));
+        held.extend(&mut messages.collect(), asked.map(SyncToken));
         durable(held)
     }
 

@@ -133,13 +133,12 @@ impl Mix {
             true => zipf_key(splitmix64(hash), self.keys, self.skew),
             false => splitmix64(hash) % self.keys,
         };
-        let percent = (hash % 10_000) as f64 / 100.0;
-        if percent < self.read_percent { Operation::Read { key } } else { Operation::Write { key } }
+        if self.is_read(id) { Operation::Read { key } } else { Operation::Write { key } }
     }
 
     /// Returns whether a command is a read.
     pub fn is_read(&self, id: CommandId) -> bool {
-        matches!(self.operation(id), Operation::Read { .. })
+        (splitmix64(id.0) % 10_000) as f64 / 100.0 < self.read_percent
     }
 }
 

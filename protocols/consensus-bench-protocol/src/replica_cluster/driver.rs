@@ -217,7 +217,7 @@ impl<R: Replica> Driver<R> {
             let flushing = self.effects.sync.filter(|_| self.wal.is_some());
             self.waiting.batches.mark_sent(self.now(), flushing);
         }
-        self.held.extend(self.effects.held.drain(..), self.effects.sync);
+        self.held.extend(&mut self.effects.held, self.effects.sync);
         self.send_durable();
         self.change_timers();
         if let Some((view, leader)) = self.effects.view.take() {

@@ -6,6 +6,8 @@ pub(super) mod trace;
 
 use std::collections::VecDeque;
 
+use slab::Slab;
+
 use self::cores::Cores;
 use self::trace::Trace;
 use super::client::{Clients, Pending, Route};
@@ -36,6 +38,17 @@ use crate::settings::LiveSettings;
 use crate::storage::StorageSpec;
 use crate::tunable::{LiveError, Tunable};
 
+/// A message's way between two replicas.
+#[derive(Clone, Copy)]
+pub(super) struct Envelope {
+    pub(super) from: ReplicaId,
+    pub(super) to: ReplicaId,
+    /// The message's size on the wire.
+    pub(super) bytes: u32,
+    /// The number of its connection.
+    pub(super) connection: u32,
+}
+
 pub(super) enum SimEvent<M> {
     /// A client sends a command for the first time.
     Submit(Pending),
@@ -43,8 +56,10 @@ pub(super) enum SimEvent<M> {
     Request(ReplicaId, Pending),
     /// A rejection reaches the client.
     Refused(ReplicaId, Pending, Option<ReplicaId>),
-    /// A message arrives, with its size on the wire and the number of its connection.
-    Message { from: ReplicaId, to: ReplicaId, message: M, bytes: u32, connection: u32 },
+    /// The message with this key in [`SimulatedCluster::messages`] arrives.
+    Message(Envelope, usize),
+    /// A message arrives from a network card.
+    Carried(Envelope, Box<M>),
     /// An event of a network card is due.
     Card(CardEvent<M>),
     /// A replica wakes up and handles its inbox.
@@ -80,7 +95,7 @@ impl<M> From<Packet<M>> for SimEvent<M> {
     fn from(packet: Packet<M>) -> Self {
         match packet {
             Packet::Message { from, to, message, bytes, connection } => {
-                SimEvent::Message { from, to, message, bytes, connection }
+                SimEvent::Carried(Envelope { from, to, bytes, connection }, Box::new(message))
             }
             Packet::Request(to, pending) => SimEvent::Request(to, pending),
             Packet::Refused(by, pending, hint) => SimEvent::Refused(by, pending, hint),
@@ -118,6 +133,9 @@ pub struct SimulatedCluster<R: Replica> {
     /// The number of events after which the simulation stops.
     pub(super) max_events: u64,
     pub(super) events: Events<SimEvent<R::Message>>,
+    /// The messages on links and in inboxes. A library's message can have hundreds of bytes, which would otherwise be
+    /// copied with every event of any kind.
+    pub(super) messages: Slab<R::Message>,
     pub(super) nodes: Vec<SimNode<R>>,
     pub(super) links: Links,
     /// The network cards, or `None` unless the cluster is deployed.
@@ -184,6 +202,7 @@ impl<R: Replica> SimulatedCluster<R> {
             handled: 0,
             max_events: u64::MAX,
             events: Events::default(),
+            messages: Slab::new(),
             nodes: (0..spec.replicas).map(|index| SimNode::new(disk(), spec.skew_ppm(index))).collect(),
             links: build_links(spec, is_fifo),
             cards: None,
@@ -257,10 +276,10 @@ impl<R: Replica> SimulatedCluster<R> {
             SimEvent::Submit(pending) => self.offer_command(pending),
             SimEvent::Request(to, pending) => self.post(to, InboxItem::Request(pending)),
             SimEvent::Refused(by, pending, hint) => self.on_refused(by, pending, hint),
-            SimEvent::Message { from, to, message, bytes, connection } => {
-                if connection == self.links.connection(from, to) {
-                    self.post(to, InboxItem::Message(from, message, bytes));
-                }
+            SimEvent::Message(envelope, key) => self.receive(envelope, key),
+            SimEvent::Carried(envelope, message) => {
+                let key = self.messages.insert(*message);
+                self.receive(envelope, key);
             }
             SimEvent::Card(event) => {
                 if let Some(cards) = &mut self.cards {
@@ -304,9 +323,19 @@ impl<R: Replica> SimulatedCluster<R> {
         }
     }
 
+    /// Passes a message to its replica, unless that is down or the connection has ended.
+    fn receive(&mut self, envelope: Envelope, key: usize) {
+        let Envelope { from, to, bytes, connection } = envelope;
+        if connection == self.links.connection(from, to) && self.nodes[to.index()].replica.is_some() {
+            self.post(to, InboxItem::Message { from, key, bytes });
+        } else {
+            self.messages.remove(key);
+        }
+    }
+
     /// Puts an item into a replica's inbox. If the replica is down, the item is lost, but a request goes back to its
     /// client.
-    pub(super) fn post(&mut self, id: ReplicaId, item: InboxItem<R::Message>) {
+    pub(super) fn post(&mut self, id: ReplicaId, item: InboxItem) {
         let node = &mut self.nodes[id.index()];
         if node.replica.is_none() {
             if let InboxItem::Request(pending) = item {

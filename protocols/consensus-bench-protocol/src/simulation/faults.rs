@@ -21,7 +21,7 @@ impl<R: Replica> SimulatedCluster<R> {
     /// Stops a replica, and notifies its clients and peers.
     #[cold]
     pub(super) fn stop_replica(&mut self, id: ReplicaId) {
-        let (queued, taken_up) = self.nodes[id.index()].end_incarnation();
+        let (queued, taken_up) = self.nodes[id.index()].end_incarnation(&mut self.messages);
         queued.into_iter().for_each(|pending| self.return_to_client(id, self.now, pending, None));
         for pending in taken_up {
             if self.clients.rule == ClientRule::Coordinator {

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use slab::Slab;
+
 use super::client::Pending;
 use super::disk::Disk;
 use crate::accusations::Accusations;
@@ -14,9 +16,13 @@ use crate::held::HeldMessages;
 use crate::replica::{Change, Effects, Replica, ReplicaId, SyncToken, TimerId};
 
 /// An item in a replica's inbox.
-pub(super) enum InboxItem<M> {
-    /// A message, with its sender and its size on the wire.
-    Message(ReplicaId, M, u32),
+pub(super) enum InboxItem {
+    /// A message, with its sender, its key among the cluster's messages, and its size on the wire.
+    Message {
+        from: ReplicaId,
+        key: usize,
+        bytes: u32,
+    },
     Timer(TimerId),
     Request(Pending),
     Synced(SyncToken),
@@ -105,7 +111,7 @@ pub(super) struct SimNode<R: Replica> {
     /// The number of the replica's current incarnation. Events of earlier incarnations are ignored.
     pub(super) incarnation: u32,
     pub(super) effects: Effects<R>,
-    pub(super) inbox: VecDeque<InboxItem<R::Message>>,
+    pub(super) inbox: VecDeque<InboxItem>,
     pub(super) linger: Linger,
     /// Whether a wake-up is scheduled.
     pub(super) woken: bool,
@@ -183,7 +189,10 @@ impl<R: Replica> SimNode<R> {
 
     /// Ends the current incarnation, and discards its in-memory state. Returns the client commands that were still
     /// queued, and those that the replica had accepted.
-    pub(super) fn end_incarnation(&mut self) -> (Vec<Pending>, Vec<Pending>) {
+    pub(super) fn end_incarnation(
+        &mut self,
+        messages: &mut Slab<R::Message>,
+    ) -> (Vec<Pending>, Vec<Pending>) {
         self.replica = None;
         self.incarnation += 1;
         self.effects = Default::default();
@@ -203,6 +212,10 @@ impl<R: Replica> SimNode<R> {
         self.linger.until = None;
         let queued = self.inbox.drain(..).filter_map(|item| match item {
             InboxItem::Request(pending) => Some(pending),
+            InboxItem::Message { key, .. } => {
+                messages.remove(key);
+                None
+            }
             _ => None,
         });
         (self.linger.commands.drain(..).chain(queued).collect(), self.unanswered.take_all())
@@ -256,10 +269,13 @@ impl<R: Replica> SimNode<R> {
 /// Returns the time that a clock which runs `ppm` parts per million fast measures in `ns` true nanoseconds. It uses
 /// integers, so that the result is the same on every machine. Skews are small, so negating `ppm` approximates the
 /// inverse.
+#[inline]
 pub fn skewed(ns: u64, ppm: i64) -> u64 {
     if ppm == 0 {
         return ns;
     }
-    let off = i128::from(ns) * i128::from(ppm) / 1_000_000;
+    let product = i128::from(ns) * i128::from(ppm);
+    // A division of 128 bits is many times slower.
+    let off = i64::try_from(product).map_or_else(|_| product / 1_000_000, |small| (small / 1_000_000).into());
     u64::try_from(i128::from(ns) + off).unwrap_or(0)
 }

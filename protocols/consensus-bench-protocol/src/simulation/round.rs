@@ -1,8 +1,10 @@
 //! One round of a simulated replica: its inputs, its effects and their cost.
 
+use slab::Slab;
+
 use super::client::Pending;
 use super::cluster::trace::trace_item;
-use super::cluster::{SimEvent, SimulatedCluster};
+use super::cluster::{Envelope, SimEvent, SimulatedCluster};
 use super::disk::Flushed;
 use super::node::{InboxItem, SimNode};
 use super::{Answered, Costs, Packet, Passed, Step, Witness};
@@ -52,18 +54,18 @@ impl<R: Replica> SimulatedCluster<R> {
             if let Some(trace) = &self.trace {
                 trace_item(trace, self.now, id, &item);
             }
-            if let Some(witness) = &self.witness {
-                witness_item(witness, &item);
+            if let Some(witness) = self.witness.as_ref().filter(|witness| witness.sees_all) {
+                witness_item(witness, &item, &self.messages);
             }
             let input = match item {
                 InboxItem::Request(pending) => {
                     self.requests.push(pending);
                     continue;
                 }
-                InboxItem::Message(from, message, bytes) => {
+                InboxItem::Message { from, key, bytes } => {
                     counters.drained_messages += 1;
                     work += self.costs.message_ns + self.costs.byte_ns * f64::from(bytes);
-                    Input::Message { from, message }
+                    Input::Message { from, message: self.messages.remove(key) }
                 }
                 InboxItem::Change(change) => {
                     application.prepare(&change);
@@ -155,7 +157,7 @@ impl<R: Replica> SimulatedCluster<R> {
 
     /// Passes the pending client commands to the replica as one batch, or as several if there are too many.
     pub(super) fn propose(&mut self, id: ReplicaId, at: u64) {
-        if let Some(mix) = self.mix {
+        if let Some(mix) = self.mix.filter(|_| !self.requests.is_empty()) {
             self.offer_reads(id, at, mix);
         }
         while !self.requests.is_empty() {
@@ -225,7 +227,7 @@ impl<R: Replica> SimulatedCluster<R> {
         }
         let at = at + self.charge_cryptography(id);
         let SimNode { held, effects, .. } = &mut self.nodes[id.index()];
-        held.extend(effects.held.drain(..), effects.sync);
+        held.extend(&mut effects.held, effects.sync);
         send_durable(held, effects);
         let at = self.send_messages(id, at);
         let node = &mut self.nodes[id.index()];
@@ -270,6 +272,9 @@ impl<R: Replica> SimulatedCluster<R> {
 
     pub(super) fn charge_cryptography(&mut self, id: ReplicaId) -> u64 {
         let SimNode { effects, counters, .. } = &mut self.nodes[id.index()];
+        if effects.cryptography == [0; 3] {
+            return 0;
+        }
         let [signed, verified, maced] = std::mem::take(&mut effects.cryptography);
         counters.signatures += signed;
         counters.verifications += verified;
@@ -309,17 +314,16 @@ impl<R: Replica> SimulatedCluster<R> {
                 continue;
             }
             let fate = self.links.pass(from, to, at, bytes);
-            if let Some(witness) = &self.witness {
+            if let Some(witness) = self.witness.as_ref().filter(|witness| witness.sees_all) {
                 witness.see_sent(to, &message, &fate);
             }
-            let connection = self.links.connection(from, to);
-            let bytes = bytes as u32;
+            let envelope =
+                Envelope { from, to, bytes: bytes as u32, connection: self.links.connection(from, to) };
             if let Some(due) = fate.again {
-                let message = message.clone();
-                self.events.push(due, SimEvent::Message { from, to, message, bytes, connection });
+                self.events.push(due, SimEvent::Message(envelope, self.messages.insert(message.clone())));
             }
             if let Some(due) = fate.arrival {
-                self.events.push(due, SimEvent::Message { from, to, message, bytes, connection });
+                self.events.push(due, SimEvent::Message(envelope, self.messages.insert(message)));
             }
         }
         self.nodes[from.index()].effects.sends = sends;
@@ -358,11 +362,13 @@ impl<R: Replica> SimulatedCluster<R> {
     }
 
     pub(super) fn forward_rejections(&mut self, id: ReplicaId, at: u64) {
-        for Rejection { command, leader } in std::mem::take(&mut self.nodes[id.index()].effects.rejections) {
+        for index in 0..self.nodes[id.index()].effects.rejections.len() {
+            let Rejection { command, leader } = self.nodes[id.index()].effects.rejections[index];
             if let Some(pending) = self.nodes[id.index()].unanswered.remove(&command) {
                 self.return_to_client(id, at, pending, leader);
             }
         }
+        self.nodes[id.index()].effects.rejections.clear();
     }
 
     /// Applies the deliveries, and answers the clients that are waiting for them at this replica.
@@ -473,12 +479,12 @@ fn witness_state<R: Replica>(witness: &Witness, node: &SimNode<R>) {
 
 #[cold]
 #[inline(never)]
-fn witness_item<M: Message>(witness: &Witness, item: &InboxItem<M>) {
+fn witness_item<M: Message>(witness: &Witness, item: &InboxItem, messages: &Slab<M>) {
     let given = |words: &dyn Fn() -> String| witness.see_detail(&|| Step::Given(words()));
     match item {
         InboxItem::Synced(token) => witness.see_detail(&|| Step::Flushed(*token)),
-        InboxItem::Message(from, message, _) => {
-            witness.see_detail(&|| Step::Received(Passed::of(*from, message)))
+        InboxItem::Message { from, key, .. } => {
+            witness.see_detail(&|| Step::Received(Passed::of(*from, &messages[*key])))
         }
         InboxItem::Request(pending) => witness.see_detail(&|| Step::Requested(pending.command.id())),
         InboxItem::Timer(_) => witness.see_detail(&|| Step::Timer),

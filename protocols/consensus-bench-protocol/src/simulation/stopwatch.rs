@@ -87,16 +87,12 @@ impl Stopwatch {
     /// Starts timing a round in which a replica handles these items of its inbox.
     #[cold]
     #[inline(never)]
-    pub(super) fn start_round<'a, M: 'a>(
-        &mut self,
-        id: ReplicaId,
-        items: impl Iterator<Item = &'a InboxItem<M>>,
-    ) {
+    pub(super) fn start_round<'a>(&mut self, id: ReplicaId, items: impl Iterator<Item = &'a InboxItem>) {
         let mut step = TimedStep { replica: id.index(), ..TimedStep::default() };
         for item in items {
             match item {
                 InboxItem::Request(_) => step.requests += 1,
-                InboxItem::Message(_, _, bytes) => step.received_bytes += u64::from(*bytes),
+                InboxItem::Message { bytes, .. } => step.received_bytes += u64::from(*bytes),
                 _ => {}
             }
         }

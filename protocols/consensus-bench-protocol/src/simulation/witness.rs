@@ -4,7 +4,6 @@
 //! adapter that have no access to the simulation.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::{Arc, Mutex};
 
@@ -28,7 +27,7 @@ thread_local! {
 /// the record.
 #[derive(Clone, Debug)]
 pub struct Witness {
-    sees_all: bool,
+    pub(super) sees_all: bool,
     record: Arc<Mutex<WitnessLog>>,
 }
 
@@ -37,8 +36,24 @@ struct WitnessLog {
     steps: Vec<Seen>,
     /// The start time and the replica of the latest round.
     round: (Time, ReplicaId),
-    /// The latest state that each replica has reported since its start, and a copy for the replica to update.
-    states: BTreeMap<ReplicaId, (Arc<InnerState>, InnerState)>,
+    /// The state of each replica that has reported one since its start.
+    states: Vec<Option<Box<ReportedState>>>,
+}
+
+#[derive(Debug, Default)]
+struct ReportedState {
+    latest: Arc<InnerState>,
+    /// A copy for the replica to update.
+    draft: InnerState,
+}
+
+impl WitnessLog {
+    fn state_of(&mut self, replica: ReplicaId) -> &mut Option<Box<ReportedState>> {
+        if self.states.len() <= replica.index() {
+            self.states.resize_with(replica.index() + 1, || None);
+        }
+        &mut self.states[replica.index()]
+    }
 }
 
 /// A step with its time and its replica.
@@ -100,8 +115,7 @@ pub struct Passed {
 impl Witness {
     /// Creates a cheap witness that records only starts, views, deliveries and inner states.
     pub fn of_decisions() -> Witness {
-        let record =
-            WitnessLog { steps: Vec::new(), round: (Time(0), ReplicaId(0)), states: BTreeMap::new() };
+        let record = WitnessLog { steps: Vec::new(), round: (Time(0), ReplicaId(0)), states: Vec::new() };
         Witness { sees_all: false, record: Arc::new(Mutex::new(record)) }
     }
 
@@ -163,7 +177,7 @@ impl Witness {
         let mut record = locked(&self.record);
         let (at, replica) = record.round;
         if matches!(step, Step::Started) {
-            record.states.remove(&replica);
+            *record.state_of(replica) = None;
         }
         record.steps.push(Seen { at, replica, step });
     }
@@ -175,17 +189,16 @@ impl Witness {
         let ((at, replica), mut state) = {
             let mut record = locked(&self.record);
             let round = record.round;
-            (round, std::mem::take(&mut record.states.entry(round.1).or_default().1))
+            (round, record.state_of(round.1).take().unwrap_or_default())
         };
-        state.matched.clear();
-        update(&mut state);
-        let WitnessLog { steps, states, .. } = &mut *locked(&self.record);
-        let (shown, copy) = states.entry(replica).or_default();
-        if **shown != state {
-            *shown = Arc::new(state.clone());
-            steps.push(Seen { at, replica, step: Step::Shows(shown.clone()) });
+        state.draft.matched.clear();
+        update(&mut state.draft);
+        let mut record = locked(&self.record);
+        if *state.latest != state.draft {
+            state.latest = Arc::new(state.draft.clone());
+            record.steps.push(Seen { at, replica, step: Step::Shows(state.latest.clone()) });
         }
-        *copy = state;
+        *record.state_of(replica) = Some(state);
     }
 
     /// Records a detailed step. `step` is called only if the witness records every step.

@@ -2,33 +2,17 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use protocol_core::{
-    Boot, Command, CommandId, DriverOptions, Effects, Input, LaunchError, LaunchSpec, Message, Replica,
-    ReplicaCluster, ReplicaId, SimulatedCluster, SimulationSpec, Slot, StorageSpec, SyncToken, Time, Wire,
-    WireError, submit_and_wait,
+    Boot, Command, CommandId, DriverOptions, Effects, Input, LaunchError, LaunchSpec, Replica,
+    ReplicaCluster, ReplicaId, SimulatedCluster, SimulationSpec, Slot, StorageSpec, SyncToken, Time,
+    submit_and_wait,
 };
+
+use crate::Word;
 
 const LEADER: ReplicaId = ReplicaId(0);
 const FOLLOWER: ReplicaId = ReplicaId(1);
 const COMMANDS: u64 = 3;
-
-#[derive(Clone, Debug)]
-struct Word(Command);
-
-impl Wire for Word {
-    fn encode(&self, buffer: &mut Vec<u8>) {
-        self.0.encode(buffer);
-    }
-    fn decode(bytes: Bytes) -> Result<Self, WireError> {
-        Command::decode(bytes).map(Word)
-    }
-    fn encoded_len(&self) -> usize {
-        self.0.encoded_len()
-    }
-}
-
-impl Message for Word {}
 
 /// A toy replica whose leader delivers the commands that the follower echoes. The follower persists only the first
 /// command, and every echo waits for that one sync.

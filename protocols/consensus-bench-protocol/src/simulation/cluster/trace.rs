@@ -235,9 +235,9 @@ impl<R: Replica> SimulatedCluster<R> {
 /// Records an input as text. Requests are skipped, because they are traced when they are passed to the replica.
 #[cold]
 #[inline(never)]
-pub(in crate::simulation) fn trace_item<M>(trace: &Trace, at: u64, id: ReplicaId, item: &InboxItem<M>) {
+pub(in crate::simulation) fn trace_item(trace: &Trace, at: u64, id: ReplicaId, item: &InboxItem) {
     let what = match item {
-        InboxItem::Message(from, _, bytes) => format!("a message of {bytes} bytes from replica {from}"),
+        InboxItem::Message { from, bytes, .. } => format!("a message of {bytes} bytes from replica {from}"),
         InboxItem::Timer(timer) => format!("timer {}", timer.0),
         InboxItem::Synced(token) => format!("the end of flush {}", token.0),
         InboxItem::FlushFailed(token) => format!("the failure of flush {}", token.0),
