@@ -100,7 +100,8 @@ const unclearVerdicts = () => {
 
 const seen = (page, selector) => page.$$eval(selector, (all) => all.filter((one) => one.getClientRects().length).length);
 
-async function open(browser, path, { theme = "light", width = 1280, scripts = true, fragment = "" } = {}) {
+// All checks of a page share a tab, because each new one starts a process.
+async function newTab(browser, path) {
   const page = await browser.newPage();
   page.on("console", (message) => {
     if (["error", "warn"].includes(message.type())) fault(`${path}: console: ${message.text()}`);
@@ -109,11 +110,14 @@ async function open(browser, path, { theme = "light", width = 1280, scripts = tr
   page.on("request", (request) => {
     if (!/^(file|data|about):/.test(request.url())) fault(`${path}: asks the network for ${request.url()}`);
   });
+  return page;
+}
+
+async function open(page, path, { theme = "light", width = 1280, scripts = true } = {}) {
   await page.setJavaScriptEnabled(scripts);
   await page.setViewport({ width, height: 900 });
   await page.emulateMediaFeatures([{ name: "prefers-color-scheme", value: theme }]);
-  await page.goto(pathToFileURL(path).href + fragment);
-  return page;
+  await page.goto(pathToFileURL(path).href);
 }
 
 async function accessible(page, what) {
@@ -126,23 +130,22 @@ async function accessible(page, what) {
   }
 }
 
-async function inEveryLook(browser, path) {
+async function inEveryLook(page, path) {
   // Rules of accessibility take most of the time: once in each theme and at each width.
   const looks = [["light", 1280, true], ["dark", 1280, false], ["light", 390, false], ["dark", 390, true]];
   for (const [theme, width, ruled] of looks) {
-    const page = await open(browser, path, { theme, width });
+    await open(page, path, { theme, width });
     for (const check of [outside, lateAnswer, smallCharts, unclearVerdicts]) {
       for (const line of await page.evaluate(check)) fault(`${path}, ${theme}, ${width}: ${line}`);
     }
     const wider = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth);
     if (wider > 1) fault(`${path}, ${width}: ${wider} pixels wider than the window`);
     if (ruled) await accessible(page, `${path}, ${theme}, ${width}`);
-    await page.close();
   }
 }
 
-async function used(browser, path) {
-  const page = await open(browser, path);
+async function used(page, path) {
+  await open(page, path);
   const box = await page.$("#filter input");
   const name = await box.evaluate((one) => one.value);
   const shown = `svg.chart [data-protocol="${CSS_escape(name)}"]`;
@@ -151,7 +154,8 @@ async function used(browser, path) {
   if (!before || (await seen(page, shown)) !== 0) fault(`${path}: the filter does not take ${name} away`);
   const link = page.url();
   if (!link.includes("off=")) fault(`${path}: the link does not keep the filter: ${link}`);
-  const again = await open(browser, path, { fragment: new URL(link).hash });
+  const again = await newTab(page.browser(), path);
+  await again.goto(link);
   if ((await seen(again, shown)) !== 0) fault(`${path}: the link does not bring the filter back`);
   await again.close();
   await page.click("#filter-all");
@@ -173,30 +177,27 @@ async function used(browser, path) {
   await page.keyboard.press("ArrowRight");
   const told = await page.$eval("#tip", (tip) => (tip.hidden ? "" : tip.textContent));
   if (!told) fault(`${path}: arrow keys tell no value`);
-  await page.close();
 }
 
-async function withoutScripts(browser, path) {
-  const page = await open(browser, path, { scripts: false });
+async function withoutScripts(page, path) {
+  await open(page, path, { scripts: false });
   const count = (selector) => page.$$(selector).then((found) => found.length);
   const size = async (selector) => (await Promise.all((await page.$$(selector)).map((one) => one.boundingBox()))).filter((box) => box).length;
   const cards = await count(".card[aria-labelledby]");
   if ((await size("figure[data-first] .chart")) !== cards) fault(`${path}: without scripts not every card has a chart`);
   if (!(await size("table"))) fault(`${path}: without scripts there are no tables`);
   if (await size("#filter")) fault(`${path}: without scripts there is a filter that does nothing`);
-  await page.close();
 }
 
-async function printed(browser, path) {
-  const page = await open(browser, path);
+async function printed(page, path) {
+  await open(page, path);
   const pdf = await page.pdf({ format: "A4" });
   if (pdf.length < 10_000) fault(`${path}: printing gives nothing`);
-  await page.close();
 }
 
 // The page of a finding: a click on a step of the story shows its row and its details.
-async function followed(browser, path) {
-  const page = await open(browser, path, { scripts: false });
+async function followed(page, path) {
+  await open(page, path, { scripts: false });
   const shown = async (selector) => (await Promise.all((await page.$$(selector)).map((one) => one.boundingBox()))).filter((box) => box);
   if ((await shown(".details")).length) fault(`${path}: details show before a click`);
   const [[frame], last] = [await shown(".from-end"), (await shown(".from-end .row.culprit")).at(-1)];
@@ -210,26 +211,29 @@ async function followed(browser, path) {
   for (const part of [".head", ".lane.leads", ".row.fault", ".marks.path .message"]) {
     if (!(await page.$(part))) fault(`${path}: the diagram has no ${part}`);
   }
-  await page.close();
 }
 
 function CSS_escape(text) {
   return text.replace(/["\\]/g, "\\$&");
 }
 
-const browser = await puppeteer.launch({ executablePath: chromium, args: ["--no-sandbox"] });
+// An emulated GPU, spare processes and the browser's own pages would only take time.
+const unused = "SpareRendererForSitePerProcess,WebUIOmniboxPopup,WebUIOmniboxAimPopup,InitialWebUI";
+const args = ["--no-sandbox", "--disable-gpu", "--disable-software-rasterizer", `--disable-features=${unused}`];
+const browser = await puppeteer.launch({ executablePath: chromium, args });
 try {
   for (const path of paths) {
-    await inEveryLook(browser, path);
+    const page = await newTab(browser, path);
+    await inEveryLook(page, path);
     const text = readFileSync(path, "utf8");
     if (text.includes('class="diagram story"')) {
-      await followed(browser, path);
+      await followed(page, path);
     } else {
       // A baseline's page has no charts if nothing was timed.
-      if (text.includes('<svg class="chart"') || !text.includes('id="differences"')) await used(browser, path);
-      await withoutScripts(browser, path);
+      if (text.includes('<svg class="chart"') || !text.includes('id="differences"')) await used(page, path);
+      await withoutScripts(page, path);
     }
-    await printed(browser, path);
+    await printed(page, path);
   }
 } finally {
   await browser.close();
