@@ -11,7 +11,7 @@ use protocol_core::patient;
 
 use super::case::Case;
 use super::outcome::{Promise, Violation};
-use super::running::{self, POLL_INTERVAL, RunningSchedule};
+use super::running::{self, POLL_INTERVAL, RunningSchedule, ThreadTimes};
 
 /// A replica hangs if one step takes this long on an idle machine. A replica program reaches its own timeout earlier.
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -64,8 +64,11 @@ pub fn with_watchdog<T>(
             // The machine's load is read only now, because it is lower before the schedules begin.
             let hangs = |one: &RunningSchedule| {
                 let still = one.poll();
+                let ThreadTimes { on_core, waiting_for_core } = one.times_in_standstill();
+                // Other programs can't be the reason for the thread's own CPU time.
                 still >= STEP_TIMEOUT
-                    && still >= patient(STEP_TIMEOUT).max(STEP_TIMEOUT + one.wait_for_core())
+                    && (on_core >= STEP_TIMEOUT
+                        || still >= patient(STEP_TIMEOUT).max(STEP_TIMEOUT + waiting_for_core))
             };
             while ended.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 if let Some(stuck) = running::all().iter().find(|one| hangs(one)) {

@@ -35,7 +35,7 @@ pub(super) struct RunningSchedule {
     /// The number of times that the simulation has returned. This shows progress for adapters that report nothing to
     /// the witness.
     returns: AtomicU64,
-    /// The file in which Linux counts how long the thread has waited for a core.
+    /// The file in which Linux counts how long the thread has run, and waited for a core.
     schedstat: OnceLock<PathBuf>,
     standstill: Mutex<Option<Standstill>>,
 }
@@ -45,8 +45,15 @@ pub(super) struct RunningSchedule {
 struct Standstill {
     progress: Progress,
     length: Duration,
-    /// The thread's total wait for a core when the standstill began.
-    waited_before: Duration,
+    /// The thread's total times when the standstill began.
+    times_before: ThreadTimes,
+}
+
+/// The times of a thread. They are zero where the system does not report them.
+#[derive(Clone, Copy)]
+pub(super) struct ThreadTimes {
+    pub(super) on_core: Duration,
+    pub(super) waiting_for_core: Duration,
 }
 
 type Progress = (u64, (Time, ReplicaId));
@@ -95,22 +102,27 @@ impl RunningSchedule {
         let mut standstill = locked(&self.standstill);
         let now = match standstill.filter(|before| before.progress == progress) {
             Some(before) => Standstill { length: before.length + POLL_INTERVAL, ..before },
-            None => {
-                Standstill { progress, length: Duration::ZERO, waited_before: self.total_wait_for_core() }
-            }
+            None => Standstill { progress, length: Duration::ZERO, times_before: self.total_times() },
         };
         standstill.insert(now).length
     }
 
-    /// Returns the part of the standstill in which the thread had no core, as happens at a low priority.
-    pub(super) fn wait_for_core(&self) -> Duration {
-        locked(&self.standstill).map_or(Duration::ZERO, |standstill| {
-            self.total_wait_for_core().saturating_sub(standstill.waited_before)
-        })
+    /// Returns the thread's times since the standstill began.
+    pub(super) fn times_in_standstill(&self) -> ThreadTimes {
+        let now = self.total_times();
+        let before = locked(&self.standstill).map_or(now, |standstill| standstill.times_before);
+        ThreadTimes {
+            on_core: now.on_core.saturating_sub(before.on_core),
+            waiting_for_core: now.waiting_for_core.saturating_sub(before.waiting_for_core),
+        }
     }
 
-    fn total_wait_for_core(&self) -> Duration {
-        let read = |path| Some(parse_schedstat(&std::fs::read_to_string(path).ok()?)?.1);
-        Duration::from_nanos(self.schedstat.get().and_then(read).unwrap_or(0))
+    fn total_times(&self) -> ThreadTimes {
+        let read = |path| parse_schedstat(&std::fs::read_to_string(path).ok()?);
+        let (on_core_ns, waiting_ns) = self.schedstat.get().and_then(read).unwrap_or_default();
+        ThreadTimes {
+            on_core: Duration::from_nanos(on_core_ns),
+            waiting_for_core: Duration::from_nanos(waiting_ns),
+        }
     }
 }
