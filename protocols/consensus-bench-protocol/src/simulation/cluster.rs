@@ -58,8 +58,6 @@ pub(super) enum SimEvent<M> {
     Refused(ReplicaId, Pending, Option<ReplicaId>),
     /// The message with this key in [`SimulatedCluster::messages`] arrives.
     Message(Envelope, usize),
-    /// A message arrives from a network card.
-    Carried(Envelope, Box<M>),
     /// An event of a network card is due.
     Card(CardEvent<M>),
     /// A replica wakes up and handles its inbox.
@@ -91,11 +89,12 @@ impl<M> From<CardEvent<M>> for SimEvent<M> {
     }
 }
 
-impl<M> From<Packet<M>> for SimEvent<M> {
-    fn from(packet: Packet<M>) -> Self {
+impl<M> SimEvent<M> {
+    /// Returns the arrival of a packet from a network card. A message moves into `messages`.
+    fn arrival_of(packet: Packet<M>, messages: &mut Slab<M>) -> Self {
         match packet {
             Packet::Message { from, to, message, bytes, connection } => {
-                SimEvent::Carried(Envelope { from, to, bytes, connection }, Box::new(message))
+                SimEvent::Message(Envelope { from, to, bytes, connection }, messages.insert(message))
             }
             Packet::Request(to, pending) => SimEvent::Request(to, pending),
             Packet::Refused(by, pending, hint) => SimEvent::Refused(by, pending, hint),
@@ -277,13 +276,10 @@ impl<R: Replica> SimulatedCluster<R> {
             SimEvent::Request(to, pending) => self.post(to, InboxItem::Request(pending)),
             SimEvent::Refused(by, pending, hint) => self.on_refused(by, pending, hint),
             SimEvent::Message(envelope, key) => self.receive(envelope, key),
-            SimEvent::Carried(envelope, message) => {
-                let key = self.messages.insert(*message);
-                self.receive(envelope, key);
-            }
             SimEvent::Card(event) => {
                 if let Some(cards) = &mut self.cards {
-                    cards.handle(self.now, event, &mut self.links, &mut self.events);
+                    let arrival = &mut |packet| SimEvent::arrival_of(packet, &mut self.messages);
+                    cards.handle_with(self.now, event, &mut self.links, &mut self.events, arrival);
                 }
             }
             SimEvent::Wake(id, incarnation) if self.nodes[id.index()].incarnation == incarnation => {

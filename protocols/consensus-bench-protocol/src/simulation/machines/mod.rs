@@ -170,13 +170,27 @@ impl<M: Clone> Cards<M> {
     }
 
     /// Handles a card event that is due.
-    #[inline(never)]
     pub fn handle<E>(&mut self, now: u64, event: CardEvent<M>, links: &mut Links, events: &mut Events<E>)
     where
         E: From<CardEvent<M>> + From<Packet<M>>,
     {
+        self.handle_with(now, event, links, events, &mut E::from);
+    }
+
+    /// Handles a card event. `arrival` makes the event for a packet that has reached its receiver.
+    #[inline(never)]
+    pub(super) fn handle_with<E: From<CardEvent<M>>>(
+        &mut self,
+        now: u64,
+        event: CardEvent<M>,
+        links: &mut Links,
+        events: &mut Events<E>,
+        arrival: &mut impl FnMut(Packet<M>) -> E,
+    ) {
         let id = match *event.0 {
-            Stage::Reached(id, packet) => return events.push(self.receive(now, id, &packet), packet.into()),
+            Stage::Reached(id, packet) => {
+                return events.push(self.receive(now, id, &packet), arrival(packet));
+            }
             Stage::Given(id, packet) => {
                 let (connection, bytes) = match packet {
                     Packet::Message { to, bytes, .. } => (to.index(), bytes as usize),
@@ -191,7 +205,7 @@ impl<M: Clone> Cards<M> {
             Stage::Left(id) => {
                 self.cards[id.index()].check_at.take_if(|at| *at == now);
                 while let Some(packet) = self.cards[id.index()].uplink.take_departed(now) {
-                    self.cross_link(now, packet, links, events);
+                    self.cross_link(now, packet, links, events, arrival);
                 }
                 id
             }
@@ -218,10 +232,14 @@ impl<M: Clone> Cards<M> {
     }
 
     /// Sends a packet that has left its card to the other end.
-    fn cross_link<E>(&self, now: u64, mut packet: Packet<M>, links: &mut Links, events: &mut Events<E>)
-    where
-        E: From<CardEvent<M>> + From<Packet<M>>,
-    {
+    fn cross_link<E: From<CardEvent<M>>>(
+        &self,
+        now: u64,
+        mut packet: Packet<M>,
+        links: &mut Links,
+        events: &mut Events<E>,
+        arrival: &mut impl FnMut(Packet<M>) -> E,
+    ) {
         let heard_at = |command, of| now.saturating_add(self.machines.client_delay(command, of));
         match packet {
             Packet::Message { from, to, ref message, bytes, connection } => {
@@ -236,10 +254,10 @@ impl<M: Clone> Cards<M> {
             }
             Packet::Answered(by, ref mut answer) => {
                 answer.answered = Time(heard_at(answer.id, by));
-                events.push(answer.answered.0, packet.into());
+                events.push(answer.answered.0, arrival(packet));
             }
             Packet::Refused(by, ref pending, _) | Packet::Request(by, ref pending) => {
-                events.push(heard_at(pending.command.id(), by), packet.into());
+                events.push(heard_at(pending.command.id(), by), arrival(packet));
             }
         }
     }
