@@ -2,11 +2,13 @@
 //! bugs to a raft-rs replica.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use consensus_bench::explore::{Plan, Promise, Schedule, run};
 use consensus_bench::results::Outcome;
 use consensus_bench::scenario::parse;
 use consensus_bench::suite::Suite;
+use consensus_bench_run::workloads::{CodePath, Workload, WorkloadOutcome};
 use protocol_core::{
     Application, Change, ClusterSpec, Command, CommandId, Descriptor, DriverOptions, Effects, Input,
     LaunchError, Members, Protocol, Replica, ReplicaId, Replicas, Settings, Slot, Time,
@@ -33,6 +35,8 @@ enum Slip {
     RemovedLeaderDiverges,
     /// A leader ignores every membership change, and instead applies a command that no other replica has.
     DivergesInsteadOfChanging,
+    /// A leader applies a command that no other replica has, five seconds after its last request.
+    DivergesWhenIdle,
 }
 
 impl Protocol for Slip {
@@ -53,7 +57,16 @@ impl Protocol for Slip {
             let id = boot.id;
             let application = boot.application.clone();
             let raft = RaftReplica::new(boot, &setup)?;
-            Ok(Planted { slip, id, application, raft, lease: 0, was_removed: false, added: Members::new() })
+            Ok(Planted {
+                slip,
+                id,
+                application,
+                raft,
+                lease: 0,
+                was_removed: false,
+                added: Members::new(),
+                last_request: None,
+            })
         }))
     }
 }
@@ -67,6 +80,7 @@ struct Planted {
     lease: u32,
     was_removed: bool,
     added: Members,
+    last_request: Option<Time>,
 }
 
 impl Replica for Planted {
@@ -74,7 +88,11 @@ impl Replica for Planted {
     type Record = Record;
 
     fn step(&mut self, now: Time, mut input: Input<RaftMessage>, effects: &mut Effects<Self>) {
+        if self.last_request.take_if(|last| now > *last + Duration::from_secs(5)).is_some() {
+            self.diverge();
+        }
         match &mut input {
+            Input::Requests(_) if self.slip == Slip::DivergesWhenIdle => self.last_request = Some(now),
             Input::Timer(_) => self.lease = self.lease.saturating_sub(1),
             Input::Message { from, message: RaftMessage(message) } => match (self.slip, message.msg_type) {
                 // A follower has confirmed the leader for a read.
@@ -135,6 +153,17 @@ impl Planted {
     fn diverge(&mut self) {
         self.application.log().apply(Slot(u64::MAX / 2), &Command::new(CommandId(500_000), b"x"));
     }
+}
+
+#[test]
+fn a_violation_after_the_last_request_is_found() {
+    let file = "[[scenario]]\nname = 'counts'\nmeasure = { kind = 'exact', topologies = ['lan'], replicas = [3], clients = [1], recovery = false }";
+    let scenarios = parse("counts.toml", file).unwrap();
+    let suite = Suite::of([Arc::new(Slip::DivergesWhenIdle) as Arc<dyn Protocol>]).unwrap();
+    let pair = suite.all()[0].pair(&scenarios[0], Default::default());
+    assert_eq!(pair.run(tempfile::tempdir().unwrap().path(), &Default::default()).outcome, Outcome::Unsafe);
+    let of_workload = Workload::Path(CodePath::named("small_writes").unwrap()).measure(&suite.all()[0]);
+    assert!(matches!(of_workload, WorkloadOutcome::Unsafe(_)), "{of_workload:?}");
 }
 
 #[test]

@@ -47,6 +47,14 @@ impl Counted<'_> {
             Counted::Row(plan) => count_row(plan, protocol, seed),
         }
     }
+
+    /// Runs the work under a seed whose safety another run checks.
+    fn repeat(self, protocol: &Registration, seed: u64) -> WorkloadOutcome {
+        match self {
+            Counted::Workload(workload) => workload.repeat_under(protocol, seed),
+            Counted::Row(_) => self.run(protocol, seed),
+        }
+    }
 }
 
 impl CountedSide<'_> {
@@ -90,13 +98,22 @@ impl CountedSide<'_> {
 
 /// Returns the request for one outcome, from a first run and `timed_runs` more. Earlier programs understand it if the
 /// seed is the plain one.
-pub(crate) fn single_run(side: &SideSetup, workload: &Workload, seed: u64, timed_runs: u64) -> ChildRequest {
+fn single_run(side: &SideSetup, workload: &Workload, seed: u64, timed_runs: u64) -> ChildRequest {
     match seeds_request(side, Counted::Workload(workload), vec![seed], timed_runs) {
         ChildRequest::Seeds(request) if seed == PLAIN_SEED => {
             ChildRequest::Workloads(Box::new(request.asked))
         }
         request => request,
     }
+}
+
+/// Returns the request for a timed block of a workload that has passed its survey.
+pub(crate) fn timed_block(side: &SideSetup, workload: &Workload, seed: u64, timed_runs: u64) -> ChildRequest {
+    let mut request = single_run(side, workload, seed, timed_runs);
+    if let ChildRequest::Workloads(under_plain_seed) = &mut request {
+        under_plain_seed.is_surveyed = true;
+    }
+    request
 }
 
 fn seeds_request(side: &SideSetup, counted: Counted<'_>, seeds: Vec<u64>, timed_runs: u64) -> ChildRequest {
@@ -137,6 +154,7 @@ impl WorkloadsRequest {
             settings,
             workloads: workloads.iter().map(sent).collect(),
             timed_runs: 0,
+            is_surveyed: false,
         }
     }
 
@@ -176,8 +194,19 @@ impl SeedsRequest {
                 Workload::Scenario(plan) if self.of_rows => Counted::Row(plan),
                 _ => Counted::Workload(workload),
             };
-            for &seed in &self.seeds {
-                outcomes.push(end_of_a_workload(timed(counted, &protocol, seed, self.asked.timed_runs)));
+            for (index, &seed) in self.seeds.iter().enumerate() {
+                let is_warm_up = self.seeds.get(index + 1) == Some(&seed);
+                let first = match is_warm_up || self.asked.is_surveyed {
+                    true => counted.repeat(&protocol, seed),
+                    false => counted.run(&protocol, seed),
+                };
+                outcomes.push(end_of_a_workload(timed(
+                    first,
+                    counted,
+                    &protocol,
+                    seed,
+                    self.asked.timed_runs,
+                )));
             }
         }
         Ok(outcomes)
@@ -196,10 +225,16 @@ pub fn run_forked(
         .collect()
 }
 
-/// Runs the work once. With `runs`, that is the warm-up, and the CPU time is the mean of so many further runs. Those have the same
-/// history, and so need no check.
-fn timed(counted: Counted<'_>, protocol: &Registration, seed: u64, runs: u64) -> WorkloadOutcome {
-    let mut outcome = counted.run(protocol, seed);
+/// Returns the outcome of a first run. With `runs`, that was the warm-up, and the CPU time is the mean of so many further runs.
+/// Those have the same history, and so need no check.
+fn timed(
+    first: WorkloadOutcome,
+    counted: Counted<'_>,
+    protocol: &Registration,
+    seed: u64,
+    runs: u64,
+) -> WorkloadOutcome {
+    let mut outcome = first;
     let run = || match counted {
         Counted::Workload(workload) => workload.run_unchecked(protocol, seed, || ()),
         Counted::Row(_) => counted.run(protocol, seed),

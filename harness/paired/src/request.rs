@@ -143,6 +143,9 @@ pub struct WorkloadsRequest {
     pub(crate) workloads: Vec<SentWorkload>,
     /// The number of timed runs that follow each workload's first.
     pub(crate) timed_runs: u64,
+    /// Whether a survey has checked the safety of these runs. Earlier programs ignore this.
+    #[serde(default)]
+    pub(crate) is_surveyed: bool,
 }
 
 /// A request to run workloads under several seeds.

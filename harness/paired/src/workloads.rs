@@ -10,7 +10,7 @@ use consensus_bench_run::workloads::{CodePath, Costs, PLAIN_SEED, Workload, Work
 
 use crate::comparison::{BASE, ComparisonLoad, HEAD, PairedComparison, SideSetup};
 pub use crate::counted_side::SURVEY_TIMEOUT;
-use crate::counted_side::{Counted, CountedSide, single_run};
+use crate::counted_side::{Counted, CountedSide, timed_block};
 use crate::duet::on_all_cores;
 use crate::error::{ComparisonError, SideFailure};
 use crate::quantity::BlockQuantity;
@@ -215,7 +215,7 @@ pub(super) fn request_block(
     seed: u64,
 ) -> Result<Readings, ChildError> {
     let outcomes: Vec<WorkloadOutcome> =
-        ask(program, &single_run(side, workload, seed, timed_runs), SURVEY_TIMEOUT)?;
+        ask(program, &timed_block(side, workload, seed, timed_runs), SURVEY_TIMEOUT)?;
     let with_seed = |reason: String| format!("under seed {seed}: {reason}");
     let failed = |reason: String| ChildError::Failed { program: program.into(), reason: with_seed(reason) };
     match outcomes.into_iter().next().unwrap_or(WorkloadOutcome::Unsupported) {

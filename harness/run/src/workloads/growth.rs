@@ -13,7 +13,8 @@ use serde::{Deserialize, Serialize};
 
 use super::sized::{Dimension, Sizes};
 use super::{
-    BUDGET, COUNTS, CodePath, Costs, Details, Manner, PLAIN_SEED, WorkloadOutcome, measure_path, outcome_of,
+    BUDGET, COUNTS, Check, CodePath, Costs, Details, Manner, PLAIN_SEED, WorkloadOutcome, measure_path,
+    outcome_of,
 };
 use crate::place::is_program;
 use crate::run::RunError;
@@ -249,7 +250,8 @@ fn run_once(
     is_checked: bool,
     budget: Budget,
 ) -> (WorkloadOutcome, Details) {
-    let manner = Manner { seed: PLAIN_SEED, is_checked, budget: Some(budget) };
+    let check = if is_checked { Check::Brief } else { Check::Skipped };
+    let manner = Manner { seed: PLAIN_SEED, check, budget: Some(budget) };
     let mut details = Details::default();
     let outcome = outcome_of(protocol, || measure_path(path, protocol, manner, &mut details));
     (outcome, details)

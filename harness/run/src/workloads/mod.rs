@@ -17,14 +17,14 @@ use std::path::Path;
 use consensus_bench_data::exact_values::exact_metrics;
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::plan::Plan;
-use consensus_bench_data::results::{Outcome, Safety};
+use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::Row;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_load::quantity::in_unit;
 use protocol_core::{LaunchError, Traffic};
 use serde::{Deserialize, Serialize};
 
-use self::script::Script;
+use self::script::{Check, Script};
 use crate::job::Job;
 use crate::place::is_server;
 use crate::reading::read_modes;
@@ -71,7 +71,7 @@ const BUDGET: Budget = Budget { cpu_ns: 60_000_000_000, heap_bytes: 2_000_000_00
 #[derive(Clone, Copy)]
 struct Manner {
     seed: u64,
-    is_checked: bool,
+    check: Check,
     budget: Option<Budget>,
 }
 
@@ -148,8 +148,17 @@ impl Workload {
 
     /// Runs the workload once on a fresh thread, and checks its situation and its safety. Each seed gives another history.
     pub fn measure_under(&self, protocol: &Registration, seed: u64) -> WorkloadOutcome {
+        self.run_within_budget(protocol, seed, if seed == PLAIN_SEED { Check::Whole } else { Check::Brief })
+    }
+
+    /// Runs the workload under a seed that the caller also measures. The history is the same, so a path skips its check.
+    pub fn repeat_under(&self, protocol: &Registration, seed: u64) -> WorkloadOutcome {
+        self.run_within_budget(protocol, seed, Check::Skipped)
+    }
+
+    fn run_within_budget(&self, protocol: &Registration, seed: u64, check: Check) -> WorkloadOutcome {
         let budget = matches!(self, Workload::Path(CodePath { sizes: Some(_), .. })).then_some(BUDGET);
-        outcome_of(protocol, || self.run(protocol, Manner { seed, is_checked: true, budget }))
+        outcome_of(protocol, || self.run(protocol, Manner { seed, check, budget }))
     }
 
     /// Runs the workload for a tool that watches it. `watch` is called on the workload's thread, and its result is dropped
@@ -163,7 +172,7 @@ impl Workload {
     ) -> WorkloadOutcome {
         outcome_of(protocol, || {
             let _watching = watch();
-            self.run(protocol, Manner { seed, is_checked: false, budget: None })
+            self.run(protocol, Manner { seed, check: Check::Skipped, budget: None })
         })
     }
 
@@ -281,7 +290,7 @@ fn play(
         detection_ns: script.detection_ns,
     };
     details.traffic = std::mem::take(&mut script.traffic);
-    let checked = if manner.is_checked { script.check() } else { Ok(Safety::default()) };
+    let checked = script.check(manner.check);
     // A violation explains a failure, and so comes first.
     match checked {
         Ok(safety) => require_safe(&safety).and(played)?,

@@ -39,6 +39,17 @@ const GOSSIP_TIMEOUT: Duration = Duration::from_secs(10);
 /// The result of a step.
 pub(super) type Played = Result<(), RunError>;
 
+/// The safety check with which a script ends.
+#[derive(Clone, Copy)]
+pub(super) enum Check {
+    /// The cluster first idles, so that what its timers do is seen too.
+    Whole,
+    /// The check comes as soon as the logs are complete.
+    Brief,
+    /// Another run with the same history is checked.
+    Skipped,
+}
+
 /// The network and the disks of a cluster.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Site {
@@ -199,8 +210,12 @@ impl Script {
     }
 
     /// Checks the replicas' logs and the clients' reads. This must be the last call.
-    pub(super) fn check(&mut self) -> Result<Safety, RunError> {
-        self.clients.check()
+    pub(super) fn check(&mut self, check: Check) -> Result<Safety, RunError> {
+        match check {
+            Check::Whole => self.clients.check(),
+            Check::Brief => self.clients.check_briefly(),
+            Check::Skipped => Ok(Safety::default()),
+        }
     }
 
     pub(super) fn observe(&self) -> Observation {

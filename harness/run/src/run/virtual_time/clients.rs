@@ -202,26 +202,32 @@ impl VirtualClients {
         self.open = 0;
     }
 
-    /// Lets replicas catch up for as long as they make progress, and then checks their logs and the clients' reads.
-    /// This must be the last call.
+    /// Lets the cluster idle, and replicas catch up for as long as they make progress. Then checks their logs and the
+    /// clients' reads. This must be the last call.
     pub(crate) fn check(&mut self) -> Result<Safety, RunError> {
-        let mut safety = match self.check_early() {
-            Some(safety) => safety,
-            None => {
-                self.let_replicas_catch_up();
-                self.check_logs()?
-            }
-        };
+        self.let_replicas_catch_up();
+        self.check_logs().map(|safety| self.with_reads_judged(safety))
+    }
+
+    /// Checks like [`check`](Self::check), but as soon as the logs are complete. A timer may still do harm after that, so
+    /// this suits only variations of a run that gets the whole check.
+    pub(crate) fn check_briefly(&mut self) -> Result<Safety, RunError> {
+        match self.check_early() {
+            Some(safety) => Ok(self.with_reads_judged(safety)),
+            None => self.check(),
+        }
+    }
+
+    fn with_reads_judged(&mut self, mut safety: Safety) -> Safety {
         if let Some(registers) = self.registers.take() {
             registers.judge(&mut safety);
         }
-        Ok(safety)
+        safety
     }
 
-    /// Returns the verdict on the logs if it is soon certain: all requests are answered, and the logs are complete and right.
+    /// Returns the verdict on the logs if all requests are answered, and the logs are soon complete and right.
     fn check_early(&mut self) -> Option<Safety> {
-        // The costs of a user's scenario include the whole wait, as they do in the programs that it is compared with.
-        if self.open > 0 || self.has_given_up || meter::is_on() {
+        if self.open > 0 || self.has_given_up {
             return None;
         }
         SHORT_WAITS_MS.into_iter().find(|wait_ms| {

@@ -99,10 +99,6 @@ pub(super) fn is_installed() -> bool {
     METER.get().is_some()
 }
 
-pub(super) fn is_on() -> bool {
-    METER.get().is_some_and(|meter| meter.is_on)
-}
-
 /// Switches the meter on for a cluster that is already running.
 pub(crate) fn switch_on(simulation: &dyn Simulation) {
     let counted_before = (simulation.observe().total(), simulation.encoded_records());
