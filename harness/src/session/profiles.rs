@@ -11,7 +11,7 @@ use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::{Row, Run};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::progress::{Progress, ProgressLine};
-use consensus_bench_profile::take_profile;
+use consensus_bench_profile::{PROFILE_FOLDER, ProfiledBuild, take_profile};
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::story::families;
 use consensus_bench_run::place::is_server;
@@ -49,6 +49,7 @@ impl Session {
         );
         let own_folder = self.store.create_run("profile")?.path;
         take_profile(&job, load.into(), PROFILE_TIME, &own_folder)?.write(&own_folder)?;
+        ProfiledBuild::add_run(&own_folder.join(PROFILE_FOLDER), &run.run_id)?;
         drop(line);
         let mut kept = kept_advice::read(&folder)?.unwrap_or_default();
         kept.recommendations

@@ -7,7 +7,7 @@ use consensus_bench_data::row::{Row, Run};
 use consensus_bench_store::{RunFolder, Store};
 
 use super::allocations::ALLOCATIONS_FILE;
-use super::{AllocationSites, Attribution, PROFILE_FOLDER, ProfileFiles, ProfiledWorkload};
+use super::{AllocationSites, Attribution, PROFILE_FOLDER, ProfileFiles, ProfiledBuild, ProfiledWorkload};
 
 /// A profile with its numbers.
 #[derive(Clone, Debug)]
@@ -28,7 +28,7 @@ pub struct FoundAllocations {
 }
 
 /// Returns at most one profile for each of a run's results. The profile must have the same protocol, scenario,
-/// settings, commit and machine. One in the run's own folder is preferred, and otherwise the one nearest in time.
+/// settings, commit and machine. One that the run has taken is preferred, and otherwise the one nearest in time.
 /// Unreadable profiles are ignored.
 pub fn profiles_of(run: &Run, folder: &Path, store: &Store) -> Vec<FoundProfile> {
     nearest_matches(run, folder, store, read_profile, |found| &found.attribution.profiled)
@@ -46,10 +46,15 @@ fn nearest_matches<F: Clone>(
     found_in: impl Fn(&Path) -> Option<F>,
     profiled: impl Fn(&F) -> &ProfiledWorkload,
 ) -> Vec<F> {
-    let mut known: Vec<(Duration, F)> = store
+    let mut known: Vec<((bool, Duration), F)> = store
         .run_folders()
         .iter()
-        .filter_map(|other| Some((time_between(run, other), found_in(other)?)))
+        .filter_map(|other| {
+            let found = found_in(other)?;
+            let is_of_another =
+                ProfiledBuild::read(&other.join(PROFILE_FOLDER)).taken_by.as_ref() != Some(&run.run_id);
+            Some(((is_of_another, time_between(run, other)), found))
+        })
         .collect();
     // The sort is stable, so ties keep the order of the folders' names, which sort by time.
     known.sort_by_key(|(apart, _)| *apart);

@@ -40,19 +40,30 @@ pub struct ProfiledBuild {
     /// The blocks per commit that a function allocates and the library soon frees, by its place. Only workloads have any.
     #[serde(default)]
     pub temporary: BTreeMap<String, f64>,
+    /// The id of the run that took the profile, with the program and the load of one of its rows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub taken_by: Option<String>,
 }
 
 impl ProfiledBuild {
     /// Writes the build of this program into a profile's folder.
     pub(crate) fn write(folder: &Path, owners: Owners) -> Result<(), FileError> {
         let programs = Programs::of_this_build();
-        DOCUMENT.write(&folder.join(FILE), &ProfiledBuild { programs, owners, temporary: BTreeMap::new() })
+        DOCUMENT.write(&folder.join(FILE), &ProfiledBuild { programs, owners, ..ProfiledBuild::default() })
     }
 
     pub(crate) fn add_temporary(folder: &Path, temporary: &BTreeMap<String, f64>) -> Result<(), FileError> {
         DOCUMENT.write(
             &folder.join(FILE),
             &ProfiledBuild { temporary: temporary.clone(), ..ProfiledBuild::read(folder) },
+        )
+    }
+
+    /// Records that a run has taken the profile in this folder.
+    pub fn add_run(folder: &Path, run_id: &str) -> Result<(), FileError> {
+        DOCUMENT.write(
+            &folder.join(FILE),
+            &ProfiledBuild { taken_by: Some(run_id.into()), ..ProfiledBuild::read(folder) },
         )
     }
 

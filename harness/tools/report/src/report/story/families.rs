@@ -93,7 +93,7 @@ struct Entry<'a> {
     measure: Measure,
     number: Number,
     row: &'a Row,
-    /// The harness's share of a CPU time, if the row has a profile.
+    /// The harness's share of a CPU time, if the row's own run has profiled it.
     of_harness: Option<f64>,
 }
 
@@ -128,7 +128,10 @@ impl Entry<'_> {
 fn share_of_harness(material: &Material, row: &Row) -> Option<f64> {
     let name = format!("{}/{}", row.plan.name, row.protocol);
     let found = material.profiles.iter().find(|one| one.profile.attribution.name() == name)?;
-    ProfiledBuild::read(&found.profile.files.folder).owners.share(Owner::Harness)
+    let build = ProfiledBuild::read(&found.profile.files.folder);
+    let run = material.runs.iter().find(|run| run.rows.iter().any(|own| std::ptr::eq(own, row)))?;
+    // Any other profile may be of another program or another load.
+    build.owners.share(Owner::Harness).filter(|_| build.taken_by.as_ref() == Some(&run.run_id))
 }
 
 /// A line of the table: a protocol with its family.
@@ -243,7 +246,7 @@ fn describe_throughput(families: &[Family]) -> Vec<String> {
     let target =
         conditions(families, Measure::Sustained, |row| Some(row.plan.target.response_p99_ms.to_string()));
     let sentences = [
-        (!works.is_empty()).then(|| format!("Commits/s (slowest to fastest round): {works}")),
+        (!works.is_empty()).then(|| format!("Commits/s (any range spans its rounds): {works}")),
         target.map(|ms| format!("Sustained: with p99 ≤ {ms} ms")),
     ];
     sentences.into_iter().flatten().collect()

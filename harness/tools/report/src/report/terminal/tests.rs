@@ -6,6 +6,7 @@ use consensus_bench_data::results::{Advice, Change, Confidence, Effect, Evidence
 use consensus_bench_data::scenario::StorageConfig;
 
 use super::*;
+use crate::report::material::RunProfile;
 use crate::report::samples;
 
 #[test]
@@ -312,4 +313,27 @@ fn summary_of_a_stress_test_is_its_breaking_point() {
     run.rows[0].metrics.push(point);
     let shown = summary(&samples::material_from_results("one", run), false);
     assert!(shown.contains("Breaking point, in stress") && shown.contains("7.00k/s"), "{shown}");
+}
+
+#[test]
+fn the_share_of_the_harness_comes_only_from_the_runs_own_profile() {
+    use consensus_bench_profile::{
+        FoundProfile, Frame, ProfileFiles, ProfiledBuild, ProfiledWorkload, Samples, Stack, attribute,
+    };
+
+    let frames = vec![Frame { function: "protocol_core::applied::apply".into(), file: String::new() }];
+    let samples = Samples {
+        stacks: vec![Stack { thread: "cluster".into(), frames, samples: 400 }],
+        ..Samples::default()
+    };
+    let profiled =
+        ProfiledWorkload { scenario: "fixed_work".into(), protocol: "raft-rs".into(), ..Default::default() };
+    let attribution = attribute(&samples, profiled, None);
+    let folder = tempfile::tempdir().unwrap();
+    let files = ProfileFiles::write(folder.path(), &samples, &attribution).unwrap();
+    let mut material = with_fixed_work(|_| ());
+    material.profiles = vec![RunProfile { profile: FoundProfile { files, attribution }, svg: String::new() }];
+    assert_eq!(cells_of_raft_rs(&summary(&material, false))[4], "2.31 µs");
+    ProfiledBuild::add_run(folder.path(), &material.runs[0].run_id).unwrap();
+    assert_eq!(cells_of_raft_rs(&summary(&material, false))[4], "2.31 µs (100 %)");
 }
