@@ -295,7 +295,17 @@ impl Row {
             Some(ns) if key == metric::LONGEST_PAUSE_NS => {
                 return number.into_bound(NumberKind::BelowResolution, ns as f64, NO_PAUSE);
             }
-            Some(_) if key == metric::LONGEST_PAUSE_AFTER_COMMANDS => return number.into_absent(NO_PAUSE),
+            Some(_) if key == metric::LONGEST_PAUSE_AFTER_COMMANDS => {
+                return number.into_absent("a bound has no place");
+            }
+            None if key == metric::LONGEST_PAUSE_NS && self.record.lived_once => {
+                let ns = number.metric.value;
+                return number.into_bound(
+                    NumberKind::BelowResolution,
+                    ns,
+                    "in a single life, a pause may be the machine's",
+                );
+            }
             _ => {}
         }
         let timeout_ns = self.plan.timeout_ms * 1e6;

@@ -23,6 +23,9 @@ pub struct Record {
     /// The length in nanoseconds below which a long life could not tell a pause from noise, if it found no longer pause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pause_below_ns: Option<u64>,
+    /// Whether a long life ran only once, so that its pauses include those of the machine.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lived_once: bool,
     /// The setting that decided how often the replicas of a long life compacted, as `NAME=VALUE`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compacted_by: Option<String>,

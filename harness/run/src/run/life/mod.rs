@@ -57,7 +57,10 @@ pub(super) fn run(
     // A closed loop adapts to a protocol that is too slow for the simulated load.
     let life = match simulated.filter(|life| !life.was_overloaded || !life.safety.violations.is_empty()) {
         Some(life) => life,
-        None => real_time::live(job, commands, span.limit_s, folder, progress, result)?,
+        None => {
+            record.lived_once = true;
+            real_time::live(job, commands, span.limit_s, folder, progress, result)?
+        }
     };
     result.safety.include(life.safety.clone());
     if interrupt::requested() {
@@ -65,7 +68,7 @@ pub(super) fn run(
     }
     result.metrics = life.metrics();
     let settings = job.checked_settings()?;
-    // raft-rs's interval has no role, because schedules draw other values for a tunable that has one.
+    // Some intervals have no role, because schedules draw other values for a tunable that has one.
     let interval = job.protocol.descriptor().tunables.iter().find(|tunable| {
         tunable.role == Role::SnapshotInterval || tunable.name == "snapshot_interval_entries"
     });

@@ -6,6 +6,8 @@ use super::numbers::Life;
 const SHIFTS: usize = 16;
 /// A pause is the protocol's if it is this many times as long as any coincidence.
 const MARGIN: f64 = 2.0;
+/// The machine alone can cause a shorter pause at one place in every life, for example with a few page faults.
+const SHORTEST_PAUSE_NS: f64 = 200e3;
 
 /// Returns the length in nanoseconds from which a pause in all of these lives is no coincidence.
 pub(super) fn resolution_ns(lives: &[Life]) -> f64 {
@@ -21,7 +23,7 @@ pub(super) fn resolution_ns(lives: &[Life]) -> f64 {
         shifted.fold(first[slice], f64::min)
     };
     let all = (0..first.len()).flat_map(|slice| (1..=SHIFTS).map(move |shift| (slice, shift)));
-    MARGIN * all.map(|(slice, shift)| coincidence(slice, shift)).fold(0.0, f64::max)
+    all.map(|(slice, shift)| MARGIN * coincidence(slice, shift)).fold(SHORTEST_PAUSE_NS, f64::max)
 }
 
 #[cfg(test)]
