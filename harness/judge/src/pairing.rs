@@ -21,8 +21,9 @@ use crate::benchmark::{Benchmark, COMMIT, without_read_mode};
 use crate::policy::{Policy, sampling_plan, time_of, tolerates_known};
 use crate::report::Tier;
 
-const OTHER_HARNESS: &str = "the harness differs between the sides, so a gain in time, instructions or heap need not be the \
-    library's, and may hide a loss; build the base with this version of consensus-bench";
+/// The note on sides that were measured by different harnesses.
+pub const OTHER_HARNESS: &str = "the harness differs between the sides, so a change in time, instructions or heap need not be the \
+    library's, and a gain may hide a loss; build the base with this version of consensus-bench";
 
 /// One protocol in the programs of base and head, with the benchmarks on which they are compared.
 #[derive(Clone)]

@@ -226,7 +226,8 @@ impl Answer {
             Some(format!("{label}: {}{}: {reason}", first.trim(), more.unwrap_or_default()))
         };
         let lines = distinct(all.iter().map(|(.., why)| *why)).into_iter().filter_map(line);
-        lines.chain(self.findings.counts.notes.iter().chain(&self.findings.timings.notes).cloned()).collect()
+        let notes = self.findings.counts.notes.iter().chain(&self.findings.timings.notes);
+        lines.chain(notes.filter(|note| !self.notes.contains(note)).cloned()).collect()
     }
 }
 

@@ -1,6 +1,7 @@
 //! Renders a report as a pull request comment in GitHub's Markdown, within the length limit for comments. A marker lets
 //! a later run find the comment to replace.
 
+use consensus_bench_judge::OTHER_HARNESS;
 use consensus_bench_table::{Cell, Table, markdown_text};
 
 use super::causes::{ALONE, causes, command_of_worst_path};
@@ -63,6 +64,11 @@ fn render_within(report: &GateReport, longest: usize, max_rows: usize) -> String
     page.line(&format!("{}\n", text(&wording::describe_sides(report))));
     add_tiers(&mut page, report);
     page.list("", wording::notes(report).map(|(note, _)| format!("Note: {}", text(&note))));
+    // This note qualifies every finding, so it is not folded away with the others of its tier.
+    let has_other_harness = |notes: &[String]| notes.iter().any(|note| note == OTHER_HARNESS);
+    if report.tiers.iter().any(|tier| has_other_harness(&tier.notes)) && !has_other_harness(&report.notes) {
+        page.line(&format!("- Note: {}\n", text(OTHER_HARNESS)));
+    }
     for entry in wording::notes(report).filter_map(|(_, entry)| entry) {
         page.line(&fenced("toml", &entry));
     }
@@ -179,7 +185,8 @@ fn add_changes(page: &mut Page, tier: &TierReport) {
     is_headed |=
         page.table(next, &PAIRED_COLUMNS, measured.iter().map(|finding| measured_row(tier, finding)));
     let control = tier.control.as_ref().map(|control| text(&wording::describe_control(control)));
-    let notes = tier.notes.iter().map(|note| format!("Note: {}", text(note)));
+    let notes =
+        tier.notes.iter().filter(|note| *note != OTHER_HARNESS).map(|note| format!("Note: {}", text(note)));
     page.list(if is_headed { "" } else { &heading }, control.into_iter().chain(notes));
 }
 
@@ -289,6 +296,15 @@ mod tests {
         html: Vec<String>,
         /// Links, images, quotes and similar elements, which no report should have.
         others: Vec<String>,
+    }
+
+    #[test]
+    fn another_harness_is_named_above_the_folded_values() {
+        let mut report = samples::everything();
+        report.tiers[1].notes.push(OTHER_HARNESS.into());
+        let comment = markdown(&report);
+        let (open, folded) = comment.split_once(DETAILS_OPEN).unwrap();
+        assert!(open.contains("the harness differs") && !folded.contains("the harness differs"), "{comment}");
     }
 
     fn read(source: &str) -> ParsedMarkdown {
