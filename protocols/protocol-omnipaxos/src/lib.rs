@@ -44,6 +44,9 @@ const RESEND: Tunable = Tunable::logarithmic("resend_heartbeats", (1.0, 1_000.0)
 const FORWARD_WRITES: Tunable = Tunable::flag("forward_writes_flag", false)
     .about("1: a follower forwards commands to the leader; 0: it redirects the client")
     .trades("the latency of clients that ask a follower");
+const SNAPSHOT_INTERVAL: Tunable = Tunable::logarithmic("snapshot_interval_entries", (1.0, 1e9), 20_000.0)
+    .about("applied entries after which a replica shortens its log in memory")
+    .trades("memory, and whether a follower that lags needs a snapshot");
 /// This is on, because the library's storage is synchronous, so a replica that waits for its disk sends nothing.
 const MESSAGES_WAIT: Tunable = Tunable { default: 1.0, ..StorageSpec::MESSAGES_WAIT };
 
@@ -91,6 +94,7 @@ impl Protocol for Omnipaxos {
                 Operation::KEYS,
                 // Randomised schedules draw values in this order, so new tunables must come last.
                 FORWARD_WRITES,
+                SNAPSHOT_INTERVAL,
             ],
             constraints: &[INTERSECTING_QUORUMS, Timing::WHOLE_HEARTBEAT, Timing::ELECTION_AFTER_HEARTBEAT],
             ..Descriptor::new("omnipaxos", Family::Paxos)

@@ -20,7 +20,7 @@ use protocol_core::{
 use crate::election::{Promises, Stranded, Verdict};
 use crate::messages::{Change, OmniMessage, Proposal, Record, State};
 use crate::storage::LogStore;
-use crate::{BATCH, ELECTION_ROUNDS, FLUSH_BATCH, FORWARD_WRITES, MESSAGES_WAIT, RESEND};
+use crate::{BATCH, ELECTION_ROUNDS, FLUSH_BATCH, FORWARD_WRITES, MESSAGES_WAIT, RESEND, SNAPSHOT_INTERVAL};
 
 const TICK: TimerId = TimerId(0);
 /// The number of library ticks per heartbeat interval.
@@ -29,8 +29,6 @@ const TICKS_PER_HEARTBEAT: u32 = 5;
 const MAX_ROUNDS_WITHOUT_QUORUM: u32 = 2;
 /// The initial capacity of the library's message buffer.
 const BUFFERED_MESSAGES: usize = 1_024;
-/// The number of entries that are applied between two compactions of the in-memory log.
-const COMPACT_EVERY: usize = 20_000;
 
 /// The configuration that all replicas of a cluster share.
 #[derive(Clone, Debug)]
@@ -67,6 +65,7 @@ pub struct OmniReplica {
     applied: usize,
     bytes_since_checkpoint: usize,
     compaction_bytes: usize,
+    snapshot_interval: usize,
     /// Whether heartbeats wait for the log, as all other messages do.
     heartbeats_wait: bool,
     /// The timeout for commands that a follower forwards to the leader, or `None` if followers redirect clients
@@ -139,6 +138,7 @@ impl OmniReplica {
             applied: 0,
             bytes_since_checkpoint: 0,
             compaction_bytes: StorageSpec::compaction_bytes(settings),
+            snapshot_interval: settings.get(&SNAPSHOT_INTERVAL) as usize,
             heartbeats_wait: settings.get(&MESSAGES_WAIT) != 0.0,
             forward_timeout: (settings.get(&FORWARD_WRITES) != 0.0).then_some(timing.election_max),
             forwarded: VecDeque::new(),
@@ -317,7 +317,7 @@ impl OmniReplica {
     fn compact(&mut self, effects: &mut Effects<Self>) {
         let compacted = self.node.get_compacted_idx();
         let checkpoint = self.bytes_since_checkpoint >= self.compaction_bytes;
-        if self.applied < compacted + COMPACT_EVERY && !checkpoint {
+        if self.applied < compacted + self.snapshot_interval && !checkpoint {
             return;
         }
         let (Some(slot), application) = self.application.snapshot() else { return };
