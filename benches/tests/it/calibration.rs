@@ -210,7 +210,7 @@ fn calibrate_replaces_truncated_files_but_not_foreign_ones() {
     let path = place.costs();
     let good = std::fs::read_to_string(&path).unwrap();
     let calibrate = |path: &Path| {
-        place.run(&format!("calibrate --brief --protocol openraft --format json --output {}", path.display()))
+        place.run(&format!("calibrate --brief --protocol dynamo --format json --output {}", path.display()))
     };
     // The file is truncated inside the second protocol, so the first one is kept.
     let cut = good.find("\"abd\"").unwrap() + 30;
@@ -225,7 +225,7 @@ fn calibrate_replaces_truncated_files_but_not_foreign_ones() {
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();
     let protocols = report["calibration"]["protocols"].as_array().unwrap();
     let names: Vec<_> = protocols.iter().map(|costs| costs["protocol"].as_str().unwrap()).collect();
-    assert_eq!(names, ["raft-rs", "openraft"]);
+    assert_eq!(names, ["raft-rs", "dynamo"]);
 
     // A file that cannot be regenerated is refused and left unchanged.
     let here = consensus_bench::machine::describe().fingerprint;

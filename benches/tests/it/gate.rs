@@ -549,7 +549,7 @@ fn programs_are_measured_against_each_other() {
     let repository = Repository::new();
     repository.write(
         "ci/policy.toml",
-        "[paired]\nblock_ms = 60\nscreen_pairs = 5\nconfirm_pairs = 10\ntolerance = 1.0\n",
+        "exact.scenarios = ['small_writes']\n[paired]\nblock_ms = 60\nscreen_pairs = 5\nconfirm_pairs = 10\ntolerance = 1.0\n",
     );
     let program = env!("CARGO_BIN_EXE_consensus-bench");
     let output = repository.run(&format!("pair {program} {program} --protocol raft-rs --format json"));

@@ -16,7 +16,7 @@ const MANIFEST: &str = "./protocol.toml";
 const SMALL: &str = r#"
 [[scenario]]
 name = "cost"
-measure = { kind = "exact", topologies = ["lan"], replicas = [3], clients = [1] }
+measure = { kind = "exact", topologies = ["lan"], replicas = [3], clients = [1], warm_up_commits = 20, commits = 100 }
 [[scenario]]
 name = "low_load"
 phase = [{ kind = "steady", duration_s = 0.5, rate_per_s = 100 }]
