@@ -38,16 +38,15 @@ pub(super) fn split_table(table: &Table, columns: usize) -> Vec<Table> {
     let widest = columns.saturating_sub(min_table_width(&keys, &ranges) + GAP).max(1);
     ranges[keys.len()..].iter_mut().for_each(|range| range.min_width = range.min_width.min(widest));
 
-    let mut parts = vec![keys.clone()];
-    for (at, range) in ranges.iter().enumerate().skip(keys.len()) {
-        match parts.last_mut() {
-            Some(part)
-                if *part == keys || min_table_width(part, &ranges) + GAP + range.min_width <= columns =>
-            {
-                part.push(at)
-            }
-            _ => parts.push([&keys[..], &[at]].concat()),
-        }
+    let mut parts = group_columns(&keys, &ranges, columns);
+    // No text is broken if that takes no further part.
+    let unbroken: Vec<_> = ranges
+        .iter()
+        .map(|range| WidthRange { min_width: range.max_width.max(range.min_width), ..*range })
+        .collect();
+    let roomy = group_columns(&keys, &unbroken, columns);
+    if roomy.len() == parts.len() && roomy.iter().all(|part| min_table_width(part, &unbroken) <= columns) {
+        parts = roomy;
     }
     parts
         .iter()
@@ -55,6 +54,22 @@ pub(super) fn split_table(table: &Table, columns: usize) -> Vec<Table> {
             select_columns(table, part, &ranges, columns.saturating_sub(min_table_width(part, &ranges)))
         })
         .collect()
+}
+
+/// Returns the columns of each part. A part takes as many as fit at their minimum widths.
+fn group_columns(keys: &[usize], ranges: &[WidthRange], columns: usize) -> Vec<Vec<usize>> {
+    let mut parts = vec![keys.to_vec()];
+    for (at, range) in ranges.iter().enumerate().skip(keys.len()) {
+        match parts.last_mut() {
+            Some(part)
+                if *part == keys || min_table_width(part, ranges) + GAP + range.min_width <= columns =>
+            {
+                part.push(at)
+            }
+            _ => parts.push([keys, &[at]].concat()),
+        }
+    }
+    parts
 }
 
 /// Returns the minimum width of a table with these columns.
@@ -140,6 +155,13 @@ mod tests {
         );
         assert_eq!((parts.len(), parts[1][0].as_str()), (2, "protocol n leader p50 note"));
         assert_eq!(parts[1].last().unwrap(), "raft-rs 5 1.00 ms -");
+    }
+
+    #[test]
+    fn no_text_is_broken_if_the_parts_have_room() {
+        let parts: Vec<Vec<String>> = split_table(&costs(), 60).iter().map(words).collect();
+        assert_eq!(parts[0][0], "protocol n messages/commit (÷ floor) bytes/commit");
+        assert_eq!(parts[1][1], "raft-rs 3 500 µs it was disturbed by other work");
     }
 
     #[test]
