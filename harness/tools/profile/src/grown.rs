@@ -99,7 +99,11 @@ fn grown_functions(sides: [&FunctionSamples; 2], totals: [f64; 2]) -> Vec<(Strin
     for [base, head] in &views {
         let mut grown = head.excesses_over(base);
         grown.retain(|one| EXPLAINING_RATIO.contains(&(one.cost / whole)));
-        grown.retain(|one| !losses.iter().any(|lost| MOVED_RATIO.contains(&(lost.cost / one.cost))));
+        let may_have_moved =
+            |one: &Excess<'_>| losses.iter().any(|lost| MOVED_RATIO.contains(&(lost.cost / one.cost)));
+        // A function that seems to have moved may be the cause after all, so beside it no small growth is named.
+        let least = if grown.iter().any(may_have_moved) { whole / 2.0 } else { 0.0 };
+        grown.retain(|one| !may_have_moved(one) && one.cost >= least);
         grown.sort_by(|a, b| b.z_score.total_cmp(&a.z_score));
         if let Some(best) = grown.first() {
             let mut certain: Vec<_> =
@@ -268,6 +272,13 @@ mod tests {
         let base = samples(&[("old", 500), ("send", 499), ("tick", 1)]);
         let head = samples(&[("new", 250), ("send", 749), ("tick", 1)]);
         assert_eq!(grown_functions([&base, &head], [1_000.0, 2_000.0]), [("send".into(), 999.0)]);
+    }
+
+    #[test]
+    fn a_small_growth_is_not_blamed_beside_one_that_may_have_moved() {
+        let base = samples(&[("old", 800), ("send", 199), ("tick", 1)]);
+        let head = samples(&[("new", 500), ("other", 250), ("send", 249), ("tick", 1)]);
+        assert_eq!(grown_functions([&base, &head], [1_000.0, 2_000.0]), []);
     }
 
     #[test]
