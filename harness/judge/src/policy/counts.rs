@@ -21,6 +21,7 @@ const SLACK: [(&Key, f64); 12] = [
     (metric::TOTAL_LOGGED_BYTES, 1_024.0),
     (metric::TOTAL_SIGNATURES, 4.0),
     (metric::TOTAL_SIGNATURE_CHECKS, 4.0),
+    // For each second of a long fault, in which a rare path such as an election runs again and again.
     (metric::TOTAL_ALLOCATIONS, 64.0),
     // For each replica, so that a new field for each peer does not block in a large cluster.
     (metric::HELD_HEAP_BYTES, 4_096.0),
@@ -49,9 +50,12 @@ pub fn count_rule(policy: &Policy, tier: Tier, row: &str, metric: &str, better: 
     let slack =
         SLACK.iter().find(|(key, _)| key.name() == metric && !policy.states_tolerance(tier, row, metric));
     let tolerance = policy.ruling(tier, row, metric).tolerance;
-    let path = CodePath::named(split_row(row).0).filter(|_| metric == metric::HELD_HEAP_BYTES.name());
-    let replicas = path.map_or(1, CodePath::replicas) as f64;
-    CountRule { better, tolerance, slack: slack.map_or(0.0, |(_, slack)| replicas * slack) }
+    let times = match CodePath::named(split_row(row).0) {
+        Some(path) if metric == metric::HELD_HEAP_BYTES.name() => path.replicas(),
+        Some(path) if metric == metric::TOTAL_ALLOCATIONS.name() => path.fault_seconds().unwrap_or(1),
+        _ => 1,
+    };
+    CountRule { better, tolerance, slack: slack.map_or(0.0, |(_, slack)| times as f64 * slack) }
 }
 
 /// Returns the rule for the instructions of a workload. If the sides behave differently, the instructions follow the
@@ -91,6 +95,13 @@ mod tests {
             of_base.slack,
             instructions_rule(&policy, "idle/a", false).tolerance,
         ]
+    }
+
+    #[test]
+    fn the_slack_of_allocations_is_for_each_second_of_a_long_fault() {
+        let policy = Policy::shipped().unwrap();
+        let slack = |row| count_rule(&policy, Tier::Exact, row, "total_allocations", Better::Lower).slack;
+        assert_eq!(["long_outage/a", "long_log/a", "election/a"].map(slack), [16.0 * 64.0, 64.0, 64.0]);
     }
 
     #[test]

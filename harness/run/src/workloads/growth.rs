@@ -230,7 +230,7 @@ impl SizedRun {
 /// Returns whether a protocol takes a path without reducing its size.
 fn takes_size(path: &CodePath, sizes: Sizes, protocol: &Registration) -> bool {
     path.job_for(protocol).is_some_and(|job| match sizes.dimension {
-        Dimension::Script => true,
+        Dimension::Script | Dimension::FaultSeconds => true,
         Dimension::Payload => job.plan.payload_bytes >= path.size,
         Dimension::Replicas => job.plan.replicas >= path.size,
     })

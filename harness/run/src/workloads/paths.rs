@@ -223,6 +223,11 @@ impl CodePath {
         }
     }
 
+    /// Returns the length of the path's fault in seconds, if that is its size.
+    pub fn fault_seconds(&self) -> Option<usize> {
+        self.sizes.filter(|sizes| sizes.dimension == Dimension::FaultSeconds).map(|_| self.size)
+    }
+
     /// Returns the path at each of its sizes, the smallest first. A path that cannot grow has none.
     pub fn at_each_size(&self) -> Vec<&'static CodePath> {
         static ALL: LazyLock<Vec<CodePath>> = LazyLock::new(|| {

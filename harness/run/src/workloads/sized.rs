@@ -36,6 +36,8 @@ pub(super) struct Sizes {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Dimension {
     Script,
+    /// The length of the script's fault, in seconds.
+    FaultSeconds,
     Payload,
     Replicas,
 }
@@ -53,6 +55,7 @@ pub(super) const LOG: Sizes = sizes("writes in the log", 8_192, "write");
 pub(super) const LAG: Sizes = sizes("missed writes", 8_192, "write");
 pub(super) const TAIL: Sizes = sizes("conflicting entries", 2_048, "entry");
 pub(super) const FAULT_SECONDS: Sizes = Sizes {
+    dimension: Dimension::FaultSeconds,
     units_per_size: (BURSTS_PER_S * FAULT_BURST) as f64,
     ..sizes("seconds of the fault", 16, "write")
 };
