@@ -49,6 +49,20 @@ fn long_life_finds_the_configured_pause_and_retained_memory() {
 }
 
 #[test]
+fn the_memory_of_registers_is_that_of_their_values() {
+    let place = Place::with("s.toml", SCENARIOS);
+    let found = run(&place, "--scenario life --protocol abd --replicas 3 --reads 99 --set keys=1000");
+    assert!(value(&found, "settled_heap_bytes").unwrap() < 1e6, "{found}");
+}
+
+#[test]
+fn the_setting_that_keeps_most_entries_is_named() {
+    let place = Place::with("s.toml", SCENARIOS);
+    let found = run(&place, "--scenario life --protocol raft-rs --set kept_entries=50000").to_string();
+    assert!(found.contains(r#""compacted_by":"kept_entries=50000""#), "{found}");
+}
+
+#[test]
 fn memory_that_never_settles_is_a_bound_and_meets_no_target() {
     let place = Place::with("s.toml", SCENARIOS);
     let said = place.says("run -q --file s.toml --scenario life --protocol reference --set kept_bytes=100");

@@ -69,10 +69,12 @@ pub(super) fn run(
     result.metrics = life.metrics();
     let settings = job.checked_settings()?;
     // Some intervals have no role, because schedules draw other values for a tunable that has one.
-    let interval = job.protocol.descriptor().tunables.iter().find(|tunable| {
-        tunable.role == Role::SnapshotInterval || tunable.name == "snapshot_interval_entries"
+    let limits = job.protocol.descriptor().tunables.iter().filter(|tunable| {
+        tunable.role == Role::SnapshotInterval
+            || ["snapshot_interval_entries", "kept_entries"].contains(&tunable.name)
     });
-    record.compacted_by = interval.map(|tunable| format!("{}={}", tunable.name, settings.get(tunable)));
+    let largest = limits.max_by(|a, b| settings.get(a).total_cmp(&settings.get(b)));
+    record.compacted_by = largest.map(|tunable| format!("{}={}", tunable.name, settings.get(tunable)));
     if life.commands() < commands && !interrupt::requested() {
         record.life_planned = Some(commands);
     }

@@ -14,6 +14,8 @@ const SLICE_CAP_FACTOR: f64 = 3.0;
 /// Memory has settled if the last quarter's peak exceeds the previous quarter's peak by at most this share, or by at
 /// most these bytes.
 const SETTLED_TOLERANCE: (f64, f64) = (0.05, 65_536.0);
+/// The growth per command that is tolerated in any case, because each replica records the ids that it has applied.
+const RECORDED_BYTES_PER_COMMAND: f64 = 2.0;
 /// The minimum number of slices for metrics about tenths and quarters of a life.
 const MIN_SLICES: usize = 10;
 
@@ -155,11 +157,11 @@ impl Life {
             ]);
         }
         if let Some((last, before)) = self.peak_bytes(0).zip(self.peak_bytes(1)) {
-            let grows = last - before > (SETTLED_TOLERANCE.0 * before).max(SETTLED_TOLERANCE.1);
+            let per_command = 4.0 * (last - before) / self.commands() as f64;
+            let grows = last - before > (SETTLED_TOLERANCE.0 * before).max(SETTLED_TOLERANCE.1)
+                && per_command > RECORDED_BYTES_PER_COMMAND;
             values.push((metric::SETTLED_HEAP_BYTES, last));
-            values.extend(grows.then(|| {
-                (metric::UNSETTLED_BYTES_PER_COMMIT, 4.0 * (last - before) / self.commands() as f64)
-            }));
+            values.extend(grows.then_some((metric::UNSETTLED_BYTES_PER_COMMIT, per_command)));
         }
         values.into_iter().map(|(key, value)| Metric::measured(key, value, None, 1)).collect()
     }
@@ -187,6 +189,16 @@ mod tests {
 
     fn value(life: &Life, name: &str) -> Option<f64> {
         life.metrics().into_iter().find(|metric| metric.key.name() == name).map(|metric| metric.value)
+    }
+
+    #[test]
+    fn the_record_of_applied_ids_is_no_leak() {
+        let growth = |per_command: f64| {
+            let life =
+                Life { slice_commands: 1_000, ..life(|_| 1.0, |slice| 1e3 * per_command * slice as f64) };
+            value(&life, "unsettled_bytes_per_commit")
+        };
+        assert_eq!([0.75, 8.0].map(growth), [None, Some(8.0)]);
     }
 
     #[test]

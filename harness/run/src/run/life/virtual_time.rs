@@ -34,7 +34,8 @@ pub fn simulated_life(
     let mut life = Life { slice_commands, planned_commands, ..Life::default() };
     let mut clock = OwnClock::of_this_thread();
     let before = thread_live_bytes();
-    let mut clients = VirtualClients::start(&*job.protocol, &spec, job.plan.payload_bytes)?;
+    let mut clients =
+        VirtualClients::start(&*job.protocol, &spec, job.plan.payload_bytes)?.with_separate_writes();
     // The election is not part of the life.
     clients.send(clients.now(), clients.now() + CLIENT_TIMEOUT);
     clients.drain()?;

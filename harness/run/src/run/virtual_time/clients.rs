@@ -29,7 +29,8 @@ const SHORT_WAITS_MS: [u64; 4] = [64, 128, 256, 512];
 pub(crate) struct VirtualClients {
     pub(crate) simulation: Box<dyn Simulation>,
     maker: CommandMaker,
-    commands: CommandSource,
+    /// The buffers that commands share, or `None` if each command has its own.
+    commands: Option<CommandSource>,
     submitted: u64,
     open: usize,
     has_given_up: bool,
@@ -70,7 +71,7 @@ impl VirtualClients {
         }
         VirtualClients {
             simulation,
-            commands: CommandSource::default(),
+            commands: Some(CommandSource::default()),
             submitted: 0,
             open: 0,
             has_given_up: false,
@@ -84,6 +85,13 @@ impl VirtualClients {
                 .filter(|_| !descriptor.particulars.heap_varies)
                 .map(|_| ThreadHeapCounts::default()),
         }
+    }
+
+    /// Gives each command a buffer of its own if there are reads. A write that a replica keeps would otherwise keep the
+    /// commands around it alive.
+    pub(crate) fn with_separate_writes(mut self) -> Self {
+        self.commands.take_if(|_| self.registers.is_some());
+        self
     }
 
     pub(crate) fn now(&self) -> Time {
@@ -131,8 +139,12 @@ impl VirtualClients {
     }
 
     fn next_command(&mut self, at: Time) -> Command {
-        let command = self.maker.command_from(&mut self.commands, CommandId(self.submitted));
-        self.tell_checker(|registers| registers.invoke(command.id(), at.0));
+        let id = CommandId(self.submitted);
+        let command = match &mut self.commands {
+            Some(source) => self.maker.command_from(source, id),
+            None => self.maker.command(id),
+        };
+        self.tell_checker(|registers| registers.invoke(id, at.0));
         self.submitted += 1;
         self.open += 1;
         command

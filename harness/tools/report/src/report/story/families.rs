@@ -266,7 +266,11 @@ fn describe_others(families: &[Family]) -> Vec<String> {
     let floor = if floors.is_empty() { String::new() } else { format!(" ({NO_OP}: {})", floors.join(", ")) };
     let intervals: Vec<String> = entries(families, Measure::Pause)
         .filter_map(|entry| {
-            Some(format!("{}'s {}", entry.row.protocol, entry.row.record.compacted_by.as_ref()?))
+            let Row { protocol, record, family, .. } = entry.row;
+            // An adapter may have a fixed interval.
+            let has_log = ["raft", "paxos", "byzantine"].contains(&family.as_str());
+            let fixed = (has_log && !record.lived_once).then_some("interval of compaction");
+            Some(format!("{protocol}'s {}", record.compacted_by.as_deref().or(fixed)?))
         })
         .collect();
     let follow = if intervals.is_empty() {
