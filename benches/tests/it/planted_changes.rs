@@ -8,6 +8,7 @@ use consensus_bench::explore::{Plan, Promise, Schedule, run};
 use consensus_bench::results::Outcome;
 use consensus_bench::scenario::parse;
 use consensus_bench::suite::Suite;
+use consensus_bench_run::settle::job_of;
 use consensus_bench_run::workloads::{CodePath, Workload, WorkloadOutcome};
 use protocol_core::{
     Application, Change, ClusterSpec, Command, CommandId, Descriptor, DriverOptions, Effects, Input,
@@ -164,6 +165,11 @@ fn a_violation_after_the_last_request_is_found() {
     assert_eq!(pair.run(tempfile::tempdir().unwrap().path(), &Default::default()).outcome, Outcome::Unsafe);
     let of_workload = Workload::Path(CodePath::named("small_writes").unwrap()).measure(&suite.all()[0]);
     assert!(matches!(of_workload, WorkloadOutcome::Unsafe(_)), "{of_workload:?}");
+    let mut plan = CodePath::named("small_writes").unwrap().plan();
+    plan.seed = 5;
+    let row = job_of(&suite.all()[0], &plan, Default::default())
+        .run(tempfile::tempdir().unwrap().path(), &Default::default());
+    assert_eq!(row.outcome, Outcome::Unsafe, "under another seed");
 }
 
 #[test]

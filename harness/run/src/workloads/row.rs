@@ -6,7 +6,7 @@ use consensus_bench_data::results::Metric;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::StorageConfig;
 
-use super::{COUNTS, CodePath, PLAIN_SEED, Workload, WorkloadOutcome};
+use super::{COUNTS, Check, CodePath, PLAIN_SEED, Workload, WorkloadOutcome};
 use crate::job::Job;
 use crate::run::RunError;
 use crate::suite::Registration;
@@ -54,7 +54,7 @@ impl Job {
     fn measure_path(&self) -> WorkloadOutcome {
         let path = CodePath::named(&self.plan.name).map(Workload::Path);
         path.map_or(WorkloadOutcome::Unsupported, |path| {
-            path.measure_under(&protocol_of(self), self.plan.seed)
+            path.run_within_budget(&protocol_of(self), self.plan.seed, Check::Whole)
         })
     }
 }
