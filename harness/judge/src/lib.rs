@@ -20,5 +20,5 @@ pub use blocks::why_not_judged;
 pub use causes::{Explanation, Regression, main_function};
 pub use comparison::{Observer, compare};
 pub use findings::{Findings, describe_unsupported, row_finding, unfinished_finding};
-pub use pairing::{CompareOptions, Host, OTHER_HARNESS, Pairing, RuleOverrides, Surveys};
+pub use pairing::{CompareOptions, Host, OTHER_HARNESS, Pairing, RuleOverrides, Surveys, harnesses_differ};
 pub use timings::Timing;

@@ -25,6 +25,12 @@ use crate::report::Tier;
 pub const OTHER_HARNESS: &str = "the harness differs between the sides, so a change in time, instructions or heap need not be the \
     library's, and a gain may hide a loss; build the base with this version of consensus-bench";
 
+/// Returns whether two programs have different harnesses.
+pub fn harnesses_differ([base, head]: [&Path; 2]) -> bool {
+    let version = |program| ask::<u32>(program, &ChildRequest::Harness, QUICK).ok();
+    base != head && version(base) != version(head)
+}
+
 /// One protocol in the programs of base and head, with the benchmarks on which they are compared.
 #[derive(Clone)]
 pub struct Pairing {
@@ -91,12 +97,8 @@ impl Pairing {
 
     /// Returns a warning if the programs of the sides have different harnesses.
     pub fn note_on_harness(&self) -> Option<String> {
-        if self.head_here.is_some() || self.sides[0].program == self.sides[HEAD].program {
-            return None;
-        }
-        let [base, head] =
-            self.sides.each_ref().map(|side| ask::<u32>(&side.program, &ChildRequest::Harness, QUICK).ok());
-        (base != head).then(|| OTHER_HARNESS.into())
+        let programs = self.sides.each_ref().map(|side| side.program.as_path());
+        (self.head_here.is_none() && harnesses_differ(programs)).then(|| OTHER_HARNESS.into())
     }
 
     /// Creates the pairing of two protocols of one program, without benchmarks.

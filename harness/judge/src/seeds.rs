@@ -66,6 +66,20 @@ pub fn judge_workload_counts(
 pub const NO_ALLOCATOR: &str = "allocations and the held heap are not judged, because a program has no counting allocator: \
     declare `consensus_bench::resources::CountingAllocator` as its `#[global_allocator]`, or wrap yours in `resources::Counting`";
 
+/// Returns a report on rows that different harnesses have counted. Their allocated bytes include the simulator's buffers, so
+/// a change of those is inconclusive.
+pub fn across_harnesses(mut report: TierReport) -> TierReport {
+    for finding in &mut report.findings {
+        let is_of_bytes = Key::parse(&finding.metric).has_quantity_of(metric::ALLOCATED_BYTES_PER_COMMIT);
+        if is_of_bytes && matches!(finding.verdict, FindingVerdict::Regressed | FindingVerdict::Improved) {
+            finding.verdict = FindingVerdict::Inconclusive;
+            finding.effect = VerdictEffect::Warn;
+            finding.reason = Some("it includes the buffers of two different simulators".into());
+        }
+    }
+    report
+}
+
 /// Judges the exact metrics of two rows of a scenario. A side is `None` if its program is not at hand.
 pub fn judge_row_counts(rows: [&Row; 2], sides: [Option<CountedSide<'_>>; 2], policy: &Policy) -> TierReport {
     let counted = Counted::Row(&rows[HEAD].plan);
@@ -258,5 +272,22 @@ impl<'a> SeededRow<'a> {
             of_base += failures(BASE, batch);
             of_base > 0 && of_base >= *of_head
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn across_harnesses_only_allocated_bytes_are_inconclusive() {
+        let findings = ["allocated_bytes_per_commit", "allocations_per_commit"].map(|name| Finding {
+            metric: format!("lan_replicas_13_clients_64_{name}"),
+            verdict: FindingVerdict::Regressed,
+            ..Finding::about("wan/a", VerdictEffect::Block)
+        });
+        let report = across_harnesses(TierReport { findings: findings.into(), ..empty_report(Tier::Exact) });
+        let effects: Vec<_> = report.findings.iter().map(|finding| finding.effect).collect();
+        assert_eq!(effects, [VerdictEffect::Warn, VerdictEffect::Block]);
     }
 }

@@ -91,6 +91,11 @@ impl CountedSide<'_> {
             {
                 Ok(vec![WorkloadOutcome::Failed(reason)])
             }
+            (Err(ChildError::NotUnderstood { program, .. }), _) if matches!(counted, Counted::Row(_)) => {
+                let reason = "it is of an earlier release; run the scenario with it and `--save-baseline`, and \
+                    compare that baseline";
+                Err(ChildError::NotUnderstood { program, reason: reason.into() })
+            }
             (Err(error), _) => Err(error),
         }
     }

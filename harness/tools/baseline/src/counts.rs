@@ -3,7 +3,7 @@
 use consensus_bench_data::exact_values::exact_metrics;
 use consensus_bench_data::row::RowOfRun;
 use consensus_bench_judge::Findings;
-use consensus_bench_judge::seeds::judge_row_counts;
+use consensus_bench_judge::seeds::{across_harnesses, judge_row_counts};
 use consensus_bench_paired::counted_side::CountedSide;
 use consensus_bench_paired::{BASE, HEAD, SideSetup};
 use consensus_bench_process::child::own_program;
@@ -21,10 +21,9 @@ pub(crate) fn judge_stored(
     let differ = exact_metrics(rows[BASE].row) != exact_metrics(rows[HEAD].row);
     let setups = if differ { setups(sides, rows, options.store) } else { [None, None] };
     let counted = setups.each_ref().map(|setup| setup.as_ref().map(CountedSide::Program));
-    Findings {
-        counts: judge_row_counts(rows.map(|one| one.row), counted, options.policy),
-        ..Findings::default()
-    }
+    let counts = judge_row_counts(rows.map(|one| one.row), counted, options.policy);
+    let [base, head] = rows.map(|one| &one.run.manifest.harness_version);
+    Findings { counts: if base == head { counts } else { across_harnesses(counts) }, ..Findings::default() }
 }
 
 /// Returns the programs of base and head. If neither was kept, this program shows how far seeds move the head's counts.

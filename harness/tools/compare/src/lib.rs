@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{Better, Class, Metric, NumberKind};
 use consensus_bench_data::row::{Row, RowOfRun};
+use consensus_bench_judge::OTHER_HARNESS;
 use consensus_bench_stats::{self as stats, Estimate};
 use consensus_bench_store::NamedRuns;
 use schemars::JsonSchema;
@@ -322,6 +323,8 @@ fn difference_notes(a: RowOfRun, b: RowOfRun) -> Vec<String> {
     ];
     let differing = pairs.into_iter().filter(|(_, a, b)| a != b);
     let differing = differing.map(|(what, a, b)| format!("{what}: {a} → {b}"));
+    let has_other_harness = a.run.manifest.harness_version != b.run.manifest.harness_version;
+    let differing = differing.chain(has_other_harness.then(|| OTHER_HARNESS.into()));
     differing.chain(refusal::target_and_hook_notes(&a.row.plan, &b.row.plan)).collect()
 }
 

@@ -139,6 +139,14 @@ fn deliberate_setting_changes_are_compared_and_listed() {
 }
 
 #[test]
+fn another_harness_is_named() {
+    let mut earlier = files::sample_run();
+    earlier.manifest.harness_version = "0.0.1".into();
+    let comparison = compare_rows(&side("a", vec![earlier]), &side("b", vec![files::sample_run()]));
+    assert!(comparison.rows[0].notes.iter().any(|note| note == OTHER_HARNESS));
+}
+
+#[test]
 fn the_folder_of_a_topology_is_not_a_difference() {
     let over = |reference: &str| {
         let plan = ExactPlan { topologies: vec![reference.into()], ..ExactPlan::default() };

@@ -8,8 +8,8 @@ use consensus_bench_compare::row_of;
 use consensus_bench_data::results::{Outcome, reason_not_to_compare};
 use consensus_bench_data::row::Row;
 use consensus_bench_judge::benchmark::Benchmark;
-use consensus_bench_judge::seeds::judge_row_counts;
-use consensus_bench_judge::{Pairing, describe_unsupported, row_finding};
+use consensus_bench_judge::seeds::{across_harnesses, judge_row_counts};
+use consensus_bench_judge::{Pairing, describe_unsupported, harnesses_differ, row_finding};
 use consensus_bench_paired::counted_side::CountedSide;
 use consensus_bench_paired::{ComparisonError, SideSetup};
 use consensus_bench_run::suite::Suite;
@@ -153,6 +153,8 @@ impl Gate<'_> {
             let sides = setups.each_ref().map(|setup| setup.as_ref().map(CountedSide::Program));
             add_part(&mut report, without_passed(judge_row_counts([of_base, of_head], sides, policy)));
         }
-        Ok(report)
+        let has_other_harness =
+            programs.head.as_ref().is_some_and(|head| harnesses_differ([&programs.base, head]));
+        Ok(if has_other_harness { across_harnesses(report) } else { report })
     }
 }

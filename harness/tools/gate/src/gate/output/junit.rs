@@ -36,7 +36,7 @@ fn suite(report: &GateReport, tier: &TierReport) -> TestSuite {
         suite.add_test_case(case(REPORT_NAME, CONTROL_CASE, status, &wording::describe_control(control)));
     }
     suite.add_test_cases(tier.findings.iter().map(|finding| case_of_finding(tier, finding)));
-    let notes = tier.notes.iter().map(|note| wording::sanitize(note));
+    let notes = report.notes.iter().chain(&tier.notes).map(|note| wording::sanitize(note));
     let again = format!("To reproduce: {}", wording::reproduce_command(report));
     suite.set_system_out(notes.chain([again]).collect::<Vec<_>>().join("\n"));
     suite
@@ -132,6 +132,12 @@ mod tests {
         ];
         assert_eq!(counts(&xml), expected.map(|(name, counts)| (name.to_string(), counts)));
         insta::assert_snapshot!(xml);
+    }
+
+    #[test]
+    fn a_note_on_the_whole_report_is_kept() {
+        let report = GateReport { notes: vec!["the sides differ".into()], ..samples::pass() };
+        assert!(junit(&report).unwrap().contains("the sides differ"));
     }
 
     #[test]
