@@ -47,7 +47,7 @@ pub(super) struct ReportCommand {
 enum ReportFormat {
     /// A self-contained page
     Html,
-    /// A summary in at most 120 columns
+    /// A summary for the terminal
     Text,
     /// The data of every chart
     Json,
