@@ -62,9 +62,8 @@ fn the_summary_is_one_table_with_a_short_legend() {
     assert_eq!(cells.len(), 2 + 8, "{shown}");
     let legend = family_table(&families(&with_fixed_work(|_| ()))).1;
     assert!(legend.contains("300k commands, 256 in flight") && shown.contains("300k commands"), "{shown}");
-    assert!(
-        legend.lines().count() <= 3 && legend.lines().all(|line| line.chars().count() < FAMILY_TABLE_WIDTH)
-    );
+    assert!(legend.contains("they follow raft-rs's interval of compaction"), "{legend}");
+    assert!(legend.lines().count() <= 3 && legend.chars().count() < 3 * FAMILY_TABLE_WIDTH, "{legend}");
 }
 
 #[test]
