@@ -1,11 +1,7 @@
 //! Counts the instructions of every path with callgrind: `cargo bench -p consensus-bench-instructions --bench paths`.
 //! `CONSENSUS_BENCH_PROTOCOLS` names the protocols. docs/reference/workloads.md describes the paths.
 
-#![expect(
-    missing_docs,
-    unused_qualifications,
-    reason = "gungraun's macros write whole paths and no documents"
-)]
+#![expect(missing_docs, reason = "gungraun's macros write no documentation")]
 
 use consensus_bench::bench::PROTOCOLS_VARIABLE;
 use consensus_bench_run::suite::{Registration, Suite};
