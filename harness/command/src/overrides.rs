@@ -9,7 +9,9 @@ use consensus_bench_data::plan::Plan;
 use consensus_bench_data::scenario::{StorageConfig, TransportKind};
 use consensus_bench_process::output::note;
 use consensus_bench_run::job::Job;
-use consensus_bench_run::settle::resize::{resized, set_cycles, set_rate, set_replicas, speed_up};
+use consensus_bench_run::settle::resize::{
+    resized, set_cycles, set_rate, set_replicas, set_samples, speed_up,
+};
 
 use super::failure::Failure;
 use super::{help, values};
@@ -50,6 +52,9 @@ pub struct Overrides {
     /// Requests per second in the steady phase and under faults; other phases change in proportion
     #[arg(long, value_name = "PER_S", value_parser = parse_rate, help_heading = help::OVERRIDES)]
     pub rate: Option<f64>,
+    /// Number of requests in the measured phase, whose rate stays the same; high percentiles need many
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..=100_000_000), help_heading = help::OVERRIDES)]
+    pub samples: Option<u64>,
     /// Injections per fault; in virtual time, the number of seeds
     #[arg(long, value_name = "TIMES", value_parser = clap::value_parser!(u32).range(1..=10_000), help_heading = help::OVERRIDES)]
     pub cycles: Option<u32>,
@@ -89,6 +94,9 @@ impl Overrides {
         if let Some(rate) = self.rate {
             set_rate(plan, rate);
         }
+        if let Some(requests) = self.samples {
+            set_samples(plan, requests);
+        }
     }
 
     /// Formats these flags for use in another command line.
@@ -96,6 +104,7 @@ impl Overrides {
         self.cluster.flags()
             + &flag("speed", self.speed)
             + &flag("rate", self.rate)
+            + &flag("samples", self.samples)
             + &flag("cycles", self.cycles)
             + &flag("size", self.size)
     }
@@ -188,6 +197,17 @@ mod tests {
             "[scenario.measure]\nkind = 'fault_tolerance'\nfault = [{ kind = 'cut', target = 'leader' }]",
         );
         assert_eq!(faults.episodes()[0].load.rate_per_s, 20.0);
+    }
+
+    #[test]
+    fn a_counted_phase_takes_another_rate_and_more_samples() {
+        let mut plan = Plans::of_profile("quick").unwrap().take("latency").unwrap();
+        let measured = |plan: &Plan| (plan.phases[1].requests, plan.phases[1].duration_s);
+        Overrides { rate: Some(1_000.0), ..Overrides::default() }.apply(&mut plan);
+        assert_eq!(measured(&plan), (Some(10_000), 10.0));
+        Overrides { samples: Some(200_000), ..Overrides::default() }.apply(&mut plan);
+        assert_eq!(measured(&plan), (Some(200_000), 200.0));
+        plan.check("test").unwrap();
     }
 
     #[test]

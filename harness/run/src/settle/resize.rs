@@ -73,7 +73,8 @@ pub fn speed_up(plan: &mut Plan, speed: f64) {
     }
 }
 
-/// Scales all phases so that the first steady phase, or else the fastest phase, has this rate.
+/// Scales all phases so that the first steady phase, or else the fastest phase, has this rate. A phase with a number of
+/// requests keeps that number, and any other phase its duration.
 pub fn set_rate(plan: &mut Plan, rate_per_s: f64) {
     let phases = &mut plan.phases;
     let steady = phases.iter().find(|phase| phase.kind == PhaseKind::Steady).map(|phase| phase.rate_per_s);
@@ -84,6 +85,9 @@ pub fn set_rate(plan: &mut Plan, rate_per_s: f64) {
     for phase in phases {
         phase.rate_per_s *= factor;
         phase.ramp.iter_mut().for_each(|ramp| ramp.increment_per_s *= factor);
+        if let Some(requests) = phase.requests {
+            phase.duration_s = requests as f64 / phase.rate_per_s;
+        }
     }
     if own.is_some() || matches!(plan.work, Work::Events { .. }) {
         // The scenario's description usually names its own rate.
@@ -94,6 +98,18 @@ pub fn set_rate(plan: &mut Plan, rate_per_s: f64) {
         _ if own.is_none() => note!("{}: it has no fixed rate, so --rate changes nothing", plan.name),
         _ => {}
     }
+}
+
+/// Makes the measured phase as long as it takes to send this many requests at its rate.
+pub fn set_samples(plan: &mut Plan, requests: u64) {
+    let measured = plan.measured_phase().map(|index| &mut plan.phases[index]);
+    let Some(phase) = measured.filter(|phase| phase.ramp.is_none() && phase.rate_per_s > 0.0) else {
+        return note!("{}: it measures no phase of constant load, so --samples changes nothing", plan.name);
+    };
+    phase.requests = Some(requests);
+    phase.duration_s = requests as f64 / phase.rate_per_s;
+    // The scenario's description may name its own number of samples.
+    plan.about = format!("{requests} requests, set by --samples");
 }
 
 /// Sets the number of cycles for every event, including events that specify their own.
