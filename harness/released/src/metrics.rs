@@ -162,6 +162,11 @@ const PHASE_VARIANTS: &[KnownMetric] = &[
     lower("response_ns_p95_outside_stalls", "ns"),
     lower("response_ns_p99_outside_stalls", "ns"),
     lower("response_ns_p999_outside_stalls", "ns"),
+    lower("response_ns_p75_outside_stalls", "ns"),
+    lower("response_ns_p90_outside_stalls", "ns"),
+    lower("response_ns_p9999_outside_stalls", "ns"),
+    lower("response_ns_mean_outside_stalls", "ns"),
+    lower("response_ns_sd_outside_stalls", "ns"),
     lower("messages_per_commit_over_floor", "1"),
 ];
 const FAULT_VARIANTS: &[KnownMetric] = &[lower("unavailability_ns_max", "ns")];

@@ -93,6 +93,7 @@ declare! {
     BREAKING_POINT_PER_S = higher("breaking_point_per_s", "1/s").form(Bracket);
     RECOVERY_NS = lower("recovery_ns", "ns").form(Bracket).head("recovery");
     YOUNG_SUSTAINABLE_PER_S = descriptive("young_sustainable_per_s", "1/s");
+    ESTIMATED_CAPACITY_PER_S = descriptive("estimated_capacity_per_s", "1/s");
     // Only results of earlier versions have this age, from which they corrected the highest rate.
     AGED_BY_COMMANDS = descriptive("aged_by_commands", "1");
     HARNESS_CPU_NS_PER_COMMIT = descriptive("harness_cpu_ns_per_commit", "ns").kind(Resource).cpu_class();
@@ -305,6 +306,10 @@ declare! {
 pub const RESPONSE_PERCENTILES: [(&Key, f64); 4] =
     [(RESPONSE_NS_P50, 0.5), (RESPONSE_NS_P95, 0.95), (RESPONSE_NS_P99, 0.99), (RESPONSE_NS_P999, 0.999)];
 
+/// The further percentiles that the measured phase has, with their quantiles.
+pub const FURTHER_PERCENTILES: [(&Key, f64); 3] =
+    [(RESPONSE_NS_P75, 0.75), (RESPONSE_NS_P90, 0.9), (RESPONSE_NS_P9999, 0.9999)];
+
 /// Returns the keys of the mean, the median and the p99 of one stage of a request.
 pub fn of_stage(stage: LatencyPart) -> [&'static Key; 3] {
     match stage {
@@ -319,8 +324,9 @@ pub fn of_stage(stage: LatencyPart) -> [&'static Key; 3] {
 
 /// Returns the variants of phase metrics that occur in real time.
 pub fn phase_variants() -> impl Iterator<Item = Key> {
-    let outside_stalls = RESPONSE_PERCENTILES.map(|(key, _)| key.with(Variant::OutsideStalls));
-    outside_stalls.into_iter().chain([MESSAGES_PER_COMMIT.with(Variant::OverFloor)])
+    let percentiles = RESPONSE_PERCENTILES.into_iter().chain(FURTHER_PERCENTILES).map(|(key, _)| key);
+    let times = percentiles.chain([RESPONSE_NS_MEAN, RESPONSE_NS_SD]);
+    times.map(|key| key.with(Variant::OutsideStalls)).chain([MESSAGES_PER_COMMIT.with(Variant::OverFloor)])
 }
 
 impl Quantity {

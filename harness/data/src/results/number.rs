@@ -21,7 +21,7 @@ pub use gaps::CommitRates;
 
 use super::declared::{Form, Kind};
 use super::key::{Key, Part};
-use super::{Class, KneeLimit, Knob, Metric};
+use super::{Class, CurvePoint, KneeLimit, Knob, Metric};
 use crate::metric;
 use crate::row::Row;
 use crate::scenario::plan::{Clock, Work};
@@ -169,6 +169,11 @@ impl Number {
     pub fn is_wide(&self) -> bool {
         let bounds = self.metric.lower.zip(self.metric.upper);
         bounds.is_some_and(|(lower, upper)| upper > 0.0 && upper >= WIDE_FACTOR * lower)
+    }
+
+    /// Returns whether the number [is wide](Number::is_wide), or has a range without an upper end.
+    pub fn is_uncertain(&self) -> bool {
+        self.is_wide() || self.metric.lower.is_some() && self.metric.upper.is_none()
     }
 
     /// Formats the number for a place without room for bounds. This is its value, or only its bounds if it
@@ -361,10 +366,21 @@ impl Row {
             {
                 "memory was still growing at the end of the long-life run"
             }
+            _ if self.saturated_below(metric) => return number,
             _ if is_rate && self.kept_up(success()) => "the cluster committed the entire offered load",
             _ => return number,
         };
         number.into_bound(NumberKind::AtLeast, metric.value, reason)
+    }
+
+    /// Returns whether a metric is the highest rate of a search that overloaded the cluster, and so is no mere bound.
+    fn saturated_below(&self, metric: &Metric) -> bool {
+        let curve = self.throughput.as_ref().map_or(&[][..], |found| &found.curve);
+        let overloaded = |point: &CurvePoint| !point.held && point.generator_kept_up;
+        // In older results these rates cover only the ramp, which may have ended below the rates of the search.
+        [metric::MAXIMUM_PER_S, metric::OPTIMAL_PER_S].contains(&&metric.key)
+            && curve.iter().any(overloaded)
+            && curve.iter().all(|point| !point.held || point.achieved_per_s <= metric.value)
     }
 
     /// Returns whether the measured phase of an open loop ended without a backlog or failures.

@@ -1,24 +1,19 @@
 //! Detailed latency metrics: all percentiles, the mean, the standard deviation and the parts of the service time.
 
-use consensus_bench_data::metric::{self, Key};
+use consensus_bench_data::metric::{self, Key, Variant};
 use consensus_bench_data::results::Metric;
-use consensus_bench_load::load::{LatencyPart, PhaseRecord, Recorder};
+use consensus_bench_load::load::{LatencyPart, OutsideStalls, PhaseRecord, Recorder};
 use consensus_bench_stats::bootstrap_interval;
+use hdrhistogram::Histogram;
 
-use super::{PhaseTotals, RESAMPLES};
+use super::{PhaseTotals, RESAMPLES, quantile_of_blocks};
 
 /// Returns the detailed latency metrics of a phase, which supplement the metrics of every phase.
 pub fn latency_metrics(record: &PhaseRecord, seed: u64) -> Vec<Metric> {
     let phase = PhaseTotals { record, seed };
-    let mut metrics = Vec::new();
-    for (key, quantile) in
-        [(metric::RESPONSE_NS_P75, 0.75), (metric::RESPONSE_NS_P90, 0.9), (metric::RESPONSE_NS_P9999, 0.9999)]
-    {
-        metrics.push(phase.quantile(key, quantile, |recorder| &recorder.response));
-    }
-    let moments = Moments::from_phase(record);
-    metrics.push(moments.metric(metric::RESPONSE_NS_MEAN, seed, PowerSums::mean));
-    metrics.push(moments.metric(metric::RESPONSE_NS_SD, seed, PowerSums::deviation));
+    let recorders = record.intervals.iter().map(|block| &block.recorder).chain(&record.tail);
+    let responses: Vec<_> = recorders.map(|recorder| &recorder.response).collect();
+    let mut metrics = distribution(&responses, Variant::Plain, seed);
     metrics.push(phase.mean(metric::SERVICE_NS_MEAN, |recorder| recorder.service_total_ns));
     for part in LatencyPart::ALL {
         let [mean, p50, p99] = metric::of_stage(part);
@@ -32,6 +27,22 @@ pub fn latency_metrics(record: &PhaseRecord, seed: u64) -> Vec<Metric> {
     }));
     metrics.retain(|metric| metric.value.is_finite());
     metrics
+}
+
+/// Returns the further percentiles, the mean and the standard deviation of the requests that no stall delayed.
+pub(crate) fn latency_metrics_outside_stalls(windows: &[OutsideStalls], seed: u64) -> Vec<Metric> {
+    let responses: Vec<_> = windows.iter().map(|window| &window.response).collect();
+    distribution(&responses, Variant::OutsideStalls, seed)
+}
+
+/// Returns the further percentiles, the mean and the standard deviation of these blocks of response times.
+fn distribution(blocks: &[&Histogram<u64>], variant: Variant, seed: u64) -> Vec<Metric> {
+    let percentiles = metric::FURTHER_PERCENTILES
+        .map(|(key, quantile)| quantile_of_blocks(&key.with(variant), quantile, blocks, seed));
+    let moments = Moments::of(blocks);
+    let mean = moments.metric(&metric::RESPONSE_NS_MEAN.with(variant), seed, PowerSums::mean);
+    let deviation = moments.metric(&metric::RESPONSE_NS_SD.with(variant), seed, PowerSums::deviation);
+    percentiles.into_iter().chain([mean, deviation]).collect()
 }
 
 impl PhaseTotals<'_> {
@@ -62,11 +73,10 @@ impl PowerSums {
 struct Moments(Vec<PowerSums>);
 
 impl Moments {
-    fn from_phase(record: &PhaseRecord) -> Self {
-        let recorders = record.intervals.iter().map(|block| &block.recorder).chain(record.tail.iter());
-        let sum = |recorder: &Recorder| {
+    fn of(blocks: &[&Histogram<u64>]) -> Self {
+        let sum = |block: &&Histogram<u64>| {
             let mut sum = PowerSums::default();
-            for step in recorder.response.iter_recorded() {
+            for step in block.iter_recorded() {
                 let value = step.value_iterated_to() as f64;
                 let count = step.count_at_value() as f64;
                 sum.count += count;
@@ -75,7 +85,7 @@ impl Moments {
             }
             sum
         };
-        Moments(recorders.map(sum).collect())
+        Moments(blocks.iter().map(sum).collect())
     }
 
     fn metric(&self, key: &Key, seed: u64, of: impl Fn(PowerSums) -> f64) -> Metric {

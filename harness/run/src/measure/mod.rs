@@ -27,6 +27,7 @@ pub use exact::{ExactRecord, Latencies, exact_metrics, growth_fits, growth_metri
 pub(crate) use exact::{closed_loop_metrics, message_variant_metrics};
 pub(crate) use generators::{GeneratorRecord, names as generator_names};
 pub use latency::latency_metrics;
+pub(crate) use latency::latency_metrics_outside_stalls;
 pub(crate) use outage::{
     CyclePeriods, fault_cycle_with_periods, longest_gap_before, longest_outage, response_ns_p99,
     restart_metric,
@@ -37,7 +38,9 @@ pub use outage::{
 };
 pub(crate) use outside_stalls::{disturbances_outside_stalls, metrics_outside_stalls};
 pub(crate) use reads::{read_write_metrics, remove_floor_ratios};
-pub use target::{Steadiness, derived_metrics, generator_kept_up, overloaded_ns};
+pub use target::{
+    Steadiness, derived_metrics, generator_kept_up, meets_target, overloaded_ns, success_share,
+};
 pub use virtual_faults::virtual_fault_metrics;
 
 use consensus_bench_data::machine::CpuTimes;

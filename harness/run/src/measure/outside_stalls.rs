@@ -12,6 +12,8 @@ use super::{ACHIEVED_AT_LEAST, quantile_of_blocks, ratio_of_blocks};
 
 /// The minimum number of remaining requests. Fewer give no 99th percentile, so then nothing is excluded.
 const MIN_REMAINING_REQUESTS: u64 = 100;
+/// A run is disturbed if stalls delayed more than this share of its requests, even if they can be excluded.
+const MAX_STALLED_SHARE: f64 = 0.3;
 /// A generator is overloaded if its median lateness exceeds this multiple of a sleeping thread's wake-up delay.
 const MAX_LATENESS_FACTOR: f64 = 10.0;
 
@@ -68,6 +70,9 @@ pub(crate) fn disturbances_outside_stalls(record: &PhaseRecord, metrics: &[Metri
         reasons.push(format!(
             "machine stalls delayed {share} of the {all} requests, {why}: the protocol is at least as fast as shown"
         ));
+    }
+    if let Some(share) = left_out(metrics).filter(|&share| share > MAX_STALLED_SHARE) {
+        reasons.push(format!("machine stalls delayed {} of the requests", quantity::share(share)));
     }
     // The generator shares its quota with the system under test.
     let because =
@@ -147,6 +152,26 @@ mod tests {
         assert!((6.0..8.0).contains(&median), "{median}");
         assert!(left_out(&metrics).is_some_and(|share| (share - 0.4 / 1.4).abs() < 1e-9));
         assert_eq!(reasons, [""; 0]);
+    }
+
+    #[test]
+    fn a_run_is_disturbed_if_a_third_of_its_requests_are_left_out() {
+        let (median, _, reasons) = phase(1_000, 600, UNTHROTTLED);
+        assert!(median < 8.0, "{median}");
+        assert_eq!(reasons, ["machine stalls delayed 37.50 % of the requests"]);
+    }
+
+    #[test]
+    fn every_statistic_of_the_response_times_leaves_out_the_same_requests() {
+        let metrics = crate::measure::latency_metrics_outside_stalls(&[window(times(1_000, 6.0), 400)], 1);
+        let value = |key: &Key| {
+            metrics.iter().find(|metric| metric.key == key.with(Variant::OutsideStalls)).unwrap().value / MS
+        };
+        for (key, expected) in
+            [(metric::RESPONSE_NS_MEAN, 6.5), (metric::RESPONSE_NS_SD, 0.289), (metric::RESPONSE_NS_P90, 6.9)]
+        {
+            assert!((value(key) - expected).abs() < 0.01, "{key}: {}", value(key));
+        }
     }
 
     #[test]

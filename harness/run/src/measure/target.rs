@@ -85,11 +85,13 @@ pub fn derived_metrics(plan: &Plan, knee: Option<(Knee, Vec<CurvePoint>)>, row: 
     }
 }
 
-fn success_share(interval: &Interval) -> f64 {
+/// Returns the share of an interval's requests that succeeded within it.
+pub fn success_share(interval: &Interval) -> f64 {
     interval.succeeded as f64 / interval.sent.max(interval.succeeded).max(1) as f64
 }
 
-fn meets_target(interval: &Interval, target: &Target) -> bool {
+/// Returns whether an interval met the latency target.
+pub fn meets_target(interval: &Interval, target: &Target) -> bool {
     target.holds(interval.p99_ns, success_share(interval))
 }
 
@@ -113,13 +115,16 @@ fn throughput_summary(
 ) -> ThroughputSummary {
     let seconds: f64 = intervals.iter().map(|interval| interval.duration_s).sum();
     let succeeded: u64 = intervals.iter().map(|interval| interval.succeeded).sum();
-    let best = |wanted: &dyn Fn(&Interval) -> bool| {
-        intervals.iter().filter(|interval| wanted(interval)).map(achieved_per_s).max_by(f64::total_cmp)
+    let of_ramp = intervals.iter().map(|interval| (achieved_per_s(interval), success_share(interval)));
+    let steps = of_ramp.chain(curve.iter().map(|point| (point.achieved_per_s, point.success)));
+    let best = |least_success: f64| {
+        let succeeded = steps.clone().filter(|(_, success)| *success >= least_success);
+        succeeded.map(|(per_s, _)| per_s).max_by(f64::total_cmp)
     };
     ThroughputSummary {
         average_per_s: if seconds > 0.0 { succeeded as f64 / seconds } else { 0.0 },
-        maximum_per_s: best(&|_| true).unwrap_or(0.0),
-        optimal_per_s: best(&|interval| success_share(interval) >= target.success),
+        maximum_per_s: best(0.0).unwrap_or(0.0),
+        optimal_per_s: best(target.success),
         knee,
         curve,
     }
@@ -289,5 +294,19 @@ mod tests {
         let metrics = summary_metrics(&summary);
         let sustainable = metrics.iter().find(|metric| metric.key.name() == "sustainable_per_s").unwrap();
         assert_eq!((sustainable.lower, sustainable.upper), (Some(180.0), Some(190.0)));
+
+        let probe = |achieved_per_s, success| CurvePoint {
+            offered_per_s: 1_000.0,
+            achieved_per_s,
+            success,
+            p50_ns: 1,
+            p99_ns: 1,
+            held: false,
+            generator_kept_up: true,
+            confirming: false,
+        };
+        let curve = vec![probe(700.0, 1.0), probe(800.0, 0.9)];
+        let summary = throughput_summary(&intervals, &Target::default(), knee, curve);
+        assert_eq!((summary.optimal_per_s, summary.maximum_per_s), (Some(700.0), 800.0), "probes count too");
     }
 }

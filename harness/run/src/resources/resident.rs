@@ -13,12 +13,13 @@ pub(crate) fn resident_bytes_in_use() -> Option<u64> {
     SystemReader::new().read().rss_bytes
 }
 
+/// Makes the allocator return its free pages to the kernel.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 #[expect(
     unsafe_code,
     reason = "declares a function of glibc that takes no pointer and may be called at any time"
 )]
-fn release_free_pages() {
+pub(crate) fn release_free_pages() {
     unsafe extern "C" {
         safe fn malloc_trim(pad: usize) -> std::ffi::c_int;
     }
@@ -27,7 +28,7 @@ fn release_free_pages() {
 
 /// Other allocators have no such call.
 #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
-fn release_free_pages() {}
+pub(crate) fn release_free_pages() {}
 
 /// Makes the allocator keep its free pages for the rest of this process. Work that is repeated then has no page faults
 /// after its first run, whose cost varies more than that of the work.

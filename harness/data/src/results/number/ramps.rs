@@ -18,22 +18,38 @@ impl Interval {
     pub fn was_sent(&self) -> bool {
         self.reached >= MIN_SENT_SHARE
     }
+
+    /// Returns the commits per second. The backlog after a stall is served in a burst, so the rate is capped at the offered
+    /// rate.
+    #[doc(hidden)]
+    pub fn committed_per_s(&self) -> f64 {
+        self.offered_per_s.min(self.succeeded as f64 / self.duration_s)
+    }
 }
 
 impl Row {
     /// Returns the highest commit rate in any interval of the measured phase.
     pub fn reached_rate(&self) -> Option<Number> {
         let intervals = &self.phases.get(self.plan.measured_phase()?)?.intervals;
-        // The backlog after a stall is served in a burst, so each rate is capped at the offered rate.
-        let rates = intervals.iter().map(|one| one.offered_per_s.min(one.succeeded as f64 / one.duration_s));
+        let rates = intervals.iter().map(Interval::committed_per_s);
         let most =
             Number::of(&Metric::measured(metric::MAXIMUM_PER_S, rates.max_by(f64::total_cmp)?, None, 1));
-        let fell_behind =
-            |one: &Interval| (one.succeeded as f64) < self.plan.target.success * one.sent as f64;
+        // A step that fell behind a lower rate was only held up, because the cluster committed more afterwards.
+        let fell_behind = |one: &Interval| {
+            one.offered_per_s >= most.metric.value
+                && (one.succeeded as f64) < self.plan.target.success * one.sent as f64
+        };
         Some(match intervals.iter().any(fell_behind) {
             true => most,
             false => into_lower_bound(most, limit_reason(intervals)),
         })
+    }
+
+    /// Returns whether the measured phase is a ramp whose whole load was sent and committed, so that it found no limit.
+    pub fn ramp_ended_early(&self) -> bool {
+        let phase = self.plan.measured_phase().and_then(|index| self.plan.phases.get(index));
+        phase.is_some_and(|phase| phase.ramp.is_some())
+            && self.reached_rate().is_some_and(|reached| reached.reason == Some(RAMP_ENDED))
     }
 
     /// Returns the offered rate at which the stress phase first missed the latency target.

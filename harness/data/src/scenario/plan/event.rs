@@ -288,6 +288,23 @@ impl Event {
         key(self).cmp(&key(other))
     }
 
+    /// Returns the delay that a slow link or disk adds, or by which a clock jumps, in milliseconds.
+    pub fn delay_ms(&self) -> Option<f64> {
+        match self.kind {
+            EventKind::Fault(FaultKind::Slow) => Some(self.extra_delay_ms.unwrap_or(DEFAULT_EXTRA_DELAY_MS)),
+            EventKind::ClockJump => Some(self.jump_ms.unwrap_or(DEFAULT_JUMP_MS)),
+            _ => match self.on_replica(ReplicaId(0))? {
+                Action::Disk(_, DiskFault::Slow(delay)) => Some(delay.as_nanos() as f64 / 1e6),
+                _ => None,
+            },
+        }
+    }
+
+    /// Returns the share of messages that a lossy link drops.
+    pub fn lost_share(&self) -> Option<f64> {
+        (self.kind == EventKind::Fault(FaultKind::Loss)).then(|| self.loss.unwrap_or(DEFAULT_LOSS))
+    }
+
     /// Returns the action for one affected replica. For faults of links, see [`Event::on_links`].
     pub fn on_replica(&self, id: ReplicaId) -> Option<Action> {
         Some(match (self.kind, self.behaviour()) {

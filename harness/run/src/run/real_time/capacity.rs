@@ -1,7 +1,10 @@
-//! A rough estimate of a cluster's capacity in commits per second. It is used to choose loads, and is not reported.
+//! A rough estimate of a cluster's capacity in commits per second. It is used to choose loads, and to suggest one.
 
 use std::path::Path;
 
+use consensus_bench_data::metric;
+use consensus_bench_data::results::Metric;
+use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{Phase, PhaseKind, Ramp};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::Pacer;
@@ -16,6 +19,16 @@ const START_PER_S: f64 = 1_000.0;
 const PROBE_S: f64 = 0.08;
 /// The cluster is saturated unless doubling the load raises its commits by more than this factor.
 const MIN_GROWTH_FACTOR: f64 = 1.3;
+
+/// Adds an estimate of the capacity to a row whose ramp ended before the cluster fell behind, so that its table can
+/// name a load that would reach the limit. The row stays as it is if the estimate fails.
+pub(super) fn estimate_after_ramp(job: &Job, folder: &Path, row: &mut Row) {
+    if row.ramp_ended_early()
+        && let Ok(per_s) = estimate(job, f64::INFINITY, folder)
+    {
+        row.metrics.push(Metric::measured(metric::ESTIMATED_CAPACITY_PER_S, per_s, None, 1));
+    }
+}
 
 /// Doubles the load on one cluster until its commits stop growing, or reach `enough_per_s`.
 pub(crate) fn estimate(job: &Job, enough_per_s: f64, folder: &Path) -> Result<f64, RunError> {

@@ -9,7 +9,7 @@ use crate::findings::bottlenecks;
 use consensus_bench_data::files::file_name;
 use consensus_bench_data::metric;
 use consensus_bench_data::plan::{Plan, Work};
-use consensus_bench_data::results::{Metric, Outcome, PhaseResult, ResourceSample, ResourceUse};
+use consensus_bench_data::results::{Metric, Outcome, PhaseResult, ResourceSample, ResourceUse, left_out};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{Phase, PhaseKind};
 use consensus_bench_load::load::{Pacer, PhaseRecord, Recorder, RequestTracker, Turns, drain};
@@ -28,18 +28,19 @@ use super::machine_record::{MachineRecord, outside_stalls};
 use super::open::OpenLoad;
 use super::probes::{ProbeRunner, RECOVERY_TIMEOUT};
 use super::stage::Stage;
-use super::{harness_cost, own_memory};
+use super::{capacity, harness_cost, own_memory};
 use crate::histogram_log::{self, LogError};
 use crate::host::HostError;
 use crate::job::Job;
 use crate::measure::{
     GeneratorRecord, conduct_of_phase, derived_metrics, disturbances, disturbances_outside_stalls, interval,
-    latency_metrics, metrics_outside_stalls, phase_metrics, read_write_metrics, remove_floor_ratios,
+    latency_metrics, latency_metrics_outside_stalls, metrics_outside_stalls, phase_metrics,
+    read_write_metrics, remove_floor_ratios,
 };
 use crate::place::{is_program, is_server, rate_limit_per_s};
 use crate::reading::reads_bypass_log;
-use crate::resources::{Sampler, memory_growth, resource_metrics, within};
-use crate::run::core_use::MAX_WAIT_SHARE;
+use crate::resources::{Sampler, memory_growth, release_free_pages, resource_metrics, within};
+use crate::run::core_use::{CoreUse, MAX_WAIT_SHARE};
 use crate::safety::Claims;
 use consensus_bench_load::machine::CpuTimes;
 use consensus_bench_load::machine::stall_watch::StallWatch;
@@ -64,10 +65,18 @@ impl PhaseRunner<'_> {
         let job = self.job;
         let mut scenario = job.plan.clone();
         let Work::Throughput(mut search) = self.job.plan.work else {
+            if job.plan.work == Work::Resources {
+                // Pages that an earlier row freed would count as this row's resident memory.
+                release_free_pages();
+            }
+            let is_alone = turns.is_none();
             report(job, self.run_on_fresh_cluster(&scenario, turns, None, row)?, self.folder, row)?;
             let has_numbers = row.safety.violations.is_empty() && !interrupt::requested();
             if has_numbers && self.job.plan.work == Work::Resources && self.job.is_in_this_process() {
                 own_memory::measure(job, self.folder, row)?;
+            }
+            if has_numbers && is_alone && self.job.is_in_this_process() {
+                capacity::estimate_after_ramp(job, self.folder, row);
             }
             return Ok(());
         };
@@ -222,6 +231,8 @@ struct MeasuredPhase {
     reads: Vec<Histogram<u64>>,
     /// The CPU time spent spinning, if the threads spun.
     spun_ns: Option<u64>,
+    /// The share of the time in which other programs kept the cluster from its core, if it was read.
+    waited_share: Option<f64>,
 }
 
 /// The inputs of the load's thread.
@@ -273,7 +284,11 @@ fn run_load(cluster: &Arc<dyn Cluster>, inputs: LoadInputs) -> Result<LoadRecord
         let spun_so_far = || spin.as_ref().map(|spin| spin.spent().process_ns);
         let spun_before = spun_so_far();
         tracker.spin_with(spin.clone());
+        // Further generators are other programs, which would count as a disturbance.
+        let is_watched = scenario.measured_phase() == Some(index) && generators.own_share().is_none();
+        let before = is_watched.then(|| CoreUse::of(&**cluster));
         let record = generators.run_phase(pacer, &clients.open_loop(index as u64), phase, turns)?;
+        let waited_share = before.map(|before| CoreUse::of(&**cluster).share_waited_since(&before));
         let spun_ns = spun_so_far().zip(spun_before).map(|(after, before)| after - before);
         let windows = record.intervals.len() + usize::from(record.tail.is_some());
         let machine = watch.as_ref().map(|watch| MachineRecord::collect(watch, pacer, &tracker, windows));
@@ -282,7 +297,15 @@ fn run_load(cluster: &Arc<dyn Cluster>, inputs: LoadInputs) -> Result<LoadRecord
         // Blocks from before the phase are dropped.
         let reads = reads.split_off(reads.len().saturating_sub(windows));
         let generators = generators.take_records();
-        phases.push(MeasuredPhase { kind: phase.kind, record, machine, generators, reads, spun_ns });
+        phases.push(MeasuredPhase {
+            kind: phase.kind,
+            record,
+            machine,
+            generators,
+            reads,
+            spun_ns,
+            waited_share,
+        });
     }
     drain(pacer, &tracker);
     if let Some(last) = phases.last_mut().filter(|last| last.record.tail.is_none()) {
@@ -344,7 +367,7 @@ fn report(job: &Job, load: LoadRecord, folder: &Path, row: &mut Row) -> Result<(
     let scenario = &job.plan;
     let floors = (job.protocol.descriptor().floors)(scenario.replicas);
     let measured = scenario.measured_phase();
-    for (index, MeasuredPhase { kind, record, machine, generators, reads, spun_ns }) in
+    for (index, MeasuredPhase { kind, record, machine, generators, reads, spun_ns, waited_share }) in
         load.phases.iter().enumerate()
     {
         let delays = machine.as_ref().map(|machine| &machine.delays);
@@ -373,8 +396,14 @@ fn report(job: &Job, load: LoadRecord, folder: &Path, row: &mut Row) -> Result<(
             if row.disturbed.is_empty() && is_server(&*job.protocol) {
                 row.disturbed.extend(stalls_of_server(&metrics));
             }
+            // Failed requests never count as stalled, so only the cluster's wait shows that it was starved.
+            row.disturbed.extend(CoreUse::disturbance(waited_share.as_slice()));
+            let excluding = machine.as_ref().filter(|_| left_out(&metrics).is_some());
             row.metrics.extend(metrics);
             row.metrics.extend(latency_metrics(record, scenario.seed));
+            if let Some(machine) = excluding {
+                row.metrics.extend(latency_metrics_outside_stalls(&machine.outside_stalls, scenario.seed));
+            }
             // Each generator knows only its own reads.
             if generators.is_empty() {
                 row.metrics.extend(read_write_metrics(record, reads, scenario.seed));
