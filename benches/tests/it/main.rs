@@ -5,6 +5,7 @@
 
 mod acknowledgements;
 mod advice;
+mod answers;
 mod calibration;
 #[cfg(target_os = "linux")]
 mod children;

@@ -31,7 +31,7 @@ fn members_change_in_both_clocks_or_are_unsupported() {
     }
     place.says("report latest --output page.html");
     let page = std::fs::read_to_string(place.path().join("page.html")).unwrap();
-    assert!(page.contains("When members change (virtual_members)") && page.contains("replace dead"));
+    assert!(page.contains("virtual_members [virtual, wal]: 7 events") && page.contains("replace dead"));
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn groups_have_their_numbers_or_say_what_they_would_need() {
     )
     .unwrap();
     let said = place.says("run --file s.toml --protocol openraft");
-    assert!(said.contains("not run") && said.contains("needs "), "{said}");
+    assert!(said.contains("did not run with 1000000 groups: it needs "), "{said}");
 }
 
 /// openraft allocates its queues up front, and touches little of that memory.

@@ -1,40 +1,53 @@
-//! Tests that the summary of a run, in the terminal and on the page, agrees with its table.
+//! Tests that the terminal and the page show a run's tables, and show them once.
 
 use crate::place::Place;
 
-/// Runs a scenario, and returns its table, its summary, and the summary of its page.
-fn run(scenario: &str, protocols: &str) -> [String; 3] {
+/// Runs a scenario, and returns its output and the first section of its page.
+fn run(scenario: &str, protocols: &str) -> [String; 2] {
     let place = Place::with("s.toml", format!("[[scenario]]\nname = 's'\n{scenario}"));
     let said = place.says(&format!("run --file s.toml --protocol {protocols}"));
-    let (table, summary) = said.split_once("Summary\n").unwrap();
     let page = place.says("report --output -");
     let lead = page.split_once("<main").unwrap().1.split_once("</section>").unwrap().0;
-    [table, summary, lead].map(String::from)
+    [said, lead.into()]
 }
 
 #[test]
-fn shares_of_requests_state_their_fault_and_stay_out_of_the_summary() {
+fn a_fault_has_its_outage_its_length_and_its_losses() {
     let scenario = "storage = 'wal'\ntimeout_ms = 8000\nmeasure = { kind = 'virtual_fault_tolerance', rate_per_s = 200, \
                     for_s = 0.9, seeds = 3, fault = [{ kind = 'crash', target = 'majority' }] }";
-    let [table, summary, page] = run(scenario, "raft-rs");
-    for expected in ["within 8 s", "100 ms late", "the requests during 0.9 s of fault"] {
-        assert!(table.contains(expected), "{table}");
+    for shown in run(scenario, "raft-rs") {
+        for expected in
+            ["≥ 900 ms", "served within 8 s", "Faults last 0.9 s", "No acknowledged command was lost"]
+        {
+            assert_eq!(shown.matches(expected).count(), 1, "{expected}: {shown}");
+        }
+        assert!(shown.contains("more replicas fail than a protocol tolerates: crash majority"), "{shown}");
     }
-    assert!(summary.contains("Outage, crash majority") && !summary.contains("100 %"), "{summary}");
-    assert!(page.contains("outage, crash majority") && !page.contains("100 %"), "{page}");
+}
+
+/// A commit waits for the leader's disk and for the flush before its own, but for no follower's disk.
+#[test]
+fn a_slow_disk_has_the_response_time_meanwhile() {
+    let scenario = "storage = 'wal'\nmeasure = { kind = 'virtual_fault_tolerance', for_s = 1, seeds = 1, fault = [\
+                    { kind = 'disk_slow', target = 'follower', extra_delay_ms = 50 }, \
+                    { kind = 'disk_slow', target = 'leader', extra_delay_ms = 50 }] }";
+    let [said, page] = run(scenario, "raft-rs");
+    let line = |fault: &str| said.lines().find(|line| line.contains(fault)).unwrap();
+    assert!(line("disk slow follower, 50 ms").contains(" 1.00 ms "), "{said}");
+    assert!(line("disk slow leader, 50 ms").contains(" 100 ms "), "{said}");
+    assert!(page.contains("<td>100 ms</td>"), "{page}");
 }
 
 #[test]
-fn timeline_has_a_summary() {
+fn timeline_has_its_events_as_they_ran() {
     let scenario = "storage = 'wal'\ntimeout_ms = 10000\nmeasure = { kind = 'virtual_fault_tolerance', rate_per_s = 500, \
                     seeds = 1, event = [{ kind = 'disk_slow', target = 'majority', extra_delay_ms = 60, for_s = 2 }] }";
-    let [table, summary, page] = run(scenario, "raft-rs");
-    assert!(
-        table.contains("during 2 s of fault") && summary.contains("Outage, timeline"),
-        "{table}{summary}"
-    );
-    let outage = summary.split_once("█ ").unwrap().1.lines().next().unwrap();
-    assert!(table.contains(outage) && page.contains(outage), "{outage}: {table}{page}");
+    for shown in run(scenario, "raft-rs") {
+        assert!(
+            shown.contains("0 s to 2 s: disk_slow_majority") && shown.contains("ms recurring"),
+            "{shown}"
+        );
+    }
 }
 
 #[test]
@@ -43,7 +56,7 @@ fn deployment_has_the_highest_rate_of_its_open_loops() {
                     replicas = [3], clients = [1], rates_per_s = [500, 3000], warm_up_commits = 16, commits = 1500, \
                     recovery = false }";
     for shown in run(scenario, "raft-rs") {
-        assert!(shown.contains("1.49k"), "{shown}");
+        assert_eq!(shown.matches("1.49k").count(), 1, "{shown}");
     }
 }
 
@@ -51,6 +64,23 @@ fn deployment_has_the_highest_rate_of_its_open_loops() {
 fn rates_that_print_alike_are_the_same() {
     let scenario = "payload_bytes = 1000000\ndeployment = { card_bytes_per_s = 125e6 }\nmeasure = { kind = 'exact', \
                     replicas = [3], clients = [1, 4], warm_up_commits = 8, commits = 100, recovery = false }";
-    let [_, summary, _] = run(scenario, "raft-rs,omnipaxos");
-    assert!(summary.matches("62.5/s").count() == 2 && summary.contains("are the same"), "{summary}");
+    let [said, _] = run(scenario, "raft-rs,omnipaxos");
+    let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(said.contains("62.5/s") && said.contains("are the same") && !said.contains('█'), "{said}");
+}
+
+#[test]
+fn a_ramp_that_finds_no_limit_names_a_higher_rate() {
+    let scenario = "[[scenario.phase]]\nkind = 'steady'\nduration_s = 2\nrate_per_s = 20\n\
+                    ramp = { increment_per_s = 1, interval_s = 1 }";
+    let place = Place::with("s.toml", format!("[[scenario]]\nname = 's'\narrivals = 'constant'\n{scenario}"));
+    let said =
+        place.says("run --file s.toml --protocol raft-rs").split_whitespace().collect::<Vec<_>>().join(" ");
+    // A stall of the machine at the end of a step makes the ramp fall behind, and then it names no rate.
+    if said.contains("≥ marks") {
+        let rate = said.split_once("add `--rate ").unwrap().1.split_once('`').unwrap().0;
+        assert!(rate.parse::<f64>().unwrap() > 100.0, "{said}");
+    } else {
+        assert!(said.contains(" missed"), "{said}");
+    }
 }

@@ -1,5 +1,6 @@
 //! The output at the end of a run: its tables, its HTML report and the summary.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use consensus_bench_advise::advice::{advise, rank};
@@ -9,7 +10,7 @@ use consensus_bench_data::metric;
 use consensus_bench_data::results::{NO_OP, Outcome};
 use consensus_bench_model::expectation::against;
 use consensus_bench_process::output::say;
-use consensus_bench_report::report::brief::tables_with_new_notes;
+use consensus_bench_report::report::brief::{Extent, tables_with_new_notes};
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::page::page;
 use consensus_bench_report::report::{DEFAULT_FILE, terminal};
@@ -33,6 +34,9 @@ impl Session {
                     say!("\n{ranking}");
                 }
                 say!("results: {}", folder.path.display());
+                if self.shows_rows() && !self.is_overview() {
+                    say!("\n{}", tables_with_new_notes(self.rows(), Extent::Whole, &mut BTreeSet::new()));
+                }
             }
             Report::Tables => self.show_new_rows(),
             Report::Json => match serde_json::to_string_pretty(&self.results) {
@@ -45,7 +49,7 @@ impl Session {
         }
     }
 
-    /// Prints the short tables of the rows that have not been shown yet. Notes printed with earlier tables are not
+    /// Prints the tables of the rows that have not been shown yet. Notes printed with earlier tables are not
     /// repeated.
     pub(crate) fn show_new_rows(&mut self) {
         if self.details || !self.shows_rows() || self.options.report != Report::Tables {
@@ -60,9 +64,10 @@ impl Session {
             self.printed_notes.extend(read_notes(&rows));
         }
         if !rows.is_empty() {
-            // Under `cargo bench` no blank line is needed, because cargo has just printed the target's name.
-            let gap = if self.options.call.is_some() { "" } else { "\n" };
-            say!("{gap}{}", tables_with_new_notes(rows, &mut self.printed_notes));
+            let extent = if self.is_overview() { Extent::Short } else { Extent::Whole };
+            // The overview has no room for blank lines between its tables.
+            let gap = if extent == Extent::Short && self.options.call.is_some() { "" } else { "\n" };
+            say!("{gap}{}", tables_with_new_notes(rows, extent, &mut self.printed_notes));
         }
     }
 
@@ -120,15 +125,15 @@ impl Session {
             path = self.store.home.join(DEFAULT_FILE);
             material = self.with_measured_advice(material, &path);
         }
-        say!(
-            "\n{}",
-            terminal::summary(&material, self.preferences.colours.unwrap_or_else(terminal::colours))
-        );
+        say!("\n{}", terminal::ending(&material, self.preferences.colours.unwrap_or_else(terminal::colours)));
         for line in against(&self.store.home, &self.results.rows) {
             say!("{line}");
         }
         if !terminal::is_by_family(&material) {
             self.print_code_advice();
+        }
+        if !self.details && !self.is_overview() {
+            say!("more: `--verbose` prints all intervals and further metrics");
         }
         if !self.preferences.has_no_pages {
             say!("report: {}", path.display());

@@ -32,7 +32,7 @@ impl Column {
 
     /// Creates a column of text.
     pub(crate) fn text(head: impl Into<String>, text: impl Fn(&Row) -> Option<String> + 'static) -> Column {
-        Column::new(head, move |row| Some(Shown { value: text(row)?, bounds: None, number: None }))
+        Column::new(head, move |row| text(row).map(Shown::text))
     }
 
     /// Creates a column of numbers.
@@ -58,6 +58,22 @@ impl Column {
 }
 
 impl Shown {
+    /// Creates a cell of text.
+    pub(crate) fn text(text: impl Into<String>) -> Shown {
+        Shown { value: text.into(), bounds: None, number: None }
+    }
+
+    /// Creates a cell with a value that needs no qualification.
+    pub(crate) fn in_unit(value: f64, unit: &str) -> Shown {
+        Shown::text(crate::quantity::in_unit(value, unit))
+    }
+
+    /// Creates a cell with the mean response time of a closed loop. Each client always has one request in flight, so by
+    /// Little's law that time is the number of clients divided by the rate.
+    pub(crate) fn closed_loop_response(clients: usize, commits_per_s: f64) -> Option<Shown> {
+        (commits_per_s > 0.0).then(|| Shown::in_unit(clients as f64 * 1e9 / commits_per_s, "ns"))
+    }
+
     /// Joins the value and the bounds with a separator, such as a line break.
     pub fn text_with(&self, separator: &str) -> String {
         self.bounds.iter().fold(self.value.clone(), |value, bounds| value + separator + bounds)

@@ -85,18 +85,18 @@ pub(crate) fn share_heads(rows: &[&Row], gap: &str) -> [String; 2] {
 }
 
 /// Returns whether the rows were stored by a version whose only share was that of the fault's time with commits.
-fn counts_time(rows: &[&Row]) -> bool {
+pub(crate) fn counts_time(rows: &[&Row]) -> bool {
     let has = |key| rows.iter().flat_map(|row| &row.faults).any(|fault| fault.metric(key).is_some());
     has(metric::AVAILABILITY_RATIO) && !has(metric::ON_TIME_RATIO)
 }
 
-fn format_timeouts(rows: &[&Row]) -> String {
+pub(crate) fn format_timeouts(rows: &[&Row]) -> String {
     let timeouts: Vec<_> = rows.iter().map(|row| format!("{} s", row.plan.timeout_ms / 1e3)).collect();
     distinct(timeouts.iter().map(String::as_str)).join(" or ")
 }
 
 /// States what the shares of these faults refer to, with the faults' lengths. Returns `None` if no row has a share.
-pub fn shares_note(rows: &[&Row], names: &[&str]) -> Option<String> {
+pub(crate) fn shares_note(rows: &[&Row], names: &[&str]) -> Option<String> {
     let mut lengths: Vec<(String, Vec<&str>)> = Vec::new();
     for &name in names {
         let Some(length_ns) = rows.iter().filter_map(|row| fault_length_ns(row, name)).min() else {

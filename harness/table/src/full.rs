@@ -47,11 +47,11 @@ fn heading(row: &Row) -> String {
         let rate = quantity::count(phase.rate_per_s);
         heading += &format!("; {} {} s {from}{rate}/s", phase.kind.name(), phase.duration_s);
     }
-    heading + &describe_links(scenario)
+    heading + &describe_links(scenario).map(|links| format!("; links: {links}")).unwrap_or_default()
 }
 
-/// Describes the links' delay, jitter, loss, duplication and bandwidth. Returns an empty string for ideal links.
-fn describe_links(plan: &Plan) -> String {
+/// Describes the links' delay, jitter, loss, duplication and bandwidth. Returns `None` for ideal links.
+pub(crate) fn describe_links(plan: &Plan) -> Option<String> {
     let network = &plan.network;
     let mut traits = Vec::new();
     if network.delay_ms > 0.0 {
@@ -69,7 +69,7 @@ fn describe_links(plan: &Plan) -> String {
     if let Some(rate) = network.bandwidth_bytes_per_s {
         traits.push(quantity::in_unit(rate, "bytes/s"));
     }
-    if traits.is_empty() { String::new() } else { format!("; links: {}", traits.join(", ")) }
+    (!traits.is_empty()).then(|| traits.join(", "))
 }
 
 fn render_table(columns: &[Column], rows: &[&Row]) -> String {

@@ -1,5 +1,5 @@
-//! The table layout of each kind of work. One function declares a kind's columns, which are used for the short table,
-//! the full tables, and the HTML report's table of all scenarios.
+//! The layout of each kind of work: its main metric, the columns of its full tables, and its table with one line for
+//! each row if it has one. The module `answer` has the tables that are printed by default.
 
 mod counts;
 mod events;
@@ -15,24 +15,20 @@ use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::Arrivals;
 
 pub use loads::is_rising;
+pub(crate) use loads::{is_stress, offered_rate_column, offered_rates};
 
 use crate::column::Column;
-use crate::sheet::Sheet;
 
 /// The layout of the rows of one table.
 #[derive(Default)]
 pub struct Layout {
     /// A description of the numbers in the short table.
-    pub about: String,
-    /// The columns of the short table.
-    pub short: Vec<Column>,
+    pub(crate) about: String,
+    /// The columns of the short table, which has one line for each row. Some kinds of work have none.
+    pub(crate) short: Vec<Column>,
     /// Notes on those columns, one line each.
-    pub notes: Vec<String>,
-    /// A sheet that replaces the columns as the short table.
-    pub sheet: Option<&'static Sheet>,
-    /// The episodes that have columns in the short table.
-    pub episodes: Vec<String>,
-    /// The single metric that represents a row in summaries. The short table shows it too.
+    pub(crate) notes: Vec<String>,
+    /// The single metric that represents a row in summaries.
     pub headline: Headline,
     /// A function that returns a row's own key of the headline, where the short table chooses a cell for each row.
     pub(crate) headline_key: Option<Box<KeyFn>>,
@@ -64,7 +60,7 @@ impl Layout {
         match &first.plan.work {
             Work::Load => loads::load(first, shown),
             Work::Latency => loads::latency(first, shown),
-            Work::Resources => loads::resources(first, shown),
+            Work::Resources => loads::resources(first),
             Work::Throughput(_) => loads::throughput(first),
             Work::Groups { .. } => loads::groups(first, rows),
             Work::LongLife(_) => life::layout(first, shown),
@@ -89,7 +85,7 @@ impl Headline {
 }
 
 /// Returns the scenario's description, or `otherwise` if it has none.
-fn description_or(row: &Row, otherwise: &str) -> String {
+pub(crate) fn description_or(row: &Row, otherwise: &str) -> String {
     if row.plan.about.is_empty() { otherwise.into() } else { row.plan.about.clone() }
 }
 

@@ -8,6 +8,7 @@
 use consensus_bench_data::results::{Outcome, verdict_of};
 use consensus_bench_data::row::Row;
 
+mod answer;
 mod column;
 mod disks;
 mod dissemination;
@@ -19,6 +20,7 @@ mod latency;
 mod layout;
 mod machines;
 mod model;
+mod names;
 mod notes;
 mod numbers;
 mod parts;
@@ -53,14 +55,16 @@ pub use resources::resources_table;
 // These are exported for the other crates of the harness.
 #[doc(hidden)]
 pub use {
-    column::{Column, Shown},
-    faults::{fault_names, shares_note},
+    answer::{Answer, Grid, WIDE_MARK, describe_conditions, shows_measured_phase},
+    faults::fault_names,
     full::full_tables,
     grouping::{NAME_CLASH_WARNING, by_table, distinct, share_a_table},
     layout::{Headline, Layout, is_rising},
     machines::machines_note,
+    names::name_among,
     notes::{note_on_power_failures, read_notes},
-    series::{render_sheet, sheet_note, sheets_for_topic},
+    numbers::{bounds_legend, values_legend},
+    series::{render_sheet, sheets_for_topic},
     sheet::{FilledLine, filled},
     throughput::limit_of_search,
     timeline::timeline_departures,

@@ -9,7 +9,7 @@ use consensus_bench_data::row::Row;
 
 use super::quantity::{self, NOTHING};
 use super::timeline::{describe_timeline, timeline_departures};
-use super::{legend, missing_numbers, omission_reason, response_notes, shown_rows};
+use super::{legend, missing_numbers, name_among, omission_reason, response_notes, shown_rows};
 
 const CPU_PER_COMMIT_NOTE: &str = "CPU time per commit holds at this rate only: it is mostly wake-ups at a low rate, and 1 ÷ rate on a saturated core.";
 
@@ -140,8 +140,12 @@ pub fn read_notes(rows: &[&Row]) -> Vec<String> {
         };
         Some(format!("{} % of the requests are reads{counted}", row.read_percent()?))
     };
-    let line = |(said, names)| format!("{names}: {said}");
-    group_by_text(rows, percent).into_iter().map(line).collect()
+    let groups = group_by_text(rows, percent);
+    let is_general =
+        groups.len() == 1 && rows.len() > 2 && rows.iter().all(|row| row.read_percent().is_some());
+    let line =
+        |(said, names)| if is_general { format!("In every row, {said}") } else { format!("{names}: {said}") };
+    groups.into_iter().map(line).collect()
 }
 
 /// Describes the throttling of a run that used up its CPU quota in this share of the quota's periods.
@@ -173,18 +177,23 @@ fn timing_notes(rows: &[&Row]) -> Vec<String> {
     said.into_iter().map(|(words, names)| format!("Failure detection of {names}: {words}")).collect()
 }
 
-/// Groups protocols by the text that `words` returns for them. Returns each text with the protocols' names.
-fn group_by_text(rows: &[&Row], words: impl Fn(&Row) -> Option<String>) -> Vec<(String, String)> {
-    let mut said: Vec<(String, Vec<&str>)> = Vec::new();
-    for result in rows {
-        let Some(words) = words(result) else { continue };
+/// Groups rows by the text that `words` returns for them, and returns each text with the rows' names. A protocol's name
+/// stands for all its rows if they have the same text.
+pub(crate) fn group_by_text(rows: &[&Row], words: impl Fn(&Row) -> Option<String>) -> Vec<(String, String)> {
+    let texts: Vec<_> = rows.iter().map(|row| words(row)).collect();
+    let mut said: Vec<(&String, Vec<String>)> = Vec::new();
+    for (row, text) in rows.iter().zip(&texts) {
+        let Some(words) = text else { continue };
+        let is_shared =
+            rows.iter().zip(&texts).all(|(other, its)| other.protocol != row.protocol || its == text);
+        let name = if is_shared { row.protocol.clone() } else { name_among(rows.iter().copied(), row) };
         match said.iter_mut().find(|(known, _)| *known == words) {
-            Some((_, names)) if names.contains(&&*result.protocol) => {}
-            Some((_, names)) => names.push(&result.protocol),
-            None => said.push((words, vec![&result.protocol])),
+            Some((_, names)) if names.contains(&name) => {}
+            Some((_, names)) => names.push(name),
+            None => said.push((words, vec![name])),
         }
     }
-    said.into_iter().map(|(words, names)| (words, names.join(", "))).collect()
+    said.into_iter().map(|(words, names)| (words.clone(), names.join(", "))).collect()
 }
 
 fn format_range_ms(ends_ms: [f64; 2]) -> String {

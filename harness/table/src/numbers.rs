@@ -1,64 +1,78 @@
 //! Formats numbers for cells, and the legends that explain their symbols.
 
+use std::collections::BTreeSet;
+
 use consensus_bench_data::metric::{self, Key, Part};
+use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{FOLLOWS_MARK, FaultResult, NO_OP, Number, NumberKind};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::scenario::PhaseKind;
 
-use super::Table;
+use super::layout::is_stress;
 use super::quantity::{self, NOTHING};
+use super::{Table, name_among};
 
 /// The mark after the name of a row whose response times are mostly queueing.
 pub const QUEUEING_MARK: &str = "§";
 
-/// Returns a legend line for each symbol that these numbers use.
+/// Returns a sentence for each symbol that these numbers use.
 pub fn legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<String> {
-    let mut bounds = Vec::new();
-    let mut lines = Vec::new();
+    let numbers: Vec<_> = numbers.into_iter().collect();
+    let bounds = bounds_legend(numbers.iter().copied()).join(" ");
+    (!bounds.is_empty()).then_some(bounds).into_iter().chain(values_legend(numbers)).collect()
+}
+
+/// Returns a sentence for each kind of interval or range that these numbers have.
+pub fn bounds_legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<String> {
+    let mut sentences = BTreeSet::new();
     for number in numbers {
-        bounds.extend(number.bounds_text().map(|_| match number.kind {
+        let Some(bounds) = number.bounds_text() else { continue };
+        sentences.insert(match number.kind {
             NumberKind::Range if number.metric.n <= 1 && number.metric.lower.is_some() => {
-                "(a to b): the value lies between these two"
+                "The true value lies within (a to b)."
             }
-            NumberKind::Range => "(a to b, n): the range of n repetitions",
-            _ => "[a, b]: the 95 % interval",
-        }));
-        let sign = match number.kind {
-            NumberKind::AtLeast => "≥",
-            NumberKind::BelowResolution => "<",
-            _ => NOTHING,
-        };
-        lines.extend(number.reason.map(|reason| format!("{sign} {reason}")));
-        if number.bounds_text().is_some_and(|bounds| bounds.contains('∞')) {
-            lines.push(
-                "∞ the upper end is not known, because the fault or the observation ended first".into(),
-            );
-        }
-        if number.recurs {
-            lines.push(
-                "recurring: commits stopped repeatedly during the fault; this is the longest stop".into(),
-            );
-        }
-        if !number.follows.is_empty() {
-            lines.push(format!("{FOLLOWS_MARK} it changed when a benchmark parameter was doubled"));
+            NumberKind::Range => "(a to b, n) is the range of n repetitions.",
+            _ => "[a, b] is the 95 % interval.",
+        });
+        if bounds.contains('∞') {
+            sentences.insert("∞ means that the fault or the observation ended first.");
         }
     }
-    bounds.sort_unstable_by(|a, b| b.cmp(a));
-    bounds.dedup();
-    lines.sort_unstable();
-    lines.dedup();
-    (!bounds.is_empty()).then(|| bounds.join("; ")).into_iter().chain(lines).collect()
+    sentences.into_iter().map(String::from).collect()
+}
+
+/// Returns a sentence for each mark on the values of these numbers.
+pub fn values_legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<String> {
+    let mut sentences = BTreeSet::new();
+    for number in numbers {
+        sentences.extend(number.reason.map(|reason| match number.kind {
+            NumberKind::AtLeast => format!("≥ marks a lower bound: {reason}."),
+            NumberKind::BelowResolution => format!("< marks an upper bound: {reason}."),
+            _ => format!("{NOTHING} marks a missing value: {reason}."),
+        }));
+        if number.recurs {
+            sentences.insert("A recurring outage is the longest of several during one fault.".into());
+        }
+        if !number.follows.is_empty() {
+            sentences.insert(format!(
+                "{FOLLOWS_MARK} marks a value that changed when a benchmark parameter was doubled."
+            ));
+        }
+    }
+    sentences.into_iter().collect()
 }
 
 /// Returns notes on the response times of these rows, such as which are mostly queueing and what the floor is.
 pub fn response_notes(rows: &[&Row]) -> Vec<String> {
-    let queueing = rows.iter().filter_map(|row| Some(format!("{} ({})", row.protocol, row.queueing()?)));
+    let name = |row| name_among(rows.iter().copied(), row);
+    let queueing = rows.iter().filter_map(|row| row.queueing().map(|why| format!("{} ({why})", name(row))));
     let queueing = queueing.collect::<Vec<_>>().join(", ");
     let mut notes = Vec::new();
     if !queueing.is_empty() {
-        notes.push(format!("{QUEUEING_MARK} mostly queueing at this rate: {queueing}"));
+        notes.push(format!(
+            "{QUEUEING_MARK} marks response times that are mostly queueing at this rate: {queueing}"
+        ));
     }
-    notes.extend(rows.iter().filter_map(|row| overload_note(row)));
+    notes.extend(rows.iter().filter_map(|row| overload_note(row, &name(row))));
     if let Some(floor) = rows.iter().find(|row| row.protocol == NO_OP) {
         let has = |key| floor.metric(key).is_some_and(|metric| metric.value > 0.0);
         let does = match (has(metric::MESSAGES_PER_COMMIT), has(metric::SYNCS_PER_COMMIT)) {
@@ -73,8 +87,8 @@ pub fn response_notes(rows: &[&Row]) -> Vec<String> {
         rows.iter().filter_map(|row| row.metric(metric::SPIN_CPU_NS_PER_REQUEST)).map(|spun| spun.value);
     if let Some(most) = spun.max_by(f64::total_cmp) {
         let most = quantity::in_unit(most, "ns");
-        // The table of a stress scenario shows no CPU time.
-        if rows.iter().flat_map(|row| &row.plan.phases).all(|phase| phase.kind != PhaseKind::Stress) {
+        // The tables of a stress scenario and of latency show no CPU time.
+        if rows.iter().all(|row| !is_stress(row) && row.plan.work != Work::Latency) {
             notes.push(format!("CPU time excludes the spinning before each request: {most} at most"));
         }
         // Within one run either all rows spin or none does, but a table may hold rows of several runs.
@@ -89,18 +103,38 @@ pub fn response_notes(rows: &[&Row]) -> Vec<String> {
     notes
 }
 
-/// Returns a note if a row could not sustain its constant load. Its response times then reflect the overload rather
-/// than the protocol.
-fn overload_note(row: &Row) -> Option<String> {
+/// Returns a note if a row could not sustain its constant load, with the cause and a rate that it may sustain. Its response
+/// times then reflect the overload rather than the protocol. A disturbed row gets no such verdict.
+fn overload_note(row: &Row, name: &str) -> Option<String> {
+    /// With more than this share of a core, CPU time may be what limits the replicas.
+    const BUSY_CORES: f64 = 0.5;
     let phase = row.plan.phases.get(row.plan.measured_phase()?).filter(|phase| phase.ramp.is_none())?;
     let success =
         row.metric(metric::SUCCESS_RATIO).filter(|success| success.value < row.plan.target.success)?;
-    Some(format!(
-        "{} can't sustain {}: {} of the requests succeeded, and its times include failed requests",
-        row.protocol,
-        quantity::in_unit(phase.rate_per_s, "1/s"),
+    let outcome = format!(
+        "{} of the requests succeeded, and its times include failed requests",
         quantity::share(success.value)
-    ))
+    );
+    if !row.disturbed.is_empty() {
+        return Some(format!("{name}: only {outcome}"));
+    }
+    let cause = || {
+        let per_s = row.metric(metric::THROUGHPUT_PER_S)?.value;
+        let cores = row.metric(metric::CPU_NS_PER_COMMIT)?.value * per_s / 1e9;
+        let limit = match row.family.as_str() {
+            _ if cores > BUSY_CORES => "it lacks CPU time",
+            "gossip" => "its limit is what its periodic messages can carry",
+            _ => "it waits for its timers, network or disk",
+        };
+        Some(format!(
+            ". It committed {} with {} of a core, so {limit}; try `--rate {}`",
+            quantity::in_unit(per_s, "1/s"),
+            quantity::share(cores),
+            (per_s / 2.0).ceil()
+        ))
+    };
+    let offered = quantity::in_unit(phase.rate_per_s, "1/s");
+    Some(format!("{name} can't sustain {offered}: {outcome}{}", cause().unwrap_or_default()))
 }
 
 /// Renders a ruled table of numbers with their bounds below them. A table that is too wide is split into two halves,
@@ -163,9 +197,7 @@ mod tests {
             };
             let fault =
                 FaultResult { metrics: vec![metric], ..FaultResult::empty("cut_leader".into(), true) };
-            legend(&fault.number(metric::UNAVAILABILITY_NS))
-                .iter()
-                .any(|line| line.starts_with("∞ the upper end"))
+            legend(&fault.number(metric::UNAVAILABILITY_NS)).iter().any(|line| line.contains("∞ means"))
         };
         assert!(explains(None) && !explains(Some(5e8)));
     }

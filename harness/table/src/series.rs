@@ -87,7 +87,7 @@ pub fn render_sheet(sheet: &Sheet, rows: &[&Row]) -> Option<String> {
 }
 
 /// States what a sheet's shares of requests refer to, if it has any.
-pub fn sheet_note(sheet: &Sheet, rows: &[&Row]) -> Option<String> {
+fn sheet_note(sheet: &Sheet, rows: &[&Row]) -> Option<String> {
     shares_note(rows, &fault_names(rows)).filter(|_| sheet.heads == DISKS.heads)
 }
 
@@ -139,20 +139,24 @@ fn membership_cells(row: &Row, fault: &FaultResult) -> Vec<Option<String>> {
 fn group_lines(row: &Row) -> Vec<Line> {
     let line = |count: u64| {
         let metric = |key: &Key| row.metric(&key.at(Part::Groups(count)));
-        let of_all = |key: &Key| metric(key).map(|each| each.value * count as f64);
-        let cores =
-            of_all(metric::IDLE_CPU_NS_PER_GROUP_AND_S).map(|ns| format!("needs {:.1} cores", ns / 1e9));
-        let memory = |verb: &str, key: &Key| Some(format!("{verb} {}", in_unit(of_all(key)?, "bytes")));
-        let too_large = cores
-            .or_else(|| memory("needs", metric::RESIDENT_BYTES_PER_GROUP))
-            .or_else(|| memory("reserves", metric::HEAP_BYTES_PER_GROUP))
-            .filter(|_| metric(metric::BUSY_RESPONSE_NS_P50).is_none());
         let cells: Vec<_> = metric::GROUPS
             .iter()
             .map(|key| Some(row.number_of(metric(key)?).to_string()))
-            .chain([too_large])
+            .chain([too_many_groups(row, count)])
             .collect();
         cells.iter().any(Option::is_some).then(|| (count.to_string(), cells))
     };
     groups_in(row).into_iter().filter_map(line).collect()
+}
+
+/// Returns what this number of groups would need, if it was too large to run.
+pub(crate) fn too_many_groups(row: &Row, count: u64) -> Option<String> {
+    let metric = |key: &Key| row.metric(&key.at(Part::Groups(count)));
+    let of_all = |key: &Key| metric(key).map(|each| each.value * count as f64);
+    let cores = of_all(metric::IDLE_CPU_NS_PER_GROUP_AND_S).map(|ns| format!("needs {:.1} cores", ns / 1e9));
+    let memory = |verb: &str, key: &Key| Some(format!("{verb} {}", in_unit(of_all(key)?, "bytes")));
+    cores
+        .or_else(|| memory("needs", metric::RESIDENT_BYTES_PER_GROUP))
+        .or_else(|| memory("reserves", metric::HEAP_BYTES_PER_GROUP))
+        .filter(|_| metric(metric::BUSY_RESPONSE_NS_P50).is_none())
 }

@@ -6,7 +6,7 @@ use consensus_bench_data::row::Row;
 use consensus_bench_data::summary::{fewer_clients, fixed_commands, was_cut_short};
 
 use super::{Headline, Layout, describe_closed_loop};
-use crate::column::Column;
+use crate::column::{Column, Shown};
 use crate::quantity;
 
 pub(super) fn layout(first: &Row, work: Lifespan, shown: &[&Row]) -> Layout {
@@ -17,7 +17,7 @@ pub(super) fn layout(first: &Row, work: Lifespan, shown: &[&Row]) -> Layout {
             Column::metric(metric::THROUGHPUT_PER_S),
             Column::metric(metric::CPU_NS_PER_COMMIT),
             Column::metric(metric::FEWER_CLIENTS_PER_S)
-                .with_heading(format!("commits/s, {} in flight", fewer_clients(clients))),
+                .with_heading(format!("commits/s with\n{} in flight", fewer_clients(clients))),
         ]
     };
     let cut_short = |row: &&Row| {
@@ -27,10 +27,13 @@ pub(super) fn layout(first: &Row, work: Lifespan, shown: &[&Row]) -> Layout {
             row.protocol
         ))
     };
+    let response = Column::new("mean\nresponse", move |row| {
+        Shown::closed_loop_response(clients, row.metric(metric::THROUGHPUT_PER_S)?.value)
+    });
     let details = [metric::FIXED_COMMANDS, metric::LOG_BYTES_PER_COMMIT].map(Column::metric);
     Layout {
         about: format!("{planned} commands divided by their time, with {clients} in flight"),
-        short: rates().into(),
+        short: rates().into_iter().chain([response]).collect(),
         notes: shown.iter().filter_map(cut_short).collect(),
         headline: Headline::for_metric(metric::THROUGHPUT_PER_S),
         conditions: format!("{}, {clients} in flight", describe_closed_loop(first)),

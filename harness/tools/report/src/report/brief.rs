@@ -1,138 +1,120 @@
-//! The short tables of a bench target or a run: one line per protocol, with the scenario's main numbers. The HTML
-//! report has everything else.
+//! The tables of a bench target or a run, each scenario's with its heading, legend and notes. The terminal and the page
+//! show the same ones.
 
 use std::collections::BTreeSet;
-use std::ops::Range;
 
-use consensus_bench_data::metric;
-use consensus_bench_data::results::{FaultResult, OF_PROGRAMS, Outcome};
+use consensus_bench_data::escape::printable;
+use consensus_bench_data::metric::{self, Variant};
+use consensus_bench_data::results::{Number, OF_PROGRAMS, Outcome};
 use consensus_bench_data::row::Row;
-use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{
-    Layout, NAME_CLASH_WARNING, QUEUEING_MARK, Table, faults_not_measured, held_back, is_rising, legend,
-    limit_of_search, machines_note, missing_numbers, read_notes, render_sheet, response_notes, shares_note,
-    sheet_note, timeline_departures,
+    Answer, Grid, NAME_CLASH_WARNING, NO_BREAK, WIDE_MARK, bounds_legend, describe_conditions,
+    faults_not_measured, held_back, machines_note, missing_numbers, quantity, read_notes, response_notes,
+    shows_measured_phase, shows_numbers, timeline_departures, values_legend, wrapped,
 };
+use maud::{Markup, html};
 
-use super::material::{Rows, by_scenario};
+use super::material::{Material, Rows, by_scenario};
 use super::reasons::merge_reasons;
 
-/// The width above which a table is split into two parts.
-const MAX_TABLE_WIDTH: usize = 120;
+/// The width of the text around the tables, and of the overview's tables.
+const MAX_WIDTH: usize = 120;
+/// The width up to which a table of a whole answer shows the intervals of its numbers.
+const MAX_WIDTH_WITH_BOUNDS: usize = 80;
+/// With more scenarios than this, a page folds their tables.
+const MAX_OPEN_SCENARIOS: usize = 3;
 
-/// Renders a short table for each scenario, in order of first appearance.
-pub fn brief_tables<'a>(rows: impl IntoIterator<Item = &'a Row>) -> String {
-    tables_with_new_notes(rows, &mut BTreeSet::new())
+/// The amount of each scenario's answer that is printed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Extent {
+    /// All tables.
+    Whole,
+    /// One line for each protocol, so that the overview fits one screen.
+    Short,
 }
 
-/// Renders the short tables without the notes that are already in `said`, and adds the new notes to `said`.
+/// Renders the tables of each scenario, in order of first appearance.
+pub fn brief_tables<'a>(rows: impl IntoIterator<Item = &'a Row>) -> String {
+    tables_with_new_notes(rows, Extent::Whole, &mut BTreeSet::new())
+}
+
+/// Renders the tables without the legends and notes that are already in `said`, and adds the new ones to `said`.
 pub fn tables_with_new_notes<'a>(
-    results: impl IntoIterator<Item = &'a Row>,
+    rows: impl IntoIterator<Item = &'a Row>,
+    extent: Extent,
     said: &mut BTreeSet<String>,
 ) -> String {
-    let mut once = |(mut lines, legend, notes): (Vec<String>, Vec<String>, Vec<String>)| {
-        // The first line of a legend may explain several kinds of bounds.
-        let mut fresh = |line: &String| {
-            line.split("; ").filter(|part| said.insert(part.to_string())).collect::<Vec<_>>().join("; ")
-        };
-        lines.extend(legend.iter().map(&mut fresh).filter(|line| !line.is_empty()));
-        lines.extend(notes.into_iter().filter(|note| note.starts_with('*') || said.insert(note.clone())));
-        lines.join("\n")
-    };
-    by_scenario(results).iter().map(|rows| once(scenario_table(rows))).collect::<Vec<_>>().join("\n\n")
+    by_scenario(rows).iter().map(|rows| scenario_text(rows, extent, said)).collect::<Vec<_>>().join("\n\n")
 }
 
-/// Returns a table with its heading, its legend, and its notes.
-fn scenario_table(rows: &Rows) -> (Vec<String>, Vec<String>, Vec<String>) {
-    let Layout { about, short: columns, notes: of_columns, sheet, episodes, .. } = Layout::of(&rows.all);
-    if let Some(sheet) = sheet {
-        let head = format!("{}: {}", rows.title, sheet.title.to_lowercase());
-        let shown: Vec<_> = rows.shown().collect();
-        let table = render_sheet(sheet, &shown);
-        let numbers = rows.shown().flat_map(|row| row.sound_metrics().map(row.classifier()));
-        let legend = legend(&numbers.collect::<Vec<_>>());
-        let notes = sheet_note(sheet, &shown).into_iter().chain(notes(rows)).collect();
-        return ([head].into_iter().chain(table).collect(), legend, notes);
+fn scenario_text(rows: &Rows, extent: Extent, said: &mut BTreeSet<String>) -> String {
+    let is_whole = extent == Extent::Whole;
+    let answer = if is_whole { Answer::of(&rows.all) } else { Answer::short(&rows.all) };
+    let paragraph =
+        |text: &str, indent: &str| wrapped(&with_whole_commands(&printable(text)), indent, MAX_WIDTH);
+    let mut lines = paragraph(&heading(rows, &answer), "");
+    let conditions = describe_conditions(&rows.all);
+    if is_whole && !conditions.is_empty() {
+        lines.extend(paragraph(&conditions, ""));
     }
-    let place = common_network_and_storage(rows);
-    let heads: Vec<&str> =
-        std::iter::once("protocol").chain(columns.iter().map(|column| column.head.as_str())).collect();
-    let mut lines = Vec::new();
-    let mut numbers = Vec::new();
-    for result in rows.shown() {
-        let marks = match (result.disturbed.is_empty(), result.outcome == Outcome::Interrupted) {
-            (true, false) => "",
-            (false, false) => " *",
-            (true, true) => " †",
-            (false, true) => " * †",
-        };
-        let name = match place {
-            Some(_) => result.protocol.clone(),
-            None => result.row_name(),
-        };
-        let queueing = result.queueing().filter(|_| shows_phases(rows));
-        let queueing = queueing.map_or(String::new(), |_| format!(" {QUEUEING_MARK}"));
-        let mut cells = vec![format!("{name}{marks}{queueing}")];
-        for shown in columns.iter().map(|column| column.of(result)) {
-            cells.push(shown.as_ref().map_or_else(|| NOTHING.into(), |shown| shown.text_with(" ")));
-            numbers.extend(shown.and_then(|shown| shown.number));
+    let shows_bounds =
+        |grid: &Grid| grid.fits_with_bounds(if is_whole { MAX_WIDTH_WITH_BOUNDS } else { MAX_WIDTH });
+    for grid in &answer.grids {
+        if !grid.caption.is_empty() {
+            lines.push(String::new());
+            lines.extend(paragraph(&grid.caption, ""));
         }
-        lines.push(cells);
+        lines.push(grid.for_terminal(shows_bounds(grid)).terminal());
+        lines.extend(grid.findings.iter().flat_map(|finding| paragraph(finding, " ")));
     }
-    let place = place.map(|place| format!(" [{place}]")).unwrap_or_default();
-    let mut table = vec![format!("{}{place}: {about}", rows.title)];
-    if rows.shown().next().is_some() {
-        table.push(render_split_if_wide(&heads, &lines));
+    let (with_bounds, without): (Vec<_>, Vec<_>) = answer.grids.iter().partition(|grid| shows_bounds(grid));
+    let is_marked = without.iter().flat_map(|grid| grid.numbers()).any(Number::is_uncertain);
+    let marked =
+        is_marked.then(|| format!("{WIDE_MARK} marks a value that is uncertain by a factor of two or more."));
+    let bounds = bounds_legend(with_bounds.iter().flat_map(|grid| grid.numbers())).into_iter().chain(marked);
+    let bounds: Vec<_> = bounds.filter(|sentence| said.insert(sentence.clone())).collect();
+    let others = values_legend(answer.numbers()).into_iter().chain(notes(rows, &answer));
+    // The cause of a disturbance belongs to its table, so it is repeated.
+    let others = others.filter(|note| note.starts_with('*') || said.insert(note.clone()));
+    let below: Vec<_> = (!bounds.is_empty()).then(|| bounds.join(" ")).into_iter().chain(others).collect();
+    if !below.is_empty() && answer.grids.iter().any(|grid| !grid.caption.is_empty()) {
+        lines.push(String::new());
     }
-    let mut parts = Vec::new();
-    if let Some(note) = shares_note(
-        &rows.shown().collect::<Vec<_>>(),
-        &episodes.iter().map(String::as_str).collect::<Vec<_>>(),
-    ) {
-        parts.push(note);
-        let mut faults = rows.shown().flat_map(|row| &row.faults);
-        if faults.any(|fault| episodes.contains(&fault.fault) && has_uncounted_outage(fault)) {
-            parts.push(
-                "Where no request was late, the outage came after its fault or was too short to count."
-                    .into(),
-            );
+    lines.extend(below.iter().flat_map(|note| paragraph(note, "")));
+    lines.join("\n")
+}
+
+/// Keeps the commands between backticks from being wrapped, so that they can be copied.
+fn with_whole_commands(text: &str) -> String {
+    let parts = text.split('`').enumerate();
+    let parts = parts.map(|(at, part)| if at % 2 == 1 { part.replace(' ', NO_BREAK) } else { part.into() });
+    parts.collect::<Vec<_>>().join("`")
+}
+
+/// Renders the tables of each scenario for the page.
+pub(super) fn section(material: &Material) -> Markup {
+    let scenarios = material.scenarios();
+    html! {
+        @for rows in &scenarios {
+            @let answer = Answer::of(&rows.all);
+            details.scenario open[scenarios.len() <= MAX_OPEN_SCENARIOS] {
+                summary { (heading(rows, &answer)) }
+                p.about { (describe_conditions(&rows.all)) }
+                @for grid in &answer.grids {
+                    @if !grid.caption.is_empty() { h3 { (grid.caption) } }
+                    (grid.for_page().of_class("numbers").scrolling(format!("Table of {}", rows.title)).html())
+                    @for finding in &grid.findings { p { (finding) } }
+                }
+                @let legend = bounds_legend(answer.numbers()).into_iter().chain(values_legend(answer.numbers()));
+                p.about { @for note in legend.chain(notes(rows, &answer)) { (note) br; } }
+            }
         }
     }
-    parts.extend(of_columns);
-    if shows_phases(rows) {
-        parts.extend(response_notes(&rows.shown().collect::<Vec<_>>()));
-    }
-    parts.extend(notes(rows));
-    (table, legend(&numbers), parts)
 }
 
-/// Returns whether a fault has an outage that made none of its requests late.
-fn has_uncounted_outage(fault: &FaultResult) -> bool {
-    fault.number(metric::ON_TIME_RATIO).is_some_and(|share| share.metric.value >= 1.0)
-        && fault.number(metric::UNAVAILABILITY_NS).is_some_and(|outage| outage.kind.is_value())
-}
-
-/// Renders one table, or two if it is too wide, both starting with the names. The shares, whose headings have two
-/// lines, stay with their outage.
-fn render_split_if_wide(heads: &[&str], lines: &[Vec<String>]) -> String {
-    let part = |columns: Range<usize>| {
-        let lines = lines.iter().map(|line| [&line[..1], &line[columns.clone()]].concat());
-        Table::new(&[&heads[..1], &heads[columns.clone()]].concat()).with_rows(lines).compact().terminal()
-    };
-    let middle = 1 + (heads.len() / 2).next_multiple_of(2);
-    let is_share = |at: usize| heads[at].contains('\n');
-    let second = (middle..heads.len()).find(|&at| !is_share(at)).unwrap_or(heads.len());
-    let whole = part(1..heads.len());
-    match second >= heads.len() || whole.lines().all(|line| line.chars().count() <= MAX_TABLE_WIDTH) {
-        true => whole,
-        false => format!("{}\n{}", part(1..second), part(second..heads.len())),
-    }
-}
-
-/// Returns whether the table shows the response times of the measured phase, to which the notes on response times
-/// refer.
-fn shows_phases(rows: &Rows) -> bool {
-    rows.all.iter().all(|result| result.throughput.is_none() && !is_rising(result))
+fn heading(rows: &Rows, answer: &Answer) -> String {
+    let place = common_network_and_storage(rows).map(|place| format!(" [{place}]")).unwrap_or_default();
+    format!("{}{place}: {}", rows.title, answer.about)
 }
 
 /// Returns the network and the storage if all rows have the same, so that the heading can name them once.
@@ -142,42 +124,44 @@ fn common_network_and_storage(rows: &Rows) -> Option<String> {
     places.into_iter().next().filter(|first| rows.all.iter().all(|row| of(row) == *first))
 }
 
-/// Returns the notes on the rows, one line each.
-fn notes<'a>(rows: &Rows<'a>) -> Vec<String> {
-    let of_row =
-        |one: &'a Row| one.disturbed.iter().map(move |reason| (one.protocol.as_str(), reason.clone()));
-    let disturbed = rows.shown().flat_map(of_row);
-    let line = |(names, reason): (Vec<&str>, String)| match names.len() == rows.shown().count() {
-        true => reason,
-        false => format!("{}: {reason}", names.join(", ")),
+/// Returns the notes on the columns and on the rows, one line each.
+fn notes(rows: &Rows, answer: &Answer) -> Vec<String> {
+    let shown: Vec<_> = rows.shown().collect();
+    let of_times = if shows_measured_phase(&rows.all) { response_notes(&shown) } else { Vec::new() };
+    answer.notes.iter().cloned().chain(of_times).chain(row_notes(rows, answer)).collect()
+}
+
+fn row_notes(rows: &Rows, answer: &Answer) -> Vec<String> {
+    let names: Vec<_> = rows.all.iter().map(|row| rows.name_of(row)).collect();
+    let named = || rows.all.iter().zip(names.iter().map(String::as_str));
+    let named_shown = || named().filter(|(row, _)| shows_numbers(row));
+    let disturbed =
+        named_shown().flat_map(|(row, name)| row.disturbed.iter().map(move |reason| (name, reason.clone())));
+    let line = |(names, reason): (Vec<&str>, String)| match names.len() {
+        1 => format!("* {} was disturbed: {reason}", names[0]),
+        count if count == rows.shown().count() => format!("* Every row was disturbed: {reason}"),
+        _ => format!("* {} were disturbed: {reason}", names.join(", ")),
     };
-    let mut notes: Vec<String> =
-        merge_reasons(disturbed).into_iter().map(|said| format!("* {}", line(said))).collect();
+    let mut notes: Vec<String> = merge_reasons(disturbed).into_iter().map(line).collect();
     if rows.shown().any(|result| result.outcome == Outcome::Interrupted) {
-        notes.push("† interrupted: the numbers cover what ran until then".into());
+        notes.push("† marks an interrupted row: its numbers cover what ran until then".into());
     }
     let piped = rows.shown().filter(|result| result.metric(metric::THROUGH_PIPE).is_some());
     notes.extend(piped.map(|result| format!("{}: {OF_PROGRAMS}", result.protocol)));
     let left_out = rows.shown().filter_map(|row| row.left_out_share()).max_by(f64::total_cmp);
-    if let Some(share) = left_out.filter(|_| shows_phases(rows)) {
+    let excludes = answer.numbers().any(|number| number.metric.key.variant() == Variant::OutsideStalls);
+    if let Some(share) = left_out.filter(|_| excludes) {
         notes.push(format!(
             "Response times exclude requests that were in flight while the machine was stalled: {} at most",
             quantity::share(share)
         ));
     }
-    let at_least = |result: &Row| {
-        let why = limit_of_search(result)?;
-        let name = &result.protocol;
-        Some(format!("≥ {name}: it may sustain more: {why}"))
-    };
-    notes.extend(rows.shown().filter_map(at_least));
     notes.extend(read_notes(&rows.shown().collect::<Vec<_>>()));
     notes.extend(rows.shown().next().and_then(machines_note));
     notes.extend(rows.shown().flat_map(faults_not_measured));
     notes.extend(rows.all.iter().flat_map(|row| timeline_departures(row)));
-    let held_back = |one: &'a Row| Some((one.protocol.as_str(), held_back(one.throttled_share()?)));
-    let missing = |one: &&'a Row| Some((one.protocol.as_str(), missing_numbers(one)?));
-    let said = rows.shown().filter_map(held_back).chain(rows.all.iter().filter_map(missing));
+    let held_back = named_shown().filter_map(|(row, name)| Some((name, held_back(row.throttled_share()?))));
+    let said = held_back.chain(named().filter_map(|(row, name)| Some((name, missing_numbers(row)?))));
     notes.extend(
         merge_reasons(said).into_iter().map(|(names, reason)| format!("{}: {reason}", names.join(", "))),
     );

@@ -6,7 +6,6 @@ mod hosts;
 pub mod identity;
 mod imports;
 pub mod material;
-mod sheets;
 pub mod story;
 
 mod advice;

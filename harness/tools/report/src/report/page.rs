@@ -12,9 +12,9 @@ use super::identity::{Appearances, definitions};
 use super::material::Material;
 use super::profiles::PROFILE_TITLE;
 use super::story::RunSummary;
-use super::summary::Lead;
+use super::terminal::is_by_family;
 use super::verdict::Conclusion;
-use super::{advice, answer, figures, hosts, imports, overview, profiles, sheets, summary};
+use super::{advice, answer, brief, figures, hosts, imports, overview, profiles, summary};
 
 pub(super) const STYLE: &str = concat!(include_str!("charts/chart.css"), include_str!("report.css"));
 const SCRIPT: &str = include_str!("report.js");
@@ -32,32 +32,36 @@ pub const MOST_BYTES: usize = 2_000_000;
 /// Renders the page of a run, of several runs combined, or of a baseline.
 pub fn page(material: &Material) -> String {
     let story = RunSummary::of(material);
-    let lead = Lead::choose(material, &story);
+    let has_summary = is_by_family(material);
+    let tables = brief::section(material);
+    let has_matrix = material.scenarios().len() > 1;
     render_within_size_limit(|detail| {
         let cards = charts::cards(material, detail.points);
         let (leading, others) = cards.split_at(LEADING_CHART_COUNT.min(cards.len()));
         let looks = Appearances::of(material.protocols());
-        let render = |part| match part {
-            Lead::Families => summary::families(material),
-            Lead::Rankings => Some(overview::rankings(&story, &cards, &looks)),
-            Lead::Matrix => Some(overview::matrix(&story, &looks)),
-        };
-        let unless_leading = |part| if part == lead { None } else { render(part) };
+        let lead = if has_summary { summary::families(material) } else { Some(tables.clone()) };
         let pictures = figures::render_cards(leading, &looks, detail);
         let advice = html! {
             @if let Some(steps) = summary::next_steps(material) { (steps) h3 { "All advice, with its evidence" } }
             (advice::section(material, &cards))
         };
         let sections = [
-            section("summary", "Summary", summary::section(material, &story, render(lead))),
+            section(
+                "summary",
+                if has_summary { "Summary" } else { "Results" },
+                summary::section(material, &story, lead),
+            ),
             section("pictures", "Charts", pictures.map(|cards| html! { div.leading { (cards) } })),
-            section("families", "Family by family", unless_leading(Lead::Families)),
             section("advice", "What to change", advice),
-            section("overview", "Rankings", unless_leading(Lead::Rankings).filter(|_| story.has_peers())),
+            section(
+                "overview",
+                "Rankings",
+                story.has_peers().then(|| overview::rankings(&story, &cards, &looks)),
+            ),
             section("charts", "More charts", figures::render_cards(others, &looks, detail)),
             section("protocols", "Protocol by protocol", overview::protocols(material, &story, &looks)),
-            section("results", "All results", unless_leading(Lead::Matrix)),
-            section("series", "Disks, members and groups", sheets::section(material, &looks)),
+            section("results", "All results", has_matrix.then(|| overview::matrix(&story, &looks))),
+            section("tables", "Scenario by scenario", has_summary.then(|| tables.clone())),
             section("hosts", "Host by host", hosts::section(material, &looks)),
             section(charts::ids::PROFILE, PROFILE_TITLE, profiles::section(material, detail.profiles)),
             section("imported", "Measured by other tools", imports::section(material)),

@@ -1,36 +1,10 @@
-//! The first section of a run's page: the table that the terminal's summary also begins with, and the warnings.
+//! The first section of a run's page: the tables that the terminal also shows, and the warnings.
 
 use consensus_bench_table::quantity;
 use maud::{Markup, html};
 
 use super::material::Material;
 use super::story::{self, Family, ProtocolStory, RunSummary};
-use super::terminal::is_by_family;
-
-/// The part of the page that serves as its summary.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Lead {
-    /// The tables of families.
-    Families,
-    /// The rankings by rate, cost and outage.
-    Rankings,
-    /// The table of every protocol under every scenario, for a run that asks other questions.
-    Matrix,
-}
-
-impl Lead {
-    /// Chooses the part that says most about the material.
-    pub(super) fn choose(material: &Material, story: &RunSummary) -> Lead {
-        let has_rankings = story.capacity.is_some() || !story.costs.is_empty() || !story.leader.is_empty();
-        if is_by_family(material) {
-            Lead::Families
-        } else if has_rankings && story.headlines.is_empty() {
-            Lead::Rankings
-        } else {
-            Lead::Matrix
-        }
-    }
-}
 
 /// Renders the leading part with the warnings. Only violations and failures come before it.
 pub(super) fn section(material: &Material, story: &RunSummary, lead: Option<Markup>) -> Markup {

@@ -1,8 +1,8 @@
-//! The terminal summary at the end of a run: the winners, their margins, the uncertainty, and the next steps.
+//! The end of a run in the terminal: the summary of a run that asks several questions, the rankings, the problems and the
+//! next steps. It repeats nothing that a scenario's tables have.
 
 use consensus_bench_advise::measured::{change_in_words, describe_trade_off, is_measured, is_own_setting};
 use consensus_bench_data::escape::printable;
-use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{CommitRates, Recommendation, Status};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::threshold::ThresholdOutcome;
@@ -10,11 +10,10 @@ use consensus_bench_process::output::with_own_command;
 use consensus_bench_stats::median;
 use consensus_bench_table::{quantity, wrapped};
 
-use super::charts::is_idle;
-use super::material::{Material, Rows};
+use super::brief::brief_tables;
+use super::material::Material;
 use super::story::{
-    Board, BoardGroup, Family, ProtocolStory, RunSummary, documented_losses, families, family_table,
-    step_in_words, truncate,
+    Family, ProtocolStory, RunSummary, documented_losses, families, family_table, step_in_words, truncate,
 };
 
 /// The width of the summary.
@@ -60,36 +59,40 @@ impl Painter {
     }
 }
 
-/// Renders the summary, without the path of the page.
+/// Renders the results of stored runs, without the path of the page: their summary if they have one, and otherwise their
+/// tables with what follows them.
 pub fn summary(material: &Material, colours: bool) -> String {
+    let ending = ending(material, colours);
+    if is_by_family(material) { ending } else { format!("{}\n\n{ending}", brief_tables(material.results())) }
+}
+
+/// Renders what follows the tables of a run, without the path of the page.
+pub fn ending(material: &Material, colours: bool) -> String {
     let story = RunSummary::of(material);
     let paint = Painter(colours);
-    let mut lines = vec![paint.bold("Summary")];
+    let mut lines = Vec::new();
     if is_by_family(material) {
+        lines.push(paint.bold("Summary"));
         lines.extend(family_lines(material, &story, &paint));
         return lines.join("\n");
     }
-    // Show only the first cost of each scenario. The page has the others.
-    let costs = story.costs.iter().filter_map(|boards| boards.first());
-    // A scenario that has another headline was not made to measure costs.
-    let costs = costs.filter(|cost| story.headlines.iter().all(|board| board.scenario != cost.scenario));
-    for board in story.capacity.iter().chain(costs).chain(&story.leader).chain(&story.headlines) {
-        lines.extend(board_lines(board, &paint));
-    }
-    lines.extend(load_sparklines(material, &paint));
+    lines.extend(ranking_lines(&story));
     lines.extend(crash_sparklines(material, &paint));
     lines.extend(problem_lines(material, &story.protocols, &paint));
     lines.push(String::new());
     lines.extend(next_step_lines(material, &paint));
-    lines.join("\n")
+    lines.join("\n").trim_start_matches('\n').into()
 }
 
-/// Returns whether the summary is one table, which it is when the material answers most questions for several families,
-/// or includes the throughput.
+/// Returns whether the summary is one table. It is when the material has several kinds of work, and answers most questions
+/// for several families or includes the throughput.
 pub fn is_by_family(material: &Material) -> bool {
+    let kind = |row: &Row| std::mem::discriminant(&row.plan.work);
+    let first_kind = material.results().next().map(kind);
     let mut answered = families(material);
     answered.retain(Family::is_answered);
-    answered.iter().any(|one| one.has_throughput() || one.name != answered[0].name)
+    material.results().any(|row| Some(kind(row)) != first_kind)
+        && answered.iter().any(|one| one.has_throughput() || one.name != answered[0].name)
 }
 
 fn family_lines(material: &Material, story: &RunSummary, paint: &Painter) -> Vec<String> {
@@ -139,72 +142,24 @@ fn family_lines(material: &Material, story: &RunSummary, paint: &Painter) -> Vec
     lines
 }
 
-/// Returns a board's heading and verdicts, and a line for each of its rows.
-fn board_lines(board: &Board, paint: &Painter) -> Vec<String> {
-    let mut lines =
-        vec![String::new(), paint.bold(&capitalised(&format!("{}, in {}", board.label, board.scenario)))];
-    let values = board.groups.iter().flat_map(|group| &group.rows).map(|row| row.metric.value);
-    let longest = values.fold(f64::MIN_POSITIVE, f64::max);
-    for group in &board.groups {
-        if board.groups.len() > 1 && !group.title.is_empty() {
-            lines.extend(wrap_paragraph(&format!("{}:", group.title), 2));
-        }
-        if group.rows.len() > 1 {
-            lines.extend(wrap_paragraph(&format!("{}.", group.verdict), 2));
-        }
-        lines.extend(group_lines(group, longest));
-    }
-    if !board.note.is_empty() {
-        lines.extend(wrap_paragraph(&board.note, 2));
-    }
-    lines
+/// Returns a sentence for each ranking by a scenario's main number. Only protocols with the same guarantee are ranked.
+fn ranking_lines(story: &RunSummary) -> Vec<String> {
+    // Use only the first cost of each scenario, and none of a scenario that was made to measure something else.
+    let costs = story.costs.iter().filter_map(|boards| boards.first());
+    let others = || story.capacity.iter().chain(&story.leader).chain(&story.headlines);
+    let costs = costs.filter(|cost| others().all(|board| board.scenario != cost.scenario));
+    let sentences = others().chain(costs).flat_map(|board| {
+        let ranked = board.groups.iter().filter(|group| group.rows.iter().any(|row| row.place.is_some()));
+        ranked
+            .map(|group| format!("{}, in {}: {}.", capitalised(&board.label), board.scenario, group.verdict))
+    });
+    sentences.flat_map(|sentence| wrap_paragraph(&sentence, 0)).collect()
 }
 
 /// Returns the width for the names of rows. It grows with the names, because the part that distinguishes two rows of
 /// one protocol comes last.
 fn name_width<'a>(names: impl Iterator<Item = &'a str>, least: usize) -> usize {
     names.map(|name| name.chars().count()).max().unwrap_or(0).clamp(least, MAX_NAME_CHARS)
-}
-
-fn group_lines(group: &BoardGroup, longest: f64) -> Vec<String> {
-    let wide = name_width(group.rows.iter().map(|row| row.name.as_str()), 16);
-    // Longer names shorten the bars.
-    let most = 36 - wide;
-    let line = |row: &super::story::BoardRow| {
-        let place = match (row.place, row.tied) {
-            (Some(place), true) => format!("={place}"),
-            (Some(place), false) => format!(" {place}"),
-            (None, _) => "  ".into(),
-        };
-        let name = truncate(&row.name, wide);
-        let filled = (row.metric.value / longest * most as f64).round().clamp(1.0, most as f64) as usize;
-        let bar = "█".repeat(filled);
-        let marks = row.marks();
-        truncate(&format!("  {place:>3} {name:<wide$} {bar:<most$} {}{marks}", row.shown), SUMMARY_WIDTH)
-    };
-    group.rows.iter().map(line).collect()
-}
-
-/// Returns a sparkline of commits over time for each row of the first load scenario.
-fn load_sparklines(material: &Material, paint: &Painter) -> Vec<String> {
-    let scenarios = material.scenarios();
-    let is_load = |rows: &&Rows| {
-        rows.shown().any(|result| result.plan.work == Work::Load && !commits_over_time(result).is_empty())
-    };
-    let Some(rows) = scenarios.iter().find(is_load) else { return Vec::new() };
-    let series: Vec<(String, Vec<u64>)> =
-        rows.shown().map(|result| (rows.name_of(result), commits_over_time(result))).collect();
-    let wide = name_width(series.iter().map(|(name, _)| name.as_str()), 20);
-    let head = format!("Commits per second over time, in {}", rows.title);
-    let line = |(name, rates): &(String, Vec<u64>)| {
-        format!("  {:<wide$} {}", truncate(name, wide), sparkline(rates, SPARKLINE_WIDTH))
-    };
-    [String::new(), paint.bold(&head)].into_iter().chain(series.iter().map(line)).collect()
-}
-
-fn commits_over_time(row: &Row) -> Vec<u64> {
-    let intervals = row.phases.iter().flat_map(|phase| &phase.intervals).filter(|one| !is_idle(one));
-    intervals.map(|one| (one.succeeded as f64 / one.duration_s.max(1e-9)).ceil() as u64).collect()
 }
 
 /// Returns a sparkline of commits around the leader's crash, for each row of the first scenario that crashes leaders.
@@ -288,7 +243,7 @@ fn problem_lines(material: &Material, protocols: &[ProtocolStory], paint: &Paint
     match count(|one| one.disturbed_in.len()) {
         0 => {}
         results => say(format!(
-            "* {results} of {} results were disturbed; the report gives the causes.",
+            "* {results} of {} results were disturbed and get no verdict; repeat the run on an idle machine.",
             material.results().count()
         )),
     }

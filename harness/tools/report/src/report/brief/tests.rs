@@ -3,6 +3,9 @@ use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{KneeLimit, Metric};
 use consensus_bench_run::measure::fault_metrics_of_scenario;
 
+use consensus_bench_data::plan::Work;
+use consensus_bench_data::results::{CurvePoint, FaultResult};
+
 use super::*;
 use crate::report::samples;
 
@@ -25,10 +28,11 @@ fn faults_that_failed_do_not_hide_those_that_were_measured() {
 }
 
 #[test]
-fn every_protocol_has_a_median_when_only_some_read() {
+fn reads_have_their_own_times_only_where_every_protocol_reads() {
     let writer = sample_row("latency");
     let mut reader = writer.clone();
     reader.protocol = "abd".into();
+    reader.settings.insert("read_percent".into(), 50.0);
     for name in ["read_response_ns_p50", "write_response_ns_p50"] {
         let mut median = writer.metric(metric::RESPONSE_NS_P50).unwrap().clone();
         median.key = Key::parse(name);
@@ -67,54 +71,68 @@ fn scalability_shows_measured_throughput_under_its_cluster_size() {
         result
     };
     let shown = brief_tables(&[of_size("abd", 5), of_size("pbft", 7)]);
-    assert_eq!(cells_of(&shown, "protocol"), ["5 replicas", "7 replicas"]);
-    assert_eq!([cells_of(&shown, "abd"), cells_of(&shown, "pbft")], [["516k/s", "-"], ["-", "516k/s"]]);
+    // By Little's law 16 clients wait 16 / 516k s, and one client 1 / 100k s.
+    assert_eq!(cells_of(&shown, "abd"), ["5", "516k/s", "100 %", "16 clients", "31.0 µs", "10.0 µs"]);
+    assert_eq!(cells_of(&shown, "7"), ["1", "-", "100k/s", "-", "10.0 µs"], "{shown}");
+
+    let rows = [of_size("abd", 5), of_size("pbft", 7)];
+    let short = tables_with_new_notes(&rows, Extent::Short, &mut BTreeSet::new());
+    assert_eq!(cells_of(&short, "protocol"), ["5 replicas", "7 replicas"]);
+    assert_eq!([cells_of(&short, "abd"), cells_of(&short, "pbft")], [["516k/s", "-"], ["-", "516k/s"]]);
 }
 
 #[test]
-fn constant_load_shows_rate_cpu_use_and_overload() {
+fn constant_load_shows_rate_cpu_use_and_the_cause_of_an_overload() {
     let mut result = sample_row("latency");
+    result.plan.work = Work::Load;
+    result.disturbed.clear();
     assert!(!brief_tables([&result]).contains("can't sustain"));
     set_metric(&mut result, "cpu_ns_per_commit", 34_000.0);
     set_metric(&mut result, "throughput_per_s", 1_000.0);
     set_metric(&mut result, "success_ratio", 0.17);
     let shown = brief_tables([&result]);
     let cells = cells_of(&shown, "raft-rs");
-    assert!(cells[0].ends_with("/s") && cells[3..] == ["17 %", "3.40 %"], "{shown}");
-    assert!(shown.contains("raft-rs can't sustain") && shown.contains("17 % of the requests"), "{shown}");
+    assert!(cells[0].ends_with("/s") && cells.ends_with(&["17 %".into(), "3.40 %".into()]), "{shown}");
+    for expected in ["raft-rs can't sustain", "17 % of the requests", "so it waits for", "`--rate 500`"] {
+        assert!(in_one_line(&shown).contains(expected), "{shown}");
+    }
+    result.disturbed.push("busy".into());
+    assert!(!brief_tables([&result]).contains("can't sustain"), "a disturbed row gets no verdict");
+}
+
+fn in_one_line(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 #[test]
-fn each_outage_has_its_availability_and_wide_tables_split() {
+fn missing_percentiles_name_the_flag_that_gives_them() {
+    let mut result = sample_row("latency");
+    result.metrics.iter_mut().for_each(|metric| metric.n = 10_000);
+    let shown = in_one_line(&brief_tables([&result]));
+    assert!(shown.contains("p50 p75 p90 p95 p99 raft-rs"), "{shown}");
+    assert!(shown.contains("p99.99 needs 150000 samples: add `--samples 200000`"), "{shown}");
+    assert!(shown.contains("submission consensus application"), "{shown}");
+
+    result.plan.work = Work::Load;
+    result.metrics.iter_mut().for_each(|metric| metric.n = 600);
+    let shown = in_one_line(&brief_tables([&result]));
+    assert!(shown.contains("p50 p95 success") && shown.contains("p99 needs 1500 samples"), "{shown}");
+}
+
+#[test]
+fn every_fault_is_a_line_and_unserved_requests_are_named() {
     let mut result = sample_row("fault_tolerance");
-    let mut fault = result.faults[0].clone();
-    fault.metrics.push(Metric::measured(metric::AVAILABILITY_RATIO, 1.0, None, 2));
-    fault.metrics.push(Metric::measured(metric::ON_TIME_RATIO, 0.09, None, 2));
-    let named = |name: &str, tolerated| FaultResult { fault: name.into(), tolerated, ..fault.clone() };
-    result.faults = vec![named("cut_majority", false), named("a", true), named("b", true), named("c", true)];
+    let named = |name: &str, served| {
+        let mut fault = FaultResult { fault: name.into(), ..result.faults[0].clone() };
+        fault.metrics.push(Metric::measured(metric::AVAILABILITY_RATIO, served, None, 2));
+        fault.metrics.push(Metric::measured(metric::ON_TIME_RATIO, 0.09, None, 2));
+        fault
+    };
+    result.faults = vec![named("a", 1.0), named("b", 1.0), named("c", 1.0), named("d", 0.4)];
     result.metrics = fault_metrics_of_scenario(&result.faults);
     let shown = brief_tables([&result]);
-    assert_eq!(cells_of(&shown, "protocol"), ["a", "served", "at most", "b", "served", "at most"], "{shown}");
-    assert_eq!(shown.matches(" s  100 ms late").count(), 3, "{shown}");
-    assert_eq!(shown.matches(" 9 %").count(), 3, "{shown}");
-    assert!(shown.contains("Shares are of the requests during ") && !shown.contains("majority"), "{shown}");
-}
-
-#[test]
-fn an_outage_that_made_no_request_late_is_explained() {
-    let is_explained = |on_time, outage_ns| {
-        let mut result = sample_row("fault_tolerance");
-        result.faults.truncate(1);
-        result.faults[0].metrics = vec![
-            Metric::measured(metric::AVAILABILITY_RATIO, 1.0, None, 2),
-            Metric::measured(metric::ON_TIME_RATIO, on_time, None, 2),
-            Metric::measured(metric::UNAVAILABILITY_NS, outage_ns, None, 2),
-        ];
-        result.metrics = fault_metrics_of_scenario(&result.faults);
-        brief_tables([&result]).contains("came after its fault")
-    };
-    assert!(is_explained(1.0, 1e8));
-    assert!(!is_explained(0.9, 1e8) && !is_explained(1.0, 1.0));
+    assert!(["a", "b", "c", "d"].iter().all(|name| cells_of(&shown, name)[0].contains("646 ms")), "{shown}");
+    assert!(shown.contains("raft-rs served only 40 % in d."), "{shown}");
 }
 
 #[test]
@@ -126,10 +144,20 @@ fn note_names_the_limit_that_ended_the_search() {
     knee.limit = KneeLimit::HighestRate;
     let shown = brief_tables([&result]);
     assert!(shown.contains("limit_per_s was reached"), "{shown}");
+
+    result.disturbed.clear();
+    result.metrics.push(Metric::measured(metric::YOUNG_SUSTAINABLE_PER_S, 5_000.0, None, 1));
+    let found = result.throughput.as_mut().unwrap();
+    found.knee.limit = KneeLimit::Target;
+    found.knee.broke_at_per_s = Some(1_000.0);
+    found.curve =
+        vec![CurvePoint { offered_per_s: 1e3, success: 1.0, p99_ns: 182_000_000, ..found.curve[0] }];
+    let shown = in_one_line(&brief_tables([&result]));
+    assert!(shown.contains("raft-rs: at 1.00k/s p99 rose to 182 ms. Short probes held 5.00k/s"), "{shown}");
 }
 
 #[test]
-fn every_kind_of_measurement_has_its_numbers_on_a_line_per_protocol() {
+fn every_kind_of_measurement_has_its_tables() {
     let mut rows = samples::rows();
     let failed = rows.iter_mut().find(|result| result.plan.name == "resources").unwrap();
     failed.outcome = Outcome::Failed { reason: "no cluster".into() };

@@ -19,7 +19,6 @@ mod topologies;
 mod trend;
 
 pub use chart::{Card, ChartData, View};
-pub(super) use over_time::is_idle;
 pub use svg::draw;
 
 use super::material::Material;

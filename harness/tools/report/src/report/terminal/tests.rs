@@ -3,6 +3,7 @@
 use consensus_bench_advise::measured::{CPU_SHARE, MedianShift, enter_trial};
 use consensus_bench_data::metric;
 use consensus_bench_data::results::{Advice, Change, Confidence, Effect, Evidence, Outcome, Severity};
+use consensus_bench_data::row::Run;
 use consensus_bench_data::scenario::StorageConfig;
 
 use super::*;
@@ -83,7 +84,7 @@ fn summary_reports_no_success_after_a_failure() {
     let tell =
         |material: &Material| summary(material, false).split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(tell(&material).contains(well), "{}", tell(&material));
-    assert!(summary(&material, false).lines().all(|line| line.chars().count() <= SUMMARY_WIDTH));
+    assert!(ending(&material, false).lines().all(|line| line.chars().count() <= SUMMARY_WIDTH));
     let mut failed = material.clone();
     failed.runs[0].rows[1].outcome = Outcome::Failed { reason: "no cluster".into() };
     let mut ended = material.clone();
@@ -133,8 +134,7 @@ fn two_rows_of_one_protocol_are_told_apart() {
     material.runs[0].rows.retain(|one| one.plan.name == durable.plan.name);
     material.runs[0].rows.push(durable);
     let reported = summary(&material, false);
-    assert!(reported.contains("[channel, memory]") && reported.contains("[channel, wal]"), "{reported}");
-    assert!(reported.lines().all(|line| line.chars().count() <= SUMMARY_WIDTH), "{reported}");
+    assert!(reported.contains("raft-rs [memory]") && reported.contains("raft-rs [wal]"), "{reported}");
 }
 
 #[test]
@@ -282,36 +282,17 @@ fn step_fits_its_line_and_keeps_its_function() {
 }
 
 #[test]
-fn every_scenario_has_a_summary_with_the_numbers_of_its_table() {
-    for rows in samples::material().scenarios() {
-        let mut run = samples::run();
-        run.rows.retain(|row| row.plan.name == rows.scenario);
-        let table = crate::report::brief::brief_tables(&run.rows);
-        let material = samples::material_from_results("one", run);
-        let story = RunSummary::of(&material);
-        let shown = summary(&material, false);
-        let boards = story.headlines.iter().chain(&story.capacity).chain(&story.leader);
-        let board = boards.chain(story.costs.iter().flatten()).next().expect(rows.scenario);
-        for row in board.groups.iter().flat_map(|group| &group.rows) {
-            assert!(shown.contains(&row.shown), "{shown}");
-            let value = quantity::in_unit(row.metric.value, &row.metric.unit);
-            // One table shows CPU time as a share of a core. The other has no median, and this run no p99.
-            assert!(
-                table.contains(&value) || ["resources", "stress"].contains(&rows.scenario),
-                "{value}: {table}"
-            );
-        }
+fn a_run_of_one_question_ends_without_a_summary() {
+    let mut material = with_fixed_work(|_| ());
+    material.runs[0].rows.extend(samples::rows().into_iter().filter(|row| row.protocol != "raft-rs"));
+    for rows in material.scenarios() {
+        let run = Run { rows: rows.all.into_iter().cloned().collect(), ..samples::run() };
+        let tables = brief_tables(&run.rows);
+        let one = samples::material_from_results("one", run);
+        let ending = ending(&one, false);
+        assert!(!ending.contains("Summary"), "{ending}");
+        assert_eq!(summary(&one, false), format!("{tables}\n\n{ending}"));
     }
-}
-
-#[test]
-fn summary_of_a_stress_test_is_its_breaking_point() {
-    let mut run = samples::run();
-    run.rows.retain(|row| row.plan.name == "stress");
-    let point = consensus_bench_data::results::Metric::measured(metric::BREAKING_POINT_PER_S, 7e3, None, 1);
-    run.rows[0].metrics.push(point);
-    let shown = summary(&samples::material_from_results("one", run), false);
-    assert!(shown.contains("Breaking point, in stress") && shown.contains("7.00k/s"), "{shown}");
 }
 
 #[test]

@@ -1,0 +1,87 @@
+//! Describes the cluster and the settings under which the rows of an answer ran.
+
+use consensus_bench_data::plan::Work;
+use consensus_bench_data::row::Row;
+use consensus_bench_data::scenario::{StorageConfig, TransportKind};
+use protocol_core::Operation;
+
+use crate::full::describe_links;
+use crate::notes::group_by_text;
+use crate::quantity::counted;
+
+/// Returns a sentence with the conditions that all rows share, followed by one with their settings if they have any. The
+/// rows' names have what differs between rows of one protocol.
+pub fn describe_conditions(rows: &[&Row]) -> String {
+    let common = |of: &dyn Fn(&Row) -> Option<String>| {
+        let first = of(rows.first()?)?;
+        rows.iter().all(|row| of(row).as_ref() == Some(&first)).then_some(first)
+    };
+    let is_workload = rows.iter().any(|row| row.plan.work == Work::Path);
+    let parts = [
+        describe_sizes(rows),
+        common(&|row| Some(format!("{}-byte commands", row.plan.payload_bytes))),
+        common(&|row| {
+            Some(
+                describe_network(row).to_string()
+                    + &describe_links(&row.plan)
+                        .map(|links| format!(" (links: {links})"))
+                        .unwrap_or_default(),
+            )
+        }),
+        common(&|row| {
+            Some(
+                if row.plan.storage == StorageConfig::Wal { "logs on disk" } else { "logs in memory" }.into(),
+            )
+        }),
+    ];
+    let cluster = parts.into_iter().flatten().filter(|_| !is_workload).collect::<Vec<_>>().join(", ");
+    let sentences = [("With", cluster), ("Settings of", describe_settings(rows))];
+    let sentences = sentences.into_iter().filter(|(_, text)| !text.is_empty());
+    sentences.map(|(start, text)| format!("{start} {text}.")).collect::<Vec<_>>().join(" ")
+}
+
+/// Describes the cluster sizes, as in `3 replicas (pbft: 4)`. Returns `None` where the sizes are lines of a table.
+fn describe_sizes(rows: &[&Row]) -> Option<String> {
+    let first = rows.first()?;
+    if matches!(first.plan.work, Work::Scalability(_) | Work::Exact(_)) {
+        return None;
+    }
+    let size = |row: &Row| (row.plan.replicas != first.plan.replicas).then(|| row.plan.replicas.to_string());
+    let others: Vec<_> =
+        group_by_text(rows, size).into_iter().map(|(size, names)| format!("{names}: {size}")).collect();
+    let usual = counted(first.plan.replicas, "replica");
+    Some(if others.is_empty() { usual } else { format!("{usual} ({})", others.join("; ")) })
+}
+
+fn describe_network(row: &Row) -> &'static str {
+    if row.plan.work.is_virtual() {
+        "simulated time"
+    } else if row.plan.network.kind == TransportKind::Tcp {
+        "messages over TCP"
+    } else {
+        "messages without sockets"
+    }
+}
+
+/// Lists the settings that all rows of a protocol share. The share of reads has a note of its own, and a way of reading
+/// that is switched off needs none.
+fn describe_settings(rows: &[&Row]) -> String {
+    let shared = |row: &Row| {
+        let is_shared = |(name, value): &(&String, &f64)| {
+            let mut namesakes = rows.iter().filter(|other| other.protocol == row.protocol);
+            let is_unused_mode = [Operation::LOG_READS.name, Operation::LEASE_READS.name]
+                .contains(&name.as_str())
+                && **value == 0.0;
+            *name != Operation::READ_PERCENT.name
+                && !is_unused_mode
+                && namesakes.all(|other| other.settings.get(*name) == Some(value))
+        };
+        let settings = row.settings.iter().filter(is_shared).map(|(name, value)| format!("{name}={value}"));
+        Some(settings.collect::<Vec<_>>().join(", ")).filter(|text| !text.is_empty())
+    };
+    let lines: Vec<_> = group_by_text(rows, shared)
+        .into_iter()
+        .map(|(settings, names)| format!("{names}: {settings}"))
+        .collect();
+    lines.join("; of ")
+}

@@ -1,0 +1,229 @@
+//! The answer of faults and other events under a constant load, with a line for each of them.
+
+use consensus_bench_data::metric::{self, Key};
+use consensus_bench_data::plan::{Clock, Episode, EventKind, EventLoad, TIMELINE};
+use consensus_bench_data::results::{FaultResult, NumberKind};
+use consensus_bench_data::row::Row;
+use consensus_bench_data::scenario::FaultKind;
+use consensus_bench_stats::median;
+
+use super::grid::{Case, Grid, Heading};
+use super::{Answer, NamedRows, run_command};
+use crate::column::Shown;
+use crate::disks::DiskSights;
+use crate::faults::{counts_time, format_timeouts, safety_summary};
+use crate::layout::description_or;
+use crate::notes::{election_time_out, group_by_text};
+use crate::numbers::fault_number;
+use crate::quantity::{self, counted, in_unit};
+use crate::timeline::describe_timeline;
+
+type EventCell = fn(&Row, &FaultResult) -> Option<Shown>;
+
+pub(super) fn answer(first: &Row, load: &EventLoad, named: &NamedRows) -> Answer {
+    let episodes = first.plan.episodes();
+    let are_faults = episodes.iter().all(|episode| episode.procedures().next().is_none());
+    let noun = if are_faults { "fault" } else { "event" };
+    let (headings, cells): (Vec<_>, Vec<_>) = columns(noun).into_iter().unzip();
+    let mut cases = Vec::new();
+    for name in crate::fault_names(&named.shown) {
+        let label = episodes.iter().find(|episode| episode.name == name).map(describe_episode);
+        let label = label.unwrap_or_else(|| name.replace('_', " "));
+        for &row in &named.shown {
+            let measured =
+                row.faults.iter().filter(|fault| fault.fault == name && fault.not_measured.is_none());
+            cases.extend(measured.map(|fault| Case {
+                row,
+                keys: vec![label.clone()],
+                cells: cells.iter().map(|cell| cell(row, fault)).collect(),
+            }));
+        }
+    }
+    let mut grids = Grid::side_by_side(named, &[noun], &headings, &cases);
+    if let Some(grid) = grids.first_mut() {
+        grid.findings.splice(..0, describe_losses(named, noun).into_iter().chain(describe_service(named)));
+    }
+    let rate = in_unit(load.rate_per_s, "1/s");
+    let about = match &episodes[..] {
+        [only] if only.is_timeline() => {
+            format!("{}, under {rate}", description_or(first, "events on one timeline"))
+        }
+        _ => format!("{} under {rate}", counted(episodes.len(), noun)),
+    };
+    let notes = [repetitions_note(load, &episodes), tolerance_note(named), samples_note(first, named)];
+    let timelines = named.shown.iter().flat_map(|row| describe_timeline(row));
+    let notes = notes.into_iter().flatten().chain(timer_notes(named, &episodes)).chain(timelines).collect();
+    Answer { about, grids, notes }
+}
+
+/// Returns all quantities that an event may have, the most important first.
+fn columns(noun: &str) -> Vec<(Heading, EventCell)> {
+    let column = |short, long: &str, cell: EventCell| (Heading::new(short, long), cell);
+    vec![
+        column("done after", "time until the change is done", |row, fault| {
+            number(row, fault, metric::CHANGED_NS)
+        }),
+        column("outage", "outage, the longest time without a commit", |row, fault| {
+            number(row, fault, metric::UNAVAILABILITY_NS)
+        }),
+        column("p99", &format!("p99 during the {noun}"), |row, fault| {
+            number(row, fault, metric::RESPONSE_NS_P99_DURING)
+        }),
+        column("rate", &format!("commits per second during the {noun}"), rate_during),
+        column("the replica", "what the replica with that disk did", |row, fault| {
+            fault.metric(metric::STOPPED_SHARE).map(|_| Shown::text(DiskSights::in_row(row, fault).replica))
+        }),
+        column("new leader", "time until another replica leads", |row, fault| {
+            fault.metric(metric::STOPPED_SHARE)?;
+            let time = number(row, fault, metric::NEW_LEADER_NS);
+            let time = time.filter(|_| fault.metric(metric::LEADER_ROTATES_SHARE).is_none());
+            time.or_else(|| DiskSights::in_row(row, fault).another_leads.map(Shown::text))
+        }),
+        column("snapshots", "bytes of snapshots sent", |row, fault| {
+            number(row, fault, metric::SNAPSHOT_BYTES_SENT)
+        }),
+        column("messages", "messages for the change alone", |row, fault| {
+            number(row, fault, metric::MESSAGES_PER_CHANGE)
+        }),
+    ]
+}
+
+fn number(row: &Row, fault: &FaultResult, key: &Key) -> Option<Shown> {
+    fault_number(row, fault, key).map(Shown::from)
+}
+
+/// Returns the median rate of the commands that were both due and acknowledged during a fault. A procedure is too short
+/// for a rate, and a timeline has calm periods between its faults.
+fn rate_during(_: &Row, fault: &FaultResult) -> Option<Shown> {
+    if fault.fault == TIMELINE || fault.metrics.is_empty() || fault.metric(metric::CHANGED_NS).is_some() {
+        return None;
+    }
+    let cycles = fault.cycles.iter().filter(|cycle| cycle.fault_ns > 0);
+    let mut rates: Vec<_> =
+        cycles.map(|cycle| cycle.acknowledged_during as f64 * 1e9 / cycle.fault_ns as f64).collect();
+    Some(Shown::in_unit(median(&mut rates)?, "1/s"))
+}
+
+/// Names an episode with the strength of its event, as in `slow leader, 20 ms`.
+fn describe_episode(episode: &Episode) -> String {
+    let name = episode.name.replace('_', " ");
+    let strength = episode.events.first().filter(|_| !episode.is_timeline()).and_then(|event| {
+        event
+            .delay_ms()
+            .filter(|&ms| ms > 0.0)
+            .map(|ms| format!("{ms} ms"))
+            .or(event.lost_share().map(quantity::share))
+    });
+    strength.map_or_else(|| name.clone(), |strength| format!("{name}, {strength}"))
+}
+
+/// States whether acknowledged commands were lost. It covers the rows whose numbers are withheld, as they are after a
+/// loss.
+fn describe_losses(named: &NamedRows, noun: &str) -> Vec<String> {
+    let struck: Vec<_> =
+        named.all.iter().filter(|row| row.faults.iter().any(|fault| !fault.cycles.is_empty())).collect();
+    if struck.iter().any(|row| row.commands_lost() != Some(0)) {
+        return struck.iter().map(|row| safety_summary(row) + ".").collect();
+    }
+    let cycles = struck.iter().flat_map(|row| &row.faults).map(|fault| fault.cycles.len()).sum();
+    vec![format!("No acknowledged command was lost or applied twice, in {}.", counted(cycles, noun))]
+}
+
+/// States whether all requests during the events were served, and lists the exceptions of each row.
+fn describe_service(named: &NamedRows) -> Vec<String> {
+    let share = |row, fault| fault_number(row, fault, metric::AVAILABILITY_RATIO);
+    let what = if counts_time(&named.shown) {
+        "of the time had commits".into()
+    } else {
+        format!("of the requests meanwhile were served within {}", format_timeouts(&named.shown))
+    };
+    let mut lines = Vec::new();
+    for &row in &named.shown {
+        let exceptions = row.faults.iter().filter_map(|fault| {
+            let served = share(row, fault).filter(|served| served.metric.value < 1.0)?;
+            Some(format!("{} in {}", served.value_text(), fault.fault.replace('_', " ")))
+        });
+        let exceptions = exceptions.reduce(|all, one| format!("{all}, {one}"));
+        lines.extend(exceptions.map(|exceptions| format!("{} served only {exceptions}.", named.name(row))));
+    }
+    if named.shown.iter().any(|row| row.faults.iter().any(|fault| share(row, fault).is_some())) {
+        let except = if lines.is_empty() { "" } else { ", with these exceptions" };
+        lines.insert(0, format!("100 % {what}{except}."));
+    }
+    lines
+}
+
+/// States how often the events were repeated, and how long the faults lasted.
+fn repetitions_note(load: &EventLoad, episodes: &[Episode]) -> Option<String> {
+    let range = |values: Vec<f64>| {
+        let least = values.iter().copied().reduce(f64::min)?;
+        let most = values.into_iter().reduce(f64::max)?;
+        Some(if least == most { least.to_string() } else { format!("{least} to {most}") })
+    };
+    let repeats = range(episodes.iter().map(|episode| episode.repeats as f64).collect())?;
+    let unit = if load.clock == Clock::Real { "cycle" } else { "seed" };
+    let values = match repeats.as_str() {
+        "1" => format!("Each value is from one {unit}."),
+        _ => format!("Values are medians of {repeats} {unit}s."),
+    };
+    let lengths = episodes.iter().flat_map(Episode::faults).map(|event| event.for_s.unwrap_or(load.for_s));
+    let lengths = range(lengths.collect()).map(|lengths| {
+        format!(" Faults last {lengths} s, and what is measured meanwhile changes with that length.")
+    });
+    Some(values + &lengths.unwrap_or_default())
+}
+
+/// Names the faults that exceed what a protocol tolerates.
+fn tolerance_note(named: &NamedRows) -> Option<String> {
+    let beyond = |row: &Row| {
+        let faults = row.faults.iter().filter(|fault| !fault.tolerated && fault.not_measured.is_none());
+        faults.map(|fault| fault.fault.replace('_', " ")).reduce(|all, one| format!("{all}, {one}"))
+    };
+    let lists = group_by_text(&named.shown, beyond)
+        .into_iter()
+        .map(|(faults, names)| format!("{faults} for {names}"));
+    let lists = lists.reduce(|all, one| format!("{all}; {one}"))?;
+    Some(format!("Stopping is right where more replicas fail than a protocol tolerates: {lists}."))
+}
+
+/// Says how to get a p99 that has too few samples.
+fn samples_note(first: &Row, named: &NamedRows) -> Option<String> {
+    let lacks = |row: &Row| {
+        let mut numbers =
+            row.faults.iter().filter_map(|fault| fault_number(row, fault, metric::RESPONSE_NS_P99_DURING));
+        numbers.any(|number| number.kind == NumberKind::Absent)
+    };
+    named.names(lacks)?;
+    Some(format!(
+        "A p99 needs 1500 requests in all cycles: raise `--cycles` or `--rate` of {}.",
+        run_command(first)
+    ))
+}
+
+/// Returns notes on the timers that decide the outages.
+fn timer_notes(named: &NamedRows, episodes: &[Episode]) -> Vec<String> {
+    let mut notes = Vec::new();
+    let faults = || episodes.iter().flat_map(Episode::faults);
+    let time_outs = group_by_text(&named.shown, election_time_out).into_iter();
+    let time_outs =
+        time_outs.map(|(span, names)| format!("{span} for {names}")).collect::<Vec<_>>().join("; ");
+    if !time_outs.is_empty() && faults().next().is_some() {
+        notes.push(format!("The loss of a leader is noticed after the election time-out: {time_outs}."));
+    }
+    let is_gossip = |row: &Row| row.family == "gossip";
+    if let Some(names) =
+        named.names(|row| election_time_out(row).is_none()).filter(|_| faults().next().is_some())
+    {
+        let repair = named.names(is_gossip).map(|_| " Gossip's outage follows its own repair time-outs.");
+        notes.push(format!(
+            "Nobody leads in {names}, so a fault of the leader strikes replica 0.{}",
+            repair.unwrap_or_default()
+        ));
+    }
+    if faults().any(|event| event.kind == EventKind::Fault(FaultKind::Late)) {
+        notes.push(
+            "A late replica delays each message by 80 % of the time-out, so gaps are about that long.".into(),
+        );
+    }
+    notes
+}

@@ -1,0 +1,76 @@
+//! The answer of the latency measurement: the distribution of response times, and the parts of a request's time.
+
+use consensus_bench_data::metric::{self, Key, Variant};
+use consensus_bench_data::row::Row;
+
+use super::grid::Grid;
+use super::loads::{PERCENTILES, asks_for_reads, constant, samples_note};
+use super::{Answer, NamedRows};
+use crate::column::Column;
+use crate::layout::{description_or, offered_rates};
+
+const PARTS: [(&str, &Key); 5] = [
+    ("submission", metric::SUBMISSION_NS_MEAN),
+    ("consensus", metric::CONSENSUS_NS_MEAN),
+    ("of which\nfsync", metric::FSYNC_NS_MEAN),
+    ("application", metric::APPLICATION_NS_MEAN),
+    ("answer", metric::ANSWER_NS_MEAN),
+];
+const PARTS_LEGEND: &str = "Submission lasts until a replica accepts the command, consensus until that replica knows it \
+    is committed, application until it is applied, and the answer until the client has it.";
+
+pub(super) fn answer(first: &Row, named: &NamedRows) -> Answer {
+    if asks_for_reads(named) {
+        return constant(first, named);
+    }
+    let statistics = [metric::RESPONSE_NS_MEAN, metric::RESPONSE_NS_SD, metric::RESPONSE_NS_P50];
+    let statistics = statistics.into_iter().chain(PERCENTILES.map(|(key, _)| key));
+    let failures = named.names(|row| success(row).is_some_and(|success| success < 1.0));
+    let columns =
+        statistics.map(statistic_column).chain(failures.map(|_| Column::metric(metric::SUCCESS_RATIO)));
+    let times = Grid::of_rows(&caption(named), named, &columns.collect::<Vec<_>>());
+    let parts = Grid::of_rows(
+        "Where the time goes: shares of the mean time from sending to the answer",
+        named,
+        &PARTS.map(part_column),
+    );
+    Answer {
+        about: description_or(first, "response times"),
+        grids: vec![
+            times.with_findings(samples_note(first, named, &PERCENTILES)),
+            parts.with_findings([PARTS_LEGEND.into()]),
+        ],
+        notes: Vec::new(),
+    }
+}
+
+fn success(row: &Row) -> Option<f64> {
+    Some(row.metric(metric::SUCCESS_RATIO)?.value)
+}
+
+fn caption(named: &NamedRows) -> String {
+    let rate = |row: &&Row| offered_rates(&row.phases.get(row.plan.measured_phase()?)?.intervals);
+    let rates: Vec<_> = named.shown.iter().filter_map(rate).collect();
+    format!("Response times at {}", crate::distinct(rates.iter().map(String::as_str)).join(" or "))
+}
+
+/// Returns the column of one statistic. Older results exclude stalls from only some percentiles, which could then be
+/// out of order, so their line covers all requests.
+fn statistic_column(key: &'static Key) -> Column {
+    Column::number(key.quantity().head, move |row| {
+        if row.metric(&metric::RESPONSE_NS_MEAN.with(Variant::OutsideStalls)).is_some() {
+            row.number(key)
+        } else {
+            row.metric(key).map(|metric| row.number_of(metric))
+        }
+    })
+}
+
+fn part_column((head, key): (&str, &'static Key)) -> Column {
+    Column::text(head, move |row| {
+        // A log in memory has no fsync.
+        let part = row.metric(key).filter(|_| key != metric::FSYNC_NS_MEAN || row.fsync.is_some())?;
+        let whole = row.metric(metric::SERVICE_NS_MEAN).filter(|whole| whole.value > 0.0)?;
+        Some(format!("{:.0} %", 100.0 * part.value / whole.value))
+    })
+}
