@@ -87,3 +87,15 @@ fn a_replica_that_applies_a_batch_for_a_long_time_is_waited_for() {
     let said = text(&ran.stdout) + &text(&ran.stderr);
     assert!(ran.status.success(), "{said}");
 }
+
+#[test]
+fn requests_that_waited_for_the_first_election_are_not_counted() {
+    let file = "[[scenario]]\nname = 'crowd'\n\
+        measure = { kind = 'exact', topologies = ['wan3'], replicas = [3], clients = [64, 256], recovery = false }";
+    let run = Place::with("crowd.toml", file).json("run --file crowd.toml --protocol raft-rs --format json");
+    let [few, many] = [0, 1].map(|cell| {
+        let mut metrics = run["results"][0]["exact"]["cells"][cell]["metrics"].as_array().unwrap().iter();
+        metrics.find(|metric| metric["name"] == "client_latency_ns_p99").unwrap()["value"].as_f64().unwrap()
+    });
+    assert!(many < 1.1 * few, "p99 is {few} ns with 64 clients, and {many} ns with 256");
+}

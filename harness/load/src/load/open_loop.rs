@@ -237,6 +237,9 @@ fn run(
         }
         rate = next_rate(rate, phase.ramp, if rises_until_broken { 1.0 } else { succeeded });
     }
+    if phase.kind == PhaseKind::WarmUp {
+        load.book.end_warm_up();
+    }
     let waited = run_delay_ns().zip(run_delay).map(|(after, before)| after.saturating_sub(before));
     let elapsed = (pacer.now_ns() - phase_start_ns).saturating_sub(waited_for_turns_ns).max(1);
     PhaseRecord {

@@ -80,6 +80,8 @@ struct BookState {
     journal: Journal,
     outside_stalls: Option<StallWindows>,
     reads: ReadTimes,
+    /// The sequence number of the first request after the warm-up.
+    first_counted: u64,
 }
 
 /// The response times of reads, in one histogram for each recorder. It stays empty without registers.
@@ -108,6 +110,16 @@ impl BookState {
         let RequestEnd { intended_ns, ended_ns, acknowledged } = end;
         if let Some(windows) = &mut self.outside_stalls {
             windows.record(Response { intended_ns, ended_ns, response_ns, acknowledged });
+        }
+    }
+
+    /// Records the end of a request that was sent during the warm-up. Its commit is part of the current rate and costs,
+    /// but its times and its failure belong to no later phase.
+    fn record_end_from_warm_up(&mut self, id: CommandId, end: RequestEnd) {
+        self.recorder.succeeded += u64::from(end.acknowledged);
+        let is_read = self.is_read(id);
+        if let Some(trace) = &mut self.trace {
+            trace.record(end, is_read);
         }
     }
 
@@ -152,6 +164,7 @@ impl RequestTracker {
             journal: Journal::default(),
             outside_stalls: None,
             reads: ReadTimes::default(),
+            first_counted: 0,
         };
         RequestTracker {
             epoch,
@@ -372,6 +385,11 @@ impl RequestTracker {
             if state.registers.is_some() {
                 state.journal.answer(id, now, None);
             }
+            if sequence.0 < state.first_counted {
+                let end = RequestEnd { intended_ns: intended, ended_ns: now, acknowledged: false };
+                state.record_end_from_warm_up(id, end);
+                continue;
+            }
             state.recorder.timed_out += 1;
             state.record_failure(Some(id), intended, now, now - intended);
         }
@@ -393,6 +411,12 @@ impl RequestTracker {
     /// has no reads.
     pub fn take_reads(&self) -> Vec<Histogram<u64>> {
         std::mem::take(&mut self.state().reads.finished)
+    }
+
+    /// Keeps the times and failures of all requests so far out of the recorders that follow.
+    pub(super) fn end_warm_up(&self) {
+        let mut state = self.state();
+        state.first_counted = state.window.first + state.window.slots.len() as u64;
     }
 
     /// Switches to the recorder `fresh` and returns the previous recorder.
@@ -474,13 +498,20 @@ impl RequestTracker {
             sent.route.acknowledged_by = by;
         }
         let Some((intended, sent)) = state.window.take(sequence) else {
-            state.recorder.late += 1;
+            state.recorder.late += u64::from(sequence.0 >= state.first_counted);
             return;
         };
         let response = now.saturating_sub(intended);
         // An answer after the timeout counts as a timeout, even if `give_up_overdue` has not noticed it yet.
         let in_time = now.saturating_sub(sent) <= self.timeout_ns();
         match outcome {
+            _ if sequence.0 < state.first_counted => {
+                let acknowledged = outcome.is_ok() && in_time;
+                state.record_end_from_warm_up(
+                    id,
+                    RequestEnd { intended_ns: intended, ended_ns: now, acknowledged },
+                );
+            }
             Ok(committed) if in_time => {
                 match self.records_parts {
                     true => state.recorder.succeed(intended, sent, now, &committed.phases),

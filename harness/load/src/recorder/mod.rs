@@ -33,7 +33,7 @@ pub struct Recorder {
     pub parts: PartTimes,
     /// The number of requests sent.
     pub sent: u64,
-    /// The number of requests acknowledged.
+    /// The number of requests acknowledged. Unlike the times, it includes those that a warm-up has left in flight.
     pub succeeded: u64,
     /// The number of requests refused or lost.
     pub refused: u64,

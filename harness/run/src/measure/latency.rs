@@ -37,7 +37,7 @@ pub fn latency_metrics(record: &PhaseRecord, seed: u64) -> Vec<Metric> {
 impl PhaseTotals<'_> {
     /// Returns the mean over acknowledged requests of a time whose exact sum is known.
     fn mean(&self, key: &Key, total_ns: impl Fn(&Recorder) -> u64) -> Metric {
-        self.ratio_of_ended(key, |recorder| (total_ns(recorder) as f64, recorder.succeeded as f64))
+        self.ratio_of_ended(key, |recorder| (total_ns(recorder) as f64, recorder.service.len() as f64))
     }
 }
 

@@ -163,7 +163,7 @@ impl PhaseTotals<'_> {
     /// Returns the share of ended requests that were acknowledged.
     fn success(&self) -> Metric {
         let success = self.ratio_of_ended(metric::SUCCESS_RATIO, |recorder| {
-            let succeeded = recorder.succeeded as f64;
+            let succeeded = recorder.service.len() as f64;
             (succeeded, succeeded + recorder.failed() as f64)
         });
         Metric { upper: success.upper.map(|upper| upper.min(1.0)), ..success }

@@ -289,7 +289,7 @@ fn record_from_phase(job: &Job, phase: &PhaseRecord, runtime: Option<RuntimeUse>
     let blocks = cpu_and_commits(phase);
     let mut spans = SpanTotals::default();
     for recorder in phase.intervals.iter().map(|block| &block.recorder).chain(&phase.tail) {
-        spans.include(recorder.succeeded, recorder.service_total_ns, &recorder.parts);
+        spans.include(recorder.service.len(), recorder.service_total_ns, &recorder.parts);
     }
     let floors = (job.protocol.descriptor().floors)(job.plan.replicas);
     let disturbed = disturbances(&phase_metrics(phase, floors, job.plan.seed));

@@ -76,3 +76,20 @@ fn answer_after_an_unnoticed_timeout_counts_as_timed_out() {
     assert_eq!((recorder.succeeded, recorder.timed_out, recorder.late), (0, 1, 1));
     assert!(recorder.response.max() >= 100_000_000 && tracker.acknowledged().len() == 1);
 }
+
+#[test]
+fn requests_from_the_warm_up_leave_no_time_and_no_failure() {
+    let tracker = RequestTracker::new(Instant::now() - Duration::from_secs(60), Duration::from_secs(30), 10);
+    let now = tracker.now_ns();
+    let [_, slow, refused] =
+        [40, 20, 20].map(|age_s| now - age_s * 1_000_000_000).map(|sent| tracker.send(sent, sent).unwrap());
+    tracker.end_warm_up();
+    let counted = tracker.send(now, now).unwrap();
+    tracker.give_up_overdue();
+    tracker.answer(slow, COMMITTED);
+    tracker.answer(refused, Err(SubmitError::Unavailable));
+    tracker.answer(counted, COMMITTED);
+    let recorder = tracker.turn(Recorder::new(Duration::from_secs(30)));
+    assert_eq!((recorder.response.len(), recorder.service.len(), recorder.failed()), (1, 1, 0));
+    assert_eq!((recorder.succeeded, tracker.acknowledged().len(), tracker.open()), (2, 2, 0));
+}

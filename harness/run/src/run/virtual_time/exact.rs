@@ -9,7 +9,7 @@ use consensus_bench_data::scenario::ExactPlan;
 use consensus_bench_data::{metric, topology};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
-use protocol_core::{ClientRule, CommandId, Fault, Observation, Order, SimulationSpec, Time};
+use protocol_core::{Answered, ClientRule, CommandId, Fault, Observation, Order, SimulationSpec, Time};
 
 use super::super::RunError;
 use super::clients::VirtualClients;
@@ -34,6 +34,9 @@ const OBSERVATIONS: u64 = 32;
 /// An update that has not reached every replica within this time is incomplete. It is longer than any repair on any of
 /// the topologies, and independent of the scenario's timeout, which is for real time.
 const SPREAD_TIMEOUT: Duration = Duration::from_secs(10);
+/// The most answers for each client that a loop awaits after its warm-up, until the warm-up's requests have ended. A
+/// request that is slower still may have been starved, and then ends only with the load.
+const MAX_ANSWERS_AFTER_WARM_UP: usize = 4;
 /// The time limit for lagging replicas to catch up after the last answer, and the polling interval.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
 const CATCH_UP_POLL_INTERVAL: Duration = Duration::from_millis(1);
@@ -119,14 +122,15 @@ impl Combination<'_> {
             timeout: spreads.then_some(SPREAD_TIMEOUT),
             spreading: Dissemination::default(),
             looks: None,
+            first_counted: CommandId(0),
         };
-        run.commit(self.clients, self.plan.warm_up_commits.max(1))?;
+        run.warm_up(self.clients, self.plan.warm_up_commits.max(1))?;
         let (before, started, heap_before) = run.snapshot();
         let sent_before = run.clients.simulation.sent();
         let usage_before = MachineUsage::read(&*run.clients.simulation);
         run.spreading = Dissemination::default();
         run.looks = Some(LagSums::default());
-        let latencies = run.commit(self.clients, self.plan.commits)?;
+        let latencies = run.commit(self.plan.commits)?;
         let (after, ended, heap_after) = run.snapshot();
         let variants = run.clients.simulation.sent().since(&sent_before);
         let usage = MachineUsage::read(&*run.clients.simulation);
@@ -199,6 +203,8 @@ pub(crate) struct VirtualClosedLoop {
     spreading: Dissemination,
     /// The observations of the cluster while commands are counted, and `None` before and after.
     looks: Option<LagSums>,
+    /// The first request after the warm-up.
+    first_counted: CommandId,
 }
 
 impl VirtualClosedLoop {
@@ -206,11 +212,38 @@ impl VirtualClosedLoop {
         self.clients.send(at, self.timeout.map_or(NEVER, |timeout| at + timeout));
     }
 
-    /// Commits `commits` commands with `clients` in flight. The last commands stay in flight.
-    fn commit(&mut self, clients: usize, commits: u64) -> Result<Latencies, RunError> {
-        while self.clients.open() < clients {
-            self.send(self.clients.now());
+    /// Ends `commits` commands with `clients` in flight, and keeps up the load until the requests that were sent
+    /// meanwhile have ended too. They have waited for the cluster's start, or behind others that did.
+    fn warm_up(&mut self, clients: usize, commits: u64) -> Result<(), RunError> {
+        (0..clients).for_each(|_| self.send(self.clients.now()));
+        let mut ended = 0;
+        let mut open = clients;
+        while ended + self.spreading.late() < commits {
+            self.first_counted = CommandId(self.clients.submitted());
+            let answers = self.replace_answered()?;
+            answers.iter().for_each(|answered| self.spreading.record(answered));
+            ended += answers.iter().filter(|answered| answered.outcome.is_ok()).count() as u64;
+            open = clients.saturating_sub(answers.len());
         }
+        let mut awaited = 0;
+        while open > 0 && awaited < MAX_ANSWERS_AFTER_WARM_UP * clients {
+            let answers = self.replace_answered()?;
+            let of_warm_up = answers.iter().filter(|answered| answered.id < self.first_counted);
+            open = open.saturating_sub(of_warm_up.count());
+            awaited += answers.len();
+        }
+        Ok(())
+    }
+
+    /// Waits for the next answers, and sends a new request for each.
+    fn replace_answered(&mut self) -> Result<Vec<Answered>, RunError> {
+        let answers = self.clients.wait()?;
+        answers.iter().for_each(|answered| self.send(answered.answered));
+        Ok(answers)
+    }
+
+    /// Commits `commits` commands that were sent after the warm-up. The last commands stay in flight.
+    fn commit(&mut self, commits: u64) -> Result<Latencies, RunError> {
         let mut latencies = Latencies::default();
         let before = self.spreading.late();
         let look_every = (commits / OBSERVATIONS).max(1);
@@ -221,7 +254,10 @@ impl VirtualClosedLoop {
                 let observed = self.clients.simulation.observe();
                 self.looks.iter_mut().for_each(|looks| looks.take(&observed));
             }
-            for answered in self.clients.wait()? {
+            for answered in self.replace_answered()? {
+                if answered.id < self.first_counted {
+                    continue;
+                }
                 self.spreading.record(&answered);
                 if answered.outcome.is_ok() {
                     latencies.record(&answered);
@@ -229,7 +265,6 @@ impl VirtualClosedLoop {
                         latencies.record_write(&answered);
                     }
                 }
-                self.send(answered.answered);
             }
         }
         Ok(latencies)
