@@ -4,6 +4,7 @@
 #![expect(missing_docs, reason = "gungraun's macros write no documentation")]
 
 use consensus_bench::bench::PROTOCOLS_VARIABLE;
+use consensus_bench_run::families;
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_run::workloads::{METERED_FUNCTION, PATHS, Workload, WorkloadOutcome};
 // The macros refer to the crate by this name.
@@ -18,7 +19,8 @@ const USUAL_PROTOCOL: &str = "raft-rs";
 fn rows() -> Vec<(Workload, Registration)> {
     let names = std::env::var(PROTOCOLS_VARIABLE).unwrap_or_else(|_| USUAL_PROTOCOL.into());
     let names: Vec<_> = names.split(',').filter(|name| *name != "all").map(String::from).collect();
-    let suite = Suite::of(consensus_bench_protocols::all()).and_then(|suite| suite.select(&names));
+    let suite = Suite::of(consensus_bench_protocols::all())
+        .and_then(|suite| suite.select(&families::expand(&suite, &names)));
     let suite = suite.unwrap_or_else(|error| panic!("{error}"));
     let all = suite.all().iter().flat_map(|protocol| PATHS.iter().map(move |path| (path, protocol)));
     all.filter(|(path, protocol)| path.is_taken_by(protocol))

@@ -194,7 +194,7 @@ fn corrupt_newer_or_foreign_cost_files_are_refused() {
     }
     for (arguments, expected) in [
         ("calibrate --protocol zab", "no protocol `zab`"),
-        ("validate --load storm", "no load `storm`; available: open_low"),
+        ("validate --load storm", "no load `storm`; the nearest are `"),
         ("validate --block-s 0", "expected 50ms to 1h"),
     ] {
         let (code, error) = refusal(&place.run(arguments));

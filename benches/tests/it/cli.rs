@@ -105,10 +105,13 @@ fn bad_input_gets_one_line_and_its_exit_code() {
         (
             "run --protocol zab",
             2,
-            "no protocol `zab`; available: raft-rs, openraft, omnipaxos, pbft, pbft-signed, tendermint-mac, \
-             tendermint, plumtree, swim, abd, dynamo",
+            "no protocol `zab`; the nearest are `pbft`, `dynamo`, `raft-rs`; `cargo consensus-bench list` lists all",
         ),
-        ("run --scenario medium", 2, "no scenario `medium`; available: low_load, high_load, stress"),
+        (
+            "run --scenario stres",
+            2,
+            "no scenario `stres`; did you mean `stress`? `cargo consensus-bench list`",
+        ),
         ("run --preset slow", 2, "no preset `slow`; available: quick, full"),
         ("run --profile slow", 2, "no preset `slow`; available: quick, full"),
         ("run --baseline old", 5, "no baseline `old`"),
@@ -128,7 +131,7 @@ fn bad_input_gets_one_line_and_its_exit_code() {
         ("run --delay 2m", 2, "expected 0s to 1m"),
         ("run --delay 1ms --delay-ms 1", 2, "are the same flag: give only `--delay`"),
         ("explore --reads 5 --set read_percent=5", 2, "are the same setting: give only `--reads`"),
-        ("run --set batch=3", 2, "has no setting `batch`; it has: "),
+        ("run --set batch=3", 2, "has no setting `batch`; did you mean `batch_append_flag`?"),
         ("run --protocol raft-rs --set max_inflight_messages=0", 2, "is outside 1 to 65536"),
         ("run --set max_inflight_messages", 2, "is not NAME=VALUE"),
         (
@@ -189,7 +192,7 @@ fn bad_input_gets_one_line_and_its_exit_code() {
         ("recommend", 2, "no run with readable results"),
         ("prove --protocol raft", 2, "no protocol `raft`"),
         ("recommend nowhere", 2, "`nowhere` is not a results file"),
-        ("explain everything", 2, "no rule `everything`; available: allocation-heavy, avoidable-copies"),
+        ("explain everything", 2, "no rule `everything`; the nearest are `"),
         ("run --save exact", 2, "`exact` is not a valid baseline name"),
         ("explore --replicas 300 --protocol raft-rs", 2, "can't run 300 replicas"),
         (

@@ -417,7 +417,7 @@ at_least = 0.01
 
     for (from, to, words) in [
         ("loads.toml", "nowhere.toml", "ci/nowhere.toml: "),
-        ("[\"mine\"]", "[\"mein\"]", "no scenario `mein`; available: brief, mine, low_load"),
+        ("[\"mine\"]", "[\"mein\"]", "no scenario `mein`; did you mean `mine`?"),
         ("[\"mine\"]", "[\"brief\"]", "`brief` runs in real time"),
     ] {
         repository.write("ci/policy.toml", &policy.replace(from, to));

@@ -86,13 +86,13 @@ fn bad_input_gets_one_line_and_its_exit_code() {
             "`--keep-for long` is not a valid age: write a number with its unit, as in 7d",
         ),
         ("query --metric response_p99", 2, "no metric `response_p99`; the most similar: response_ns_p99"),
-        ("query --metric latency", 2, "no metric `latency`; available: achieved_over_offered, "),
+        ("query --metric latency", 2, "no metric `latency`; the nearest are `"),
         ("query --metric response_ns_p99 --since 7", 2, "`--since 7` is not a valid age"),
-        ("trend --metric latency", 2, "no metric `latency`; available: achieved_over_offered, "),
+        ("trend --metric latency", 2, "no metric `latency`; the nearest are `"),
         (
             "trend --protocol paxos",
             2,
-            "no entry matches; available: namespaces default; protocols openraft, raft-rs",
+            "no entry matches; none has the protocol `paxos`; available: openraft, raft-rs",
         ),
         ("trend --significance 2", 2, "`--significance 2` is outside 0.001 to 0.1"),
         ("trend --significance NaN", 2, "`--significance NaN` is outside 0.001 to 0.1"),
@@ -149,8 +149,7 @@ fn entries_are_listed_shown_and_queried() {
     assert!(first.contains("There are older entries: `--limit N` shows more than 1"), "{first}");
     assert!(!place.says("list --limit 2").contains("older"));
     let none = place.says("list --namespace nightly");
-    let expected =
-        "no entry matches; available: namespaces default; protocols openraft, raft-rs; scenarios high_load\n";
+    let expected = "no entry matches; none has the namespace `nightly`; available: default\n";
     assert_eq!(none, expected);
 
     let run = stored();

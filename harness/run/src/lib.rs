@@ -15,6 +15,7 @@ pub mod block {
 pub mod control;
 pub mod costs;
 mod deployed;
+pub mod families;
 pub mod findings;
 pub mod histogram_log;
 pub mod hooks;

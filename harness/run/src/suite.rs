@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use consensus_bench_data::plan::Plan;
-use consensus_bench_data::text::did_you_mean;
+use consensus_bench_data::text::{did_you_mean, offer};
 use consensus_bench_load::no_op::{NO_OP, NoOp};
 use consensus_bench_load::reference::{REFERENCE, Reference};
-use protocol_core::{LaunchError, Operation, Protocol, Settings, SimulationSpec};
+use protocol_core::{Family, LaunchError, Operation, Protocol, Settings, SimulationSpec};
 use protocol_live::Service;
 use thiserror::Error;
 
@@ -55,13 +55,13 @@ pub struct Microbenchmark {
 #[allow(missing_docs)]
 pub enum SuiteError {
     /// No protocol has this name.
-    #[error("no protocol `{name}`; available: {known}{}", nearest(name, known))]
+    #[error("{}", describe_unknown_protocol(name, known))]
     UnknownProtocol { name: String, known: String },
     /// The name is taken.
     #[error("protocol `{0}` is registered already; register it under another name")]
     Taken(String),
     /// The protocol does not support the configuration or the cluster size.
-    #[error(transparent)]
+    #[error("{}", describe_refusal(.0))]
     Launch(#[from] LaunchError),
     /// A scenario's commands are larger than the protocol accepts.
     #[error("scenario `{scenario}`: payload_bytes: {source}")]
@@ -72,9 +72,36 @@ pub enum SuiteError {
     },
 }
 
-/// Returns a clause that offers the names of a list that are nearest to an unknown one, or an empty string.
-fn nearest(name: &str, known: &str) -> String {
-    did_you_mean(name, known.split(", ")).map(|question| format!("; {question}")).unwrap_or_default()
+/// All families, whose names select their protocols.
+const FAMILIES: [Family; 5] =
+    [Family::Raft, Family::Paxos, Family::Byzantine, Family::Gossip, Family::Quorum];
+
+/// The command that lists the protocols.
+pub const LIST_COMMAND: &str = "`cargo consensus-bench list`";
+
+/// Describes an unknown name. `known` holds the names of all protocols, or of a family's if the name is that of a family.
+fn describe_unknown_protocol(name: &str, known: &str) -> String {
+    let names = known.split_terminator(", ");
+    let families = FAMILIES.map(Family::name);
+    if families.contains(&name) {
+        return match known {
+            "" => format!("no protocol `{name}`, and none of that family; {LIST_COMMAND} lists all"),
+            _ => format!("`{name}` is a family, but one protocol is needed here: name one of {known}"),
+        };
+    }
+    let of_family = did_you_mean(name, families).filter(|_| did_you_mean(name, names.clone()).is_none());
+    let remedy = match of_family {
+        Some(question) => format!("{question} {LIST_COMMAND} lists all"),
+        None => offer(name, names, LIST_COMMAND),
+    };
+    format!("no protocol `{name}`; {remedy}")
+}
+
+/// Describes a protocol's refusal. An unknown setting gets the nearest names, in place of all.
+fn describe_refusal(error: &LaunchError) -> String {
+    let LaunchError::UnknownSetting { protocol, name, known } = error else { return error.to_string() };
+    let listing = format!("`cargo consensus-bench list {protocol}`");
+    format!("{protocol} has no setting `{name}`; {}", offer(name, known.split_terminator(", "), &listing))
 }
 
 /// The default percentage of reads for a protocol that is selected by its read mode.
@@ -289,7 +316,9 @@ impl Suite {
     }
 
     fn unknown_protocol_error(&self, name: &str) -> SuiteError {
-        let known: Vec<&str> = self.registered.iter().map(|known| known.name.as_str()).collect();
+        let is_family = FAMILIES.iter().any(|family| family.name() == name);
+        let fits = |one: &&Registration| !is_family || one.protocol.descriptor().family.name() == name;
+        let known: Vec<&str> = self.registered.iter().filter(fits).map(|known| known.name.as_str()).collect();
         SuiteError::UnknownProtocol { name: name.into(), known: known.join(", ") }
     }
 

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use consensus_bench_data::plan::Plans;
 use consensus_bench_data::scenario::{self, ScenarioError};
 use consensus_bench_process::caller::{folder_of_caller, variable};
+use consensus_bench_run::families;
+use consensus_bench_run::suite::Suite;
 
 use super::args::BenchArgs;
 
@@ -12,16 +14,16 @@ use super::args::BenchArgs;
 pub const PRESET_VARIABLE: &str = "CONSENSUS_BENCH_PRESET";
 /// An alias of [`PRESET_VARIABLE`], which takes precedence if both are set.
 pub const PROFILE_VARIABLE: &str = "CONSENSUS_BENCH_PROFILE";
-/// The variable that chooses the protocols of slow bench targets: a comma-separated list, or `all`.
+/// The variable that chooses the protocols of slow bench targets: a comma-separated list of protocols and families, or `all`.
 pub const PROTOCOLS_VARIABLE: &str = "CONSENSUS_BENCH_PROTOCOLS";
 /// The variable that names a scenario file to use instead of a preset.
 pub const FILE_VARIABLE: &str = "CONSENSUS_BENCH_SCENARIOS";
 
 /// Returns the names of the protocols to measure in place of the `usual` ones. An empty list means all.
-pub(super) fn chosen_protocols(usual: &[&str], args: &BenchArgs) -> Vec<String> {
+pub(super) fn chosen_protocols(usual: &[&str], suite: &Suite, args: &BenchArgs) -> Vec<String> {
     match variable(PROTOCOLS_VARIABLE) {
         Some(asked) if asked == "all" => Vec::new(),
-        Some(asked) => asked.split(',').map(str::to_string).collect(),
+        Some(asked) => families::expand(suite, &Vec::from_iter(asked.split(',').map(str::to_string))),
         None if args.filter.is_some() || args.exact.is_some() => Vec::new(),
         None => usual.iter().map(|name| name.to_string()).collect(),
     }

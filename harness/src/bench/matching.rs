@@ -114,7 +114,8 @@ fn describe_no_match(pattern: &str, benchmarks: &[&str], protocols: &[&str]) -> 
             format!("{protocol} has no `{benchmark}`;")
         }
         _ => {
-            format!("names have the form SCENARIO/PROTOCOL/…, with the protocols {}:", protocols.join(", "))
+            let example = [benchmarks, protocols].map(|names| names.first().copied().unwrap_or_default());
+            format!("names have the form SCENARIO/PROTOCOL/…, as in `{}`;", example.join("/"))
         }
     };
     format!("no benchmark matches `{pattern}`, so nothing ran; {hint} `-- --list` lists all benchmarks")
@@ -134,10 +135,7 @@ mod tests {
             describe_no_match("raft_rs"),
             "no benchmark matches `raft_rs`, so nothing ran; did you mean `raft-rs`? `-- --list` lists all benchmarks"
         );
-        assert!(
-            describe_no_match("paxos")
-                .contains("SCENARIO/PROTOCOL/…, with the protocols openraft, raft-rs: ")
-        );
+        assert!(describe_no_match("paxos").contains("SCENARIO/PROTOCOL/…, as in `snapshot/openraft`; "));
     }
 
     #[test]

@@ -7,6 +7,7 @@ mod args;
 mod aside;
 mod closed;
 mod environment;
+mod family_filter;
 mod matching;
 mod overhead;
 mod overview;
@@ -134,6 +135,7 @@ pub fn comprehensive(suite: &Suite) -> ExitCode {
 fn run(suite: &Suite, target: impl FnOnce() -> Result<BenchTarget, SetupError>) -> ExitCode {
     let measure = || {
         test_flags::hide_from_criterion();
+        family_filter::spell_out(suite);
         target().map_or_else(|error| usage_error(&error), |target| target.run(suite))
     };
     take_over(suite).unwrap_or_else(|| with_final_code(measure))
@@ -150,7 +152,7 @@ fn scenarios_target(names: &[&str], suite: &Suite) -> Result<BenchTarget, SetupE
 /// Returns the protocols that a target measures, and prints how to select the others.
 fn select_protocols(target: &str, protocols: &[&str], suite: &Suite) -> Result<Suite, SetupError> {
     let args = BenchArgs::from_env();
-    let asked = chosen_protocols(protocols, &args);
+    let asked = chosen_protocols(protocols, suite, &args);
     let selected = suite.select(&asked)?;
     let others = suite.all().len().saturating_sub(selected.all().len());
     if others > 0 && !args.list {

@@ -10,7 +10,7 @@ use consensus_bench_process::exit::{EXIT_OK, EXIT_REGRESSION, EXIT_UNCHECKED};
 use consensus_bench_process::named_manifests::{self, NamedManifest};
 use consensus_bench_process::output::{say, with_own_command};
 use consensus_bench_run::manifests::read;
-use consensus_bench_run::suite::Suite;
+use consensus_bench_run::suite::{Suite, SuiteError};
 use protocol_conformance::conformance::listed::{Verdict, of_crash_tolerant_log};
 use protocol_core::{
     Cluster, ClusterSpec, LaunchError, LaunchSpec, Operation, Order, Protocol, Replicas, Settings, Timing,
@@ -139,7 +139,7 @@ impl<'a> WithSettings<'a> {
     fn parse(program: &'a Program, flags: &[String]) -> Result<Self, Failure> {
         let descriptor = program.descriptor();
         let given = Settings::checked(settings::parse(flags)?, &descriptor)
-            .map_err(|refused| Failure::usage(refused.to_string()))?;
+            .map_err(|refused| Failure::usage(SuiteError::from(refused).to_string()))?;
         let values: Vec<_> = descriptor
             .settings()
             .filter_map(|tunable| Some((tunable, *given.values().get(tunable.name)?)))

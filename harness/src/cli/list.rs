@@ -7,7 +7,8 @@ use consensus_bench_judge::benchmark::split_row;
 use consensus_bench_judge::policy::with_all_paths;
 use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_process::output::{say, with_own_command};
-use consensus_bench_run::suite::{Registration, Suite};
+use consensus_bench_run::families;
+use consensus_bench_run::suite::{LIST_COMMAND, Registration, Suite};
 use consensus_bench_run::workloads::CodePath;
 use consensus_bench_table::labelled;
 use protocol_core::{Operation, Order, Settings};
@@ -44,14 +45,16 @@ pub(super) fn list(
         return Err(Failure::usage(format!("`{name}` is a benchmark: list either benchmarks or protocols")));
     }
     let names = expand_all(protocols, suite.all().iter().map(|one| one.name.as_str()));
+    let names = families::expand(suite, &names);
     let named = suite.select(&names).map_err(|error| {
         let all = || known.all.iter().map(|plan| plan.name.as_str());
         let mut unknown = names.iter().filter(|name| suite.get(name).is_err());
-        let offer = unknown.find_map(|name| did_you_mean(split_row(name).0, all()));
-        Failure::usage(format!(
-            "{error}{}",
-            offer.map(|question| format!("; {question}")).unwrap_or_default()
-        ))
+        match unknown.find_map(|name| Some((name, did_you_mean(split_row(name).0, all())?))) {
+            Some((name, question)) => Failure::usage(format!(
+                "no protocol or benchmark `{name}`; {question} {LIST_COMMAND} lists all"
+            )),
+            None => error.into(),
+        }
     })?;
     match format {
         Format::Json => say!("{}", serde_json::to_string_pretty(&list_json(&named, &scenarios, &others))?),

@@ -3,20 +3,50 @@
 use std::collections::BTreeSet;
 
 use consensus_bench_command::lists::expand_all;
+use consensus_bench_judge::benchmark::split_row;
+use consensus_bench_run::families;
 use consensus_bench_run::suite::Suite;
 
 use super::{BaselineCommand, CalibrateCommand, Subcommands};
 
 /// Normalizes the selected names. `all` alone becomes the empty list, which selects every applicable protocol, unless a
-/// protocol has that name. Duplicates are removed, because results, logs and baselines are keyed by name.
+/// protocol has that name. A family becomes its protocols. Duplicates are removed, because results, logs and baselines are keyed by name.
 pub(super) fn normalize(command: &mut Subcommands, suite: &Suite) {
     if let Subcommands::Run(run) = command {
+        run.scenario = run.scenario.iter().flat_map(|name| rows_of_family(name, suite)).collect();
         remove_duplicates(&mut run.scenario);
         run.select_protocols_of_rows();
     }
+    if let Some(name) = single_protocol(command)
+        && let [only] = &families::members(suite, name)[..]
+    {
+        name.clone_from(only);
+    }
     let Some(protocols) = selected_protocols(command) else { return };
-    remove_duplicates(protocols);
+    *protocols = families::expand(suite, protocols);
     *protocols = expand_all(protocols, suite.all().iter().map(|one| one.name.as_str()));
+}
+
+/// Returns the rows that a name such as `cost/gossip` stands for. Any other name stands for itself.
+fn rows_of_family(name: &str, suite: &Suite) -> Vec<String> {
+    let (benchmark, family) = split_row(name);
+    match family.map(|family| families::members(suite, family)).unwrap_or_default() {
+        members if members.is_empty() => vec![name.into()],
+        members => members.iter().map(|protocol| format!("{benchmark}/{protocol}")).collect(),
+    }
+}
+
+/// Returns the name with which a command selects its only protocol.
+fn single_protocol(command: &mut Subcommands) -> Option<&mut String> {
+    match command {
+        Subcommands::Coverage(coverage) => Some(&mut coverage.protocol),
+        Subcommands::Model(model) => Some(&mut model.protocol),
+        Subcommands::Profile(profile) => profile.make.protocol.as_mut(),
+        Subcommands::Prove(prove) => Some(&mut prove.protocol),
+        Subcommands::Quorums(quorums) => Some(&mut quorums.protocol),
+        Subcommands::Tune(tune) => Some(&mut tune.protocol),
+        _ => None,
+    }
 }
 
 /// Returns the list with which a command selects protocols.
@@ -55,12 +85,12 @@ pub(super) fn protocol_arguments(command: &mut Subcommands) -> Vec<&mut String> 
             base.into_iter().chain(&mut gate.head).chain(&mut gate.judging.protocol).collect()
         }
         Subcommands::Conformance(conformance) => vec![&mut conformance.manifest],
-        Subcommands::Coverage(coverage) => vec![&mut coverage.protocol],
-        Subcommands::Model(model) => vec![&mut model.protocol],
-        Subcommands::Profile(profile) => profile.make.protocol.iter_mut().collect(),
-        Subcommands::Prove(prove) => vec![&mut prove.protocol],
-        Subcommands::Quorums(quorums) => vec![&mut quorums.protocol],
-        Subcommands::Tune(tune) => vec![&mut tune.protocol],
+        Subcommands::Coverage(_)
+        | Subcommands::Model(_)
+        | Subcommands::Profile(_)
+        | Subcommands::Prove(_)
+        | Subcommands::Quorums(_)
+        | Subcommands::Tune(_) => single_protocol(command).into_iter().collect(),
         other => selected_protocols(other).into_iter().flatten().collect(),
     }
 }

@@ -95,14 +95,16 @@ pub(super) fn known_profiles() -> String {
 
 /// Returns the error for a name that is not among the `known` scenarios.
 pub fn unknown_scenario<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> ScenarioError {
-    let names: Vec<&str> = known.collect();
-    let mut known = names.join(", ");
-    known.extend(text::did_you_mean(name, names).map(|question| format!("; {question}")));
+    ScenarioError::UnknownScenario { name: name.into(), known: known.collect::<Vec<_>>().join(", ") }
+}
+
+/// Returns the remedy for an unknown scenario, given the comma-separated names of the known ones.
+pub(super) fn offer_scenarios(name: &str, known: &str) -> String {
     // Users easily pass a file name in place of a scenario's name.
-    if name.ends_with(".toml") {
-        known += &format!("; for the scenarios of a file: --file {name}");
+    match name.ends_with(".toml") {
+        true => format!("for the scenarios of a file: --file {name}"),
+        false => text::offer(name, known.split_terminator(", "), "`cargo consensus-bench list`"),
     }
-    ScenarioError::UnknownScenario { name: name.into(), known }
 }
 
 fn parse_in(folder: Option<&Path>, file: &str, text: &str) -> Result<Plans, ScenarioError> {

@@ -117,7 +117,7 @@ pub struct TimingConfig {
 pub enum ScenarioError {
     #[error("no preset `{name}`; available: {}", file::known_profiles())]
     UnknownProfile { name: String },
-    #[error("no scenario `{name}`; available: {known}")]
+    #[error("no scenario `{name}`; {}", file::offer_scenarios(name, known))]
     UnknownScenario { name: String, known: String },
     /// The file can't be read.
     #[error("{}: {source}", path.display())]

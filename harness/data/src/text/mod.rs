@@ -12,7 +12,7 @@ mod nearest;
 mod toml_file;
 
 pub use lines::Lines;
-pub use nearest::did_you_mean;
+pub use nearest::{did_you_mean, offer};
 pub(crate) use toml_file::explain_error;
 pub use toml_file::{at_key, parse, parse_over};
 

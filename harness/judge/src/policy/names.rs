@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use consensus_bench_data::metric::{FLUSHES_IN_SEQUENCE, Key, Quantity, TOTAL_CPU_NS};
-use consensus_bench_data::text::did_you_mean;
+use consensus_bench_data::text::{did_you_mean, offer};
+use consensus_bench_run::suite::LIST_COMMAND;
 use consensus_bench_run::workloads::COUNTS;
 
 use super::scenarios::{all_benchmarks, benchmarks_named};
@@ -37,8 +38,8 @@ impl Policy {
     pub fn check_protocols(&self, path: &Path, names: &[&str]) -> Result<(), PolicyError> {
         for (number, rule) in self.numbered_own_rules() {
             if !names.iter().any(|name| matches_pattern(&rule.protocol, name)) {
-                let reason =
-                    format!("no protocol is called `{}`; available: {}", rule.protocol, names.join(", "));
+                let offer = offer(&rule.protocol, names.iter().copied(), LIST_COMMAND);
+                let reason = format!("no protocol is called `{}`; {offer}", rule.protocol);
                 return Err(PolicyError::Rule { path: path.into(), number, reason });
             }
         }

@@ -171,7 +171,7 @@ mod tests {
             let names: Vec<String> = names.iter().map(|name| name.to_string()).collect();
             plans_named(&policy, &names).unwrap_err().to_string()
         };
-        assert!(error(&["mein"]).starts_with("no scenario `mein`; available: mine, wan, low_load"));
+        assert!(error(&["mein"]).starts_with("no scenario `mein`; did you mean `mine`?"));
         write("own.toml", &scenario("mine").replace("lan", "nowhere"));
         assert!(error(&["cost"]).contains("own.toml: scenario `mine`: measure.topologies"));
     }

@@ -11,6 +11,7 @@ use crate::{
 };
 use clap::Subcommand;
 use consensus_bench_data::files::{FileError, Writing, has_no_reader};
+use consensus_bench_data::text::offer;
 use consensus_bench_process::exit::{EXIT_OK, EXIT_TOOL, EXIT_USAGE};
 use consensus_bench_process::output::say;
 
@@ -199,7 +200,7 @@ fn list(filter: &Filter, format: Format) -> Result<(), Failure> {
     entries.truncate(shown);
     match format {
         Format::Json => say!("{}", serde_json::to_string_pretty(&entries)?),
-        Format::Text if entries.is_empty() => say!("{}", no_match_message(&history)?),
+        Format::Text if entries.is_empty() => say!("{}", no_match_message(&history, filter)?),
         Format::Text => {
             say!("{}", text::list(&history, &entries, now_unix_ms()));
             if has_more {
@@ -237,7 +238,7 @@ fn query(metric: &str, filter: &Filter, format: Format) -> Result<(), Failure> {
     let points = history.query(metric, filter)?;
     match format {
         Format::Json => say!("{}", serde_json::to_string_pretty(&points)?),
-        Format::Text if points.is_empty() => say!("{}", no_match_message(&history)?),
+        Format::Text if points.is_empty() => say!("{}", no_match_message(&history, filter)?),
         Format::Text => say!("{}", text::points(&history, &points)),
     }
     Ok(())
@@ -296,20 +297,28 @@ fn no_history_message(path: &Path) -> String {
     )
 }
 
-/// Returns the message for a filter that matches no entry. It lists the available namespaces, protocols and scenarios.
-fn no_match_message(history: &History) -> Result<String, HistoryError> {
+/// Returns the message for a filter that matches no entry. It offers names for one that no entry has.
+fn no_match_message(history: &History, filter: &Filter) -> Result<String, HistoryError> {
     let namespaces = history.namespaces()?;
     let protocols = history.protocols()?;
     let scenarios = history.scenarios()?;
     if namespaces.is_empty() {
         return Ok("the history is empty; `cargo consensus-bench run` records results".into());
     }
-    Ok(format!(
-        "no entry matches; available: namespaces {}; protocols {}; scenarios {}",
-        namespaces.join(", "),
-        protocols.join(", "),
-        scenarios.join(", ")
-    ))
+    const LISTING: &str = "`cargo consensus-bench history list`";
+    let asked = [
+        ("namespace", &filter.namespace, namespaces),
+        ("scenario", &filter.scenario, scenarios),
+        ("protocol", &filter.protocol, protocols),
+    ];
+    let unknown = asked.iter().find_map(|(what, name, known)| {
+        let name = name.as_ref().filter(|name| !known.contains(name))?;
+        Some(format!(
+            "none has the {what} `{name}`; {}",
+            offer(name, known.iter().map(String::as_str), LISTING)
+        ))
+    });
+    Ok(format!("no entry matches; {}", unknown.unwrap_or_else(|| format!("{LISTING} lists all"))))
 }
 
 exit_codes! {

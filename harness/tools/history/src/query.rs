@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::results::{SCHEMA_VERSION, outside_or_all};
 use consensus_bench_data::row::Row;
+use consensus_bench_data::text::offer;
 use rusqlite::{ToSql, named_params};
 use serde::Serialize;
 
@@ -101,6 +102,12 @@ pub(super) const SUMMARY_COLUMNS: &str = "entries.id, namespace, key, scenario, 
 /// The number of columns in [`SUMMARY_COLUMNS`].
 const SUMMARY_COLUMN_COUNT: usize = 17;
 
+/// The condition on an entry's protocol. A name that no protocol has is taken for that of a family.
+const IS_OF_PROTOCOL: &str = "
+    CASE WHEN EXISTS (SELECT 1 FROM entries AS named WHERE named.protocol = :protocol) THEN protocol = :protocol
+         WHEN json_valid(result) THEN json_extract(result, '$.family') = :protocol
+    END AND ";
+
 /// Returns the SQL conditions, order (newest first) and limit for a [`Filter`]. A negative limit means no limit.
 ///
 /// Only the fields that are set become conditions, so that SQLite can use an index. An optional condition would make it
@@ -108,7 +115,7 @@ const SUMMARY_COLUMN_COUNT: usize = 17;
 pub(super) fn filter_sql(filter: &Filter) -> String {
     let conditions = [
         (filter.namespace.is_some(), "namespace = :namespace AND "),
-        (filter.protocol.is_some(), "protocol = :protocol AND "),
+        (filter.protocol.is_some(), IS_OF_PROTOCOL),
         (filter.scenario.is_some(), "scenario = :scenario AND "),
         (filter.since_unix_ms.is_some(), "recorded_unix_ms >= :since AND "),
     ];
@@ -200,6 +207,8 @@ impl History {
     }
 
     pub(super) fn check_metric(&self, metric: &str) -> Result<(), HistoryError> {
+        const MAX_SIMILAR: usize = 5;
+        const LISTING: &str = "`cargo consensus-bench history show ID`";
         let names = self.metric_names()?;
         if names.iter().any(|name| name == metric) {
             return Ok(());
@@ -208,7 +217,9 @@ impl History {
         let known = if names.is_empty() {
             "no entry has metrics yet".to_string()
         } else if near.is_empty() {
-            format!("available: {}", names.join(", "))
+            offer(metric, names.iter().map(String::as_str), LISTING)
+        } else if near.len() > MAX_SIMILAR {
+            format!("the most similar: {}; {LISTING} lists all", near[..MAX_SIMILAR].join(", "))
         } else {
             format!("the most similar: {}", near.join(", "))
         };

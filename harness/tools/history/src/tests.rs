@@ -301,9 +301,7 @@ fn filters_of_a_query_combine() {
     }
     let error = |metric: &str| history.query(metric, &Filter::default()).unwrap_err().to_string();
     assert_eq!(error("response_p999"), "no metric `response_p999`; the most similar: response_ns_p999");
-    assert!(
-        error("latency").starts_with("no metric `latency`; available: achieved_over_offered, bytes_per_c")
-    );
+    assert!(error("latency").starts_with("no metric `latency`; the nearest are `"));
     assert_eq!(history.namespaces().unwrap(), ["ci", "default"]);
     assert_eq!(history.protocols().unwrap(), ["openraft", "raft-rs"]);
     assert_eq!(history.scenarios().unwrap(), ["high_load", "low_load"]);

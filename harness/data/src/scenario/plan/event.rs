@@ -367,8 +367,9 @@ impl<'de> Deserialize<'de> for EventKind {
         let refused = |reason: String| D::Error::custom(format!("kind: {reason}"));
         let name = String::deserialize(deserializer).map_err(|error| refused(error.to_string()))?;
         EventKind::all().find(|kind| kind.name() == name).ok_or_else(|| {
-            let known: Vec<String> = EventKind::all().map(|kind| format!("`{}`", kind.name())).collect();
-            refused(format!("unknown variant `{name}`, expected one of {}", known.join(", ")))
+            let known: Vec<String> = EventKind::all().map(|kind| kind.name().to_string()).collect();
+            let offer = crate::text::offer(&name, known.iter().map(String::as_str), "docs/guides/faults.md");
+            refused(format!("unknown variant `{name}`; {offer}"))
         })
     }
 }

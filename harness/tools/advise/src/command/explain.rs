@@ -1,6 +1,7 @@
 //! `consensus-bench explain`: prints what an advice rule means, how it is detected, and when it can mislead.
 
 use clap::Args;
+use consensus_bench_data::text::offer;
 use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_process::output::say;
 
@@ -21,8 +22,8 @@ impl Explain {
             None => pages().for_each(|(name, summary)| say!("{name:24}{summary}")),
             Some(rule) => {
                 let page = page(rule).ok_or_else(|| {
-                    let known = pages().map(|(name, _)| name).collect::<Vec<_>>().join(", ");
-                    Failure::usage(format!("no rule `{rule}`; available: {known}"))
+                    let offer = offer(rule, pages().map(|(name, _)| name), "`cargo consensus-bench explain`");
+                    Failure::usage(format!("no rule `{rule}`; {offer}"))
                 })?;
                 say!("{}", page.trim_end());
             }

@@ -5,6 +5,7 @@
 
 use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::scenario::StorageConfig;
+use consensus_bench_data::text::offer;
 use protocol_core::{Role, Scale, StorageSpec, Tunable};
 use thiserror::Error;
 
@@ -45,7 +46,7 @@ pub type Point = Vec<usize>;
 #[allow(missing_docs)]
 pub enum SpaceError {
     /// The protocol has no such tunable.
-    #[error("{protocol} has no tunable `{name}`; it has: {known}")]
+    #[error("{protocol} has no tunable `{name}`; {}", offer_tunables(protocol, name, known))]
     Unknown { protocol: String, name: String, known: String },
     /// The tunable cannot change while a cluster runs.
     #[error("{protocol}: `{name}` can't change while a cluster runs; tunables that can: {known}")]
@@ -60,6 +61,10 @@ pub enum SpaceError {
         "{protocol} has only tunables with hidden trade-offs; name some with `--tunable`; available: {known}"
     )]
     Nothing { protocol: String, known: String },
+}
+
+fn offer_tunables(protocol: &str, name: &str, known: &str) -> String {
+    offer(name, known.split_terminator(", "), &format!("`cargo consensus-bench list {protocol}`"))
 }
 
 impl Space {

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::text;
+use consensus_bench_run::suite::LIST_COMMAND;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use toml::Spanned;
@@ -88,8 +89,8 @@ impl Acceptances {
             reason.trim(),
         ) {
             (false, _) => Err(format!(
-                "line {line}: no protocol is called `{protocol}`; available: {}",
-                protocols.join(", ")
+                "line {line}: no protocol is called `{protocol}`; {}",
+                text::offer(protocol, protocols.iter().copied(), LIST_COMMAND)
             )),
             (_, "") => {
                 Err(format!("line {line}: the reason is empty; tell the reviewer why this is accepted"))

@@ -52,7 +52,7 @@ pub(super) fn run(arguments: &TrendArguments) -> Result<(), Failure> {
     let options = SeriesOptions { metric, with_disturbed };
     let (all, older) = history.newest_of_series(&filter, &options, MOST_OBSERVATIONS)?;
     if all.entries == 0 {
-        return Err(Failure::usage(no_match_message(&history)?));
+        return Err(Failure::usage(no_match_message(&history, &filter)?));
     }
     let mut trends = Trends::of_newest(all, older, arguments.significance);
     let is_shown = |trend: &Trend| arguments.metric.is_some() || !trend.changes.is_empty();

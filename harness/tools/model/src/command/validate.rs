@@ -9,6 +9,7 @@ use clap::builder::StringValueParser;
 use clap::{Args, ValueEnum};
 use consensus_bench_data::files::Document;
 use consensus_bench_data::machine;
+use consensus_bench_data::text::offer;
 use consensus_bench_load::interrupt;
 use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_process::output::{note, say};
@@ -104,8 +105,8 @@ impl Validate {
         }
         let find = |name: &String| {
             all.iter().find(|load| load.name == name).cloned().ok_or_else(|| {
-                let known: Vec<&str> = all.iter().map(|load| load.name).collect();
-                Failure::usage(format!("no load `{name}`; available: {}", known.join(", ")))
+                let offer = offer(name, all.iter().map(|load| load.name), "a run without `--load`");
+                Failure::usage(format!("no load `{name}`; {offer}"))
             })
         };
         names.iter().map(find).collect()
