@@ -44,7 +44,7 @@ use consensus_bench_run::settle::scaled_job_of;
 use consensus_bench_run::suite::Registration;
 use consensus_bench_run::workloads::{CodePath, protocol_of};
 use consensus_bench_store::{
-    NamedRuns, RunFolder, SaveReport, Store, StoreError, check_name, git_commit, note_program,
+    NamedRuns, RunFolder, SaveReport, Store, StoreError, check_name, git_commit, note_program, own_features,
 };
 use overview::Overview;
 use pace::WriteThrottle;
@@ -306,11 +306,12 @@ impl Session {
 
     /// Records the row that a job produced, and runs the job's post hooks.
     fn record_row(&mut self, id: &str, job: &Job, folder: &RunFolder, mut row: Row) {
-        if let Some(path) =
-            CodePath::named(&job.plan.name).filter(|_| job.plan.work == Work::Path && self.shows_rows())
+        if let Some(path) = CodePath::named(&job.plan.name)
+            .filter(|_| job.plan.work == Work::Path && job.variant.is_empty() && self.shows_rows())
         {
             self.want_growth(path, &protocol_of(job));
         }
+        row.features = own_features();
         self.run_doubled(id, job, folder, &mut row);
         match &row.outcome {
             Outcome::Unsafe => {

@@ -22,15 +22,68 @@ struct SettingsFile {
     settings: BTreeMap<String, SettingValues>,
 }
 
-/// Parses the values of `--set`.
+/// The most combinations that lists in `--set` may give. All rows of a scenario in real time have their clusters at once.
+pub const MOST_COMBINATIONS: usize = 32;
+
+/// Parses the values of `--set` for a command that takes one value of each setting.
 pub fn parse(settings: &[String]) -> Result<SettingValues, Failure> {
-    let parse = |setting: &String| {
-        let (name, value) = setting.split_once('=')?;
-        Some((name.trim().to_string(), value.trim().parse().ok()?))
+    let only = |(name, values): (String, Vec<f64>)| match values[..] {
+        [value] => Ok((name, value)),
+        _ => Err(Failure::usage(format!(
+            "`--set {name}` has {} values, but this command takes one: give one, or compare them with `cargo \
+             consensus-bench run --set {name}={}`",
+            values.len(),
+            values.iter().map(f64::to_string).collect::<Vec<_>>().join(",")
+        ))),
     };
-    let refused =
-        |setting| Failure::usage(format!("`--set {setting}` is not NAME=VALUE with a number as the value"));
-    settings.iter().map(|setting| parse(setting).ok_or_else(|| refused(setting))).collect()
+    parse_lists(settings)?.into_iter().map(only).collect()
+}
+
+/// Parses the values of `--set`, which may be lists, and returns all their combinations. The last list varies fastest.
+pub fn combinations(settings: &[String]) -> Result<Vec<SettingValues>, Failure> {
+    let lists = parse_lists(settings)?;
+    let count = lists.iter().fold(1_u128, |count, (_, values)| count.saturating_mul(values.len() as u128));
+    if count > MOST_COMBINATIONS as u128 {
+        return Err(Failure::usage(format!(
+            "`--set` gives {count} combinations, and the limit is {MOST_COMBINATIONS}: list fewer values, or let `cargo \
+             consensus-bench tune` search them"
+        )));
+    }
+    let mut all = vec![SettingValues::new()];
+    for (name, values) in lists {
+        let with = |others: &SettingValues, value| {
+            others.clone().into_iter().chain([(name.clone(), value)]).collect()
+        };
+        all = all.iter().flat_map(|others| values.iter().map(|&value| with(others, value))).collect();
+    }
+    Ok(all)
+}
+
+/// Returns each setting's distinct values. If a name is given twice, its last values count.
+fn parse_lists(settings: &[String]) -> Result<Vec<(String, Vec<f64>)>, Failure> {
+    let mut lists: Vec<(String, Vec<f64>)> = Vec::new();
+    for setting in settings {
+        let (name, values) = parse_list(setting).ok_or_else(|| {
+            let form = match setting.contains(',') {
+                true => "a list of numbers, as in NAME=1,8,64; repeat `--set` for each setting",
+                false => "NAME=VALUE with a number as the value",
+            };
+            Failure::usage(format!("`--set {setting}` is not {form}"))
+        })?;
+        lists.retain(|(earlier, _)| *earlier != name);
+        lists.push((name, values));
+    }
+    Ok(lists)
+}
+
+fn parse_list(setting: &str) -> Option<(String, Vec<f64>)> {
+    let (name, list) = setting.split_once('=')?;
+    let mut values = Vec::new();
+    for text in list.split(',') {
+        let value: f64 = text.trim().parse().ok()?;
+        values.extend(Some(value).filter(|value| !values.contains(value)));
+    }
+    Some((name.trim().into(), values))
 }
 
 /// Returns the values of `--set`, followed by the setting that `--reads` stands for. Fails if both give that setting.
@@ -132,5 +185,30 @@ mod tests {
         let error = write(&path, "pbft", &set("window_batches", 8.0)).unwrap_err().to_string();
         assert!(error.contains("tuned.toml: ") && error.lines().count() == 1, "{error}");
         assert_eq!(std::fs::read_to_string(&path).unwrap(), "settings = 1");
+    }
+
+    fn set(words: &str) -> Vec<String> {
+        words.split(' ').map(String::from).collect()
+    }
+
+    #[test]
+    fn lists_give_all_combinations_up_to_the_limit() {
+        let all = combinations(&set("a=9 b=1,8,1 c=5 a=2,3")).unwrap();
+        let values: Vec<Vec<f64>> = all.into_iter().map(|one| one.into_values().collect()).collect();
+        assert_eq!(values, [[2.0, 1.0, 5.0], [3.0, 1.0, 5.0], [2.0, 8.0, 5.0], [3.0, 8.0, 5.0]]);
+        assert_eq!(combinations(&[]).unwrap(), [SettingValues::new()]);
+        let error = combinations(&set("a=1,2,3,4,5,6 b=1,2,3,4,5,6")).unwrap_err().message;
+        assert!(error.starts_with("`--set` gives 36 combinations, and the limit is 32"), "{error}");
+        for malformed in ["a=1,", "a=1,,2", "a=1,b=2"] {
+            assert!(combinations(&set(malformed)).unwrap_err().message.contains("as in NAME=1,8,64"));
+        }
+    }
+
+    #[test]
+    fn a_list_is_refused_where_one_value_is_needed() {
+        let error = parse(&set("a=1,8")).unwrap_err().message;
+        assert!(
+            error.contains("takes one: give one, or compare them with") && error.ends_with("--set a=1,8`")
+        );
     }
 }

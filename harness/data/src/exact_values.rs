@@ -166,7 +166,7 @@ pub fn exact_metrics(row: &Row) -> BTreeMap<String, f64> {
 /// Returns the name of a result's row.
 pub fn row_of(row: &Row) -> String {
     let scenario = &row.plan;
-    let protocol = &row.protocol;
+    let protocol = format!("{}{}", row.protocol, row.variant_after("/"));
     // The seeds of a workload count from 0.
     let usual = if scenario.work == Work::Path { 0 } else { USUAL_SEED };
     match scenario.seed {

@@ -138,6 +138,26 @@ impl Row {
 }
 
 impl Task {
+    /// Returns the first key that differs in `other` with its own value, as in `replicas = 4`.
+    pub fn describe_beside(&self, other: &Task) -> Option<String> {
+        let parts = |task: &Task| {
+            [
+                task.scenario.clone(),
+                task.events.clone(),
+                json!({ "read_percent": task.read_percent }),
+                json!(task.workload),
+            ]
+        };
+        let (ours, theirs) = (parts(self), parts(other));
+        let (key, own, _) = ours.iter().zip(&theirs).find_map(|(a, b)| first_difference("", a, b))?;
+        let value = match own {
+            Value::Null => "default".into(),
+            Value::Array(entries) if entries.iter().all(Value::is_number) => own.to_string(),
+            other => format_value(other),
+        };
+        Some(if key.is_empty() { value } else { format!("{key} = {value}") })
+    }
+
     /// Returns the first difference from `other`, or `None` if the work is equal.
     pub fn difference(&self, other: &Task) -> Option<TaskDifference> {
         let ours = self.read_percent;
@@ -197,23 +217,24 @@ fn canonical_events(work: &Work) -> Value {
 /// Returns the first key whose values differ, with both values, as in `phase[1].rate_per_s 10 ≠ 20`. Returns `None` if
 /// all values are equal.
 pub fn difference<T: Serialize>(a: &T, b: &T) -> Option<String> {
-    difference_at("", &json!(a), &json!(b))
+    let (a, b) = (json!(a), json!(b));
+    let (key, a, b) = first_difference("", &a, &b)?;
+    Some(format!("{key} {} ≠ {}", format_value(a), format_value(b)).trim_start().into())
 }
 
-fn difference_at(key: &str, a: &Value, b: &Value) -> Option<String> {
+/// Returns the first key below `key` whose values differ, with both values.
+fn first_difference<'a>(key: &str, a: &'a Value, b: &'a Value) -> Option<(String, &'a Value, &'a Value)> {
     match (a, b) {
         (Value::Object(a), Value::Object(b)) => a.keys().chain(b.keys()).find_map(|name| {
             let below = if key.is_empty() { name.clone() } else { format!("{key}.{name}") };
             let [a, b] = [a, b].map(|side: &Map<String, Value>| side.get(name).unwrap_or(&Value::Null));
-            difference_at(&below, a, b)
+            first_difference(&below, a, b)
         }),
         (Value::Array(a), Value::Array(b)) if a.len() == b.len() => {
             let mut entries = a.iter().zip(b).enumerate();
-            entries.find_map(|(index, (a, b))| difference_at(&format!("{key}[{index}]"), a, b))
+            entries.find_map(|(index, (a, b))| first_difference(&format!("{key}[{index}]"), a, b))
         }
-        (a, b) if a == b => None,
-        (a, b) if key.is_empty() => Some(format!("{} ≠ {}", format_value(a), format_value(b))),
-        (a, b) => Some(format!("{key} {} ≠ {}", format_value(a), format_value(b))),
+        (a, b) => (a != b).then(|| (key.into(), a, b)),
     }
 }
 

@@ -130,8 +130,8 @@ pub struct LifeRequest {
 }
 
 /// The version of the harness's own costs. It must rise with every change that makes the driver, the clients or the simulator
-/// noticeably cheaper or dearer, so that comparisons do not take that for a change of the library.
-pub const HARNESS_VERSION: u32 = 1;
+/// noticeably cheaper or dearer, or that counts other requests, so that comparisons do not take that for a change of the library.
+pub const HARNESS_VERSION: u32 = 2;
 
 /// A request to run workloads.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -193,6 +193,8 @@ pub struct Schedules {
 pub struct TurnsRequest {
     pub(crate) protocol: String,
     pub(crate) settings: BTreeMap<String, f64>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) variant: Vec<String>,
     pub(crate) scenario: Plan,
     /// The work, of which a serialized plan may hold only a part.
     pub(crate) work: StoredWork,

@@ -155,6 +155,7 @@ fn start_child(job: &Job, folder: &Path) -> io::Result<InteractiveChild> {
     let request = ChildRequest::Turns(Box::new(TurnsRequest {
         protocol: job.name.clone(),
         settings: job.settings.clone(),
+        variant: job.variant.clone(),
         scenario: job.plan.clone(),
         work: StoredWork::from(&job.plan),
         folder: folder.into(),
@@ -176,11 +177,12 @@ pub struct TurnsResponse {
 /// Runs the job in the child, waiting for its turn before each block.
 pub fn run_as_child(suite: &Suite, asked: TurnsRequest) -> Result<TurnsResponse, SuiteError> {
     interrupt::listen_silently().ok();
-    let TurnsRequest { protocol, settings, mut scenario, work, folder } = asked;
+    let TurnsRequest { protocol, settings, variant, mut scenario, work, folder } = asked;
     work.restore(&mut scenario);
     // The parent has settled the plan already. Only its placement is missing, which requests do not hold.
     let here = job_of(suite.get(&protocol)?, &scenario, Limits::default());
-    let job = Job { plan: Plan { placement: here.plan.placement.clone(), ..scenario }, settings, ..here };
+    let job =
+        Job { plan: Plan { placement: here.plan.placement.clone(), ..scenario }, settings, variant, ..here };
     let progress = Progress::default();
     let row = job.run_in_turns(&folder, Box::new(ChildTurns(progress.clone())), &progress);
     Ok(TurnsResponse { served_nothing: row.served_nothing, result: row })

@@ -48,6 +48,7 @@ impl From<&Pair> for Job {
             plan: Plan { placement, ..(&scenario).into() },
             settings,
             limits,
+            variant: Vec::new(),
             may_spin: true,
         }
     }

@@ -111,9 +111,9 @@ impl<'a> Rows<'a> {
         self.all.iter().copied().filter(|result| shows_numbers(result))
     }
 
-    /// Returns a row's name in this scenario: its protocol, or its full row name if another row has the same protocol.
+    /// Returns a row's name in this scenario: its protocol, and what tells it from that protocol's other rows.
     pub fn name_of(&self, result: &ScenarioResult) -> String {
-        material::name_among(convert::<_, Row>(self.all.iter().copied()).iter(), &result.into())
+        consensus_bench_table::name_among(convert::<_, Row>(self.all.iter().copied()).iter(), &result.into())
     }
 }
 

@@ -114,7 +114,7 @@ crate::mirror! {
     converted: scenario as plan;
     lists: metrics as metrics, phases as phases, faults as faults;
     options: exact;
-    defaults: record, served_nothing, doubled;
+    defaults: variant, record, served_nothing, doubled, features;
     completed_by: with_inferred_fields;
 }
 

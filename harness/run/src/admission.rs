@@ -112,7 +112,8 @@ impl Admission {
             for (index, first) in of_scenario.iter().enumerate() {
                 if of_scenario[..index].iter().all(|earlier| earlier.reason != first.reason) {
                     let alike = of_scenario.iter().filter(|one| one.reason == first.reason);
-                    let names: Vec<&str> = alike.map(|one| one.protocol.as_str()).collect();
+                    let mut names: Vec<&str> = alike.map(|one| one.protocol.as_str()).collect();
+                    names.dedup();
                     lines.push(format!(
                         "{} does not run for {}: {}",
                         first.scenario,

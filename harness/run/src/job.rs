@@ -20,6 +20,8 @@ pub struct Job {
     pub plan: Plan,
     /// The values of the protocol's tunables.
     pub settings: BTreeMap<String, f64>,
+    /// The values of the settings that differ between the jobs of this protocol and plan, each as `NAME=VALUE`.
+    pub variant: Vec<String>,
     /// The time limits for the cluster.
     pub limits: Limits,
     /// Whether generator and cluster may spin just before each request of a low, constant load, instead of sleeping.
@@ -27,10 +29,23 @@ pub struct Job {
 }
 
 impl Job {
-    /// Returns the job's id: `scenario/protocol`.
+    /// Returns the job's id: `scenario/protocol`, followed by its variant.
     pub fn id(&self) -> String {
-        format!("{}/{}", self.plan.name, self.name)
+        [&[self.plan.name.clone(), self.name.clone()], &self.variant[..]].concat().join("/")
     }
+}
+
+/// Gives each job the variant that tells it from the other jobs of its protocol and scenario.
+pub fn name_variants(jobs: &mut [Job]) {
+    let variant_of = |job: &Job| {
+        let alike = jobs.iter().filter(|other| other.name == job.name && other.plan.name == job.plan.name);
+        let differs =
+            |name: &&String| alike.clone().any(|other| other.settings.get(*name) != job.settings.get(*name));
+        let varied = job.settings.iter().filter(|(name, _)| differs(name));
+        varied.map(|(name, value)| format!("{name}={value}")).collect()
+    };
+    let variants: Vec<Vec<String>> = jobs.iter().map(variant_of).collect();
+    jobs.iter_mut().zip(variants).for_each(|(job, variant)| job.variant = variant);
 }
 
 impl ToInner<Job> for Job {

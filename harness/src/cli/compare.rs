@@ -7,7 +7,7 @@ use std::path::Path;
 
 use clap::Args;
 use consensus_bench_baseline::{
-    RecordedSide, RerunOptions, Selection, USUAL_BUDGET, Wanted, compare_recorded,
+    RecordedSide, RerunOptions, Selection, USUAL_BUDGET, Wanted, compare_recorded, note_on_changes,
 };
 use consensus_bench_compare::answer::Answer;
 use consensus_bench_data::files::write_atomically;
@@ -21,7 +21,7 @@ use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_INCONCLUSIVE, EXIT_OK, u
 use consensus_bench_process::output::{note, say};
 use consensus_bench_report::report::page::answer_page;
 use consensus_bench_run::suite::Suite;
-use consensus_bench_store::{EXACT_BASELINE, NamedRuns, Store, StoreError};
+use consensus_bench_store::{EXACT_BASELINE, NamedRuns, Store, StoreError, features_of};
 use consensus_bench_table::distinct;
 
 use super::failure::Failure;
@@ -103,7 +103,10 @@ impl Compare {
             OperandKind::Run => return self.compare_runs(suite, store),
             OperandKind::Program => {
                 let programs = Programs { base: self.a.clone().into(), head: self.b.clone().into() };
-                judging.of_programs(suite, &programs, &self.chosen)?
+                let mut answer = judging.of_programs(suite, &programs, &self.chosen)?;
+                let builds = features_of(&programs.base).zip(features_of(&programs.head));
+                answer.notes.extend(builds.and_then(|(base, head)| note_on_changes(&base.changes_in(&head))));
+                answer
             }
             OperandKind::Protocol => {
                 judging.of_named(suite, [suite.get(&self.a)?, suite.get(&self.b)?], &self.chosen)?

@@ -120,7 +120,7 @@ impl Recommend {
         };
         keep(&advice)?;
         if tried.is_ok() && !interrupt::requested() {
-            *tried = self.verify_first(suite, rows, &mut advice, keep);
+            *tried = self.verify_first(suite, rows, &background, &mut advice, keep);
         }
         Ok(advice)
     }
@@ -130,6 +130,7 @@ impl Recommend {
         &self,
         suite: &Suite,
         rows: &[Row],
+        background: &Background,
         advice: &mut Advice,
         keep: impl Fn(&Advice) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
@@ -137,7 +138,15 @@ impl Recommend {
         let mut left = self.verify.unwrap_or(0);
         for index in 0..advice.recommendations.len() {
             let one = &advice.recommendations[index];
-            let measured = |row: &&Row| (&row.protocol, &row.plan.name) == (&one.protocol, &one.scenario);
+            let is_advised = |row: &Row| {
+                let known = |name: &str| suite.get(name).ok().map(|one| one.protocol.descriptor());
+                let own = advise(std::slice::from_ref(row), known, background);
+                own.recommendations.iter().any(|own| own.reason == one.reason)
+            };
+            let measured = |row: &&Row| {
+                (&row.protocol, &row.plan.name) == (&one.protocol, &one.scenario)
+                    && (row.variant.is_empty() || is_advised(row))
+            };
             let is_next = left > 0 && self.is_selected(suite, &one.protocol);
             let Some(row) = rows.iter().find(measured).filter(|_| is_next) else { continue };
             let Some(job) = job_of_row(row, one.cell.as_ref(), suite, Default::default()) else {

@@ -27,7 +27,8 @@ pub(super) struct ReportCommand {
     /// targets of its `cargo bench`
     #[arg(value_name = "RUN")]
     runs: Vec<String>,
-    /// Combines several runs into one report, such as all targets of one `cargo bench`
+    /// Combines several runs into one report, such as all targets of one `cargo bench`. Rows with other settings
+    /// or cargo features stand side by side; otherwise the last one counts
     #[arg(long)]
     together: bool,
     /// Output format

@@ -16,7 +16,7 @@ use consensus_bench_model::calibration::check_costs;
 use consensus_bench_process::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_process::output::{note, say};
 use consensus_bench_run::admission::{Admission, jobs_of};
-use consensus_bench_run::job::Job;
+use consensus_bench_run::job::{Job, name_variants};
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_store::lock_file_of;
@@ -52,7 +52,9 @@ impl Reproduce {
         let folder = tempfile::tempdir()
             .map_err(|error| Failure::tool(format!("can't create a temporary folder: {error}")))?;
         let jobs = claimed.rows.iter().map(|row| self.rebuild_job(&claimed, row, suite, folder.path()));
-        let admission = self.admit(jobs.collect::<Result<_, _>>()?)?;
+        let mut jobs: Vec<Job> = jobs.collect::<Result<_, _>>()?;
+        name_variants(&mut jobs);
+        let admission = self.admit(jobs)?;
         check_costs(&admission.admitted.iter().map(|(_, job)| job.clone()).collect::<Vec<_>>())?;
         // Older receipts have rows for jobs that did not run.
         let is_admitted = |row: &ReceiptRow| admission.admitted.iter().any(|(id, _)| *id == row.id());

@@ -15,7 +15,7 @@ use consensus_bench_model::calibration::check_costs;
 use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK};
 use consensus_bench_process::output::note;
 use consensus_bench_run::admission::{floor_of, jobs_of, suite_for};
-use consensus_bench_run::job::Job;
+use consensus_bench_run::job::{Job, name_variants};
 use consensus_bench_run::place::Place;
 use consensus_bench_run::reading::read_modes;
 use consensus_bench_run::run::{Limits, MOST_GENERATORS};
@@ -33,7 +33,7 @@ use crate::session::{Baselines, Report, Session, SessionOptions, check_policy};
 
 #[derive(Args)]
 pub(super) struct Run {
-    /// Protocols to run, by name or by the path of a manifest; all by default
+    /// Protocols to run, by name, by family or by the path of a manifest; all by default
     #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()), help_heading = help::SELECTION)]
     pub(super) protocol: Vec<String>,
     /// Scenarios or other benchmarks to run, as NAME or NAME/PROTOCOL; by default all in the preset
@@ -53,7 +53,8 @@ pub(super) struct Run {
     source: Source,
     #[command(flatten)]
     overrides: Overrides,
-    /// Sets a tunable of the protocols, as NAME=VALUE; may be repeated
+    /// Sets a tunable of the protocols, as NAME=VALUE; may be repeated. A list such as NAME=1,8,64 runs each value, and
+    /// several lists run their combinations, at most 32
     #[arg(long = "set", value_name = "NAME=VALUE", help_heading = help::SETTINGS)]
     settings: Vec<String>,
     /// Percentage of requests that are reads; each protocol runs once for each of its read modes
@@ -104,16 +105,19 @@ pub(super) struct Run {
 impl Run {
     pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let whole = suite;
-        let suite = settings::applied(suite, &self.protocol, self.settings_file.as_deref(), &self.settings)?;
+        let suite = settings::applied(suite, &self.protocol, self.settings_file.as_deref(), &[])?;
+        let combinations = settings::combinations(&self.settings)?;
+        let suites = combinations.iter().map(|values| suite.clone().with_settings(values));
+        let suites: Vec<Suite> = suites.collect::<Result<_, _>>()?;
         let read_percent = Operation::READ_PERCENT.name;
-        if self.reads.is_some() && settings::parse(&self.settings)?.contains_key(read_percent) {
+        if self.reads.is_some() && combinations.iter().any(|values| values.contains_key(read_percent)) {
             note!("`--set {read_percent}` has no effect, because `--reads` sets the share of reads");
         }
         if self.baseline.is_some() {
             check_policy(&store())?;
         }
         let plans = self.plans()?;
-        let admission = admit(self.jobs(&suite, &plans)?)?;
+        let admission = admit(self.jobs(&suite, &suites, &plans)?)?;
         let jobs: Vec<Job> = admission.admitted.iter().map(|(_, job)| job.clone()).collect();
         self.overrides.cluster.check(&jobs)?;
         check_costs(&jobs)?;
@@ -155,7 +159,8 @@ impl Run {
         })
     }
 
-    fn jobs(&self, suite: &Suite, plans: &[Plan]) -> Result<Vec<Job>, Failure> {
+    /// Returns the jobs of the selected protocols. `suites` holds them once for each combination of settings.
+    fn jobs(&self, suite: &Suite, suites: &[Suite], plans: &[Plan]) -> Result<Vec<Job>, Failure> {
         // A scenario's cluster grows to a size that the protocol supports, but a size given with `--replicas` does not.
         let mut unfit = std::collections::BTreeMap::new();
         let is_all = expand_all(&self.protocol, suite.all().iter().map(|one| one.name.as_str())).is_empty();
@@ -184,7 +189,7 @@ impl Run {
         unfit.values().for_each(|why| note!("{why}"));
         let mut jobs = Vec::new();
         for plan in plans {
-            jobs.extend(jobs_of(suite, std::slice::from_ref(plan), Limits::default())?);
+            jobs.extend(jobs_with_each(suites, plan)?);
             // The floor is added only when all protocols run. Users who name protocols can name the floor too.
             jobs.extend(
                 floor_of(suite, plan).filter(|_| is_all).map(|floor| job_of(floor, plan, Limits::default())),
@@ -290,4 +295,19 @@ impl Run {
         }
         Ok(chosen)
     }
+}
+
+/// Returns the jobs of all suites under a plan, protocol by protocol. A value that the plan overrides runs only once.
+fn jobs_with_each(suites: &[Suite], plan: &Plan) -> Result<Vec<Job>, SuiteError> {
+    let mut jobs: Vec<Job> = Vec::new();
+    for suite in suites {
+        for job in jobs_of(suite, std::slice::from_ref(plan), Limits::default())? {
+            if !jobs.iter().any(|known| known.name == job.name && known.settings == job.settings) {
+                let last = jobs.iter().rposition(|known| known.name == job.name);
+                jobs.insert(last.map_or(jobs.len(), |last| last + 1), job);
+            }
+        }
+    }
+    name_variants(&mut jobs);
+    Ok(jobs)
 }

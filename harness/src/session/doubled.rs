@@ -57,7 +57,12 @@ impl Session {
                 }
                 Some(_) => {}
             }
-            let label = printable(&format!("  {}/{}: ", result.plan.name, result.protocol));
+            let label = printable(&format!(
+                "  {}/{}{}: ",
+                result.plan.name,
+                result.protocol,
+                result.variant_after("/")
+            ));
             lines.iter().for_each(|line| say!("{}", labelled(&label, line)));
         }
     }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use super::{EXACT_BASELINE, NamedRuns, Store, StoreError, folder_error, is_safe_name, list_names};
 use consensus_bench_data::files;
 use consensus_bench_data::row::{Row, Run};
+use consensus_bench_data::text::offer;
 
 /// A baseline that [`Store::load_baseline`] finds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -127,19 +128,21 @@ impl Store {
         folders.into_iter().flatten().map(|folder| folder.join(name)).find(has_rows)
     }
 
-    /// Lists the existing baselines as a clause for an error message.
-    pub(super) fn known_baselines(&self) -> String {
+    /// Offers existing baselines in place of `typed`, as a clause for an error message.
+    pub(super) fn known_baselines(&self, typed: &str) -> String {
+        const MAX_LISTED: usize = 7;
         let mut names: Vec<String> =
             self.list_baselines().unwrap_or_default().into_iter().map(|entry| entry.name).collect();
         names.dedup();
         match names.as_slice() {
             [] => "there are no baselines yet".into(),
-            names => format!("baselines: {}", names.join(", ")),
+            names if names.len() <= MAX_LISTED => format!("baselines: {}", names.join(", ")),
+            names => offer(typed, names.iter().map(String::as_str), "`cargo consensus-bench baseline list`"),
         }
     }
 
     fn unknown_baseline(&self, name: &str) -> StoreError {
-        StoreError::UnknownBaseline { name: name.into(), known: self.known_baselines() }
+        StoreError::UnknownBaseline { name: name.into(), known: self.known_baselines(name) }
     }
 
     pub(super) fn local_baselines(&self) -> PathBuf {
@@ -161,12 +164,13 @@ pub fn check_name(name: &str) -> Result<(), StoreError> {
     Err(StoreError::BadName { name: name.into() })
 }
 
-/// Returns the name of a row's file. Like the row's name, it includes the network and the storage.
+/// Returns the name of a row's file. Like the row's name, it includes the variant, the network and the storage.
 pub fn file_name(row: &Row) -> String {
     let scenario = &row.plan;
+    let variant = row.variant_after(".");
     let network = row.network_name();
     let storage = scenario.storage.name();
-    files::file_name(&format!("{}.{}.{network}-{storage}", scenario.name, row.protocol), "json")
+    files::file_name(&format!("{}.{}{variant}.{network}-{storage}", scenario.name, row.protocol), "json")
 }
 
 /// Returns the row files of a baseline, sorted. Temporary files have other extensions.

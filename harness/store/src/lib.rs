@@ -16,6 +16,7 @@ use consensus_bench_process::caller::folder_of_caller;
 use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE, exit_code_of_file};
 
 mod baselines;
+mod features;
 mod identical;
 mod made_by;
 mod programs;
@@ -26,6 +27,7 @@ mod target;
 
 pub use baselines::{BaselineEntry, BaselineLocation, check_name};
 use consensus_bench_data::exact_values::ExactValues;
+pub use features::{features_of, own_features};
 pub use identical::are_stripped_identical;
 pub use made_by::{git_commit, lock_file_of, note_program};
 pub use programs::{ProgramError, write_stripped, write_with_symbols};
@@ -312,7 +314,11 @@ impl Store {
         } else {
             format!("last runs: {}", last.join(", "))
         };
-        StoreError::UnknownReference { reference: reference.into(), baselines: self.known_baselines(), runs }
+        StoreError::UnknownReference {
+            reference: reference.into(),
+            baselines: self.known_baselines(reference),
+            runs,
+        }
     }
 }
 

@@ -27,6 +27,15 @@ impl ExtraWork {
         }
     }
 
+    /// Describes the first part of this work that differs in `other`.
+    pub(super) fn describe_beside(self, other: ExtraWork) -> Option<String> {
+        if self.clients_sign != other.clients_sign {
+            return Some(if self.clients_sign { "signed commands" } else { "unsigned commands" }.into());
+        }
+        let own = self.compaction_mib.filter(|_| self.compaction_mib != other.compaction_mib)?;
+        Some(format!("compaction every {own} MiB"))
+    }
+
     /// Returns a sentence that describes how this row's extra work differs from `other`, or `None` if it is the same.
     pub(super) fn describe_difference(self, other: ExtraWork) -> Option<String> {
         let clients = (self.clients_sign != other.clients_sign).then(|| {

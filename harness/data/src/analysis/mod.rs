@@ -51,6 +51,14 @@ pub fn are_peer_rows(a: &Row, b: &Row) -> bool {
         && a.task() == b.task()
 }
 
+/// Describes the first thing in a row's work that differs in `other`, such as `signed commands`. Returns `None` if their
+/// work is equal.
+pub fn describe_work_beside(row: &Row, other: &Row) -> Option<String> {
+    let of_target = || (row.plan.target != other.plan.target).then(|| "its own latency target".into());
+    let of_settings = || ExtraWork::from_result(row).describe_beside(ExtraWork::from_result(other));
+    row.task().describe_beside(&other.task()).or_else(of_settings).or_else(of_target)
+}
+
 fn have_same_requirements(a: &Row, b: &Row) -> bool {
     a.plan.name == b.plan.name && a.promise == b.promise && a.plan.target == b.plan.target
 }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::work::StoredWork;
 use crate::files::{FileError, RESULTS_DOCUMENT};
 use crate::results::{Knob, Metric, Qualified};
-use crate::row::{Record, Refused, Row, Run};
+use crate::row::{Features, Record, Refused, Row, Run};
 
 /// The parts of a run's plans and records that its results cannot represent.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -33,6 +33,9 @@ pub struct RunPlans {
     /// The benchmark settings that were doubled in reruns of each row.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub doubled: BTreeMap<String, Vec<Knob>>,
+    /// The cargo features of the program; none if they are unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub features: Option<Features>,
 }
 
 impl RunPlans {
@@ -54,12 +57,13 @@ impl RunPlans {
         plans
     }
 
-    /// Stores a row's work, its record and the kind of its failure.
+    /// Stores a row's work, its record, the kind of its failure and its program's features.
     pub fn enter(&mut self, row: &Row) {
         self.plans.insert(row_key(row), StoredWork::from(&row.plan));
         if !row.record.is_empty() {
             self.records.insert(row_key(row), row.record.clone());
         }
+        self.features.clone_from(&row.features);
         self.served_nothing.extend(row.served_nothing.then(|| row_key(row)));
     }
 
@@ -82,6 +86,7 @@ impl RunPlans {
         row.record = self.records.get(&key).cloned().unwrap_or_default();
         row.served_nothing |= self.served_nothing.contains(&key);
         row.doubled = self.doubled.get(&key).cloned();
+        row.features.clone_from(&self.features);
     }
 }
 

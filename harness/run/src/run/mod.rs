@@ -227,6 +227,7 @@ impl Job {
             quorums: ClusterQuorums::of(&descriptor, &self.settings, self.plan.sizes()),
             plan: self.plan.clone(),
             settings: self.settings.clone(),
+            variant: self.variant.clone(),
             timing: TimingUsed::of(self.timing()),
             outcome: Outcome::Completed,
             disturbed: Vec::new(),
@@ -243,6 +244,7 @@ impl Job {
             record: Record::default(),
             served_nothing: false,
             doubled: None,
+            features: None,
         }
     }
 }

@@ -67,6 +67,7 @@ fn settled_job(one: &Registration, plan: Plan, limits: Limits) -> Job {
         protocol: deployed(one.protocol.clone(), &plan),
         settings: one.settings.clone(),
         limits: limits.for_start_of(one.protocol.slowest_start()),
+        variant: Vec::new(),
         may_spin: true,
         plan,
     }

@@ -36,17 +36,36 @@ pub fn advise(
             (Some(_), Outcome::Failed { .. }) => found,
             (Some(_), _) => Vec::new(),
         };
+        let mut own = Advice::default();
         match reason {
-            Some(reason) if relevant.is_empty() => advice.withheld.push(Withheld {
+            Some(reason) if relevant.is_empty() => own.withheld.push(Withheld {
                 protocol: row.protocol.clone(),
                 scenario: row.plan.name.clone(),
                 reason,
             }),
-            _ => relevant.into_iter().for_each(|finding| add_finding(&mut advice, row, finding)),
+            _ => relevant.into_iter().for_each(|finding| add_finding(&mut own, row, finding)),
         }
+        name_variant(&mut own, row, &row.variant);
+        advice.recommendations.append(&mut own.recommendations);
+        advice.symptoms.append(&mut own.symptoms);
+        advice.withheld.append(&mut own.withheld);
     }
     rank(&mut advice.recommendations);
     advice
+}
+
+/// Makes the advice on a row's protocol and scenario say that it holds with these settings or features.
+pub fn name_variant(advice: &mut Advice, row: &Row, variant: &[String]) {
+    let recommended =
+        advice.recommendations.iter_mut().map(|one| (&one.protocol, &one.scenario, &mut one.reason));
+    let seen =
+        advice.symptoms.iter_mut().map(|one| (&one.protocol, &one.scenario, &mut one.bottleneck.evidence));
+    let withheld = advice.withheld.iter_mut().map(|one| (&one.protocol, &one.scenario, &mut one.reason));
+    for (protocol, scenario, reason) in recommended.chain(seen).chain(withheld) {
+        if !variant.is_empty() && *protocol == row.protocol && *scenario == row.plan.name {
+            reason.insert_str(0, &format!("with {}: ", variant.join(" and ")));
+        }
+    }
 }
 
 /// Returns the reason why no advice may be based on a result, or `None` if the result is usable.
@@ -102,7 +121,9 @@ pub fn carry_over(before: &Advice, advice: &mut Advice) {
             (&other.rule, &other.protocol, &other.scenario, &other.cell, &other.change)
                 == (&one.rule, &one.protocol, &one.scenario, &one.cell, &one.change)
         };
-        if let Some(tried) = before.recommendations.iter().find(same) {
+        // The rows of a sweep may get the same change, and then only their reasons differ.
+        let alike: Vec<_> = before.recommendations.iter().filter(same).collect();
+        if let Some(tried) = alike.iter().find(|other| alike.len() == 1 || other.reason == one.reason) {
             one.status = tried.status.clone();
             one.evidence.retain(|seen| !measured::is_from_trial(seen));
             one.evidence.extend(tried.evidence.iter().filter(|seen| measured::is_from_trial(seen)).cloned());

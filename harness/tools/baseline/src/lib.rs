@@ -25,6 +25,7 @@ use consensus_bench_judge::{CompareOptions, Observer, compare};
 use consensus_bench_profile::{find_causes, library_share};
 
 pub use options::{OVERVIEW_BUDGET, RerunOptions, Selection, USUAL_BUDGET, Wanted};
+pub use origins::note_on_changes;
 pub use outcome::Outcome;
 pub use sides::{RecordedSide, has_seeds, reason_unusable};
 use subjects::Subjects;

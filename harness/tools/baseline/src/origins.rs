@@ -1,6 +1,9 @@
-//! Names what differs between the builds and the machines of two sides, because any of it may explain a change.
+//! Names what differs between the settings, the builds and the machines of two sides, because any of it may explain a change.
 
-use consensus_bench_data::row::Run;
+use std::collections::BTreeSet;
+
+use consensus_bench_compare::{common_rows, describe_changes};
+use consensus_bench_data::row::{Row, Run};
 use consensus_bench_judge::OTHER_HARNESS;
 use consensus_bench_store::NamedRuns;
 
@@ -27,10 +30,33 @@ fn origin_of(run: &Run) -> [(&'static str, Option<String>); 6] {
     ]
 }
 
+/// Returns a note on the settings and cargo features that differ between the rows of the sides.
+fn note_on_rows([base, head]: [&NamedRuns; 2]) -> Option<String> {
+    let mut pairs: Vec<_> =
+        common_rows(base, head).into_iter().map(|(_, a, b)| (a.row.clone(), b.row)).collect();
+    // Workloads are compared without a row in the base, but its program has the same features for all rows.
+    if let (true, Some(a), Some(b)) = (pairs.is_empty(), base.rows().next(), head.rows().next()) {
+        pairs.push((Row { settings: b.row.settings.clone(), ..a.row.clone() }, b.row));
+    }
+    let mut changes: Vec<String> =
+        pairs.iter().flat_map(|(base, head)| describe_changes(base, head)).collect();
+    let mut seen = BTreeSet::new();
+    changes.retain(|change| seen.insert(change.clone()));
+    note_on_changes(&changes)
+}
+
+/// Returns the note on the settings or cargo features that differ between the sides, if there are any.
+pub fn note_on_changes(changes: &[String]) -> Option<String> {
+    let listed = changes.join("; ");
+    (!changes.is_empty()).then(|| {
+        format!("The sides are configured differently, so a change need not come from the code: {listed}.")
+    })
+}
+
 /// Returns a note on each side whose rows have several origins, and one on what differs between the sides.
 pub(super) fn notes(sides: [&NamedRuns; 2]) -> Vec<String> {
     let origins = sides.map(|side| side.runs.iter().map(origin_of).collect::<Vec<_>>());
-    let mut notes = Vec::new();
+    let mut notes = Vec::from_iter(note_on_rows(sides));
     let mut differences = Vec::new();
     for (index, (what, _)) in origins[0].first().into_iter().flatten().enumerate() {
         let values = origins.each_ref().map(|side| {
@@ -66,7 +92,7 @@ pub(super) fn notes(sides: [&NamedRuns; 2]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
 
-    use consensus_bench_data::row::Build;
+    use consensus_bench_data::row::{Build, Features};
 
     use super::*;
 
@@ -95,5 +121,20 @@ mod tests {
             of(vec![run("a", None), run("b", None)], run("b", None))[0],
             "The rows of `old` were saved by runs that differ in their commit: a; b."
         );
+    }
+
+    #[test]
+    fn settings_and_features_that_differ_are_named() {
+        let side = |settings: &[(&str, f64)], own: &[&str]| {
+            let mut run = consensus_bench_data::files::sample_run();
+            for row in &mut run.rows {
+                row.settings = settings.iter().map(|&(name, value)| (name.into(), value)).collect();
+                let own = own.iter().map(|name| name.to_string()).collect();
+                row.features = Some(Features { own, ..Features::default() });
+            }
+            NamedRuns { name: "side".into(), runs: vec![run] }
+        };
+        let notes = notes([&side(&[], &[]), &side(&[("heartbeat_ms", 20.0)], &["fast"])]);
+        assert!(notes[0].ends_with(": heartbeat_ms default → 20; cargo feature fast off → on."), "{notes:?}");
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use consensus_bench_compare::{Comparison, RanRow, common_rows, name_of};
+use consensus_bench_compare::{Comparison, RanRow, common_rows, describe_changes, name_of};
 use consensus_bench_data::metric;
 use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::row::{Row, RowOfRun};
@@ -79,13 +79,14 @@ impl<'a> Subjects<'a> {
             );
         }
         self.add_listed_scenarios(&mut comparison.only_in_b);
-        let mut of_scenario = BTreeMap::<_, usize>::new();
+        let mut of_scenario = BTreeMap::<_, BTreeSet<_>>::new();
         for (_, _, RowOfRun { row, .. }) in &rows {
-            *of_scenario.entry((row.plan.name.as_str(), row.protocol.as_str())).or_default() += 1;
+            let media = of_scenario.entry((row.plan.name.as_str(), row.protocol.as_str())).or_default();
+            media.insert((row.network_name(), row.plan.storage.name()));
         }
         for (name, of_base, of_head) in &rows {
             let is_ambiguous =
-                of_scenario[&(of_head.row.plan.name.as_str(), of_head.row.protocol.as_str())] > 1;
+                of_scenario[&(of_head.row.plan.name.as_str(), of_head.row.protocol.as_str())].len() > 1;
             self.add_row(name, [*of_base, *of_head], is_ambiguous);
         }
         // Fixed work is the headline of a protocol, and so stands for all its benchmarks.
@@ -95,6 +96,7 @@ impl<'a> Subjects<'a> {
             let is_headline =
                 matches!(plan.work, Work::FixedWork(_)) && !is_standard(plan) && !is_durable(of_head.row);
             if is_headline
+                && of_head.row.variant.is_empty()
                 && !is_piped(of_head.row)
                 && protocols.insert(protocol)
                 && let Ok(pairing) = self.pair_rows([*of_base, *of_head])
@@ -110,7 +112,9 @@ impl<'a> Subjects<'a> {
     fn add_listed_scenarios(&mut self, only_in_head: &mut Vec<String>) {
         let [base, head] = self.sides;
         let mut added = BTreeSet::new();
-        for RowOfRun { row, .. } in head.recorded.rows().filter(|one| one.row.is_own_virtual_work()) {
+        for RowOfRun { row, .. } in
+            head.recorded.rows().filter(|one| one.row.is_own_virtual_work() && one.row.variant.is_empty())
+        {
             let benchmarks: Vec<Benchmark> =
                 self.listed.iter().filter(|one| one.name() == row.plan.name).cloned().collect();
             let protocol = without_read_mode(&row.protocol);
@@ -159,6 +163,7 @@ impl<'a> Subjects<'a> {
                 if rows[BASE].row.plan.name != row.plan.name {
                     self.note_borrowed_settings(rows[BASE].row, &pairing);
                 }
+                pairing.name += &row.variant_after("/");
                 if is_ambiguous {
                     pairing.name += &format!("/{}-{}", row.network_name(), plan.storage.name());
                 }
@@ -222,11 +227,15 @@ impl<'a> Subjects<'a> {
 
     /// Adds a note if the base of a pairing has taken settings from a row that the head does not share.
     fn note_borrowed_settings(&mut self, row: &Row, pairing: &Pairing) {
+        let changes =
+            describe_changes(row, &Row { settings: pairing.sides[HEAD].settings.clone(), ..row.clone() });
         let note = format!(
-            "The base runs with the settings of its row {}/{}, which differ from the head's.",
-            row.plan.name, row.protocol
+            "The base runs with the settings of its row {}/{}, which differ from the head's: {}.",
+            row.plan.name,
+            row.protocol,
+            changes.join("; ")
         );
-        if row.settings != pairing.sides[HEAD].settings && !self.notes.contains(&note) {
+        if !changes.is_empty() && !self.notes.contains(&note) {
             self.notes.push(note);
         }
     }

@@ -21,6 +21,7 @@ const ONLY_IN_BASE_NOTE: &str = "only the base has it";
 pub mod answer;
 mod exact;
 mod judged;
+mod pairs;
 mod refusal;
 mod text;
 pub mod value;
@@ -143,7 +144,7 @@ pub enum Verdict {
     Unknown,
 }
 
-/// Returns the name by which rows are paired: scenario, protocol, network and storage.
+/// Returns a row's name in a comparison: scenario, protocol, variant, network and storage.
 pub fn name_of(row: &Row) -> String {
     format!("{} {}", row.plan.name, row.row_name())
 }
@@ -168,7 +169,7 @@ pub fn compare_rows_to_rerun(
         only_in_a: Vec::new(),
         only_in_b: Vec::new(),
     };
-    for (name, in_base, in_head) in group_by_name(a.rows(), b.rows(), |one| name_of(one.row)) {
+    for (name, in_base, in_head) in pairs::of(a, b) {
         match (in_base.as_slice(), in_head.as_slice()) {
             (_, []) => comparison.only_in_a.push(name),
             ([], _) => comparison.only_in_b.push(name),
@@ -193,7 +194,7 @@ pub fn compare_rows_to_rerun(
 
 /// Returns the rows that each side has exactly once, with their names.
 pub fn common_rows<'a>(a: &'a NamedRuns, b: &'a NamedRuns) -> Vec<(String, RowOfRun<'a>, RowOfRun<'a>)> {
-    unique_pairs(group_by_name(a.rows(), b.rows(), |one| name_of(one.row)))
+    unique_pairs(pairs::of(a, b))
 }
 
 /// A name with the rows that each side has under it.
@@ -295,7 +296,7 @@ fn compare_row(
         one.row.disturbed.iter().map(|reason| format!("{side}: {reason}")).collect()
     };
     Ok(ComparedRow {
-        name: name_of(a.row),
+        name: name_of(b.row),
         disturbed: [why("base", a), why("head", b)].concat(),
         settings: different_settings(a.row, b.row),
         notes,
@@ -325,7 +326,17 @@ fn difference_notes(a: RowOfRun, b: RowOfRun) -> Vec<String> {
     let differing = differing.map(|(what, a, b)| format!("{what}: {a} → {b}"));
     let has_other_harness = a.run.manifest.harness_version != b.run.manifest.harness_version;
     let differing = differing.chain(has_other_harness.then(|| OTHER_HARNESS.into()));
-    differing.chain(refusal::target_and_hook_notes(&a.row.plan, &b.row.plan)).collect()
+    let features = a.row.features.iter().zip(&b.row.features).flat_map(|(base, head)| base.changes_in(head));
+    differing.chain(features).chain(refusal::target_and_hook_notes(&a.row.plan, &b.row.plan)).collect()
+}
+
+/// Describes the settings and cargo features that differ between two rows, as in `heartbeat_ms default → 20`.
+pub fn describe_changes(base: &Row, head: &Row) -> Vec<String> {
+    let value = |value: Option<f64>| value.map_or("default".into(), |value| value.to_string());
+    let settings = different_settings(base, head).into_iter();
+    let settings = settings.map(|one| format!("{} {} → {}", one.name, value(one.a), value(one.b)));
+    let features = base.features.iter().zip(&head.features).flat_map(|(base, head)| base.changes_in(head));
+    settings.chain(features).collect()
 }
 
 fn different_settings(a: &Row, b: &Row) -> Vec<SettingDifference> {

@@ -96,7 +96,8 @@ impl<'a> Value<'a> {
                 );
             }
         };
-        (self.protocol(), column)
+        // Each variant of a protocol has a line of its own.
+        (self.finding.row.split_once('/').map_or("", |(_, line)| line), column)
     }
 
     /// Returns the relative change, or `None` without values or from zero.

@@ -328,12 +328,12 @@ pub fn before(now_ms: i64, age: Duration) -> i64 {
     now_ms.saturating_sub(saturating_millis(age))
 }
 
-/// Returns the key that identifies repeated measurements: scenario, protocol, network and storage.
+/// Returns the key that identifies repeated measurements: scenario, protocol, network, storage and variant.
 fn entry_key(row: &Row) -> String {
     let scenario = &row.plan;
     let network = row.network_name();
     let storage = scenario.storage.name();
-    format!("{}/{}/{network}/{storage}", scenario.name, row.protocol)
+    format!("{}/{}/{network}/{storage}{}", scenario.name, row.protocol, row.variant_after("/"))
 }
 
 fn outcome_name(outcome: &Outcome) -> &'static str {

@@ -232,5 +232,7 @@ impl<'a> SeriesBuilder<'a> {
 fn serialize_conditions(row: &Row, entry: Option<EntryId>) -> String {
     let Plan { target, hooks, .. } = &row.plan;
     let alone = entry.filter(|_| row.has_lost_its_timeline());
-    json!([row.task(), row.plan.work.topologies(), target, hooks, row.settings, alone]).to_string()
+    // A library's features are left out, so that a series continues across its versions.
+    let features: Vec<_> = row.features.iter().flat_map(|features| &features.own).collect();
+    json!([row.task(), row.plan.work.topologies(), target, hooks, row.settings, features, alone]).to_string()
 }

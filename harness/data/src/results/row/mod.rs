@@ -1,5 +1,6 @@
 //! Rows, which jobs produce and all tools read, and the runs that they belong to.
 
+mod features;
 mod record;
 mod run;
 
@@ -9,6 +10,7 @@ use std::sync::LazyLock;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use features::Features;
 pub use record::{CycleRecord, Demand, EpisodeRecord, Moment, Record, Strike, joined};
 pub use run::{Build, Refused, RowOfRun, Run};
 
@@ -46,6 +48,10 @@ pub struct Row {
     pub plan: Plan,
     /// Settings that differ from the protocol's defaults.
     pub settings: BTreeMap<String, f64>,
+    /// What tells the row from others of its protocol and scenario, each as `NAME=VALUE`: in a run, its values of the
+    /// settings that the run varies. Empty if there are no such rows.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub variant: Vec<String>,
     /// The failure-detection times that were used.
     pub timing: TimingUsed,
     /// The outcome of the measurement.
@@ -87,6 +93,9 @@ pub struct Row {
     /// The knobs that were doubled in reruns, or `None` if the row was not checked with all requested knobs.
     #[serde(skip)]
     pub doubled: Option<Vec<Knob>>,
+    /// The cargo features of the program that measured the row, or `None` if they are unknown.
+    #[serde(skip)]
+    pub features: Option<Features>,
 }
 
 impl Row {
@@ -111,9 +120,15 @@ impl Row {
         ]
     }
 
-    /// Returns the row's name in tables, which includes the network and the storage.
+    /// Returns the row's full name, which includes its variant, the network and the storage.
     pub fn row_name(&self) -> String {
-        format!("{} [{}, {}]", self.protocol, self.network_name(), self.plan.storage.name())
+        let variant = self.variant_after(" ");
+        format!("{}{variant} [{}, {}]", self.protocol, self.network_name(), self.plan.storage.name())
+    }
+
+    /// Returns the row's variant as the end of a name, with `separator` before each of its parts.
+    pub fn variant_after(&self, separator: &str) -> String {
+        self.variant.iter().flat_map(|part| [separator, part]).collect()
     }
 
     /// Returns the name of the transport.

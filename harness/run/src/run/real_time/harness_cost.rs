@@ -43,6 +43,7 @@ pub(super) fn measure(job: &Job, folder: &Path, row: &mut Row) -> Result<(), Run
         },
         settings: [(WORK.name.into(), WORK_US)].into(),
         limits: job.limits,
+        variant: Vec::new(),
         may_spin: false,
     };
     let scratch = tempfile::tempdir_in(folder).map_err(|source| RunError::Io {

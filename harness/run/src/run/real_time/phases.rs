@@ -357,7 +357,8 @@ fn report(job: &Job, load: LoadRecord, folder: &Path, row: &mut Row) -> Result<(
         if reads_bypass_log(&job.protocol.descriptor(), &job.checked_settings()?) {
             remove_floor_ratios(&mut phase.metrics);
         }
-        let name = format!("{}.{}.{index}-{}", scenario.name, row.protocol, kind.name());
+        let name =
+            format!("{}.{}{}.{index}-{}", scenario.name, row.protocol, row.variant_after("."), kind.name());
         match write_histograms(folder, &name, record, delays, generators) {
             Ok(histograms) => phase.histograms = histograms,
             // Keep the measurements even if their histogram file cannot be written.

@@ -27,7 +27,15 @@ pub(super) fn trial(order: Order, scenario: Plan, goal: Goal) -> Trial {
     let settings = SettingValues::new();
     let name = "described".into();
     Trial::of(
-        Job { name, protocol, plan: scenario, settings, limits: Limits::default(), may_spin: true },
+        Job {
+            name,
+            protocol,
+            plan: scenario,
+            settings,
+            limits: Limits::default(),
+            variant: Vec::new(),
+            may_spin: true,
+        },
         goal,
     )
 }

@@ -149,7 +149,7 @@ fn collect_numbers(recorded: &NamedRuns) -> Result<CollectedNumbers<'_>, ExportE
     let mut left_out = Vec::new();
     let mut disturbed = Vec::new();
     for result in recorded.runs.iter().flat_map(|run| &run.rows) {
-        let row = format!("{}/{}", result.plan.name, result.protocol);
+        let row = format!("{}/{}{}", result.plan.name, result.protocol, result.variant_after("/"));
         if let Some(reason) = reason_not_to_compare(result) {
             left_out.push(Remark { name: row, reason });
             continue;

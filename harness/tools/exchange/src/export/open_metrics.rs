@@ -68,6 +68,7 @@ fn format_families(families: &Families) -> String {
 fn format_labels(number: &ExportedNumber, host: Option<&str>) -> String {
     let result = number.result;
     let kind = number.qualified.kind;
+    let variant = result.variant.join(" ");
     let disturbed = if result.disturbed.is_empty() { "no" } else { "yes" };
     [
         ("scenario", result.plan.name.as_str()),
@@ -77,6 +78,7 @@ fn format_labels(number: &ExportedNumber, host: Option<&str>) -> String {
         ("disturbed", disturbed),
     ]
     .into_iter()
+    .chain((!variant.is_empty()).then_some(("variant", variant.as_str())))
     .chain(host.map(|host| ("host", host)))
     .chain(Some(("kind", kind.name())).filter(|_| !matches!(kind, NumberKind::Exact | NumberKind::Measured)))
     .map(|(name, value)| format!("{name}=\"{}\"", escaped(value)))

@@ -152,8 +152,11 @@ impl Receipt {
         self.rows.iter_mut().for_each(|row| row.ratios.retain(|base, _| protocols.contains(base)));
     }
 
+    /// Returns the row of the same protocol and scenario. Among several, the settings decide.
     pub(super) fn matching_row(&self, row: &ReceiptRow) -> Option<&ReceiptRow> {
-        self.rows.iter().find(|one| one.protocol == row.protocol && one.plan.name == row.plan.name)
+        let alike =
+            self.rows.iter().filter(|one| one.protocol == row.protocol && one.plan.name == row.plan.name);
+        alike.min_by_key(|one| one.settings != row.settings)
     }
 }
 

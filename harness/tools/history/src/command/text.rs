@@ -8,6 +8,7 @@ use consensus_bench_data::results::Number;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::task::Task;
 use consensus_bench_table::quantity::{self, NOTHING};
+use consensus_bench_table::variant_among;
 use consensus_bench_table::{Table, full_tables, legend};
 
 /// A minute in milliseconds.
@@ -22,8 +23,8 @@ pub(super) fn list(history: &History, entries: &[Summary], now_ms: i64) -> Strin
     let heads = ["id", "when", "namespace", "key", "outcome", "commits/s", "p99", "kept"];
     let mut table = Table::new(&heads).right_aligned(&[0, 5, 6]);
     let mut numbers = Vec::new();
-    for entry in entries {
-        let result = load_result(history, entry);
+    let results: Vec<Option<Row>> = entries.iter().map(|entry| load_result(history, entry)).collect();
+    for (entry, result) in entries.iter().zip(&results) {
         // The summary has no value if the entry's numbers are withheld.
         let mut shown = |key, stored: Option<f64>| {
             let Some(number) = stored.and_then(|_| result.as_ref()?.number(key)) else {
@@ -37,7 +38,7 @@ pub(super) fn list(history: &History, entries: &[Summary], now_ms: i64) -> Strin
             entry.id.to_string(),
             format_recorded_time(entry),
             entry.namespace.clone(),
-            marked_key(entry),
+            marked_key(entry) + &differences(entry, result.as_ref(), entries.iter().zip(&results)),
             entry.outcome.clone(),
             shown(metric::THROUGHPUT_PER_S, entry.throughput_per_s),
             shown(metric::RESPONSE_NS_P99, entry.response_ns_p99),
@@ -45,6 +46,18 @@ pub(super) fn list(history: &History, entries: &[Summary], now_ms: i64) -> Strin
         ]);
     }
     table.terminal() + &footnotes(entries, &numbers)
+}
+
+/// Returns what tells an entry's row from the others with its key, as the end of that key.
+fn differences<'a>(
+    entry: &Summary,
+    row: Option<&Row>,
+    all: impl Iterator<Item = (&'a Summary, &'a Option<Row>)>,
+) -> String {
+    let Some(row) = row else { return String::new() };
+    let alike = all.filter(|(other, _)| other.key == entry.key).filter_map(|(_, row)| row.as_ref());
+    let further = variant_among(alike, row).into_iter().filter(|part| !row.variant.contains(part));
+    further.map(|part| format!(" {part}")).collect()
 }
 
 /// Returns an entry's full result, which holds the kinds of its numbers. Returns `None` if it is unreadable, for
@@ -87,14 +100,17 @@ pub(super) fn points(history: &History, points: &[MetricPoint]) -> String {
         Table::new(&["id", "when", "key", name, "interval or range", "run"]).right_aligned(&[0, 3, 4]);
     let mut numbers = Vec::new();
     let mut tasks: BTreeMap<&str, Vec<Task>> = BTreeMap::new();
-    for entry in points.iter().map(|point| &point.summary) {
-        let row = history.get(entry.id).ok().map(|entry| entry.row);
-        let number = row.as_ref().and_then(|row| Some(row.number_of(row.metric(&key)?)));
+    let entries = || points.iter().map(|point| &point.summary);
+    let rows: Vec<Option<Row>> = entries().map(|entry| load_result(history, entry)).collect();
+    for (entry, row) in entries().zip(&rows) {
+        let row = row.as_ref();
+        let number = row.and_then(|row| Some(row.number_of(row.metric(&key)?)));
         let work = row.map(|row| task_number(tasks.entry(&entry.key).or_default(), row.task()));
         table.add_row([
             entry.id.to_string(),
             format_recorded_time(entry),
             marked_key(entry)
+                + &differences(entry, row, entries().zip(&rows))
                 + &work.filter(|&work| work > 1).map_or(String::new(), |work| format!(" ({work})")),
             number.as_ref().map_or(NOTHING.into(), Number::value_text),
             number.as_ref().and_then(Number::bounds_text).unwrap_or(NOTHING.into()),

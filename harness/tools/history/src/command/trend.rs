@@ -166,6 +166,7 @@ fn describe_conditions(history: &History, series: &MetricSeries, all: &[Trend]) 
     let row_of = |series: &MetricSeries| Some(history.get(series.observations.last()?.entry).ok()?.row);
     let row = row_of(series)?;
     let newer = row_of(reference)?;
+    reported.extend(row.features.iter().flat_map(|all| &all.own).map(|name| format!("cargo feature {name}")));
     if row.has_lost_its_timeline() {
         reported.push("recorded without the events of its timeline".into());
     } else if !newer.has_lost_its_timeline() {

@@ -13,12 +13,14 @@ use crate::model::{
     Surroundings, deployed_text, file, predictions,
 };
 use clap::Args;
+use consensus_bench_command::settings;
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::files::{FileError, file_name};
 use consensus_bench_data::machine;
 use consensus_bench_data::plan::Deployment;
 use consensus_bench_data::row::Run;
 use consensus_bench_process::exit::EXIT_OK;
+use consensus_bench_process::output::with_own_command;
 use consensus_bench_process::output::{note, say};
 use consensus_bench_run::reading::names_in_modes;
 use consensus_bench_run::run::RunError;
@@ -127,14 +129,16 @@ impl FromStr for PredictionRequest {
 }
 
 fn parse_setting(text: &str) -> Result<(String, f64), String> {
-    let parsed = text.split_once('=').and_then(|(name, value)| Some((name.to_string(), value.parse().ok()?)));
-    parsed.ok_or_else(|| "expected NAME=VALUE with a numeric value".into())
+    let parsed = settings::parse(&[text.into()]).map_err(|failure| with_own_command(failure.message))?;
+    parsed.into_iter().next().ok_or_else(|| "expected NAME=VALUE with a numeric value".into())
 }
 
 impl ModelCommand {
     /// Runs the command and returns its exit code.
     pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let registration = suite.get(&self.protocol)?;
+        // The suite refuses unknown settings and values before anything is fitted.
+        suite.clone().set(&self.protocol, &self.set.iter().cloned().collect())?;
         if let (Some((name, _)), true) = (self.set.first(), self.predict.is_empty()) {
             return Err(Failure::usage(format!("--set {name}: give --predict too, to name the load")));
         }

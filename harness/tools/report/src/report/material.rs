@@ -19,7 +19,7 @@ use consensus_bench_run::histogram_log::{self, MACHINE_TAG};
 use consensus_bench_run::measure::OF;
 use consensus_bench_run::workloads::growth::Growth;
 use consensus_bench_store::{NamedRuns, Store, StoreError};
-use consensus_bench_table::{by_table, distinct, share_a_table, shows_numbers};
+use consensus_bench_table::{by_table, distinct, name_among, share_a_table, shows_numbers, variant_among};
 use hdrhistogram::Histogram;
 
 /// The maximum number of history entries read for a scenario. Reading takes a millisecond per entry.
@@ -151,14 +151,18 @@ impl Material {
         material
     }
 
-    /// Combines several materials. If a row occurs in more than one, the last occurrence is kept.
-    pub fn together(parts: Vec<Material>) -> Material {
+    /// Combines several materials. If a row occurs in more than one, the last occurrence is kept. Rows that differ in a
+    /// setting or in their cargo features are different rows.
+    pub fn together(mut parts: Vec<Material>) -> Material {
         let names: Vec<&str> = parts.iter().map(|part| part.name.as_str()).collect();
         let mut all = Material::of_runs(&names.join(" + "), Vec::new());
+        let rows: Vec<Row> = parts.iter().flat_map(Material::results).cloned().collect();
+        parts.iter_mut().for_each(|part| part.name_variants_among(&rows));
+        for index in 0..parts.len() {
+            let (earlier, later) = parts.split_at_mut(index + 1);
+            earlier[index].drop_superseded(&Vec::from_iter(later.iter().flat_map(Material::results)));
+        }
         for mut part in parts {
-            all.drop_rows(|row| part.results().any(|later| supersedes(later, row)));
-            let new: Vec<_> = part.results().map(|row| (row.plan.name.clone(), row.row_name())).collect();
-            all.percentiles.retain(|one| !new.iter().any(|(scenario, row)| one.belongs_to(scenario, row)));
             all.percentiles.append(&mut part.percentiles);
             all.runs.append(&mut part.runs);
             all.profiles.append(&mut part.profiles);
@@ -169,6 +173,51 @@ impl Material {
         }
         all.rankings = stored_or_computed_rankings(&all.runs);
         all
+    }
+
+    /// Gives each row the variant that tells it from all of `rows`, also in its response times and its advice.
+    fn name_variants_among(&mut self, rows: &[Row]) {
+        let mut advised = BTreeSet::new();
+        let own: Vec<Row> = self.results().cloned().collect();
+        for row in self.runs.iter_mut().flat_map(|run| &mut run.rows) {
+            let variant = variant_among(rows.iter().filter(|other| share_a_table(other, row)), row);
+            if variant.is_empty() {
+                continue;
+            }
+            // The advice already names what varies within this material.
+            let within = variant_among(own.iter(), row);
+            let added: Vec<String> = variant.iter().filter(|part| !within.contains(part)).cloned().collect();
+            if let Some(advice) = &mut self.advice
+                && advised.insert((row.plan.name.clone(), row.protocol.clone()))
+            {
+                advice::name_variant(advice, row, &added);
+            }
+            let former = row.row_name();
+            row.variant = variant;
+            for times in self.percentiles.iter_mut().filter(|one| one.belongs_to(&row.plan.name, &former)) {
+                times.row = times.row.replacen(&former, &row.row_name(), 1);
+            }
+        }
+    }
+
+    /// Drops the rows that `later` ones measure again, with their response times and their advice.
+    fn drop_superseded(&mut self, later: &[&Row]) {
+        let is_superseded = |row: &Row| later.iter().any(|later| supersedes(later, row));
+        let dropped: Vec<Row> = self.results().filter(|row| is_superseded(row)).cloned().collect();
+        self.drop_rows(is_superseded);
+        self.percentiles
+            .retain(|one| !later.iter().any(|row| one.belongs_to(&row.plan.name, &row.row_name())));
+        let has =
+            |row: &Row, protocol: &str, scenario: &str| row.protocol == protocol && row.plan.name == scenario;
+        let is_kept = |protocol: &str, scenario: &str| {
+            self.runs.iter().flat_map(|run| &run.rows).any(|row| has(row, protocol, scenario))
+                || !dropped.iter().any(|row| has(row, protocol, scenario))
+        };
+        if let Some(advice) = &mut self.advice {
+            advice.recommendations.retain(|one| is_kept(&one.protocol, &one.scenario));
+            advice.symptoms.retain(|one| is_kept(&one.protocol, &one.scenario));
+            advice.withheld.retain(|one| is_kept(&one.protocol, &one.scenario));
+        }
     }
 
     /// Returns all results, in the order in which they ran.
@@ -312,7 +361,7 @@ impl<'a> Rows<'a> {
         self.all.iter().copied().filter(|result| shows_numbers(result))
     }
 
-    /// Returns a row's name in this scenario: its protocol, or its full row name if another row has the same protocol.
+    /// Returns a row's name in this scenario: its protocol, and what tells it from that protocol's other rows.
     pub fn name_of(&self, row: &Row) -> String {
         name_among(self.all.iter().copied(), row)
     }
@@ -321,12 +370,6 @@ impl<'a> Rows<'a> {
     pub fn reuses_scenario_name(&self) -> bool {
         self.title != self.scenario
     }
-}
-
-/// Returns a result's name among others: its protocol, or its full row name if another result has the same protocol.
-pub fn name_among<'a>(all: impl Iterator<Item = &'a Row>, row: &Row) -> String {
-    let alike = all.filter(|other| other.protocol == row.protocol);
-    if alike.count() > 1 { row.row_name() } else { row.protocol.clone() }
 }
 
 /// Groups rows by scenario, in order of first appearance. Rows with the same scenario name but other events form

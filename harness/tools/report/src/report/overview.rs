@@ -221,17 +221,18 @@ fn target_item(held: &CheckedTarget) -> Markup {
 }
 
 /// Renders the table of protocols by scenarios.
-pub(super) fn matrix(story: &RunSummary, looks: &Appearances) -> Markup {
+pub(super) fn matrix(material: &Material, story: &RunSummary, looks: &Appearances) -> Markup {
     let Matrix { columns, rows } = &story.matrix;
     let heads = columns.iter().map(|column| {
         Cell::from(&column.scenario).on_page(html! { (column.scenario) br; span.muted { (column.what) } })
     });
     let mut table =
         Table::with_heads(once("protocol".into()).chain(heads)).of_class("matrix").scrolling("Results");
-    for (protocol, cells) in rows {
+    for (name, cells) in rows {
+        let protocol = Matrix::protocol_of(material, name);
         table.add_row_of(
             Some(protocol),
-            once(looks.name_cell(protocol, protocol)).chain(cells.iter().map(matrix_cell)),
+            once(looks.name_cell(protocol, name)).chain(cells.iter().map(matrix_cell)),
         );
     }
     html! {

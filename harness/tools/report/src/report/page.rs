@@ -40,7 +40,7 @@ pub fn page(material: &Material) -> String {
         let render = |part| match part {
             Lead::Families => summary::families(material),
             Lead::Rankings => Some(overview::rankings(&story, &cards, &looks)),
-            Lead::Matrix => Some(overview::matrix(&story, &looks)),
+            Lead::Matrix => Some(overview::matrix(material, &story, &looks)),
         };
         let unless_leading = |part| if part == lead { None } else { render(part) };
         let pictures = figures::render_cards(leading, &looks, detail);

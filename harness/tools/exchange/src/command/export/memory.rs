@@ -93,13 +93,13 @@ fn entry_value(run: &Run, protocol: &str, rows: &[&Row]) -> Value {
             let metrics = row.metrics.iter().filter(|metric| wanted(&metric.key));
             let metrics: Map<String, Value> =
                 metrics.map(|metric| (metric.key.to_string(), json!(metric.value))).collect();
-            (row.plan.name.clone(), Value::Object(metrics))
+            (row.plan.name.clone() + &row.variant_after("/"), Value::Object(metrics))
         };
         value[part] = Value::Object(rows.iter().map(of_scenario).collect());
     }
     // Settings that differ from the defaults.
     let changed = rows.iter().filter(|row| !row.settings.is_empty());
-    let changed = changed.map(|row| (row.plan.name.clone(), json!(row.settings)));
+    let changed = changed.map(|row| (row.plan.name.clone() + &row.variant_after("/"), json!(row.settings)));
     value["optimizations"] = Value::Object(changed.collect());
     value
 }

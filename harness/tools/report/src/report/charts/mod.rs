@@ -14,6 +14,7 @@ mod parts;
 mod percentiles;
 mod rows;
 mod scalability;
+mod settings;
 pub mod svg;
 mod topologies;
 mod trend;
@@ -51,6 +52,10 @@ pub mod ids {
     pub const COST: &str = "cost";
     /// Costs per unit of work at three sizes.
     pub(crate) const GROWTH: &str = "growth";
+    /// The rate against a setting's value.
+    pub(crate) const RATE_BY_SETTING: &str = "rate-by-setting";
+    /// The response time against a setting's value.
+    pub(crate) const RESPONSE_BY_SETTING: &str = "response-by-setting";
     /// Metrics over earlier runs.
     pub const TREND: &str = "trend";
     /// The locations of the replicas.
@@ -62,6 +67,8 @@ pub mod ids {
 /// Returns all charts that the material has data for, downsampled to at most `most_points` points per series.
 pub fn cards(material: &Material, most_points: usize) -> Vec<Card> {
     let all = [
+        settings::rate_card(material),
+        settings::response_card(material),
         fixed_work::card(material),
         load::card(material),
         over_time::load_card(material),
@@ -77,8 +84,12 @@ pub fn cards(material: &Material, most_points: usize) -> Vec<Card> {
         topologies::card(material),
     ];
     let mut cards: Vec<Card> = all.into_iter().flatten().collect();
+    let has_variants = material.results().any(|row| !row.variant.is_empty());
     for view in cards.iter_mut().flat_map(|card| &mut card.views) {
         view.chart.thin(most_points);
+        if has_variants {
+            settings::tell_variants_apart(&mut view.chart);
+        }
     }
     cards
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use consensus_bench_data::analysis::{UNEQUAL_TIMEOUTS, are_peer_rows};
+use consensus_bench_data::analysis::{UNEQUAL_TIMEOUTS, are_peer_rows, describe_work_beside};
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::metric::{self, Key, Kind, part_of};
 use consensus_bench_data::plan::Work;
@@ -292,14 +292,23 @@ impl<'a> BoardBuilder<'a> {
             match groups.iter_mut().find(|(peer, _)| are_peer_rows(peer, result)) {
                 Some((_, group)) => group.rows.push(row),
                 None => {
-                    let again = groups.iter().any(|(other, _)| other.promise == result.promise);
-                    let plan = if again { ", with a different scenario" } else { "" };
-                    let title = format!("{}{plan}", guarantee_in_words(&result.promise));
+                    let title = guarantee_in_words(&result.promise);
                     groups.push((result, BoardGroup { title, verdict: String::new(), rows: vec![row] }));
                 }
             }
         }
         let Metric { unit, better, .. } = first?;
+        let firsts: Vec<&Row> = groups.iter().map(|(first, _)| *first).collect();
+        for (first, group) in &mut groups {
+            let others = firsts.iter().filter(|other| other.promise == first.promise);
+            let mut differences: Vec<String> = Vec::new();
+            for difference in others.filter_map(|other| describe_work_beside(first, other)) {
+                differences.extend(Some(difference).filter(|new| !differences.contains(new)));
+            }
+            if !differences.is_empty() {
+                group.title += &format!(", with {}", printable(&differences.join(" and ")));
+            }
+        }
         let groups = groups.into_iter().map(|(_, group)| sorted_with_verdict(group, better)).collect();
         let scenario = rows.scenario.to_string();
         let metric = metric.clone();

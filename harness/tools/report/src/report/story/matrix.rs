@@ -4,17 +4,17 @@ use consensus_bench_data::inner::ToInner;
 use consensus_bench_data::metric::{Key, Part, part_of};
 use consensus_bench_data::results::{ExactCell, Metric, Outcome, Ranking, verdict_of};
 use consensus_bench_data::row::Row;
-use consensus_bench_table::{Layout, quantity};
+use consensus_bench_table::{Layout, distinct, quantity};
 
 use super::{metric_of, shown};
-use crate::report::material::{Material, Rows};
+use crate::report::material::Material;
 
 /// A table of protocols and scenarios.
 #[derive(Clone, Debug)]
 pub struct Matrix {
     /// The columns, one for each scenario.
     pub columns: Vec<MatrixColumn>,
-    /// The protocols, each with a cell for each column.
+    /// The protocols, or their variants, each with a cell for each column.
     pub rows: Vec<(String, Vec<MatrixCell>)>,
 }
 
@@ -47,6 +47,11 @@ pub struct MatrixCell {
 }
 
 impl Matrix {
+    /// Returns the protocol of a line.
+    pub(crate) fn protocol_of<'a>(material: &'a Material, line: &'a str) -> &'a str {
+        material.results().find(|row| line_name(row) == line).map_or(line, |row| &row.protocol)
+    }
+
     /// Builds the matrix from all results.
     pub fn of(material: &impl ToInner<Material>) -> Matrix {
         let material = &*material.to_inner();
@@ -58,18 +63,29 @@ impl Matrix {
             columns.push(MatrixColumn { scenario: rows.title.clone(), what: layout.headline.head.clone() });
             layouts.push(layout);
         }
-        let row = |protocol: &str| -> Vec<MatrixCell> {
-            let cells = scenarios.iter().zip(&layouts);
-            cells.map(|(rows, layout)| cell(material, rows, protocol, layout)).collect()
+        let line = |name: String| {
+            let cells = scenarios.iter().zip(&layouts).map(|(rows, layout)| {
+                cell(material, rows.all.iter().copied().find(|row| line_name(row) == name), layout)
+            });
+            (name.clone(), cells.collect())
         };
-        let rows = material.protocols().into_iter().map(|name| (name.to_string(), row(name))).collect();
+        let mut names: Vec<(&str, String)> =
+            material.results().map(|row| (&*row.protocol, line_name(row))).collect();
+        let protocols = material.protocols();
+        names.sort_by_key(|(protocol, _)| protocols.iter().position(|known| known == protocol));
+        let names = distinct(names.iter().map(|(_, name)| name.as_str()));
+        let rows = names.into_iter().map(String::from).map(line).collect();
         Matrix { columns, rows }
     }
 }
 
-fn cell(material: &Material, rows: &Rows, protocol: &str, layout: &Layout) -> MatrixCell {
-    // If a protocol has several rows, only the first is shown here. The charts show all of them.
-    let Some(result) = rows.all.iter().find(|result| result.protocol == protocol) else {
+/// Returns the name of a row's line. Rows that differ only in network or storage share one, which shows the first.
+fn line_name(row: &Row) -> String {
+    row.protocol.clone() + &row.variant_after(" ")
+}
+
+fn cell(material: &Material, result: Option<&Row>, layout: &Layout) -> MatrixCell {
+    let Some(result) = result else {
         return MatrixCell { text: "–".into(), ..MatrixCell::default() };
     };
     let disturbed = result.disturbed.clone();

@@ -274,7 +274,7 @@ fn same_guarantee_under_two_plans_gives_two_groups() {
             (group.title.as_str(), group.rows.len(), group.rows.iter().all(|row| row.place.is_some()))
         })
         .collect();
-    assert_eq!(groups, [("the same", 2, true), ("the same, with a different scenario", 2, true)]);
+    assert_eq!(groups, [("the same, with replicas = 3", 2, true), ("the same, with replicas = 5", 2, true)]);
 }
 
 #[test]

@@ -1,0 +1,135 @@
+//! Tests rows that differ in a setting: lists in `--set`, and runs that are combined or compared.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use crate::place::Place;
+
+/// A scenario whose rate depends on the size of an append, and one in real time.
+const SCENARIOS: &str = r#"
+[[scenario]]
+name = "append"
+storage = "wal"
+payload_bytes = 1000
+[scenario.measure]
+kind = "exact"
+topologies = ["metro"]
+replicas = [3]
+clients = [128]
+commits = 512
+recovery = false
+costs = { fsync_ns = 2000000, message_ns = 20000 }
+
+[[scenario]]
+name = "brief"
+phase = [{ kind = "steady", duration_s = 0.2, rate_per_s = 500 }]
+"#;
+const RUN: &str = "run -q --file s.toml --protocol raft-rs --scenario append --set max_inflight_messages=2";
+const SIZE: &str = "max_size_per_msg_bytes";
+
+fn place() -> Place {
+    Place::with("s.toml", SCENARIOS)
+}
+
+/// Returns the values along the x axis of the first chart, each with its y.
+fn first_chart(cards: &Value) -> Vec<(String, f64)> {
+    assert_eq!([&cards[0]["id"], &cards[1]["id"]], ["rate-by-setting", "response-by-setting"]);
+    let chart = &cards[0]["views"][0]["chart"];
+    let values =
+        chart["x"]["categories"].as_array().unwrap().iter().map(|value| value.as_str().unwrap().into());
+    values
+        .zip(
+            chart["series"][0]["points"].as_array().unwrap().iter().map(|point| point["y"].as_f64().unwrap()),
+        )
+        .collect()
+}
+
+#[test]
+fn each_value_is_a_row_in_every_output() {
+    let place = place();
+    let run = place.json(&format!("{RUN} --set {SIZE}=65536,4096 --format json"));
+    let names = [65536, 4096].map(|size| format!("{SIZE}={size}"));
+    let variants: Vec<_> = run["results"].as_array().unwrap().iter().map(|row| &row["variant"][0]).collect();
+    assert_eq!(variants, names.each_ref().map(String::as_str));
+    assert!(run["features"]["libraries"]["raft"].is_array(), "{}", run["features"]);
+
+    let chart = first_chart(&place.json("report --format json"));
+    assert!(chart[0].0 == "4096" && chart[1].0 == "65536" && chart[1].1 > 5.0 * chart[0].1, "{chart:?}");
+    place.says("export latest --format bencher --output out.json");
+    let exported = std::fs::read_to_string(place.path().join("out.json")).unwrap();
+    let outputs = ["history list", "history export --format csv", "report --format openmetrics"];
+    for output in outputs.map(|command| place.says(command)).iter().chain([&exported]) {
+        assert!(names.iter().all(|name| output.contains(name)), "{output}");
+    }
+    place.says("receipt --output receipt.json");
+    assert!(place.says("reproduce receipt.json").contains("reproduced: all"));
+}
+
+#[test]
+fn rows_in_real_time_keep_their_own_histograms() {
+    let run = place()
+        .json("run -q --file s.toml --protocol raft-rs --scenario brief --set linger_us=0,50 --format json");
+    let rows = run["results"].as_array().unwrap().iter();
+    let files: BTreeSet<_> =
+        rows.map(|row| row["phases"][0]["histograms"]["response"].as_str().unwrap()).collect();
+    assert_eq!(files.len(), 2);
+}
+
+#[test]
+fn a_bad_list_is_refused_before_anything_runs() {
+    let place = place();
+    let six = "1,2,3,4,5,6";
+    for (arguments, expected) in [
+        (format!("{RUN} --set linger_us=1,-5"), "`linger_us` = -5 is outside"),
+        (format!("{RUN} --set linger_us={six} --set {SIZE}={six}"), "36 combinations"),
+        ("explore --protocol raft-rs --set linger_us=1,2".into(), "this command takes one"),
+        (
+            "tune raft-rs --scenario cost --goal max-throughput --set linger_us=1,2".into(),
+            "this command takes one",
+        ),
+        ("profile commit raft-rs --set linger_us=1,2".into(), "this command takes one"),
+        ("model raft-rs --set linger_us=1,2".into(), "this command takes one"),
+    ] {
+        let error = place.refuses(&arguments, 2);
+        assert!(error.contains(expected), "{arguments}: {error}");
+    }
+    place.refuses("report latest", 2);
+}
+
+#[test]
+fn a_baseline_keeps_each_value_and_a_comparison_names_other_settings() {
+    let place = place();
+    assert!(
+        place.says(&format!("{RUN} --set {SIZE}=4096,65536 --save-baseline both")).contains("2 rows saved")
+    );
+    let same = place.says(&format!("{RUN} --set {SIZE}=65536,4096 --baseline both --fail-on-regression"));
+    assert!(
+        same.contains(&format!("raft-rs/{SIZE}=4096")) && !same.contains("configured differently"),
+        "{same}"
+    );
+
+    let idle = "run -q --protocol raft-rs --scenario idle";
+    place.says(&format!("{idle} --save-baseline usual"));
+    let other = place.says(&format!("{idle} --set heartbeat_ms=20 --baseline usual"));
+    assert!(other.contains("heartbeat_ms default → 20"), "{other}");
+}
+
+#[test]
+fn combined_runs_keep_each_setting_with_its_advice() {
+    let place = place();
+    let ids = [4096, 4096, 8192, 65536].map(|size| {
+        place.json(&format!("{RUN} --set {SIZE}={size} --format json"))["run_id"]
+            .as_str()
+            .unwrap()
+            .to_string()
+    });
+    let together = format!("report {} --together", ids.join(" "));
+    let chart = first_chart(&place.json(&format!("{together} --format json")));
+    assert_eq!(Vec::from_iter(chart.iter().map(|(value, _)| value)), ["4096", "8192", "65536"]);
+    place.says(&format!("{together} --output page.html"));
+    let page = std::fs::read_to_string(place.path().join("page.html")).unwrap();
+    let advised =
+        [4096, 8192, 65536].map(|size| page.matches(&format!("with {SIZE}={size}: {SIZE} limits")).count());
+    assert_eq!(advised, [1, 1, 0]);
+}

@@ -1,0 +1,164 @@
+//! Names rows. A name holds the protocol, and beyond that only what tells the row from the others beside it.
+
+use std::collections::BTreeSet;
+
+use consensus_bench_data::row::{Features, Row};
+
+/// The most characters of a name before its settings are shortened, which leaves half of 80 columns to the numbers.
+const MAX_NAME_CHARS: usize = 40;
+/// The number of words that remain of a shortened setting.
+const SHORT_WORDS: usize = 2;
+
+/// Returns a row's name among `all`: its protocol, and what tells it from that protocol's other rows of its scenario, as
+/// in `raft-rs linger_us=8 [tcp]`.
+pub fn name_among<'a>(all: impl Iterator<Item = &'a Row>, row: &Row) -> String {
+    let alike = with_namesakes(all, row);
+    let mut differences = differences(&alike);
+    let longest = differences.iter().map(Difference::width).sum::<usize>() + row.protocol.chars().count();
+    if longest > MAX_NAME_CHARS {
+        shorten(&mut differences);
+    }
+    let mut parts = vec![row.protocol.clone()];
+    match &alike[..] {
+        [_] => parts.extend(row.variant.iter().cloned()),
+        _ => parts.extend(differences.iter().filter_map(Difference::of_first)),
+    }
+    let media: [fn(&Row) -> &'static str; 2] = [Row::network_name, |row| row.plan.storage.name()];
+    let differing = media.iter().filter(|of| alike.iter().any(|other| of(other) != of(row)));
+    let media: Vec<&str> = differing.map(|of| of(row)).collect();
+    parts.extend((!media.is_empty()).then(|| format!("[{}]", media.join(", "))));
+    parts.join(" ")
+}
+
+/// Returns the settings, cargo features, cluster size and delay that tell a row from its protocol's other rows of its
+/// scenario, each in full as `NAME=VALUE`.
+pub fn variant_among<'a>(all: impl Iterator<Item = &'a Row>, row: &Row) -> Vec<String> {
+    differences(&with_namesakes(all, row)).iter().filter_map(Difference::of_first).collect()
+}
+
+/// Returns the row, followed by the other rows of its protocol and scenario.
+fn with_namesakes<'a: 'b, 'b>(all: impl Iterator<Item = &'a Row>, row: &'b Row) -> Vec<&'b Row> {
+    let is_namesake = |other: &&Row| {
+        other.protocol == row.protocol && other.plan.name == row.plan.name && !std::ptr::eq(*other, row)
+    };
+    let mut alike = vec![row];
+    all.filter(is_namesake).for_each(|other| alike.push(other));
+    alike
+}
+
+/// Something that is not the same in all rows.
+struct Difference {
+    name: String,
+    /// The value in each row, or `None` where it is unknown.
+    values: Vec<Option<String>>,
+}
+
+impl Difference {
+    /// Returns `None` if all rows have the same value.
+    fn of(name: &str, rows: &[&Row], value: impl Fn(&Row) -> String) -> Option<Difference> {
+        let values: Vec<_> = rows.iter().map(|row| Some(value(row))).collect();
+        values.iter().any(|value| *value != values[0]).then(|| Difference { name: name.into(), values })
+    }
+
+    fn of_first(&self) -> Option<String> {
+        Some(format!("{}={}", self.name, self.values[0].as_ref()?))
+    }
+
+    /// Returns the most characters that it adds to a name.
+    fn width(&self) -> usize {
+        self.name.len() + " =".len() + self.values.iter().flatten().map(String::len).max().unwrap_or(0)
+    }
+}
+
+fn differences(rows: &[&Row]) -> Vec<Difference> {
+    let names: BTreeSet<&String> = rows.iter().flat_map(|row| row.settings.keys()).collect();
+    let settings = names.into_iter().map(|name| {
+        Difference::of(name, rows, |row| row.settings.get(name).map_or("default".into(), f64::to_string))
+    });
+    let sizes = |row: &Row| row.plan.sizes().iter().map(usize::to_string).collect::<Vec<_>>().join(",");
+    let cluster = [
+        Difference::of("replicas", rows, sizes),
+        Difference::of("delay_ms", rows, |row| row.plan.network.delay_ms.to_string()),
+    ];
+    settings.chain(cluster).flatten().chain(differing_features(rows)).collect()
+}
+
+/// Returns the cargo features that differ. One feature often enables others, so of those that go together only the first
+/// is named.
+fn differing_features(rows: &[&Row]) -> Vec<Difference> {
+    let builds: Vec<&Features> = rows.iter().filter_map(|row| row.features.as_ref()).collect();
+    let mut groupings = BTreeSet::new();
+    let mut differing = Features::differing(&builds);
+    differing
+        .retain(|(_, states)| groupings.insert(Vec::from_iter(states.iter().map(|on| *on == states[0]))));
+    let with_values = |(name, states): (String, Vec<bool>)| {
+        let mut states = states.into_iter().map(|on| if on { "on" } else { "off" }.to_string());
+        let values = rows.iter().map(|row| row.features.as_ref().and_then(|_| states.next())).collect();
+        Difference { name, values }
+    };
+    differing.into_iter().map(with_values).collect()
+}
+
+/// Cuts each name to its first words, unless another name begins with them too.
+fn shorten(differences: &mut [Difference]) {
+    let start = |one: &Difference| one.name.split('_').take(SHORT_WORDS).collect::<Vec<_>>().join("_");
+    let starts: Vec<String> = differences.iter().map(start).collect();
+    for (one, start) in differences.iter_mut().zip(&starts) {
+        if *start != one.name && starts.iter().filter(|other| *other == start).count() == 1 {
+            one.name = format!("{start}…");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench_data::files::sample_run;
+    use consensus_bench_data::scenario::StorageConfig;
+
+    use super::*;
+
+    fn row(protocol: &str, settings: &[(&str, f64)]) -> Row {
+        let settings = settings.iter().map(|&(name, value)| (name.into(), value)).collect();
+        Row { protocol: protocol.into(), settings, ..sample_run().rows.remove(0) }
+    }
+
+    fn names(rows: &[Row]) -> Vec<String> {
+        rows.iter().map(|row| name_among(rows.iter(), row)).collect()
+    }
+
+    #[test]
+    fn a_name_has_only_what_differs() {
+        let mut rows = vec![
+            row("a", &[("keys", 4.0)]),
+            row("a", &[("keys", 4.0), ("batch", 8.0)]),
+            row("b", &[("keys", 2.0)]),
+        ];
+        assert_eq!(names(&rows), ["a batch=default", "a batch=8", "b"]);
+        rows[0] = rows[1].clone();
+        rows[0].plan.storage = StorageConfig::Wal;
+        rows[1].plan.storage = StorageConfig::Memory;
+        assert_eq!(names(&rows), ["a [wal]", "a [memory]", "b"]);
+    }
+
+    #[test]
+    fn features_that_go_together_are_named_once() {
+        let built = |own: &[&str]| {
+            let own: BTreeSet<String> = own.iter().map(|name| name.to_string()).collect();
+            let features = Features { libraries: [("raft".into(), own.clone())].into(), own };
+            Row { features: Some(features), ..row("a", &[]) }
+        };
+        assert_eq!(names(&[row("a", &[]), built(&[]), built(&["fast"])]), ["a", "a fast=off", "a fast=on"]);
+    }
+
+    #[test]
+    fn long_settings_are_shortened_in_names_only() {
+        let of =
+            |value| row("raft-rs", &[("max_size_per_msg_bytes", value), ("max_inflight_messages", value)]);
+        let rows = [of(1.0), of(64.0)];
+        assert_eq!(names(&rows)[1], "raft-rs max_inflight…=64 max_size…=64");
+        assert_eq!(
+            variant_among(rows.iter(), &rows[0]),
+            ["max_inflight_messages=1", "max_size_per_msg_bytes=1"]
+        );
+    }
+}
