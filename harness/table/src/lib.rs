@@ -41,6 +41,7 @@ pub use disks::DiskSights;
 pub use faults::faults_not_measured;
 pub use machines::describe_machine;
 pub use model::{Cell, Table, empty_table, lines_of, markdown_text};
+pub use names::{name_among, variant_among};
 pub use numbers::{QUEUEING_MARK, legend, response_notes};
 pub use ranking::ranking_table;
 pub use scalability::scalability_table;
@@ -61,7 +62,6 @@ pub use {
     grouping::{NAME_CLASH_WARNING, by_table, distinct, share_a_table},
     layout::{Headline, Layout, is_rising},
     machines::machines_note,
-    names::name_among,
     notes::{note_on_power_failures, read_notes},
     numbers::{bounds_legend, values_legend},
     series::{render_sheet, sheets_for_topic},

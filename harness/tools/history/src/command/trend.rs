@@ -52,7 +52,7 @@ pub(super) fn run(arguments: &TrendArguments) -> Result<(), Failure> {
     let options = SeriesOptions { metric, with_disturbed };
     let (all, older) = history.newest_of_series(&filter, &options, MOST_OBSERVATIONS)?;
     if all.entries == 0 {
-        return Err(Failure::usage(no_match_message(&history)?));
+        return Err(Failure::usage(no_match_message(&history, &filter)?));
     }
     let mut trends = Trends::of_newest(all, older, arguments.significance);
     let is_shown = |trend: &Trend| arguments.metric.is_some() || !trend.changes.is_empty();
@@ -166,6 +166,7 @@ fn describe_conditions(history: &History, series: &MetricSeries, all: &[Trend]) 
     let row_of = |series: &MetricSeries| Some(history.get(series.observations.last()?.entry).ok()?.row);
     let row = row_of(series)?;
     let newer = row_of(reference)?;
+    reported.extend(row.features.iter().flat_map(|all| &all.own).map(|name| format!("cargo feature {name}")));
     if row.has_lost_its_timeline() {
         reported.push("recorded without the events of its timeline".into());
     } else if !newer.has_lost_its_timeline() {

@@ -60,7 +60,7 @@ pub fn page(material: &Material) -> String {
             ),
             section("charts", "More charts", figures::render_cards(others, &looks, detail)),
             section("protocols", "Protocol by protocol", overview::protocols(material, &story, &looks)),
-            section("results", "All results", has_matrix.then(|| overview::matrix(&story, &looks))),
+            section("results", "All results", has_matrix.then(|| overview::matrix(material, &story, &looks))),
             section("tables", "Scenario by scenario", has_summary.then(|| tables.clone())),
             section("hosts", "Host by host", hosts::section(material, &looks)),
             section(charts::ids::PROFILE, PROFILE_TITLE, profiles::section(material, detail.profiles)),
