@@ -1,6 +1,7 @@
 //! Runs many groups in one process, of which one is busy. It measures the cost of an idle group, and the latencies of
 //! the busy and the idle groups.
 
+use std::panic::resume_unwind;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -17,6 +18,7 @@ use consensus_bench_load::progress::Progress;
 use consensus_bench_load::quantity::in_unit;
 use consensus_bench_stats::nearest_rank;
 use protocol_core::{Cluster, LaunchError, Order};
+use tokio::task::JoinError;
 
 use super::RunError;
 use super::core_use::CoreUse;
@@ -37,7 +39,7 @@ const PROBED_IDLE_GROUPS: usize = 200;
 const SAMPLE_GROUPS: usize = 20;
 /// The share of the free memory that the groups may use.
 const MAX_MEMORY_SHARE: f64 = 0.7;
-/// The number of groups that are launched in one step, and from which the idle CPU time of all groups is estimated.
+/// The number of groups that are launched or checked in one step, and from which the idle CPU time of all groups is estimated.
 const GROUPS_PER_STEP: usize = 1_000;
 /// The share of their thread that idle groups may use. Above it, their heartbeats leave no time for commands.
 const MAX_THREAD_SHARE: f64 = 0.9;
@@ -86,6 +88,7 @@ pub(super) fn run(job: &Job, counts: &[u64], progress: &Progress, row: &mut Row)
             GroupEstimate { refusal_reason: None, .. } => groups.measure(count as usize, progress)?,
         };
         waited.push(CoreUse::of(&**groups.host.cluster()).share_waited_since(&before));
+        progress.step(&format!("{count} groups, safety check"));
         groups.check_and_stop(&mut row.safety)?;
         row.metrics.extend(metrics.iter().map(|metric| Part::Groups(count).listed(metric)));
     }
@@ -155,7 +158,14 @@ impl<'a> Groups<'a> {
             let maker = job.command_maker()?;
             loops.push(Arc::new(ClosedLoop::of_workload(cluster.clone(), runtime, maker, STEP_TIMEOUT)));
         }
-        host.call("first commands", STEP_TIMEOUT, send_one_to_each(loops[known..].to_vec()))??;
+        let first = |clients: &Arc<ClosedLoop>| {
+            let clients = clients.clone();
+            async move { clients.round(1, 1, STEP_TIMEOUT).await }
+        };
+        let firsts = all_at_once(loops[known..].iter().map(first).collect());
+        host.call("first commands", STEP_TIMEOUT, firsts)?
+            .into_iter()
+            .try_for_each(|ended| ended.map(drop))?;
         Ok(())
     }
 
@@ -236,25 +246,48 @@ impl<'a> Groups<'a> {
 
     fn check_and_stop(self, safety: &mut Safety) -> Result<(), RunError> {
         let limits = self.job.limits;
-        for (cluster, clients) in self.clusters.into_iter().zip(&self.loops) {
+        let check = |(cluster, clients): (&Arc<dyn Cluster>, &Arc<ClosedLoop>)| {
             let claims = Claims { submitted: clients.submitted(), acknowledged: clients.acknowledged() };
-            let is_first = Arc::ptr_eq(&cluster, self.host.cluster());
-            let check = async move {
+            let is_first = Arc::ptr_eq(cluster, self.host.cluster());
+            let cluster = cluster.clone();
+            async move {
                 let checked = settle_and_check(cluster.clone(), claims, limits.settle).await;
                 // The host stops its own cluster.
                 if !is_first {
                     cluster.stop().await;
                 }
                 checked
-            };
-            let mut checked = self.host.call("safety check", limits.settle + limits.grace, check)?;
-            if let Some(registers) = clients.registers() {
-                registers.judge(&mut checked);
             }
-            safety.include(checked);
+        };
+        for (clusters, loops) in self.clusters.chunks(GROUPS_PER_STEP).zip(self.loops.chunks(GROUPS_PER_STEP))
+        {
+            let checks = all_at_once(clusters.iter().zip(loops).map(check).collect());
+            let limit = if clusters.len() > 1 { STEP_TIMEOUT } else { limits.settle + limits.grace };
+            for (mut checked, clients) in
+                self.host.call("safety check", limit, checks)?.into_iter().zip(loops)
+            {
+                if let Some(registers) = clients.registers() {
+                    registers.judge(&mut checked);
+                }
+                safety.include(checked);
+            }
         }
         Ok(())
     }
+}
+
+/// Runs the futures concurrently, and returns their outputs in order. One after the other, each would wait for the heartbeats
+/// of all groups, and on a busy machine for a core.
+async fn all_at_once<T: Send + 'static>(futures: Vec<impl Future<Output = T> + Send + 'static>) -> Vec<T> {
+    let tasks: Vec<_> = futures.into_iter().map(tokio::spawn).collect();
+    let mut outputs = Vec::with_capacity(tasks.len());
+    for task in tasks {
+        match task.await.map_err(JoinError::try_into_panic) {
+            Ok(output) => outputs.push(output),
+            Err(panic) => resume_unwind(panic.unwrap_or_else(|cancelled| Box::new(cancelled))),
+        }
+    }
+    outputs
 }
 
 fn live_bytes() -> Option<f64> {
