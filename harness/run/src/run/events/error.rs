@@ -5,6 +5,7 @@ use protocol_core::{ActionError, LaunchError};
 use thiserror::Error;
 
 use super::super::RunError;
+use crate::host::HostError;
 
 /// The reason why an episode produced no numbers.
 #[derive(Debug, Error)]
@@ -18,6 +19,11 @@ pub(super) enum EventError {
          that makes the system flush before it responds"
     )]
     NoFlushAffected,
+    /// No cycle had a healthy period.
+    #[error(
+        "the cluster fell behind its load even before the events, so no outage can be measured: lower `rate_per_s`"
+    )]
+    Overloaded,
     /// Violations were found although the cluster's final check did not run, with the failure that prevented it.
     #[error("{}", .0.violations.join("; "))]
     Violations(Box<Safety>, Option<String>),
@@ -27,6 +33,15 @@ pub(super) enum EventError {
 }
 
 impl EventError {
+    /// Returns whether the cluster failed before any event happened to it.
+    pub(super) fn precedes_events(&self) -> bool {
+        matches!(
+            self,
+            EventError::Overloaded
+                | EventError::Run(RunError::NoFirstCommit(_) | RunError::Host(HostError::Launch(_)))
+        )
+    }
+
     /// Adds the violations that were found before this error, if there are any. Neither must hide the other.
     pub(super) fn or_violations(self, found: &Safety) -> EventError {
         let mut found = Box::new(found.clone());

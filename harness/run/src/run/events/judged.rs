@@ -12,7 +12,7 @@ use protocol_core::{Counters, Traffic};
 use super::availability::{Served, availability_metrics, served, virtual_availability_metrics};
 use super::cause::unrecovered_ns;
 use super::cycle::ObservedCycle;
-use super::error::{EventError, failed};
+use super::error::EventError;
 use super::tolerance::Tolerance;
 use crate::measure::{
     FaultMarks, disk_metrics, fault_cycle_with_periods, fault_metrics, longest_gap_before, longest_outage,
@@ -120,9 +120,7 @@ impl EvaluatedCycles {
         if self.all.is_empty() || self.all.iter().any(|cycle| !cycle.is_overloaded) {
             return Ok(());
         }
-        Err(failed(
-            "the cluster fell behind its load even before the events, so no outage can be measured: lower `rate_per_s`",
-        ))
+        Err(EventError::Overloaded)
     }
 
     /// Returns whether the cluster had to keep serving at every moment of every cycle.

@@ -7,6 +7,7 @@ mod condition;
 mod cycle;
 mod error;
 mod failover;
+mod failures;
 mod fault_tracker;
 mod feasible;
 mod journal;
@@ -42,6 +43,7 @@ use crate::job::Job;
 use crate::measure::{fault_metrics_of_scenario, keep_one_timeline};
 use crate::place::{Place, disk_fault_refusal, is_server, promises_disks};
 use error::EventError;
+use failures::Failures;
 use feasible::find_infeasible_fault;
 use judged::{ClusterRun, EvaluatedCycles};
 use real_time::ClusterTrace;
@@ -91,13 +93,14 @@ pub(super) fn run(
     result: &mut Row,
     record: &mut Record,
 ) -> Result<(), RunError> {
-    let mut failed = Vec::new();
+    let mut failures = Failures::default();
     result.exact =
         episodes.iter().any(|episode| episode.load.clock != Clock::Real).then(ExactResult::default);
     for episode in episodes.iter().take_while(|_| !interrupt::requested()) {
         let tolerance = tolerance(job, episode)?;
         let mut found = FaultResult::empty(episode.name.clone(), tolerance.tolerates_each());
-        found.not_measured = refusal(job, place, episode)?;
+        let size = (episode.replicas(), episode.state_bytes().unwrap_or(0));
+        found.not_measured = refusal(job, place, episode)?.or_else(|| failures.skip(size));
         if found.not_measured.is_none() {
             let mut run = EpisodeRun {
                 job,
@@ -118,10 +121,16 @@ pub(super) fn run(
                 record.episodes.push(EpisodeRecord { name: episode.name.clone(), cycles });
             }
             keep_one_timeline(&mut found.cycles);
+            failures.record_start(
+                &episode.name,
+                size,
+                ended.as_ref().is_err_and(EventError::precedes_events),
+            );
             match ended {
                 Err(EventError::Violations(safety, failure)) => {
-                    let failure = failure.filter(|_| !interrupt::requested());
-                    failed.extend(failure.map(|why| format!("{}: {why}", found.fault)));
+                    if let Some(why) = failure.filter(|_| !interrupt::requested()) {
+                        failures.add(&found.fault, why);
+                    }
                     let mut safety = Safety { checked: true, ..*safety };
                     found.note_check(&mut safety);
                     result.safety.include(safety);
@@ -133,19 +142,20 @@ pub(super) fn run(
                 Err(error) => {
                     let had_no_effect =
                         matches!(error, EventError::NoFlushAffected) && tolerance.promises_disks;
-                    let fails = had_no_effect || matches!(error, EventError::Run(_));
-                    failed.extend(fails.then(|| format!("{}: {error}", found.fault)));
+                    if had_no_effect || matches!(error, EventError::Run(_) | EventError::Overloaded) {
+                        failures.add(&found.fault, error.to_string());
+                    }
                     found.not_measured = Some(error.to_string());
                 }
             }
         }
         result.faults.push(found);
     }
-    conclude(failed, result);
+    conclude(failures.describe(), result);
     Ok(())
 }
 
-fn conclude(mut failed: Vec<String>, row: &mut Row) {
+fn conclude(mut failure: Option<String>, row: &mut Row) {
     row.metrics = fault_metrics_of_scenario(&row.faults);
     let has = |quantity| row.metrics.iter().any(|metric| metric.key.is(quantity));
     if row.exact.is_none() && has(metric::SNAPSHOT_BYTES_SENT) && !has(metric::LEADER_CPU_NS) {
@@ -153,14 +163,24 @@ fn conclude(mut failed: Vec<String>, row: &mut Row) {
         row.disturbed.push(why.into());
     }
     let reasons: Option<Vec<&String>> = row.faults.iter().map(|fault| fault.not_measured.as_ref()).collect();
-    if let Some([why, ..]) = reasons.as_deref().filter(|_| failed.is_empty() && !interrupt::requested()) {
-        failed.push(format!("nothing was measured: {why}"));
+    if let Some([why, ..]) = reasons.as_deref().filter(|_| failure.is_none() && !interrupt::requested()) {
+        failure = Some(format!("nothing was measured: {why}"));
     }
-    if !failed.is_empty() {
-        row.outcome = Outcome::Failed { reason: failed.join("; ") };
+    if let Some(reason) = failure {
+        row.outcome = Outcome::Failed { reason };
     } else if interrupt::requested() {
         row.outcome = Outcome::Interrupted;
     }
+}
+
+/// Returns how many clusters of an episode exist at once, of which only one has load. An update that gossip has lost stays open
+/// until its timeout, and its idle cluster waits for that while the next cycles run.
+pub(super) fn clusters_at_once(job: &Job) -> usize {
+    const GOSSIP_CLUSTERS: usize = 3;
+    let may_wait = job.protocol.descriptor().order == Order::Set
+        && job.is_in_this_process()
+        && job.plan.network.base_port.is_none();
+    if may_wait { GOSSIP_CLUSTERS } else { 1 }
 }
 
 /// The state of one episode while its clusters run.
@@ -221,22 +241,32 @@ impl EpisodeRun<'_> {
             is_server(&*job.protocol) && shows_its_health && episode.procedures().next().is_none();
         let per_cluster = if is_reused { episode.repeats } else { 1 };
         let mut cluster_traces: Vec<ClusterTrace> = Vec::new();
-        for first in (0..episode.repeats).step_by(per_cluster).take_while(|_| !interrupt::requested()) {
-            let cycles = first..first + per_cluster;
-            let fsync = &mut self.result.fsync;
-            match real_time::run(job, tolerance, cycles, self.folder, self.progress, fsync) {
-                Ok((run, cluster_trace)) => {
-                    let evaluated = self.check(run);
-                    self.evaluated.include(evaluated);
-                    cluster_traces.push(cluster_trace);
+        let firsts: Vec<usize> = (0..episode.repeats).step_by(per_cluster).collect();
+        'cycles: for firsts in firsts.chunks(clusters_at_once(job)) {
+            let mut cycled = Vec::new();
+            for &first in firsts.iter().take_while(|_| !interrupt::requested()) {
+                let cycles = first..first + per_cluster;
+                let fsync = &mut self.result.fsync;
+                cycled.push(real_time::run(job, tolerance, cycles, self.folder, self.progress, fsync));
+                if cycled.last().is_some_and(Result::is_err) {
+                    break;
                 }
-                Err(error @ EventError::Violations(..)) => return Err(error),
-                // Earlier clusters keep their numbers.
-                Err(_) if interrupt::requested() => break,
-                // Occasionally a fault meets no flush, and the cycle is skipped. If that happens in the first cycle,
-                // the system may never flush, and is not tried again.
-                Err(EventError::NoFlushAffected) if !cluster_traces.is_empty() => {}
-                Err(error) => return Err(error),
+            }
+            for cluster in cycled {
+                match cluster.and_then(|cluster| real_time::finish(cluster, tolerance, self.progress)) {
+                    Ok((run, cluster_trace)) => {
+                        let evaluated = self.check(run);
+                        self.evaluated.include(evaluated);
+                        cluster_traces.push(cluster_trace);
+                    }
+                    Err(error @ EventError::Violations(..)) => return Err(error),
+                    // Earlier clusters keep their numbers.
+                    Err(_) if interrupt::requested() => break 'cycles,
+                    // Occasionally a fault meets no flush, and the cycle is skipped. If that happens in the first cycle,
+                    // the system may never flush, and is not tried again.
+                    Err(EventError::NoFlushAffected) if !cluster_traces.is_empty() => {}
+                    Err(error) => return Err(error),
+                }
             }
         }
         if !self.is_safe {

@@ -12,7 +12,7 @@ use consensus_bench_load::progress::Progress;
 use protocol_core::Cluster;
 
 use super::super::open::OpenLoad;
-use super::super::{RunError, Stage};
+use super::super::{RunError, RunningLoad, Stage};
 use crate::job::Job;
 use crate::safety::{Claims, Registers};
 
@@ -24,7 +24,7 @@ const MARGIN_S: f64 = 0.05;
 const LATE_SLICE_S: f64 = 0.25;
 
 /// Runs `act` while the cluster is under `rate_per_s` requests per second. `act` receives the load's epoch and tracker,
-/// and is planned to take `planned_s` seconds. Returns its result and the load's record.
+/// and is planned to take `planned_s` seconds. Returns its result once the last request has been sent.
 pub(super) fn under_load<T>(
     job: &Job,
     rate_per_s: f64,
@@ -32,7 +32,7 @@ pub(super) fn under_load<T>(
     stage: &Stage,
     progress: &Progress,
     act: impl FnOnce(Instant, Arc<RequestTracker>) -> T,
-) -> Result<(T, FaultLoadRecord), RunError> {
+) -> Result<(T, EndingLoad), RunError> {
     let (started, has_started) = channel();
     let over = Arc::new(AtomicBool::new(false));
     let mut open = OpenLoad::of(job)?;
@@ -43,9 +43,28 @@ pub(super) fn under_load<T>(
     let acted = interrupt::receive(&has_started, patience, Duration::ZERO)
         .map(|(epoch, tracker)| act(epoch, tracker));
     over.store(true, Relaxed);
-    // If the load failed before it started, its own error gives the reason.
-    let load = load.wait(job.plan.timeout() * 2 + patience).map_err(|error| stage.cause_of(error))?;
-    Ok((acted.map_err(|_| RunError::NoFirstCommit(patience))?, load))
+    let load = EndingLoad { load, limit: job.plan.timeout() * 2 + patience };
+    let Ok(acted) = acted else {
+        // If the load failed before it started, its own error gives the reason.
+        load.wait(stage)?;
+        return Err(RunError::NoFirstCommit(patience));
+    };
+    // The load closes the channel behind its last request.
+    interrupt::receive(&has_started, load.limit, Duration::ZERO).ok();
+    Ok((acted, load))
+}
+
+/// A load that sends no more, and whose last requests may still be open.
+pub(super) struct EndingLoad {
+    load: RunningLoad<FaultLoadRecord>,
+    limit: Duration,
+}
+
+impl EndingLoad {
+    /// Waits until every request has ended, and returns the load's record.
+    pub(super) fn wait(self, stage: &Stage) -> Result<FaultLoadRecord, RunError> {
+        self.load.wait(self.limit).map_err(|error| stage.cause_of(error))
+    }
 }
 
 /// The parameters of the load, and its channels to the caller.
@@ -53,7 +72,7 @@ struct FaultLoad {
     open: OpenLoad,
     rate_per_s: f64,
     planned_s: f64,
-    /// The channel that receives the epoch and the tracker once the cluster serves.
+    /// The channel that receives the epoch and the tracker once the cluster serves. It is closed when sending ends.
     started: Sender<(Instant, Arc<RequestTracker>)>,
     over: Arc<AtomicBool>,
 }
@@ -84,6 +103,7 @@ impl FaultLoad {
             let phase = Phase { kind: PhaseKind::Steady, duration_s, requests: None, rate_per_s, ramp: None };
             clients.run(slice, &phase);
         }
+        drop(self.started);
         let tracker = clients.finish();
         let claims = Claims { submitted: tracker.submitted(), acknowledged: tracker.acknowledged() };
         let trace = tracker.take_trace_apart();

@@ -29,7 +29,7 @@ use super::links::HealMode;
 use super::loaded_cluster::{LoadedCluster, ReadProbe, WatchConfig};
 use super::procedures::state_transfer_time;
 use super::quorum::false_acknowledgements;
-use super::real_load::under_load;
+use super::real_load::{EndingLoad, under_load};
 use super::tolerance::Tolerance;
 use crate::control::{live_leader, max_delivered};
 use crate::job::Job;
@@ -58,7 +58,19 @@ pub(super) struct ClusterTrace {
     pub(super) waited_share: f64,
 }
 
-/// Runs cycles on one new cluster, with its logs below `folder`, and checks its safety.
+/// A cluster whose cycles are over, and whose last requests may still be open.
+pub(super) struct CycledCluster {
+    job: Job,
+    stage: Stage,
+    config: WatchConfig,
+    load: EndingLoad,
+    seen: Result<Vec<ObservedCycle>, EventError>,
+    states: StateHistory,
+    journal: Journal,
+    waited_share: f64,
+}
+
+/// Runs cycles on one new cluster, with its logs below `folder`.
 pub(super) fn run(
     job: &Job,
     tolerance: &Tolerance,
@@ -66,7 +78,7 @@ pub(super) fn run(
     folder: &Path,
     progress: &Progress,
     fsync: &mut Option<FsyncCalibration>,
-) -> Result<(ClusterRun, ClusterTrace), EventError> {
+) -> Result<CycledCluster, EventError> {
     let episode = tolerance.episode;
     let bandwidth = job.plan.network.bandwidth_bytes_per_s;
     let is_server = is_server(&*job.protocol);
@@ -112,6 +124,18 @@ pub(super) fn run(
             cluster.cycles(tolerance, &specs, progress)
         })?;
     let waited_share = CoreUse::of(&**stage.cluster()).share_waited_since(&before);
+    Ok(CycledCluster { job: job.clone(), stage, config, load, seen, states, journal, waited_share })
+}
+
+/// Waits for a cluster's last requests, checks its safety and evaluates its cycles.
+pub(super) fn finish(
+    cluster: CycledCluster,
+    tolerance: &Tolerance,
+    progress: &Progress,
+) -> Result<(ClusterRun, ClusterTrace), EventError> {
+    let CycledCluster { job, stage, config, load, seen, states, journal, waited_share } = cluster;
+    let (job, episode) = (&job, tolerance.episode);
+    let load = load.wait(&stage)?;
     // The clients' record shows these violations, whatever fails later.
     let completed = seen.as_deref().unwrap_or_default();
     let violations = false_acknowledgements(tolerance, &journal, completed, &load.sent, None);
