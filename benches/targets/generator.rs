@@ -11,7 +11,7 @@ use consensus_bench::load::{Book, Pacer, Recorder, Schedule};
 use consensus_bench::output::say;
 use consensus_bench::scenario::Arrivals;
 use criterion::Criterion;
-use protocol_core::{Answers, Committed, Phases, Slot};
+use protocol_core::{Answers, Committed, Phases, Slot, notices};
 
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// A timeout so long that requests sent at the epoch have not expired when the benchmark ends.
@@ -19,11 +19,15 @@ const NO_TIMEOUT: Duration = Duration::from_secs(86_400);
 const PACED_RATES: [f64; 3] = [1_000.0, 10_000.0, 100_000.0];
 
 fn main() -> ExitCode {
+    let args = BenchArgs::from_env();
+    let is_whole = args.filter.is_none() && args.exact.is_none() && !(args.list || args.test || args.profile);
+    if is_whole && std::env::args().all(|flag| flag != "--quiet") {
+        notices::print(format_args!("generator takes about 10 s"));
+    }
     with_criterion(|criterion| {
         record(criterion);
         answer(criterion);
     });
-    let args = BenchArgs::from_env();
     for rate in PACED_RATES {
         let id = format!("generator/pacer/rate={rate}");
         if args.profile || !args.wants(&id) {

@@ -10,6 +10,7 @@ mod growth;
 mod overview;
 mod pace;
 mod profiles;
+mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -27,7 +28,7 @@ use consensus_bench_data::{machine, topology};
 use consensus_bench_history::{History, Retention};
 use consensus_bench_judge::RuleOverrides;
 use consensus_bench_load::interrupt;
-use consensus_bench_load::progress::{Progress, ProgressLine, Verbosity};
+use consensus_bench_load::progress::{Steps, Verbosity};
 use consensus_bench_load::quantity::counted;
 use consensus_bench_paired::fresh_life::run_with_fresh_lives;
 use consensus_bench_process::exit::{
@@ -49,6 +50,7 @@ use consensus_bench_store::{
 use overview::Overview;
 use pace::WriteThrottle;
 use protocol_core::Descriptor;
+pub(crate) use steps::Agenda;
 use thiserror::Error;
 
 use crate::call::Call;
@@ -151,6 +153,8 @@ pub struct Session {
     printed_notes: BTreeSet<String>,
     /// The workloads whose growth is measured at the end.
     wanted_growth: Vec<(&'static CodePath, Registration)>,
+    /// The steps, which are unknown unless they were announced.
+    steps: Steps,
     stopped: bool,
     exit_code: u8,
 }
@@ -196,6 +200,7 @@ impl Session {
             folder: None,
             history: None,
             label: label.into(),
+            steps: Steps::unknown(options.verbosity),
             options,
             has_baseline: baseline.is_some(),
             baseline,
@@ -282,6 +287,10 @@ impl Session {
         scaled_job_of(protocol, plan, earlier.next_back().map(|row| &row.plan), &self.store.home)
     }
 
+    pub(crate) fn steps(&self) -> &Steps {
+        &self.steps
+    }
+
     /// Returns the folder for logs and results.
     pub(crate) fn home(&self) -> &Path {
         &self.store.home
@@ -292,15 +301,15 @@ impl Session {
             Ok(folder) => folder,
             Err(error) => return self.failed(id, &error.to_string()),
         };
-        if let Err(error) = hooks::before(job, &folder.path) {
+        if let Err(error) = hooks::before(job, &folder.path, self.options.verbosity) {
             self.stopped = true;
             return self.failed(id, &format!("{error}\nthe remaining benchmarks are skipped"));
         }
         self.record_topologies(job);
-        let progress = Progress::default();
-        let line = ProgressLine::show(id, &progress, self.options.verbosity);
-        let row = run_with_fresh_lives(job, &folder.path, &progress);
-        drop(line);
+        let line = self.steps.begin(id);
+        let listed = line.progress().listed_as(id);
+        let row = run_with_fresh_lives(job, &folder.path, line.progress());
+        drop((line, listed));
         self.record_row(id, job, &folder, row);
     }
 
@@ -330,7 +339,9 @@ impl Session {
             self.write(id, folder);
         }
         self.add_to_history(id, &row);
-        if let Err(error) = hooks::after(job, &folder.path, &folder.results_path(), &row) {
+        if let Err(error) =
+            hooks::after(job, &folder.path, &folder.results_path(), &row, self.options.verbosity)
+        {
             self.failed(id, &error.to_string());
         }
     }

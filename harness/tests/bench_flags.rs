@@ -128,7 +128,12 @@ fn try_flag(flag: &str, at: &Workspace) {
             [true, false]
         ),
         "--verbose" => at.says("cost --verbose", 0, "results: "),
-        "--quiet" => assert!(!at.bench("cost --quiet", 0).contains("running")),
+        "--quiet" => {
+            let [usual, quiet] = ["cost", "cost --quiet"].map(|arguments| at.bench(arguments, 0));
+            for words in ["overview takes ", "running"] {
+                assert!(usual.contains(words) && !quiet.contains(words), "{usual}\n{quiet}");
+            }
+        }
         "--noplot" => {
             assert!(!at.bench("cost --noplot", 0).contains("report: ") && !at.has_page());
             assert!(at.bench("cost", 0).contains("report: ") && at.has_page());

@@ -208,6 +208,16 @@ fn with_hooks(hooks: &str, duration_s: f64) -> Place {
 }
 
 #[test]
+fn what_a_hook_prints_is_shown_beside_the_json() {
+    let place = with_hooks("pre = ['echo before $CONSENSUS_BENCH_PROTOCOL'], post = ['printf after']", 0.1);
+    let output = place.run("run --file hooks.toml --protocol raft-rs --format json");
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(said.contains("pre hook: before raft-rs\n") && said.contains("post hook: after\n"), "{said}");
+    serde_json::from_slice::<serde_json::Value>(&output.stdout).unwrap();
+    assert!(place.run("run --file hooks.toml --protocol raft-rs --quiet").stderr.is_empty());
+}
+
+#[test]
 fn the_background_process_of_a_hook_lives_as_long_as_the_run() {
     let place = with_hooks(
         "pre = ['sleep 6000 & echo $! >id'], post = ['grep -q sleep /proc/$(cat id)/cmdline']",

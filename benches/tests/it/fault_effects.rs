@@ -80,3 +80,19 @@ fn an_overloaded_cluster_has_no_outage() {
         );
     }
 }
+
+#[test]
+fn an_overload_before_the_faults_is_reported_once() {
+    let fault = |kind| format!("{{ kind = '{kind}', target = 'follower', for_s = 2.0 }}");
+    let scenario = format!(
+        "[[scenario]]\nname = 'a'\nstorage = 'wal'\nmeasure = {{ kind = 'virtual_fault_tolerance', seeds = 1, \
+         rate_per_s = 1000, topology = 'metro', fault = [{}] }}",
+        ["crash", "pause", "cut"].map(fault).join(", ")
+    );
+    let settings = "--set max_size_per_msg_bytes=0 --set max_inflight_messages=1";
+    let output =
+        Place::with("s.toml", &scenario).run(&format!("run --file s.toml --protocol raft-rs {settings}"));
+    let said = text(&output.stderr);
+    assert_eq!((output.status.code(), said.matches("fell behind its load").count()), (Some(1), 1), "{said}");
+    assert!(said.contains("2 more events would fail alike"), "{said}");
+}

@@ -274,7 +274,7 @@ fn time_and_memory_estimates_are_checked_against_limits() {
     )
     .unwrap();
     let said = text(&place.run("run --file s.toml --protocol raft-rs").stderr);
-    assert!(said.starts_with("this takes at least 2s"), "{said}");
+    assert!(said.starts_with("run takes about 2 s\n"), "{said}");
     place.says("receipt latest --output receipt.json");
     assert!(place.refuses("reproduce receipt.json --budget 1s", 2).contains("`--budget` is 1s"));
 }

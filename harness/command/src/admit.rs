@@ -23,16 +23,12 @@ pub fn admit(jobs: Vec<Job>) -> Result<Admission, Failure> {
     }
 }
 
-/// Describes the minimum time and memory that the admitted jobs need.
-pub fn estimate(admission: &Admission) -> String {
-    let time = time_of(admission);
-    let bytes = admission.needs.memory_bytes;
-    let memory =
-        if bytes < 1e6 { "little".into() } else { format!("at least {} of", in_unit(bytes, "bytes")) };
-    if time.is_zero() {
-        return format!("this takes {memory} memory");
+/// Returns the words about the admitted jobs' memory that follow their duration. They are empty if the jobs need little.
+pub fn memory_words(admission: &Admission) -> String {
+    match admission.needs.memory_bytes {
+        ..1e6 => String::new(),
+        bytes => format!(", with at least {} of memory", in_unit(bytes, "bytes")),
     }
-    format!("this takes at least {} and {memory} memory", humantime::format_duration(time))
 }
 
 /// Returns the minimum time that the admitted jobs need, rounded up to whole seconds.

@@ -20,10 +20,9 @@ use consensus_bench_data::machine;
 use consensus_bench_data::plan::{Plan, Plans};
 use consensus_bench_data::scenario::{self, ScenarioError};
 use consensus_bench_data::text::parse_age;
-use consensus_bench_load::progress::spinner;
-use consensus_bench_process::output::{Stream, note};
+use consensus_bench_load::progress::{StepLine, Steps, Verbosity};
+use consensus_bench_process::output::note;
 use consensus_bench_store::Store;
-use indicatif::ProgressBar;
 
 pub use exit_code::ExitCode;
 use failure::Failure;
@@ -77,25 +76,9 @@ pub fn chosen_plans(file: &Plans, names: &[impl AsRef<str>]) -> Result<Vec<Plan>
     Ok(plans)
 }
 
-/// Returns a spinner that shows the current step on standard error. Without a terminal, the step is printed once a minute
-/// instead.
-pub fn step_line() -> ProgressBar {
-    const LOG_INTERVAL: Duration = Duration::from_secs(60);
-    if Stream::Errors.is_terminal() {
-        let line = spinner();
-        line.enable_steady_tick(Duration::from_millis(200));
-        return line;
-    }
-    let line = ProgressBar::hidden();
-    let shown = line.downgrade();
-    std::thread::spawn(move || {
-        for minutes in 1.. {
-            std::thread::sleep(LOG_INTERVAL);
-            let Some(line) = shown.upgrade().filter(|line| !line.is_finished()) else { return };
-            note!("after {minutes} min: {}", line.message());
-        }
-    });
-    line
+/// Returns the line of work whose steps are not known in advance. Without a terminal, it is printed once a minute.
+pub fn step_line() -> StepLine {
+    Steps::unknown(Verbosity::Normal).sparse().begin("")
 }
 
 /// Returns the store that holds this machine's runs and baselines.

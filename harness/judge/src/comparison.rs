@@ -2,9 +2,10 @@
 //! regressions profiled.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use consensus_bench_load::interrupt;
+use consensus_bench_load::progress::rounded;
 use consensus_bench_paired::workloads::Surveyed;
 use consensus_bench_paired::{
     BASE, ComparisonError, HEAD, PairedComparison, PairedResult, SideSetup, run_comparisons,
@@ -49,7 +50,12 @@ pub fn compare(pairings: &[Pairing], options: &CompareOptions<'_>, observer: Obs
             pass_unmeasured(pairing, options, found);
             continue;
         }
-        (observer.progress)(&format!("counts of {}", pairing.name));
+        (observer.progress)(&format!(
+            "counts of {}, protocol {} of {}",
+            pairing.name,
+            index + 1,
+            pairings.len()
+        ));
         let surveyed = survey(pairing, options, found);
         if let Some((_, error)) = found.failures.iter().find(|(_, error)| error.is_timeout()).cloned() {
             fail_unmeasured(pairing, &error, options, found);
@@ -222,24 +228,17 @@ impl Measured {
             None => plan.time_limit(time_of(options.policy), &specs),
         };
         if !specs.is_empty() {
-            let [time, limit] = [plan.estimated_duration(&specs), limit].map(format_time);
+            let [time, limit] =
+                [plan.estimated_duration(&specs), limit].map(|time| rounded(time.as_secs_f64()));
             (observer.announce)(&format!(
                 "running both programs: about {time} on one idle core if nothing has changed, and at most {limit}"
             ));
         }
         let plan = plan.ending_at(started + limit.mul_f64(1.0 - PROFILES_SHARE));
-        Measured {
-            results: run_comparisons(&specs, &plan, observer.progress),
-            specs,
-            places,
-            until: started + limit,
-        }
-    }
-}
-
-fn format_time(time: Duration) -> String {
-    match time.as_secs_f64() {
-        seconds if seconds < 90.0 => format!("{:.0} s", seconds.max(1.0)),
-        seconds => format!("{:.0} min", seconds / 60.0),
+        let progress = |step: &str| {
+            let left = rounded(limit.saturating_sub(started.elapsed()).as_secs_f64());
+            (observer.progress)(&format!("{step}; at most {left} left"));
+        };
+        Measured { results: run_comparisons(&specs, &plan, progress), specs, places, until: started + limit }
     }
 }

@@ -1,26 +1,23 @@
-//! Progress reporting: a live line on a terminal, and one plain line otherwise.
+//! The progress of a measurement, and the [`Steps`] of the command that it belongs to.
 //!
-//! The generator thread only stores its numbers here. A separate thread draws them, so that a slow terminal delays no
+//! The generator thread only stores its numbers here. A separate thread shows them, so that a slow terminal delays no
 //! request.
 
-use std::io::Write;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+mod forecast;
+mod steps;
+
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use console::Term;
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use protocol_core::notices::Stream;
-
 use protocol_core::{ReplicaId, locked};
 use serde::{Deserialize, Serialize};
 
+pub use forecast::{Step, rounded};
+pub use steps::{StepLine, Steps};
+
 use crate::quantity;
 use crate::recorder::Recorder;
-
-/// The interval at which the line is redrawn.
-const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The handle through which a measurement reports its progress. Clones share their state.
 #[derive(Clone, Debug, Default)]
@@ -149,7 +146,7 @@ impl Progress {
     fn text(&self) -> String {
         let ProgressState { ends, seen: ProgressSnapshot { phase, last, .. } } = self.state().clone();
         let left = ends.map(|ends| ends.saturating_duration_since(Instant::now()).as_secs_f64());
-        let left = left.map_or_else(String::new, |left| format!(", {left:.0} s left"));
+        let left = left.map_or_else(String::new, |left| format!(" for {left:.0} s more"));
         let rates = last.map_or_else(String::new, |last| {
             format!(
                 ": {}/s offered, {}/s achieved, p99 {}",
@@ -165,7 +162,7 @@ impl Progress {
 /// The amount of output during a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Verbosity {
-    /// A live line on a terminal, and otherwise one line when each measurement starts.
+    /// A live line on a terminal, and otherwise a few plain lines.
     #[default]
     Normal,
     /// Only failures are printed.
@@ -175,68 +172,16 @@ pub enum Verbosity {
 /// The progress line of one measurement. It is cleared when dropped.
 #[derive(Debug)]
 pub struct ProgressLine {
-    done: Arc<AtomicBool>,
-    thread: Option<JoinHandle<()>>,
+    _line: StepLine,
     _listed: ListingGuard,
 }
 
 impl ProgressLine {
     /// Shows the progress of `id` on standard error.
     pub fn show(id: &str, progress: &Progress, verbosity: Verbosity) -> ProgressLine {
-        let done = Arc::new(AtomicBool::new(false));
-        let live = Stream::Errors.is_terminal();
-        let thread = match verbosity {
-            Verbosity::Quiet => None,
-            Verbosity::Normal if !live => {
-                // Progress that can't be shown must not end the run.
-                writeln!(Stream::Errors, "{id}: running").ok();
-                None
-            }
-            Verbosity::Normal => {
-                let id = id.to_string();
-                let progress = progress.clone();
-                let done = done.clone();
-                // If the thread cannot be spawned, the run continues without a progress line.
-                std::thread::Builder::new()
-                    .name("progress".into())
-                    .spawn(move || draw(id, &progress, &done))
-                    .ok()
-            }
-        };
-        ProgressLine { done, thread, _listed: progress.listed_as(id) }
+        let _line = Steps::unknown(verbosity).show(id, progress.clone(), Stream::Errors.is_terminal());
+        ProgressLine { _line, _listed: progress.listed_as(id) }
     }
-}
-
-impl Drop for ProgressLine {
-    fn drop(&mut self) {
-        self.done.store(true, Relaxed);
-        if let Some(thread) = self.thread.take() {
-            thread.thread().unpark();
-            thread.join().ok();
-        }
-    }
-}
-
-/// Returns a spinner on standard error, which is hidden unless that is a terminal.
-pub fn spinner() -> ProgressBar {
-    const REDRAWS_PER_S: u8 = 20;
-    let terminal = Term::read_write_pair(std::io::stdin(), Stream::Errors);
-    let target = ProgressDrawTarget::term(terminal, REDRAWS_PER_S);
-    ProgressBar::with_draw_target(None, target).with_style(ProgressStyle::default_spinner())
-}
-
-fn draw(id: String, progress: &Progress, done: &AtomicBool) {
-    let bar = spinner();
-    if let Ok(style) = ProgressStyle::with_template("{spinner} {prefix} [{elapsed}] {wide_msg}") {
-        bar.set_style(style);
-    }
-    bar.set_prefix(id);
-    while !done.load(Relaxed) {
-        bar.set_message(progress.text());
-        bar.tick();
-        std::thread::park_timeout(REDRAW_INTERVAL);
-    }
-    bar.finish_and_clear();
 }
 
 #[cfg(test)]
@@ -248,7 +193,8 @@ mod tests {
         let progress = Progress::default();
         progress.phase("steady", Duration::from_secs(3_600));
         assert!(
-            progress.text().starts_with("steady, 3600 s left") || progress.text().starts_with("steady, 3599")
+            progress.text().starts_with("steady for 3600 s more")
+                || progress.text().starts_with("steady for 3599")
         );
         let mut recorder = Recorder::new(Duration::from_secs(1));
         for _ in 0..50 {

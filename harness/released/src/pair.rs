@@ -9,7 +9,7 @@ use consensus_bench_data::plan::{Plan, placement_of};
 use consensus_bench_data::results::{ClusterConduct, CurvePoint, Knee};
 use consensus_bench_data::row::Row;
 use consensus_bench_load::load::{PhaseRecord, Turns};
-use consensus_bench_load::progress::Progress;
+use consensus_bench_load::progress::{Progress, Verbosity};
 use consensus_bench_run::costs::{self, CalibrationError};
 use consensus_bench_run::hooks::{self, HookError};
 use consensus_bench_run::job::{Job, Limits};
@@ -167,12 +167,12 @@ pub fn live_virtual(
 
 /// Runs the commands before a pair, in order, until one fails.
 pub fn before(pair: &Pair, folder: &Path) -> Result<(), HookError> {
-    hooks::before(&pair.into(), folder)
+    hooks::before(&pair.into(), folder, Verbosity::Normal)
 }
 
 /// Runs all commands after a pair whose results are in `results`, and returns the first failure.
 pub fn after(pair: &Pair, folder: &Path, results: &Path, result: &ScenarioResult) -> Result<(), HookError> {
-    hooks::after(&pair.into(), folder, results, &result.into())
+    hooks::after(&pair.into(), folder, results, &result.into(), Verbosity::Normal)
 }
 
 /// Checks, before anything runs, that every pair that needs calibrated costs has them.

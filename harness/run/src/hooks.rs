@@ -1,5 +1,7 @@
 //! Hooks: the user's commands that run before and after each protocol of a scenario.
 
+mod echo;
+
 use std::path::Path;
 use std::process::{Command, ExitStatus};
 use std::time::Duration;
@@ -9,17 +11,20 @@ use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::Hooks;
 use consensus_bench_load::interrupt;
+use consensus_bench_load::progress::Verbosity;
+use consensus_bench_process::output::note;
 use protocol_live::{Ending, Supervised};
 use thiserror::Error;
 
 use crate::job::Job;
+use echo::Echo;
 
 /// Keeps a hook's shell alive at its end, as long as the file `$1` that it then creates. A daemon of another user can only be
 /// recognised while this shell is its parent.
 const PREAMBLE: &str = r#"hook_end=$1; shift; trap 'hook_code=$?; true 2>/dev/null >"$hook_end" || true
 while [ -e "$hook_end" ]; do sleep 0.01; done; exit $hook_code' EXIT;"#;
 
-/// The reason why a hook failed. The message summarises the hook's output, which is not shown anywhere else.
+/// The reason why a hook failed. The message summarises the hook's output, which a quiet run does not show.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum HookError {
@@ -50,17 +55,23 @@ pub enum HookError {
 }
 
 /// Runs the commands before a job, in order, until one fails.
-pub fn before(job: &Job, folder: &Path) -> Result<(), HookError> {
+pub fn before(job: &Job, folder: &Path, verbosity: Verbosity) -> Result<(), HookError> {
     let hooks = &job.plan.hooks;
     hooks.pre.iter().try_for_each(|command| {
-        run("pre", command, hooks, &interrupt::requested, |process| {
+        run("pre", command, hooks, &interrupt::requested, printer("pre", verbosity), |process| {
             set_environment(process, job, folder);
         })
     })
 }
 
 /// Runs all commands after a job whose results are in `results`, and returns the first failure.
-pub fn after(job: &Job, folder: &Path, results: &Path, row: &Row) -> Result<(), HookError> {
+pub fn after(
+    job: &Job,
+    folder: &Path,
+    results: &Path,
+    row: &Row,
+    verbosity: Verbosity,
+) -> Result<(), HookError> {
     let hooks = &job.plan.hooks;
     let outcome = match &row.outcome {
         Outcome::Completed => "completed",
@@ -73,12 +84,22 @@ pub fn after(job: &Job, folder: &Path, results: &Path, row: &Row) -> Result<(), 
     let is_interrupted = || !was_interrupted && interrupt::requested();
     let mut ended = Ok(());
     for command in &hooks.post {
-        ended = ended.and(run("post", command, hooks, &is_interrupted, |process| {
-            set_environment(process, job, folder);
-            process.env("CONSENSUS_BENCH_RESULTS", results).env("CONSENSUS_BENCH_OUTCOME", outcome);
-        }));
+        ended =
+            ended.and(run("post", command, hooks, &is_interrupted, printer("post", verbosity), |process| {
+                set_environment(process, job, folder);
+                process.env("CONSENSUS_BENCH_RESULTS", results).env("CONSENSUS_BENCH_OUTCOME", outcome);
+            }));
     }
     ended
+}
+
+/// Returns a function that prints a line of a hook's output to standard error.
+fn printer(when: &'static str, verbosity: Verbosity) -> impl FnMut(&str) + Send + 'static {
+    move |line| {
+        if verbosity != Verbosity::Quiet {
+            note!("{when} hook: {line}");
+        }
+    }
 }
 
 fn set_environment(process: &mut Command, job: &Job, folder: &Path) {
@@ -93,6 +114,7 @@ fn run(
     command: &str,
     hooks: &Hooks,
     is_interrupted: &dyn Fn() -> bool,
+    show: impl FnMut(&str) + Send + 'static,
     prepare: impl FnOnce(&mut Command),
 ) -> Result<(), HookError> {
     let io = |source| HookError::Io { when, command: command.into(), source };
@@ -103,18 +125,22 @@ fn run(
     prepare(
         process.args(["-c", &format!("{} {command}", PREAMBLE.replace('\n', "; ")), "sh"]).arg(&has_ended),
     );
-    let mut child = Supervised::start(process).map_err(io)?;
+    let (echo, capture) = Echo::of(&mut process, show).map_err(io)?;
+    let mut child = Supervised::start_captured(process, capture).map_err(io)?;
     let mut ending = child.wait(limit, &|| has_ended.exists() || is_interrupted()).map_err(io)?;
     if std::fs::remove_file(&has_ended).is_ok() {
         ending = child.wait(Duration::MAX, is_interrupted).map_err(io)?;
     }
     let command = command.to_string();
+    if ending.is_success() {
+        echo.finish();
+        // A background process, such as a monitor that a later hook stops, runs until this process ends.
+        std::mem::forget(child);
+        return Ok(());
+    }
+    // The captured output is complete only when no writer is left.
+    drop(echo);
     match ending {
-        Ending::Exited(status) if status.success() => {
-            // A background process, such as a monitor that a later hook stops, runs until this process ends.
-            std::mem::forget(child);
-            Ok(())
-        }
         Ending::Exited(status) => {
             Err(HookError::Failed { when, command, status, output: child.end().to_string() })
         }
@@ -135,12 +161,12 @@ mod tests {
     }
 
     fn message(command: &str, timeout_s: f64) -> String {
-        run("pre", command, &hooks(timeout_s), &|| false, |_| {}).unwrap_err().to_string()
+        run("pre", command, &hooks(timeout_s), &|| false, |_| {}, |_| {}).unwrap_err().to_string()
     }
 
     #[test]
     fn failing_command_is_reported_with_its_output() {
-        assert!(run("pre", "exit 0", &hooks(60.0), &|| false, |_| {}).is_ok());
+        assert!(run("pre", "exit 0", &hooks(60.0), &|| false, |_| {}, |_| {}).is_ok());
         let reported = message("echo to stdout; echo to stderr >&2; exit 3", 60.0);
         for part in ["pre hook", "exit status: 3", "last lines: to stdout | to stderr"] {
             assert!(reported.contains(part), "{reported}");
@@ -167,14 +193,42 @@ mod tests {
         assert!(died, "the child of the command still runs");
     }
 
+    fn shown(command: &str) -> Vec<String> {
+        let (sender, lines) = std::sync::mpsc::channel();
+        let show = move |line: &str| _ = sender.send(line.to_string());
+        run("pre", command, &hooks(60.0), &|| false, show, |_| {}).ok();
+        lines.try_iter().collect()
+    }
+
+    #[test]
+    fn output_is_shown_as_plain_text_before_the_hook_returns() {
+        let printing = r"echo one; echo two >&2; printf '\033[2Jthree'";
+        for end in ["true", "exit 3", "tail -f /dev/null & true"] {
+            assert_eq!(shown(&format!("{printing}; {end}")), ["one", "two", " [2Jthree"], "{end}");
+        }
+    }
+
+    #[test]
+    fn a_flood_of_output_is_cut_off() {
+        let lines = shown("seq 100000");
+        assert_eq!(lines[999..], ["1000", "(only its first 1000 lines are shown)"]);
+    }
+
     #[test]
     fn the_environment_reaches_the_command() {
         let prepared = |process: &mut Command| {
             process.env("CONSENSUS_BENCH_SCENARIO", "mine");
         };
         assert!(
-            run("pre", "test \"$CONSENSUS_BENCH_SCENARIO\" = mine", &hooks(60.0), &|| false, prepared)
-                .is_ok()
+            run(
+                "pre",
+                "test \"$CONSENSUS_BENCH_SCENARIO\" = mine",
+                &hooks(60.0),
+                &|| false,
+                |_| {},
+                prepared
+            )
+            .is_ok()
         );
     }
 }

@@ -15,6 +15,10 @@ pub mod block {
 pub mod control;
 pub mod costs;
 mod deployed;
+/// Estimated durations. They are for the crates of the harness, and not exported to programs.
+pub mod duration {
+    pub use crate::run::duration::Estimator;
+}
 pub mod findings;
 pub mod histogram_log;
 pub mod hooks;

@@ -2,7 +2,9 @@
 //! that also apply to the harness.
 
 use std::process::Command;
+use std::time::Duration;
 
+use consensus_bench_load::progress::Verbosity;
 use consensus_bench_process::child::{QUICK, output_of};
 use consensus_bench_process::exit::EXIT_USAGE;
 use consensus_bench_process::output::note;
@@ -151,6 +153,9 @@ pub(super) struct CriterionFlags {
     pub(super) load_baseline: Option<String>,
     /// The length of each profile, in seconds.
     pub(super) profile_s: Option<f64>,
+    /// The times of `--warm-up-time` and `--measurement-time`, in seconds.
+    warm_up_s: Option<f64>,
+    measurement_s: Option<f64>,
     /// The first flag that acts only on the closed loops that Criterion times.
     pub(super) for_closed_loops: Option<String>,
     pub(super) preferences: Preferences,
@@ -163,6 +168,27 @@ impl CriterionFlags {
             note!("error: {error}");
             std::process::exit(i32::from(EXIT_USAGE))
         })
+    }
+
+    /// Returns the seconds for which Criterion runs a benchmark that has these default times.
+    pub(super) fn sampling_s(&self, warm_up: Duration, measurement: Duration) -> f64 {
+        let warm_up_s = self.warm_up_s.unwrap_or(warm_up.as_secs_f64());
+        self.profile_s.unwrap_or(warm_up_s + self.measurement_s.unwrap_or(measurement.as_secs_f64()))
+    }
+
+    /// Returns the amount of progress output. A test or a list has none.
+    pub(super) fn verbosity(&self, args: &BenchArgs) -> Verbosity {
+        if self.quiet || args.list || args.test && !self.verbose {
+            Verbosity::Quiet
+        } else {
+            Verbosity::Normal
+        }
+    }
+
+    /// Returns whether the growth of timed workloads is measured. A comparison judges the largest size, and another format is
+    /// for a program to read.
+    pub(super) fn wants_growth(&self, args: &BenchArgs) -> bool {
+        !(args.test || args.list || args.profile || self.has_format) && args.baseline.is_none()
     }
 
     fn parse(arguments: impl IntoIterator<Item = String>) -> Result<CriterionFlags, String> {
@@ -178,6 +204,8 @@ impl CriterionFlags {
                 "--discard-baseline" => flags.discards_samples = true,
                 "--load-baseline" => flags.load_baseline = value,
                 "--profile-time" => flags.profile_s = number,
+                "--warm-up-time" => flags.warm_up_s = number,
+                "--measurement-time" => flags.measurement_s = number,
                 "--noise-threshold" => rules.tolerance = number,
                 "--significance-level" => rules.significance = number,
                 "-n" | "--noplot" => flags.preferences.has_no_pages = true,

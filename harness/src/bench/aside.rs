@@ -51,13 +51,11 @@ impl Redirection {
 }
 
 impl OutputCapture {
-    /// Starts redirecting. Output that is shown on a terminal is not captured, and neither is the progress line that
-    /// Criterion shows and erases there.
+    /// Starts redirecting. Output that is shown on a terminal is not captured.
     pub(super) fn begin(is_shown: bool) -> io::Result<OutputCapture> {
-        let is_terminal = Stream::Output.is_terminal();
         match is_shown {
-            true => OutputCapture::new([!is_terminal, !Stream::Errors.is_terminal()], true),
-            false => OutputCapture::new([true, !is_terminal], false),
+            true => OutputCapture::new([!Stream::Output.is_terminal(), !Stream::Errors.is_terminal()], true),
+            false => OutputCapture::hide_all(),
         }
     }
 

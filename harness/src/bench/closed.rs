@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 use consensus_bench_data::machine::file_system::log_folder;
 use consensus_bench_data::plan::Plan;
 use consensus_bench_load::interrupt;
+use consensus_bench_load::progress::{StepLine, Steps};
 use consensus_bench_process::exit::{EXIT_UNSAFE, final_code, print_violations};
 use consensus_bench_process::output::{say, write_stderr};
 use consensus_bench_run::block::CoreUse;
@@ -18,6 +19,7 @@ use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::Suite;
 use criterion::measurement::WallTime;
 use criterion::{BenchmarkGroup, BenchmarkId, Criterion, PlottingBackend, Throughput};
+use protocol_core::notices::keep_streams;
 use protocol_core::{Family, Operation, Order};
 
 use super::args::{BenchArgs, CriterionFlags, hide_baseline_from_criterion};
@@ -28,6 +30,9 @@ use super::test_flags;
 use super::times::{LoopTiming, times_table};
 use crate::session::Session;
 
+/// The default times of Criterion's benchmarks.
+pub(super) const WARM_UP_TIME: Duration = Duration::from_millis(300);
+pub(super) const MEASUREMENT_TIME: Duration = Duration::from_secs(1);
 /// The time that one sample may take before the cluster counts as hung.
 pub(super) const SAMPLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of commands in the round that checks the cluster before Criterion times it.
@@ -43,6 +48,8 @@ pub fn criterion() -> Criterion {
 /// output is passed on by the harness. Pass the target's exit code through `exit::final_code` afterwards.
 pub fn with_criterion(benchmarks: impl FnOnce(&mut Criterion)) {
     let mut criterion = criterion();
+    // Progress then reaches the user at once, and not with Criterion's output.
+    keep_streams().ok();
     run_captured(true, || {
         benchmarks(&mut criterion);
         criterion.final_summary();
@@ -63,8 +70,8 @@ pub(super) fn configured_criterion(defaults: impl FnOnce(Criterion) -> Criterion
     let criterion = criterion
         .plotting_backend(PlottingBackend::Plotters)
         .sample_size(15)
-        .warm_up_time(Duration::from_millis(300))
-        .measurement_time(Duration::from_millis(1000))
+        .warm_up_time(WARM_UP_TIME)
+        .measurement_time(MEASUREMENT_TIME)
         // The default of fifty times as many resamples takes longer than the measurement, and only improves the third
         // digit of a confidence interval.
         .nresamples(2_000)
@@ -111,7 +118,11 @@ impl ClosedLoops<'_> {
                 let parameter = clients_parameter(clients);
                 let id = [plan.name.as_str(), &protocol.name, &parameter];
                 let started = SystemTime::now();
-                match closed_loop(&mut group, self.args, &job, clients, shows_output) {
+                let name = id.join("/");
+                let line = self.args.wants(&name).then(|| begin_step(session.steps(), &name, shows_output));
+                let timed = closed_loop(&mut group, self.args, &job, clients, shows_output);
+                drop(line);
+                match timed {
                     Ok(share) => waited.push(share),
                     Err(reason) => {
                         session.failed(&id.join("/"), &reason);
@@ -179,6 +190,11 @@ pub(super) fn is_measuring(args: &BenchArgs) -> bool {
 /// numbers for a table.
 pub(super) fn shows_output(args: &BenchArgs, criterion_flags: &CriterionFlags) -> bool {
     criterion_flags.verbose || criterion_flags.has_format || !is_measuring(args)
+}
+
+/// Begins the step of one of Criterion's benchmarks, whose output would run into a live line.
+pub(super) fn begin_step(steps: &Steps, id: &str, shows_output: bool) -> StepLine {
+    if shows_output { steps.begin_plainly(id) } else { steps.begin(id) }
 }
 
 /// Runs `work`, and hides Criterion's output unless `shows_output` is set.

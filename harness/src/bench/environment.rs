@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use consensus_bench_data::plan::Plans;
 use consensus_bench_data::scenario::{self, ScenarioError};
 use consensus_bench_process::caller::{folder_of_caller, variable};
+use consensus_bench_run::suite::Suite;
 
 use super::args::BenchArgs;
 
@@ -18,13 +19,31 @@ pub const PROTOCOLS_VARIABLE: &str = "CONSENSUS_BENCH_PROTOCOLS";
 pub const FILE_VARIABLE: &str = "CONSENSUS_BENCH_SCENARIOS";
 
 /// Returns the names of the protocols to measure in place of the `usual` ones. An empty list means all.
-pub(super) fn chosen_protocols(usual: &[&str], args: &BenchArgs) -> Vec<String> {
+pub(super) fn chosen_protocols(usual: &[&str], suite: &Suite, args: &BenchArgs) -> Vec<String> {
     match variable(PROTOCOLS_VARIABLE) {
         Some(asked) if asked == "all" => Vec::new(),
         Some(asked) => asked.split(',').map(str::to_string).collect(),
-        None if args.filter.is_some() || args.exact.is_some() => Vec::new(),
-        None => usual.iter().map(|name| name.to_string()).collect(),
+        None => protocols_under_filter(usual, suite, args),
     }
+}
+
+/// Returns the protocols that a filter may select. A protocol's name adds no other protocol whose name contains it.
+fn protocols_under_filter(usual: &[&str], suite: &Suite, args: &BenchArgs) -> Vec<String> {
+    match named_protocol(suite, args) {
+        Some(named) if !usual.is_empty() => {
+            let names = suite.all().iter().map(|one| one.name.as_str());
+            let is_kept = |name: &&str| *name == named || name.contains(named) && usual.contains(name);
+            names.filter(is_kept).map(String::from).collect()
+        }
+        _ if args.filter.is_some() || args.exact.is_some() => Vec::new(),
+        _ => usual.iter().map(|name| name.to_string()).collect(),
+    }
+}
+
+/// Returns the filter if it is exactly the name of a protocol.
+pub(super) fn named_protocol<'a>(suite: &Suite, args: &'a BenchArgs) -> Option<&'a str> {
+    let filter = args.filter.as_ref()?.as_str();
+    suite.all().iter().any(|one| one.name == filter).then_some(filter)
 }
 
 pub(super) fn configured_plans() -> Result<Plans, ScenarioError> {
@@ -54,4 +73,26 @@ pub(super) fn has_quick_loads() -> bool {
 fn resolve_from_caller(path: PathBuf) -> PathBuf {
     let meant = folder_of_caller().join(&path);
     if !meant.is_file() && path.is_file() { path } else { meant }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_protocols_name_adds_no_other_protocol_that_contains_it() {
+        let mut suite = Suite::default();
+        let protocol = suite.get("no-op").unwrap().protocol.clone();
+        for name in ["bft", "bft-signed", "other"] {
+            suite.register(name, protocol.clone(), Default::default()).unwrap();
+        }
+        let chosen = |usual: &[&str], filter: &str| {
+            let args = BenchArgs::parse(["--bench", filter].map(String::from)).unwrap();
+            protocols_under_filter(usual, &suite, &args)
+        };
+        assert_eq!(chosen(&["bft", "other"], "bft"), ["bft"]);
+        assert_eq!(chosen(&["other"], "bft-signed"), ["bft-signed"]);
+        assert_eq!(chosen(&["bft-signed"], "bft"), ["bft", "bft-signed"]);
+        assert!(chosen(&["other"], "bft.*").is_empty() && chosen(&[], "bft").is_empty());
+    }
 }

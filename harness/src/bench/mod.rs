@@ -3,6 +3,7 @@
 //! Ids have the form `scenario/protocol/parameter=value`. Criterion's flags apply both to the closed loops that
 //! Criterion times and to the open loops that the harness measures.
 
+mod agenda;
 mod args;
 mod aside;
 mod closed;
@@ -37,7 +38,7 @@ use consensus_bench_run::workloads::{CodePath, PATHS};
 use criterion::BenchmarkGroup;
 use criterion::measurement::WallTime;
 pub use environment::{FILE_VARIABLE, PRESET_VARIABLE, PROFILE_VARIABLE, PROTOCOLS_VARIABLE};
-use environment::{chosen_protocols, configured_plans};
+use environment::{chosen_protocols, configured_plans, named_protocol};
 pub use overhead::{Bare, Commit, overhead};
 pub use profiler::PprofProfiler;
 use target::{BenchTarget, usage_error};
@@ -150,10 +151,10 @@ fn scenarios_target(names: &[&str], suite: &Suite) -> Result<BenchTarget, SetupE
 /// Returns the protocols that a target measures, and prints how to select the others.
 fn select_protocols(target: &str, protocols: &[&str], suite: &Suite) -> Result<Suite, SetupError> {
     let args = BenchArgs::from_env();
-    let asked = chosen_protocols(protocols, &args);
+    let asked = chosen_protocols(protocols, suite, &args);
     let selected = suite.select(&asked)?;
     let others = suite.all().len().saturating_sub(selected.all().len());
-    if others > 0 && !args.list {
+    if others > 0 && !args.list && named_protocol(suite, &args).is_none() {
         // Cargo sets this variable for the programs that it starts.
         let package =
             std::env::var("CARGO_PKG_NAME").map_or_else(|_| String::new(), |name| format!(" -p {name}"));

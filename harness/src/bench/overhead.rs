@@ -11,6 +11,7 @@ use std::time::{Duration, SystemTime};
 use consensus_bench_data::machine::file_system::log_folder;
 use consensus_bench_data::plan::Plan;
 use consensus_bench_judge::benchmark::commit;
+use consensus_bench_load::progress::{Step, Steps};
 use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, with_final_code};
 use consensus_bench_process::output::say;
 use consensus_bench_run::job::Job;
@@ -22,11 +23,13 @@ use consensus_bench_table::Table;
 use consensus_bench_table::quantity::{self, NOTHING};
 use criterion::measurement::WallTime;
 use criterion::{BenchmarkGroup, SamplingMode, Throughput};
+use protocol_core::notices::keep_streams;
 
+use super::agenda::ANALYSIS_S;
 use super::args::{BenchArgs, CriterionFlags};
 use super::closed::{
-    SAMPLE_TIMEOUT, checked_round, clients_parameter, configured_criterion, is_measuring, launch_checked,
-    run_captured, shows_output, time_rounds,
+    SAMPLE_TIMEOUT, begin_step, checked_round, clients_parameter, configured_criterion, is_measuring,
+    launch_checked, run_captured, shows_output, time_rounds,
 };
 use super::samples::{SampleStore, TimeEstimate};
 use super::target::report_error;
@@ -77,9 +80,23 @@ fn measure_overhead(suite: &Suite, clients: usize, bare: &[Bare]) -> u8 {
     let mut group = criterion.benchmark_group(GROUP);
     // All blocks have the same length, so that their ratios have equal weight.
     group.throughput(Throughput::Elements(1)).sampling_mode(SamplingMode::Flat);
+    let is_wanted = |name: &str| args.wants(&format!("{GROUP}/{name}/{}", clients_parameter(clients)));
+    let step = |bare: &Bare| {
+        let sides = f64::from(
+            u8::from(is_wanted(bare.protocol)) + u8::from(is_wanted(&format!("bare-{}", bare.protocol))),
+        );
+        // Each side also runs while the other is timed.
+        let side_s = sides * criterion_flags.sampling_s(WARM_UP_TIME, MEASUREMENT_TIME) + ANALYSIS_S;
+        (sides > 0.0 && !args.test).then(|| Step::new(bare.protocol, sides * side_s))
+    };
+    // Progress has to pass Criterion's hidden output.
+    keep_streams().ok();
+    let steps = Steps::estimated(bare.iter().filter_map(step).collect(), criterion_flags.verbosity(&args))
+        .announced(GROUP);
     let mut rows = Vec::new();
     let mut code = EXIT_OK;
     for bare in bare {
+        let line = step(bare).map(|step| begin_step(&steps, &step.name, shows_output));
         let row = suite.get(bare.protocol).map_err(|error| error.to_string()).and_then(|protocol| {
             OverheadBench { protocol, clients, bare, scenario: &scenario, args: &args }.run(
                 &mut group,
@@ -87,6 +104,7 @@ fn measure_overhead(suite: &Suite, clients: usize, bare: &[Bare]) -> u8 {
                 shows_output,
             )
         });
+        drop(line);
         match row {
             // The filter may exclude both benchmarks of a library.
             Ok(row) if row.bare.is_none() && row.adapter.is_none() => {}

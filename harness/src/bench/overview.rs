@@ -24,7 +24,7 @@ const SUMMARISED_SCENARIOS: [&str; 5] =
 /// Returns the overview of the chosen protocols. Returns all scenarios instead if the filter selects individual
 /// scenarios.
 pub(super) fn target(usual: &[&str], suite: &Suite, args: &BenchArgs) -> Result<BenchTarget, SetupError> {
-    let suite = suite.select(&chosen_protocols(usual, args))?;
+    let suite = suite.select(&chosen_protocols(usual, suite, args))?;
     let all = all_scenarios(&suite, args)?;
     // A test runner runs all that is listed, so it gets only what `cargo test` runs.
     let lists_all = args.list && !is_started_as_test();

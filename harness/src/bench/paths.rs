@@ -34,10 +34,10 @@ impl ClosedLoops<'_> {
             else {
                 continue;
             };
-            // A comparison judges the largest size, and another format is for a program to read.
-            if is_measuring(self.args) && self.args.baseline.is_none() && !self.criterion_flags.has_format {
+            if self.criterion_flags.wants_growth(self.args) {
                 session.want_growth(path, protocol);
             }
+            let _line = session.steps().begin_plainly(&row);
             let started = SystemTime::now();
             // Criterion has no way for a benchmark to fail, so a first run decides whether there is one.
             match workload.measure(protocol) {

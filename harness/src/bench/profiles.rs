@@ -26,12 +26,14 @@ impl ClosedLoops<'_> {
                 continue;
             }
             let mut is_idle = false;
+            let line = session.steps().begin(&row);
             let written = in_new_run(|folder| {
                 let taken = profile_benchmark(&job, time, folder)?;
                 is_idle = taken.attribution.sampling.samples < FEWEST_SAMPLES;
                 taken.write(folder)?;
                 Ok(taken.write(&self.samples.folder([&job.plan.name, &job.name, ""]))?)
             });
+            drop(line);
             match written {
                 Ok(files) => say!("{row}: flame graph in {}", files.flame_graph().display()),
                 Err(failure) if is_idle => note!("{}", failure.message),

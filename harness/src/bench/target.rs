@@ -2,23 +2,25 @@
 
 use std::time::Duration;
 
-use consensus_bench_command::{step_line, store};
+use consensus_bench_command::store;
+use consensus_bench_data::plan::Plan;
 use consensus_bench_data::row::Row;
 use consensus_bench_history::{HistoryError, Retention};
 use consensus_bench_judge::benchmark::is_standard;
 use consensus_bench_load::interrupt;
-use consensus_bench_load::progress::Verbosity;
 use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, EXIT_USAGE};
-use consensus_bench_process::output::{Stream, note, say};
+use consensus_bench_process::output::{note, say};
 use consensus_bench_process::printed;
 use consensus_bench_run::admission::{Admission, floor_of};
+use consensus_bench_run::job::Job;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::settle::shorten::for_test;
-use consensus_bench_run::suite::Suite;
+use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_store::{check_name, exit_code_of};
 use consensus_bench_table::fit_terminal;
 
+use super::agenda;
 use super::args::{BenchArgs, CriterionFlags, is_started_as_test};
 use super::closed::{ClosedLoops, criterion, is_measuring};
 use super::environment::has_quick_loads;
@@ -26,7 +28,9 @@ use super::matching::{self, Unmatched};
 use super::samples::{SampleStore, have_a_reader};
 use super::target_scenario::TargetScenario;
 use crate::call::Call;
-use crate::session::{Baselines, Session, SessionError, SessionOptions, check_policy, fails_by_variable};
+use crate::session::{
+    Agenda, Baselines, Session, SessionError, SessionOptions, check_policy, fails_by_variable,
+};
 
 /// The label of the one target that a plain `cargo bench` runs.
 pub(super) const OVERVIEW: &str = "overview";
@@ -140,13 +144,27 @@ impl BenchTarget {
         // The comparison replaces Criterion's closed loops, unless a flag or a program asks for them.
         let has_loops = times_loops
             && (!session.only_compares() || criterion_flags.for_closed_loops.is_some() || have_a_reader());
-        // On a terminal, each measurement has a line of its own.
-        let line = (!criterion_flags.quiet && !Stream::Errors.is_terminal()).then(step_line);
+        let measures_rows = |session: &Session, one: &TargetScenario| {
+            let is_needed = !session.only_compares() || session.compares_rows_of(&one.plan);
+            has_rows(one) && is_needed && loaded.is_none()
+        };
+        if session.shows_steps() && !args.test {
+            let mut agenda = Agenda::default();
+            for scenario in &scenarios {
+                if has_loops {
+                    agenda::add_timed(&mut agenda, scenario, &args, &criterion_flags);
+                }
+                if measures_rows(&session, scenario) {
+                    let jobs = jobs_of(scenario, &args, |one, plan| job_of(one, plan, Limits::default()));
+                    agenda::add_rows(&mut agenda, jobs, is_scaled(scenario, &args));
+                }
+            }
+            session.announce(agenda, "");
+        }
         let criterion = samples.configure(criterion);
         let measured = Vec::new();
         let mut loops = ClosedLoops { criterion, samples, args: &args, criterion_flags, measured };
         for scenario in &scenarios {
-            line.iter().for_each(|line| line.set_message(scenario.plan.name.clone()));
             let clients = scenario.clients();
             if has_loops && !session.is_over() {
                 let profile_s = loops.criterion_flags.profile_s.filter(|_| !(args.list || args.test));
@@ -159,13 +177,11 @@ impl BenchTarget {
                     false => loops.run(&mut session, &scenario.suite, &scenario.plan, &clients),
                 }
             }
-            let is_needed = !session.only_compares() || session.compares_rows_of(&scenario.plan);
-            if has_rows(scenario) && is_needed && loaded.is_none() {
+            if measures_rows(&session, scenario) {
                 measure(&mut session, &args, scenario);
                 session.show_new_rows();
             }
         }
-        drop(line);
         if has_loops {
             loops.finish();
         }
@@ -206,11 +222,9 @@ fn session_options(
     args: &BenchArgs,
     criterion_flags: &CriterionFlags,
 ) -> Result<SessionOptions, HistoryError> {
-    // Without a terminal, each start would print a line, and cargo already names every target that it runs.
-    let quiet = criterion_flags.quiet || !criterion_flags.verbose && !Stream::Errors.is_terminal();
     Ok(SessionOptions {
         baselines: Baselines::from(args),
-        verbosity: if quiet { Verbosity::Quiet } else { Verbosity::Normal },
+        verbosity: criterion_flags.verbosity(args),
         // A test run is not recorded in the history.
         history: if args.test || criterion_flags.discards_samples {
             None
@@ -225,28 +239,41 @@ fn session_options(
 }
 
 fn measure(session: &mut Session, args: &BenchArgs, scenario: &TargetScenario) {
-    let TargetScenario { plan, suite, .. } = scenario;
     if session.is_over() {
         return;
     }
+    if args.list {
+        let wanted = scenario.suite.all().iter().filter(|protocol| scenario.wants_row(protocol, args));
+        return wanted.for_each(|protocol| say!("{}: benchmark", scenario.row_id(protocol)));
+    }
+    let jobs = jobs_of(scenario, args, |protocol, plan| match is_scaled(scenario, args) {
+        true => session.scaled_job(protocol, plan),
+        false => job_of(protocol, plan, Limits::default()),
+    });
+    session.run_admitted(&Admission::of(jobs, session.home()));
+}
+
+/// Returns the jobs of a scenario's rows, each with its id.
+fn jobs_of(
+    scenario: &TargetScenario,
+    args: &BenchArgs,
+    job: impl Fn(&Registration, &Plan) -> Job,
+) -> Vec<(String, Job)> {
+    let TargetScenario { plan, suite, .. } = scenario;
     let plan = if args.test { for_test(plan) } else { plan.clone() };
-    let id_of = |protocol| scenario.row_id(protocol);
     let mut wanted: Vec<_> =
         suite.all().iter().filter(|protocol| scenario.wants_row(protocol, args)).collect();
-    if args.list {
-        return wanted.iter().for_each(|protocol| say!("{}: benchmark", id_of(protocol)));
-    }
     // The instrument's floor is part of every table, whichever protocols are selected. It is omitted for tools that run
     // single benchmarks.
     if !(wanted.is_empty() || args.test || args.exact.is_some() || is_standard(&plan)) {
         wanted.extend(floor_of(suite, &plan));
     }
-    let job = |protocol| match !args.test && has_quick_loads() && !is_standard(&plan) {
-        true => session.scaled_job(protocol, &plan),
-        false => job_of(protocol, &plan, Limits::default()),
-    };
-    let jobs: Vec<_> = wanted.into_iter().map(|protocol| (id_of(protocol), job(protocol))).collect();
-    session.run_admitted(&Admission::of(jobs, session.home()));
+    wanted.into_iter().map(|protocol| (scenario.row_id(protocol), job(protocol, &plan))).collect()
+}
+
+/// Returns whether a scenario's load is scaled to each protocol.
+fn is_scaled(scenario: &TargetScenario, args: &BenchArgs) -> bool {
+    !args.test && has_quick_loads() && !is_standard(&scenario.plan)
 }
 
 pub(super) fn usage_error(error: &dyn std::fmt::Display) -> u8 {

@@ -110,7 +110,7 @@ pub(super) fn baseline(suite: &Suite, command: BaselineCommand) -> Result<u8, Fa
                 counted => counted,
             };
             let counted = counted.map_err(GateError::from)?;
-            line.finish_and_clear();
+            drop(line);
             say!("{}", store.write_instructions_baseline(&counted)?.display());
         }
         BaselineCommand::Rm { name } => store.remove(&name)?,

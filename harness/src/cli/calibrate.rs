@@ -7,6 +7,7 @@ use clap::builder::StringValueParser;
 use clap::{Args, Subcommand};
 use consensus_bench_data::machine::{self, run_delay_ns};
 use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
+use consensus_bench_load::progress::Steps;
 use consensus_bench_model::calibration::{
     self, Calibration, CalibrationDesign, CalibrationError, ProtocolCosts, SCHEMA_VERSION, costs_path,
     is_not_simulated, make_room, measure_machine, measure_protocol, reason_to_replace, whole_costs,
@@ -20,13 +21,15 @@ use consensus_bench_table::quantity;
 use protocol_core::Order;
 use serde::Serialize;
 
+use super::Format;
 use super::accuracy::Accuracy;
 use super::calibrate_gate::CalibrateGate;
 use super::failure::{Failure, NOT_SIMULATED};
 use super::lists::Trimmed;
 use super::validate::Validate;
-use super::{Format, step_line};
 
+/// The step that follows those of the protocols.
+const MACHINE_STEP: &str = "threads, links and the disk";
 /// The number of probes for each of the machine's timings.
 const PROBES: usize = 1_000;
 const BRIEF_PROBES: usize = 80;
@@ -139,11 +142,12 @@ impl Calibrate {
         folder: &Path,
         calibration: &mut Calibration,
     ) -> Result<Vec<(String, String)>, Failure> {
-        let line = step_line();
+        let names = suite.all().iter().map(|one| one.name.as_str());
+        let steps = Steps::counted(names.chain([MACHINE_STEP])).announced_if_long("calibrate");
         let mut not_calibrated = Vec::new();
         for registration in suite.all() {
             let name = &registration.name;
-            line.set_message(format!("{name}: closed loops"));
+            let _line = steps.begin(name);
             let started = Instant::now();
             let waited = run_delay_ns();
             match measure_protocol(registration, design, folder, calibration.calibrated_unix_s) {
@@ -166,10 +170,10 @@ impl Calibrate {
             return Err(Failure::usage(NOT_SIMULATED));
         }
         // The run delay of the probes is not checked, because their threads share a core by design.
-        line.set_message("threads, links and the disk");
+        let line = steps.begin(MACHINE_STEP);
         calibration.machine_times =
             measure_machine(folder, probes).map_err(|error| Failure::of("this machine", error))?;
-        line.finish_and_clear();
+        drop(line);
         Ok(not_calibrated)
     }
 

@@ -225,9 +225,9 @@ impl Compare {
             &selection,
             &options,
             |text| note!("{text}"),
-            |step| line.set_message(step.to_string()),
+            |step| line.set_message(step),
         )?;
-        line.finish_and_clear();
+        drop(line);
         outcome.require_rows(&self.chosen.scenario);
         let printed = match self.judging.format {
             OutputFormat::Text if self.judging.verbose => Some(outcome.screen(true)),

@@ -77,7 +77,7 @@ fn build_and_test(typed: &str) -> Result<String, Failure> {
     let line = step_line();
     line.set_message(format!("building {name}"));
     let built = located.build();
-    line.finish_and_clear();
+    drop(line);
     let failed = |why: String| Failure::tool(format!("{typed}: {why}"));
     built.map_err(failed)?;
     // A server's protocol is built later, because it may need a client of the suite.

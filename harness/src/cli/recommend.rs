@@ -159,7 +159,7 @@ impl Recommend {
                 left -= 1;
             }
         }
-        line.finish_and_clear();
+        drop(line);
         Ok(())
     }
 

@@ -21,7 +21,7 @@ use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_store::lock_file_of;
 
-use super::admit::{admit, estimate, time_of};
+use super::admit::{admit, memory_words, time_of};
 use super::failure::Failure;
 use super::lists::Trimmed;
 use super::values;
@@ -57,11 +57,11 @@ impl Reproduce {
         // Older receipts have rows for jobs that did not run.
         let is_admitted = |row: &ReceiptRow| admission.admitted.iter().any(|(id, _)| *id == row.id());
         claimed.rows.retain(|row| row.safety.submitted > 0 || is_admitted(row));
-        note!("{}", estimate(&admission));
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will lose results: {error}");
         }
         let mut session = Session::start("reproduce", SessionOptions::default())?;
+        session.announce_jobs(&admission.admitted, &memory_words(&admission));
         session.run_admitted(&admission);
         let mut found = Receipt::of(session.current_run());
         let ended = session.finish();
@@ -88,10 +88,10 @@ impl Reproduce {
             return Err(self.refusal(&admission.refusals().join("; ")));
         }
         if time_of(&admission) > self.budget {
-            let needs = estimate(&admission);
+            let needs = values::typed_time(time_of(&admission));
             let budget = values::typed_time(self.budget);
             return Err(self.refusal(&format!(
-                "{needs}, and `--budget` is {budget}: raise the budget, or select rows with --protocol"
+                "this takes at least {needs}, and `--budget` is {budget}: raise the budget, or select rows with --protocol"
             )));
         }
         Ok(admission)

@@ -23,7 +23,7 @@ use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::{Suite, SuiteError};
 use protocol_core::{Operation, check_size};
 
-use super::admit::{admit, estimate};
+use super::admit::{admit, memory_words};
 use super::failure::Failure;
 use super::lists::{Trimmed, expand_all};
 use super::overrides::Overrides;
@@ -141,9 +141,7 @@ impl Run {
                 plan.name
             );
         }
-        if !self.quiet {
-            note!("{}", estimate(&admission));
-        }
+        session.announce_jobs(&admission.admitted, &memory_words(&admission));
         session.run_admitted(&admission);
         let lacks_named_row = admission
             .refused

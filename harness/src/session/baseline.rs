@@ -6,13 +6,13 @@ use consensus_bench_baseline::{
     reason_unusable,
 };
 use consensus_bench_command::failure::Failure;
-use consensus_bench_command::step_line;
 use consensus_bench_compare::{Verdict, common_rows};
 use consensus_bench_data::escape::as_typed;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::row::Row;
 use consensus_bench_judge::policy::{listed_benchmarks, workspace_policy};
 use consensus_bench_judge::why_not_judged;
+use consensus_bench_load::progress::Steps;
 use consensus_bench_process::exit::{
     EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION, EXIT_UNSAFE, EXIT_USAGE, record_violation,
 };
@@ -148,15 +148,15 @@ impl Session {
             has_row: &|row| self.compares_rows_of(&row.plan),
             wanted: self.overview.as_ref().map(|overview| overview.wanted.clone()).unwrap_or_default(),
         };
-        let line = step_line();
+        let line = Steps::unknown(self.options.verbosity).sparse().begin("");
         let outcome = compare_recorded(
             sides,
             &selection,
             &options,
             |text| note!("{text}"),
-            |step| line.set_message(step.to_string()),
+            |step| line.set_message(step),
         );
-        line.finish_and_clear();
+        drop(line);
         Ok(outcome?)
     }
 

@@ -7,13 +7,48 @@ use std::sync::mpsc::channel;
 
 use consensus_bench_data::row::Row;
 use consensus_bench_load::interrupt;
-use consensus_bench_load::progress::{Progress, ProgressLine};
+use consensus_bench_load::progress::Progress;
 use consensus_bench_paired::fresh_life::run_with_fresh_lives;
 use consensus_bench_paired::turns::{can_take_turns, run_in_turns};
 use consensus_bench_run::admission::Admission;
 use consensus_bench_run::job::Job;
 
 use super::Session;
+
+/// The way in which the jobs of one scenario run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Manner {
+    InTurns,
+    InParallel,
+    OneByOne,
+}
+
+impl Manner {
+    pub(super) fn of(jobs: &[(String, Job)]) -> Manner {
+        if can_take_turns(jobs) {
+            Manner::InTurns
+        } else if can_run_in_parallel(jobs) {
+            Manner::InParallel
+        } else {
+            Manner::OneByOne
+        }
+    }
+
+    /// Returns the name of the step in which the jobs run together.
+    pub(super) fn step(self, jobs: &[(String, Job)]) -> String {
+        let scenario = jobs.first().map_or("", |(_, job)| &job.plan.name);
+        let how = if self == Manner::InTurns { "interleaved" } else { "at once" };
+        format!("{scenario}, {} protocols {how}", jobs.len())
+    }
+}
+
+pub(super) fn of_each_scenario(jobs: &[(String, Job)]) -> impl Iterator<Item = &[(String, Job)]> {
+    jobs.chunk_by(|(_, a), (_, b)| a.plan.name == b.plan.name)
+}
+
+pub(super) fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
 
 impl Session {
     /// Prints the refusals and runs the admitted jobs, grouped by scenario. This program must be able to run as its own
@@ -24,16 +59,12 @@ impl Session {
         if !self.check_against_baseline(jobs) {
             return;
         }
-        for of_scenario in jobs.chunk_by(|(_, a), (_, b)| a.plan.name == b.plan.name) {
-            if self.is_over() {
-                break;
-            }
-            if can_take_turns(of_scenario) {
-                self.run_together(of_scenario, "interleaved", run_in_turns);
-            } else if can_run_in_parallel(of_scenario) {
-                self.run_together(of_scenario, "at once", run_in_parallel);
-            } else {
-                self.run_one_by_one(of_scenario);
+        for jobs in of_each_scenario(jobs) {
+            match Manner::of(jobs) {
+                _ if self.is_over() => break,
+                manner @ Manner::InTurns => self.run_together(jobs, &manner.step(jobs), run_in_turns),
+                manner @ Manner::InParallel => self.run_together(jobs, &manner.step(jobs), run_in_parallel),
+                Manner::OneByOne => self.run_one_by_one(jobs),
             }
         }
     }
@@ -50,7 +81,7 @@ impl Session {
     fn run_together(
         &mut self,
         jobs: &[(String, Job)],
-        how: &str,
+        step: &str,
         run: impl FnOnce(&[(String, Job)], &Path, &Progress) -> Vec<(usize, Row)>,
     ) {
         let Some((_, first)) = jobs.first() else { return };
@@ -60,11 +91,10 @@ impl Session {
             Err(error) => return self.failed(name, &error.to_string()),
         };
         jobs.iter().for_each(|(_, job)| self.record_topologies(job));
-        let progress = Progress::default();
-        let id = format!("{name}: {} protocols {how}", jobs.len());
-        let line = ProgressLine::show(&id, &progress, self.options.verbosity);
-        let results = run(jobs, &folder.path, &progress);
-        drop(line);
+        let line = self.steps.begin(step);
+        let listed = line.progress().listed_as(step);
+        let results = run(jobs, &folder.path, line.progress());
+        drop((line, listed));
         for (place, result) in results {
             let (id, job) = &jobs[place];
             self.record_row(id, job, &folder, result);
@@ -82,7 +112,7 @@ fn can_run_in_parallel(jobs: &[(String, Job)]) -> bool {
 
 /// Runs the jobs in parallel, one per core. No further job starts after an interrupt.
 fn run_in_parallel(jobs: &[(String, Job)], folder: &Path, progress: &Progress) -> Vec<(usize, Row)> {
-    let threads = std::thread::available_parallelism().map_or(1, usize::from).min(jobs.len());
+    let threads = cores().min(jobs.len());
     let next = AtomicUsize::new(0);
     let (sender, ended) = channel();
     std::thread::scope(|scope| {
@@ -100,7 +130,7 @@ fn run_in_parallel(jobs: &[(String, Job)], folder: &Path, progress: &Progress) -
         let mut results: Vec<(usize, Row)> = Vec::with_capacity(jobs.len());
         for result in ended {
             results.push(result);
-            progress.step(&format!("{} of {}", results.len(), jobs.len()));
+            progress.step(&format!("{} of {} done", results.len(), jobs.len()));
         }
         results.sort_by_key(|(place, _)| *place);
         results

@@ -3,8 +3,7 @@
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::results::{FOLLOWS_MARK, Knob, Metric, Number};
 use consensus_bench_data::row::Row;
-use consensus_bench_load::progress::{Progress, ProgressLine};
-use consensus_bench_model::doubling::mark_knob_dependent_metrics;
+use consensus_bench_model::doubling::{count_knobs, mark_knob_dependent_metrics};
 use consensus_bench_process::output::say;
 use consensus_bench_run::job::Job;
 use consensus_bench_store::RunFolder;
@@ -21,16 +20,22 @@ impl Session {
         Session { knobs, ..self }
     }
 
+    /// Returns how many more times a job runs for the knobs that it has.
+    pub(super) fn doubled_runs(&self, job: &Job) -> f64 {
+        count_knobs(job, &self.knobs) as f64
+    }
+
     /// Marks the numbers of a result that change when a knob is doubled. If a doubled run fails, the whole run fails,
     /// because the row's numbers would otherwise appear to have been checked.
     pub(super) fn run_doubled(&mut self, id: &str, job: &Job, folder: &RunFolder, row: &mut Row) {
         if self.knobs.is_empty() || !(shows_numbers(row) || row.commands_lost().is_some()) {
             return;
         }
-        let progress = Progress::default();
-        let line = ProgressLine::show(&format!("{id}, doubled"), &progress, self.options.verbosity);
-        let found = mark_knob_dependent_metrics(job, row, &self.knobs, &folder.path, &progress);
-        drop(line);
+        let name = format!("{id}, doubled");
+        let line = self.steps.begin(&name);
+        let listed = line.progress().listed_as(&name);
+        let found = mark_knob_dependent_metrics(job, row, &self.knobs, &folder.path, line.progress());
+        drop((line, listed));
         for (knob, why) in &found.failed {
             self.failed(id, &format!("with {} doubled: {why}", knob.in_words()));
         }

@@ -1,7 +1,6 @@
 //! Measures the growth of a session's workloads, after all its other measurements.
 
 use consensus_bench_data::files::write_atomically;
-use consensus_bench_load::progress::{Progress, ProgressLine};
 use consensus_bench_process::exit::{EXIT_UNSAFE, print_violations};
 use consensus_bench_process::output::say;
 use consensus_bench_profile::growing;
@@ -14,6 +13,8 @@ use consensus_bench_run::workloads::growth::Growth;
 use consensus_bench_store::StoreError;
 
 use super::{Report, Session};
+
+pub(super) const GROWTH_STEP: &str = "growth";
 
 impl Session {
     /// Asks for the growth of a path, which is measured when the session ends.
@@ -30,10 +31,11 @@ impl Session {
         if self.wanted_growth.is_empty() || self.is_over() {
             return Vec::new();
         }
-        let line = ProgressLine::show("growth", &Progress::default(), self.options.verbosity);
+        let line = self.steps.begin(GROWTH_STEP);
         let mut all = Vec::new();
         for (path, protocol) in std::mem::take(&mut self.wanted_growth) {
             let row = format!("{}/{}", path.name, protocol.name);
+            line.set_message(&row);
             match growing::measure(path, &protocol) {
                 Ok(growth) => all.extend(growth),
                 Err(RunError::Unsafe(violations)) => {

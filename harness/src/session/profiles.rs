@@ -10,7 +10,7 @@ use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::row::{Row, Run};
 use consensus_bench_load::load_kind::LoadKind;
-use consensus_bench_load::progress::{Progress, ProgressLine};
+use consensus_bench_load::progress::Step;
 use consensus_bench_profile::{PROFILE_FOLDER, ProfiledBuild, take_profile};
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::story::families;
@@ -22,6 +22,11 @@ use super::Session;
 use super::extra_error::ExtraError;
 
 const PROFILE_TIME: Duration = Duration::from_millis(1_000);
+
+/// Returns the step in which a protocol is profiled. The warm-up and the symbols take longer than the samples.
+pub(super) fn profile_step(protocol: &str) -> Step {
+    Step::new(format!("profile of {protocol}"), 3.0 * PROFILE_TIME.as_secs_f64())
+}
 
 impl Session {
     /// Profiles each protocol of the summary.
@@ -42,11 +47,7 @@ impl Session {
         let Some(job) = job.filter(|job| !is_server(&*job.protocol)) else { return Ok(()) };
         let Some(folder) = self.store.folder_of(run) else { return Ok(()) };
         let load = LoadKind::Closed { clients: row.plan.clients };
-        let line = ProgressLine::show(
-            &format!("profile of {}", job.name),
-            &Progress::default(),
-            self.options.verbosity,
-        );
+        let line = self.steps.begin(&profile_step(&job.name).name);
         let own_folder = self.store.create_run("profile")?.path;
         take_profile(&job, load.into(), PROFILE_TIME, &own_folder)?.write(&own_folder)?;
         ProfiledBuild::add_run(&own_folder.join(PROFILE_FOLDER), &run.run_id)?;

@@ -96,6 +96,11 @@ impl Supervised {
     /// Starts a command. On Linux its process also ends with the calling thread.
     pub fn start(mut command: Command) -> io::Result<Supervised> {
         let capture = Capture::redirect(&mut command)?;
+        Supervised::start_captured(command, capture)
+    }
+
+    /// Starts a command whose output already leads to `capture`.
+    pub fn start_captured(mut command: Command, capture: Capture) -> io::Result<Supervised> {
         die_with_parent(&mut command);
         Ok(Supervised { child: command.stdin(Stdio::null()).spawn()?, capture })
     }

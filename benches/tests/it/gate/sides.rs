@@ -134,7 +134,7 @@ fn a_second_gate_waits_for_the_folder_and_reports_the_commit_that_it_started_wit
     let mut gate = repository.command("gate --tier safety --shard 1/99 --base HEAD^ --format json");
     let mut gate = gate.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut errors = BufReader::new(gate.stderr.take().unwrap()).lines();
-    assert!(errors.next().unwrap().unwrap().starts_with("waiting for another gate"));
+    assert!(errors.any(|line| line.unwrap().starts_with("waiting for another gate")));
     repository.git(&["commit", "--quiet", "--allow-empty", "--message", "later"]);
     lock.unlock().unwrap();
     let (code, said) = reported(&gate.wait_with_output().unwrap());

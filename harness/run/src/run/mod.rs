@@ -3,6 +3,7 @@
 pub(crate) mod block;
 pub(crate) mod core_use;
 mod cpu_share;
+pub(crate) mod duration;
 mod events;
 mod groups;
 pub(crate) mod job;

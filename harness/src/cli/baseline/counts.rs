@@ -37,9 +37,9 @@ pub(super) fn write_counts(suite: &Suite, store: &Store, protocols: &[String]) -
     let counts = match steady.is_empty() {
         // An empty list of names would select every protocol.
         true => Counts::default(),
-        false => Counts::all(&suite.select(&steady)?, &policy, |what| line.set_message(what.to_string()))?,
+        false => Counts::all(&suite.select(&steady)?, &policy, |what| line.set_message(what))?,
     };
-    line.finish_and_clear();
+    drop(line);
     let counted = &counts;
     if interrupt::requested() {
         let broken: Vec<_> =

@@ -5,6 +5,7 @@ mod findings;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use crate::memory::MEMORY_GROWTH_PREFIX;
@@ -16,7 +17,7 @@ use crate::{
 use clap::Args;
 use clap::builder::StringValueParser;
 use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
-use consensus_bench_load::progress::spinner;
+use consensus_bench_load::progress::Steps;
 use consensus_bench_process::exit::{
     EXIT_OK, EXIT_TOOL, EXIT_UNCHECKED, EXIT_UNSAFE, EXIT_USAGE, print_violations, record_violation,
     unless_interrupted,
@@ -25,7 +26,6 @@ use consensus_bench_process::output::{note, report_error, say, with_own_command}
 use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_table::quantity;
-use indicatif::{ProgressBar, ProgressStyle};
 use protocol_core::{Descriptor, FaultModel, Settings, locked};
 use serde::Serialize;
 
@@ -158,8 +158,9 @@ impl Explore {
         let suite = suite.select(&self.protocol)?.with_settings(&settings)?;
         let mut all = Vec::new();
         let mut refused = Vec::new();
+        let steps = Steps::counted(suite.all().iter().map(|one| &one.name)).announced_if_long("explore");
         for registration in suite.all().iter().take_while(|_| !interrupt::requested()) {
-            match self.explore(registration, violated) {
+            match self.explore(registration, violated, &steps) {
                 Ok(explored) => all.push(explored),
                 Err(failure) if failure.code == EXIT_USAGE => refused.push((&registration.name, failure)),
                 Err(failure) if locked(violated).is_empty() => return Err(failure),
@@ -197,6 +198,7 @@ impl Explore {
         &self,
         registration: &Registration,
         violated: &FirstViolations,
+        steps: &Steps,
     ) -> Result<ProtocolReport, Failure> {
         let name = registration.name.clone();
         let failed = |error| Failure::of(&registration.name, error);
@@ -210,9 +212,12 @@ impl Explore {
             (false, false) => ScheduleSeries::Plain,
         };
         let search = Search { name: &name, protocol, settings: &settings, plan, series };
-        let bar = progress_bar(&name, self.seeds);
+        let line = steps.begin(&name);
+        let explored = AtomicU64::new(0);
         let swept = search.run_observed(self.seeds, &|seed, violations| {
-            bar.inc(1);
+            let explored = explored.fetch_add(1, Relaxed) + 1;
+            line.reach(explored as f64 / self.seeds as f64);
+            line.set_message(format!("{explored} of {} seeds", self.seeds));
             if let Some(violation) = violations.iter().find(|one| one.promise.is_guarantee()) {
                 let describe = || {
                     [violation.to_string(), format!("replay: {}", self.replay_command(&name, &plan, seed))]
@@ -220,7 +225,7 @@ impl Explore {
                 locked(violated).entry(name.clone()).or_insert_with(describe);
             }
         });
-        bar.finish_and_clear();
+        drop(line);
         let mut survey = swept.map_err(failed)?;
         let has_violation = locked(violated).contains_key(&name);
         // The findings must survive Ctrl-C and a failed repetition. A replay checks determinism by itself.
@@ -444,16 +449,6 @@ fn byzantine_refusal(
     } else {
         let why = || format!("{name} with {replicas} replicas tolerates {most} Byzantine replica(s)");
         (byzantine > most).then(why)
-    }
-}
-
-fn progress_bar(name: &str, seeds: u64) -> ProgressBar {
-    let style = ProgressStyle::with_template("{prefix} {wide_bar} {pos}/{len} seeds, {eta} left");
-    let bar = spinner().with_prefix(name.to_string());
-    bar.set_length(seeds);
-    match style {
-        Ok(style) => bar.with_style(style),
-        Err(_) => bar,
     }
 }
 

@@ -1,8 +1,11 @@
 //! `consensus-bench profile`: profiles a benchmark, or compares two profiles.
 
+mod steps;
+
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use self::steps::{growth_step, profile_step};
 use crate::files::LIBRARY_GRAPH_FILE;
 use crate::text::owners_text;
 use crate::{
@@ -19,6 +22,7 @@ use consensus_bench_judge::benchmark::split_row;
 use consensus_bench_judge::policy::with_all_paths;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load_kind::LoadKind;
+use consensus_bench_load::progress::{Steps, Verbosity};
 use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_process::output::{note, say, with_own_command};
 use consensus_bench_run::job::Job;
@@ -29,14 +33,14 @@ use consensus_bench_run::settle::resize::with_sweep_size;
 use consensus_bench_run::subject::single_load_refusal;
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
 use consensus_bench_run::workloads::growth::Growth;
-use consensus_bench_run::workloads::{PATHS, protocol_of};
+use consensus_bench_run::workloads::protocol_of;
 use protocol_core::{Order, check_size};
 use serde::Serialize;
 
 use consensus_bench_command::admit::single_job;
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::overrides::ClusterOverrides;
-use consensus_bench_command::{Format, Source, chosen_plans, help, settings, step_line, store, values};
+use consensus_bench_command::{Format, Source, chosen_plans, help, settings, store, values};
 
 /// The duration of the run that counts each function's allocations, messages, flushes and signatures.
 const CAUSES_DURATION: Duration = Duration::from_millis(300);
@@ -140,13 +144,13 @@ impl MakeProfile {
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will lose the profile: {error}");
         }
-        let time = self.duration;
+        let steps = &Steps::estimated(self.steps(&jobs), Verbosity::Normal).announced("profile");
         match (&jobs[..], &loads[..]) {
             ([job], &[Some(load)]) if self.allocations => {
-                in_new_run(|folder| self.profile_heap(job, load, time, folder))?
+                in_new_run(|folder| self.profile_heap(job, load, steps, folder))?
             }
-            ([job], &[Some(load)]) => in_new_run(|folder| self.profile_cpu(job, load, time, folder))?,
-            _ => self.profile_simulated(&jobs)?,
+            ([job], &[Some(load)]) => in_new_run(|folder| self.profile_cpu(job, load, steps, folder))?,
+            _ => self.profile_simulated(&jobs, steps)?,
         }
         Ok(if interrupt::requested() { interrupt::EXIT_INTERRUPTED } else { EXIT_OK })
     }
@@ -254,15 +258,14 @@ impl MakeProfile {
     }
 
     /// Profiles benchmarks in virtual time, which share the duration. Of several, those that do too little are left out.
-    fn profile_simulated(&self, jobs: &[Job]) -> Result<(), Failure> {
-        let growth = self.measure_growth(jobs)?;
+    fn profile_simulated(&self, jobs: &[Job], steps: &Steps) -> Result<(), Failure> {
+        let growth = self.measure_growth(jobs, steps)?;
         let is_stopped = |job: &Job| growth.iter().any(|one| one.is_stopped && one.workload == job.plan.name);
         let mut profiles = Vec::new();
         for job in jobs.iter().filter(|job| !is_stopped(job)).take_while(|_| !interrupt::requested()) {
-            let line = step_line();
-            line.set_message(format!("profiling {}", job.id()));
+            let line = steps.begin(&profile_step(job));
             let taken = profile_benchmark(job, self.duration / jobs.len() as u32, &store().home);
-            line.finish_and_clear();
+            drop(line);
             let taken = taken?;
             if jobs.len() > 1 && taken.attribution.sampling.samples < FEWEST_SAMPLES {
                 note!("{}: it does too little work for a profile", taken.attribution.name());
@@ -278,16 +281,12 @@ impl MakeProfile {
         &self,
         job: &Job,
         load: LoadKind,
-        time: Duration,
+        steps: &Steps,
         run_folder: &Path,
     ) -> Result<(), Failure> {
-        let line = step_line();
-        line.set_message(format!("profiling {} for {}", job.id(), humantime::format_duration(time)));
-        let taken = take_profile(job, load.into(), time, run_folder).and_then(|taken| {
-            line.set_message(format!(
-                "measuring per-function costs of {}, and the effect of saving CPU time",
-                job.id()
-            ));
+        let line = steps.begin(&profile_step(job));
+        let taken = take_profile(job, load.into(), self.duration, run_folder).and_then(|taken| {
+            line.set_message("per-function costs, and the effect of saving CPU time");
             let more = self.measure_causes_and_sensitivity(
                 job,
                 load,
@@ -296,11 +295,11 @@ impl MakeProfile {
             )?;
             Ok((taken, more))
         });
-        line.finish_and_clear();
+        drop(line);
         let (mut taken, (seen, commits, sensitivity)) = taken?;
         taken.places = taken.places.with_causes(&seen, &taken.authors, commits);
         taken.places.sensitivity = sensitivity;
-        let growth = self.measure_growth(std::slice::from_ref(job))?;
+        let growth = self.measure_growth(std::slice::from_ref(job), steps)?;
         for one in growth.iter().take_while(|_| !interrupt::requested()) {
             taken.places.add_growth(one, &protocol_of(job));
         }
@@ -308,16 +307,13 @@ impl MakeProfile {
         self.print(vec![(taken, files)], &growth)
     }
 
-    /// Measures the growth of the jobs' workloads, or with `--growth` of all that their protocol has, and stores it.
-    fn measure_growth(&self, jobs: &[Job]) -> Result<Vec<Growth>, Failure> {
-        let is_profiled = |name| jobs.iter().any(|job| job.plan.work == Work::Path && job.plan.name == name);
-        let line = step_line();
+    /// Measures and stores the growth of workloads.
+    fn measure_growth(&self, jobs: &[Job], steps: &Steps) -> Result<Vec<Growth>, Failure> {
         let mut all = Vec::new();
-        for path in PATHS.iter().filter(|path| self.growth || is_profiled(path.name)) {
-            line.set_message(format!("measuring the growth of {}", path.name));
+        for path in self.growing_paths(jobs) {
+            let _line = steps.begin(&growth_step(path));
             all.extend(growing::measure(path, &protocol_of(&jobs[0]))?);
         }
-        line.finish_and_clear();
         if !all.is_empty() {
             growing::write(&store().create_run("growth")?.path, &all)?;
         } else if self.growth && !interrupt::requested() {
@@ -397,9 +393,11 @@ impl MakeProfile {
         &self,
         job: &Job,
         load: LoadKind,
-        time: Duration,
+        steps: &Steps,
         run_folder: &Path,
     ) -> Result<(), Failure> {
+        let line = steps.begin(&profile_step(job));
+        let time = self.duration;
         let folder = run_folder.join(PROFILE_FOLDER);
         std::fs::create_dir(&folder)
             .map_err(|source| ProfileError::Folder { path: folder.clone(), source })?;
@@ -411,6 +409,7 @@ impl MakeProfile {
         let sites =
             AllocationSites::of(&heap, ProfiledWorkload::of(job, load.into(), &record), record.commits);
         let path = sites.write(&folder)?;
+        drop(line);
         if self.format == Format::Json {
             say!("{}", serde_json::to_string_pretty(&sites)?);
             return Ok(());

@@ -24,14 +24,14 @@ pub use virtual_time::simulated_life;
 use super::RunError;
 use crate::job::Job;
 
-const LIVES: usize = 3;
+pub(super) const LIVES: usize = 3;
 /// A life lasts for this many compaction intervals.
 const COMPACTIONS: f64 = 3.5;
 /// The size of the bursts in which commands arrive, and so the largest batch.
 const BURST_SIZE: u64 = 64;
 
 /// Returns the number of commands in a life that covers three compactions of the job's protocol.
-fn default_commands(job: &Job) -> Result<u64, RunError> {
+pub(super) fn default_commands(job: &Job) -> Result<u64, RunError> {
     let descriptor = job.protocol.descriptor();
     let settings = job.checked_settings()?;
     let intervals =

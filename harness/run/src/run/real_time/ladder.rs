@@ -66,6 +66,19 @@ pub(super) fn longest_s(limits: &KneeSearch, after_probe_s: f64) -> f64 {
     2.0 * limits.longest_s(after_probe_s) + confirmations * (2.0 * limits.confirm_s + after_probe_s)
 }
 
+/// Returns the time that a usual search takes, if a fresh cluster needs `cluster_s` before its first probe.
+pub(in crate::run) fn usual_s(limits: &KneeSearch, cluster_s: f64) -> f64 {
+    const ESTIMATE_PROBES: f64 = 8.0;
+    const CONFIRMING_PROBES_PER_ROUND: f64 = 2.0;
+    const ENDURANCE_RUNS: f64 = 2.5;
+    let ladder = Ladder::new(*limits, Target::default(), 0);
+    let round_s = RUNG_SHARES.len() as f64 * limits.probe_s + cluster_s;
+    let confirming_s = CONFIRMING_PROBES_PER_ROUND * (limits.confirm_s + cluster_s);
+    ESTIMATE_PROBES * limits.probe_s / 2.0
+        + ladder.rounds() as f64 * (round_s + confirming_s)
+        + ENDURANCE_RUNS * (ladder.endurance_s() + cluster_s)
+}
+
 /// A probe to run.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct PlannedProbe {

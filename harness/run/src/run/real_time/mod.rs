@@ -8,7 +8,7 @@ pub(crate) mod fixed_work;
 mod generator;
 mod generators;
 mod harness_cost;
-mod ladder;
+pub(super) mod ladder;
 mod machine_record;
 pub(crate) mod open;
 pub(crate) mod own_memory;

@@ -37,10 +37,7 @@ pub(crate) fn run(
     row: &mut Row,
 ) -> Result<(), RunError> {
     sweep.replicas.iter().try_for_each(|&replicas| check_size(&job.protocol.descriptor(), replicas))?;
-    // Over slow links or with a log, the warm-up round takes longer than the measured rounds.
-    let is_in_memory = job.plan.network.delay_ms == 0.0 && job.plan.storage == StorageConfig::Memory;
-    let is_quick = is_in_memory && job.plan.placement.place.is_none() && !is_server(&*job.protocol);
-    let passes = if is_quick { PASSES.min(sweep.rounds.div_ceil(2)) } else { 1 };
+    let passes = passes(job, sweep);
     let mut measured = Vec::new();
     let mut shapes = BTreeMap::new();
     let mut waited = Vec::new();
@@ -79,6 +76,14 @@ pub(crate) fn run(
         row.disturbed.extend(CoreUse::disturbance(&waited));
     }
     Ok(())
+}
+
+/// Returns the number of passes through all combinations.
+pub(crate) fn passes(job: &Job, sweep: &Sweep) -> usize {
+    // Over slow links or with a log, the warm-up round takes longer than the measured rounds.
+    let is_in_memory = job.plan.network.delay_ms == 0.0 && job.plan.storage == StorageConfig::Memory;
+    let is_quick = is_in_memory && job.plan.placement.place.is_none() && !is_server(&*job.protocol);
+    if is_quick { PASSES.min(sweep.rounds.div_ceil(2)) } else { 1 }
 }
 
 /// Returns the shape of a round that takes about the sweep's round time.

@@ -12,6 +12,7 @@ use consensus_bench_data::machine;
 use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_history::{History, HistoryError};
 use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
+use consensus_bench_load::progress::{Step, Steps, Verbosity};
 use consensus_bench_model::calibration::{self, CalibrationError, check_costs};
 use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_process::output::{note, report_error, say};
@@ -21,7 +22,7 @@ use consensus_bench_run::suite::Suite;
 use consensus_bench_command::admit::single_job;
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::overrides::{ClusterOverrides, Overrides, parse_speed};
-use consensus_bench_command::{Format, Source, help, settings, step_line, store, values};
+use consensus_bench_command::{Format, Source, help, settings, store, values};
 
 /// The arguments of `tune`.
 #[derive(Args)]
@@ -123,19 +124,21 @@ impl Tune {
             Some(history) => history.known_trials(&conditions)?,
             None => Vec::new(),
         };
-        let line = step_line();
+        let line = Steps::limited(&trial.job.id(), self.budget)
+            .announced_if_long("the search")
+            .begin(&trial.job.id());
         let mut tried = 0;
         let mut unwritten = None::<HistoryError>;
         let tuning = tune(&trial, &options, calibration.as_ref(), &known, |one| {
             tried += 1;
-            line.set_message(format!("{}: {tried} trials", trial.job.id()));
+            line.set_message(format!("{tried} trials"));
             // A pruned trial has fewer blocks than the others, so it is not stored.
             let (Some(history), false) = (&mut history, one.pruned) else { return };
             let found = one.sample.as_ref().ok_or_else(|| one.failure.as_deref().unwrap_or("no sample"));
             let error = history.record_trial(&conditions, trial.goal, &one.settings, found).err();
             unwritten = unwritten.take().or(error);
         });
-        line.finish_and_clear();
+        drop(line);
         let tuning = tuning?;
         if let Some(error) = unwritten {
             report_error(format_args!("these trials were not saved for later tunings: {error}"));
@@ -232,7 +235,11 @@ impl Tune {
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will lose the run: {error}");
         }
+        let step = Step::new(trial.job.id(), options.intervals as f64 * options.interval_s);
+        let line =
+            Steps::estimated(vec![step], Verbosity::Normal).announced_if_long("tune").begin(&trial.job.id());
         let run = live(trial, &options)?;
+        drop(line);
         match self.format {
             Format::Json => say!("{}", serde_json::to_string_pretty(&run)?),
             Format::Text => say!("{}", run.to_string().trim_end()),

@@ -128,7 +128,7 @@ fn shrink(
         case.run(registration).map(|explained| Some((case.with_situations_of(&explained), explained)))
     };
     let shrunk = stoppable(None, work).unwrap_or(Ok(None));
-    line.finish_and_clear();
+    drop(line);
     shrunk.map_err(|error| report_error(Failure::of(search.name, error))).ok()?
 }
 

@@ -16,6 +16,7 @@ use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_judge::benchmark::{Benchmark, commit};
 use consensus_bench_judge::{CompareOptions, Findings, Pairing, Timing};
 use consensus_bench_load::interrupt;
+use consensus_bench_load::progress::Steps;
 use consensus_bench_model::calibration::{make_room, reason_to_replace};
 use consensus_bench_paired::{NamedBlocks, PairError, record_rounds};
 use consensus_bench_process::exit::EXIT_OK;
@@ -100,17 +101,16 @@ impl CalibrateGate {
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will not work between blocks: {error}");
         }
-        let line = step_line();
+        let steps = Steps::counted(&protocols).announced_if_long("calibrate gate");
         let mut recorded: BTreeMap<String, Vec<NamedBlocks>> = BTreeMap::new();
         for protocol in &protocols {
-            let (rounds, found) =
-                self.study(suite.get(protocol)?, &policy, |what| line.set_message(what.to_string()))?;
+            let line = steps.begin(protocol);
+            let (rounds, found) = self.study(suite.get(protocol)?, &policy, |what| line.set_message(what))?;
             noise.benches.insert(row(protocol), found);
             // Save after each protocol, so that a later failure does not lose minutes of measuring.
             noise.write(&path)?;
             recorded.insert(row(protocol), rounds);
         }
-        line.finish_and_clear();
         if let Some(path) = &self.data {
             write_atomically(path, serde_json::to_string(&recorded)?.as_bytes())?;
         }
@@ -144,10 +144,10 @@ impl CalibrateGate {
         let line = step_line();
         let rounds = self.rounds as usize;
         let matches = self.windows as usize;
-        let progress = |what: &str| line.set_message(what.to_string());
+        let progress = |what: &str| line.set_message(what);
         let scenario = super::gate::comparison_scenario()?;
         let found = false_verdicts(server, &scenario, &policy.paired, rounds, matches, progress);
-        line.finish_and_clear();
+        drop(line);
         let name = &server.name;
         let false_verdicts = found.map_err(|reason| Failure::tool(format!("{name}: {reason}")))?;
         say!(

@@ -41,10 +41,9 @@ impl Coverage {
             note!("Ctrl-C will leave temporary files behind: {error}");
         }
         let line = step_line();
-        let report = measure_coverage(registration, &self.library, &store, &policy, |what| {
-            line.set_message(what.to_string())
-        });
-        line.finish_and_clear();
+        let report =
+            measure_coverage(registration, &self.library, &store, &policy, |what| line.set_message(what));
+        drop(line);
         say!("{}", report?);
         Ok(EXIT_OK)
     }

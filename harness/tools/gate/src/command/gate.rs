@@ -18,6 +18,7 @@ use consensus_bench_data::plan::{Plan, Plans};
 use consensus_bench_data::scenario::{self, ScenarioError, StorageConfig, TransportKind};
 use consensus_bench_judge::benchmark::{COMMIT, split_row};
 use consensus_bench_load::interrupt;
+use consensus_bench_load::progress::{StepLine, Steps};
 use consensus_bench_process::output::{note, report_error, say, with_own_command};
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_store::{Store, git_commit};
@@ -199,6 +200,12 @@ impl Gate {
         let report_hang =
             |hang| self.judging.show(&hang_report(&hang, &store, &options, commit.clone()), None);
         let report = self.judging.judge(
+            || {
+                Steps::counted(options.tiers.iter().map(|tier| tier.name()))
+                    .sparse()
+                    .announced_if_long("gate")
+                    .begin("")
+            },
             |progress| {
                 with_watchdog(stack_of_thread, report_hang, || run_gate(suite, &store, &options, progress))
             },
@@ -303,7 +310,7 @@ impl Judging {
         let options = self.paired_options()?;
         let is_unsafe =
             |answer: &Answer| answer.findings.iter().any(|one| GateVerdict::from(one) == GateVerdict::Unsafe);
-        let mut answer = self.judge(|progress| compare(&options, progress), is_unsafe)?;
+        let mut answer = self.judge(step_line, |progress| compare(&options, progress), is_unsafe)?;
         let compared = answer.findings.iter().filter_map(|one| split_row(&one.row).1);
         let protocols = distinct(suite.all().iter().map(|one| one.name.as_str()).chain(compared));
         answer.notes = notes_on_rules(
@@ -317,15 +324,16 @@ impl Judging {
 
     fn judge<T>(
         &self,
+        show: impl FnOnce() -> StepLine,
         judge: impl FnOnce(&(dyn Fn(&str) + Sync)) -> Result<T, GateError>,
         is_unsafe: impl Fn(&T) -> bool,
     ) -> Result<T, GateError> {
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will leave worktrees behind: {error}");
         }
-        let line = step_line();
-        let report = judge(&|what| line.set_message(what.to_string()));
-        line.finish_and_clear();
+        let line = show();
+        let report = judge(&|what| line.advance_to(what));
+        drop(line);
         // Ctrl-C also ends the running block, which must not count as a failure of its program.
         if interrupt::requested() && !report.as_ref().is_ok_and(is_unsafe) {
             Err(GateError::Interrupted)

@@ -2,11 +2,13 @@
 
 use std::path::PathBuf;
 
+use crate::gate::PROOF_STEPS;
 use crate::gate::output::{ProofFormat, render_proof, write_proof};
 use crate::gate::{Patch, ProofVerdict, ProveOptions, SCHEDULES, prove};
 use clap::Args;
 use clap::builder::StringValueParser;
 use consensus_bench_load::interrupt;
+use consensus_bench_load::progress::Steps;
 use consensus_bench_process::exit::record_violation;
 use consensus_bench_process::named_manifests;
 use consensus_bench_process::output::{note, report_error, say};
@@ -16,7 +18,7 @@ use super::gate::{OutputFile, prepare_outputs};
 use crate::policy::workspace_policy;
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
-use consensus_bench_command::{step_line, store};
+use consensus_bench_command::store;
 
 /// The arguments of `prove`.
 #[derive(Args)]
@@ -66,9 +68,9 @@ impl Prove {
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will leave worktrees behind: {error}");
         }
-        let line = step_line();
-        let proof = prove(suite, &store, &options, |what| line.set_message(what.to_string()));
-        line.finish_and_clear();
+        let line = Steps::counted(PROOF_STEPS).sparse().announced_if_long("prove").begin("");
+        let proof = prove(suite, &store, &options, |what| line.advance_to(what));
+        drop(line);
         let proof = proof?;
         if proof.verdict == ProofVerdict::Unsafe {
             record_violation();

@@ -60,6 +60,7 @@ pub(crate) use named::{Choice, compare_programs, compare_protocols, report_of};
 pub use named::{false_verdicts, run_named_pair, run_pair};
 pub use options::{GateOptions, head_target};
 pub use paired::{ProgramComparison, judge_programs};
+pub(crate) use prove::PROOF_STEPS;
 pub use prove::{
     Conformance, FailedTest, Library, PROOF_SCHEMA_VERSION, Patch, PatchError, Proof, ProofVerdict,
     ProveError, ProveOptions, SCHEDULES, prove,

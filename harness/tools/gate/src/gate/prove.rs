@@ -225,6 +225,10 @@ fn empty_proof(
     })
 }
 
+/// The steps of a proof, as it reports them.
+pub(crate) const PROOF_STEPS: [&str; 6] =
+    ["checking out both sides", "counts", "conformance", "schedules", "debug assertions", "timings"];
+
 /// Builds both sides, and runs the checks in order until one finds a violation.
 fn run_checks(
     proof: &mut Proof,
@@ -233,7 +237,8 @@ fn run_checks(
     patches: &[Patch],
     progress: &(impl Fn(&str) + Sync),
 ) -> Result<(), ProveError> {
-    progress("checking out both sides");
+    let [checkout, counts, conformance, schedules, assertions, timings] = PROOF_STEPS;
+    progress(checkout);
     let Some(trees) = gate.sides.check_out()? else { return Ok(()) };
     proof.libraries = library::apply(patches, &trees)?;
     // Look for the tests before minutes of building.
@@ -247,6 +252,7 @@ fn run_checks(
     if proof.same_program {
         return Ok(());
     }
+    progress(counts);
     let judged = proof.counts.insert(gate.compare_counts(progress)?).judged;
     if proof.has_violation() {
         return Ok(());
@@ -254,6 +260,7 @@ fn run_checks(
     if judged == 0 {
         return Err(ProveError::NothingCounted);
     }
+    progress(conformance);
     let tests = conformance::run(tests, &trees[1], &gate.sides.target(HEAD), progress)?;
     if let Some(failed) =
         conformance::first_shared_failure(&tests, &trees[0], &gate.sides.target(BASE), progress)
@@ -265,11 +272,14 @@ fn run_checks(
         return Ok(());
     }
     let count = gate.options.policy.safety.schedules;
+    progress(schedules);
     schedules::run(proof, &built, registration, count, progress)?;
     if !proof.has_violation() {
+        progress(assertions);
         assertions::run(proof, &gate.sides, registration, count, progress)?;
     }
     if !proof.has_violation() {
+        progress(timings);
         proof.speed = Some(gate.measure_speed(proof, &built, progress)?);
     }
     Ok(())

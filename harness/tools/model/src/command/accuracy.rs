@@ -4,11 +4,12 @@ use crate::accuracy::{AccuracyError, AccuracyFinding, experiments, format_checks
 use clap::Args;
 use consensus_bench_data::machine::file_system::log_folder;
 use consensus_bench_load::interrupt;
+use consensus_bench_load::progress::Steps;
 use consensus_bench_process::exit::{EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_process::output::{note, say};
 
 use consensus_bench_command::failure::Failure;
-use consensus_bench_command::{settings, step_line};
+use consensus_bench_command::settings;
 
 /// The arguments of `calibrate accuracy`.
 #[derive(Args)]
@@ -28,13 +29,13 @@ impl Accuracy {
         }
         let logs = log_folder()
             .map_err(|error| Failure::tool(format!("the folder for logs can't be created: {error}")))?;
-        let line = step_line();
+        let steps = Steps::counted(experiments.iter().map(|one| one.quantity_names()))
+            .announced_if_long("calibrate accuracy");
         let mut checks = Vec::new();
         for experiment in experiments.iter().take_while(|_| !interrupt::requested()) {
-            line.set_message(experiment.quantity_names());
+            let _line = steps.begin(&experiment.quantity_names());
             checks.extend(experiment.run(logs.path()).map_err(to_failure)?);
         }
-        line.finish_and_clear();
         say!("{}", format_checks(&checks));
         Ok(match checks.iter().any(|check| check.finding() == AccuracyFinding::Wrong) {
             _ if interrupt::requested() => interrupt::EXIT_INTERRUPTED,

@@ -252,7 +252,7 @@ impl ModelCommand {
                 return Err(error.into());
             }
         }
-        line.finish_and_clear();
+        drop(line);
         Ok(found)
     }
 

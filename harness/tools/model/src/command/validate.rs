@@ -10,6 +10,7 @@ use clap::{Args, ValueEnum};
 use consensus_bench_data::files::Document;
 use consensus_bench_data::machine;
 use consensus_bench_load::interrupt;
+use consensus_bench_load::progress::Steps;
 use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_process::output::{note, say};
 use consensus_bench_run::suite::Suite;
@@ -17,7 +18,7 @@ use consensus_bench_store::Store;
 
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::{Trimmed, expand_all};
-use consensus_bench_command::{step_line, values};
+use consensus_bench_command::values;
 
 /// The name of the file with a validation's results, in its run's folder.
 const VALIDATION_FILE: &str = "validation.json";
@@ -79,10 +80,13 @@ impl Validate {
             note!("Ctrl-C will lose results: {error}");
         }
         let folder = store.create_run("validate")?;
-        let line = step_line();
-        let step = |what: &str| line.set_message(what.to_string());
+        let line = Steps::counted(suite.all().iter().map(|one| &one.name))
+            .sparse()
+            .announced_if_long("the validation")
+            .begin("");
+        let step = |what: &str| line.advance_to(what);
         let found = validate(suite.all(), &loads, &costs, effort, &folder.path, step)?;
-        line.finish_and_clear();
+        drop(line);
         VALIDATION_DOCUMENT.write(&folder.path.join(VALIDATION_FILE), &found)?;
         self.print(&found, &serde_json::to_string_pretty(&found)?);
         Ok(EXIT_OK)

@@ -27,6 +27,11 @@ pub struct Doubled {
     pub failed: Vec<(Knob, String)>,
 }
 
+/// Returns how many of these knobs a job has.
+pub fn count_knobs(job: &Job, knobs: &[Knob]) -> usize {
+    knobs.iter().filter_map(|&knob| knobs::with_knob_doubled(job, knob)).count()
+}
+
 /// Runs a job with each of these knobs doubled, with logs below `folder`. For every number that follows a knob, its
 /// value with the knob doubled is added to `result` as [a metric](Knob::name_of).
 ///

@@ -164,6 +164,7 @@ pub fn validate(
     };
     for registration in protocols {
         let name = &registration.name;
+        step(name);
         let core = stand_in_library(registration, protocols);
         let suits = |load: &&ValidationLoad| core.is_none() || load.is_for_servers();
         let loads: Vec<&ValidationLoad> = loads.iter().filter(suits).collect();

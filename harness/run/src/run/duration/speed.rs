@@ -1,0 +1,116 @@
+//! A protocol's speed on this machine, from a few milliseconds in virtual time. It is used for estimates, and is not reported.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::{Duration, Instant};
+
+use consensus_bench_load::machine::OwnClock;
+use protocol_core::Family;
+
+use super::super::virtual_time::VirtualClients;
+use super::super::{RunError, isolated, simulation_spec, stoppable};
+use crate::job::Job;
+use crate::place::{is_program, is_server};
+
+/// The number of clients whose commands fill batches.
+pub(super) const MANY_CLIENTS: usize = 64;
+/// Each load runs this often, for this much CPU time. The fastest run counts.
+const RUNS: usize = 3;
+const RUN_NS: u64 = 2_000_000;
+/// The time after which a protocol gets the usual speed instead.
+const TIME_LIMIT: Duration = Duration::from_secs(2);
+/// The clients' timeout. Gossip may miss a replica, and then no answer would ever come.
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The CPU time of a protocol's smallest cluster, in seconds.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Speed {
+    replicas: usize,
+    /// The power of the cluster's size with which the times grow.
+    exponent: f64,
+    /// The time of a commit with one client.
+    alone_s: f64,
+    /// The time of a commit with many clients.
+    batched_s: f64,
+    /// The time of a virtual second without load.
+    idle_s: f64,
+}
+
+impl Speed {
+    const LIBRARY: Speed = Speed { replicas: 3, exponent: 1.0, alone_s: 1e-5, batched_s: 3e-6, idle_s: 2e-4 };
+    /// The speed of replicas behind a socket or a pipe.
+    const PROCESSES: Speed = Speed { alone_s: 3e-4, batched_s: 5e-5, idle_s: 5e-3, ..Speed::LIBRARY };
+
+    /// Measures the speed of the job's protocol. One that can't be simulated in this process gets a usual speed.
+    pub(super) fn of(job: &Job) -> Speed {
+        if is_server(&*job.protocol) || is_program(&*job.protocol) {
+            return Speed::PROCESSES;
+        }
+        let measure = || {
+            stoppable(Some(Instant::now() + TIME_LIMIT), || isolated(&*job.protocol, || Speed::measure(job)))
+        };
+        // An adapter that fails or panics here does so again in the run, which reports it.
+        match catch_unwind(AssertUnwindSafe(measure)) {
+            Ok(Ok(Ok(speed))) => speed,
+            _ => Speed::LIBRARY,
+        }
+    }
+
+    fn measure(job: &Job) -> Result<Speed, RunError> {
+        let descriptor = job.protocol.descriptor();
+        let replicas = descriptor.size_for(3);
+        let spec = simulation_spec(job, "lan", replicas, job.plan.seed)?;
+        let mut clients = VirtualClients::start(&*job.protocol, &spec, job.plan.payload_bytes)?;
+        // The election is not timed.
+        commit(&mut clients, 1)?;
+        let alone_s = fastest(|| time_per_commit(&mut clients, 1))?;
+        let batched_s = fastest(|| time_per_commit(&mut clients, MANY_CLIENTS))?;
+        let idle_s = fastest(|| Ok(time_per_idle_second(&mut clients)))?;
+        let exponent = if descriptor.family == Family::Byzantine { 2.0 } else { 1.0 };
+        Ok(Speed { replicas, exponent, alone_s, batched_s, idle_s })
+    }
+
+    /// Returns the time of a commit. Clients share the cost of a batch.
+    pub(super) fn commit_s(&self, replicas: usize, clients: usize) -> f64 {
+        let of_batch_s = (self.alone_s - self.batched_s).max(0.0);
+        let share = 1.0 / clients.max(1) as f64 - 1.0 / MANY_CLIENTS as f64;
+        (self.batched_s + of_batch_s * share.max(0.0)) * self.growth(replicas)
+    }
+
+    /// Returns the time of a virtual second without load.
+    pub(super) fn idle_s(&self, replicas: usize) -> f64 {
+        self.idle_s * self.growth(replicas)
+    }
+
+    fn growth(&self, replicas: usize) -> f64 {
+        (replicas as f64 / self.replicas as f64).powf(self.exponent)
+    }
+}
+
+fn fastest(mut run: impl FnMut() -> Result<f64, RunError>) -> Result<f64, RunError> {
+    (0..RUNS).try_fold(f64::INFINITY, |least, _| Ok(least.min(run()?)))
+}
+
+fn time_per_idle_second(clients: &mut VirtualClients) -> f64 {
+    let later = clients.now() + Duration::from_secs(1);
+    OwnClock::of_this_thread().time(|| clients.simulation.run_until(later)) as f64 / 1e9
+}
+
+fn time_per_commit(clients: &mut VirtualClients, at_once: usize) -> Result<f64, RunError> {
+    let mut clock = OwnClock::of_this_thread();
+    let (mut commands, mut spent_ns) = (0, 0);
+    let mut rounds = 1;
+    while spent_ns < RUN_NS {
+        let mut ended = Ok(());
+        spent_ns += clock.time(|| ended = (0..rounds).try_for_each(|_| commit(clients, at_once)));
+        ended?;
+        commands += rounds * at_once;
+        rounds += 1;
+    }
+    Ok(spent_ns as f64 / 1e9 / commands as f64)
+}
+
+fn commit(clients: &mut VirtualClients, commands: usize) -> Result<(), RunError> {
+    let now = clients.now();
+    (0..commands).for_each(|_| clients.send(now, now + CLIENT_TIMEOUT));
+    clients.drain().map(drop)
+}
