@@ -256,7 +256,7 @@ impl ModelCommand {
                 return Err(error.into());
             }
         }
-        line.finish_and_clear();
+        drop(line);
         Ok(found)
     }
 
