@@ -15,7 +15,8 @@ use crate::store::Store;
 /// Runs a load on the pair's cluster. Calls `start` after the warm-up, and after `time` calls `stop` with its result.
 /// Logs are kept below `folder`.
 ///
-/// A load that leaves the processor idle is extended up to five times, to get enough samples. The function fails if the
+/// A load that leaves the processor idle is extended up to five times, and by a minute more while it lacks
+/// samples. The function fails if the
 /// run violates safety or if the replicas run in other processes.
 pub fn run_load<W: 'static, S: Send + 'static>(
     pair: &Pair,

@@ -76,7 +76,7 @@ pub struct MakeProfile {
     pub protocol: Option<String>,
     #[command(flatten)]
     source: Source,
-    /// Length of the profile: 500ms, 3s, 1m; extended up to five times while there are too few samples, and more on a busy machine
+    /// Length of the profile: 500ms, 3s, 1m; extended while there are too few samples, up to five times plus a minute, and more on a busy machine
     #[arg(long, default_value = "3s", value_name = "TIME", value_parser = values::time_within("100ms", "10m"), help_heading = help::MEASUREMENT)]
     duration: Duration,
     /// Number of replicas

@@ -18,8 +18,9 @@ use consensus_bench_run::run::{ClosedStage, RunError, Stage};
 use consensus_bench_stats::bootstrap_interval;
 use protocol_core::{Counters, patient};
 
+use super::sampling::samples_taken;
 use super::waits::RuntimeSnapshot;
-use super::{MeasuredLoad, ProfileError, ProfiledLoad, RuntimeUse, ValueWithInterval, Waits};
+use super::{FEWEST_SAMPLES, MeasuredLoad, ProfileError, ProfiledLoad, RuntimeUse, ValueWithInterval, Waits};
 
 /// The duration of the load before the observer starts.
 const WARM_UP: Duration = Duration::from_millis(500);
@@ -37,6 +38,10 @@ const ENOUGH_CPU_NS: u64 = 1_200_000_000;
 /// Until there is enough CPU time, the load is extended up to this multiple of its duration, and further if other
 /// programs occupy the cores.
 const MAX_EXTENSION_FACTOR: u32 = 5;
+/// The samples that a load waits for. Some of them may lie outside its measured parts.
+const WANTED_SAMPLES: u64 = FEWEST_SAMPLES * 5 / 4;
+/// The further time for which a load goes on while it lacks samples.
+const MAX_WAIT_FOR_SAMPLES: Duration = Duration::from_secs(60);
 const RESAMPLES: usize = 200;
 
 /// The measurements of a load while it was observed.
@@ -96,7 +101,8 @@ fn commits_of_halves(parts: &[(Option<u64>, u64)]) -> Option<[u64; 2]> {
 /// Runs a load on the pair's cluster. Calls `start` after the warm-up, and after `time` calls `stop` with its result.
 /// Logs are kept below `folder`.
 ///
-/// A load that leaves the processor idle is extended up to five times, to get enough samples. The function fails if the
+/// A load that leaves the processor idle is extended up to five times, and by a minute more while it lacks
+/// samples. The function fails if the
 /// run violates safety or if the replicas run in other processes.
 pub fn run_load<W: 'static, S: Send + 'static>(
     job: &Job,
@@ -235,7 +241,11 @@ fn watch_open_loop<W: 'static, S: Send + 'static>(
     })?;
     let limits = job.limits.start + job.limits.grace + job.plan.timeout() * 2;
     let (seen, tracker) = load
-        .wait(2 * (time * MAX_EXTENSION_FACTOR + WARM_UP) + limits + STOP_TIMEOUT)
+        .wait(
+            2 * (patient(time * MAX_EXTENSION_FACTOR) + MAX_WAIT_FOR_SAMPLES + WARM_UP)
+                + limits
+                + STOP_TIMEOUT,
+        )
         .map_err(|error| stage.cause_of(error))?;
     require_safe(&check_tracker(&stage, &tracker)?)?;
     if let Some(stopped) = stage.replica_stopped() {
@@ -252,19 +262,34 @@ fn watch_open_loop<W: 'static, S: Send + 'static>(
 struct StopCondition {
     started: Instant,
     cpu: Option<CpuTimes>,
+    earlier_samples: u64,
     time: Duration,
 }
 
 impl StopCondition {
     fn from_now(time: Duration) -> StopCondition {
-        StopCondition { started: Instant::now(), cpu: CpuTimes::now(), time }
+        StopCondition {
+            started: Instant::now(),
+            cpu: CpuTimes::now(),
+            earlier_samples: samples_taken(),
+            time,
+        }
     }
 
     fn is_met(&self) -> bool {
-        let elapsed = self.started.elapsed();
-        let spent = CpuTimes::now().zip(self.cpu).map(|(now, before)| (now - before).process_ns);
-        let is_enough = elapsed >= self.time && spent.is_none_or(|spent| spent >= ENOUGH_CPU_NS);
-        is_enough || elapsed >= patient(self.time * MAX_EXTENSION_FACTOR) || interrupt::requested()
+        let cpu_ns = CpuTimes::now().zip(self.cpu).map(|(now, before)| (now - before).process_ns);
+        let samples = samples_taken() - self.earlier_samples;
+        self.is_met_after(self.started.elapsed(), cpu_ns, samples) || interrupt::requested()
+    }
+
+    /// Returns whether a load that has come this far may end. CPU time alone does not tell, because on a busy machine
+    /// short bursts of work escape the kernel's ticks. An observer without any sample is no sampler.
+    fn is_met_after(&self, elapsed: Duration, cpu_ns: Option<u64>, samples: u64) -> bool {
+        let limit = patient(self.time * MAX_EXTENSION_FACTOR);
+        if (1..WANTED_SAMPLES).contains(&samples) {
+            return elapsed >= limit + MAX_WAIT_FOR_SAMPLES;
+        }
+        elapsed >= limit || elapsed >= self.time && cpu_ns.is_none_or(|spent| spent >= ENOUGH_CPU_NS)
     }
 }
 
@@ -346,6 +371,17 @@ mod tests {
         assert_eq!(cpu_per_commit(&[(Some(500), 5)], 1), Some(ValueWithInterval::exactly(100.0)));
         assert_eq!(cpu_per_commit(&[(Some(500), 0)], 1), None);
         assert_eq!(cpu_per_commit(&[(None, 5)], 1), None);
+    }
+
+    #[test]
+    fn a_load_goes_on_until_it_has_its_samples_or_reaches_the_limit() {
+        let condition = StopCondition::from_now(Duration::from_secs(1));
+        let is_met = |seconds, samples| {
+            condition.is_met_after(Duration::from_secs(seconds), Some(ENOUGH_CPU_NS), samples)
+        };
+        assert!(!is_met(2, 60) && !is_met(60, 60));
+        assert!(is_met(2, WANTED_SAMPLES) && is_met(100_000, 60));
+        assert!(is_met(2, 0), "another observer takes no samples");
     }
 
     #[test]

@@ -22,6 +22,7 @@ use consensus_bench_data::machine::{CpuTimes, run_delay_ns};
 use consensus_bench_run::measure::RUN_DELAY_AT_MOST;
 use consensus_bench_run::measured_part;
 use tick::Tick;
+pub(crate) use tick::samples_taken;
 use ticks::Ticks;
 pub(crate) use ticks::{THREAD_TICKS_PER_S, tick_this_thread};
 

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
 use consensus_bench_run::measured_part;
 use pprof::{Error, ProfilerGuard, ProfilerGuardBuilder};
 
-use super::tick::Tick;
+use super::tick::{Tick, count_sample};
 
 /// The libraries in which pprof takes no sample, because unwinding there could wait for a lock forever.
 const NOT_UNWOUND: [&str; 4] = ["libc", "libgcc", "pthread", "vdso"];
@@ -72,6 +72,7 @@ extern "C" fn on_tick(signal: c_int, details: *mut libc::siginfo_t, context: *mu
         UNMEASURED.fetch_add(1, SeqCst);
     } else if let Some(handler) = HANDLER_OF_PPROF.get() {
         PASSED_ON.fetch_add(1, SeqCst);
+        count_sample();
         handler(signal, details, context);
     }
 }

@@ -81,6 +81,7 @@ mod system {
     use consensus_bench_run::measured_part;
     use pprof::Error;
 
+    use super::super::tick::count_sample;
     use super::Tick;
 
     /// The maximum number of addresses in a stack. Outer frames beyond it are dropped.
@@ -234,6 +235,7 @@ mod system {
         if is_within(&UNWINDER_CODE, at) {
             return;
         }
+        count_sample();
         let mut stack = [0_usize; HEADER_WORDS + MAX_FRAMES];
         // A thread inside the C library may be taking the unwinder's lock, so find its callers by scanning the stack
         // instead.
