@@ -1,6 +1,7 @@
 //! Decides from its confidence interval whether a measured value meets a threshold.
 
 use crate::metric;
+use crate::quantity::in_unit;
 use crate::results::{Metric, NumberKind};
 use crate::row::Row;
 
@@ -8,6 +9,18 @@ use crate::row::Row;
 pub const ACHIEVED_AT_LEAST: f64 = 0.995;
 /// Wall-clock numbers are unreliable if threads waited for a core for more than this share of the time.
 pub const RUN_DELAY_AT_MOST: f64 = 0.02;
+
+/// Describes a run delay, given as a multiple of the elapsed time. It is no share of that time, because several threads
+/// can wait at once.
+pub fn describe_run_delay(ratio: f64) -> String {
+    format!("threads waited for a core, together {} per second", in_unit(ratio * 1e9, "ns"))
+}
+
+/// Returns the reason why a run delay disturbs a measurement, or `None` if it is within the limit.
+pub fn run_delay_warning(ratio: f64) -> Option<String> {
+    let limit_ms = RUN_DELAY_AT_MOST * 1e3;
+    (ratio > RUN_DELAY_AT_MOST).then(|| format!("{} (limit {limit_ms} ms)", describe_run_delay(ratio)))
+}
 
 /// The outcome of checking a threshold, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,5 +80,12 @@ mod tests {
         assert_eq!(kept(&result, &metric(None, 10.0, None), 0.0, 9.9), ThresholdOutcome::No);
         let disturbed = Row { disturbed: vec!["noise".into()], ..result.clone() };
         assert_eq!(kept(&disturbed, &whole, 0.0, 8.9), ThresholdOutcome::Unknown);
+    }
+
+    #[test]
+    fn waits_of_several_threads_are_no_share_of_the_time() {
+        let warning = "threads waited for a core, together 1.33 s per second (limit 20 ms)";
+        assert_eq!(run_delay_warning(1.326).as_deref(), Some(warning));
+        assert_eq!(run_delay_warning(RUN_DELAY_AT_MOST), None);
     }
 }

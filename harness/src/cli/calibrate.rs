@@ -6,7 +6,7 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use clap::builder::StringValueParser;
 use clap::{Args, Subcommand};
 use consensus_bench_data::machine::{self, run_delay_ns};
-use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
+use consensus_bench_data::threshold::run_delay_warning;
 use consensus_bench_model::calibration::{
     self, Calibration, CalibrationDesign, CalibrationError, ProtocolCosts, SCHEMA_VERSION, costs_path,
     is_not_simulated, make_room, measure_machine, measure_protocol, reason_to_replace, whole_costs,
@@ -182,11 +182,7 @@ impl Calibrate {
                 "for half of the closed loops used in the fit, the costs are off by more than {percent:.0} %"
             )
         });
-        let waited = (run_delay_share > RUN_DELAY_AT_MOST).then(|| {
-            let percent = run_delay_share * 100.0;
-            format!("threads waited for a core during {percent:.1} % of the time (limit 2 %)")
-        });
-        brief.into_iter().chain(missed).chain(waited).collect()
+        brief.into_iter().chain(missed).chain(run_delay_warning(run_delay_share)).collect()
     }
 
     /// Returns whether a protocol is skipped and reported instead of failing the command. This happens only when all
@@ -302,7 +298,7 @@ mod tests {
         let whole = parsed(&[]).unwrap();
         assert!(whole.warnings(0.15, 0.02).is_empty());
         let [missed, waited] = &whole.warnings(0.2, 0.031)[..] else { panic!("two doubts") };
-        assert!(missed.contains("more than 20 %") && waited.contains("3.1 % of the time"));
+        assert!(missed.contains("more than 20 %") && waited.contains("31.0 ms per second"));
     }
 
     #[test]

@@ -20,6 +20,7 @@ use protocol_core::{Counters, Floors, MessageKind};
 pub(crate) use changes::{ProcedureCosts, procedure_floor, procedure_metrics, transfer_floor};
 pub use conduct::{LagSums, LinkTimes, conduct, conduct_of_phase};
 pub use consensus_bench_data::results::OF;
+use consensus_bench_data::threshold::run_delay_warning;
 pub use consensus_bench_data::threshold::{ACHIEVED_AT_LEAST, RUN_DELAY_AT_MOST};
 pub use disks::{DiskCycle, disk_metrics, virtual_disk_metrics};
 pub use dissemination::{Churn, Dissemination, dissemination_metrics};
@@ -90,10 +91,7 @@ pub fn disturbances(metrics: &[Metric]) -> Vec<String> {
     {
         reasons.push(format!("the generator reached {:.1} % of the offered load", achieved * 100.0));
     }
-    if let Some(delay) = value(metric::RUN_DELAY_RATIO).filter(|&delay| delay > RUN_DELAY_AT_MOST) {
-        reasons
-            .push(format!("threads waited for a core during {:.1} % of the time (limit 2 %)", delay * 100.0));
-    }
+    reasons.extend(value(metric::RUN_DELAY_RATIO).and_then(run_delay_warning));
     reasons
 }
 

@@ -19,7 +19,7 @@ use thiserror::Error;
 pub(crate) use causes::ShortLived;
 pub use causes::{Causes, CountedEvent, SeenCauses};
 use consensus_bench_data::machine::{CpuTimes, run_delay_ns};
-use consensus_bench_run::measure::RUN_DELAY_AT_MOST;
+use consensus_bench_data::threshold::run_delay_warning;
 use consensus_bench_run::measured_part;
 use tick::Tick;
 use ticks::Ticks;
@@ -143,6 +143,7 @@ impl Sampling {
         let (by_lines, their_lines): (Vec<_>, _) =
             symbolizer.stacks_by_line(ticks.clone()).into_iter().unzip();
         let (stacks, lines) = symbolizer.stacks(ticks);
+        // A process that waits for cores shares their caches too, which distorts its costs.
         let disturbed = waited.and_then(|waited| run_delay_warning(waited as f64 / 1e9 / wall_s));
         let process = cpu.map(|cpu| Duration::from_nanos(cpu.process_ns).mul_f64(measured_share));
         let samples = Samples {
@@ -265,14 +266,6 @@ fn is_profiler(frame: &Frame) -> bool {
             frame.file.ends_with(&format!("/sampling/{own}.rs"))
                 || frame.function.contains(&format!("::sampling::{own}::"))
         })
-}
-
-/// Reports a disturbance if the process waited too long for cores. It then shares their caches too, which distorts its
-/// costs.
-fn run_delay_warning(run_delay: f64) -> Option<String> {
-    (run_delay > RUN_DELAY_AT_MOST).then(|| {
-        format!("threads waited for a core during {:.1} % of the time (limit 2 %)", run_delay * 100.0)
-    })
 }
 
 /// Reports the share of the samples that have no stack, if it is at least 1 %.

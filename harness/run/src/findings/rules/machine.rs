@@ -6,7 +6,7 @@ use crate::findings::finding::Finding;
 use consensus_bench_data::metric;
 use consensus_bench_data::results::{Confidence, Resource, Severity};
 use consensus_bench_data::row::Row;
-use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
+use consensus_bench_data::threshold::{RUN_DELAY_AT_MOST, describe_run_delay};
 
 const RULE: &str = "resource-constraint";
 /// Above this share of all cores, other processes on the machine interfere.
@@ -73,8 +73,7 @@ pub(super) fn cores_busy(facts: &Facts) -> Option<Finding> {
 
 pub(super) fn run_queue_delay(facts: &Facts) -> Option<Finding> {
     let share = facts.run_delay_share.filter(|&share| share > RUN_DELAY_AT_MOST)?;
-    let reason =
-        format!("threads were ready and waited for a core during {:.1} % of the time", share * 100.0);
+    let reason = describe_run_delay(share);
     let is_high = share > RUN_DELAY_HIGH;
     let (severity, threshold) =
         if is_high { (Severity::High, RUN_DELAY_HIGH) } else { (Severity::Medium, RUN_DELAY_AT_MOST) };
