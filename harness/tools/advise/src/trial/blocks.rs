@@ -11,6 +11,7 @@ use consensus_bench_paired::{
 };
 use consensus_bench_stats::median;
 
+use super::reasons::count_alike;
 use super::{P99Target, Sample, SideBySide, Trial, TrialVerdict};
 
 /// The metric that latency targets apply to.
@@ -81,11 +82,8 @@ impl Blocks {
     }
 
     fn disturbances(&self) -> BTreeMap<String, usize> {
-        let mut blocks = BTreeMap::new();
-        for reason in self.rounds.iter().flatten().flatten().flat_map(|block| &block.disturbed) {
-            *blocks.entry(without_numbers(reason)).or_insert(0) += 1;
-        }
-        blocks
+        let blocks = self.rounds.iter().flatten().flatten();
+        count_alike(blocks.flat_map(|block| &block.disturbed).map(String::as_str))
     }
 
     /// Returns a reason to refuse the change if it failed more often than the base. The pairs do not show this, because
@@ -100,19 +98,6 @@ impl Blocks {
             )
         })
     }
-}
-
-/// Replaces the numbers in a reason with `…`, so that the same reason from different blocks can be counted together.
-fn without_numbers(reason: &str) -> String {
-    let mut about = String::new();
-    for letter in reason.chars() {
-        match letter {
-            '0'..='9' | '.' if about.ends_with('…') => {}
-            '0'..='9' => about.push('…'),
-            letter => about.push(letter),
-        }
-    }
-    about
 }
 
 fn metric_pairs(metric: &str, rounds: &[&BlockPair]) -> Vec<(f64, f64)> {

@@ -50,7 +50,7 @@ fn disturbed_rounds_are_left_out_of_the_effect() {
     assert_eq!(found.verdict, TrialVerdict::Better);
     assert!((effect.lower - 0.75).abs() < 1e-9 && (effect.upper - 0.75).abs() < 1e-9, "{effect:?}");
     assert_eq!(effect.basis, "6 pairs of blocks in real time, excluding 7 disturbed");
-    assert_eq!(found.disturbed, [("threads waited … %".to_string(), 7)].into());
+    assert_eq!(found.disturbed, [("threads waited 6.5 to 12.5 %".to_string(), 7)].into());
 }
 
 #[test]
