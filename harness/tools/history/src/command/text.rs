@@ -8,7 +8,7 @@ use consensus_bench_data::results::Number;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::task::Task;
 use consensus_bench_table::quantity::{self, NOTHING};
-use consensus_bench_table::{Table, full_tables, legend};
+use consensus_bench_table::{Table, full_tables, is_rising, legend};
 
 /// A minute in milliseconds.
 const MINUTE_MS: i64 = 60_000;
@@ -23,14 +23,14 @@ pub(super) fn list(history: &History, entries: &[Summary], now_ms: i64) -> Strin
     let mut table = Table::new(&heads).right_aligned(&[0, 5, 6]);
     let mut numbers = Vec::new();
     for entry in entries {
-        let result = load_result(history, entry);
         // The summary has no value if the entry's numbers are withheld.
-        let mut shown = |key, stored: Option<f64>| {
-            let Some(number) = stored.and_then(|_| result.as_ref()?.number(key)) else {
-                return NOTHING.into();
-            };
-            let text = number.value_text();
-            numbers.extend(number.doubt().map(|_| number.clone()));
+        let result =
+            entry.throughput_per_s.or(entry.response_ns_p99).and_then(|_| load_result(history, entry));
+        let (rate, kind, p99) = result.as_ref().map(rate_and_p99).unwrap_or_default();
+        let mut shown = |number: Option<Number>, kind: &str| {
+            let Some(number) = number else { return NOTHING.into() };
+            let text = format!("{kind}{}", number.value_text());
+            numbers.extend(number.doubt().map(|_| number));
             text
         };
         table.add_row([
@@ -39,12 +39,26 @@ pub(super) fn list(history: &History, entries: &[Summary], now_ms: i64) -> Strin
             entry.namespace.clone(),
             marked_key(entry),
             entry.outcome.clone(),
-            shown(metric::THROUGHPUT_PER_S, entry.throughput_per_s),
-            shown(metric::RESPONSE_NS_P99, entry.response_ns_p99),
+            shown(rate, kind),
+            shown(p99, ""),
             format_lifetime(entry, now_ms),
         ]);
     }
     table.terminal() + &footnotes(entries, &numbers)
+}
+
+/// Returns the rate that a row's table shows, the words before it, and the p99 at that rate. A row that tries many
+/// rates has no such p99, and its average rate says little.
+fn rate_and_p99(row: &Row) -> (Option<Number>, &'static str, Option<Number>) {
+    if row.throughput.is_some() {
+        (row.number(metric::SUSTAINABLE_PER_S), "sustained ", None)
+    } else if is_rising(row) {
+        (row.reached_rate(), "reached ", None)
+    } else if let Some(rate) = row.breaking_point() {
+        (Some(rate), "breaks at ", None)
+    } else {
+        (row.number(metric::THROUGHPUT_PER_S), "", row.number(metric::RESPONSE_NS_P99))
+    }
 }
 
 /// Returns an entry's full result, which holds the kinds of its numbers. Returns `None` if it is unreadable, for
@@ -205,7 +219,7 @@ mod tests {
 
     use crate::{EntryId, ExportFormat, Filter, Retention};
     use consensus_bench_data::files;
-    use consensus_bench_data::results::Outcome;
+    use consensus_bench_data::results::{Metric, Outcome};
 
     use super::*;
 
@@ -256,6 +270,27 @@ mod tests {
             list(&history, &history.list(&Filter::default()).unwrap(), RECORDED_UNIX_MS + 5 * MINUTE_MS);
         assert!(shown.lines().all(|line| line.chars().count() <= 140), "{shown}");
         insta::assert_snapshot!(shown);
+    }
+
+    #[test]
+    fn the_listed_rate_is_the_one_that_the_run_printed() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/it/report-run/results.json");
+        let mut run = files::read_results(path.as_ref()).unwrap();
+        run.rows[0].metrics.push(Metric::measured(metric::BREAKING_POINT_PER_S, 126e3, None, 1));
+        let listed = |scenario: &str| {
+            let row = run.rows.iter().find(|row| row.plan.name == scenario).unwrap();
+            let folder = tempfile::tempdir().unwrap();
+            let mut history = History::open(&folder.path().join("history.sqlite")).unwrap();
+            history.record(&run, row, &Retention::default()).unwrap();
+            (row, list(&history, &history.list(&Filter::default()).unwrap(), 0))
+        };
+        let text = |row: &Row, key| row.number(key).unwrap().value_text();
+        let (row, shown) = listed("throughput");
+        assert!(shown.contains(&format!("sustained {}", text(row, metric::SUSTAINABLE_PER_S))), "{shown}");
+        let (_, shown) = listed("stress");
+        assert!(shown.contains("breaks at 126k/s"), "{shown}");
+        let (row, shown) = listed("latency");
+        assert!(shown.contains(&text(row, metric::THROUGHPUT_PER_S)), "{shown}");
     }
 
     #[test]
