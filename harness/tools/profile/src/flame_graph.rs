@@ -2,12 +2,16 @@
 
 use inferno::differential;
 use inferno::flamegraph::color::{BackgroundColor, Color, PaletteMap};
-use inferno::flamegraph::{self, Options};
+use inferno::flamegraph::{self, Options, TextTruncateDirection};
 use thiserror::Error;
 
 use super::FoldedStacks;
 use super::outline::Outline;
 use super::owners::{Owner, Owners};
+
+/// The minimum number of letters of a label that is cut off.
+const MIN_LABEL_LETTERS: usize = 5;
+const STUB_SCRIPT: &str = include_str!("flame_graph.js");
 
 /// An error while drawing a flame graph.
 #[derive(Debug, Error)]
@@ -37,9 +41,7 @@ pub fn flame_graph(outline: &Outline, labels: &Labels<'_>) -> Result<Vec<u8>, Fl
     let mut options = options(labels);
     options.bgcolors = Some(BackgroundColor::Flat(Color::from([255; 3])));
     options.palette_map = Some(&mut colours);
-    let mut svg = Vec::new();
-    flamegraph::from_reader(&mut options, outline.folded.text().as_bytes(), &mut svg)?;
-    Ok(svg)
+    draw(options, outline.folded.text().as_bytes())
 }
 
 /// Returns the shares of the owners, each with its colour.
@@ -76,9 +78,28 @@ pub fn difference_graph(
         after.as_bytes(),
         &mut lines,
     )?;
+    draw(options(labels), &lines)
+}
+
+fn draw(mut options: Options<'_>, stacks: &[u8]) -> Result<Vec<u8>, FlameGraphError> {
     let mut svg = Vec::new();
-    flamegraph::from_reader(&mut options(labels), &lines[..], &mut svg)?;
-    Ok(svg)
+    flamegraph::from_reader(&mut options, stacks, &mut svg)?;
+    Ok(without_stubs(&String::from_utf8_lossy(&svg)).into_bytes())
+}
+
+/// Removes the labels of which too few letters fit to be recognised. Inferno's script sets all labels again at each
+/// zoom and each change of the width, so a second script mends them there.
+fn without_stubs(svg: &str) -> String {
+    let without_stub =
+        |part: &str| match part.strip_suffix("..</text>").and_then(|start| start.rsplit_once('>')) {
+            Some((before, label)) if label.chars().count() < MIN_LABEL_LETTERS => format!("{before}></text>"),
+            _ => part.into(),
+        };
+    let svg: String = svg.split_inclusive("</text>").map(without_stub).collect();
+    let (picture, end) = svg.split_at(svg.rfind("</svg>").unwrap_or(svg.len()));
+    format!(
+        "{picture}<script><![CDATA[const fewest_letters = {MIN_LABEL_LETTERS};\n{STUB_SCRIPT}]]></script>{end}"
+    )
 }
 
 fn options<'a>(labels: &Labels<'_>) -> Options<'a> {
@@ -88,6 +109,7 @@ fn options<'a>(labels: &Labels<'_>) -> Options<'a> {
     options.count_name = labels.unit.into();
     // The same stacks give the same picture.
     options.deterministic = true;
+    options.text_truncate_direction = TextTruncateDirection::Right;
     options
 }
 
@@ -120,5 +142,19 @@ mod tests {
         let after = FoldedStacks::parse("t;a 100\nt;b 300\n").unwrap();
         let svg = String::from_utf8(difference_graph(&before, &after, &LABELS).unwrap()).unwrap();
         assert!(svg.contains("b (300 samples, 75.00%; +50.00%)"), "{svg}");
+    }
+
+    #[test]
+    fn a_label_keeps_its_beginning_or_is_left_out() {
+        let stacks = "t;apply_committed_entries 30\nt;broadcast_the_appended_entries 100\nt;rest 870\n";
+        let outline = Outline { folded: FoldedStacks::parse(stacks).unwrap(), ..Outline::default() };
+        let svg = String::from_utf8(flame_graph(&outline, &LABELS).unwrap()).unwrap();
+        let cut: Vec<_> =
+            svg.split("</text>").filter_map(|part| part.strip_suffix("..")?.rsplit('>').next()).collect();
+        assert!(matches!(cut[..], [label] if label.starts_with("broadcast")), "{cut:?}");
+        assert!(svg.contains("apply_committed_entries (30 samples"), "its tooltip stays");
+        assert!(
+            svg.contains("truncate_text_right = true") && svg.contains("function update_text_for_elements(")
+        );
     }
 }

@@ -16,6 +16,9 @@ pub(super) const PROFILE_TITLE: &str = "Where the CPU time goes";
 /// The maximum number of rows in a list of changes. A profile covers dozens of crates, most with very few samples.
 const MAX_ROWS: usize = 8;
 
+/// The height in pixels of a frame whose picture states none.
+const USUAL_HEIGHT: u32 = 480;
+
 /// The difference between two profiles of the same protocol and scenario.
 #[derive(Clone, Debug)]
 pub(super) struct ProfileDifference {
@@ -154,13 +157,35 @@ fn row(name: &str, change: &CostChange, measured: ComparedCost) -> [Cell; 5] {
     ]
 }
 
+/// Renders a frame that is as high as its flame graph.
 pub(super) fn sandboxed_frame(title: &str, svg: &str) -> Markup {
     html! {
-        iframe.flame sandbox="allow-scripts" title=(title) loading="lazy"
+        iframe.flame sandbox="allow-scripts" title=(title) loading="lazy" height=(height_of(svg).unwrap_or(USUAL_HEIGHT))
             src={ "data:image/svg+xml;base64," (STANDARD.encode(svg)) } {}
     }
 }
 
+/// Returns the height of a picture in pixels, if its root element states one.
+fn height_of(svg: &str) -> Option<u32> {
+    let (root, _) = svg.split_once("<svg")?.1.split_once('>')?;
+    root.split_once(" height=\"")?.1.split_once('"')?.0.parse().ok()
+}
+
 fn too_large_note(place: &str) -> Markup {
     html! { p.muted { "The flame graph would make this page too large; see " code { (place) } "." } }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::report::samples;
+
+    #[test]
+    fn a_frame_is_as_high_as_its_flame_graph() {
+        let folder = tempfile::tempdir().unwrap();
+        let svg = samples::profile(folder.path(), 30).svg;
+        let height = height_of(&svg).unwrap();
+        assert!(height < USUAL_HEIGHT / 2, "two levels of frames take {height} pixels");
+        assert!(sandboxed_frame("t", &svg).into_string().contains(&format!("height=\"{height}\"")));
+    }
 }
