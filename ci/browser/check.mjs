@@ -184,7 +184,7 @@ async function withoutScripts(page, path) {
   const count = (selector) => page.$$(selector).then((found) => found.length);
   const size = async (selector) => (await Promise.all((await page.$$(selector)).map((one) => one.boundingBox()))).filter((box) => box).length;
   const cards = await count(".card[aria-labelledby]");
-  if ((await size("figure[data-first] .chart")) !== cards) fault(`${path}: without scripts not every card has a chart`);
+  if ((await size("figure[data-first] .picture:first-of-type .chart")) !== cards) fault(`${path}: without scripts not every card has a chart`);
   if (!(await size("table"))) fault(`${path}: without scripts there are no tables`);
   if (await size("#filter")) fault(`${path}: without scripts there is a filter that does nothing`);
 }

@@ -12,7 +12,7 @@ mod pace;
 mod profiles;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
@@ -151,6 +151,8 @@ pub struct Session {
     printed_notes: BTreeSet<String>,
     /// The workloads whose growth is measured at the end.
     wanted_growth: Vec<(&'static CodePath, Registration)>,
+    /// The index page of Criterion's report, which the run's page links to.
+    pub(crate) criterion: Option<PathBuf>,
     stopped: bool,
     exit_code: u8,
 }
@@ -215,6 +217,7 @@ impl Session {
             shown_rows: 0,
             printed_notes: BTreeSet::new(),
             wanted_growth: Vec::new(),
+            criterion: None,
             stopped: false,
             exit_code: EXIT_OK,
         })

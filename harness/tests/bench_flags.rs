@@ -254,6 +254,15 @@ fn a_test_runner_gets_only_benchmarks_that_pass() {
     run(&format!("--exact {refused} --nocapture"));
 }
 
+fn criterions_report_is_named_where_there_is_one() {
+    let at = Workspace::new();
+    let line = format!("Criterion's report: {}", at.path("criterion/report/index.html").display());
+    at.says(LOOP, 0, &line);
+    for arguments in [&format!("{LOOP} --noplot"), &format!("{LOOP} --output-format bencher"), "cost"] {
+        assert!(!at.bench(arguments, 0).contains("Criterion's report"), "{arguments}");
+    }
+}
+
 fn main() -> ExitCode {
     if std::env::var_os(SET_BY_CARGO).is_none() {
         let suite = Suite::of([Arc::new(PrimaryBackup) as Arc<dyn Protocol>]).unwrap();
@@ -272,6 +281,7 @@ fn main() -> ExitCode {
     flags.into_iter().for_each(|flag| try_flag(flag, &Workspace::new()));
     the_filter_of_a_test_need_not_match_a_benchmark();
     a_test_runner_gets_only_benchmarks_that_pass();
+    criterions_report_is_named_where_there_is_one();
     only_a_real_run_that_passes_replaces_a_baseline();
     a_baseline_keeps_its_program_whatever_its_name_and_compiler();
     ExitCode::SUCCESS

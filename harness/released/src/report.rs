@@ -45,7 +45,7 @@ crate::mirror! {
     Material, material::Material;
     equal: name, folder, rankings, percentiles, advice, profiles, not_read;
     lists: runs as runs, trends as trends;
-    defaults: growth;
+    defaults: growth, criterion;
 }
 
 crate::accepted_as!(Material, material::Material);

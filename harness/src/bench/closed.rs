@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::path::{Path, PathBuf};
 use std::process::exit;
 use std::time::{Duration, SystemTime};
 
@@ -23,7 +24,7 @@ use protocol_core::{Family, Operation, Order};
 use super::args::{BenchArgs, CriterionFlags, hide_baseline_from_criterion};
 use super::aside::OutputCapture;
 use super::profiler::{PprofProfiler, count_commits};
-use super::samples::{SampleStore, is_under_cargo_criterion};
+use super::samples::{SampleStore, is_under_cargo_criterion, report_page};
 use super::test_flags;
 use super::times::{LoopTiming, times_table};
 use crate::session::Session;
@@ -47,6 +48,20 @@ pub fn with_criterion(benchmarks: impl FnOnce(&mut Criterion)) {
         benchmarks(&mut criterion);
         criterion.final_summary();
     });
+    written_report(&BenchArgs::from_env(), &CriterionFlags::from_env())
+        .iter()
+        .for_each(|page| name_report(page));
+}
+
+/// Returns the index page of Criterion's report, or `None` if these flags write none or a program reads the output.
+pub(super) fn written_report(args: &BenchArgs, flags: &CriterionFlags) -> Option<PathBuf> {
+    let is_wanted = is_measuring(args) && !flags.preferences.has_no_pages && !flags.has_format;
+    report_page().filter(|_| is_wanted)
+}
+
+/// Prints the path of Criterion's report.
+pub(super) fn name_report(page: &Path) {
+    say!("Criterion's report: {}", page.display());
 }
 
 /// Returns the usual Criterion instance with `defaults` applied. The command line overrides them.
@@ -210,7 +225,7 @@ pub(super) fn checked_round(
 }
 
 /// Launches a cluster with its clients, and verifies it with a short round of commands.
-pub(super) fn launch_checked(job: &Job, folder: &std::path::Path) -> Result<ClosedStage, String> {
+pub(super) fn launch_checked(job: &Job, folder: &Path) -> Result<ClosedStage, String> {
     let stage = ClosedStage::launch(job, &job.plan, folder).map_err(|error| error.to_string())?;
     checked_round(&stage, 1, PROBE_COMMANDS, job.limits.start)?;
     Ok(stage)

@@ -164,6 +164,12 @@ pub(super) fn have_a_reader() -> bool {
     is_under_cargo_criterion() || std::env::split_paths(&path).any(|folder| folder.join("critcmp").is_file())
 }
 
+/// Returns the index page of Criterion's report, if there is one.
+pub(super) fn report_page() -> Option<PathBuf> {
+    Some(criterion_home().join("report/index.html"))
+        .filter(|page| page.is_file() && !is_under_cargo_criterion())
+}
+
 /// Returns `CRITERION_HOME`, or else the folder `criterion` in cargo's target directory, regardless of where the
 /// harness stores its runs.
 fn criterion_home() -> PathBuf {

@@ -20,7 +20,7 @@ use consensus_bench_store::{check_name, exit_code_of};
 use consensus_bench_table::fit_terminal;
 
 use super::args::{BenchArgs, CriterionFlags, is_started_as_test};
-use super::closed::{ClosedLoops, criterion, is_measuring};
+use super::closed::{ClosedLoops, criterion, is_measuring, name_report, written_report};
 use super::environment::has_quick_loads;
 use super::matching::{self, Unmatched};
 use super::samples::{SampleStore, have_a_reader};
@@ -168,12 +168,17 @@ impl BenchTarget {
         drop(line);
         if has_loops {
             loops.finish();
+            session.criterion =
+                written_report(&args, &loops.criterion_flags).filter(|_| !loops.measured.is_empty());
         }
+        // The overview has no line to spare, so only its page has the link.
+        let named_report = session.criterion.clone().filter(|_| !session.is_overview());
         let is_relied_on = matching::required_filter(&args).is_some() && !is_started_as_test()
             || args.baseline.is_some()
             || args.save_baseline.is_some();
         let ran_nothing = !(has_loops || session.only_compares() || args.list) && session.rows().is_empty();
         let code = session.finish();
+        named_report.iter().for_each(|page| name_report(page));
         match loops
             .save(code != EXIT_OK)
             .map_or_else(|reason| report_error(&reason, code.max(EXIT_TOOL)), |()| code)

@@ -10,7 +10,7 @@ use consensus_bench_exchange::export::{ToolFormat, export};
 use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_process::output::{note, say};
 use consensus_bench_report::report::material::Material;
-use consensus_bench_report::report::page::{compare_page, page};
+use consensus_bench_report::report::page::{compare_page, page_at};
 use consensus_bench_report::report::{DEFAULT_FILE, data, terminal};
 use consensus_bench_store::{NamedRuns, Store};
 
@@ -93,7 +93,10 @@ impl ReportCommand {
             self.write_data(material, folder)?;
         }
         match self.format {
-            ReportFormat::Html => self.write(&page(material), self.output.as_deref().unwrap_or(path))?,
+            ReportFormat::Html => {
+                let path = self.output.as_deref().unwrap_or(path);
+                self.write(&page_at(material, path), path)?;
+            }
             ReportFormat::Text => {
                 // A file gets no colours, even if standard output is a terminal.
                 let colours = self.output_file().is_none() && terminal::colours();

@@ -11,8 +11,8 @@ use consensus_bench_model::expectation::against;
 use consensus_bench_process::output::say;
 use consensus_bench_report::report::brief::tables_with_new_notes;
 use consensus_bench_report::report::material::Material;
-use consensus_bench_report::report::page::page;
-use consensus_bench_report::report::{DEFAULT_FILE, terminal};
+use consensus_bench_report::report::page::{page, page_at};
+use consensus_bench_report::report::{DEFAULT_FILE, criterion, terminal};
 use consensus_bench_run::findings::Background;
 use consensus_bench_run::place::are_servers;
 use consensus_bench_run::subject::single_load_refusal;
@@ -81,6 +81,9 @@ impl Session {
     /// run's material and the path of the combined report, or of the run's own if there is none. If a report can't be
     /// written, the run fails but keeps its other outputs.
     pub(super) fn write_reports(&mut self, folder: &RunFolder) -> Option<(Material, PathBuf)> {
+        if let Some(Err(error)) = self.criterion.as_ref().map(|page| criterion::write(&folder.path, page)) {
+            self.failed("report", &error.to_string());
+        }
         let material = Material::of_run(&self.store, self.results.clone(), &folder.path);
         let path = folder.path.join(DEFAULT_FILE);
         if self.preferences.has_no_pages {
@@ -105,7 +108,7 @@ impl Session {
             return Ok(None);
         }
         let path = self.store.home.join(DEFAULT_FILE);
-        write_atomically(&path, page(&Material::of_targets(&self.store, &runs)?).as_bytes())?;
+        write_atomically(&path, page_at(&Material::of_targets(&self.store, &runs)?, &path).as_bytes())?;
         Ok(Some(path))
     }
 

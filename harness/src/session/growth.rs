@@ -64,8 +64,9 @@ impl Session {
         let folder = self.store.create_run("growth")?.path;
         growing::write(&folder, all)?;
         if !self.preferences.has_no_pages {
-            write_atomically(&folder.join(DEFAULT_FILE), growth_page(all).as_bytes())?;
-            say!("report: {}", folder.join(DEFAULT_FILE).display());
+            let path = folder.join(DEFAULT_FILE);
+            write_atomically(&path, growth_page(all, self.criterion.as_deref(), &path).as_bytes())?;
+            say!("report: {}", path.display());
         }
         Ok(())
     }

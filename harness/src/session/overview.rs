@@ -9,7 +9,7 @@ use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::plan::Plan;
 use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_report::report::material::Material;
-use consensus_bench_report::report::page::page;
+use consensus_bench_report::report::page::page_at;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_run::workloads::PATHS;
 
@@ -85,7 +85,7 @@ impl Session {
             material = Material::load(&self.store, &self.results.run_id).unwrap_or(material);
         }
         if !self.preferences.has_no_pages
-            && let Err(error) = write_atomically(path, page(&material).as_bytes())
+            && let Err(error) = write_atomically(path, page_at(&material, path).as_bytes())
         {
             self.failed("report", &error.to_string());
         }

@@ -1,12 +1,14 @@
 //! The charts on the page: a card for each question, with its views, its legend and a table of its values.
 
+use std::collections::BTreeSet;
+
 use consensus_bench_process::output::with_own_command;
-use consensus_bench_table::Table;
+use consensus_bench_table::{Table, distinct};
 use maud::{Markup, html};
 
 use super::charts::chart::{ChartForm, ChartPoint, ChartSeries, Style};
 use super::charts::svg::{look_of, shown};
-use super::charts::{Card, ChartData, View, draw};
+use super::charts::{Card, ChartData, View, draw, meaning_of_hollow, meaning_of_thin};
 use super::detail::Detail;
 use super::identity::{Appearances, COLOURS};
 
@@ -95,10 +97,10 @@ pub(super) fn side_by_side(a: &[Card], b: &[Card], looks: &Appearances, detail: 
 fn with_shared_axes(cards: &[Card], others: &[Card]) -> Vec<Card> {
     let like = |card: &Card, view: &View| -> Option<&View> {
         let other = others.iter().find(|other| other.id == card.id)?;
-        let same = |one: &&View| {
-            (&one.subject, &one.metric, &one.scale) == (&view.subject, &view.metric, &view.scale)
-        };
-        other.views.iter().find(same)
+        let alike: Figure = other.views.iter().filter(|one| is_same_choice(one, view)).collect();
+        let is_alone =
+            alike.len() == 1 && card.views.iter().filter(|one| is_same_choice(one, view)).count() == 1;
+        alike.into_iter().find(|one| is_alone || one.chart.title == view.chart.title)
     };
     let together = |card: &Card| {
         let views = card.views.iter().map(|view| match like(card, view) {
@@ -120,27 +122,60 @@ fn render_side_card(cards: &[Card], side: &str, id: &str, looks: &Appearances, d
     }
 }
 
-/// Renders a card. Without JavaScript it shows its first view, and the other views in a collapsed section.
+/// The views of a card that are shown together: one chart, or several panels. It is never empty.
+type Figure<'a> = Vec<&'a View>;
+
+/// Groups a card's views into figures, in order of first appearance.
+fn figures_of(card: &Card) -> Vec<Figure<'_>> {
+    let mut figures: Vec<Figure> = Vec::new();
+    for view in &card.views {
+        match figures.iter_mut().find(|figure| is_same_choice(figure[0], view)) {
+            Some(figure) => figure.push(view),
+            None => figures.push(vec![view]),
+        }
+    }
+    figures
+}
+
+fn is_same_choice(a: &View, b: &View) -> bool {
+    (&a.subject, &a.metric, &a.scale) == (&b.subject, &b.metric, &b.scale)
+}
+
+/// Renders a card. Without JavaScript it shows its first figure, and the others in a collapsed section.
 fn render_card(card: &Card, side: &str, looks: &Appearances, detail: Detail) -> Markup {
     let id = if side.is_empty() { card.id.clone() } else { format!("{}-{side}", card.id) };
+    let figures = figures_of(card);
     // A view on another scale adds no information, so only the page's script offers it.
-    let later = card.views.iter().take(detail.views).skip(1);
-    let (rest, other_scales): (Vec<&View>, Vec<&View>) = later.partition(|view| !is_second_scale(card, view));
-    let left_out = card.views.len().saturating_sub(detail.views);
+    let later = figures.iter().take(detail.views).skip(1);
+    let (rest, other_scales): (Vec<&Figure>, Vec<&Figure>) =
+        later.partition(|figure| !is_second_scale(card, figure[0]));
+    let left_out = figures.len().saturating_sub(detail.views);
+    let is_wide = side.is_empty() && figures.first().is_some_and(|first| first.len() > 1);
+    let render = |figure: &Figure, is_first: bool, is_hidden: bool, has_table: bool| {
+        let View { subject, metric, scale, .. } = figure[0];
+        html! {
+            figure.view data-subject=(subject) data-metric=(metric) data-scale=(scale)
+                data-first[is_first] hidden[is_hidden] {
+                (pictures(figure, looks))
+                (legend(card, figure, looks))
+                (notes_and_values(figure, has_table))
+            }
+        }
+    };
     html! {
-        article.card id=(id) aria-labelledby={ (id) "-name" } {
+        article.card.wide[is_wide] id=(id) aria-labelledby={ (id) "-name" } {
             h3 id={ (id) "-name" } { a.anchor href={ "#" (id) } { (card.title) } }
             div.choice {}
-            @if let Some(first) = card.views.first() { (render_view(first, looks, true, false, detail.tables > 0)) }
+            @if let Some(first) = figures.first() { (render(first, true, false, detail.tables > 0)) }
             @if !rest.is_empty() {
                 details.more {
                     summary { (rest.len()) " more: " (format_view_names(&rest)) }
-                    @for (index, view) in rest.iter().enumerate() {
-                        (render_view(view, looks, false, false, detail.tables > index + 1))
+                    @for (index, figure) in rest.iter().enumerate() {
+                        (render(figure, false, false, detail.tables > index + 1))
                     }
                 }
             }
-            @for view in other_scales { (render_view(view, looks, false, true, false)) }
+            @for figure in other_scales { (render(figure, false, true, false)) }
             details.notes {
                 summary { "How to read this chart" }
                 p.about { (card.about) }
@@ -157,21 +192,32 @@ fn is_second_scale(card: &Card, view: &View) -> bool {
     first.is_some_and(|first| first.scale != view.scale)
 }
 
-fn render_view(view: &View, looks: &Appearances, is_first: bool, is_hidden: bool, has_table: bool) -> Markup {
+/// Renders a figure's chart or its panels, with their captions.
+fn pictures(figure: &Figure, looks: &Appearances) -> Markup {
     html! {
-        figure.view data-subject=(view.subject) data-metric=(view.metric) data-scale=(view.scale)
-            data-first[is_first] hidden[is_hidden] {
+        @if let [view] = figure[..] {
             figcaption { (view.chart.title) @if !view.scale.is_empty() { span.muted { ", " (view.scale) } } }
             div.picture { (draw(&view.chart, looks)) }
-            (legend(&view.chart, looks))
-            (notes_and_values(&view.chart, has_table))
+        } @else {
+            div.panels.pairs[matches!(figure.len(), 2 | 4)] {
+                @for View { chart, .. } in figure {
+                    div.picture data-protocol=[only_protocol(chart)] { p.caption { (chart.title) } (draw(chart, looks)) }
+                }
+            }
         }
     }
 }
 
-/// Renders a chart's notes and its values in a collapsed section, so that they take no room from the picture.
-fn notes_and_values(chart: &ChartData, has_table: bool) -> Markup {
-    let name = match (chart.notes.is_empty(), has_table) {
+/// Returns the protocol of a chart that shows only one. Its panel is hidden with that protocol.
+fn only_protocol(chart: &ChartData) -> Option<&str> {
+    let protocols = distinct(chart.series.iter().filter_map(|series| series.protocol.as_deref()));
+    protocols.first().copied().filter(|_| protocols.len() == 1)
+}
+
+/// Renders a figure's notes and its values in a collapsed section, so that they take no room from the picture.
+fn notes_and_values(figure: &Figure, has_table: bool) -> Markup {
+    let notes = distinct(figure.iter().flat_map(|view| &view.chart.notes).map(String::as_str));
+    let name = match (notes.is_empty(), has_table) {
         (true, false) => return html! {},
         (true, true) => "Values",
         (false, false) => "Notes",
@@ -180,24 +226,29 @@ fn notes_and_values(chart: &ChartData, has_table: bool) -> Markup {
     html! {
         details.notes.values {
             summary { (name) }
-            @for note in &chart.notes { p.note { (note) } }
-            @if has_table { (values_table(chart)) }
+            @for note in notes { p.note { (note) } }
+            @if has_table { @for view in figure { (values_table(&view.chart)) } }
         }
     }
 }
 
-fn legend(chart: &ChartData, looks: &Appearances) -> Markup {
-    if chart.form == ChartForm::Map {
+/// Renders the one legend of a figure's panels.
+fn legend(card: &Card, figure: &Figure, looks: &Appearances) -> Markup {
+    let form = figure[0].chart.form;
+    if form == ChartForm::Map {
         return html! {};
     }
-    let measured = |series: &&ChartSeries| series.style != Style::Model || series.protocol.is_none();
-    let models =
-        chart.series.iter().filter(|one| one.style == Style::Model && one.protocol.is_some()).count();
+    let all = || figure.iter().flat_map(|view| view.chart.series.iter().enumerate());
+    let is_thin = |series: &ChartSeries| series.style == Style::Model && series.protocol.is_some();
+    let mut named = BTreeSet::new();
+    let mut entries: Vec<_> =
+        all().filter(|(_, one)| !is_thin(one) && named.insert((&one.name, &one.protocol))).collect();
+    entries.sort_by_key(|(_, series)| series.style == Style::Model);
     html! {
         ul.legend {
-            @for (index, series) in chart.series.iter().enumerate().filter(|(_, one)| measured(one)) {
+            @for (index, series) in entries {
                 li data-protocol=[series.protocol.as_deref()] {
-                    @if chart.form == ChartForm::Stacks { (swatch(look_of(series, index, looks).colour)) }
+                    @if form == ChartForm::Stacks { (swatch(look_of(series, index, looks).colour)) }
                     @else if series.style == Style::Model {
                         svg class="key model" viewBox="0 0 28 12" width="28" height="12" aria-hidden="true" {
                             path class="ln" d="M1 6H27" {}
@@ -207,21 +258,23 @@ fn legend(chart: &ChartData, looks: &Appearances) -> Markup {
                     (series.name)
                 }
             }
-            @if models > 0 {
-                li.muted {
-                    "thin lines without marks: "
-                    @if chart.series.iter().any(|series| series.name.ends_with(", base")) { "the base" }
-                    @else { "computed, reported by the protocol, or of one generator" }
-                }
+            @if all().any(|(_, series)| is_thin(series)) {
+                li.muted { "thin lines: " (meaning_of_thin(card)) }
+            }
+            @if all().flat_map(|(_, series)| &series.points).any(|point| point.hollow) {
+                li.muted { "hollow marks: " (meaning_of_hollow(card)) }
             }
         }
     }
 }
 
 /// Lists the names of the first few views.
-fn format_view_names(views: &[&View]) -> String {
-    let names = views.iter().take(MAX_NAMED_VIEWS).map(|view| format!("{}, {}", view.subject, view.metric));
-    let more = if views.len() > MAX_NAMED_VIEWS { "; …" } else { "" };
+fn format_view_names(figures: &[&Figure]) -> String {
+    let names = figures
+        .iter()
+        .take(MAX_NAMED_VIEWS)
+        .map(|figure| format!("{}, {}", figure[0].subject, figure[0].metric));
+    let more = if figures.len() > MAX_NAMED_VIEWS { "; …" } else { "" };
     names.collect::<Vec<_>>().join("; ") + more
 }
 

@@ -50,6 +50,8 @@ pub struct Material {
     pub profiles: Vec<RunProfile>,
     /// The costs of workloads at three sizes.
     pub growth: Vec<Growth>,
+    /// The index page of Criterion's report, if Criterion timed a part of the runs.
+    pub criterion: Option<PathBuf>,
     /// The trends of metrics over earlier runs.
     pub trends: Vec<Trend>,
     /// An error message for each file that exists but could not be read.
@@ -117,6 +119,7 @@ impl Material {
             advice: None,
             profiles: Vec::new(),
             growth: Vec::new(),
+            criterion: None,
             trends: Vec::new(),
             not_read: Vec::new(),
         }
@@ -163,6 +166,7 @@ impl Material {
             all.runs.append(&mut part.runs);
             all.profiles.append(&mut part.profiles);
             all.growth.append(&mut part.growth);
+            all.criterion = part.criterion.or(all.criterion);
             all.trends.append(&mut part.trends);
             all.not_read.append(&mut part.not_read);
             all.add_advice(part.advice);
@@ -219,6 +223,10 @@ impl Material {
             // Several rows of a baseline may come from the same run, whose advice is read only once.
             if read.insert(folder) {
                 self.read_advice(folder);
+                match super::criterion::read(folder) {
+                    Ok(page) => self.criterion = page.or(self.criterion.take()),
+                    Err(error) => self.not_read.push(error.to_string()),
+                }
                 match growing::read(folder) {
                     Ok(growth) => self.growth.extend(growth),
                     Err(error) => self.not_read.push(error.to_string()),

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::iter::once;
+use std::path::Path;
 
 use consensus_bench_data::metric;
 use consensus_bench_data::plan::TIMELINE;
@@ -14,19 +15,25 @@ use consensus_bench_table::{Cell, Table, quantity};
 use maud::{Markup, html};
 
 use super::charts::Card;
+use super::criterion;
 use super::identity::Appearances;
 use super::material::Material;
 use super::story::{self, Board, BoardRow, CheckedTarget, Matrix, RunSummary, ordinal};
 
-/// Renders the heading, which states what ran, where and when.
-pub(super) fn heading(material: &Material) -> Markup {
-    let protocols = material.protocols().len();
-    let scenarios = material.scenarios().len();
+/// Renders the heading of the page at `path`, which states what ran, where and when.
+pub(super) fn heading(material: &Material, path: &Path) -> Markup {
+    let criterion = material.criterion.as_ref().and_then(|report| criterion::link(report, path));
+    let protocols = quantity::counted(material.protocols().len(), "protocol");
+    let title = match material.scenarios().as_slice() {
+        [one] => format!("{}: {protocols}", one.title),
+        [first, second] => format!("{} and {}: {protocols}", first.title, second.title),
+        all => format!("{protocols}, {}", quantity::counted(all.len(), "scenario")),
+    };
     let started = material.stored().into_iter().map(|run| run.started_unix_s).max().unwrap_or(0);
     let machine = material.stored().pop().map(|run| &run.manifest.machine);
     html! {
         p.brand { "consensus-bench" }
-        h1 { (quantity::counted(protocols, "protocol")) ", " (quantity::counted(scenarios, "scenario")) }
+        h1 { (title) }
         p.facts {
             span { (format_utc_time(started)) }
             @if let Some(machine) = machine {
@@ -47,6 +54,7 @@ pub(super) fn heading(material: &Material) -> Markup {
                 [one] => { span { "run " code { (one.run_id) } } }
                 several => { span { (several.len()) " runs as one" } }
             }
+            @if let Some(link) = criterion { (link) }
         }
     }
 }
@@ -79,7 +87,7 @@ pub(super) fn rankings(story: &RunSummary, cards: &[Card], looks: &Appearances) 
         ),
         (about_costs, costs, "cost", "counts it"),
         (
-            "What happened when the leader crashed?",
+            "What happened after a crash?",
             boards(&story.leader),
             "fault_tolerance",
             "crashes leaders under load",
@@ -128,17 +136,20 @@ fn row_name_cell(row: &BoardRow, looks: &Appearances) -> Cell {
     })
 }
 
-/// Renders rows of a board with a bar each, scaled to the board's largest value.
+/// Renders a group of a board with bars on one scale. A row without peers gets no bar.
 fn bars(board: &Board, rows: &[BoardRow], looks: &Appearances) -> Markup {
-    let longest = board.groups.iter().flat_map(|group| &group.rows).map(|row| row.metric.value);
+    let with_bars = board.groups.iter().filter(|group| group.rows.len() > 1);
+    let longest = with_bars.flat_map(|group| &group.rows).map(|row| row.metric.value);
     let longest = longest.fold(f64::MIN_POSITIVE, f64::max);
     let mut table = Table::new(&[]).of_class("bars");
     for row in rows {
         let width = (row.metric.value / longest * 100.0).clamp(0.5, 100.0);
         let bar = Cell::default().on_page(html! {
-            svg class={ "bar-line s" (looks.get(&row.protocol).colour) } viewBox="0 0 100 8"
-                preserveAspectRatio="none" aria-hidden="true" {
-                rect class="paint" width=(format!("{width:.1}")) height="8" {}
+            @if rows.len() > 1 {
+                svg class={ "bar-line s" (looks.get(&row.protocol).colour) } viewBox="0 0 100 8"
+                    preserveAspectRatio="none" aria-hidden="true" {
+                    rect class="paint" width=(format!("{width:.1}")) height="8" {}
+                }
             }
         });
         table.add_row_of(Some(&row.protocol), [row_name_cell(row, looks), bar, Cell::from(&row.shown)]);
@@ -216,7 +227,10 @@ fn target_item(held: &CheckedTarget) -> Markup {
         None => ("–", "not measured", "muted"),
     };
     html! {
-        li { span class=(class) { (mark) " " (word) } ": " (held.target) span.muted { ", " (held.evidence) } }
+        li {
+            span class=(class) { (mark) " " (word) } ": " (held.target)
+            @if held.met.is_some() { span.muted { ", " (held.evidence) } }
+        }
     }
 }
 
@@ -316,5 +330,20 @@ fn run_manifest(run: &Run) -> Markup {
                 }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::report::samples;
+
+    #[test]
+    fn only_rows_with_peers_get_bars() {
+        let board = RunSummary::of(&samples::material()).leader.remove(0);
+        let count = |rows: &[BoardRow]| {
+            bars(&board, rows, &Appearances::default()).into_string().matches("bar-line").count()
+        };
+        assert_eq!(Vec::from_iter(board.groups.iter().map(|group| count(&group.rows))), [2, 0]);
     }
 }

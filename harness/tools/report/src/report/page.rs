@@ -1,5 +1,7 @@
 //! The HTML page: one file that includes its styles, script and pictures, and makes no network requests.
 
+use std::path::Path;
+
 use consensus_bench_compare::Comparison;
 use consensus_bench_compare::answer::Answer;
 use consensus_bench_run::workloads::growth::Growth;
@@ -23,19 +25,21 @@ const SCRIPT: &str = include_str!("report.js");
 const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:; \
                       frame-src data:";
 
-/// The number of charts directly below the summary.
-const LEADING_CHART_COUNT: usize = 4;
-
 /// The size above which a page is rendered again with less detail.
 pub const MOST_BYTES: usize = 2_000_000;
 
-/// Renders the page of a run, of several runs combined, or of a baseline.
+/// Renders the page of a run, of several runs combined, or of a baseline. Its links work from the run's folder.
 pub fn page(material: &Material) -> String {
+    page_at(material, &material.folder.clone().unwrap_or_default().join(super::DEFAULT_FILE))
+}
+
+/// Renders a [`page`] whose links work if it is written to `path`.
+pub fn page_at(material: &Material, path: &Path) -> String {
     let story = RunSummary::of(material);
     let lead = Lead::choose(material, &story);
     render_within_size_limit(|detail| {
-        let cards = charts::cards(material, detail.points);
-        let (leading, others) = cards.split_at(LEADING_CHART_COUNT.min(cards.len()));
+        let charts::Arrangement { cards, leading } = charts::Arrangement::of(material, detail.points);
+        let (leading, others) = cards.split_at(leading);
         let looks = Appearances::of(material.protocols());
         let render = |part| match part {
             Lead::Families => summary::families(material),
@@ -65,15 +69,15 @@ pub fn page(material: &Material) -> String {
         ];
         document(
             &format!("consensus-bench: {}", material.name),
-            overview::heading(material),
+            overview::heading(material, path),
             &sections,
             &looks,
         )
     })
 }
 
-/// Renders the page of a run that has measured only growth.
-pub fn growth_page(all: &[Growth]) -> String {
+/// Renders the page at `path` of a run that has measured only growth, with a link to any report of Criterion.
+pub fn growth_page(all: &[Growth], criterion: Option<&Path>, path: &Path) -> String {
     const TITLE: &str = "Costs that grow";
     let looks = Appearances::of(all.iter().map(|growth| growth.protocol.as_str()));
     let cards = figures::render_cards(charts::growth::card(all).as_slice(), &looks, DETAIL_LEVELS[0]);
@@ -82,7 +86,13 @@ pub fn growth_page(all: &[Growth]) -> String {
         @for line in all.iter().flat_map(Growth::remarks) { p { (line) } }
     };
     let sections = [section("summary", "Summary", remarks), section("pictures", "Charts", cards)];
-    document(TITLE, html! { h1 { (TITLE) } }, &sections, &looks)
+    let link = criterion.and_then(|report| super::criterion::link(report, path));
+    document(
+        TITLE,
+        html! { h1 { (TITLE) } @if let Some(link) = link { p.facts { (link) } } },
+        &sections,
+        &looks,
+    )
 }
 
 /// Renders the page that compares the base `a` with the head `b`.
@@ -93,8 +103,8 @@ pub fn compare_page(a: &Material, b: &Material, comparison: &Comparison) -> Stri
     let drawn_b = b.comparable_to(a);
     render_within_size_limit(|detail| {
         let looks = Appearances::of(a.protocols().into_iter().chain(b.protocols()));
-        let cards_a = charts::cards(&drawn_a, detail.points);
-        let cards_b = charts::cards(&drawn_b, detail.points);
+        let cards_a = charts::Arrangement::of(&drawn_a, detail.points).cards;
+        let cards_b = charts::Arrangement::of(&drawn_b, detail.points).cards;
         let sections = [
             section("differences", "What changed", compared::summary(comparison)),
             section("exact", "Exact changes", compared::exact_changes(comparison)),

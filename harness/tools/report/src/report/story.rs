@@ -332,16 +332,19 @@ fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> P
     let first = rows.first();
     let mut parts = Vec::new();
     let mut shown = BTreeSet::new();
+    let has_several_scenarios = material.scenarios().len() > 1;
     for board in boards {
         let Some((group, row)) = board.row_of(protocol) else { continue };
         // Use each metric only from the first scenario that has it.
-        if !shown.insert(&board.label) {
+        if !shown.insert(board.metric.name()) {
             continue;
         }
         let of_board = rows.iter().find(|result| result.plan.name == board.scenario);
         let value = of_board.map_or_else(|| Number::of(&row.metric), |result| number(&row.metric, result));
         let value = matrix::with_cluster_size(value.short_text(), row.replicas);
-        parts.push(format!("{value} {}{}", short_label(board), format_rank(group, row)));
+        // The protocols' lines stand together, but their numbers may come from different loads.
+        let source = if has_several_scenarios { format!(" in {}", board.scenario) } else { String::new() };
+        parts.push(format!("{value} {}{source}{}", short_label(board), format_rank(group, row)));
     }
     match rows.iter().filter_map(|result| result.commands_lost()).reduce(|all, one| all + one) {
         _ if rows.iter().any(|result| result.reads_missed_writes()) => {

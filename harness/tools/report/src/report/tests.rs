@@ -254,7 +254,7 @@ fn page_begins_with_the_table_that_says_most() {
             &["throughput", "latency", "resources", "fault_tolerance"][..],
             "<table class=\"numbers families\">",
         ),
-        (&["fault_tolerance"], "What happened when the leader crashed?"),
+        (&["fault_tolerance"], "What happened after a crash?"),
         (&["latency"], "<table class=\"matrix\">"),
     ] {
         let mut run = samples::run();

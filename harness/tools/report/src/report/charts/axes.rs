@@ -82,7 +82,7 @@ impl Ruler {
         let values = match self.scale {
             Scale::Linear => linear_ticks(self.low, self.high),
             Scale::Log => log_ticks(self.low, self.high),
-            Scale::Tail => (0..=self.high.floor() as i32).map(|nines| 10f64.powi(nines)).collect(),
+            Scale::Tail => tail_ticks(self.high),
             Scale::Categories => (0..self.categories.len()).map(|index| index as f64).collect(),
         };
         values.into_iter().map(|value| Tick { at: self.at(value), label: self.label(value) }).collect()
@@ -132,6 +132,12 @@ fn log_ticks(low: f64, high: f64) -> Vec<f64> {
         .flat_map(|power| factors.iter().map(move |factor| factor * 10f64.powi(power)))
         .filter(|value| (low..=high).contains(&value.log10()))
         .collect()
+}
+
+/// Returns ticks at the median and at 90 %, 99 % and so on, up to the logarithm `high`.
+fn tail_ticks(high: f64) -> Vec<f64> {
+    let nines = (1..=high.floor() as i32).map(|nines| 10f64.powi(nines));
+    [2.0].into_iter().filter(|median: &f64| median.log10() <= high).chain(nines).collect()
 }
 
 /// Formats a position on the tail axis as a percentile, such as `99.9 %`.
@@ -187,7 +193,7 @@ mod tests {
         assert_eq!(labels(&log("ns"), &[2e4, 3e8]), ["100 µs", "1 ms", "10 ms", "100 ms"]);
         assert_eq!(labels(&log("ns"), &[2.1e4, 9e4]), ["20 µs", "30 µs", "50 µs", "70 µs", "100 µs"]);
         let tail = Axis::of("", "", Scale::Tail);
-        assert_eq!(labels(&tail, &[1.0, 20_000.0]), ["0 %", "90 %", "99 %", "99.9 %", "99.99 %"]);
+        assert_eq!(labels(&tail, &[1.0, 20_000.0]), ["50 %", "90 %", "99 %", "99.9 %", "99.99 %"]);
         let names = Axis::named("", vec!["a".into(), "b".into()]);
         assert_eq!(labels(&names, &[]), ["a", "b"]);
     }

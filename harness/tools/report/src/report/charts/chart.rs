@@ -1,5 +1,6 @@
 //! Charts as plain data, which is drawn, exported, and checked by snapshot tests.
 
+use consensus_bench_data::results::{Number, NumberKind};
 use serde::Serialize;
 
 /// The charts that answer one question. The page shows one of them at a time.
@@ -15,7 +16,7 @@ pub struct Card {
     pub views: Vec<View>,
 }
 
-/// One chart of a card.
+/// One chart of a card. Views with the same subject, metric and scale are panels, which the page shows together.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct View {
     /// The subject, such as a scenario or a topology.
@@ -197,6 +198,22 @@ impl ChartPoint {
     /// Creates a point without an interval.
     pub fn at(x: f64, y: f64) -> ChartPoint {
         ChartPoint { x, y, ..ChartPoint::default() }
+    }
+
+    /// Creates a point with a number's interval. A bound is hollow, and an upper bound's interval begins at zero.
+    pub(super) fn of_number(x: f64, y: f64, number: &Number) -> ChartPoint {
+        let (lower, upper) = match number.kind {
+            NumberKind::BelowResolution => (Some(0.0), Some(number.metric.value)),
+            _ => (number.metric.lower, number.metric.upper),
+        };
+        ChartPoint {
+            x,
+            y,
+            lower,
+            upper,
+            hollow: !number.kind.is_value(),
+            note: number.doubt().unwrap_or_default(),
+        }
     }
 
     /// Returns whether the point can be drawn on these axes. A logarithmic axis has no zero.

@@ -56,7 +56,8 @@ pub(super) fn card(material: &Material) -> Option<Card> {
     card_from_views(ids::COST, "What does a commit cost?", ABOUT, views)
 }
 
-fn closed_loop_cells<'a>(row: &'a Row) -> impl Iterator<Item = &'a ExactCell> + use<'a> {
+/// Returns the cells of a row in which clients wait for their answers.
+pub(super) fn closed_loop_cells<'a>(row: &'a Row) -> impl Iterator<Item = &'a ExactCell> + use<'a> {
     let cells = row.exact.iter().flat_map(|exact| &exact.cells);
     cells.filter(|cell| cell.offered_per_s.is_none())
 }

@@ -1,11 +1,12 @@
 //! Charts of faults: the commit rate around each fault, and the time to recover.
 
 use consensus_bench_data::metric::{self, Key, Part};
-use consensus_bench_data::results::{CommitRates, FaultResult};
+use consensus_bench_data::results::{CommitRates, FaultResult, NumberKind};
 use consensus_bench_data::row::Row;
 
 use super::chart::{Axis, Band, Card, ChartData, ChartForm, ChartPoint, ChartSeries, Scale, Style};
 use super::{View, card_from_views, ids, view};
+use crate::report::leaderless;
 use crate::report::material::{Material, Rows};
 
 const ABOUT_OUTAGE: &str = "Commits per second around a fault that begins at 0; the hatched area shows its duration. A line \
@@ -21,6 +22,9 @@ const FIRST_FAULT: &str = "crash_leader";
 /// flatten the rest of the chart.
 const MAX_RATE_FACTOR: f64 = 2.5;
 
+/// The share of the longest fault's duration below which another row's fault counts as shorter.
+const MIN_ALIKE_SHARE: f64 = 0.9;
+
 /// The minimum number of outages for drawing their distribution.
 const MIN_OUTAGES_FOR_DISTRIBUTION: usize = 5;
 
@@ -28,6 +32,12 @@ const MIN_OUTAGES_FOR_DISTRIBUTION: usize = 5;
 const TIME_METRICS: [(&Key, &str); 2] = [
     (metric::UNAVAILABILITY_NS, "longest time without a commit"),
     (metric::RECOVERED_NS, "until back at 95 % of the rate"),
+];
+
+/// The metrics that are drawn after the distributions of outages.
+const FURTHER_METRICS: [(&Key, &str); 2] = [
+    (metric::RESPONSE_NS_P99_DURING, "p99 of the response time meanwhile"),
+    (metric::CHANGED_NS, "time until the change is done"),
 ];
 
 /// Returns the card with the commit rate around each fault.
@@ -40,7 +50,7 @@ pub(super) fn outage_card(material: &Material) -> Option<Card> {
     }
     // The leader's crash comes first, whichever scenario has it.
     views.sort_by_key(|view| view.metric != fault_label(FIRST_FAULT));
-    card_from_views(ids::OUTAGE, "What do clients see when a replica fails?", ABOUT_OUTAGE, views)
+    card_from_views(ids::OUTAGE, "What do clients see during a fault?", ABOUT_OUTAGE, views)
 }
 
 fn outage_chart(rows: &Rows, name: &str) -> ChartData {
@@ -61,7 +71,11 @@ fn outage_chart(rows: &Rows, name: &str) -> ChartData {
     let longest = cycles.iter().map(|(_, rates)| rates.cycle.fault_ns).max().unwrap_or(0) as f64 / 1e9;
     let rate = cycles.iter().map(|(_, rates)| rates.cycle.rate_before_per_s).fold(0.0, f64::max);
     chart.clip_bursts(MAX_RATE_FACTOR * rate);
-    chart.bands = vec![Band { from: 0.0, to: longest, label: fault_label(name), is_fault: true }];
+    let is_shorter =
+        |(_, rates): &(_, CommitRates)| (rates.cycle.fault_ns as f64 / 1e9) < MIN_ALIKE_SHARE * longest;
+    let whose = if cycles.iter().any(is_shorter) { ", where it lasted longest" } else { "" };
+    chart.bands = vec![Band { from: 0.0, to: longest, label: fault_label(name) + whose, is_fault: true }];
+    chart.notes.extend(leaderless::note(rows.shown()));
     chart
 }
 
@@ -74,27 +88,7 @@ fn rate_points(CommitRates { timeline, per_s, .. }: &CommitRates) -> Vec<ChartPo
 pub(super) fn recovery_card(material: &Material) -> Option<Card> {
     let mut views = Vec::new();
     for rows in material.scenarios() {
-        let names = measured_faults(&rows);
-        for (metric, label) in TIME_METRICS {
-            let series = rows.shown().map(|result| ChartSeries {
-                name: rows.name_of(result),
-                protocol: Some(result.protocol.clone()),
-                style: Style::Marks,
-                points: names
-                    .iter()
-                    .enumerate()
-                    .filter_map(|(row, name)| recovery_point(result, name, row, metric))
-                    .collect(),
-            });
-            let chart = ChartData::new(
-                format!("{}: {label}, by fault", rows.title),
-                ChartForm::Dots,
-                Axis::of(label, "ns", Scale::Log),
-                Axis::named("fault", names.iter().map(|name| fault_label(name)).collect()),
-                series.collect(),
-            );
-            views.push(view(&rows.title, label, chart));
-        }
+        views.extend(TIME_METRICS.map(|(metric, label)| by_fault(&rows, metric, label)));
     }
     for rows in material.scenarios() {
         let names = measured_faults(&rows);
@@ -102,7 +96,34 @@ pub(super) fn recovery_card(material: &Material) -> Option<Card> {
             view(&rows.title, format!("all outages, {}", fault_label(name)), outage_distribution(&rows, name))
         }));
     }
-    card_from_views(ids::RECOVERY, "How long does recovery take?", ABOUT_RECOVERY, views)
+    for rows in material.scenarios() {
+        views.extend(FURTHER_METRICS.map(|(metric, label)| by_fault(&rows, metric, label)));
+    }
+    card_from_views(ids::RECOVERY, "How long is the outage of each fault?", ABOUT_RECOVERY, views)
+}
+
+/// Returns the view of a time, with a row for each fault.
+fn by_fault(rows: &Rows, metric: &Key, label: &str) -> View {
+    let names = measured_faults(rows);
+    let series = rows.shown().map(|result| ChartSeries {
+        name: rows.name_of(result),
+        protocol: Some(result.protocol.clone()),
+        style: Style::Marks,
+        points: names
+            .iter()
+            .enumerate()
+            .filter_map(|(row, name)| recovery_point(result, name, row, metric))
+            .collect(),
+    });
+    let mut chart = ChartData::new(
+        format!("{}: {label}, by fault", rows.title),
+        ChartForm::Dots,
+        Axis::of(label, "ns", Scale::Log),
+        Axis::named("fault", names.iter().map(|name| fault_label(name)).collect()),
+        series.collect(),
+    );
+    chart.notes.extend(leaderless::note(rows.shown()));
+    view(&rows.title, label, chart)
 }
 
 /// Returns the cumulative distribution of a fault's outages, for the rows that injected it often enough and whose
@@ -135,7 +156,8 @@ fn outage_distribution(rows: &Rows, name: &str) -> ChartData {
 
 fn recovery_point(result: &Row, name: &str, row: usize, key: &Key) -> Option<ChartPoint> {
     let fault = measured_fault(result, name)?;
-    let number = result.number(&key.at(Part::Episode(name.into()))).or_else(|| fault.number(key))?;
+    let number = result.number(&key.at(Part::Episode(name.into()))).or_else(|| fault.number(key));
+    let number = number.filter(|number| number.kind != NumberKind::Absent)?;
     let found = &number.metric;
     let complete = found.n as usize == fault.cycles.len();
     let mut notes = Vec::from_iter(number.doubt());
@@ -149,11 +171,9 @@ fn recovery_point(result: &Row, name: &str, row: usize, key: &Key) -> Option<Cha
         notes.push("more than is tolerated".into());
     }
     Some(ChartPoint {
-        lower: found.lower,
-        upper: found.upper,
         hollow: !complete || !number.kind.is_value(),
         note: notes.join(", "),
-        ..ChartPoint::at(found.value, row as f64)
+        ..ChartPoint::of_number(found.value, row as f64, &number)
     })
 }
 
@@ -162,7 +182,7 @@ fn measured_fault<'a>(row: &'a Row, name: &str) -> Option<&'a FaultResult> {
 }
 
 /// Returns the names of the faults that any row measured, in order of first appearance.
-fn measured_faults<'a>(rows: &Rows<'a>) -> Vec<&'a str> {
+pub(super) fn measured_faults<'a>(rows: &Rows<'a>) -> Vec<&'a str> {
     let mut names = consensus_bench_table::fault_names(&rows.shown().collect::<Vec<_>>());
     names.retain(|name| rows.shown().any(|row| measured_fault(row, name).is_some()));
     names

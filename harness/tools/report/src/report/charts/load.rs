@@ -1,18 +1,18 @@
 //! Charts of latency against throughput, which show how much load a protocol sustains before its latency rises.
 
-use consensus_bench_data::results::{CurvePoint, ThroughputSummary};
+use consensus_bench_data::results::{CurvePoint, Interval, ThroughputSummary};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::summary::cpu_at;
 use consensus_bench_stats::median;
-use consensus_bench_table::latency_targets;
+use consensus_bench_table::{is_rising, latency_targets};
 
 use super::chart::{Axis, Card, ChartData, ChartPoint, ChartSeries, ReferenceLine, Scale, Style};
 use super::{View, both_scales, ids};
 use crate::report::material::{Material, Rows};
 
-const ABOUT: &str = "Each mark is the median of the repeated probes at one rate; further right and lower is better. \
-                     The last filled mark of a line is its knee: the highest rate that met the target \
-                     throughout an endurance run.";
+const ABOUT: &str = "Each mark is the median of the measurements at one rate; further right and lower is better. \
+                     In a search for the highest rate, the last filled mark of a line is its knee: the highest rate \
+                     that met the target throughout an endurance run.";
 /// The factor within which rates are merged into one mark.
 const MERGE_FACTOR: f64 = 1.1;
 
@@ -24,6 +24,15 @@ const VIEWS: [(&str, &str, CurveGetter); 3] = [
     ("p99", "p99 of the response time", |_, point| Some(point.p99_ns as f64)),
     ("p50", "p50 of the response time", |_, point| Some(point.p50_ns as f64)),
     ("CPU time", "CPU time per commit", |row, point| cpu_at(row, point)),
+];
+
+/// A function that returns a value of one interval of a ramp.
+type IntervalGetter = fn(&Interval) -> u64;
+
+/// The views of a ramp.
+const RAMP_VIEWS: [(&str, &str, IntervalGetter); 2] = [
+    ("p99", "p99 of the response time", |interval| interval.p99_ns),
+    ("p50", "p50 of the response time", |interval| interval.p50_ns),
 ];
 
 fn views_of(rows: &Rows) -> Vec<View> {
@@ -39,12 +48,7 @@ fn views_of(rows: &Rows) -> Vec<View> {
             style: Style::Line,
             points: points(summary, |point| of(result, point)),
         });
-        let mut chart = ChartData::lines(
-            format!("{}: {label} against the offered rate", rows.title),
-            Axis::of("requests offered per second", "1/s", Scale::Log),
-            Axis::of(label, "ns", Scale::Log),
-            series.collect(),
-        );
+        let mut chart = against_load(rows, label, series.collect());
         match metric {
             "p99" => {
                 let label = format!("target: {}", latency_targets(rows.shown()).unwrap_or_default());
@@ -61,9 +65,64 @@ fn views_of(rows: &Rows) -> Vec<View> {
     views
 }
 
-/// Returns the card for all scenarios that search for the knee.
+/// Returns the views of a scenario whose load rises in steps.
+fn ramp_views(rows: &Rows) -> Vec<View> {
+    let mut views = Vec::new();
+    for (metric, label, of) in RAMP_VIEWS {
+        let series = rows.shown().filter(|row| is_rising(row)).map(|row| ChartSeries {
+            name: rows.name_of(row),
+            protocol: Some(row.protocol.clone()),
+            style: Style::Line,
+            points: ramp_points(row, of),
+        });
+        let mut chart = against_load(rows, label, series.collect());
+        chart.notes.push("At a hollow mark requests failed, or the generator fell behind.".into());
+        views.extend(both_scales(&rows.title, metric, chart));
+    }
+    views
+}
+
+/// Returns a mark for each rate of a row's ramp, with the median of its intervals.
+fn ramp_points(row: &Row, of: IntervalGetter) -> Vec<ChartPoint> {
+    let Some(phase) = row.plan.measured_phase().and_then(|index| row.phases.get(index)) else {
+        return Vec::new();
+    };
+    let point = |step: &[Interval]| {
+        let answered = step.iter().filter(|one| one.succeeded + one.failed > 0);
+        let value = median(&mut answered.map(|one| of(one) as f64).collect::<Vec<_>>())?;
+        let sum = |of: IntervalGetter| step.iter().map(of).sum::<u64>() as f64;
+        let note = if sum(|one| one.succeeded) < row.plan.target.success * sum(|one| one.sent) {
+            "not sustained"
+        } else if !step.iter().all(Interval::was_sent) {
+            "more than the generator could send"
+        } else {
+            ""
+        };
+        Some(ChartPoint {
+            hollow: !note.is_empty(),
+            note: note.into(),
+            ..ChartPoint::at(step[0].offered_per_s, value)
+        })
+    };
+    // A ramp may return to an earlier rate.
+    let mut intervals = phase.intervals.clone();
+    intervals.sort_by(|a, b| a.offered_per_s.total_cmp(&b.offered_per_s));
+    intervals.chunk_by(|a, b| a.offered_per_s == b.offered_per_s).filter_map(point).collect()
+}
+
+fn against_load(rows: &Rows, label: &str, series: Vec<ChartSeries>) -> ChartData {
+    ChartData::lines(
+        format!("{}: {label} against the offered rate", rows.title),
+        Axis::of("requests offered per second", "1/s", Scale::Log),
+        Axis::of(label, "ns", Scale::Log),
+        series,
+    )
+}
+
+/// Returns the card for all scenarios that search for the knee, or whose load rises.
 pub(super) fn card(material: &Material) -> Option<Card> {
-    let views = material.scenarios().iter().flat_map(views_of).collect();
+    let scenarios = material.scenarios();
+    let views = scenarios.iter().flat_map(views_of).chain(scenarios.iter().flat_map(ramp_views)).collect();
     super::card_from_views(ids::LOAD, "How much load does it sustain, and at what latency?", ABOUT, views)
 }
 

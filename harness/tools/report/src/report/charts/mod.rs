@@ -1,23 +1,29 @@
 //! The charts of a report and their data, from which both the pictures and the exports are made.
 
+mod arrangement;
 pub mod axes;
 pub mod chart;
 mod cost;
 mod faults;
 mod fixed_work;
+mod groups;
 pub(super) mod growth;
+mod life;
 mod load;
 mod map;
 mod marks;
 mod over_time;
 mod parts;
 mod percentiles;
+mod phases;
 mod rows;
 mod scalability;
 pub mod svg;
 mod topologies;
 mod trend;
+mod wide_area;
 
+pub(super) use arrangement::Arrangement;
 pub use chart::{Card, ChartData, View};
 pub(super) use over_time::is_idle;
 pub use svg::draw;
@@ -37,6 +43,8 @@ pub mod ids {
     pub const PERCENTILES: &str = "percentiles";
     /// Throughput and latency over time.
     pub const OVER_TIME: &str = "over-time";
+    /// The phases of a stress test, in a panel for each protocol.
+    pub(crate) const PHASES: &str = "phases";
     /// Commits around a fault.
     pub const OUTAGE: &str = "outage";
     /// The time to recover from each fault.
@@ -51,6 +59,12 @@ pub mod ids {
     pub const COST: &str = "cost";
     /// Costs per unit of work at three sizes.
     pub(crate) const GROWTH: &str = "growth";
+    /// Response times by topology.
+    pub(crate) const WIDE_AREA: &str = "wide-area";
+    /// Pauses, memory and ageing in a long life.
+    pub(crate) const LIFE: &str = "long-life";
+    /// Response times and costs by number of groups.
+    pub(crate) const GROUPS: &str = "groups";
     /// Metrics over earlier runs.
     pub const TREND: &str = "trend";
     /// The locations of the replicas.
@@ -75,12 +89,36 @@ pub fn cards(material: &Material, most_points: usize) -> Vec<Card> {
         over_time::resources_card(material),
         trend::card(material),
         topologies::card(material),
+        phases::card(material),
+        wide_area::card(material),
+        life::card(material),
+        groups::card(material),
     ];
     let mut cards: Vec<Card> = all.into_iter().flatten().collect();
     for view in cards.iter_mut().flat_map(|card| &mut card.views) {
         view.chart.thin(most_points);
     }
     cards
+}
+
+/// Returns what a hollow mark means in a card.
+pub(super) fn meaning_of_hollow(card: &Card) -> &'static str {
+    match card.id.as_str() {
+        ids::LOAD => "a rate that was not sustained",
+        ids::TREND => "a step to a new level, or the end of a drift",
+        ids::RECOVERY => "the time is shorter if a line joins the axis, and may otherwise be longer",
+        _ => "the value is lower if a line joins the axis, and otherwise higher",
+    }
+}
+
+/// Returns what a protocol's thin line without marks means in a card.
+pub(super) fn meaning_of_thin(card: &Card) -> &'static str {
+    match card.id.as_str() {
+        ids::COST => "the least that each kind of protocol needs",
+        ids::PERCENTILES => "single load generators",
+        ids::SCALABILITY => "the Universal Scalability Law, fitted to the marks",
+        _ => "the rate offered to each protocol",
+    }
 }
 
 /// Returns a card with these views, or `None` if there is nothing to draw.

@@ -4,35 +4,67 @@ use std::cmp::Reverse;
 
 use consensus_bench_data::metric;
 use consensus_bench_data::plan::Work;
-use consensus_bench_data::results::{Interval, ResourceSample};
+use consensus_bench_data::results::{Interval, PhaseResult, ResourceSample};
 use consensus_bench_data::row::Row;
+use consensus_bench_data::scenario::{PhaseKind, StorageConfig};
 
 use super::chart::{Axis, Band, Card, ChartData, ChartPoint, ChartSeries, Scale, Style};
-use super::{card_from_views, ids, view};
+use super::{View, card_from_views, ids, view};
 use crate::report::material::{Material, Rows};
 
-const ABOUT_LOAD: &str = "Each interval of the load, with phases shaded. Where a line departs from the dashed one, the \
-                    system no longer keeps up. A ramp stops at the breaking point, so it differs between protocols.";
+const ABOUT_LOAD: &str = "Each interval of the load. Phases are shaded if all protocols had the same. Where a line \
+                          departs from the dashed one, the system no longer keeps up.";
 const ABOUT_RESOURCES: &str =
     "Samples of the whole process, the load generator included, while the load ran.";
 
 /// The limit of the commit axis, as a multiple of the highest offered rate. Only a backlog can exceed that rate.
 const MAX_OFFERED_FACTOR: f64 = 1.25;
+/// The share of a load's length by which the ends of two rows' phases may differ and still be shaded as one.
+const MAX_PHASE_SHIFT: f64 = 0.02;
 
-/// A function that returns the plotted value of an interval.
-type IntervalGetter = fn(&Interval) -> f64;
-const INTERVAL_VIEWS: [(&str, &str, IntervalGetter); 3] = [
-    ("commits per second", "1/s", |interval| interval.succeeded as f64 / interval.duration_s.max(1e-9)),
-    ("p99 of the response time", "ns", |interval| interval.p99_ns as f64),
-    ("failed requests per second", "1/s", |interval| interval.failed as f64 / interval.duration_s.max(1e-9)),
-];
+/// A value that every interval of a load has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum IntervalMeasure {
+    Commits,
+    P99,
+    Failures,
+}
 
+impl IntervalMeasure {
+    /// Returns the values that are drawn for a scenario. Failures are left out if there were none.
+    pub(super) fn of(rows: &Rows) -> Vec<IntervalMeasure> {
+        let has_failures = rows.shown().flat_map(intervals).any(|(_, one)| one.failed > 0);
+        [Self::Commits, Self::P99].into_iter().chain(has_failures.then_some(Self::Failures)).collect()
+    }
+
+    pub(super) fn label(self) -> &'static str {
+        match self {
+            Self::Commits => "commits per second",
+            Self::P99 => "p99 of the response time",
+            Self::Failures => "failed requests per second",
+        }
+    }
+
+    fn unit(self) -> &'static str {
+        if self == Self::P99 { "ns" } else { "1/s" }
+    }
+
+    fn value(self, interval: &Interval) -> f64 {
+        match self {
+            Self::Commits => interval.succeeded as f64 / interval.duration_s.max(1e-9),
+            Self::P99 => interval.p99_ns as f64,
+            Self::Failures => interval.failed as f64 / interval.duration_s.max(1e-9),
+        }
+    }
+}
+
+const MACHINE_LABEL: &str = "share of the machine's CPU";
 const FLUSHES_LABEL: &str = "flushes to storage";
 /// A function that returns the plotted value of a sample.
 type SampleGetter = fn(&ResourceSample) -> Option<f64>;
 const SAMPLE_VIEWS: [(&str, &str, SampleGetter); 6] = [
     ("cores busy with this process", "cores", |sample| sample.cpu_process),
-    ("share of the machine's CPU", "share", |sample| sample.cpu_machine),
+    (MACHINE_LABEL, "share", |sample| sample.cpu_machine),
     ("heap in use", "bytes", |sample| sample.heap_live_bytes.map(|bytes| bytes as f64)),
     ("resident memory", "bytes", |sample| sample.rss_bytes.map(|bytes| bytes as f64)),
     ("bytes between replicas", "bytes/s", |sample| Some(sample.transport_bytes_per_s)),
@@ -47,18 +79,9 @@ pub(super) fn load_card(material: &Material) -> Option<Card> {
     // The scenario with the most phases is the most informative, so it comes first.
     scenarios.sort_by_key(|rows| Reverse(phases(rows)));
     for rows in scenarios.iter().filter(|rows| phases(rows) > 0) {
-        for (index, (what, unit, of)) in INTERVAL_VIEWS.into_iter().enumerate() {
-            let mut chart = load_chart(rows, what, unit, of);
-            if index == 0 {
-                let offered = rows.shown().flat_map(intervals).map(|(_, one)| one.offered_per_s);
-                chart.clip_bursts(MAX_OFFERED_FACTOR * offered.fold(0.0, f64::max));
-            }
-            // Skip the chart of failures if nothing failed.
-            let is_idle = index == 2
-                && chart.series.iter().flat_map(|series| &series.points).all(|point| point.y == 0.0);
-            if !is_idle {
-                views.push(view(&rows.title, what, chart));
-            }
+        let shown: Vec<&Row> = rows.shown().collect();
+        for measure in IntervalMeasure::of(rows) {
+            views.push(view(&rows.title, measure.label(), load_chart(rows, &shown, measure)));
         }
     }
     card_from_views(ids::OVER_TIME, "What happened over time?", ABOUT_LOAD, views)
@@ -70,35 +93,39 @@ pub(in crate::report) fn is_idle(interval: &Interval) -> bool {
     interval.sent == 0 && interval.succeeded == 0 && interval.failed == 0
 }
 
-fn load_chart(rows: &Rows, what: &str, unit: &str, of: IntervalGetter) -> ChartData {
-    let mut series: Vec<ChartSeries> = rows
-        .shown()
+/// Returns the chart of some rows of a scenario. Their phases are shaded only if they all have the same.
+pub(super) fn load_chart(rows: &Rows, drawn: &[&Row], measure: IntervalMeasure) -> ChartData {
+    let mut series: Vec<ChartSeries> = drawn
+        .iter()
         .map(|result| ChartSeries {
             name: rows.name_of(result),
             protocol: Some(result.protocol.clone()),
             style: Style::Line,
             points: intervals(result)
                 .filter(|(_, one)| !is_idle(one))
-                .map(|(at, one)| ChartPoint::at(at + one.duration_s / 2.0, of(one)))
+                .map(|(at, one)| ChartPoint::at(at + one.duration_s / 2.0, measure.value(one)))
                 .collect(),
         })
         .collect();
-    if what.starts_with("commits") {
-        series.extend(offered_series(rows));
+    if measure == IntervalMeasure::Commits {
+        series.extend(offered_series(rows, drawn));
     }
-    let longest = rows.shown().max_by_key(|result| intervals(result).count());
     let mut chart = ChartData::lines(
-        format!("{}: {what} over time", rows.title),
+        format!("{}: {} over time", rows.title, measure.label()),
         Axis::of("seconds since the load began", "s", Scale::Linear),
-        Axis::of(what, unit, Scale::Linear),
+        Axis::of(measure.label(), measure.unit(), Scale::Linear),
         series,
     );
-    chart.bands = longest.map(phase_bands).unwrap_or_default();
+    if measure == IntervalMeasure::Commits {
+        let offered = drawn.iter().flat_map(|row| intervals(row)).map(|(_, one)| one.offered_per_s);
+        chart.clip_bursts(MAX_OFFERED_FACTOR * offered.fold(0.0, f64::max));
+    }
+    chart.bands = shared_phases(drawn);
     chart
 }
 
 /// Returns the offered rate of each row, or a single series if it is the same for all rows.
-fn offered_series(rows: &Rows) -> Vec<ChartSeries> {
+fn offered_series(rows: &Rows, drawn: &[&Row]) -> Vec<ChartSeries> {
     let rates = |row: &Row| -> Vec<f64> { intervals(row).map(|(_, one)| one.offered_per_s).collect() };
     let of = |row: &Row, name: String, protocol: Option<String>| ChartSeries {
         name,
@@ -108,7 +135,7 @@ fn offered_series(rows: &Rows) -> Vec<ChartSeries> {
             .map(|(at, one)| ChartPoint::at(at + one.duration_s / 2.0, one.offered_per_s))
             .collect(),
     };
-    let loaded: Vec<&Row> = rows.shown().filter(|row| intervals(row).next().is_some()).collect();
+    let loaded: Vec<&Row> = drawn.iter().copied().filter(|row| intervals(row).next().is_some()).collect();
     match loaded.as_slice() {
         [first, others @ ..] if others.iter().all(|other| rates(other) == rates(first)) => {
             vec![of(first, "offered".into(), None)]
@@ -128,17 +155,35 @@ fn intervals(row: &Row) -> impl Iterator<Item = (f64, &Interval)> {
     let mut start = 0.0;
     row.phases.iter().flat_map(move |phase| {
         let began = start;
-        start += phase.duration_s;
+        start += span_s(phase);
         phase.intervals.iter().map(move |interval| (began + interval.start_s, interval))
     })
+}
+
+/// Returns the time from a phase's start to its end. That includes any pauses between its intervals.
+fn span_s(phase: &PhaseResult) -> f64 {
+    phase.intervals.iter().map(|one| one.start_s + one.duration_s).fold(phase.duration_s, f64::max)
+}
+
+/// Returns the phases of the rows, or none if a phase of one row ends noticeably later than that of another.
+fn shared_phases(rows: &[&Row]) -> Vec<Band> {
+    let mut all = rows.iter().map(|row| phase_bands(row));
+    let first = all.next().unwrap_or_default();
+    let slack_s = MAX_PHASE_SHIFT * first.last().map_or(0.0, |last| last.to);
+    let is_alike = |other: Vec<Band>| {
+        other.len() == first.len() && other.iter().zip(&first).all(|(a, b)| (a.to - b.to).abs() <= slack_s)
+    };
+    if all.all(is_alike) { first } else { Vec::new() }
 }
 
 fn phase_bands(row: &Row) -> Vec<Band> {
     let mut from = 0.0;
     let mut bands = Vec::new();
-    for phase in &row.phases {
-        let to = from + phase.duration_s;
-        bands.push(Band { from, to, label: phase.phase.name().replace('_', " "), is_fault: false });
+    for (index, phase) in row.phases.iter().enumerate() {
+        let to = from + span_s(phase);
+        let has_ramp = row.plan.phases.get(index).is_some_and(|planned| planned.ramp.is_some());
+        let name = if has_ramp && phase.phase == PhaseKind::Steady { "rising" } else { phase.phase.name() };
+        bands.push(Band { from, to, label: name.replace('_', " "), is_fault: false });
         from = to;
     }
     bands
@@ -165,7 +210,22 @@ pub(super) fn resources_card(material: &Material) -> Option<Card> {
             }
         }
     }
-    card_from_views(ids::RESOURCES, "Which resources does it use?", ABOUT_RESOURCES, views)
+    card_from_views(
+        ids::RESOURCES,
+        "Which resources does it use, with the load generator?",
+        ABOUT_RESOURCES,
+        views,
+    )
+}
+
+/// Returns whether a view shows a resource that the rows themselves use. The machine's CPU includes other programs, and
+/// a log in memory has no storage to flush to.
+pub(super) fn is_main_resource(rows: &Rows, view: &View) -> bool {
+    match view.metric.as_str() {
+        MACHINE_LABEL => false,
+        FLUSHES_LABEL => rows.shown().any(|row| row.plan.storage != StorageConfig::Memory),
+        _ => true,
+    }
 }
 
 /// Returns whether these rows get resource charts. Every load is sampled, but if any scenario measures resources, only

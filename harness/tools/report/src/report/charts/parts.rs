@@ -4,13 +4,17 @@ use consensus_bench_data::metric;
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::row::Row;
 use consensus_bench_load::load::LatencyPart;
+use consensus_bench_table::quantity::in_unit;
 
 use super::chart::{Axis, Card, ChartData, ChartForm, ChartPoint, ChartSeries, Scale, Style};
-use super::{card_from_views, ids, view};
+use super::{View, card_from_views, ids, view};
 use crate::report::material::{Material, Rows};
 
 const ABOUT: &str = "Means over acknowledged requests, timed from when they were sent. The parts add up to the \
                      service time; look at the longest part first.";
+
+/// The name of the views whose bars are all equally long.
+pub(super) const SHARES: &str = "shares of the time";
 
 /// Returns the card for all scenarios that timed the parts of their requests.
 pub(super) fn card(material: &Material) -> Option<Card> {
@@ -20,7 +24,9 @@ pub(super) fn card(material: &Material) -> Option<Card> {
     // Every load is timed, but if any scenario measures latency, only those scenarios are shown.
     let any = scenarios.iter().filter(timed).any(|rows| about_latency(&rows));
     let chosen = scenarios.iter().filter(timed).filter(|rows| !any || about_latency(rows));
-    let views = chosen.map(|rows| view(&rows.title, "mean time", chart(rows))).collect();
+    let mut views: Vec<_> = chosen.map(|rows| view(&rows.title, "mean time", chart(rows))).collect();
+    let shares: Vec<_> = views.iter().map(|times| view(&times.subject, SHARES, as_shares(times))).collect();
+    views.extend(shares);
     card_from_views(ids::PARTS, "Where does the time of a request go?", ABOUT, views)
 }
 
@@ -51,6 +57,24 @@ fn chart(rows: &Rows) -> ChartData {
         Axis::named("protocol", shown.iter().map(|result| rows.name_of(result)).collect()),
         series,
     )
+}
+
+/// Returns a chart of times as shares, with each row's total in its name. One slow row then hides no other.
+fn as_shares(times: &View) -> ChartData {
+    let mut chart = times.chart.clone();
+    let totals = chart.held().x;
+    for point in chart.series.iter_mut().flat_map(|series| &mut series.points) {
+        point.note = in_unit(point.x, "ns");
+        point.x /= totals[point.y as usize].max(f64::MIN_POSITIVE);
+    }
+    for (name, &total) in chart.y.categories.iter_mut().zip(&totals) {
+        *name = format!("{name}, {}", in_unit(total, "ns"));
+    }
+    ChartData {
+        title: format!("{}: mean time of a request, and the share of each part", times.subject),
+        x: Axis::of("share of a request's time", "share", Scale::Linear),
+        ..chart
+    }
 }
 
 fn part_series(shown: &[&Row], name: &str, of: &dyn Fn(&Row) -> f64) -> ChartSeries {

@@ -49,8 +49,11 @@ fn views_of(material: &Material, rows: &Rows) -> Vec<View> {
             points: points(times),
         });
     }
+    // The tables leave out the requests that a stall of the machine delayed, but the histograms hold them.
+    let has_stalls = rows.shown().any(|row| row.left_out_share().is_some());
+    let stalls = if has_stalls { ", with the machine's stalls that the tables exclude" } else { "" };
     let chart = ChartData::lines(
-        format!("{}: response time by percentile", rows.title),
+        format!("{}: response time by percentile{stalls}", rows.title),
         Axis::of("share of requests that took no longer", "", Scale::Tail),
         Axis::of("response time", "ns", Scale::Log),
         series,

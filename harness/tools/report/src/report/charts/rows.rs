@@ -1,5 +1,7 @@
 //! Draws charts with a row per category: either a mark with its interval for each series, or stacked bars.
 
+use std::collections::BTreeSet;
+
 use maud::{Markup, html};
 
 use super::axes::Ruler;
@@ -21,11 +23,18 @@ const MARK_SPACING: f64 = 8.0;
 /// The approximate width of a character in a name.
 const CHAR_WIDTH: f64 = 6.9;
 
+/// Returns the number of lanes in a row of marks: one for each series, unless no row has two marks.
+fn lanes(chart: &ChartData) -> usize {
+    let mut taken = BTreeSet::new();
+    let mut points = chart.series.iter().flat_map(|series| &series.points);
+    if points.all(|point| taken.insert(point.y as usize)) { 1 } else { chart.series.len() }
+}
+
 /// Returns the height of a row's marks, and of the gap between two rows.
 fn spacing(chart: &ChartData) -> [f64; 2] {
     let within = match chart.form {
         ChartForm::Stacks => BAR_HEIGHT,
-        _ => (chart.series.len() as f64 * MARK_SPACING).max(BAR_HEIGHT - ROW_GAP),
+        _ => (lanes(chart) as f64 * MARK_SPACING).max(BAR_HEIGHT - ROW_GAP),
     };
     [within, ROW_GAP.max(MIN_ROWS_HEIGHT / chart.y.categories.len().max(1) as f64 - within)]
 }
@@ -41,6 +50,7 @@ pub(super) fn draw(chart: &ChartData, looks: &Appearances) -> Markup {
     let stacked = chart.form == ChartForm::Stacks;
     let names = &chart.y.categories;
     let [within, gap] = spacing(chart);
+    let lanes = lanes(chart);
     let height = height(chart);
     let longest = names.iter().map(|name| name.chars().count()).max().unwrap_or(0) as f64;
     let left = (longest * CHAR_WIDTH + 14.0).clamp(60.0, 210.0);
@@ -61,7 +71,7 @@ pub(super) fn draw(chart: &ChartData, looks: &Appearances) -> Markup {
                 (draw_stacks(chart, looks, &x, &top_of))
             } @else {
                 @for (index, series) in chart.series.iter().enumerate() {
-                    (draw_dots(chart, series, index, looks, &x, &|row| top_of(row) + (index as f64 + 0.5) * MARK_SPACING))
+                    (draw_dots(chart, series, index, looks, &x, &|row| top_of(row) + ((index % lanes) as f64 + 0.5) * within / lanes as f64))
                 }
             }
         },

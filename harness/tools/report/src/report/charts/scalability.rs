@@ -2,6 +2,7 @@
 
 use consensus_bench_data::results::{Scalability, ScalabilityCell, UslFit};
 use consensus_bench_data::row::Row;
+use consensus_bench_table::quantity::counted;
 
 use super::chart::{Axis, Card, ChartData, ChartPoint, ChartSeries, Scale, Style};
 use super::{card_from_views, ids, view};
@@ -9,7 +10,10 @@ use crate::report::material::{Material, Rows};
 
 const ABOUT: &str = "Closed loops: each client sends its next request when the last one is answered. Lines without \
                      marks are the Universal Scalability Law, fitted to the marks; where it bends, more clients only \
-                     wait for each other.";
+                     wait for each other. A mean response time is the number of clients divided by their rate.";
+
+/// The name of the views by cluster size.
+pub(super) const BY_SIZE: &str = "by replicas";
 
 /// The number of points on a fitted line.
 const FIT_POINTS: usize = 40;
@@ -25,8 +29,11 @@ pub(super) fn card(material: &Material) -> Option<Card> {
         for replicas in cluster_sizes(&rows).into_iter().filter(|_| has_curves) {
             views.push(view(&rows.title, format!("{replicas} replicas"), chart_by_clients(&rows, replicas)));
         }
-        views.push(view(&rows.title, "by replicas", chart_by_replicas(&rows)));
+        views.push(view(&rows.title, BY_SIZE, chart_by_replicas(&rows)));
     }
+    views.extend(
+        material.scenarios().iter().map(|rows| view(&rows.title, BY_SIZE, response_by_replicas(rows))),
+    );
     card_from_views(ids::SCALABILITY, "How does it scale?", ABOUT, views)
 }
 
@@ -109,6 +116,32 @@ fn chart_by_replicas(rows: &Rows) -> ChartData {
         format!("{}: peak commits per second by number of replicas", rows.title),
         Axis::of("replicas", "", Scale::Linear),
         Axis::of("commits per second, best number of clients", "1/s", Scale::Linear),
+        series.collect(),
+    )
+}
+
+/// Returns the chart of the mean response time with the fewest clients, for each cluster size. By Little's law, it is
+/// the number of clients divided by their rate.
+fn response_by_replicas(rows: &Rows) -> ChartData {
+    let results = scalability_results(rows);
+    let clients =
+        results.iter().flat_map(|(_, found)| &found.cells).map(|cell| cell.clients).min().unwrap_or(1);
+    let time_ns = |per_s: f64| 1e9 * clients as f64 / per_s;
+    let point = |cell: &ScalabilityCell| ChartPoint {
+        lower: cell.upper.map(time_ns),
+        upper: cell.lower.filter(|&lower| lower > 0.0).map(time_ns),
+        ..ChartPoint::at(cell.replicas as f64, time_ns(cell.throughput_per_s))
+    };
+    let series = results.iter().map(|(result, found)| ChartSeries {
+        name: rows.name_of(result),
+        protocol: Some(result.protocol.clone()),
+        style: Style::Line,
+        points: found.cells.iter().filter(|cell| cell.clients == clients).map(point).collect(),
+    });
+    ChartData::lines(
+        format!("{}: mean response time by number of replicas", rows.title),
+        Axis::of("replicas", "", Scale::Linear),
+        Axis::of(&format!("mean response time, {}", counted(clients, "client")), "ns", Scale::Log),
         series.collect(),
     )
 }

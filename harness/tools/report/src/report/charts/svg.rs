@@ -4,7 +4,7 @@
 use maud::{Markup, PreEscaped, html};
 
 use super::axes::{Ruler, Tick};
-use super::chart::{Band, ChartData, ChartForm, ChartPoint, ChartSeries, ReferenceLine, Style};
+use super::chart::{Band, ChartData, ChartForm, ChartPoint, ChartSeries, ReferenceLine, Scale, Style};
 use super::marks::{coord, mark, svg_element, tooltip, x_ticks};
 pub use super::marks::{look_of, shown};
 use super::{map, rows};
@@ -20,6 +20,8 @@ const TOP: f64 = 22.0;
 const BOTTOM: f64 = 46.0;
 /// The approximate total number of marks in a chart. It is limited because marks dominate the size of a page.
 const TARGET_MARK_COUNT: usize = 240;
+/// The maximum number of counts that each get a tick.
+const MAX_COUNT_TICKS: usize = 12;
 
 /// Draws a chart.
 pub fn draw(chart: &ChartData, looks: &Appearances) -> Markup {
@@ -67,13 +69,24 @@ fn draw_line_chart(chart: &ChartData, looks: &Appearances) -> Markup {
         HEIGHT,
         html! {
             @for (index, band) in chart.bands.iter().enumerate() { (draw_band(band, index, &x)) }
-            (draw_grid(&x.ticks(), &y.ticks(), chart))
+            (draw_grid(&ticks_at_counts(chart, &x).unwrap_or_else(|| x.ticks()), &y.ticks(), chart))
             @for reference in &chart.references { (draw_reference(reference, &x, &y)) }
             @for (index, series) in chart.series.iter().enumerate() {
                 (draw_series(chart, series, look_of(series, index, looks), [&x, &y], most_marks))
             }
         },
     )
+}
+
+/// Returns a tick at each measured value of x, if these are a few counts such as cluster sizes.
+fn ticks_at_counts(chart: &ChartData, x: &Ruler) -> Option<Vec<Tick>> {
+    let measured = chart.series.iter().filter(|series| series.style != Style::Model);
+    let mut counts: Vec<f64> = measured.flat_map(|series| &series.points).map(|point| point.x).collect();
+    counts.sort_by(f64::total_cmp);
+    counts.dedup();
+    let is_count = chart.x.unit.is_empty() && matches!(chart.x.scale, Scale::Linear | Scale::Log);
+    let tick = |count: f64| Tick { at: x.at(count), label: shown(count, &chart.x) };
+    (is_count && counts.len() <= MAX_COUNT_TICKS).then(|| counts.into_iter().map(tick).collect())
 }
 
 /// Draws a band: light shading for a phase, or hatching with a label for a fault.

@@ -1,7 +1,9 @@
 //! Snapshot tests of the stored run's charts, and properties that must hold for any data.
 
 use consensus_bench_data::metric;
-use consensus_bench_data::row::Run;
+use consensus_bench_data::results::Metric;
+use consensus_bench_data::row::{Row, Run};
+use consensus_bench_data::scenario::Ramp;
 use consensus_bench_history::{History, Retention};
 use consensus_bench_store::Store;
 use maud::Render;
@@ -34,6 +36,8 @@ fn every_card_of_the_stored_run_is_drawn_as_before() {
         ids::SCALABILITY,
         ids::RESOURCES,
         ids::TOPOLOGY,
+        ids::PHASES,
+        ids::WIDE_AREA,
     ];
     assert_eq!(names, expected, "the trend needs a history");
     for card in &cards {
@@ -77,6 +81,56 @@ fn differing_offered_loads_get_one_line_each() {
     let names: Vec<String> = offered(&run).into_iter().map(|(name, _)| name).collect();
     assert_eq!(names, ["offered to raft-rs", "offered to openraft", "offered to pbft"]);
     assert!(offered(&run).iter().all(|(_, protocol)| protocol.is_some()));
+}
+
+#[test]
+fn a_phase_is_shaded_until_its_last_interval_ends() {
+    let mut run = samples::run();
+    run.rows.truncate(1);
+    run.rows[0].phases[0].intervals.last_mut().unwrap().start_s = 9.0;
+    let card = over_time::load_card(&samples::material_from_results("a", run)).unwrap();
+    let chart = &card.views[0].chart;
+    assert!(chart.bands[0].to > 9.0 && chart.series[0].points.is_sorted_by(|a, b| a.x < b.x));
+}
+
+#[test]
+fn a_band_is_named_after_what_it_covers() {
+    let mut material = samples::material();
+    let mut ramp = samples::run();
+    ramp.rows.truncate(1);
+    ramp.rows[0].plan.phases[1].ramp = Some(Ramp { increment_per_s: 1e3, interval_s: 0.1 });
+    let over_time = over_time::load_card(&samples::material_from_results("a", ramp)).unwrap();
+    assert_eq!(over_time.views[0].chart.bands[1].label, "rising");
+    let label =
+        |material: &Material| faults::outage_card(material).unwrap().views[0].chart.bands[0].label.clone();
+    let last_for = |row: &mut Row, fault_ns| {
+        row.faults.iter_mut().flat_map(|fault| &mut fault.cycles).for_each(|cycle| cycle.fault_ns = fault_ns)
+    };
+    material.runs[0].rows.iter_mut().for_each(|row| last_for(row, 1_000_000_000));
+    assert_eq!(label(&material), "crash leader");
+    last_for(material.runs[0].rows.iter_mut().find(|row| !row.faults.is_empty()).unwrap(), 2_000_000_000);
+    assert_eq!(label(&material), "crash leader, where it lasted longest");
+}
+
+#[test]
+fn the_shares_of_a_request_add_up_in_every_row() {
+    let card = parts::card(&samples::material()).unwrap();
+    let chart = &card.views.iter().find(|view| view.metric == parts::SHARES).unwrap().chart;
+    assert!(chart.held().x.iter().all(|sum| (sum - 1.0).abs() < 1e-9), "{:?}", chart.held().x);
+    assert!(chart.y.categories[0].starts_with("raft-rs, ") && chart.y.categories[0].ends_with('s'));
+}
+
+#[test]
+fn the_percentiles_say_when_they_hold_more_than_the_tables() {
+    let mut material = samples::material();
+    let says_so =
+        |material: &Material| percentiles::card(material).unwrap().views[0].chart.title.contains("stalls");
+    assert!(!says_so(&material));
+    let row = material.runs[0].rows.iter_mut().find(|row| row.plan.name == "latency").unwrap();
+    let all = row.metric(metric::RESPONSE_NS_P99).unwrap().clone();
+    let outside = Metric { key: all.key.with(metric::Variant::OutsideStalls), n: all.n - 1, ..all };
+    row.metrics.extend([outside, Metric::measured(metric::STALLED_SHARE, 0.01, None, 1)]);
+    assert!(says_so(&material));
 }
 
 #[test]

@@ -6,7 +6,7 @@ use consensus_bench_data::analysis::{UNEQUAL_TIMEOUTS, are_peer_rows};
 use consensus_bench_data::escape::printable;
 use consensus_bench_data::metric::{self, Key, Kind, part_of};
 use consensus_bench_data::plan::Work;
-use consensus_bench_data::results::{Better, Metric, guarantee_in_words, verdict_of};
+use consensus_bench_data::results::{Better, Metric, NO_OP, guarantee_in_words, verdict_of};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::summary::{OUTAGE, fewer_clients};
 use consensus_bench_table::quantity::counted;
@@ -16,6 +16,7 @@ use consensus_bench_table::{
 
 use super::{Board, BoardGroup, board_row, matrix};
 use crate::report::charts::ids;
+use crate::report::leaderless;
 use crate::report::material::{Material, Rows};
 
 /// A predicate that selects a kind of work.
@@ -178,7 +179,11 @@ impl<'a> BoardBuilder<'a> {
 
     pub(super) fn leader_outages(&self) -> Vec<Board> {
         let boards = self.cover_all_protocols(&CRASH_SOURCES, |rows| {
-            let board = self.board(rows, &OUTAGE, "outage after a leader crash", ids::OUTAGE);
+            let label = match rows.shown().any(leaderless::had_no_leader) {
+                true => "outage after a crash",
+                false => "outage after a leader crash",
+            };
+            let board = self.board(rows, &OUTAGE, label, ids::OUTAGE);
             Vec::from_iter(board.map(|board| self.with_fault_notes(rows, board)))
         });
         boards.into_iter().flatten().collect()
@@ -218,7 +223,8 @@ impl<'a> BoardBuilder<'a> {
         for group in &mut board.groups {
             self.name_unequal_timeouts(rows, &board.metric, group);
         }
-        Board { note: describe_losses(rows), ..board }
+        let notes = [describe_losses(rows)].into_iter().chain(leaderless::note(rows.shown()));
+        Board { note: notes.collect::<Vec<_>>().join(" "), ..board }
     }
 
     /// Adds the rows that are not ranked because of their election timeouts to the group's verdict.
@@ -242,7 +248,8 @@ impl<'a> BoardBuilder<'a> {
     }
 
     /// Returns the boards of successive scenarios until every protocol is on one. A further scenario adds only the
-    /// groups that have a new protocol. That protocol's peers appear again, for comparison.
+    /// groups that have a new protocol. That protocol's peers appear again, for comparison. The floor is never new,
+    /// because it is the floor of its own scenario alone.
     fn cover_all_protocols(
         &self,
         kinds: &[WorkFilter],
@@ -259,6 +266,7 @@ impl<'a> BoardBuilder<'a> {
             boards.retain(|board| !board.groups.is_empty());
             shown.extend(boards.iter().flat_map(Board::protocols).map(str::to_string));
             if !boards.is_empty() {
+                shown.insert(NO_OP.into());
                 all.push(boards);
             }
         }

@@ -13,6 +13,7 @@ use consensus_bench_table::{
 };
 
 use super::steps::next_steps;
+use crate::report::leaderless::had_no_leader;
 use crate::report::material::Material;
 
 /// The minimum number of values for a protocol to count as answered.
@@ -280,13 +281,17 @@ fn describe_others(families: &[Family]) -> Vec<String> {
     };
     let life =
         conditions(families, Measure::Pause, |row| Some(row.number(metric::LIFE_COMMANDS)?.value_text()));
+    let outage = match entries(families, Measure::Outage).any(|entry| had_no_leader(entry.row)) {
+        true => "Outage after a crash of the leader, or else of replica 0",
+        false => "Outage after the leader's crash",
+    };
     let sentences = [
         entries(families, Measure::Cpu)
             .find_map(|entry| entry.of_harness)
             .map(|_| "CPU/commit (the harness's share)".into()),
         rate.map(|rate| format!("p50 and p99 at {rate}{floor}")),
         life.map(|commands| format!("Memory and pause in {commands} commands{follow}")),
-        entries(families, Measure::Outage).next().map(|_| "Outage after the leader's crash".into()),
+        entries(families, Measure::Outage).next().map(|_| outage.into()),
     ];
     sentences.into_iter().flatten().collect()
 }

@@ -303,3 +303,20 @@ fn verdicts_on_exact_counts_have_no_chance_caveat() {
     let overlapping = vec![seeds([1.0, 2.0, 5.0], 1), seeds([4.0, 5.0, 6.0], 1)];
     assert!(verdict(overlapping, Better::Lower).starts_with("no significant difference"));
 }
+
+#[test]
+fn the_floor_gets_no_cost_from_another_load_and_each_number_names_its_scenario() {
+    let mut run = samples::run();
+    let mut floor = run.rows.iter().find(|row| row.plan.name == "latency").unwrap().clone();
+    floor.protocol = consensus_bench_data::results::NO_OP.into();
+    run.rows.push(floor);
+    let story = RunSummary::of(&samples::material_from_results("a", run));
+    assert_eq!(story.costs.len(), 1);
+    let verdicts: Vec<_> = story.protocols.iter().map(|one| one.verdict.as_str()).collect();
+    let [first, .., floor] = verdicts[..] else { panic!("{verdicts:?}") };
+    assert!(
+        first.contains(&format!("{} in {}", story.costs[0][0].label, story.costs[0][0].scenario)),
+        "{first}"
+    );
+    assert!(!floor.contains("per commit") && floor.contains(" in latency"), "{floor}");
+}
