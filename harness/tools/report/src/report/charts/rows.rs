@@ -12,12 +12,15 @@ use crate::report::identity::Appearances;
 const WIDTH: f64 = 520.0;
 const MARGIN_RIGHT: f64 = 18.0;
 const MARGIN_TOP: f64 = 10.0;
+const TALL_MARGIN_TOP: f64 = 22.0;
 const MARGIN_BOTTOM: f64 = 44.0;
 /// The height of a bar, and the smallest gap to the next row.
 const BAR_HEIGHT: f64 = 20.0;
 const ROW_GAP: f64 = 8.0;
 /// The height that few rows are spread over, so that their chart is still larger than its caption.
 const MIN_ROWS_HEIGHT: f64 = 140.0;
+/// The height of all rows above which a chart counts as tall.
+const TALL_HEIGHT: f64 = 400.0;
 /// The vertical distance between two marks of one row.
 const MARK_SPACING: f64 = 8.0;
 /// The approximate width of a character in a name.
@@ -41,8 +44,21 @@ fn spacing(chart: &ChartData) -> [f64; 2] {
 
 /// Returns the height of the whole chart.
 pub(super) fn height(chart: &ChartData) -> f64 {
+    top_of_rows(chart) + rows_height(chart) + MARGIN_BOTTOM
+}
+
+fn rows_height(chart: &ChartData) -> f64 {
     let [within, gap] = spacing(chart);
-    MARGIN_TOP + chart.y.categories.len() as f64 * (within + gap) + MARGIN_BOTTOM
+    chart.y.categories.len() as f64 * (within + gap)
+}
+
+/// Returns whether a chart may be higher than the screen. Its scale is then repeated above it.
+fn is_tall(chart: &ChartData) -> bool {
+    rows_height(chart) > TALL_HEIGHT
+}
+
+fn top_of_rows(chart: &ChartData) -> f64 {
+    if is_tall(chart) { TALL_MARGIN_TOP } else { MARGIN_TOP }
 }
 
 /// Draws rows of marks or of stacked bars.
@@ -55,7 +71,8 @@ pub(super) fn draw(chart: &ChartData, looks: &Appearances) -> Markup {
     let longest = names.iter().map(|name| name.chars().count()).max().unwrap_or(0) as f64;
     let left = (longest * CHAR_WIDTH + 14.0).clamp(60.0, 210.0);
     let x = Ruler::lay(&chart.x, chart.held().x, left, WIDTH - MARGIN_RIGHT);
-    let top_of = |row: usize| MARGIN_TOP + row as f64 * (within + gap) + gap / 2.0;
+    let top = top_of_rows(chart);
+    let top_of = |row: usize| top + row as f64 * (within + gap) + gap / 2.0;
     svg_element(
         chart,
         WIDTH,
@@ -63,7 +80,7 @@ pub(super) fn draw(chart: &ChartData, looks: &Appearances) -> Markup {
         html! {
             (draw_frame(chart, &x, [left, height], [within, gap], &top_of))
             @for reference in chart.references.iter().filter(|one| one.of_x) {
-                path.rule d={ "M" (coord(x.at(reference.at))) " " (coord(MARGIN_TOP)) "V" (coord(height - MARGIN_BOTTOM)) } {
+                path.rule d={ "M" (coord(x.at(reference.at))) " " (coord(top)) "V" (coord(height - MARGIN_BOTTOM)) } {
                     title { (reference.label) }
                 }
             }
@@ -86,10 +103,12 @@ fn draw_frame(
     top_of: &dyn Fn(usize) -> f64,
 ) -> Markup {
     let right = WIDTH - MARGIN_RIGHT;
+    let top = top_of_rows(chart);
     let bottom = height - MARGIN_BOTTOM;
     let longest_name = ((left - 10.0) / CHAR_WIDTH) as usize;
     html! {
-        (x_ticks(&x.ticks(), MARGIN_TOP, bottom))
+        @if is_tall(chart) { (x_ticks(&x.ticks(), 0.0, 0.0)) }
+        (x_ticks(&x.ticks(), top, bottom))
         @for (row, name) in chart.y.categories.iter().enumerate() {
             @if row % 2 == 1 {
                 rect class="phase" x="0" y=(coord(top_of(row) - gap / 2.0)) width=(coord(right))
@@ -99,7 +118,7 @@ fn draw_frame(
                 (truncate(name, longest_name))
             }
         }
-        path.axis d={ "M" (coord(left)) " " (coord(MARGIN_TOP)) "V" (coord(bottom)) "H" (coord(right)) } {}
+        path.axis d={ "M" (coord(left)) " " (coord(top)) "V" (coord(bottom)) "H" (coord(right)) } {}
         text.axis-name x=(coord((left + right) / 2.0)) y=(coord(height - 8.0)) text-anchor="middle" {
             (chart.x.label)
         }

@@ -113,6 +113,15 @@ fn a_band_is_named_after_what_it_covers() {
 }
 
 #[test]
+fn a_tall_chart_repeats_its_scale_above_its_rows() {
+    let mut chart = faults::recovery_card(&samples::material()).unwrap().views.remove(0).chart;
+    let labels = |chart: &ChartData| pretty(chart, &Appearances::default()).matches(" ms</text>").count();
+    let once = labels(&chart);
+    chart.y.categories.extend((0..20).map(|number| format!("fault {number:02}")));
+    assert_eq!((once > 0, labels(&chart)), (true, 2 * once));
+}
+
+#[test]
 fn the_shares_of_a_request_add_up_in_every_row() {
     let card = parts::card(&samples::material()).unwrap();
     let chart = &card.views.iter().find(|view| view.metric == parts::SHARES).unwrap().chart;
