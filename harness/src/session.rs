@@ -13,7 +13,7 @@ mod profiles;
 mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
@@ -155,6 +155,8 @@ pub struct Session {
     wanted_growth: Vec<(&'static CodePath, Registration)>,
     /// The steps, which are unknown unless they were announced.
     steps: Steps,
+    /// The index page of Criterion's report, which the run's page links to.
+    pub(crate) criterion: Option<PathBuf>,
     stopped: bool,
     exit_code: u8,
 }
@@ -220,6 +222,7 @@ impl Session {
             shown_rows: 0,
             printed_notes: BTreeSet::new(),
             wanted_growth: Vec::new(),
+            criterion: None,
             stopped: false,
             exit_code: EXIT_OK,
         })

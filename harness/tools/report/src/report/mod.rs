@@ -5,6 +5,7 @@ pub mod charts;
 mod hosts;
 pub mod identity;
 mod imports;
+mod leaderless;
 pub mod material;
 pub mod story;
 
@@ -12,6 +13,7 @@ mod advice;
 mod answer;
 pub mod brief;
 mod compared;
+pub mod criterion;
 pub mod data;
 mod detail;
 mod figures;
