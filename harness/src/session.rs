@@ -47,6 +47,7 @@ use consensus_bench_run::workloads::{CodePath, protocol_of};
 use consensus_bench_store::{
     NamedRuns, RunFolder, SaveReport, Store, StoreError, check_name, git_commit, note_program, own_features,
 };
+use consensus_bench_table::Table;
 use overview::Overview;
 use pace::WriteThrottle;
 use protocol_core::Descriptor;
@@ -157,6 +158,8 @@ pub struct Session {
     steps: Steps,
     /// The index page of Criterion's report, which the run's page links to.
     pub(crate) criterion: Option<PathBuf>,
+    /// Criterion's times of the workloads, which the page of their growth begins with.
+    pub(crate) workload_times: Option<Table>,
     stopped: bool,
     exit_code: u8,
 }
@@ -223,6 +226,7 @@ impl Session {
             printed_notes: BTreeSet::new(),
             wanted_growth: Vec::new(),
             criterion: None,
+            workload_times: None,
             stopped: false,
             exit_code: EXIT_OK,
         })

@@ -28,7 +28,7 @@ use super::aside::OutputCapture;
 use super::profiler::{PprofProfiler, count_commits};
 use super::samples::{SampleStore, is_under_cargo_criterion, report_page};
 use super::test_flags;
-use super::times::{LoopTiming, times_table};
+use super::times::{LoopTiming, PathTiming, times_table};
 use crate::session::Session;
 
 /// The default times of Criterion's benchmarks.
@@ -102,6 +102,8 @@ pub(super) struct ClosedLoops<'a> {
     pub(super) criterion_flags: CriterionFlags,
     /// The ids of the loops that were timed.
     pub(super) measured: Vec<[String; 3]>,
+    /// The times of the workloads, or `None` if Criterion prints them itself.
+    pub(super) path_times: Option<Vec<PathTiming>>,
 }
 
 impl ClosedLoops<'_> {

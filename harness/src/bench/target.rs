@@ -22,7 +22,7 @@ use consensus_bench_table::fit_terminal;
 
 use super::agenda;
 use super::args::{BenchArgs, CriterionFlags, is_started_as_test};
-use super::closed::{ClosedLoops, criterion, is_measuring, name_report, written_report};
+use super::closed::{ClosedLoops, criterion, is_measuring, name_report, shows_output, written_report};
 use super::environment::has_quick_loads;
 use super::matching::{self, Unmatched};
 use super::samples::{SampleStore, have_a_reader};
@@ -163,7 +163,12 @@ impl BenchTarget {
         }
         let criterion = samples.configure(criterion);
         let measured = Vec::new();
-        let mut loops = ClosedLoops { criterion, samples, args: &args, criterion_flags, measured };
+        let paths = scenarios.iter().filter(|one| one.timed_path().is_some() && is_timed(one)).count();
+        let path_times =
+            (paths > 1 && samples.shown_baseline.is_none() && !shows_output(&args, &criterion_flags))
+                .then(Vec::new);
+        let mut loops =
+            ClosedLoops { criterion, samples, args: &args, criterion_flags, measured, path_times };
         for scenario in &scenarios {
             let clients = scenario.clients();
             if has_loops && !session.is_over() {
@@ -184,6 +189,7 @@ impl BenchTarget {
         }
         if has_loops {
             loops.finish();
+            loops.show_paths(&mut session);
             session.criterion =
                 written_report(&args, &loops.criterion_flags).filter(|_| !loops.measured.is_empty());
         }

@@ -1,7 +1,7 @@
-//! Formats the closed loops' times per commit for a bench target's output.
+//! Formats Criterion's times of closed loops and workloads for a bench target's output.
 
 use consensus_bench_table::quantity::{self, NOTHING};
-use consensus_bench_table::{NO_BREAK, Table, wrapped};
+use consensus_bench_table::{NO_BREAK, Table, distinct, wrapped};
 
 use super::samples::TimeEstimate;
 
@@ -16,6 +16,27 @@ pub(super) struct LoopTiming {
     pub(super) time: TimeEstimate,
     /// The time in the requested baseline.
     pub(super) stored: Option<TimeEstimate>,
+}
+
+/// The CPU time of one protocol for a workload.
+pub(super) struct PathTiming {
+    pub(super) workload: &'static str,
+    pub(super) protocol: String,
+    pub(super) time: TimeEstimate,
+}
+
+/// Returns a table with a line for each workload, and a column for each protocol.
+pub(super) fn paths_table(times: &[PathTiming]) -> Table {
+    let protocols = distinct(times.iter().map(|one| one.protocol.as_str()));
+    let mut table = Table::new(&[&["workload"], &protocols[..]].concat());
+    for workload in distinct(times.iter().map(|one| one.workload)) {
+        let cell = |protocol: &&str| {
+            let timed = times.iter().find(|one| one.workload == workload && one.protocol == *protocol);
+            timed.map_or_else(|| NOTHING.into(), |timed| quantity::in_unit(timed.time.ns, "ns"))
+        };
+        table.add_row([workload.to_string()].into_iter().chain(protocols.iter().map(cell)));
+    }
+    table
 }
 
 /// Formats the times of one scenario as a table of protocols and client counts, or as a line if there is only one
@@ -93,5 +114,20 @@ mod tests {
             names.iter().map(|name| timed(name, 1, 18_200.0, Some(17_000.0))).collect();
         insta::assert_snapshot!(times_table("low_load", &one, Some("before")));
         assert_eq!(times_table("commit", &[], None), "");
+    }
+
+    #[test]
+    fn each_workload_is_a_line_with_the_time_of_each_protocol() {
+        let timing = |workload, protocol: &str, ns| PathTiming {
+            workload,
+            protocol: protocol.into(),
+            time: TimeEstimate { ns, lower: ns, upper: ns },
+        };
+        let times = [timing("idle", "a", 2e6), timing("idle", "b", 3e6), timing("snapshot", "b", 4e3)];
+        let shown = paths_table(&times).compact().terminal();
+        assert_eq!(
+            shown,
+            " workload        a        b\n idle      2.00 ms  3.00 ms\n snapshot        -  4.00 µs"
+        );
     }
 }

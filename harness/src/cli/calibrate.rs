@@ -6,8 +6,8 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use clap::builder::StringValueParser;
 use clap::{Args, Subcommand};
 use consensus_bench_data::machine::{self, run_delay_ns};
-use consensus_bench_load::progress::Steps;
 use consensus_bench_data::threshold::run_delay_warning;
+use consensus_bench_load::progress::Steps;
 use consensus_bench_model::calibration::{
     self, Calibration, CalibrationDesign, CalibrationError, ProtocolCosts, SCHEMA_VERSION, costs_path,
     is_not_simulated, make_room, measure_machine, measure_protocol, reason_to_replace, whole_costs,

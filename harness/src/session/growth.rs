@@ -67,7 +67,10 @@ impl Session {
         growing::write(&folder, all)?;
         if !self.preferences.has_no_pages {
             let path = folder.join(DEFAULT_FILE);
-            write_atomically(&path, growth_page(all, self.criterion.as_deref(), &path).as_bytes())?;
+            write_atomically(
+                &path,
+                growth_page(all, self.workload_times.as_ref(), self.criterion.as_deref(), &path).as_bytes(),
+            )?;
             say!("report: {}", path.display());
         }
         Ok(())

@@ -18,6 +18,7 @@ mod full;
 mod grouping;
 mod latency;
 mod layout;
+mod leaderless;
 mod machines;
 mod model;
 mod names;
@@ -61,6 +62,7 @@ pub use {
     full::full_tables,
     grouping::{NAME_CLASH_WARNING, by_table, distinct, share_a_table},
     layout::{Headline, Layout, is_rising},
+    leaderless::{had_no_leader, leaderless_note},
     machines::machines_note,
     notes::{note_on_power_failures, read_notes},
     numbers::{bounds_legend, values_legend},

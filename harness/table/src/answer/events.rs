@@ -13,6 +13,7 @@ use crate::column::Shown;
 use crate::disks::DiskSights;
 use crate::faults::{counts_time, format_timeouts, safety_summary};
 use crate::layout::description_or;
+use crate::leaderless::leaderless_note;
 use crate::notes::{election_time_out, group_by_text};
 use crate::numbers::fault_number;
 use crate::quantity::{self, counted, in_unit};
@@ -210,15 +211,9 @@ fn timer_notes(named: &NamedRows, episodes: &[Episode]) -> Vec<String> {
     if !time_outs.is_empty() && faults().next().is_some() {
         notes.push(format!("The loss of a leader is noticed after the election time-out: {time_outs}."));
     }
-    let is_gossip = |row: &Row| row.family == "gossip";
-    if let Some(names) =
-        named.names(|row| election_time_out(row).is_none()).filter(|_| faults().next().is_some())
-    {
-        let repair = named.names(is_gossip).map(|_| " Gossip's outage follows its own repair time-outs.");
-        notes.push(format!(
-            "Nobody leads in {names}, so a fault of the leader strikes replica 0.{}",
-            repair.unwrap_or_default()
-        ));
+    notes.extend(leaderless_note(named.shown.iter().copied()));
+    if named.shown.iter().any(|row| row.family == "gossip") {
+        notes.push("The outage of gossip follows its own repair time-outs.".into());
     }
     if faults().any(|event| event.kind == EventKind::Fault(FaultKind::Late)) {
         notes.push(

@@ -196,6 +196,11 @@ impl Grid {
         self.lines.is_empty()
     }
 
+    /// Returns the number of lines below the headings.
+    pub fn line_count(&self) -> usize {
+        self.lines.len()
+    }
+
     /// Returns the numbers in the table.
     pub fn numbers(&self) -> impl Iterator<Item = &Number> {
         self.lines.iter().flat_map(|line| &line.cells).flatten().filter_map(|shown| shown.number.as_ref())

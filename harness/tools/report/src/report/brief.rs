@@ -23,6 +23,8 @@ const MAX_WIDTH: usize = 120;
 const MAX_WIDTH_WITH_BOUNDS: usize = 80;
 /// With more scenarios than this, a page folds their tables.
 const MAX_OPEN_SCENARIOS: usize = 3;
+/// A page folds a further table with more lines than this, which would push its charts far down.
+const MAX_OPEN_LINES: usize = 8;
 
 /// The amount of each scenario's answer that is printed.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -100,10 +102,17 @@ pub(super) fn section(material: &Material) -> Markup {
             details.scenario open[scenarios.len() <= MAX_OPEN_SCENARIOS] {
                 summary { (heading(rows, &answer)) }
                 p.about { (describe_conditions(&rows.all)) }
-                @for grid in &answer.grids {
-                    @if !grid.caption.is_empty() { h3 { (grid.caption) } }
-                    (grid.for_page().of_class("numbers").scrolling(format!("Table of {}", rows.title)).html())
-                    @for finding in &grid.findings { p { (finding) } }
+                @for (at, grid) in answer.grids.iter().enumerate() {
+                    @let table = html! {
+                        (grid.for_page().of_class("numbers").scrolling(format!("Table of {}", rows.title)).html())
+                        @for finding in &grid.findings { p { (finding) } }
+                    };
+                    @if at > 0 && grid.line_count() > MAX_OPEN_LINES {
+                        details { summary { (grid.caption) } (table) }
+                    } @else {
+                        @if !grid.caption.is_empty() { h3 { (grid.caption) } }
+                        (table)
+                    }
                 }
                 @let legend = bounds_legend(answer.numbers()).into_iter().chain(values_legend(answer.numbers()));
                 p.about { @for note in legend.chain(notes(rows, &answer)) { (note) br; } }

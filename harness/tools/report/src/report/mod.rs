@@ -5,7 +5,6 @@ pub mod charts;
 mod hosts;
 pub mod identity;
 mod imports;
-mod leaderless;
 pub mod material;
 pub mod story;
 

@@ -5,6 +5,7 @@ use std::path::Path;
 use consensus_bench_compare::Comparison;
 use consensus_bench_compare::answer::Answer;
 use consensus_bench_run::workloads::growth::Growth;
+use consensus_bench_table::Table;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use super::charts;
@@ -80,8 +81,8 @@ pub fn page_at(material: &Material, path: &Path) -> String {
     })
 }
 
-/// Renders the page at `path` of a run that has measured only growth, with a link to any report of Criterion.
-pub fn growth_page(all: &[Growth], criterion: Option<&Path>, path: &Path) -> String {
+/// Renders the page at `path` of a run that has measured only growth and perhaps the `times` of workloads, with a link to any report of Criterion.
+pub fn growth_page(all: &[Growth], times: Option<&Table>, criterion: Option<&Path>, path: &Path) -> String {
     const TITLE: &str = "Costs that grow";
     let looks = Appearances::of(all.iter().map(|growth| growth.protocol.as_str()));
     let cards = figures::render_cards(charts::growth::card(all).as_slice(), &looks, DETAIL_LEVELS[0]);
@@ -89,7 +90,12 @@ pub fn growth_page(all: &[Growth], criterion: Option<&Path>, path: &Path) -> Str
         @if all.iter().all(|growth| !growth.grows) { p { "No measured cost grows." } }
         @for line in all.iter().flat_map(Growth::remarks) { p { (line) } }
     };
-    let sections = [section("summary", "Summary", remarks), section("pictures", "Charts", cards)];
+    let times = times.map(|table| table.clone().of_class("numbers").scrolling("Workloads").html());
+    let sections = [
+        section("times", "CPU time of each workload", times),
+        section("summary", "Summary", remarks),
+        section("pictures", "Charts", cards),
+    ];
     let link = criterion.and_then(|report| super::criterion::link(report, path));
     document(
         TITLE,

@@ -8,7 +8,7 @@ use consensus_bench_data::row::Row;
 use consensus_bench_data::threshold::ThresholdOutcome;
 use consensus_bench_process::output::with_own_command;
 use consensus_bench_stats::median;
-use consensus_bench_table::{quantity, wrapped};
+use consensus_bench_table::{had_no_leader, quantity, wrapped};
 
 use super::brief::brief_tables;
 use super::material::Material;
@@ -184,7 +184,12 @@ fn crash_sparklines(material: &Material, paint: &Painter) -> Vec<String> {
         format!("  {:<wide$} {}", truncate(name, wide), sparkline(&rates, SPARKLINE_WIDTH))
     };
     let crash_at = ((-from_s / (until_s - from_s)).clamp(0.0, 1.0) * SPARKLINE_WIDTH as f64) as usize;
-    let head = paint.bold(&format!("Commits around the leader's crash (▲), in {}", rows.title));
+    let crash = if rows.shown().any(had_no_leader) {
+        "the crash of the leader or replica 0"
+    } else {
+        "the leader's crash"
+    };
+    let head = paint.bold(&format!("Commits around {crash} (▲), in {}", rows.title));
     let mark = format!("  {:<wide$} {}▲", "", " ".repeat(crash_at));
     [String::new(), head, mark].into_iter().chain(series.iter().map(line)).collect()
 }

@@ -387,3 +387,36 @@ fn every_theme_can_be_read() {
         }
     }
 }
+
+#[test]
+fn a_protocol_without_a_leader_has_no_outage_after_a_leader_crash() {
+    use consensus_bench_data::row::{CycleRecord, EpisodeRecord, Strike};
+
+    let page_with = |hit_leader: bool| {
+        let mut run = samples::run();
+        let row = run.rows.iter_mut().find(|row| !row.faults.is_empty()).unwrap();
+        let event = *row.plan.work.events().next().unwrap();
+        let [began_ns, held_ns, lifted_ns, ended_ns] = [0, 0, 1, 1];
+        let strike = Strike {
+            event,
+            replicas: vec![0],
+            hit_leader,
+            began_ns,
+            held_ns,
+            lifted_ns,
+            ended_ns,
+            met_no_flush: false,
+        };
+        let cycles = vec![CycleRecord { strikes: vec![strike], ..CycleRecord::default() }];
+        row.record.episodes = vec![EpisodeRecord { name: "crash_leader".into(), cycles }];
+        page(&samples::material_from_results("a", run))
+    };
+    let marks = [
+        "after a leader crash",
+        "after the leader's crash",
+        "raft-rs has no leader, so replica 0 was struck",
+    ];
+    let [with, without] = [true, false].map(page_with);
+    assert_eq!(marks.map(|mark| with.contains(mark)), [true, true, false]);
+    assert_eq!(marks.map(|mark| without.contains(mark)), [false, false, true]);
+}

@@ -3,10 +3,10 @@
 use consensus_bench_data::metric::{self, Key, Part};
 use consensus_bench_data::results::{CommitRates, FaultResult, NumberKind};
 use consensus_bench_data::row::Row;
+use consensus_bench_table::leaderless_note;
 
 use super::chart::{Axis, Band, Card, ChartData, ChartForm, ChartPoint, ChartSeries, Scale, Style};
 use super::{View, card_from_views, ids, view};
-use crate::report::leaderless;
 use crate::report::material::{Material, Rows};
 
 const ABOUT_OUTAGE: &str = "Commits per second around a fault that begins at 0; the hatched area shows its duration. A line \
@@ -75,7 +75,7 @@ fn outage_chart(rows: &Rows, name: &str) -> ChartData {
         |(_, rates): &(_, CommitRates)| (rates.cycle.fault_ns as f64 / 1e9) < MIN_ALIKE_SHARE * longest;
     let whose = if cycles.iter().any(is_shorter) { ", where it lasted longest" } else { "" };
     chart.bands = vec![Band { from: 0.0, to: longest, label: fault_label(name) + whose, is_fault: true }];
-    chart.notes.extend(leaderless::note(rows.shown()));
+    chart.notes.extend(leaderless_note(rows.shown()));
     chart
 }
 
@@ -122,7 +122,7 @@ fn by_fault(rows: &Rows, metric: &Key, label: &str) -> View {
         Axis::named("fault", names.iter().map(|name| fault_label(name)).collect()),
         series.collect(),
     );
-    chart.notes.extend(leaderless::note(rows.shown()));
+    chart.notes.extend(leaderless_note(rows.shown()));
     view(&rows.title, label, chart)
 }
 

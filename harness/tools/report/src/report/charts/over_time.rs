@@ -89,7 +89,7 @@ pub(super) fn load_card(material: &Material) -> Option<Card> {
 
 /// Returns whether no request began or ended in an interval, as happens at low rates. Its zeros would look like an
 /// outage.
-pub(in crate::report) fn is_idle(interval: &Interval) -> bool {
+fn is_idle(interval: &Interval) -> bool {
     interval.sent == 0 && interval.succeeded == 0 && interval.failed == 0
 }
 

@@ -11,12 +11,12 @@ use consensus_bench_data::row::Row;
 use consensus_bench_data::summary::{OUTAGE, fewer_clients};
 use consensus_bench_table::quantity::counted;
 use consensus_bench_table::{
-    Headline, Layout, describe_machine, election_time_out, is_rising, latency_targets, read_notes,
+    Headline, Layout, describe_machine, election_time_out, had_no_leader, is_rising, latency_targets,
+    leaderless_note, read_notes,
 };
 
 use super::{Board, BoardGroup, board_row, matrix};
 use crate::report::charts::ids;
-use crate::report::leaderless;
 use crate::report::material::{Material, Rows};
 
 /// A predicate that selects a kind of work.
@@ -179,7 +179,7 @@ impl<'a> BoardBuilder<'a> {
 
     pub(super) fn leader_outages(&self) -> Vec<Board> {
         let boards = self.cover_all_protocols(&CRASH_SOURCES, |rows| {
-            let label = match rows.shown().any(leaderless::had_no_leader) {
+            let label = match rows.shown().any(had_no_leader) {
                 true => "outage after a crash",
                 false => "outage after a leader crash",
             };
@@ -223,7 +223,7 @@ impl<'a> BoardBuilder<'a> {
         for group in &mut board.groups {
             self.name_unequal_timeouts(rows, &board.metric, group);
         }
-        let notes = [describe_losses(rows)].into_iter().chain(leaderless::note(rows.shown()));
+        let notes = [describe_losses(rows)].into_iter().chain(leaderless_note(rows.shown()));
         Board { note: notes.collect::<Vec<_>>().join(" "), ..board }
     }
 

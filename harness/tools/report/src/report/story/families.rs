@@ -9,11 +9,10 @@ use consensus_bench_data::summary::{OUTAGE, fixed_commands, is_durable, was_cut_
 use consensus_bench_profile::{Owner, ProfiledBuild};
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{
-    Table, distinct, note_on_power_failures, read_notes, shows_numbers, sustained_text,
+    Table, distinct, had_no_leader, note_on_power_failures, read_notes, shows_numbers, sustained_text,
 };
 
 use super::steps::next_steps;
-use crate::report::leaderless::had_no_leader;
 use crate::report::material::Material;
 
 /// The minimum number of values for a protocol to count as answered.
