@@ -37,6 +37,8 @@ const LOSING_SHARE: f64 = 0.4;
 const STATE_BYTES_PER_S: f64 = 70e6;
 /// The time to launch, check and stop one group, in commits of a single client.
 const COMMITS_PER_GROUP: f64 = 50.0;
+/// The longest such time of all groups. More groups would not fit their thread, and are not launched.
+const MAX_GROUPS_S: f64 = 6.0;
 /// The simulated time of an exact cell apart from its commits: the election, and the recovery from a crash.
 const CELL_VIRTUAL_S: f64 = 3.0;
 /// The size of a usual workload.
@@ -100,7 +102,10 @@ impl Estimator {
     fn groups_s(&mut self, job: &Job, counts: &[u64]) -> f64 {
         let group_s = COMMITS_PER_GROUP * self.speed(job).commit_s(job.plan.replicas, 1);
         // The largest counts are first tried with fewer groups, and slow protocols are busy for longer.
-        counts.iter().map(|&count| 1.5 * IDLE_DURATION.as_secs_f64() + count as f64 * group_s).sum()
+        counts
+            .iter()
+            .map(|&count| 1.25 * IDLE_DURATION.as_secs_f64() + (count as f64 * group_s).min(MAX_GROUPS_S))
+            .sum()
     }
 
     fn life_s(&mut self, job: &Job, span: Lifespan) -> f64 {

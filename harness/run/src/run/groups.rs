@@ -15,7 +15,7 @@ use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{ClosedLoop, ClosedLoopError};
 use consensus_bench_load::progress::Progress;
-use consensus_bench_load::quantity::in_unit;
+use consensus_bench_load::quantity::{self, in_unit};
 use consensus_bench_stats::nearest_rank;
 use protocol_core::{Cluster, LaunchError, Order};
 use tokio::task::JoinError;
@@ -85,7 +85,15 @@ pub(super) fn run(job: &Job, counts: &[u64], progress: &Progress, row: &mut Row)
                 return Err(RunError::Failed(why));
             }
             GroupEstimate { refusal_reason: Some(_), metrics, .. } => metrics,
-            GroupEstimate { refusal_reason: None, .. } => groups.measure(count as usize, progress)?,
+            GroupEstimate { metrics, cores_per_group, .. } => {
+                match groups.launch_all(count as usize, cores_per_group, progress)? {
+                    Some(starved) => {
+                        row.disturbed.push(starved);
+                        metrics
+                    }
+                    None => groups.measure()?,
+                }
+            }
         };
         waited.push(CoreUse::of(&**groups.host.cluster()).share_waited_since(&before));
         progress.step(&format!("{count} groups, safety check"));
@@ -115,6 +123,8 @@ struct GroupEstimate {
     metrics: Vec<Metric>,
     /// The memory of all groups.
     memory_bytes: f64,
+    /// The cores that an idle group uses, or 0 if there are too few groups for that to matter.
+    cores_per_group: f64,
     /// The reason why the groups do not fit this machine, if they do not.
     refusal_reason: Option<String>,
 }
@@ -199,6 +209,7 @@ impl<'a> Groups<'a> {
         let reserved = reserved.unwrap_or(0.0);
         let mut metrics: Vec<Metric> = each.into_iter().flatten().collect();
         let mut refusal_reason = None;
+        let mut cores_per_group = 0.0;
         if memory_bytes > room {
             let [needed, room] = [memory_bytes, room].map(|bytes| in_unit(bytes, "bytes"));
             refusal_reason = Some(format!(
@@ -213,20 +224,41 @@ impl<'a> Groups<'a> {
         } else if count > GROUPS_PER_STEP {
             self.grow_to(GROUPS_PER_STEP)?;
             let idle = self.idle_cpu_per_group();
-            let cores = idle.as_ref().map_or(0.0, |each| each.value * count as f64 / 1e9);
+            cores_per_group = idle.as_ref().map_or(0.0, |each| each.value / 1e9);
+            let cores = cores_per_group * count as f64;
             refusal_reason = (cores > MAX_THREAD_SHARE).then(|| {
                 format!("{count} idle groups need {cores:.1} cores, but share one thread: use fewer groups, or a longer `heartbeat_ms`")
             });
             metrics.extend(idle);
         }
-        Ok(GroupEstimate { metrics, memory_bytes, refusal_reason })
+        Ok(GroupEstimate { metrics, memory_bytes, cores_per_group, refusal_reason })
     }
 
-    fn measure(&mut self, count: usize, progress: &Progress) -> Result<Vec<Metric>, RunError> {
+    /// Launches groups up to `count`. Stops and returns the reason if other programs leave them too little of their core.
+    fn launch_all(
+        &mut self,
+        count: usize,
+        cores_per_group: f64,
+        progress: &Progress,
+    ) -> Result<Option<String>, RunError> {
+        let before = CoreUse::of(&**self.host.cluster());
+        let mut waited = 0.0;
         while self.loops.len() < count {
+            let next = count.min(self.loops.len() + GROUPS_PER_STEP);
+            if would_starve(next as f64 * cores_per_group, waited) {
+                let share = quantity::share(waited.min(1.0));
+                return Ok(Some(format!(
+                    "{count} groups did not run, because other programs used their core for {share} of the time"
+                )));
+            }
             progress.step(&format!("{count} groups, {} launched", self.loops.len()));
-            self.grow_to(count.min(self.loops.len() + GROUPS_PER_STEP))?;
+            self.grow_to(next)?;
+            waited = CoreUse::of(&**self.host.cluster()).share_waited_since(&before);
         }
+        Ok(None)
+    }
+
+    fn measure(&mut self) -> Result<Vec<Metric>, RunError> {
         let mut metrics: Vec<Metric> =
             self.memory_per_group().into_iter().flatten().chain(self.idle_cpu_per_group()).collect();
         let (busy, idle) = self.host.call(
@@ -274,6 +306,12 @@ impl<'a> Groups<'a> {
         }
         Ok(())
     }
+}
+
+/// Returns whether idle groups need more than the part of a core that other programs leave them. Their heartbeats would then
+/// fall behind for good, and every further step would take minutes.
+fn would_starve(needed_cores: f64, waited_share: f64) -> bool {
+    needed_cores > MAX_THREAD_SHARE * (1.0 - waited_share)
 }
 
 /// Runs the futures concurrently, and returns their outputs in order. One after the other, each would wait for the heartbeats
@@ -344,4 +382,37 @@ fn percentiles([p50, p99]: [&Key; 2], times: &[Duration]) -> Vec<Metric> {
         Some(Metric::measured(key, ns as f64, None, times.len() as u64))
     };
     [(p50, 0.5), (p99, 0.99)].into_iter().filter_map(at).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench_data::plan::Plans;
+    use consensus_bench_load::reference::REFERENCE;
+
+    use super::*;
+    use crate::job::Limits;
+    use crate::settle::job_of;
+    use crate::suite::Suite;
+
+    #[test]
+    fn groups_that_would_starve_are_not_launched() {
+        assert!(would_starve(0.4, 0.8) && !would_starve(0.4, 0.3));
+        let plan = Plans::of_profile("quick").unwrap().take("groups").unwrap();
+        let job = job_of(Suite::default().get(REFERENCE).unwrap(), &plan, Limits::default());
+        let mut groups = Groups::launch(&job).unwrap();
+        assert_eq!(groups.launch_all(3, 0.0, &Progress::default()).unwrap(), None);
+        let starved = groups.launch_all(5, 1.0, &Progress::default()).unwrap();
+        assert!(starved.unwrap().starts_with("5 groups did not run") && groups.loops.len() == 3);
+    }
+
+    #[test]
+    fn groups_do_not_wait_for_each_other() {
+        let barrier = Arc::new(tokio::sync::Barrier::new(3));
+        let meet = |number: usize| {
+            let barrier = barrier.clone();
+            async move { (barrier.wait().await, number).1 }
+        };
+        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        assert_eq!(runtime.block_on(all_at_once((0..3).map(meet).collect())), [0, 1, 2]);
+    }
 }
