@@ -46,6 +46,11 @@ impl Workspace {
     }
 }
 
+/// Returns the exit code and the first line of standard error. Progress may follow it.
+fn first_note(output: &Output) -> (Option<i32>, String) {
+    (output.status.code(), text(&output.stderr).split_inclusive('\n').take(1).collect())
+}
+
 /// Returns the exit code and standard error, which must be a single line.
 fn refusal(output: &Output) -> (Option<i32>, String) {
     let error = text(&output.stderr);
@@ -216,7 +221,7 @@ fn calibrate_replaces_truncated_files_but_not_foreign_ones() {
     let cut = good.find("\"abd\"").unwrap() + 30;
     std::fs::write(&path, &good[..cut]).unwrap();
     let output = calibrate(&path);
-    let (code, error) = refusal(&output);
+    let (code, error) = first_note(&output);
     assert_eq!(code, Some(0), "{error}");
     assert!(
         error.ends_with("costs.json: it is truncated: the file is replaced, and raft-rs is kept\n"),
@@ -259,7 +264,7 @@ fn noise_of_an_earlier_version_is_replaced() {
         std::fs::write(&path, text).unwrap();
         place.run("calibrate-gate --protocol raft-rs --rounds 15 --windows 1 --effects 0.5")
     };
-    let (code, error) = refusal(&calibrate(old.to_string()));
+    let (code, error) = first_note(&calibrate(old.to_string()));
     assert_eq!(code, Some(0), "{error}");
     assert!(error.contains("noise.json: ") && error.contains(": the file is replaced; "), "{error}");
     let new: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();

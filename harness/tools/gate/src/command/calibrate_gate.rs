@@ -101,7 +101,7 @@ impl CalibrateGate {
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will not work between blocks: {error}");
         }
-        let steps = Steps::counted(&protocols).announced_if_long("calibrate gate");
+        let steps = Steps::counted(&protocols).announced_if_long("calibrate noise");
         let mut recorded: BTreeMap<String, Vec<NamedBlocks>> = BTreeMap::new();
         for protocol in &protocols {
             let line = steps.begin(protocol);

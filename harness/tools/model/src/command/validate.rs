@@ -82,7 +82,7 @@ impl Validate {
         let folder = store.create_run("validate")?;
         let line = Steps::counted(suite.all().iter().map(|one| &one.name))
             .sparse()
-            .announced_if_long("the validation")
+            .announced_if_long("calibrate validate")
             .begin("");
         let step = |what: &str| line.advance_to(what);
         let found = validate(suite.all(), &loads, &costs, effort, &folder.path, step)?;
