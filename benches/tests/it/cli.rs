@@ -190,7 +190,7 @@ fn bad_input_gets_one_line_and_its_exit_code() {
         ("compare latest exact", 2, "name the committed counts first: `compare exact latest`"),
         ("compare exact latest", 5, "no run with readable results"),
         ("recommend", 2, "no run with readable results"),
-        ("prove --protocol raft", 2, "no protocol `raft`"),
+        ("prove --protocol raft", 2, "`raft` is a family"),
         ("recommend nowhere", 2, "`nowhere` is not a results file"),
         ("explain everything", 2, "no rule `everything`; the nearest are `"),
         ("run --save exact", 2, "`exact` is not a valid baseline name"),

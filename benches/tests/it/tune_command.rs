@@ -147,5 +147,5 @@ fn invalid_tuning_arguments_are_refused_in_one_line() {
     );
     std::fs::write(place.path().join("bad.toml"), "[settings.raft]\nlinger_us = 1\n").unwrap();
     let error = place.refuses("run --file s.toml --protocol raft-rs --settings bad.toml", 2);
-    assert!(error.contains("bad.toml: no protocol `raft`"), "{error}");
+    assert!(error.contains("bad.toml: `raft` is a family"), "{error}");
 }

@@ -74,7 +74,7 @@ mod tests {
             (slow("after_s = 5"), "line 12 ", "; it belongs in `[scenario.measure]`"),
             (slow("for_s = '5'"), "line 12 ", "without a decimal point"),
             (slow("for_s = 0"), "line 9: event 2 (disk_slow_leader): for_s = 0", "0.05 to 3600"),
-            (second("kind = 'nap'"), "line 10 (`kind = 'nap'`): kind: unknown variant", "the nearest are"),
+            (second("kind = 'nap'"), "line 10 (`kind = 'nap'`): kind: unknown variant", "faults.md lists all"),
             (second("target = 'leader'"), "line 9 ", "missing field `kind`"),
             (format!("{HEAD}fault = [\n{{ kind = 'cut', target = 'boss' }}]"), "line 7 ", "`majority`"),
             (second("kind = 'cut'\nlink = [0, 3]"), "line 9: event 2 (cut_link_0_3): link = 3 with 3 replicas", "`follower_1`"),

@@ -101,7 +101,7 @@ fn rule_for_an_unknown_protocol_is_refused_in_every_tier() {
     let error = policy.check_protocols(Path::new("ci/policy.toml"), &["pbft", "raft-rs"]).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "policy ci/policy.toml: rule 1: no protocol is called `pbftt*`; available: pbft, raft-rs"
+        "policy ci/policy.toml: rule 1: no protocol is called `pbftt*`; available: pbft, raft-rs; did you mean `pbft`?"
     );
     policy.check_protocols(Path::new("ci/policy.toml"), &["pbftt-signed"]).unwrap();
 }

@@ -137,11 +137,11 @@ impl ModelCommand {
     /// Runs the command and returns its exit code.
     pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let registration = suite.get(&self.protocol)?;
-        // The suite refuses unknown settings and values before anything is fitted.
-        suite.clone().set(&self.protocol, &self.set.iter().cloned().collect())?;
         if let (Some((name, _)), true) = (self.set.first(), self.predict.is_empty()) {
             return Err(Failure::usage(format!("--set {name}: give --predict too, to name the load")));
         }
+        // The suite refuses unknown settings and values before anything is fitted.
+        suite.clone().set(&self.protocol, &self.set.iter().cloned().collect())?;
         let store = store();
         let mut runs: Vec<Run> = Vec::new();
         for reference in &self.runs {

@@ -133,7 +133,7 @@ fn two_rows_of_one_protocol_are_told_apart() {
     material.runs[0].rows.retain(|one| one.plan.name == durable.plan.name);
     material.runs[0].rows.push(durable);
     let reported = summary(&material, false);
-    assert!(reported.contains("[channel, memory]") && reported.contains("[channel, wal]"), "{reported}");
+    assert!(reported.contains("[memory]") && reported.contains("[wal]"), "{reported}");
     assert!(reported.lines().all(|line| line.chars().count() <= SUMMARY_WIDTH), "{reported}");
 }
 
