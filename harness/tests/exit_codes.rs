@@ -298,7 +298,11 @@ fn a_violation_outlasts_later_failures_and_interrupts() {
         ("explore --protocol forks,interrupts --replay one.schedule", &[STORY]),
         ("gate --tier safety --protocol forks,fails", &["safety violation", "it never starts"]),
         ("gate --tier safety --protocol forks,interrupts", &["safety violation", "interrupted"]),
-        ("run --file s.toml --scenario hooked --protocol forks,interrupts", &["SAFETY VIOLATION", "FAILED"]),
+        // Without `--quiet`, the estimate of the time would send the first request.
+        (
+            "run --quiet --file s.toml --scenario hooked --protocol forks,interrupts",
+            &["SAFETY VIOLATION", "FAILED"],
+        ),
         ("import stale.edn missing.edn", &["SAFETY VIOLATION", "missing.edn"]),
     ] {
         expect(arguments, Trouble::Nothing, 6, parts);
