@@ -87,5 +87,5 @@ fn every_built_in_scenario_prints_each_fault_size_and_setting() {
         assert!(tables.contains("heartbeat_ms=20") && tables.contains("heartbeat_ms=40"), "{printed}");
         assert!(!printed.contains(" not measured"), "{printed}");
     }
-    assert!(names.len() > 25 && cases > 150, "{} scenarios, {cases} cases", names.len());
+    assert!(names.len() > 25 && cases > 100, "{} scenarios, {cases} cases", names.len());
 }

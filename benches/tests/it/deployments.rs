@@ -129,7 +129,8 @@ fn summary_shows_loaded_rate_and_warns_of_few_commits() {
     let place = exact("card_bytes_per_s = 1e7", measure);
     let loaded = value(&cells(&place, "pbft")[1].1, "throughput_per_s");
     let said = place.says("run --file s.toml --protocol raft-rs,pbft");
-    assert!(said.contains(&format!("{}/s (4 replicas)", consensus_bench::quantity::count(loaded))), "{said}");
+    let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(said.contains(&format!("pbft 4 32 {}/s", consensus_bench::quantity::count(loaded))), "{said}");
     assert!(said.contains("with 32 clients may be off by 25 %: set `commits` to 320"), "{said}");
 }
 
@@ -168,7 +169,7 @@ fn a_deployment_is_part_of_the_work_and_of_its_receipt() {
     let place = exact("card_bytes_per_s = 1e6", measure);
     let said = place.says("run --file s.toml --protocol raft-rs --save-baseline slow");
     assert!(
-        said.contains("a network card of 1.00 MB/s each way") && said.contains("Most commits per second"),
+        said.contains("a network card of 1.00 MB/s each way") && said.contains("Commits per second"),
         "{said}"
     );
     place.says("receipt latest --output receipt.json");
@@ -296,7 +297,9 @@ fn a_full_disk_gets_advice_whose_gain_is_reached_and_the_page_shows_it() {
         "{after} {advice}"
     );
     let page = place.says("report --output -");
-    for text in ["What rate does the deployment reach?", "Simulated.", "Each replica has", "faster fsync"] {
+    for text in
+        ["Commits per second, and response times", "simulated time", "Each replica has", "faster fsync"]
+    {
         assert!(page.contains(text), "{text}");
     }
     assert!(!page.contains("Nothing to recommend"));

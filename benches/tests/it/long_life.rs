@@ -66,7 +66,10 @@ fn the_setting_that_keeps_most_entries_is_named() {
 fn memory_that_never_settles_is_a_bound_and_meets_no_target() {
     let place = Place::with("s.toml", SCENARIOS);
     let said = place.says("run -q --file s.toml --scenario life --protocol reference --set kept_bytes=100");
-    assert!(said.contains("≥ memory was still growing") && said.contains("can't tell whether"), "{said}");
+    assert!(
+        said.contains("lower bound: memory was still growing") && said.contains("can't tell whether"),
+        "{said}"
+    );
 }
 
 #[test]
@@ -76,7 +79,7 @@ fn long_life_reports_its_time_limit_and_runs_over_tcp() {
     assert!(said.contains("raft-rs: the time limit ended the run"), "{said}");
     let found = run(&place, "--scenario life_over_tcp --protocol raft-rs");
     let said = place.says("run -q --file s.toml --scenario life_over_tcp --protocol raft-rs");
-    assert!(said.contains("< in a single life, a pause may be the machine's"), "{said}");
+    assert!(said.contains("upper bound: in a single life, a pause may be the machine's"), "{said}");
     assert!(
         value(&found, "life_commands").unwrap() >= 1e4 && found["results"][0]["safety"]["checked"] == true
     );

@@ -130,8 +130,7 @@ fn outages_with_unequal_time_outs_are_not_ranked() {
         said.split_whitespace().collect::<Vec<_>>().join(" ")
     };
     let none = said("raft-rs,omnipaxos");
-    let expected =
-        "not ranked, because election time-outs differ: raft-rs 300 to 600 ms, omnipaxos 300 to 450 ms";
+    let expected = "election time-out: 300 to 600 ms for raft-rs; 300 to 450 ms for omnipaxos";
     assert!(none.contains(expected) && !none.contains("1 omnipaxos"), "{none}");
     let some = said("omnipaxos,raft-rs,raft-rs+messages_wait");
     assert!(some.contains("; not ranked, because election time-outs differ: omnipaxos 300"), "{some}");

@@ -52,7 +52,7 @@ fn a_disk_stalls_while_a_member_joins_and_half_of_the_requests_read() {
         }
         place.says("report latest --output page.html");
         let page = std::fs::read_to_string(place.path().join("page.html")).unwrap();
-        assert!(page.contains("When a disk fails") && page.contains("When members change"));
+        assert!(page.contains("the replica with that disk did") && page.contains("of snapshots sent"));
     }
 }
 

@@ -155,7 +155,7 @@ fn invalid_arguments_are_refused_in_one_line() {
         ("quorums abd --topology wan5 --replicas 200", 2, "can't run 200 replicas"),
         ("model raft-rs", 5, "no run with readable results"),
         ("model zab", 2, "no protocol `zab`"),
-        ("model raft-rs --set window=3", 2, "give --predict too"),
+        ("model raft-rs --set linger_us=3", 2, "give --predict too"),
         ("model raft-rs nowhere", 5, "`nowhere` is not a results file"),
     ] {
         let error = Place::new().refuses(arguments, code);

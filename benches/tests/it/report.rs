@@ -35,8 +35,8 @@ fn a_run_ends_with_its_page_and_the_page_can_be_made_again() {
     let output = measured(&place, "text");
     let page = page_of(&output);
     let text = std::fs::read_to_string(&page).unwrap();
-    assert!(text.contains("What does a commit cost?") && text.contains("omnipaxos"));
-    assert!(output.contains("Summary\n") && output.contains("Try next: "), "{output}");
+    assert!(text.contains("What a commit costs all replicas") && text.contains("omnipaxos"));
+    assert!(output.contains("What a commit costs all replicas") && output.contains("Try next: "), "{output}");
 
     std::fs::remove_file(&page).unwrap();
     assert_eq!(page_of(&place.says("report")), page);
@@ -47,7 +47,7 @@ fn a_run_ends_with_its_page_and_the_page_can_be_made_again() {
     assert!(tables.len() > 2 && tables.len() % 2 == 0, "a CSV and a JSON for each chart");
 
     let text = place.says("report --format text");
-    assert!(text.starts_with("Summary") && !text.contains('\u{1b}'), "{text}");
+    assert!(text.starts_with("counted [virtual, memory]") && !text.contains('\u{1b}'), "{text}");
     let cards: serde_json::Value = place.json("report --format json");
     assert_eq!(cards[0]["id"], "cost");
     let metrics = place.says("report --format openmetrics");

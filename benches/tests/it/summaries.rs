@@ -61,12 +61,12 @@ fn deployment_has_the_highest_rate_of_its_open_loops() {
 }
 
 #[test]
-fn rates_that_print_alike_are_the_same() {
+fn rates_that_print_alike_are_not_ranked() {
     let scenario = "payload_bytes = 1000000\ndeployment = { card_bytes_per_s = 125e6 }\nmeasure = { kind = 'exact', \
                     replicas = [3], clients = [1, 4], warm_up_commits = 8, commits = 100, recovery = false }";
     let [said, _] = run(scenario, "raft-rs,omnipaxos");
     let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(said.contains("62.5/s") && said.contains("are the same") && !said.contains('█'), "{said}");
+    assert!(said.matches("62.5/s").count() == 2 && !said.contains(", in s:"), "{said}");
 }
 
 #[test]

@@ -30,7 +30,8 @@ fn metric<'a>(row: &'a Value, name: &str) -> Option<&'a Value> {
 fn the_length_of_a_fault_and_the_gap_between_requests_are_no_outages() {
     let place = Place::with("s.toml", FAULTS);
     let said = place.says("run --file s.toml --protocol openraft -q");
-    for expected in ["≥ 1.00 s", "< 50.0 ms", "n=2)", "≥ the cluster did not recover before the fault ended"]
+    for expected in
+        ["≥ 1.00 s", "< 50.0 ms", "n=2)", "lower bound: the cluster did not recover before the fault ended"]
     {
         assert!(said.contains(expected), "{expected}: {said}");
     }

@@ -211,7 +211,7 @@ mod tests {
     #[test]
     fn a_flood_of_output_is_cut_off() {
         let lines = shown("seq 100000");
-        assert_eq!(lines[999..], ["1000", "(only its first 1000 lines are shown)"]);
+        assert_eq!(lines[199..], ["200", "(only its first 200 lines are shown)"]);
     }
 
     #[test]

@@ -27,7 +27,8 @@ pub(crate) fn describe_timeline(row: &Row) -> Vec<String> {
     lines
 }
 
-/// Returns a line for each event that did not run as planned in some cycle. The line describes the event's worst cycle.
+/// Returns a line for each event that did not run as planned in some cycle. The line describes the event's worst cycle,
+/// and is left out if the description of the timeline has it.
 pub fn timeline_departures(row: &Row) -> Vec<String> {
     let cycles = row.record.cycles_of(TIMELINE);
     let mut strikes: Vec<_> = cycles
@@ -42,6 +43,8 @@ pub fn timeline_departures(row: &Row) -> Vec<String> {
     let mut lines: Vec<_> = strikes.into_iter().map(|(_, strike)| describe_strike(strike)).collect();
     let worst = cycles.iter().max_by_key(|cycle| cycle.missed.len());
     lines.extend(worst.into_iter().flat_map(describe_missed_events));
+    let described = describe_timeline(row);
+    lines.retain(|line| described.iter().all(|said| said.trim_start() != line));
     truncate_list(lines).into_iter().map(|line| format!("{TIMELINE}, {}: {line}", row.protocol)).collect()
 }
 

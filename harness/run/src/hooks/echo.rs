@@ -10,7 +10,7 @@ use protocol_core::patient;
 use protocol_live::Capture;
 
 /// The number of lines that are shown of one hook, and the length at which a line is split.
-const MAX_LINES: usize = 1_000;
+const MAX_LINES: usize = 200;
 const MAX_LINE_BYTES: usize = 4_096;
 /// The byte that the harness writes behind a hook's output. The pipe's end can't tell, because a background process may keep
 /// it open. UTF-8 never has this byte.

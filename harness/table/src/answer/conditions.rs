@@ -1,5 +1,6 @@
 //! Describes the cluster and the settings under which the rows of an answer ran.
 
+use consensus_bench_data::analysis::describe_work_beside;
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{StorageConfig, TransportKind};
@@ -9,8 +10,8 @@ use crate::full::describe_links;
 use crate::notes::group_by_text;
 use crate::quantity::counted;
 
-/// Returns a sentence with the conditions that all rows share, followed by one with their settings if they have any. The
-/// rows' names have what differs between rows of one protocol.
+/// Returns a sentence with the conditions that all rows share, followed by their settings and any difference in their
+/// work. The rows' names have what differs between rows of one protocol.
 pub fn describe_conditions(rows: &[&Row]) -> String {
     let common = |of: &dyn Fn(&Row) -> Option<String>| {
         let first = of(rows.first()?)?;
@@ -35,9 +36,26 @@ pub fn describe_conditions(rows: &[&Row]) -> String {
         }),
     ];
     let cluster = parts.into_iter().flatten().filter(|_| !is_workload).collect::<Vec<_>>().join(", ");
-    let sentences = [("With", cluster), ("Settings of", describe_settings(rows))];
+    let sentences = [
+        ("With", cluster),
+        ("Settings of", describe_settings(rows)),
+        ("The work differs:", describe_work(rows)),
+    ];
     let sentences = sentences.into_iter().filter(|(_, text)| !text.is_empty());
     sentences.map(|(start, text)| format!("{start} {text}.")).collect::<Vec<_>>().join(" ")
+}
+
+/// Describes the work in which protocols with the same guarantee differ, as in `pbft-signed with signed commands`.
+fn describe_work(rows: &[&Row]) -> String {
+    let own_work = |row: &Row| {
+        let peers =
+            rows.iter().filter(|other| other.promise == row.promise && other.protocol != row.protocol);
+        // Differences that a sweep makes are in the rows' names.
+        let differences: Option<Vec<_>> = peers.map(|other| describe_work_beside(row, other)).collect();
+        differences?.into_iter().next()
+    };
+    let works = group_by_text(rows, own_work).into_iter();
+    works.map(|(work, names)| format!("{names} with {work}")).collect::<Vec<_>>().join("; ")
 }
 
 /// Describes the cluster sizes, as in `3 replicas (pbft: 4)`. Returns `None` where the sizes are lines of a table.

@@ -151,6 +151,15 @@ fn describe_service(named: &NamedRows) -> Vec<String> {
         let except = if lines.is_empty() { "" } else { ", with these exceptions" };
         lines.insert(0, format!("100 % {what}{except}."));
     }
+    // A procedure has no share, because its length is no part of the plan.
+    for &row in &named.shown {
+        let failures = row.faults.iter().filter(|fault| share(row, fault).is_none()).filter_map(|fault| {
+            let failed: u64 = fault.cycles.iter().map(|cycle| cycle.failed).sum();
+            (failed > 0).then(|| format!("{failed} in {}", fault.fault.replace('_', " ")))
+        });
+        let failures = failures.reduce(|all, one| format!("{all}, {one}"));
+        lines.extend(failures.map(|failures| format!("Requests to {} failed: {failures}.", named.name(row))));
+    }
     lines
 }
 

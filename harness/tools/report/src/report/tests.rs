@@ -254,8 +254,8 @@ fn page_begins_with_the_table_that_says_most() {
             &["throughput", "latency", "resources", "fault_tolerance"][..],
             "<table class=\"numbers families\">",
         ),
-        (&["fault_tolerance"], "What happened after a crash?"),
-        (&["latency"], "<table class=\"matrix\">"),
+        (&["fault_tolerance"], "<h3>Outage, the longest time without a commit"),
+        (&["latency"], "<summary>latency ["),
     ] {
         let mut run = samples::run();
         run.rows.retain(|row| scenarios.contains(&row.plan.name.as_str()));
