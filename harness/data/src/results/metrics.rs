@@ -137,6 +137,7 @@ declare! {
     MEMORY_PRESSURE_SHARE = descriptive("memory_pressure_share", "1").kind(Resource).form(Share);
     OWN_HEAP_BYTES = lower("own_heap_bytes", "bytes").kind(Resource).head("memory");
     RSS_BYTES_MAX = lower("rss_bytes_max", "bytes").kind(Resource).head("resident memory");
+    RSS_BYTES_ADDED = descriptive("rss_bytes_added", "bytes").kind(Resource);
     HEAP_LIVE_BYTES_MAX = lower("heap_live_bytes_max", "bytes").kind(Resource);
     MEMORY_USED_BYTES_MAX = lower("memory_used_bytes_max", "bytes").kind(Resource);
     MEMORY_GROWTH_BYTES_PER_S = lower("memory_growth_bytes_per_s", "bytes/s").kind(Resource);

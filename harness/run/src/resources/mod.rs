@@ -14,7 +14,7 @@ pub use consensus_bench_load::resources::{
     Counting, CountingAllocator, HeapCounts, HeapSpent, ThreadHeapCounts,
 };
 pub use resident::keep_free_pages;
-pub(crate) use resident::{release_free_pages, resident_bytes_in_use};
+pub(crate) use resident::resident_bytes_in_use;
 pub use sampler::Sampler;
 pub use summary::{MemoryGrowth, memory_growth, resource_metrics, within};
 

@@ -19,7 +19,7 @@ pub(crate) fn resident_bytes_in_use() -> Option<u64> {
     unsafe_code,
     reason = "declares a function of glibc that takes no pointer and may be called at any time"
 )]
-pub(crate) fn release_free_pages() {
+fn release_free_pages() {
     unsafe extern "C" {
         safe fn malloc_trim(pad: usize) -> std::ffi::c_int;
     }
@@ -28,7 +28,7 @@ pub(crate) fn release_free_pages() {
 
 /// Other allocators have no such call.
 #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
-pub(crate) fn release_free_pages() {}
+fn release_free_pages() {}
 
 /// Makes the allocator keep its free pages for the rest of this process. Work that is repeated then has no page faults
 /// after its first run, whose cost varies more than that of the work.

@@ -22,12 +22,15 @@ use speed::{MANY_CLIENTS, Speed};
 const LIBRARY_CLUSTER_S: f64 = 0.05;
 const GOSSIP_CLUSTER_S: f64 = 0.6;
 const SERVER_CLUSTER_S: f64 = 4.0;
+/// The time to read the heap of a second cluster.
+const OWN_HEAP_S: f64 = 0.6;
 /// The share of a stress phase's ramp that runs before the cluster breaks.
 const STRESS_SHARE: f64 = 0.6;
 /// The time of a sweep's cell, as a multiple of its measured rounds. Other rounds size them.
 const SWEEP_FACTOR: f64 = 1.4;
-/// The time of a long life and of a closed loop with a log, as multiples of a plain closed loop.
+/// The time of a long life, of fixed work with its second loop, and of a loop with a log, as multiples of a plain closed loop.
 const LIFE_FACTOR: f64 = 1.25;
+const FIXED_WORK_FACTOR: f64 = 1.35;
 const LOG_FACTOR: f64 = 1.8;
 /// The time by which a cycle outlasts its plan: the fault's offset, the election and the catch-up.
 const RECOVERY_S: f64 = 0.25;
@@ -58,7 +61,8 @@ impl Estimator {
     pub fn job_s(&mut self, job: &Job) -> f64 {
         let plan = &job.plan;
         match &plan.work {
-            Work::Load | Work::Latency | Work::Resources => cluster_s(job) + phases_s(plan),
+            Work::Load | Work::Latency => cluster_s(job) + phases_s(plan),
+            Work::Resources => 2.0 * cluster_s(job) + phases_s(plan) + OWN_HEAP_S,
             Work::Throughput(search) => throughput_s(job, search),
             Work::Scalability(sweep) => sweep_s(job, sweep),
             Work::Exact(exact) => self.exact_s(job, exact),
@@ -116,7 +120,7 @@ impl Estimator {
 
     fn fixed_work_s(&mut self, job: &Job, work: Lifespan) -> f64 {
         let commands = work.commands.unwrap_or(Lifespan::USUAL_COMMANDS);
-        cluster_s(job) + self.closed_loop_s(job, commands).min(work.limit_s)
+        cluster_s(job) + (FIXED_WORK_FACTOR * self.closed_loop_s(job, commands)).min(work.limit_s)
     }
 
     /// Returns the seconds in which many clients commit `commands`.

@@ -17,7 +17,9 @@ pub(super) fn answer(first: &Row, named: &NamedRows) -> Answer {
         offered_rate_column(),
         Column::metric(metric::RESPONSE_NS_P99),
         cpu_column(),
-        Column::metric(metric::RSS_BYTES_MAX).with_heading("resident\nmemory"),
+        Column::number("resident\nmemory", |row| {
+            row.number(metric::RSS_BYTES_ADDED).or_else(|| resident_memory(row))
+        }),
         Column::metric(metric::OWN_HEAP_BYTES).with_heading("heap"),
         Column::metric(metric::MEMORY_GROWTH_BYTES_PER_S).with_heading("memory\ngrowth"),
     ];
@@ -80,11 +82,9 @@ fn major_bottlenecks(row: &Row) -> impl Iterator<Item = &Bottleneck> {
 }
 
 fn memory_note(named: &NamedRows) -> Option<String> {
-    let shares_process =
-        |row: &Row| row.metric(metric::RSS_BYTES_MAX).is_some() && resident_memory(row).is_none();
-    named.names(shares_process).map(|_| {
+    named.names(|row| row.metric(metric::RSS_BYTES_ADDED).is_some()).map(|_| {
         format!(
-            "Resident memory is the peak of the whole process, with the harness and its records. The heap is \
+            "Resident memory is what a row added to the process at its peak, with the harness's records. The heap is \
              that of the replicas alone, after {} commands. Growth includes logs in memory until they are compacted.",
             quantity::count(MEMORY_COMMANDS as f64)
         )

@@ -39,7 +39,7 @@ use crate::measure::{
 };
 use crate::place::{is_program, is_server, rate_limit_per_s};
 use crate::reading::reads_bypass_log;
-use crate::resources::{Sampler, memory_growth, release_free_pages, resource_metrics, within};
+use crate::resources::{Sampler, memory_growth, resident_bytes_in_use, resource_metrics, within};
 use crate::run::core_use::{CoreUse, MAX_WAIT_SHARE};
 use crate::safety::Claims;
 use consensus_bench_load::machine::CpuTimes;
@@ -65,14 +65,16 @@ impl PhaseRunner<'_> {
         let job = self.job;
         let mut scenario = job.plan.clone();
         let Work::Throughput(mut search) = self.job.plan.work else {
-            if job.plan.work == Work::Resources {
-                // Pages that an earlier row freed would count as this row's resident memory.
-                release_free_pages();
-            }
+            let has_own_memory = job.plan.work == Work::Resources && job.is_in_this_process();
+            let resident_before = has_own_memory.then(resident_bytes_in_use).flatten();
             let is_alone = turns.is_none();
             report(job, self.run_on_fresh_cluster(&scenario, turns, None, row)?, self.folder, row)?;
             let has_numbers = row.safety.violations.is_empty() && !interrupt::requested();
-            if has_numbers && self.job.plan.work == Work::Resources && self.job.is_in_this_process() {
+            if has_numbers && has_own_memory {
+                let added = row.metric(metric::RSS_BYTES_MAX).zip(resident_before);
+                let added = added.map(|(peak, before)| (peak.value - before as f64).max(0.0));
+                row.metrics
+                    .extend(added.map(|bytes| Metric::measured(metric::RSS_BYTES_ADDED, bytes, None, 1)));
                 own_memory::measure(job, self.folder, row)?;
             }
             if has_numbers && is_alone && self.job.is_in_this_process() {

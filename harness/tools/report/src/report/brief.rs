@@ -21,6 +21,8 @@ use super::reasons::merge_reasons;
 const MAX_WIDTH: usize = 120;
 /// The width up to which a table of a whole answer shows the intervals of its numbers.
 const MAX_WIDTH_WITH_BOUNDS: usize = 80;
+/// The number of lines from which a table fills a screen.
+const SCREEN_LINES: usize = 24;
 /// With more scenarios than this, a page folds their tables.
 const MAX_OPEN_SCENARIOS: usize = 3;
 /// A page folds a further table with more lines than this, which would push its charts far down.
@@ -61,7 +63,10 @@ fn scenario_text(rows: &Rows, extent: Extent, said: &mut BTreeSet<String>) -> St
     }
     let shows_bounds =
         |grid: &Grid| grid.fits_with_bounds(if is_whole { MAX_WIDTH_WITH_BOUNDS } else { MAX_WIDTH });
-    for grid in &answer.grids {
+    // Tables that fill a screen come first, the most important last, so that they push no answer out of sight.
+    let (long, short): (Vec<_>, Vec<_>) =
+        answer.grids.iter().partition(|grid| grid.line_count() > SCREEN_LINES);
+    for grid in long.into_iter().rev().chain(short) {
         if !grid.caption.is_empty() {
             lines.push(String::new());
             lines.extend(paragraph(&grid.caption, ""));
