@@ -13,7 +13,7 @@ use consensus_bench_process::output::say;
 use consensus_bench_report::report::brief::{Extent, tables_with_new_notes};
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::page::{page, page_at};
-use consensus_bench_report::report::{DEFAULT_FILE, criterion, terminal};
+use consensus_bench_report::report::{DEFAULT_FILE, criterion_link, terminal};
 use consensus_bench_run::findings::Background;
 use consensus_bench_run::place::are_servers;
 use consensus_bench_run::subject::single_load_refusal;
@@ -86,7 +86,9 @@ impl Session {
     /// run's material and the path of the combined report, or of the run's own if there is none. If a report can't be
     /// written, the run fails but keeps its other outputs.
     pub(super) fn write_reports(&mut self, folder: &RunFolder) -> Option<(Material, PathBuf)> {
-        if let Some(Err(error)) = self.criterion.as_ref().map(|page| criterion::write(&folder.path, page)) {
+        if let Some(Err(error)) =
+            self.criterion.as_ref().map(|page| criterion_link::write(&folder.path, page))
+        {
             self.failed("report", &error.to_string());
         }
         let material = Material::of_run(&self.store, self.results.clone(), &folder.path);

@@ -7,6 +7,7 @@
 
 use consensus_bench_data::results::{Outcome, verdict_of};
 use consensus_bench_data::row::Row;
+use consensus_bench_data::scenario::PhaseKind;
 
 mod answer;
 mod column;
@@ -141,4 +142,9 @@ pub fn missing_numbers(row: &Row) -> Option<String> {
         OmissionReason::Failed(why) => format!("failed: {why}"),
         OmissionReason::NotMeasured(why) => format!("not measured: {why}"),
     })
+}
+
+/// Returns whether a row's load has a phase of stress.
+pub(crate) fn is_stress(row: &Row) -> bool {
+    row.plan.phases.iter().any(|phase| phase.kind == PhaseKind::Stress)
 }

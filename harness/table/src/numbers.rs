@@ -7,9 +7,8 @@ use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{FOLLOWS_MARK, FaultResult, NO_OP, Number, NumberKind};
 use consensus_bench_data::row::Row;
 
-use super::layout::is_stress;
 use super::quantity::{self, NOTHING};
-use super::{Table, name_among};
+use super::{Table, is_stress, name_among};
 
 /// The mark after the name of a row whose response times are mostly queueing.
 pub const QUEUEING_MARK: &str = "§";

@@ -29,7 +29,7 @@ const STRESS_SHARE: f64 = 0.6;
 /// The time of a sweep's cell, as a multiple of its measured rounds. Other rounds size them.
 const SWEEP_FACTOR: f64 = 1.4;
 /// The time of a long life, of fixed work with its second loop, and of a loop with a log, as multiples of a plain closed loop.
-const LIFE_FACTOR: f64 = 1.25;
+const LIFE_FACTOR: f64 = 1.7;
 const FIXED_WORK_FACTOR: f64 = 1.35;
 const LOG_FACTOR: f64 = 1.8;
 /// The time by which a cycle outlasts its plan: the fault's offset, the election and the catch-up.

@@ -9,7 +9,8 @@ use protocol_core::Operation;
 use super::grid::{Case, Grid};
 use super::{Answer, NamedRows, run_command};
 use crate::column::{Column, Shown};
-use crate::layout::{description_or, is_stress, offered_rate_column, offered_rates};
+use crate::is_stress;
+use crate::layout::{description_or, offered_rate_column, offered_rates};
 use crate::quantity;
 
 /// The percentiles above the median that tables show, with their quantiles.

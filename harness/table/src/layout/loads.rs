@@ -11,10 +11,10 @@ use super::{Headline, Layout, describe_open_loop};
 use crate::column::{Column, Shown};
 use crate::latency::latency_table;
 use crate::phases::phases_table;
-use crate::quantity;
 use crate::resources::resources_table;
 use crate::series::{GROUPS, series_table};
 use crate::throughput::throughput_table;
+use crate::{is_stress, quantity};
 
 pub(super) fn load(first: &Row, shown: &[&Row]) -> Layout {
     let is_stress = is_stress(first);
@@ -99,11 +99,6 @@ fn response_headline(shown: &[&Row]) -> Headline {
 
 fn has_number(rows: &[&Row], key: &Key) -> bool {
     rows.iter().filter_map(|row| row.number(key)).any(|number| number.kind != NumberKind::Absent)
-}
-
-/// Returns whether a row's load has a phase of stress.
-pub(crate) fn is_stress(row: &Row) -> bool {
-    row.plan.phases.iter().any(|phase| phase.kind == PhaseKind::Stress)
 }
 
 /// Returns whether a row's load rises during its measured phase.

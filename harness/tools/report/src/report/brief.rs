@@ -61,8 +61,12 @@ fn scenario_text(rows: &Rows, extent: Extent, said: &mut BTreeSet<String>) -> St
     if is_whole && !conditions.is_empty() {
         lines.extend(paragraph(&conditions, ""));
     }
-    let shows_bounds =
-        |grid: &Grid| grid.fits_with_bounds(if is_whole { MAX_WIDTH_WITH_BOUNDS } else { MAX_WIDTH });
+    // If every value is from one repetition, a note says so.
+    let has_bounds = |number: &Number| number.metric.n > 1 || number.metric.lower.is_some();
+    let shows_bounds = |grid: &Grid| {
+        (!is_whole || grid.numbers().any(|number| has_bounds(number) && number.bounds_text().is_some()))
+            && grid.fits_with_bounds(if is_whole { MAX_WIDTH_WITH_BOUNDS } else { MAX_WIDTH })
+    };
     // Tables that fill a screen come first, the most important last, so that they push no answer out of sight.
     let (long, short): (Vec<_>, Vec<_>) =
         answer.grids.iter().partition(|grid| grid.line_count() > SCREEN_LINES);

@@ -272,7 +272,7 @@ impl Material {
             // Several rows of a baseline may come from the same run, whose advice is read only once.
             if read.insert(folder) {
                 self.read_advice(folder);
-                match super::criterion::read(folder) {
+                match super::criterion_link::read(folder) {
                     Ok(page) => self.criterion = page.or(self.criterion.take()),
                     Err(error) => self.not_read.push(error.to_string()),
                 }

@@ -12,7 +12,7 @@ mod advice;
 mod answer;
 pub mod brief;
 mod compared;
-pub mod criterion;
+pub mod criterion_link;
 pub mod data;
 mod detail;
 mod figures;

@@ -15,14 +15,14 @@ use consensus_bench_table::{Cell, Table, quantity};
 use maud::{Markup, html};
 
 use super::charts::Card;
-use super::criterion;
+use super::criterion_link;
 use super::identity::Appearances;
 use super::material::Material;
 use super::story::{self, Board, BoardRow, CheckedTarget, Matrix, RunSummary, ordinal};
 
 /// Renders the heading of the page at `path`, which states what ran, where and when.
 pub(super) fn heading(material: &Material, path: &Path) -> Markup {
-    let criterion = material.criterion.as_ref().and_then(|report| criterion::link(report, path));
+    let criterion = material.criterion.as_ref().and_then(|report| criterion_link::link(report, path));
     let protocols = quantity::counted(material.protocols().len(), "protocol");
     let title = match material.scenarios().as_slice() {
         [one] => format!("{}: {protocols}", one.title),

@@ -96,7 +96,7 @@ pub fn growth_page(all: &[Growth], times: Option<&Table>, criterion: Option<&Pat
         section("summary", "Summary", remarks),
         section("pictures", "Charts", cards),
     ];
-    let link = criterion.and_then(|report| super::criterion::link(report, path));
+    let link = criterion.and_then(|report| super::criterion_link::link(report, path));
     document(
         TITLE,
         html! { h1 { (TITLE) } @if let Some(link) = link { p.facts { (link) } } },
