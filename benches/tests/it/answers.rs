@@ -83,6 +83,9 @@ fn every_built_in_scenario_prints_each_fault_size_and_setting() {
             assert!(has_line(&printed, &case), "{case:?} is in no line of\n{printed}");
             cases += 1;
         }
+        for size in row.plan.episodes().iter().map(|episode| episode.members) {
+            assert!(printed.contains(&format!("{size} replicas")), "{size}: {printed}");
+        }
         let tables: String = printed.lines().filter(|line| line.starts_with(' ')).collect();
         assert!(tables.contains("heartbeat_ms=20") && tables.contains("heartbeat_ms=40"), "{printed}");
         assert!(!printed.contains(" not measured"), "{printed}");

@@ -59,7 +59,7 @@ pub fn combinations(settings: &[String]) -> Result<Vec<SettingValues>, Failure> 
     Ok(all)
 }
 
-/// Returns each setting's distinct values. If a name is given twice, its last values count.
+/// Returns each setting's distinct values. A later `--set` replaces a single value, but no list.
 fn parse_lists(settings: &[String]) -> Result<Vec<(String, Vec<f64>)>, Failure> {
     let mut lists: Vec<(String, Vec<f64>)> = Vec::new();
     for setting in settings {
@@ -70,6 +70,11 @@ fn parse_lists(settings: &[String]) -> Result<Vec<(String, Vec<f64>)>, Failure> 
             };
             Failure::usage(format!("`--set {setting}` is not {form}"))
         })?;
+        if lists.iter().any(|(earlier, values)| *earlier == name && values.len() > 1) {
+            return Err(Failure::usage(format!(
+                "`--set {name}` is given twice: put all its values into one list"
+            )));
+        }
         lists.retain(|(earlier, _)| *earlier != name);
         lists.push((name, values));
     }
@@ -152,6 +157,12 @@ fn file_error(path: &Path, reason: impl Display) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_later_value_replaces_a_value_but_no_list() {
+        assert_eq!(parse(&["a=1".into(), "a=2".into()]).unwrap()["a"], 2.0);
+        assert!(combinations(&["a=1,2".into(), "a=3".into()]).unwrap_err().message.contains("given twice"));
+    }
 
     #[test]
     fn reads_become_a_setting_unless_it_is_given_too() {

@@ -34,6 +34,19 @@ pub fn with_own_command(hint: impl Into<String>) -> String {
     substitute_command(&called, own, is_known_command(&here, own), hint)
 }
 
+/// Returns ` --file PATH` if this process was given a scenario file, for a hint that names one of its scenarios.
+pub fn own_file_flag() -> String {
+    let words: Vec<String> = std::env::args_os().map(|word| word.to_string_lossy().into()).collect();
+    let after_flag = words.windows(2).find(|pair| pair[0] == "--file").map(|pair| pair[1].as_str());
+    let path = after_flag.or_else(|| words.iter().find_map(|word| word.strip_prefix("--file=")));
+    let is_plain = |path: &str| path.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c));
+    match path {
+        Some(path) if is_plain(path) => format!(" --file {path}"),
+        Some(_) => " --file FILE".into(),
+        None => String::new(),
+    }
+}
+
 /// Chooses the command for a hint. A program that was called by its bare name is installed, so that name is used.
 /// Otherwise the cargo command `own` is used if cargo knows it, and the program's path if not. Bench targets always use
 /// `own`.

@@ -6,6 +6,7 @@ use consensus_bench_data::results::{ExactCell, ExactResult, GrowthFit};
 use consensus_bench_data::row::Row;
 
 use super::Table;
+use super::names::name_with_variant;
 use super::quantity::{self, NOTHING};
 
 /// A column's heading, and the function that formats its value if a row has one.
@@ -67,7 +68,9 @@ pub fn exact_table(rows: &[&Row]) -> String {
     }
     let growth: Vec<Vec<String>> = rows
         .iter()
-        .flat_map(|(result, found)| found.growth.iter().map(|fit| growth_row(&result.protocol, fit)))
+        .flat_map(|(result, found)| {
+            found.growth.iter().map(|fit| growth_row(&name_with_variant(result), fit))
+        })
         .collect();
     if !growth.is_empty() {
         parts.push(growth_table(growth));
@@ -90,7 +93,7 @@ fn render_columns<'a>(
     let mut table = Table::new(&heads);
     for (result, cell) in cells {
         let place = [
-            result.protocol.clone(),
+            name_with_variant(result),
             cell.topology.clone(),
             cell.replicas.to_string(),
             cell.offered_per_s

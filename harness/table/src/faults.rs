@@ -6,6 +6,7 @@ use consensus_bench_data::results::{FaultResult, Number};
 use consensus_bench_data::row::{Row, joined};
 use consensus_bench_data::summary::ON_TIME_DELAY_MS;
 
+use super::names::name_with_variant;
 use super::numbers::{fault_number, format_value, format_with_bounds, with_cycle_count};
 use super::quantity::{self, NOTHING};
 use super::{Table, distinct};
@@ -57,7 +58,7 @@ pub(super) fn render(
             if is_measured(row) {
                 let name = if fault.tolerated { name.into() } else { format!("{name} !") };
                 let cells = columns.iter().map(|(_, cell)| cell(row, fault));
-                table.add_row([name, row.protocol.clone()].into_iter().chain(cells));
+                table.add_row([name, name_with_variant(row)].into_iter().chain(cells));
             }
             notes.extend(notes_of_fault.iter().filter_map(|note| note(row, fault)));
         }

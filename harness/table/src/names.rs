@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use consensus_bench_data::plan::Work;
 use consensus_bench_data::row::{Features, Row};
 
 /// The most characters of a name before its settings are shortened, which leaves half of 80 columns to the numbers.
@@ -30,10 +31,15 @@ pub fn name_among<'a>(all: impl Iterator<Item = &'a Row>, row: &Row) -> String {
     parts.join(" ")
 }
 
-/// Returns the settings, cargo features, cluster size and delay that tell a row from its protocol's other rows of its
+/// Returns the settings, cargo features, cluster size, rate and delay that tell a row from its protocol's other rows of its
 /// scenario, each in full as `NAME=VALUE`.
 pub fn variant_among<'a>(all: impl Iterator<Item = &'a Row>, row: &Row) -> Vec<String> {
     differences(&with_namesakes(all, row)).iter().filter_map(Difference::of_first).collect()
+}
+
+/// Returns a row's protocol with what a sweep has varied in it, for tables that have the network in their heading.
+pub(crate) fn name_with_variant(row: &Row) -> String {
+    [std::slice::from_ref(&row.protocol), &row.variant].concat().join(" ")
 }
 
 /// Returns the row, followed by the other rows of its protocol and scenario.
@@ -75,12 +81,31 @@ fn differences(rows: &[&Row]) -> Vec<Difference> {
     let settings = names.into_iter().map(|name| {
         Difference::of(name, rows, |row| row.settings.get(name).map_or("default".into(), f64::to_string))
     });
-    let sizes = |row: &Row| row.plan.sizes().iter().map(usize::to_string).collect::<Vec<_>>().join(",");
+    let sizes = |row: &Row| match row.plan.work {
+        Work::Events { .. } => row.plan.replicas.to_string(),
+        _ => row.plan.sizes().iter().map(usize::to_string).collect::<Vec<_>>().join(","),
+    };
     let cluster = [
         Difference::of("replicas", rows, sizes),
+        Difference::of("rate", rows, |row| {
+            constant_rate_per_s(row).map_or("varied".into(), |rate| rate.to_string())
+        }),
         Difference::of("delay_ms", rows, |row| row.plan.network.delay_ms.to_string()),
     ];
     settings.chain(cluster).flatten().chain(differing_features(rows)).collect()
+}
+
+/// Returns the rate of a row whose load is constant. A rising load is fitted to each run, so it tells no rows apart.
+fn constant_rate_per_s(row: &Row) -> Option<f64> {
+    match &row.plan.work {
+        Work::Events { load, .. } => Some(load.rate_per_s),
+        Work::Load | Work::Latency | Work::Resources
+            if row.plan.phases.iter().all(|phase| phase.ramp.is_none()) =>
+        {
+            Some(row.plan.phases.get(row.plan.measured_phase()?)?.rate_per_s)
+        }
+        _ => None,
+    }
 }
 
 /// Returns the cargo features that differ. One feature often enables others, so of those that go together only the first
@@ -124,6 +149,19 @@ mod tests {
 
     fn names(rows: &[Row]) -> Vec<String> {
         rows.iter().map(|row| name_among(rows.iter(), row)).collect()
+    }
+
+    #[test]
+    fn rows_under_different_constant_loads_are_told_apart() {
+        let plans = || consensus_bench_data::plan::Plans::of_profile("quick").unwrap();
+        let mut rows = [row("a", &[]), row("a", &[])];
+        rows.iter_mut().for_each(|row| row.plan = plans().take("virtual_fault_tolerance").unwrap());
+        rows[1].plan.replicas = 5;
+        for (row, rate_per_s) in rows.iter_mut().zip([500.0, 2000.0]) {
+            let Work::Events { load, .. } = &mut row.plan.work else { unreachable!() };
+            load.rate_per_s = rate_per_s;
+        }
+        assert_eq!(names(&rows), ["a replicas=3 rate=500", "a replicas=5 rate=2000"]);
     }
 
     #[test]

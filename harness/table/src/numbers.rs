@@ -46,7 +46,7 @@ pub fn values_legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<S
         sentences.extend(number.reason.map(|reason| match number.kind {
             NumberKind::AtLeast => format!("≥ marks a lower bound: {reason}."),
             NumberKind::BelowResolution => format!("< marks an upper bound: {reason}."),
-            _ => format!("{NOTHING} marks a missing value: {reason}."),
+            _ => format!("{NOTHING} marks a value that does not apply, or that is missing because {reason}."),
         }));
         if number.recurs {
             sentences.insert("A recurring outage is the longest of several during one fault.".into());

@@ -8,6 +8,7 @@ use consensus_bench_data::row::Row;
 use super::Table;
 use super::disks::DISKS;
 use super::faults::{fault_names, faults_not_measured, safety_summary, shares_note};
+use super::names::name_with_variant;
 use super::numbers::fault_number;
 use super::quantity::in_unit;
 use super::sheet::{Line, Sheet, describe_violation, fault_lines, filled};
@@ -81,7 +82,7 @@ pub fn render_sheet(sheet: &Sheet, rows: &[&Row]) -> Option<String> {
     let (heads, lines) = filled(sheet, rows);
     let mut table = Table::new(&heads);
     for line in lines {
-        table.add_row([line.name, rows[line.row].protocol.clone()].into_iter().chain(line.cells));
+        table.add_row([line.name, name_with_variant(rows[line.row])].into_iter().chain(line.cells));
     }
     (!table.is_empty()).then(|| table.terminal())
 }

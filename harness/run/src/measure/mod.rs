@@ -40,7 +40,8 @@ pub use outage::{
 pub(crate) use outside_stalls::{disturbances_outside_stalls, metrics_outside_stalls};
 pub(crate) use reads::{read_write_metrics, remove_floor_ratios};
 pub use target::{
-    Steadiness, derived_metrics, generator_kept_up, meets_target, overloaded_ns, success_share,
+    Steadiness, derived_metrics, generator_kept_up, meets_target, outlasted_stress, overloaded_ns,
+    success_share,
 };
 pub use virtual_faults::virtual_fault_metrics;
 

@@ -103,6 +103,13 @@ pub fn overloaded_ns(row: &Row) -> Option<f64> {
     missed.map(|interval| interval.duration_s * 1e9).reduce(|sum, ns| sum + ns)
 }
 
+/// Returns whether a row has a stress phase whose whole load was sent, and met the latency target.
+pub fn outlasted_stress(row: &Row) -> bool {
+    let stress = row.phases.iter().find(|phase| phase.phase == PhaseKind::Stress);
+    row.metric(metric::BREAKING_POINT_PER_S).is_none()
+        && stress.is_some_and(|stress| stress.intervals.iter().all(Interval::was_sent))
+}
+
 fn achieved_per_s(interval: &Interval) -> f64 {
     interval.succeeded as f64 / interval.duration_s
 }

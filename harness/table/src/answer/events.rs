@@ -1,5 +1,7 @@
 //! The answer of faults and other events under a constant load, with a line for each of them.
 
+use std::collections::BTreeMap;
+
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::plan::{Clock, Episode, EventKind, EventLoad, TIMELINE};
 use consensus_bench_data::results::{FaultResult, NumberKind};
@@ -42,9 +44,17 @@ pub(super) fn answer(first: &Row, load: &EventLoad, named: &NamedRows) -> Answer
     }
     let mut grids = Grid::side_by_side(named, &[noun], &headings, &cases);
     if let Some(grid) = grids.first_mut() {
-        grid.findings.splice(..0, describe_losses(named, noun).into_iter().chain(describe_service(named)));
+        grid.findings.splice(
+            ..0,
+            describe_sizes(named)
+                .into_iter()
+                .chain(describe_losses(named, noun))
+                .chain(describe_service(named)),
+        );
     }
-    let rate = in_unit(load.rate_per_s, "1/s");
+    let rates =
+        named.all.iter().filter_map(|row| Some(in_unit(row.plan.episodes().first()?.load.rate_per_s, "1/s")));
+    let rate = crate::distinct(rates.collect::<Vec<_>>().iter().map(String::as_str)).join(" or ");
     let about = match &episodes[..] {
         [only] if only.is_timeline() => {
             format!("{}, under {rate}", description_or(first, "events on one timeline"))
@@ -116,6 +126,20 @@ fn describe_episode(episode: &Episode) -> String {
             .or(event.lost_share().map(quantity::share))
     });
     strength.map_or_else(|| name.clone(), |strength| format!("{name}, {strength}"))
+}
+
+/// Returns a sentence for each set of episodes whose cluster has another size than the scenario's.
+fn describe_sizes(named: &NamedRows) -> Vec<String> {
+    let of_row = |row: &Row| {
+        let mut by_size = BTreeMap::<usize, Vec<String>>::new();
+        for episode in row.plan.episodes().iter().filter(|episode| episode.members != row.plan.replicas) {
+            by_size.entry(episode.members).or_default().push(episode.name.replace('_', " "));
+        }
+        let sizes = by_size.iter().map(|(size, names)| format!("{size} replicas in {}", names.join(", ")));
+        sizes.reduce(|all, one| format!("{all}; {one}"))
+    };
+    let sizes = group_by_text(&named.shown, of_row).into_iter();
+    sizes.map(|(sizes, names)| format!("The cluster of {names} has {sizes}.")).collect()
 }
 
 /// States whether acknowledged commands were lost. It covers the rows whose numbers are withheld, as they are after a
@@ -223,6 +247,9 @@ fn timer_notes(named: &NamedRows, episodes: &[Episode]) -> Vec<String> {
     notes.extend(leaderless_note(named.shown.iter().copied()));
     if named.shown.iter().any(|row| row.family == "gossip") {
         notes.push("The outage of gossip follows its own repair time-outs.".into());
+    }
+    if episodes.iter().any(|episode| episode.name.starts_with("control")) {
+        notes.push("The control strikes nothing, so it shows the gaps that occur without a fault.".into());
     }
     if faults().any(|event| event.kind == EventKind::Fault(FaultKind::Late)) {
         notes.push(

@@ -8,16 +8,19 @@ use super::loads::{PERCENTILES, asks_for_reads, constant, samples_note};
 use super::{Answer, NamedRows};
 use crate::column::Column;
 use crate::layout::{description_or, offered_rates};
+use crate::quantity::in_unit;
 
 const PARTS: [(&str, &Key); 5] = [
     ("submission", metric::SUBMISSION_NS_MEAN),
     ("consensus", metric::CONSENSUS_NS_MEAN),
-    ("of which\nfsync", metric::FSYNC_NS_MEAN),
+    ("of which\nown fsync", metric::FSYNC_NS_MEAN),
     ("application", metric::APPLICATION_NS_MEAN),
     ("answer", metric::ANSWER_NS_MEAN),
 ];
 const PARTS_LEGEND: &str = "Submission lasts until a replica accepts the command, consensus until that replica knows it \
     is committed, application until it is applied, and the answer until the client has it.";
+const FSYNC_LEGEND: &str =
+    "Own fsync is that replica's alone. The rest of consensus includes the fsyncs of the others.";
 
 pub(super) fn answer(first: &Row, named: &NamedRows) -> Answer {
     if asks_for_reads(named) {
@@ -29,16 +32,18 @@ pub(super) fn answer(first: &Row, named: &NamedRows) -> Answer {
     let columns =
         statistics.map(statistic_column).chain(failures.map(|_| Column::metric(metric::SUCCESS_RATIO)));
     let times = Grid::of_rows(&caption(named), named, &columns.collect::<Vec<_>>());
+    let mean = Column::text("mean", |row| Some(in_unit(row.metric(metric::SERVICE_NS_MEAN)?.value, "ns")));
+    let own_fsync = named.names(|row| row.fsync.is_some()).map(|_| FSYNC_LEGEND.into());
     let parts = Grid::of_rows(
-        "Where the time goes: shares of the mean time from sending to the answer",
+        "Where the time goes: shares of the mean time from sending to the answer, with the machine's stalls",
         named,
-        &PARTS.map(part_column),
+        &[mean].into_iter().chain(PARTS.map(part_column)).collect::<Vec<_>>(),
     );
     Answer {
         about: description_or(first, "response times"),
         grids: vec![
             times.with_findings(samples_note(first, named, &PERCENTILES)),
-            parts.with_findings([PARTS_LEGEND.into()]),
+            parts.with_findings([PARTS_LEGEND.into()].into_iter().chain(own_fsync)),
         ],
         notes: Vec::new(),
     }

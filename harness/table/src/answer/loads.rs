@@ -4,6 +4,7 @@ use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::{FEWEST_BEYOND, FOLLOWS_MARK, NO_OP, NumberKind, PhaseResult};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::PhaseKind;
+use consensus_bench_run::measure::outlasted_stress;
 use protocol_core::Operation;
 
 use super::grid::{Case, Grid};
@@ -37,12 +38,26 @@ pub(super) fn load(first: &Row, named: &NamedRows) -> Answer {
 
 fn stress(first: &Row, named: &NamedRows) -> Answer {
     let mut answer = Answer::of_layout(named);
-    let definitions = format!(
-        "The breaking point is the rate that first missed {}, and the overload went on for the time beside it. The time to \
-         recover counts from then until p99 is within 10 % of its steady value, or stays within the target.",
-        describe_target(first)
-    );
-    answer.grids.iter_mut().for_each(|grid| grid.findings.push(definitions.clone()));
+    let recovery = named.names(|row| !outlasted_stress(row)).map_or("", |_| {
+        " The overload went on for the time beside it. The time to recover counts from then until p99 is within 10 % of \
+         its steady value, or stays within the target."
+    });
+    let definitions =
+        format!("The breaking point is the rate that first missed {}.{recovery}", describe_target(first));
+    let remedies = named.shown.iter().filter(|row| outlasted_stress(row)).map(|row| {
+        let limit =
+            row.metric(metric::ESTIMATED_CAPACITY_PER_S).map(|found| quantity::in_unit(found.value, "1/s"));
+        let limit = limit.map(|limit| format!(" beyond {limit}, where a short probe puts its limit"));
+        format!(
+            "{} did not break: raise the rate of the stress phase{}.",
+            named.name(row),
+            limit.unwrap_or_default()
+        )
+    });
+    let samples = samples_note(first, named, &PERCENTILES[UP_TO_P99 - 1..UP_TO_P99]);
+    if let Some(grid) = answer.grids.first_mut() {
+        grid.findings.extend(remedies.chain([definitions]).chain(samples));
+    }
     answer
 }
 

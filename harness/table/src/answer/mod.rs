@@ -16,6 +16,7 @@ mod sizes;
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Number, Outcome};
 use consensus_bench_data::row::Row;
+use consensus_bench_process::output::{own_file_flag, with_own_command};
 
 pub use conditions::describe_conditions;
 pub use grid::{Grid, WIDE_MARK};
@@ -126,8 +127,5 @@ impl<'a> NamedRows<'a> {
 
 /// Returns the command that runs a row's scenario, for a remedy that adds a flag to it.
 fn run_command(row: &Row) -> String {
-    consensus_bench_process::output::with_own_command(format!(
-        "`cargo consensus-bench run --scenario {}`",
-        row.plan.name
-    ))
+    with_own_command(format!("`cargo consensus-bench run{} --scenario {}`", own_file_flag(), row.plan.name))
 }

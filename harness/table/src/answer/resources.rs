@@ -1,7 +1,7 @@
 //! The answer of the resource measurement: CPU, memory, network and storage under a constant load, and the bottlenecks.
 
 use consensus_bench_data::metric::{self, Key};
-use consensus_bench_data::results::{Bottleneck, NO_OP, Severity};
+use consensus_bench_data::results::{Bottleneck, NO_OP, Resource, Severity};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::summary::{MEMORY_COMMANDS, resident_memory};
 
@@ -11,6 +11,9 @@ use super::{Answer, NamedRows};
 use crate::column::Column;
 use crate::layout::{description_or, offered_rate_column};
 use crate::quantity;
+
+/// The rule for limits of the machine. What it finds about memory is growth, which limits nothing yet.
+const MACHINE_RULE: &str = "resource-constraint";
 
 pub(super) fn answer(first: &Row, named: &NamedRows) -> Answer {
     let cpu_and_memory = [
@@ -63,17 +66,26 @@ fn bottlenecks(named: &NamedRows) -> Vec<String> {
     for row in named.shown.iter().filter(|row| is_judged(row)) {
         let line = |found: &Bottleneck| {
             let Bottleneck { resource, severity, evidence, .. } = found;
-            format!(
-                "{} is limited by {} ({}): {evidence}.",
-                named.name(row),
-                resource.name(),
-                severity.name()
-            )
+            let name = named.name(row);
+            match row
+                .number(metric::MEMORY_GROWTH_BYTES_PER_S)
+                .filter(|_| *resource == Resource::Memory && found.rule == MACHINE_RULE)
+            {
+                Some(growth) => format!(
+                    "The memory of {name} still grows by {}; `long_life` shows whether it settles.",
+                    growth.value_text()
+                ),
+                None => format!(
+                    "{name} is limited by {}, with {} severity: {evidence}.",
+                    resource.name(),
+                    severity.name()
+                ),
+            }
         };
         lines.extend(major_bottlenecks(row).map(line));
     }
     let unlimited = named.names(|row| is_judged(row) && major_bottlenecks(row).next().is_none());
-    lines.extend(unlimited.map(|names| format!("At this rate there is no bottleneck in {names}.")));
+    lines.extend(unlimited.map(|names| format!("At this rate no bottleneck was found in {names}.")));
     lines
 }
 

@@ -5,7 +5,7 @@ use consensus_bench_data::plan::{Work, groups_in};
 use consensus_bench_data::results::{Interval, Number, NumberKind};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::PhaseKind;
-use consensus_bench_run::measure::overloaded_ns;
+use consensus_bench_run::measure::{outlasted_stress, overloaded_ns};
 
 use super::{Headline, Layout, describe_open_loop};
 use crate::column::{Column, Shown};
@@ -24,7 +24,7 @@ pub(super) fn load(first: &Row, shown: &[&Row]) -> Layout {
             Column::new("steady p99", |row| row.number(metric::RESPONSE_NS_P99).map(without_interval)),
             Column::number("breaking point", |row| row.breaking_point()),
             Column::text("overloaded", |row| Some(quantity::in_unit(overloaded_ns(row)?, "ns"))),
-            Column::number("time to recover", |row| row.recovery_time()),
+            Column::number("time to recover", |row| row.recovery_time().filter(|_| !outlasted_stress(row))),
             Column::text("final p99", last_p99),
         ];
         ("a steady load, a ramp beyond the breaking point, and the steady load again".into(), columns)

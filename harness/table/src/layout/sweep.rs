@@ -15,6 +15,9 @@ pub(super) fn layout(first: &Row, sweep: &Sweep, shown: &[&Row]) -> Layout {
     let cells = shown.iter().flat_map(|row| &row.scalability).flat_map(|found| &found.cells);
     let sizes: BTreeSet<_> = cells.map(|cell| cell.replicas).collect();
     let replicas = sizes.first().copied().unwrap_or(first.plan.replicas);
+    let has_size = |row: &&Row| row.scalability.iter().all(|found| found.best_of(replicas).is_some());
+    let size =
+        if shown.iter().all(has_size) { counted(replicas, "replica") } else { "smallest cluster".into() };
     let clients = sweep.clients.iter().copied().max().unwrap_or(1);
     let most = counted(clients, "client");
     let note = "On shared cores, total work limits the rate. With a core each, the busiest replica does, so the \
@@ -27,7 +30,7 @@ pub(super) fn layout(first: &Row, sweep: &Sweep, shown: &[&Row]) -> Layout {
         short: sizes.into_iter().map(size_throughput_column).collect(),
         headline: Headline {
             metric: metric::BEST_PER_S.at(Part::Size(replicas)),
-            head: format!("most commits per second, {}", counted(replicas, "replica")),
+            head: format!("most commits per second, {size}"),
         },
         headline_key: Some(Box::new(smallest_cluster_key)),
         conditions: describe_closed_loop(first),

@@ -8,7 +8,7 @@ use crate::measured::{CPU_SHARE, WORK_SHARE_PREFIX, cpu_share};
 use consensus_bench_data::results::{
     Advice, Change, Confidence, Evidence, Recommendation, Severity, Status, Withheld,
 };
-use consensus_bench_process::output::with_own_command;
+use consensus_bench_process::output::{own_file_flag, with_own_command};
 use consensus_bench_run::findings::CODE_RULES;
 use consensus_bench_store::Store;
 
@@ -331,7 +331,8 @@ pub fn in_a_line(
         return Some("code: no function takes 5 % of the CPU time in its profile".into());
     }
     Some(with_own_command(format!(
-        "code: `cargo consensus-bench profile {scenario} {protocol}` finds the functions that cost most"
+        "code: `cargo consensus-bench profile {scenario} {protocol}{}` finds the functions that cost most",
+        own_file_flag()
     )))
 }
 

@@ -70,11 +70,10 @@ pub fn of_this_build(store: &Store) -> Vec<Growth> {
         .collect()
 }
 
-/// Formats the costs at each size as a table, followed by the findings and the sizes that were left out.
-pub fn text(all: &[Growth]) -> String {
+/// Returns a table of the costs at each size.
+pub fn table(all: &[Growth]) -> Table {
     let mut table = Table::new(&["growth", "cost", "small size", "middle", "large", "last step"])
         .right_aligned(&[2, 3, 4, 5]);
-    let mut lines = Vec::new();
     for growth in all {
         let mut cells = growth.value_texts();
         cells.resize(3, String::new());
@@ -84,10 +83,20 @@ pub fn text(all: &[Growth]) -> String {
             None => "no verdict".into(),
         });
         table.add_row([growth.row(), growth.cost()].into_iter().chain(cells));
-        lines.extend(growth.remarks());
     }
+    table
+}
+
+/// Returns the lines below that table: its legend, the findings and the sizes that were left out.
+pub fn conclusions(all: &[Growth]) -> Vec<String> {
     let legend = format!(
         "Each step makes the size four times as large. A cost grows if the last step is above × {TOLERATED_FACTOR}."
     );
-    [vec![table.compact().terminal(), legend], lines].concat().join("\n")
+    let none = all.iter().all(|growth| !growth.grows).then(|| "No measured cost grows.".into());
+    [legend].into_iter().chain(none).chain(all.iter().flat_map(Growth::remarks)).collect()
+}
+
+/// Formats the table of the costs with its conclusions.
+pub fn text(all: &[Growth]) -> String {
+    format!("{}\n{}", table(all).compact().terminal(), conclusions(all).join("\n"))
 }

@@ -20,10 +20,10 @@ const PROBE_S: f64 = 0.08;
 /// The cluster is saturated unless doubling the load raises its commits by more than this factor.
 const MIN_GROWTH_FACTOR: f64 = 1.3;
 
-/// Adds an estimate of the capacity to a row whose ramp ended before the cluster fell behind, so that its table can
+/// Adds an estimate of the capacity to a row whose ramp or stress ended before the cluster fell behind, so that its table can
 /// name a load that would reach the limit. The row stays as it is if the estimate fails.
 pub(super) fn estimate_after_ramp(job: &Job, folder: &Path, row: &mut Row) {
-    if row.ramp_ended_early()
+    if (row.ramp_ended_early() || crate::measure::outlasted_stress(row))
         && let Ok(per_s) = estimate(job, f64::INFINITY, folder)
     {
         row.metrics.push(Metric::measured(metric::ESTIMATED_CAPACITY_PER_S, per_s, None, 1));

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use consensus_bench_compare::Comparison;
 use consensus_bench_compare::answer::Answer;
+use consensus_bench_profile::growing;
 use consensus_bench_run::workloads::growth::Growth;
 use consensus_bench_table::Table;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
@@ -87,8 +88,8 @@ pub fn growth_page(all: &[Growth], times: Option<&Table>, criterion: Option<&Pat
     let looks = Appearances::of(all.iter().map(|growth| growth.protocol.as_str()));
     let cards = figures::render_cards(charts::growth::card(all).as_slice(), &looks, DETAIL_LEVELS[0]);
     let remarks = html! {
-        @if all.iter().all(|growth| !growth.grows) { p { "No measured cost grows." } }
-        @for line in all.iter().flat_map(Growth::remarks) { p { (line) } }
+        (growing::table(all).of_class("numbers").scrolling("Costs at each size").html())
+        @for line in growing::conclusions(all) { p { (line) } }
     };
     let times = times.map(|table| table.clone().of_class("numbers").scrolling("Workloads").html());
     let sections = [

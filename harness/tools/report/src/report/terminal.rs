@@ -1,9 +1,10 @@
 //! The end of a run in the terminal: the summary of a run that asks several questions, the rankings, the problems and the
 //! next steps. It repeats nothing that a scenario's tables have.
 
+use consensus_bench_advise::advice::is_defect;
 use consensus_bench_advise::measured::{change_in_words, describe_trade_off, is_measured, is_own_setting};
 use consensus_bench_data::escape::printable;
-use consensus_bench_data::results::{CommitRates, Recommendation, Status};
+use consensus_bench_data::results::{Change, CommitRates, Recommendation, Status, Symptom};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::threshold::ThresholdOutcome;
 use consensus_bench_process::output::with_own_command;
@@ -76,7 +77,8 @@ pub fn ending(material: &Material, colours: bool) -> String {
         lines.extend(family_lines(material, &story, &paint));
         return lines.join("\n");
     }
-    lines.extend(ranking_lines(&story));
+    lines.extend(ranking_lines(material, &story));
+    lines.extend(defect_lines(material));
     lines.extend(crash_sparklines(material, &paint));
     lines.extend(problem_lines(material, &story.protocols, &paint));
     lines.push(String::new());
@@ -143,7 +145,12 @@ fn family_lines(material: &Material, story: &RunSummary, paint: &Painter) -> Vec
 }
 
 /// Returns a sentence for each ranking by a scenario's main number. Only protocols with the same guarantee are ranked.
-fn ranking_lines(story: &RunSummary) -> Vec<String> {
+fn ranking_lines(material: &Material, story: &RunSummary) -> Vec<String> {
+    let is_disturbed = |scenario: &str, protocol: &str| {
+        material
+            .results()
+            .any(|row| row.plan.name == scenario && row.protocol == protocol && !row.disturbed.is_empty())
+    };
     // Use only the first cost of each scenario, and none of a scenario that was made to measure something else.
     let costs = story.costs.iter().filter_map(|boards| boards.first());
     let others = || story.capacity.iter().chain(&story.leader).chain(&story.headlines);
@@ -151,9 +158,27 @@ fn ranking_lines(story: &RunSummary) -> Vec<String> {
     let sentences = others().chain(costs).flat_map(|board| {
         let ranked = board.groups.iter().filter(|group| group.rows.iter().any(|row| row.place.is_some()));
         ranked
+            .filter(|group| !group.rows.iter().any(|row| is_disturbed(&board.scenario, &row.protocol)))
             .map(|group| format!("{}, in {}: {}.", capitalised(&board.label), board.scenario, group.verdict))
     });
     sentences.flat_map(|sentence| wrap_paragraph(&sentence, 0)).collect()
+}
+
+/// Returns whether the rows vary the setting that a recommendation would change. Their table then has the answer.
+fn is_swept(material: &Material, one: &Recommendation) -> bool {
+    let Change::Setting { name, .. } = &one.change else { return false };
+    let rows = material.results().filter(|row| row.protocol == one.protocol && row.plan.name == one.scenario);
+    let values: Vec<_> = rows.map(|row| row.settings.get(name)).collect();
+    values.iter().any(|value| *value != values[0])
+}
+
+/// Returns a line for each defect that the advice has found.
+fn defect_lines(material: &Material) -> Vec<String> {
+    let defects = material.advice.iter().flat_map(|advice| &advice.symptoms).filter(|one| is_defect(one));
+    let line = |one: &Symptom| {
+        format!("Defect of {} in {}: {}", one.protocol, one.scenario, one.bottleneck.evidence)
+    };
+    defects.flat_map(|one| wrap_paragraph(&line(one), 0)).collect()
 }
 
 /// Returns the width for the names of rows. It grows with the names, because the part that distinguishes two rows of
@@ -279,8 +304,10 @@ fn problem_lines(material: &Material, protocols: &[ProtocolStory], paint: &Paint
 }
 
 fn next_step_lines(material: &Material, paint: &Painter) -> Vec<String> {
-    let is_open =
-        |one: &&Recommendation| (is_measured(one) || one.status == Status::Untested) && !is_own_setting(one);
+    let is_open = |one: &&Recommendation| {
+        (is_measured(one) || (one.status == Status::Untested && !is_swept(material, one)))
+            && !is_own_setting(one)
+    };
     let first = material.advice.as_ref().map(|advice| (advice, advice.recommendations.iter().find(is_open)));
     let text = match first {
         Some((_, Some(one))) => format!(
