@@ -126,7 +126,7 @@ fn combined_runs_keep_each_setting_with_its_advice() {
     });
     let together = format!("report {} --together", ids.join(" "));
     let chart = first_chart(&place.json(&format!("{together} --format json")));
-    assert_eq!(Vec::from_iter(chart.iter().map(|(value, _)| value)), ["4096", "8192", "65536"]);
+    assert_eq!(chart.iter().map(|(value, _)| value).collect::<Vec<_>>(), ["4096", "8192", "65536"]);
     place.says(&format!("{together} --output page.html"));
     let page = std::fs::read_to_string(place.path().join("page.html")).unwrap();
     let advised =

@@ -23,7 +23,7 @@ pub const FILE_VARIABLE: &str = "CONSENSUS_BENCH_SCENARIOS";
 pub(super) fn chosen_protocols(usual: &[&str], suite: &Suite, args: &BenchArgs) -> Vec<String> {
     match variable(PROTOCOLS_VARIABLE) {
         Some(asked) if asked == "all" => Vec::new(),
-        Some(asked) => families::expand(suite, &Vec::from_iter(asked.split(',').map(str::to_string))),
+        Some(asked) => families::expand(suite, &asked.split(',').map(str::to_string).collect::<Vec<_>>()),
         None => protocols_under_filter(usual, suite, args),
     }
 }

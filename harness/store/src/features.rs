@@ -200,7 +200,7 @@ mod tests {
                 features_of(&target.join("debug/app")).unwrap()
             };
             let [plain, fast] = ["", "fast"].map(built);
-            assert_eq!(Vec::from_iter(plain.libraries.keys()), ["adapter", "library"]);
+            assert_eq!(plain.libraries.keys().collect::<Vec<_>>(), ["adapter", "library"]);
             let changed = ["fast", "adapter/fast", "library/unchecked"];
             assert_eq!(plain.changes_in(&fast), changed.map(|name| format!("cargo feature {name} off → on")));
             let copy = target.join("debug/copy");

@@ -115,7 +115,7 @@ fn differing_features(rows: &[&Row]) -> Vec<Difference> {
     let mut groupings = BTreeSet::new();
     let mut differing = Features::differing(&builds);
     differing
-        .retain(|(_, states)| groupings.insert(Vec::from_iter(states.iter().map(|on| *on == states[0]))));
+        .retain(|(_, states)| groupings.insert(states.iter().map(|on| *on == states[0]).collect::<Vec<_>>()));
     let with_values = |(name, states): (String, Vec<bool>)| {
         let mut states = states.into_iter().map(|on| if on { "on" } else { "off" }.to_string());
         let values = rows.iter().map(|row| row.features.as_ref().and_then(|_| states.next())).collect();

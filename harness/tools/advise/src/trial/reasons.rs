@@ -36,7 +36,7 @@ fn split_at_numbers(mut reason: &str) -> (Vec<&str>, Vec<&str>) {
 /// Formats the lowest and the highest of the numbers, or only one if they are equal.
 fn range_of<'a>(numbers: impl Iterator<Item = &'a str>) -> String {
     let value = |number: &str| number.parse().unwrap_or(f64::NAN);
-    let mut numbers = Vec::from_iter(numbers);
+    let mut numbers = numbers.collect::<Vec<_>>();
     numbers.sort_by(|a, b| value(a).total_cmp(&value(b)));
     match numbers.as_slice() {
         [lowest, .., highest] if lowest != highest => format!("{lowest} to {highest}"),

@@ -163,7 +163,7 @@ impl Material {
         parts.iter_mut().for_each(|part| part.name_variants_among(&rows));
         for index in 0..parts.len() {
             let (earlier, later) = parts.split_at_mut(index + 1);
-            earlier[index].drop_superseded(&Vec::from_iter(later.iter().flat_map(Material::results)));
+            earlier[index].drop_superseded(&later.iter().flat_map(Material::results).collect::<Vec<_>>());
         }
         for mut part in parts {
             all.percentiles.append(&mut part.percentiles);

@@ -345,6 +345,6 @@ mod tests {
         let count = |rows: &[BoardRow]| {
             bars(&board, rows, &Appearances::default()).into_string().matches("bar-line").count()
         };
-        assert_eq!(Vec::from_iter(board.groups.iter().map(|group| count(&group.rows))), [2, 0]);
+        assert_eq!(board.groups.iter().map(|group| count(&group.rows)).collect::<Vec<_>>(), [2, 0]);
     }
 }

@@ -94,7 +94,10 @@ fn each_protocol_has_a_panel_with_its_own_phases() {
     let panels = first_charts(&material);
     assert_eq!(panels.len(), material.protocols().len());
     for (panel, protocol) in panels.iter().zip(material.protocols()) {
-        assert_eq!(Vec::from_iter(panel.series.iter().filter_map(|one| one.protocol.as_deref())), [protocol]);
+        assert_eq!(
+            panel.series.iter().filter_map(|one| one.protocol.as_deref()).collect::<Vec<_>>(),
+            [protocol]
+        );
         let stress = panel.bands.iter().find(|band| band.label == "stress").unwrap();
         assert!((stress.to - stress.from - protocol.len() as f64).abs() < 1e-9, "{stress:?}");
     }
@@ -139,7 +142,7 @@ fn a_protocol_with_other_cluster_sizes_is_on_the_chart_of_topologies() {
     let chart = first_charts(&material).remove(0);
     assert_eq!(chart.y.categories, ["lan", "wan3"]);
     assert_eq!(
-        Vec::from_iter(chart.series.iter().map(|one| &one.name)),
+        chart.series.iter().map(|one| &one.name).collect::<Vec<_>>(),
         ["raft-rs", "openraft", "pbft (5 replicas)"]
     );
 }
@@ -152,8 +155,11 @@ fn groups_that_did_not_run_have_no_mark() {
         row.metrics = [1, 100].map(|count| at(metric::BUSY_RESPONSE_NS_P50, count)).into();
         row.metrics.extend([100, 10_000].map(|count| at(metric::HEAP_BYTES_PER_GROUP, count)));
     });
-    let counts = |chart: &ChartData| Vec::from_iter(chart.series[0].points.iter().map(|point| point.x));
-    assert_eq!(Vec::from_iter(first_charts(&material).iter().map(counts)), [vec![1.0, 100.0], vec![100.0]]);
+    let counts = |chart: &ChartData| chart.series[0].points.iter().map(|point| point.x).collect::<Vec<_>>();
+    assert_eq!(
+        first_charts(&material).iter().map(counts).collect::<Vec<_>>(),
+        [vec![1.0, 100.0], vec![100.0]]
+    );
 }
 
 #[test]
