@@ -131,10 +131,10 @@ fn outages_with_unequal_time_outs_are_not_ranked() {
     };
     let none = said("raft-rs,omnipaxos");
     let expected = "election time-out: 300 to 600 ms for raft-rs; 300 to 450 ms for omnipaxos";
-    assert!(none.contains(expected) && !none.contains("1 omnipaxos"), "{none}");
+    assert!(none.contains(expected) && !none.contains("is ahead"), "{none}");
     let some = said("omnipaxos,raft-rs,raft-rs+messages_wait");
     assert!(some.contains("; not ranked, because election time-outs differ: omnipaxos 300"), "{some}");
-    assert!(some.contains("1 raft-rs"), "{some}");
+    assert!(some.contains("raft-rs and raft-rs+messages_wait are the same"), "{some}");
 }
 
 #[test]

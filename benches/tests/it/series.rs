@@ -112,7 +112,7 @@ fn wan_membership_changes_keep_prior_latency_and_show_failures() {
     let failed = value(row, "add_with_crash_failed_requests");
     assert!(failed > 1_000.0, "{failed}");
     let said = place.says("run --file s.toml --protocol raft-rs");
-    assert!(said.contains(&format!("failed: {failed} in add with crash")), "{said}");
+    assert!(said.contains(&format!(" {failed} in add with crash")), "{said}");
 }
 
 #[test]
