@@ -81,7 +81,7 @@ impl Unit {
     }
 }
 
-/// What a fingerprint says about a crate.
+/// A crate, as its fingerprint describes it.
 struct Crate {
     package: String,
     features: BTreeSet<String>,

@@ -171,7 +171,7 @@ impl Drop for StepLine {
     }
 }
 
-/// What a step shares with the thread that shows it.
+/// The state that a step shares with the thread that shows it.
 #[derive(Clone, Debug)]
 struct Shown {
     steps: Steps,

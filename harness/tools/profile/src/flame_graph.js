@@ -1,4 +1,4 @@
-// Mends the labels that Inferno has cut off: a method loses its type first, and a label of fewer than `fewest_letters`
+// Rewrites the labels that Inferno has cut off: a method loses its type first, and a label of fewer than `fewest_letters`
 // is removed.
 const set_labels = update_text_for_elements;
 update_text_for_elements = (frames) => {

@@ -88,7 +88,7 @@ fn draw(mut options: Options<'_>, stacks: &[u8]) -> Result<Vec<u8>, FlameGraphEr
 }
 
 /// Removes the labels of which too few letters fit to be recognised. Inferno's script sets all labels again at each
-/// zoom and each change of the width, so a second script mends them there.
+/// zoom and each change of the width, so a second script rewrites them there.
 fn without_stubs(svg: &str) -> String {
     let without_stub =
         |part: &str| match part.strip_suffix("..</text>").and_then(|start| start.rsplit_once('>')) {

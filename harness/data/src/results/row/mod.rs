@@ -48,7 +48,7 @@ pub struct Row {
     pub plan: Plan,
     /// Settings that differ from the protocol's defaults.
     pub settings: BTreeMap<String, f64>,
-    /// What tells the row from others of its protocol and scenario, each as `NAME=VALUE`: in a run, its values of the
+    /// The differences from other rows of its protocol and scenario, each as `NAME=VALUE`: in a run, its values of the
     /// settings that the run varies. Empty if there are no such rows.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub variant: Vec<String>,
