@@ -15,8 +15,6 @@ pub struct Findings {
     pub counts: TierReport,
     /// The findings on timings, including those that have passed.
     pub timings: TierReport,
-    /// The timings of the base's copy.
-    pub controls: Vec<Finding>,
     /// The timings that have no verdict, because other programs used the cores.
     pub busy: Vec<Finding>,
     /// The functions behind regressions, by row and metric. The reasons of the findings have them too, on one line.
@@ -36,7 +34,6 @@ impl Default for Findings {
         Findings {
             counts: empty_report(Tier::Exact),
             timings: empty_report(Tier::Paired),
-            controls: Vec::new(),
             busy: Vec::new(),
             causes: BTreeMap::new(),
             graphs: BTreeMap::new(),
@@ -57,7 +54,6 @@ impl Findings {
     pub fn include(&mut self, other: Findings) {
         add_part(&mut self.counts, other.counts);
         add_part(&mut self.timings, other.timings);
-        self.controls.extend(other.controls);
         self.busy.extend(other.busy);
         self.causes.extend(other.causes);
         self.graphs.extend(other.graphs);

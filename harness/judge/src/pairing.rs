@@ -38,8 +38,6 @@ pub struct Pairing {
     pub name: String,
     /// The base and the head.
     pub sides: [SideSetup; 2],
-    /// A byte-identical copy of the base's program.
-    pub copy: PathBuf,
     /// The head's program with its debug sections.
     pub debug_program: PathBuf,
     /// The head's protocol, if this process must count it because it can't be started as a child.
@@ -80,10 +78,9 @@ impl Host {
 
 impl Pairing {
     /// Creates the pairing of a library, without benchmarks.
-    pub fn new(sides: [SideSetup; 2], copy: &Path) -> Pairing {
+    pub fn new(sides: [SideSetup; 2]) -> Pairing {
         Pairing {
             name: sides[HEAD].protocol.clone(),
-            copy: copy.into(),
             debug_program: sides[HEAD].program.clone(),
             head_here: None,
             host: Host::Library,
@@ -117,7 +114,7 @@ impl Pairing {
                 .find(|host| *host != Host::Library)
                 .unwrap_or(Host::Library),
             is_gossip: protocols.iter().any(|one| one.protocol.descriptor().order == Order::Set),
-            ..Pairing::new(sides, program)
+            ..Pairing::new(sides)
         }
     }
 

@@ -122,7 +122,7 @@ pub struct TierReport {
     pub judged: usize,
     /// The findings. Unchanged exact metrics are omitted.
     pub findings: Vec<Finding>,
-    /// The comparison of the base with a copy of itself; paired tier only.
+    /// The comparison of the base with a copy of itself; paired tier only. Only earlier releases judge any metric in it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub control: Option<Control>,
     /// Additional notes, one sentence each.

@@ -54,7 +54,6 @@ impl Pairing {
                     load: blocks.load,
                     quantities,
                     base,
-                    copy: self.copy.clone(),
                     head,
                 };
                 timings.push(Timing { spec, blanks });
@@ -92,8 +91,7 @@ impl Pairing {
             .timings
             .notes
             .extend(surveyed.reason_not_timed().map(|reason| format!("{row} is not timed: {reason}")));
-        let spec =
-            PairedComparison { name: row, ..surveyed.comparison(self.sides.each_ref(), &self.copy, cpu)? };
+        let spec = PairedComparison { name: row, ..surveyed.comparison(self.sides.each_ref(), cpu)? };
         Some(Timing { spec, blanks: vec![blank] })
     }
 
@@ -163,13 +161,13 @@ impl Timing {
             let finding = |judged: &Judgement| Finding {
                 verdict: judged.verdict,
                 base,
+                head,
                 shift: Some(judged.shift),
                 tolerance: quantity.tolerance,
                 ..blank.clone()
             };
-            found.controls.extend(result.control.get(quantity.metric).map(finding));
             match result.metrics.get(quantity.metric) {
-                Some(judged) => found.timings.findings.push(Finding { head, ..finding(judged) }),
+                Some(judged) => found.timings.findings.push(finding(judged)),
                 None if result.failure.is_some() => {}
                 None if result.was_busy && quantity.needs_quiet => {
                     found.busy.push(Finding { verdict: FindingVerdict::Inconclusive, ..blank.clone() })

@@ -16,11 +16,8 @@ use crate::request::{BlockLoad, LifeRequest, RowBlock};
 pub const BASE: usize = 0;
 /// The index of the head.
 pub const HEAD: usize = 1;
-/// The index of the base's copy.
-pub const COPY: usize = 2;
-/// The number of sides in screening and in confirmation. Screening only selects suspects, so it needs no control.
-pub(super) const SCREEN_SIDES: usize = 2;
-pub(super) const CONFIRM_SIDES: usize = 3;
+/// The number of sides in a round.
+pub(super) const SIDES: usize = 2;
 /// The overhead of a process: a fraction of its measured time, and a fixed time to start and exit.
 const OVERHEAD_FRACTION: f64 = 0.3;
 const START_TIME: Duration = Duration::from_millis(30);
@@ -68,8 +65,6 @@ pub struct PairedComparison {
     pub quantities: Vec<BlockQuantity>,
     /// The base.
     pub base: SideSetup,
-    /// A byte-identical copy of the base's program.
-    pub copy: PathBuf,
     /// The head.
     pub head: SideSetup,
 }
@@ -90,7 +85,7 @@ pub enum ComparisonLoad {
     Workload {
         /// The name of the path, or `None` for the scenario of the comparison's cluster.
         path: Option<&'static str>,
-        /// The number of timed runs in a block.
+        /// The number of timed runs in a block, which follow one that warms up.
         runs: u64,
         /// Whether an earlier run has made the change a suspect, so that all rounds are fresh.
         is_suspect: bool,
@@ -219,8 +214,7 @@ impl SamplingPlan {
         let policy = &mut self.policy;
         policy.block_ms = policy.block_ms.max(SERVER_BLOCK_MS);
         policy.confirm_pairs = policy.confirm_pairs.min(SERVER_CONFIRM_PAIRS);
-        // Servers and their clients always compete for cores, so the run delay is ignored. The control reveals any
-        // further noise.
+        // Servers and their clients always compete for cores, so the run delay is ignored.
         policy.run_delay = f64::INFINITY;
         self
     }
@@ -230,7 +224,7 @@ impl SamplingPlan {
         const MIN_BLOCK_MS: f64 = 60.0;
         // Workloads have a fixed length.
         let blocks = comparisons.iter().filter(|one| one.workload().is_none()).count();
-        let blocks = SCREEN_SIDES * blocks * self.policy.screen_pairs;
+        let blocks = SIDES * blocks * self.policy.screen_pairs;
         let each = budget.div_f64(blocks.max(1) as f64).saturating_sub(START_TIME).as_secs_f64()
             / (1.0 + OVERHEAD_FRACTION);
         self.policy.block_ms =
@@ -250,7 +244,7 @@ impl SamplingPlan {
         let block = |one: &PairedComparison| {
             start + Duration::from_secs_f64(self.block_s(one) * (1.0 + OVERHEAD_FRACTION))
         };
-        comparisons.iter().map(block).sum::<Duration>() * (SCREEN_SIDES * self.policy.screen_pairs) as u32
+        comparisons.iter().map(block).sum::<Duration>() * (SIDES * self.policy.screen_pairs) as u32
     }
 
     /// Returns the measured duration of a comparison's block, in seconds.

@@ -10,11 +10,10 @@ use consensus_bench_data::metric::Key;
 use consensus_bench_run::life::{Life, Pause};
 use consensus_bench_stats::median;
 
-use crate::comparison::{BASE, COPY, HEAD, SamplingPlan};
+use crate::comparison::{BASE, HEAD, SIDES, SamplingPlan};
 use crate::error::ComparisonError;
 use crate::judge::{
-    DecidingStage, FindingVerdict, Judgement, MIN_PAIRS, Rules, Shift, is_change, shift_of, suggests_change,
-    worsening,
+    DecidingStage, FindingVerdict, Judgement, MIN_PAIRS, Rules, Shift, shift_of, suggests_change, worsening,
 };
 use crate::quantity::BlockQuantity;
 use crate::row_block::Readings;
@@ -48,8 +47,6 @@ pub(super) struct MeasuredRounds {
 pub struct PairedResult {
     /// The verdicts, by the metrics of their quantities.
     pub metrics: BTreeMap<&'static Key, Judgement>,
-    /// The verdicts on the base's copy, if it was measured.
-    pub control: BTreeMap<&'static Key, Judgement>,
     /// The medians of both sides, for every metric that their blocks report.
     pub medians: BTreeMap<&'static Key, (f64, f64)>,
     /// Whether the machine was too busy for some of its quantities.
@@ -62,8 +59,8 @@ pub struct PairedResult {
     pub head_life: Option<(Life, Option<Pause>)>,
 }
 
-/// Decides one comparison for each series of recorded rounds, as if they were being measured. A round has the blocks of
-/// base, head and copy, in this order.
+/// Decides one comparison for each series of recorded rounds, as if they were being measured. A round begins with
+/// the blocks of base and head.
 pub fn replay(
     quantities: &[BlockQuantity],
     series: Vec<Vec<RoundReadings>>,
@@ -73,11 +70,10 @@ pub fn replay(
     let replayed = |recorded: Vec<RoundReadings>| {
         let mut rounds = MeasuredRounds::new(quantities.into());
         for mut round in recorded {
-            match rounds.next_stage(plan, true) {
-                Some(DecidingStage::Screened) => round.truncate(COPY),
-                Some(DecidingStage::Confirmed) => {}
-                None => break,
+            if rounds.next_stage(plan, true).is_none() {
+                break;
             }
+            round.truncate(SIDES);
             rounds.record(round);
         }
         rounds
@@ -101,22 +97,13 @@ pub(super) fn decide(all: &[MeasuredRounds], plan: &SamplingPlan) -> Vec<PairedR
     let asked: Vec<_> = of_rounds
         .flat_map(|(index, one)| one.judgeable_quantities(plan).map(move |quantity| (index, quantity)))
         .collect();
-    let [of_head, of_copy] = [HEAD, COPY].map(|side| {
-        let evidence =
-            asked.iter().map(|&(index, quantity)| all[index].evidence(plan, quantity, [BASE, side]));
-        judge_all(&evidence.collect::<Vec<_>>(), plan.seed)
-    });
+    let evidence: Vec<_> =
+        asked.iter().map(|&(index, quantity)| all[index].evidence(plan, quantity)).collect();
     let mut results: Vec<_> = all.iter().map(|rounds| rounds.without_verdicts(plan)).collect();
-    for (((index, quantity), judged), control) in asked.into_iter().zip(of_head).zip(of_copy) {
+    for ((index, quantity), judged) in asked.into_iter().zip(judge_all(&evidence, plan.seed)) {
         let rounds = &all[index];
         let result = &mut results[index];
-        result.control.extend(control.map(|control| (quantity.metric, control)));
-        let Some(mut judged) = judged else { continue };
-        let is_noise = control.as_ref().is_some_and(is_change)
-            || is_change(&judged) && !rounds.differs_from_copy(plan, quantity, judged.verdict);
-        if is_noise {
-            judged.verdict = FindingVerdict::Inconclusive;
-        }
+        let Some(judged) = judged else { continue };
         // A side that failed or violated safety must not pass on its earlier rounds.
         let broke_off = matches!(
             rounds.failed,
@@ -206,27 +193,14 @@ impl MeasuredRounds {
 
     /// Returns the shifts of the head in the current stage.
     fn shifts(&self, plan: &SamplingPlan) -> Vec<(&BlockQuantity, Shift)> {
-        let shift =
-            |one| Some((one, shift_of(&pairs(self.deciding_rounds().0, one, [BASE, HEAD]), plan.seed)?));
+        let shift = |one| Some((one, shift_of(&pairs(self.deciding_rounds().0, one), plan.seed)?));
         self.judgeable_quantities(plan).filter_map(shift).collect()
     }
 
-    /// Returns the pairs of a quantity for two sides in the deciding rounds, with the rules for judging them.
-    fn evidence(&self, plan: &SamplingPlan, quantity: &BlockQuantity, sides: [usize; 2]) -> BenchmarkPairs {
+    /// Returns the pairs of a quantity in the deciding rounds, with the rules for judging them.
+    fn evidence(&self, plan: &SamplingPlan, quantity: &BlockQuantity) -> BenchmarkPairs {
         let (rounds, stage) = self.deciding_rounds();
-        BenchmarkPairs { pairs: pairs(rounds, quantity, sides), rules: plan.rules(quantity), stage }
-    }
-
-    /// Returns whether the head's change also exceeds the tolerance when the copy takes the place of the base.
-    fn differs_from_copy(
-        &self,
-        plan: &SamplingPlan,
-        quantity: &BlockQuantity,
-        verdict: FindingVerdict,
-    ) -> bool {
-        let from_copy = shift_of(&pairs(self.deciding_rounds().0, quantity, [COPY, HEAD]), plan.seed);
-        let sign = if verdict == FindingVerdict::Regressed { 1.0 } else { -1.0 };
-        from_copy.is_none_or(|shift| sign * worsening(&shift, quantity.better).estimate > quantity.tolerance)
+        BenchmarkPairs { pairs: pairs(rounds, quantity), rules: plan.rules(quantity), stage }
     }
 
     /// Returns the quantities that can be judged. Those that need a quiet machine need it in both the screening and the
@@ -250,7 +224,7 @@ impl MeasuredRounds {
     fn without_verdicts(&self, plan: &SamplingPlan) -> PairedResult {
         let medians = |quantity: &BlockQuantity| {
             let (mut base, mut head): (Vec<f64>, Vec<f64>) =
-                pairs(self.deciding_rounds().0, quantity, [BASE, HEAD]).into_iter().unzip();
+                pairs(self.deciding_rounds().0, quantity).into_iter().unzip();
             Some((quantity.metric, median(&mut base).zip(median(&mut head))?))
         };
         PairedResult {
@@ -287,10 +261,10 @@ fn is_unsure(shift: &Shift, rules: &Rules, early_stop_factor: f64) -> bool {
     !(is_significant && worse.estimate.midpoint(worse.lower) > rules.tolerance)
 }
 
-/// Returns a quantity's values for two sides, from the rounds in which both have it.
-fn pairs(rounds: &[RoundReadings], quantity: &BlockQuantity, [from, to]: [usize; 2]) -> Vec<(f64, f64)> {
+/// Returns a quantity's values for base and head, from the rounds in which both have it.
+fn pairs(rounds: &[RoundReadings], quantity: &BlockQuantity) -> Vec<(f64, f64)> {
     let value = |round: &RoundReadings, side: usize| round.get(side)?.metric(quantity.metric);
-    rounds.iter().filter_map(|round| value(round, from).zip(value(round, to))).collect()
+    rounds.iter().filter_map(|round| value(round, BASE).zip(value(round, HEAD))).collect()
 }
 
 fn is_cpu(quantity: &BlockQuantity) -> bool {

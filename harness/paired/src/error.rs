@@ -14,7 +14,7 @@ pub enum ComparisonError {
     /// The user interrupted the comparison.
     #[error("interrupted")]
     Interrupted,
-    /// The program of the base or its copy failed, for this reason.
+    /// The program of the base failed, for this reason.
     #[error("the base can't be run: {1}")]
     Base(SideFailure, String),
     /// The program of the head failed, for this reason.
@@ -29,6 +29,9 @@ pub enum ComparisonError {
     /// The time limit came before the rounds that a verdict needs.
     #[error("the time ran out; raise `minutes` in [budget] of the policy")]
     OutOfTime,
+    /// A copy of a program could not be written, for this reason.
+    #[error("the programs can't be copied to {0}; make room for 3 GB there")]
+    NoRoom(String),
 }
 
 /// The way in which the program of a side failed.
@@ -76,7 +79,8 @@ impl ComparisonError {
     pub fn exit_code(&self) -> u8 {
         match self {
             ComparisonError::Head(SideFailure::Unsafe, _) => EXIT_UNSAFE,
-            ComparisonError::Head(SideFailure::Failed | SideFailure::TimedOut, _) => EXIT_TOOL,
+            ComparisonError::Head(SideFailure::Failed | SideFailure::TimedOut, _)
+            | ComparisonError::NoRoom(_) => EXIT_TOOL,
             ComparisonError::Base(SideFailure::Failed | SideFailure::TimedOut | SideFailure::Unsafe, _) => {
                 EXIT_BASELINE
             }

@@ -1,6 +1,6 @@
 //! The engine for paired comparisons of consensus-bench: compares a base and a head on a noisy machine. The two may be programs, protocols
-//! or settings. Their blocks are interleaved, and only the differences between neighbouring blocks are judged. A third
-//! side, a byte-identical copy of the base, shows how much of a difference is noise.
+//! or settings. Their blocks are interleaved, and only the differences between neighbouring blocks are judged. Each
+//! round runs other copies of the programs.
 //!
 //! [`run_comparisons`] is the one runner, [`request`] defines what it asks of child processes, and the module `decision` is
 //! the one judge of timings. [`replay`] and [`decide_fresh`] pass rounds to that judge that were measured in another way.
@@ -16,6 +16,7 @@ pub mod counts;
 mod decision;
 mod duet;
 mod error;
+mod fresh_files;
 pub mod fresh_life;
 mod judge;
 mod lives;
@@ -30,9 +31,7 @@ mod verdicts;
 pub mod workloads;
 
 pub use block::{BLOCK_SCENARIO, BLOCK_VERSION, Block, BlockSpec, PAIRED_METRICS, measure_block};
-pub use comparison::{
-    BASE, COPY, ComparisonLoad, HEAD, PairedComparison, SamplingPlan, SamplingPolicy, SideSetup,
-};
+pub use comparison::{BASE, ComparisonLoad, HEAD, PairedComparison, SamplingPlan, SamplingPolicy, SideSetup};
 pub use consensus_bench_load::load::burn_ns;
 pub use consensus_bench_stats::order;
 pub use decision::{PairedResult, RoundReadings, decide_fresh, replay};

@@ -13,6 +13,7 @@ use crate::comparison::{BASE, HEAD, PairedComparison, SamplingPlan};
 use crate::decision::{MeasuredRounds, PairedResult, decide};
 use crate::duet::{on_all_cores, run_concurrently};
 use crate::error::{ComparisonError, SideFailure};
+use crate::fresh_files::FreshFiles;
 use crate::fresh_life::request_life;
 use crate::judge::{FindingVerdict, Judgement, Shift};
 use crate::pauses::{MIN_GROWTH_NS, Pauses};
@@ -38,16 +39,23 @@ pub(super) struct ScreenedLives {
     decided: Vec<(BlockQuantity, FindingVerdict)>,
     /// The head's pause that has changed, and the base's pause that it replaces.
     changed: Option<(Pause, Option<Pause>)>,
+    /// The longest pause that the base and the head have had in all rounds. A stall of the machine does not recur.
+    longest_ns: [f64; 2],
 }
 
 /// Screens comparisons of long lives.
 pub(super) fn screen_all(
     comparisons: &[(&PairedComparison, Lifespan)],
+    files: &FreshFiles,
     plan: &SamplingPlan,
 ) -> Vec<Result<ScreenedLives, ComparisonError>> {
     on_all_cores(comparisons.len(), |index, core| {
         let (spec, span) = comparisons[index];
-        ScreenedLives::new(&spec.quantities, plan, || run_both_lives(spec, span, core))
+        let mut rounds = 0;
+        ScreenedLives::new(&spec.quantities, plan, || {
+            rounds += 1;
+            run_both_lives(spec, span, core, files, rounds)
+        })
     })
 }
 
@@ -55,20 +63,32 @@ pub(super) fn screen_all(
 pub(super) fn decide_all(
     comparisons: &[(&PairedComparison, Lifespan)],
     screened: &[Result<ScreenedLives, ComparisonError>],
+    files: &FreshFiles,
     plan: &SamplingPlan,
 ) -> Vec<PairedResult> {
     on_all_cores(comparisons.len(), |index, core| match (&screened[index], comparisons[index]) {
-        (Ok(lives), (spec, span)) => lives.decide(plan, |commands| {
-            run_both_lives(spec, Lifespan { commands: Some(commands), ..span }, core)
-        }),
+        (Ok(lives), (spec, span)) => {
+            let mut rounds = lives.rounds as u64;
+            lives.decide(plan, |commands| {
+                rounds += 1;
+                run_both_lives(spec, Lifespan { commands: Some(commands), ..span }, core, files, rounds)
+            })
+        }
         (Err(error), _) => PairedResult { failure: Some(error.clone()), ..PairedResult::default() },
     })
 }
 
-fn run_both_lives(spec: &PairedComparison, span: Lifespan, core: Option<usize>) -> LivesOrError {
-    let live = |side| {
-        let setup = if side == HEAD { &spec.head } else { &spec.base };
-        let life = request_life(&setup.program, spec.life_request(setup, span, None))?.life;
+fn run_both_lives(
+    spec: &PairedComparison,
+    span: Lifespan,
+    core: Option<usize>,
+    files: &FreshFiles,
+    round: u64,
+) -> LivesOrError {
+    let setups = [&spec.base, &spec.head];
+    let programs = [files.for_round(&spec.base.program, round)?, files.for_round(&spec.head.program, round)?];
+    let live = |side: usize| {
+        let life = request_life(&programs[side], spec.life_request(setups[side], span, None))?.life;
         match life.safety.violations.first() {
             Some(reason) => Err(ChildError::Unsafe { reason: reason.clone() }),
             None => Ok(life),
@@ -122,7 +142,15 @@ impl ScreenedLives {
                 Some(_) => decided.push((one, FindingVerdict::Improved)),
             }
         }
-        Ok(ScreenedLives { rounds, last: screened.remove(rounds - 1), suspects, decided, changed })
+        let longest_ns = recurring_pauses(&screened).map(|pauses| pauses.longest_ns());
+        Ok(ScreenedLives {
+            rounds,
+            last: screened.remove(rounds - 1),
+            suspects,
+            decided,
+            changed,
+            longest_ns,
+        })
     }
 
     /// Returns whether fresh lives are needed.
@@ -132,12 +160,13 @@ impl ScreenedLives {
 
     /// Returns the verdicts. `round` runs both lives up to a number of commands.
     fn decide(&self, plan: &SamplingPlan, round: impl FnMut(u64) -> LivesOrError) -> PairedResult {
-        let ScreenedLives { rounds, last, suspects, decided, changed } = self;
+        let ScreenedLives { rounds, last, suspects, decided, changed, longest_ns } = self;
         let places: Vec<_> =
             changed.iter().flat_map(|&(pause, gone)| [Some(pause), gone]).flatten().collect();
         let mut result = confirm(suspects, &places, &last[HEAD], plan, round);
         for &(quantity, verdict) in decided {
-            match values(&quantity, last, &[]) {
+            let recurring = |of_last| if is_pause(&quantity) { (*longest_ns).into() } else { of_last };
+            match values(&quantity, last, &[]).map(recurring) {
                 Some((before, after)) => {
                     let relative = after.max(1.0) / before.max(1.0) - 1.0;
                     let pairs = *rounds;
@@ -257,10 +286,12 @@ fn changed_pause(quantity: &BlockQuantity, rounds: &[[Life; 2]]) -> Option<(Paus
 /// Returns whether all rounds so far show a change.
 fn is_open(quantity: &BlockQuantity, rounds: &[[Life; 2]]) -> bool {
     if is_pause(quantity) {
-        // A stall of the base looks like a pause that has moved, so any pause that the base lacks calls for another
-        // round.
+        // Only another round tells a pause that one side lacks from a stall of the machine.
         let [base, head] = recurring_pauses(rounds);
-        return !head.missing_from(&base, quantity.tolerance, MIN_GROWTH_NS).is_empty()
+        let lacks_any = |(one, other): (&Pauses, &Pauses)| {
+            !one.missing_from(other, quantity.tolerance, MIN_GROWTH_NS).is_empty()
+        };
+        return [(&head, &base), (&base, &head)].into_iter().any(lacks_any)
             || changed_pause(quantity, rounds).is_some();
     }
     let always = |is: &dyn Fn((f64, f64)) -> bool| {
@@ -370,6 +401,19 @@ mod tests {
         assert_eq!(verdicts(|round| [stalled(round), life(&[(900, 20.0)], 1.0)]).0[0], Regressed);
         let (found, rounds, _) = verdicts(|round| [life(&[], 1.0), stalled(round)]);
         assert_eq!((found, rounds), ([Passed; 3], 2));
+    }
+
+    #[test]
+    fn a_stall_is_not_reported_as_the_pause_of_either_side() {
+        let lives = |stalled: usize, round: usize| {
+            [BASE, HEAD].map(|side| {
+                let stall = (10 + 10 * round, if side == stalled { 31.0 } else { 0.0 });
+                life(&[(500, 0.5), stall], 1.0)
+            })
+        };
+        for stalled in [BASE, HEAD] {
+            assert_eq!(verdicts(|round| lives(stalled, round)).2.medians[PAUSE], (0.5e6, 0.5e6));
+        }
     }
 
     #[test]

@@ -51,6 +51,11 @@ impl Pauses {
         self.by_slice.iter().copied().max_by(|a, b| a.ns.total_cmp(&b.ns))
     }
 
+    /// Returns the length of the longest pause, even if it has moved by a few slices from life to life.
+    pub(super) fn longest_ns(&self) -> f64 {
+        self.near_ns.iter().copied().fold(0.0, f64::max)
+    }
+
     /// Returns the total length of the pauses near these slices.
     pub(super) fn total_near(&self, slices: &[usize]) -> f64 {
         let is_near =

@@ -1,6 +1,8 @@
 //! The one runner of comparisons. A round measures one block of every side, in a random order that the next round
 //! reverses. Comparisons alternate round by round, so drift affects all sides and all comparisons equally.
 
+use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -14,12 +16,11 @@ use consensus_bench_stats::{median, order};
 use protocol_core::locked;
 
 use crate::block::{BLOCK_SCENARIO, Block, BlockSpec, TIMEOUT_MS};
-use crate::comparison::{
-    BASE, CONFIRM_SIDES, COPY, ComparisonLoad, HEAD, PairedComparison, SCREEN_SIDES, SamplingPlan,
-};
+use crate::comparison::{BASE, ComparisonLoad, HEAD, PairedComparison, SIDES, SamplingPlan, SideSetup};
 use crate::decision::{MeasuredRounds, PairedResult, RoundReadings, decide};
 use crate::duet::{on_all_cores, run_concurrently};
 use crate::error::ComparisonError;
+use crate::fresh_files::FreshFiles;
 use crate::judge::DecidingStage;
 use crate::released::ask_by_subcommand;
 use crate::request::{BlockLoad, ChildRequest, RowBlock};
@@ -43,6 +44,10 @@ pub fn run_comparisons(
     plan: &SamplingPlan,
     progress: impl Fn(&str),
 ) -> Vec<PairedResult> {
+    if comparisons.is_empty() {
+        return Vec::new();
+    }
+    let files = &FreshFiles::of(comparisons);
     let span_of =
         |spec: &PairedComparison| if let ComparisonLoad::Life(span) = spec.load { Some(span) } else { None };
     let lives: Vec<_> = comparisons.iter().filter_map(|spec| Some((spec, span_of(spec)?))).collect();
@@ -50,14 +55,14 @@ pub fn run_comparisons(
     if !lives.is_empty() {
         progress("side by side: long lives");
     }
-    let screened = lives::screen_all(&lives, plan);
+    let screened = lives::screen_all(&lives, files, plan);
     let has_suspects = screened.iter().flatten().any(lives::ScreenedLives::has_suspects);
     let for_blocks = if has_suspects { plan.first_half() } else { plan.clone() };
-    let mut of_blocks = run_until_decided(&of_blocks, &for_blocks, &progress).into_iter();
+    let mut of_blocks = run_until_decided(&of_blocks, files, &for_blocks, &progress).into_iter();
     if has_suspects {
         progress("side by side: long lives, confirming");
     }
-    let mut of_lives = lives::decide_all(&lives, &screened, plan).into_iter();
+    let mut of_lives = lives::decide_all(&lives, &screened, files, plan).into_iter();
     comparisons
         .iter()
         .filter_map(|spec| if span_of(spec).is_some() { of_lives.next() } else { of_blocks.next() })
@@ -73,17 +78,20 @@ pub fn record_rounds(
     rounds: usize,
     progress: impl Fn(&str),
 ) -> Result<Vec<Vec<Block>>, ComparisonError> {
-    let blocks = CalibratedBlocks::new(spec, plan, slowdowns)?;
+    let files = &FreshFiles::of(std::slice::from_ref(spec));
+    let blocks = CalibratedBlocks::new(spec, files, plan, slowdowns)?;
     let round = |number: usize| {
         progress(&format!("{} with itself, round {} of {rounds}", spec.name, number + 1));
-        let round = blocks.round(&order(slowdowns.len(), number as u64, plan.seed))?;
+        let round =
+            blocks.round_on(last_core(), number as u64, &order(slowdowns.len(), number as u64, plan.seed))?;
         Ok(round.into_iter().map(|readings| readings.block).collect())
     };
     (0..rounds).map(round).collect()
 }
 
-fn run_until_decided(
-    comparisons: &[&PairedComparison],
+fn run_until_decided<'a>(
+    comparisons: &[&'a PairedComparison],
+    files: &'a FreshFiles,
     plan: &SamplingPlan,
     progress: &impl Fn(&str),
 ) -> Vec<PairedResult> {
@@ -92,7 +100,7 @@ fn run_until_decided(
     // Screening is repeated only in the first half of the time, so that a late suspect still gets its fresh rounds.
     let started = Instant::now();
     let for_screening = plan.first_half();
-    let advance = |one: &mut Running<'_>, number: u64, core: Option<usize>, progress: &dyn Fn(&str)| {
+    let advance = |one: &mut Running<'a>, number: u64, core: Option<usize>, progress: &dyn Fn(&str)| {
         let spec = one.spec;
         let rounds = &mut one.rounds;
         let stage = rounds.next_stage(plan, started.elapsed() < plan.rescreen_budget)?;
@@ -101,19 +109,19 @@ fn run_until_decided(
             rounds.run_out_of_time(plan);
             return None;
         }
-        let (step, sides) = match stage {
-            DecidingStage::Screened => ("screening", SCREEN_SIDES),
-            DecidingStage::Confirmed => ("confirming", CONFIRM_SIDES),
+        let step = match stage {
+            DecidingStage::Screened => "screening",
+            DecidingStage::Confirmed => "confirming",
         };
         progress(&format!("side by side: {}, {step}, pair {}", spec.name, rounds.count() + 1));
-        let calibrate = || CalibratedBlocks::new(spec, plan, &[0.0, plan.injected_slowdown, 0.0]);
+        let calibrate = || CalibratedBlocks::new(spec, files, plan, &[0.0, plan.injected_slowdown]);
         let blocks = one.blocks.get_or_insert_with(calibrate);
         if let (Ok(blocks), ComparisonLoad::Workload { is_reseeded: true, .. }) = (&mut *blocks, spec.load) {
             blocks.seed += 1;
         }
         let blocks = blocks.as_ref().map_err(Clone::clone);
         let measure = |blocks: &CalibratedBlocks<'_>| {
-            let round = blocks.round_on(core, &order(sides, number, plan.seed))?;
+            let round = blocks.round_on(core, number, &order(SIDES, number, plan.seed))?;
             blocks.require_answers(&round[BASE].block, plan).map(|()| round)
         };
         match blocks.and_then(measure) {
@@ -173,6 +181,7 @@ impl<'a> Running<'a> {
 /// The blocks of a comparison. All sides have the same load, so that they do the same work.
 struct CalibratedBlocks<'a> {
     spec: &'a PairedComparison,
+    files: &'a FreshFiles,
     load: BlockLoad,
     /// The iterations of an empty loop that each side adds to a commit.
     burns: Vec<u64>,
@@ -184,10 +193,12 @@ impl<'a> CalibratedBlocks<'a> {
     /// Calibrates the number of commits per block, and the slow-down of each side.
     fn new(
         spec: &'a PairedComparison,
+        files: &'a FreshFiles,
         plan: &SamplingPlan,
         slowdowns: &[f64],
     ) -> Result<Self, ComparisonError> {
-        let with = |load| CalibratedBlocks { spec, load, burns: vec![0; slowdowns.len()], seed: PLAIN_SEED };
+        let with =
+            |load| CalibratedBlocks { spec, files, load, burns: vec![0; slowdowns.len()], seed: PLAIN_SEED };
         let kind = match spec.load {
             ComparisonLoad::Timed(kind) => kind,
             ComparisonLoad::Saturated(clients) => LoadKind::Closed { clients },
@@ -199,10 +210,12 @@ impl<'a> CalibratedBlocks<'a> {
             ComparisonLoad::Life(_) => unreachable!("a long life is not measured in blocks"),
         };
         // Earlier versions can't share a core, so their sides take turns instead.
-        let supports_duets = |side| match with(BlockLoad::Saturated { clients: 1, commits: 0 }).request(side)
-        {
-            Err(error @ ChildError::TimedOut { .. }) => Err(ComparisonError::of_side(side, error)),
-            answer => Ok(!matches!(answer, Err(ChildError::NotUnderstood { .. }))),
+        let supports_duets = |side| {
+            let empty = with(BlockLoad::Saturated { clients: 1, commits: 0 });
+            match empty.request(side, &empty.setup(side).program) {
+                Err(error @ ChildError::TimedOut { .. }) => Err(ComparisonError::of_side(side, error)),
+                answer => Ok(!matches!(answer, Err(ChildError::NotUnderstood { .. }))),
+            }
         };
         let is_duet = matches!(spec.load, ComparisonLoad::Saturated(_))
             && supports_duets(BASE)?
@@ -259,17 +272,26 @@ impl<'a> CalibratedBlocks<'a> {
     }
 
     fn round(&self, sides: &[usize]) -> Result<RoundReadings, ComparisonError> {
-        self.round_on(last_core(), sides)
+        self.round_on(last_core(), 0, sides)
     }
 
-    /// Measures these sides in this order, or at once on `core` in a duet. Returns their blocks in the order of the sides'
-    /// indices.
-    fn round_on(&self, core: Option<usize>, sides: &[usize]) -> Result<RoundReadings, ComparisonError> {
+    /// Measures these sides in this order, or at once on `core` in a duet, with the files of the round `number`. Returns
+    /// their blocks in the order of the sides' indices.
+    fn round_on(
+        &self,
+        core: Option<usize>,
+        number: u64,
+        sides: &[usize],
+    ) -> Result<RoundReadings, ComparisonError> {
+        let copy = |&side: &usize| Ok((side, self.files.for_round(&self.setup(side).program, number)?));
+        let programs = sides.iter().map(copy).collect::<Result<BTreeMap<_, _>, ComparisonError>>()?;
         let is_duet = self.is_duet();
         let core = core.filter(|_| self.is_duet());
         let mut blocks = Vec::new();
         for at_once in sides.chunks(if is_duet { sides.len() } else { 1 }) {
-            let measure = |side| self.request(side).map_err(|error| ComparisonError::of_side(side, error));
+            let measure = |side| {
+                self.request(side, &programs[&side]).map_err(|error| ComparisonError::of_side(side, error))
+            };
             let answers = run_concurrently(core, at_once, measure);
             // A block that Ctrl-C cut short is not a measurement, and its failure does not count.
             if interrupt::requested() {
@@ -285,11 +307,15 @@ impl<'a> CalibratedBlocks<'a> {
         Ok(blocks.into_iter().map(|(_, block)| block).collect())
     }
 
-    fn request(&self, side: usize) -> Result<Readings, ChildError> {
+    /// Returns the setup of a side. All sides after the head are the base again.
+    fn setup(&self, side: usize) -> &'a SideSetup {
+        if side == HEAD { &self.spec.head } else { &self.spec.base }
+    }
+
+    fn request(&self, side: usize, program: &Path) -> Result<Readings, ChildError> {
         let spec = self.spec;
         let burn = self.burns[side];
-        let setup = if side == HEAD { &spec.head } else { &spec.base };
-        let program = if side == COPY { &spec.copy } else { &setup.program };
+        let setup = self.setup(side);
         if let (ComparisonLoad::Workload { runs, .. }, Some(workload)) = (spec.load, spec.workload()) {
             return workloads::request_block(program, setup, &workload, runs, self.seed);
         }
@@ -310,11 +336,10 @@ impl<'a> CalibratedBlocks<'a> {
 #[cfg(unix)]
 mod tests {
     use std::os::unix::fs::PermissionsExt;
-    use std::path::Path;
 
     use super::*;
     use crate::decision::tests::plan;
-    use crate::{BlockQuantity, FindingVerdict, SideFailure, SideSetup};
+    use crate::{BlockQuantity, FindingVerdict, SideFailure};
 
     /// Returns a comparison of two scripts, in which `ANSWER 1000` prints a block with that CPU time.
     fn scripted(folder: &Path, name: &str, scripts: [&str; 2]) -> PairedComparison {
@@ -335,7 +360,6 @@ mod tests {
             cluster: Plan::named(BLOCK_SCENARIO),
             load: ComparisonLoad::Timed(LoadKind::Closed { clients: 1 }),
             quantities: vec![BlockQuantity::CPU.with_min_tolerance(0.03)],
-            copy: base.program.clone(),
             base,
             head,
         }
@@ -353,7 +377,25 @@ mod tests {
         assert!(matches!(results[0].failure, Some(ComparisonError::Head(SideFailure::Unsafe, _))));
         let verdict = |index: usize| results[index].metrics[BlockQuantity::CPU.metric].verdict;
         assert_eq!([1, 2].map(verdict), [FindingVerdict::Passed, FindingVerdict::Regressed]);
-        assert_eq!([1, 2].map(|index| results[index].control.len()), [0, 1]);
+    }
+
+    #[test]
+    fn one_slow_file_of_either_side_is_no_change() {
+        let folder = tempfile::tempdir().unwrap();
+        // The first file that runs is a tenth slower whenever it runs.
+        let unlucky = |name: &str| {
+            let first = folder.path().join(name).display().to_string();
+            format!(
+                r#"[ -e {first} ] || echo "$0" >{first}; if [ "$0" = "$(cat {first})" ]; then ANSWER 1100; else ANSWER 1000; fi"#
+            )
+        };
+        let comparisons = [
+            scripted(folder.path(), "base", [&unlucky("first-base"), "ANSWER 1000"]),
+            scripted(folder.path(), "head", ["ANSWER 1000", &unlucky("first-head")]),
+        ];
+        for result in run_comparisons(&comparisons, &plan(), |_| ()) {
+            assert_eq!(result.metrics[BlockQuantity::CPU.metric].verdict, FindingVerdict::Passed);
+        }
     }
 
     #[test]

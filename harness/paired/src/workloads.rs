@@ -150,23 +150,16 @@ impl Surveyed {
         }
     }
 
-    /// Returns the comparison of the workload's CPU time, or `None` if it is not timed. `copy` is a byte-identical copy
-    /// of the base's program.
-    pub fn comparison(
-        &self,
-        sides: [&SideSetup; 2],
-        copy: &Path,
-        quantity: BlockQuantity,
-    ) -> Option<PairedComparison> {
+    /// Returns the comparison of the workload's CPU time, or `None` if it is not timed.
+    pub fn comparison(&self, sides: [&SideSetup; 2], quantity: BlockQuantity) -> Option<PairedComparison> {
         let [base, head] = self.costs().filter(|_| self.reason_not_timed().is_none())?;
         if Duration::from_nanos(base.cpu_ns.max(head.cpu_ns)) < SHORTEST_TIMED {
             return None;
         }
         let whole_ns = base.whole_ns.midpoint(head.whole_ns).max(1);
-        // So large a change needs neither screening nor a warm-up, which would take long with the slower side.
+        // So large a change needs no screening.
         let is_suspect = is_far_slower(base, head);
-        let runs =
-            if is_suspect { 0 } else { (BLOCK_TIME.as_nanos() as u64).div_ceil(whole_ns).min(MAX_RUNS) };
+        let runs = (BLOCK_TIME.as_nanos() as u64).div_ceil(whole_ns).min(MAX_RUNS);
         let (path, cluster) = match &self.workload {
             Workload::Path(path) => (Some(path.name), Plan::named(path.name)),
             Workload::Scenario(plan) => (None, (**plan).clone()),
@@ -183,7 +176,6 @@ impl Surveyed {
             },
             quantities: vec![quantity],
             base: sides[BASE].clone(),
-            copy: copy.into(),
             head: sides[HEAD].clone(),
         })
     }
@@ -248,11 +240,22 @@ mod tests {
             });
             let reseeded = outcomes.clone().map(|outcome| has_seeds.then_some(outcome));
             let one = Surveyed { workload: Workload::paths().next().unwrap(), outcomes, reseeded };
-            let load = one.comparison([&side; 2], "c".as_ref(), BlockQuantity::WORKLOAD_CPU)?.load;
+            let load = one.comparison([&side; 2], BlockQuantity::WORKLOAD_CPU)?.load;
             Some(matches!(load, ComparisonLoad::Workload { is_reseeded: true, .. }))
         };
         assert_eq!([true, false].map(|seeds| is_reseeded("total_messages", seeds)), [Some(true), None]);
         assert_eq!([true, false].map(|seeds| is_reseeded("total_allocations", seeds)), [Some(false); 2]);
+    }
+
+    #[test]
+    fn a_suspect_is_timed_after_a_warm_up_like_any_other_workload() {
+        let side = SideSetup { program: "p".into(), protocol: "a".into(), settings: [].into() };
+        let outcomes = [2_000_000, 9_000_000].map(|cpu_ns| {
+            WorkloadOutcome::Measured(Costs { cpu_ns, whole_ns: 10_000_000, ..Costs::default() })
+        });
+        let one = Surveyed { workload: Workload::paths().next().unwrap(), outcomes, reseeded: [None, None] };
+        let load = one.comparison([&side; 2], BlockQuantity::WORKLOAD_CPU).unwrap().load;
+        assert!(matches!(load, ComparisonLoad::Workload { is_suspect: true, runs: 5, .. }), "{load:?}");
     }
 
     #[test]
@@ -269,7 +272,7 @@ mod tests {
         let judged = |outcomes| {
             let one =
                 Surveyed { workload: Workload::paths().next().unwrap(), outcomes, reseeded: [None, None] };
-            let is_timed = one.comparison([&side; 2], "c".as_ref(), BlockQuantity::WORKLOAD_CPU).is_some();
+            let is_timed = one.comparison([&side; 2], BlockQuantity::WORKLOAD_CPU).is_some();
             (one.failure().map(|failure| failure.exit_code()), one.reason_not_timed().is_some(), is_timed)
         };
         assert_eq!(judged([taking(1), taking(60)]), (None, false, true));

@@ -97,8 +97,7 @@ pub fn judge_targets(results: &[ScenarioResult], policy: &Policy) -> (usize, Vec
     gate::judge_targets(&convert(results), policy)
 }
 
-/// Runs both protocols interleaved on the scenario's cluster, with a second run of the base as the control, and judges
-/// the difference.
+/// Runs both protocols interleaved on the scenario's cluster, and judges the difference.
 pub fn run_named_pair(
     base: &Registration,
     head: &Registration,

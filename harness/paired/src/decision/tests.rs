@@ -18,8 +18,8 @@ fn quantities() -> [BlockQuantity; 3] {
     BlockQuantity::LOAD_QUANTITIES.map(|one| one.with_min_tolerance(if is_cpu(&one) { 0.03 } else { 0.05 }))
 }
 
-/// Returns rounds in which the head and the copy take these multiples of the base's time, within half a per cent.
-fn rounds_with(count: u32, [head, copy]: [f64; 2], run_delay: f64) -> Vec<RoundReadings> {
+/// Returns rounds in which the head takes this multiple of the base's time, within half a per cent.
+fn rounds_with(count: u32, head: f64, run_delay: f64) -> Vec<RoundReadings> {
     let block = |ns: f64| Block {
         version: BLOCK_VERSION,
         cpu_ns_per_commit: Some(ns),
@@ -29,13 +29,13 @@ fn rounds_with(count: u32, [head, copy]: [f64; 2], run_delay: f64) -> Vec<RoundR
     };
     let round = |number: u32| {
         let noise = f64::from(number * 7 % 11) - 5.0;
-        [1e3, 1e3 * head + noise, 1e3 * copy - noise].map(|ns| block(ns).into()).into()
+        [1e3, 1e3 * head + noise].map(|ns| block(ns).into()).into()
     };
     (0..count).map(round).collect()
 }
 
 fn rounds(count: u32, head: f64) -> Vec<RoundReadings> {
-    rounds_with(count, [head, 1.0], 0.0)
+    rounds_with(count, head, 0.0)
 }
 
 fn verdicts(result: &PairedResult) -> [Option<FindingVerdict>; 3] {
@@ -110,12 +110,6 @@ fn an_estimate_just_beyond_the_tolerance_and_an_unproven_gain_get_more_rounds() 
 }
 
 #[test]
-fn a_change_counts_only_if_the_copy_equals_the_base_and_differs_from_the_head() {
-    let cpu = |times| replayed(&[rounds_with(34, times, 0.0)])[0].unwrap();
-    assert_eq!([[1.2, 1.1], [1.05, 1.029], [1.05, 1.0]].map(cpu), [Inconclusive, Inconclusive, Regressed]);
-}
-
-#[test]
 fn each_quantity_has_its_own_tolerance() {
     let [cpu, _, p50] = replayed(&[rounds(34, 1.04)]);
     assert_eq!((cpu, p50), (Some(Regressed), Some(Passed)));
@@ -130,7 +124,7 @@ fn all_suspects_share_one_chance_of_a_false_alarm() {
 #[test]
 fn a_machine_that_is_busy_in_either_stage_leaves_only_cpu_time() {
     for [first, second] in [[0.3, 0.0], [0.0, 0.3]] {
-        let recorded = [rounds_with(6, [1.2, 1.0], first), rounds_with(24, [1.2, 1.0], second)];
+        let recorded = [rounds_with(6, 1.2, first), rounds_with(24, 1.2, second)];
         let result = &replay(&quantities(), vec![recorded.concat()], &plan())[0];
         assert_eq!((verdicts(result), result.was_busy), ([Some(Regressed), None, None], true));
     }

@@ -8,6 +8,7 @@ use consensus_bench_compare::{JudgedComparison, RanMetric, RanRow, RelativeChang
 use consensus_bench_data::results::Class;
 use consensus_bench_judge::Findings;
 use consensus_bench_judge::report::{Finding, FindingVerdict, VerdictEffect};
+use consensus_bench_paired::ComparisonError;
 use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION, EXIT_TOOL, EXIT_UNSAFE};
 
 /// The outcome of a comparison with stored results.
@@ -35,6 +36,9 @@ impl Outcome {
             _ if self.blocking(FindingVerdict::Unsafe).next().is_some() => EXIT_UNSAFE,
             _ if self.blocking(FindingVerdict::Missing).any(has_failed) => EXIT_TOOL,
             _ if fail_on_regression && self.has_regressed() => EXIT_REGRESSION,
+            _ if findings.failures.iter().any(|(_, error)| matches!(error, ComparisonError::NoRoom(_))) => {
+                EXIT_TOOL
+            }
             _ if is_damaged => EXIT_BASELINE,
             // The policy only warns of these regressions.
             EXIT_REGRESSION => self.judged.not_compared().map_or(EXIT_OK, |_| EXIT_BASELINE),

@@ -12,20 +12,13 @@ pub(super) struct PreparedPrograms<'a> {
     store: &'a Store,
     folder: Option<TempDir>,
     ready: BTreeMap<PathBuf, PathBuf>,
-    copies: BTreeMap<PathBuf, PathBuf>,
     same: BTreeMap<[PathBuf; 2], bool>,
 }
 
 impl<'a> PreparedPrograms<'a> {
     /// Creates an empty set. Copies go into the store's home, where they can share disk blocks with their originals.
     pub(super) fn new(store: &'a Store) -> Self {
-        PreparedPrograms {
-            store,
-            folder: None,
-            ready: BTreeMap::new(),
-            copies: BTreeMap::new(),
-            same: BTreeMap::new(),
-        }
+        PreparedPrograms { store, folder: None, ready: BTreeMap::new(), same: BTreeMap::new() }
     }
 
     /// Prepares a program, and returns the path to run.
@@ -44,17 +37,6 @@ impl<'a> PreparedPrograms<'a> {
         *self.same.entry([one.into(), other.into()]).or_insert_with(|| are_stripped_identical(one, other))
     }
 
-    /// Returns a byte-identical copy of a prepared program, which is used to measure noise.
-    pub(super) fn copy_of(&mut self, program: &Path) -> Result<PathBuf, ProgramError> {
-        if let Some(copy) = self.copies.get(program) {
-            return Ok(copy.clone());
-        }
-        let path = self.next_path()?;
-        std::fs::copy(program, &path).map_err(|source| ProgramError::Io { path: path.clone(), source })?;
-        self.copies.insert(program.into(), path.clone());
-        Ok(path)
-    }
-
     fn next_path(&mut self) -> Result<PathBuf, ProgramError> {
         let home = &self.store.home;
         let make = || {
@@ -66,7 +48,7 @@ impl<'a> PreparedPrograms<'a> {
             folder
                 .map_err(|error| ProgramError::NoStage { reason: format!("{}: {error}", home.display()) })?,
         );
-        let name = format!("{:03}", self.ready.len() + self.copies.len());
+        let name = format!("{:03}", self.ready.len());
         Ok(folder.path().join(name).with_extension(std::env::consts::EXE_EXTENSION))
     }
 }

@@ -247,7 +247,9 @@ impl<'a> Subjects<'a> {
 
     fn add_lost(&mut self, name: &str, LostProgram { side, error }: LostProgram) {
         self.lacks_program |= matches!(error, ProgramError::NeverKept);
-        self.not_run.push(not_run(name, format!("{side}: {error}"), error.is_of_a_kept_program()));
+        let is_lost = error.is_of_a_kept_program()
+            || matches!(error, ProgramError::Io { .. } | ProgramError::NoStage { .. });
+        self.not_run.push(not_run(name, format!("{side}: {error}"), is_lost));
     }
 
     fn pair_rows(&mut self, rows: [RowOfRun<'_>; 2]) -> Result<Pairing, LostProgram> {
@@ -277,20 +279,8 @@ impl<'a> Subjects<'a> {
         let may_be_same =
             host != Host::Servers && self.options.planted.is_none() && base.settings == head.settings;
         let is_same = may_be_same && self.programs.are_identical(&base.program, &head.program);
-        let copy = if is_same {
-            base.program.clone()
-        } else {
-            self.programs.copy_of(&base.program).map_err(lost("base"))?
-        };
         let is_gossip = of_base.row.family == Family::Gossip.name();
-        Ok(Pairing {
-            debug_program,
-            host,
-            is_gossip,
-            read_modes,
-            is_same,
-            ..Pairing::new([base, head], &copy)
-        })
+        Ok(Pairing { debug_program, host, is_gossip, read_modes, is_same, ..Pairing::new([base, head]) })
     }
 }
 

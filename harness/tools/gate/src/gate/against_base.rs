@@ -54,7 +54,7 @@ impl Gate<'_> {
         }
         self.record_names_of_workloads(workloads);
         let head = programs.head.as_ref().unwrap_or(&programs.base).clone();
-        let built = BuiltPrograms { base: programs.base.clone(), copy: programs.base.clone(), head };
+        let built = BuiltPrograms { base: programs.base.clone(), head };
         let Ok(listings) = Listings::of(&built) else { return Ok(None) };
         let about_all = |protocol: &str, verdict, reason| {
             row_finding(Tier::Exact, &format!("{PATHS_NAME}/{protocol}"), verdict, reason, policy)

@@ -76,7 +76,7 @@ impl<'a> Listings<'a> {
             host: own.map_or(Host::Processes, Host::of),
             read_modes: own.map(|own| read_modes(&own.protocol.descriptor())).unwrap_or_default(),
             is_gossip: head.closed_loop == Some(false),
-            ..Pairing::new([setup(&self.built.base, base), setup(&self.built.head, head)], &self.built.copy)
+            ..Pairing::new([setup(&self.built.base, base), setup(&self.built.head, head)])
         })
     }
 }

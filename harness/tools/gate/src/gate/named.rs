@@ -10,7 +10,7 @@ use consensus_bench_judge::benchmark::{
     Benchmark, COMMIT, PATHS_NAME, commit_on, split_row, without_read_mode,
 };
 use consensus_bench_judge::{CompareOptions, Findings, Pairing, describe_unsupported, row_finding};
-use consensus_bench_paired::{COPY, Readings, is_change, record_rounds, replay};
+use consensus_bench_paired::{Readings, is_change, record_rounds, replay};
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_run::workloads::CodePath;
@@ -166,8 +166,7 @@ pub fn run_pair(
     Ok(report_of(&compare_programs(suite, store, options, programs, &Choice::default(), progress)?, options))
 }
 
-/// Runs both protocols interleaved on the scenario's cluster, with a second run of the base as the control, and judges
-/// the difference.
+/// Runs both protocols interleaved on the scenario's cluster, and judges the difference.
 pub fn run_named_pair(
     base: &Registration,
     head: &Registration,
@@ -199,7 +198,7 @@ pub fn false_verdicts(
     let plan =
         sampling_plan(policy, USUAL_SEED).adapted_to_servers(&mut specs, |_| is_server(&*server.protocol));
     let Some(spec) = specs.first() else { return Ok(0) };
-    let recorded = record_rounds(spec, &plan, &[0.0; COPY + 1], rounds, progress)?;
+    let recorded = record_rounds(spec, &plan, &[0.0; 3], rounds, progress)?;
     let mut drawn: Vec<_> =
         recorded.into_iter().map(|round| round.into_iter().map(Readings::from).collect::<Vec<_>>()).collect();
     let mut random = ChaCha8Rng::seed_from_u64(plan.seed);

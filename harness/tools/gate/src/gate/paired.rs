@@ -28,7 +28,7 @@ use crate::report::{FindingVerdict, Tier, TierReport, VerdictEffect};
 pub struct ProgramComparison<'a> {
     /// The program of the base commit.
     pub base: &'a Path,
-    /// A byte-identical copy of the base's program.
+    /// Unused, because each round runs its own copies of both programs.
     pub copy: &'a Path,
     /// The program of the head.
     pub head: &'a Path,
@@ -178,8 +178,8 @@ pub fn judge_programs(
     comparison: &ProgramComparison<'_>,
     progress: impl Fn(&str),
 ) -> Result<ComparisonOutcome, PairError> {
-    let &ProgramComparison { base, copy, head, protocols, noise, policy, seed } = comparison;
-    let built = BuiltPrograms { base: base.into(), copy: copy.into(), head: head.into() };
+    let &ProgramComparison { base, head, protocols, noise, policy, seed, .. } = comparison;
+    let built = BuiltPrograms { base: base.into(), head: head.into() };
     let listings = Listings::of(&built)?;
     let mut pairings = Vec::new();
     for name in protocols {

@@ -159,11 +159,7 @@ impl Programs {
             let to = folder.path().join(name);
             std::fs::copy(from, &to).map(|_| to).map_err(|source| io_error(from, source))
         };
-        let built = BuiltPrograms {
-            base: copy(&self.base, BASE)?,
-            copy: copy(&self.base, "copy")?,
-            head: copy(&self.head, HEAD)?,
-        };
+        let built = BuiltPrograms { base: copy(&self.base, BASE)?, head: copy(&self.head, HEAD)? };
         Ok((folder, built))
     }
 }

@@ -31,7 +31,6 @@ const LOCK_RETRY_DELAY: Duration = Duration::from_millis(200);
 #[derive(Clone, Debug)]
 pub(super) struct BuiltPrograms {
     pub(super) base: PathBuf,
-    pub(super) copy: PathBuf,
     pub(super) head: PathBuf,
 }
 
@@ -299,10 +298,7 @@ impl<'a> Checkouts<'a> {
                 new.typed
             )
         }));
-        let copy = base.program.with_file_name("copy");
-        std::fs::copy(&base.program, &copy).map_err(|source| io_error(&copy, source))?;
-        manifests::write_beside(&copy, &base.manifests)?;
-        self.built = Some(BuiltPrograms { base: base.program, copy, head: head.program });
+        self.built = Some(BuiltPrograms { base: base.program, head: head.program });
         Ok(self.built.clone())
     }
 }

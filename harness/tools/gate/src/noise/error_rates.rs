@@ -63,11 +63,8 @@ impl RecordedSides<'_> {
     /// slow-down that was asked for.
     pub fn error_rates(&self, slower: &[(String, f64)]) -> BTreeMap<String, BenchNoise> {
         let [base, copy] = self.unchanged;
-        // While the copy plays the head, a third unchanged side is the control.
-        let third = slower.iter().find(|(_, asked)| *asked == 0.0).map(|(side, _)| side.as_str());
-        let unchanged = self.replay_windows(&[base, copy].into_iter().chain(third).collect::<Vec<_>>());
-        let slowed: Vec<_> =
-            slower.iter().map(|(side, _)| self.replay_windows(&[base, side, copy])).collect();
+        let unchanged = self.replay_windows([base, copy]);
+        let slowed: Vec<_> = slower.iter().map(|(side, _)| self.replay_windows([base, side])).collect();
         let noise = |quantity: &BlockQuantity| {
             let verdicts = |results: &[PairedResult]| -> Vec<Judgement> {
                 results.iter().filter_map(|result| result.metrics.get(quantity.metric).copied()).collect()
@@ -100,9 +97,9 @@ impl RecordedSides<'_> {
         self.quantities.iter().filter_map(noise).collect()
     }
 
-    /// Returns the result of each window, with these sides as base, head and copy. A window begins at a random round and
+    /// Returns the result of each window, with these sides as base and head. A window begins at a random round and
     /// uses each round at most once. Its rounds are consecutive, so that it keeps noise that lasts longer than a round.
-    fn replay_windows(&self, sides: &[&str]) -> Vec<PairedResult> {
+    fn replay_windows(&self, sides: [&str; 2]) -> Vec<PairedResult> {
         let blocks =
             |round: &NamedBlocks| sides.iter().map(|side| Some(round.get(*side)?.clone().into())).collect();
         let rounds: Vec<_> = self.rounds.iter().filter_map(blocks).collect();
@@ -161,7 +158,7 @@ pub fn blocked_unmeasured(
         |result: &&PairedResult| result.metrics.values().any(|one| one.verdict == FindingVerdict::Regressed);
     let is_complete = rounds.len() >= policy.paired.screen_pairs + policy.paired.confirm_pairs
         && rounds.iter().all(|round| arms.iter().all(|arm| round.contains_key(*arm)));
-    is_complete.then(|| sides.replay_windows(&[base, head, copy]).iter().filter(is_blocked).count())
+    is_complete.then(|| sides.replay_windows([base, head]).iter().filter(is_blocked).count())
 }
 
 #[cfg(test)]

@@ -28,7 +28,7 @@ fn suite(report: &GateReport, tier: &TierReport) -> TestSuite {
     let mut suite = TestSuite::new(format!("tier {}", wording::tier_name(tier.tier)));
     suite.set_time(duration(tier));
     suite.add_test_case(case_of_tier(tier));
-    if let Some(control) = &tier.control {
+    if let Some(control) = wording::control_of(tier) {
         let status = match control.alarms.len() {
             0 => TestCaseStatus::success(),
             _ => with_message(TestCaseStatus::skipped(), &wording::describe_control(control)),
@@ -166,7 +166,7 @@ mod tests {
             let read = Report::deserialize_from_str(&xml).unwrap();
             prop_assert_eq!(read.test_suites.len(), report.tiers.len());
             for (suite, tier) in read.test_suites.iter().zip(&report.tiers) {
-                let others = 1 + usize::from(tier.control.is_some());
+                let others = 1 + usize::from(wording::control_of(tier).is_some());
                 prop_assert_eq!(suite.test_cases.len(), tier.findings.len() + others);
                 for (case, finding) in suite.test_cases[others..].iter().zip(&tier.findings) {
                     let fails = matches!(case.status, TestCaseStatus::NonSuccess { .. });

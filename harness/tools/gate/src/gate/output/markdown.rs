@@ -184,7 +184,7 @@ fn add_changes(page: &mut Page, tier: &TierReport) {
     let next = if is_headed { "" } else { &heading };
     is_headed |=
         page.table(next, &PAIRED_COLUMNS, measured.iter().map(|finding| measured_row(tier, finding)));
-    let control = tier.control.as_ref().map(|control| text(&wording::describe_control(control)));
+    let control = wording::control_of(tier).map(|control| text(&wording::describe_control(control)));
     let notes =
         tier.notes.iter().filter(|note| *note != OTHER_HARNESS).map(|note| format!("Note: {}", text(note)));
     page.list(if is_headed { "" } else { &heading }, control.into_iter().chain(notes));

@@ -8,8 +8,8 @@ use consensus_bench_table::Table;
 
 use super::markdown::text;
 use super::proof_words::{
-    format_percent, format_signed_percent, format_thousands, format_values, headline, may_weaken_guarantee,
-    measured_name, sentences,
+    format_signed_percent, format_thousands, format_values, headline, may_weaken_guarantee, measured_name,
+    sentences,
 };
 use super::wording::sanitize;
 use crate::gate::prove::{Proof, ProofVerdict};
@@ -156,20 +156,13 @@ fn describe_method(proof: &Proof) -> String {
             format_thousands(proof.schedules)
         );
     }
-    if let Some(speed) = &proof.speed {
+    if proof.speed.is_some() {
         let machine = &proof.machine;
         method += &format!(
-            " To measure speed, both versions ran interleaved, in separate processes, on {} ({} cores)",
+            " To measure speed, both versions ran interleaved, in separate processes, on {} ({} cores).",
             text(&machine.cpu_model),
             machine.cores
         );
-        if let Some(control) = speed.control.as_ref().filter(|control| control.judged > 0) {
-            method += &format!(
-                "; two identical copies of the old version, measured likewise, differed by at most {}",
-                format_percent(control.largest_shift)
-            );
-        }
-        method.push('.');
     }
     if proof.verdict == ProofVerdict::Unsafe {
         method += " Speed was not measured, because a guarantee is violated.";

@@ -24,8 +24,7 @@ pub(super) fn summary(report: &GateReport) -> String {
     );
     parts.extend(stories(report));
     parts.push(tiers(report));
-    let controls =
-        report.tiers.iter().filter_map(|tier| tier.control.as_ref().map(wording::describe_control));
+    let controls = report.tiers.iter().filter_map(wording::control_of).map(wording::describe_control);
     parts.extend(controls.map(|control| paragraph(&control, "")).chain(notes(report)));
     let has_values = report.tiers.iter().any(|tier| !tier.findings.is_empty());
     let details = if has_values { " (`--verbose` shows every value)" } else { "" };
@@ -41,7 +40,7 @@ pub(super) fn text(report: &GateReport) -> String {
     ];
     for tier in &report.tiers {
         parts.extend(changes(tier));
-        let control = tier.control.as_ref().map(wording::describe_control);
+        let control = wording::control_of(tier).map(wording::describe_control);
         parts.extend(control.map(|control| paragraph(&format!("{}: {control}", tier.tier), "")));
     }
     parts.extend(stories(report));

@@ -355,11 +355,13 @@ pub(super) fn format_change_details(finding: &Finding) -> Option<String> {
     ))
 }
 
+/// Returns a tier's comparison of the base with itself, which only the reports of earlier releases have.
+pub(super) fn control_of(tier: &TierReport) -> Option<&Control> {
+    tier.control.as_ref().filter(|control| control.judged > 0)
+}
+
 /// Describes the result of comparing the base with itself.
 pub(super) fn describe_control(control: &Control) -> String {
-    if control.judged == 0 {
-        return "no timing looked different, so the base was not measured against itself (A/A)".into();
-    }
     let judged = control.judged;
     let largest = format_fraction(control.largest_shift);
     if control.alarms.is_empty() {

@@ -52,7 +52,7 @@ fn in_order(rounds: &[NamedBlocks]) -> Vec<RoundReadings> {
 /// Returns a comparison's finding on the CPU time of `commit`, as if these rounds were being measured.
 fn of_comparison(rounds: &[NamedBlocks], policy: &Policy, overrides: RuleOverrides) -> Finding {
     let side = SideSetup { program: "".into(), protocol: "p".into(), settings: [].into() };
-    let pairing = Pairing { host: Host::Processes, ..Pairing::new([side.clone(), side], "".as_ref()) };
+    let pairing = Pairing { host: Host::Processes, ..Pairing::new([side.clone(), side]) };
     let options = &CompareOptions { overrides, ..CompareOptions::new(policy) };
     let mut found = Findings::default();
     let timing = pairing.with_listed(&[Benchmark::of(commit())]).timings(options, &mut found).remove(0);
@@ -95,7 +95,7 @@ fn all_callers_give_the_same_rounds_the_same_verdict() {
         let blocked = blocked_unmeasured("p", &rounds, ["base", "copy", "head"], policy, (1, seed)).unwrap();
         assert_eq!([detected == 1.0, blocked == 1], [verdict == FindingVerdict::Regressed; 2], "seed {seed}");
 
-        // A trial has no screening and no copy, so it gets the fresh rounds that confirmed a change.
+        // A trial has no screening, so it gets the fresh rounds that confirmed a change.
         if is_trial && expected != TrialVerdict::Undecided {
             let all = pairs_of(&window, CPU.metric.name(), "base", "head");
             let mut stages = (6..=all.len() - pairs).map(|first| &all[first..first + pairs]);

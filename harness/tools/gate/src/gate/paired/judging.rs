@@ -8,14 +8,14 @@ use crate::gate::options::{BASE, HEAD};
 use crate::gate::tiers::status_after_skipping;
 use crate::noise::Noise;
 use crate::policy::Policy;
-use crate::report::{Control, Finding, FindingVerdict, Tier, TierReport, VerdictEffect};
+use crate::report::{Control, Finding, FindingVerdict, Tier, TierReport, TierStatus, VerdictEffect};
 
 /// The result of a comparison.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ComparisonOutcome {
     /// A finding per protocol and metric.
     pub findings: Vec<Finding>,
-    /// The comparison of the base with its copy.
+    /// Empty, because the base is not compared with a copy of itself.
     pub control: Control,
     /// Additional notes for the report.
     pub notes: Vec<String>,
@@ -23,17 +23,7 @@ pub struct ComparisonOutcome {
 
 impl ComparisonOutcome {
     pub(super) fn of(found: &Findings, policy: &Policy) -> ComparisonOutcome {
-        let is_change =
-            |one: &&Finding| matches!(one.verdict, FindingVerdict::Regressed | FindingVerdict::Improved);
-        let control = Control {
-            judged: found.controls.len(),
-            alarms: found.controls.iter().filter(is_change).cloned().collect(),
-            largest_shift: found
-                .controls
-                .iter()
-                .filter_map(|one| Some(one.shift?.relative.abs()))
-                .fold(0.0, f64::max),
-        };
+        let control = Control { judged: 0, alarms: Vec::new(), largest_shift: 0.0 };
         let busy: Vec<String> = found.busy.iter().map(|one| format!("{} {}", one.row, one.metric)).collect();
         let mut notes = found.timings.notes.clone();
         notes.extend((!busy.is_empty()).then(|| {
@@ -52,7 +42,10 @@ pub(in crate::gate) fn report_of_timings(found: &Findings, policy: &Policy) -> T
     let ComparisonOutcome { findings, control, notes } = ComparisonOutcome::of(found, policy);
     let late = found.failures.iter().filter(|(_, error)| *error == ComparisonError::OutOfTime);
     let late: Vec<String> = late.map(|(row, _)| row.clone()).collect();
-    let status = status_after_skipping(Tier::Paired, &late, policy);
+    let status = match found.failures.iter().find(|(_, error)| matches!(error, ComparisonError::NoRoom(_))) {
+        Some((_, error)) => TierStatus::Failed { reason: error.to_string(), of_baseline: false },
+        None => status_after_skipping(Tier::Paired, &late, policy),
+    };
     TierReport { status, findings, control: Some(control), notes, ..found.timings.clone() }
 }
 
@@ -98,6 +91,10 @@ pub(super) fn first_failure(found: &Findings, is_required: impl Fn(&str) -> bool
 pub(crate) fn pair_error(protocol: &str, failure: &ComparisonError) -> Option<PairError> {
     let (arm, how, reason) = match failure {
         ComparisonError::Interrupted => return Some(PairError::Interrupted),
+        ComparisonError::NoRoom(_) => {
+            let source = std::io::Error::other(failure.to_string());
+            return Some(PairError::NotStarted { program: protocol.into(), source });
+        }
         ComparisonError::Base(how, reason) => (BASE.to_string(), how, reason),
         ComparisonError::Head(how, reason) => (HEAD.to_string(), how, reason),
         ComparisonError::TooSlow | ComparisonError::Stalls | ComparisonError::OutOfTime => return None,

@@ -4,7 +4,7 @@ use consensus_bench_data::results::{Better, Machine};
 
 use super::{Conformance, FailedTest, PROOF_SCHEMA_VERSION, Proof, ProofVerdict};
 use crate::report::{
-    Control, Finding, FindingVerdict, Shift, SideDescription, Tier, TierReport, TierStatus, VerdictEffect,
+    Finding, FindingVerdict, Shift, SideDescription, Tier, TierReport, TierStatus, VerdictEffect,
 };
 
 pub(in crate::gate) fn machine() -> Machine {
@@ -58,8 +58,7 @@ fn speed(verdict: FindingVerdict, relative: f64) -> TierReport {
         measured("throughput_per_s", "1/s", 640e3, -relative, FindingVerdict::Passed),
         measured("response_ns_p50", "ns", 98e3, relative, FindingVerdict::Passed),
     ];
-    let control = Control { judged: 3, alarms: Vec::new(), largest_shift: 0.006 };
-    TierReport { control: Some(control), ..tier(Tier::Paired, 3, findings) }
+    tier(Tier::Paired, 3, findings)
 }
 
 /// Returns a successful proof. As in all samples, its verdict is not computed yet.

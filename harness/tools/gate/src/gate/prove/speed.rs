@@ -44,7 +44,6 @@ impl Gate<'_> {
                 closer.iter().find(|one| is_cpu(one) && one.verdict == FindingVerdict::Improved)
             {
                 cpu.clone_from(gain);
-                found.controls.extend(closer.controls.iter().cloned());
             }
             found
                 .timings
