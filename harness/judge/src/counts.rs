@@ -35,12 +35,7 @@ pub(crate) fn judge(
         let is_expected = pairing.has_two_protocols()
             && matches!(one.outcomes, [Measured(_), Unsupported] | [Unsupported, Measured(_)]);
         if !is_expected {
-            found.counts.findings.extend(without_counts(
-                &row,
-                &one.outcomes,
-                one.reseeded[HEAD].as_ref(),
-                options,
-            ));
+            found.counts.findings.extend(without_counts(&row, &one.outcomes, options));
         }
     }
     for benchmark in &pairing.benchmarks {
@@ -73,7 +68,7 @@ fn judge_scenario(
     let mut answers = run_concurrently(None, &[BASE, HEAD], |side| row.run(side, &[PLAIN_SEED]));
     let outcomes = [answers.remove(0)?.remove(0), answers.remove(0)?.remove(0)];
     let [Measured(base), Measured(head)] = &outcomes else {
-        found.counts.findings.extend(without_counts(&row, &outcomes, None, options));
+        found.counts.findings.extend(without_counts(&row, &outcomes, options));
         found.unsupported.extend((outcomes[HEAD] == Unsupported).then_some(row.name));
         return Ok(());
     };
@@ -95,39 +90,30 @@ fn judge_scenario(
     Ok(())
 }
 
-/// Returns the finding for a row of which a side has no counts. `reseeded` is the head's outcome under a second seed.
+/// Returns the finding for a row of which a side has no counts.
 fn without_counts(
     row: &SeededRow<'_>,
     outcomes: &[WorkloadOutcome; 2],
-    reseeded: Option<&WorkloadOutcome>,
     options: &CompareOptions<'_>,
 ) -> Option<Finding> {
     let finding = |verdict, reason: &str| row_finding(Tier::Exact, &row.name, verdict, reason, row.policy);
-    let failure = |seed, outcome: &WorkloadOutcome| {
-        row.failure(CountError::Seed { side: HEAD, seed, outcome: outcome.clone() })
+    let failure = |side: usize| {
+        row.failure(CountError::Seed { side, seed: SURVEY_SEEDS[0], outcome: outcomes[side].clone() })
     };
     Some(match outcomes {
-        [Unsafe(_), Unsafe(violations)] if options.tolerates_known => {
-            as_known(finding(FindingVerdict::Unsafe, violations))
-        }
-        [Measured(_), outcome @ (Failed(_) | Unsafe(_))] if row.sides.iter().all(Option::is_some) => {
-            failure(SURVEY_SEEDS[0], outcome)
-        }
+        [Unsafe(_), Unsafe(violations)] if options.tolerates_known => row
+            .excess_of_head(&outcomes[HEAD])
+            .unwrap_or_else(|| as_known(finding(FindingVerdict::Unsafe, violations))),
+        [Measured(_), Failed(_) | Unsafe(_)] if row.sides.iter().all(Option::is_some) => failure(HEAD),
         [_, Unsafe(violations)] => finding(FindingVerdict::Unsafe, violations),
         [Measured(_), Failed(reason)] => finding(FindingVerdict::Missing, &format!("it failed: {reason}")),
         [Measured(_), Unsupported] => finding(FindingVerdict::Missing, "this row no longer exists"),
-        [_, Failed(reason)] => finding(
-            FindingVerdict::Inconclusive,
-            &format!("it failed, and has no counts in the base either: {reason}"),
-        ),
+        [_, Failed(reason)] => row.excess_of_head(&outcomes[HEAD]).unwrap_or_else(|| {
+            let reason = format!("it failed, and has no counts in the base either: {reason}");
+            finding(FindingVerdict::Inconclusive, &reason)
+        }),
         [Measured(_), Measured(_)] | [_, Unsupported] => return None,
-        [Failed(reason) | Unsafe(reason), Measured(_)] => match reseeded {
-            Some(outcome @ (Failed(_) | Unsafe(_))) => failure(SURVEY_SEEDS[1], outcome),
-            _ => finding(
-                FindingVerdict::Inconclusive,
-                &format!("the base fails under seed {}: {reason}", SURVEY_SEEDS[0]),
-            ),
-        },
+        [Failed(_) | Unsafe(_), Measured(_)] => failure(BASE),
         [Unsupported, Measured(_)] => finding(FindingVerdict::New, "the base has no such path"),
     })
 }

@@ -9,6 +9,7 @@ mod blocks;
 mod causes;
 mod comparison;
 mod counts;
+mod failures;
 mod findings;
 mod pairing;
 pub mod policy;

@@ -8,17 +8,14 @@ use consensus_bench_data::metric::{self, Key};
 use consensus_bench_data::results::Better;
 use consensus_bench_data::row::Row;
 use consensus_bench_paired::counted_side::{Counted, CountedSide};
-use consensus_bench_paired::counts::{CountComparison, CountError, CountRule, Effort, JudgedCount, Values};
+use consensus_bench_paired::counts::{CountComparison, CountRule, Effort, JudgedCount, Values};
 use consensus_bench_paired::workloads::Surveyed;
 use consensus_bench_paired::{BASE, ComparisonError, HEAD, on_all_cores};
 use consensus_bench_run::workloads::{PLAIN_SEED, WorkloadOutcome};
 
-use crate::findings::unfinished_finding;
-use crate::policy::{Policy, count_rule, tolerates_known};
+use crate::policy::{Policy, count_rule};
 use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect, add_part, empty_report};
 
-/// The number of seeds under which the head's failures are counted. The base gets four times as many.
-const FAILURE_SEEDS: u64 = 72;
 const NO_SEEDS_NOTE: &str = "A side has no seeds, because it is of an earlier release or can't be run again. Workloads that it lacks are left out, and only changes of counts that are far beyond the other side's variation are confirmed.";
 
 /// One row of two sides.
@@ -224,54 +221,6 @@ impl<'a> SeededRow<'a> {
             owner: ruling.owner,
             reason: count.reason.map(String::from),
         }
-    }
-
-    /// Returns the finding for a row whose judgement ended early. It blocks only if the change has caused the failure.
-    pub fn failure(&self, error: CountError) -> Finding {
-        let (side, seed, outcome) = match error {
-            CountError::Side(error) => return unfinished_finding(self.tier, &self.name, &error, self.policy),
-            CountError::Seed { side, seed, outcome } => (side, seed, outcome),
-        };
-        let is_violation = matches!(outcome, WorkloadOutcome::Unsafe(_));
-        let is_strict = is_violation && !tolerates_known(self.policy);
-        let excuse = match side {
-            BASE => Some(""),
-            _ if is_strict => None,
-            _ if self.sides[BASE].is_none() => (!is_violation).then_some(", which the base lacks"),
-            _ => self.fails_in_base_too(is_violation).then_some(", and the base fails about as often"),
-        };
-        let (verdict, effect) = match (excuse, is_violation) {
-            (Some(_), _) => (FindingVerdict::Inconclusive, VerdictEffect::Warn),
-            (None, true) => (FindingVerdict::Unsafe, self.policy.safety.effect),
-            (None, false) => (FindingVerdict::Missing, self.effect_of("")),
-        };
-        let cause = match &outcome {
-            WorkloadOutcome::Failed(cause) | WorkloadOutcome::Unsafe(cause) => cause,
-            _ => "no replica was leader",
-        };
-        let side = if side == HEAD { "head" } else { "base" };
-        let reason = format!("the {side} fails under seed {seed}{}: {cause}", excuse.unwrap_or_default());
-        Finding { verdict, reason: Some(reason), ..Finding::about(&self.name, effect) }
-    }
-
-    /// Returns whether the base fails at least a quarter as often as the head. A change of timing moves an old bug to
-    /// other seeds, so single seeds are not compared.
-    fn fails_in_base_too(&self, only_violations: bool) -> bool {
-        let failures = |side: usize, batch: u64| {
-            let seeds: Vec<u64> = (0..FAILURE_SEEDS).map(|seed| batch * FAILURE_SEEDS + seed).collect();
-            let counts = |outcome: &&WorkloadOutcome| match outcome {
-                WorkloadOutcome::Measured(_) => false,
-                WorkloadOutcome::Unsafe(_) => true,
-                _ => !only_violations,
-            };
-            self.run(side, &seeds).unwrap_or_default().iter().filter(counts).count()
-        };
-        let of_head = std::cell::LazyCell::new(|| failures(HEAD, 0));
-        let mut of_base = 0;
-        (0..4).any(|batch| {
-            of_base += failures(BASE, batch);
-            of_base > 0 && of_base >= *of_head
-        })
     }
 }
 

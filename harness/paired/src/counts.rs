@@ -1,6 +1,7 @@
 //! The one judge of counts. A simulation repeats exactly, but it is chaotic: a change that draws one more random number
 //! gets another history, as if it had another seed. So a count that differs is only a suspect. It has changed if fresh
-//! seeds confirm the difference, and if the difference is large enough to matter.
+//! seeds confirm the difference, and if the difference is large enough to matter. It has passed if the seeds rule out a loss
+//! that matters, and is inconclusive otherwise.
 
 use std::collections::BTreeMap;
 
@@ -23,6 +24,8 @@ const TIMES_UNREPEATED: f64 = 3.0;
 const TIMES_RANGE: f64 = 2.0;
 /// A count is a spike if one side reaches this many times the highest value of the other side.
 const SPIKE_FACTOR: f64 = 2.0;
+const NO_SEEDS: &str = "a side has no seeds that could confirm this difference";
+const NOT_RULED_OUT: &str = "it varies too much between seeds to rule out a loss";
 
 /// The counts of one run, by metric.
 pub type Values = BTreeMap<String, f64>;
@@ -46,6 +49,13 @@ impl CountRule {
     pub fn matters(&self, base: f64, head: f64) -> bool {
         let reference = if self.direction(base, head) == FindingVerdict::Improved { head } else { base };
         (head - base).abs() > self.slack.max(reference.abs() * (self.tolerance + ROUNDING_TOLERANCE))
+    }
+
+    /// Returns whether no loss matters that is within `margin` of the head's value.
+    fn rules_out_loss(&self, base: f64, head: f64, margin: f64) -> bool {
+        let is_loss =
+            |value| self.direction(base, value) == FindingVerdict::Regressed && self.matters(base, value);
+        !is_loss(head - margin) && !is_loss(head + margin)
     }
 
     /// Returns the verdict on a difference that is real and matters.
@@ -144,6 +154,12 @@ pub struct JudgedCount {
     pub reason: Option<&'static str>,
 }
 
+impl JudgedCount {
+    fn passed(self) -> JudgedCount {
+        JudgedCount { verdict: FindingVerdict::Passed, reason: None, ..self }
+    }
+}
+
 /// The reason why a judgement ended early.
 #[derive(Clone, Debug, PartialEq)]
 pub enum CountError {
@@ -171,9 +187,6 @@ impl CountComparison<'_> {
                     && found.iter().all(|other| other.metric != one.metric)
             });
             found.extend(large);
-        }
-        if ended.is_ok() {
-            found.extend(self.others_as_passed(&found, &Runs::default()));
         }
         (found, ended.err())
     }
@@ -215,19 +228,29 @@ impl CountComparison<'_> {
             }
         }
         fresh.0.extend(screened.0);
-        found.extend(self.others_as_passed(found, &fresh));
+        found.extend(self.unconfirmed(found, &fresh));
         Ok(())
     }
 
     /// Returns the counts that have no verdict in `found`, with their means in `runs` or else their plain values.
-    fn others_as_passed(&self, found: &[JudgedCount], runs: &Runs) -> Vec<JudgedCount> {
+    fn unconfirmed(&self, found: &[JudgedCount], runs: &Runs) -> Vec<JudgedCount> {
         let others = self.rules.iter().filter(|(metric, _)| found.iter().all(|one| one.metric != **metric));
         others
             .map(|(metric, rule)| match runs.difference(metric) {
-                Some(difference) => difference.confirmed(metric, rule),
-                None => self.undecided(metric, ""),
+                Some(difference) => {
+                    let Mean { value, margin, .. } = difference.mean;
+                    let count = difference.confirmed(metric, rule);
+                    match rule.rules_out_loss(difference.base, difference.base + value, margin) {
+                        true => count.passed(),
+                        false => JudgedCount {
+                            verdict: FindingVerdict::Inconclusive,
+                            reason: Some(NOT_RULED_OUT),
+                            ..count
+                        },
+                    }
+                }
+                None => self.undecided(metric, "").passed(),
             })
-            .map(|count| JudgedCount { verdict: FindingVerdict::Passed, reason: None, ..count })
             .collect()
     }
 
@@ -235,8 +258,9 @@ impl CountComparison<'_> {
     fn screen(&self, runs: &Runs, found: &mut Vec<JudgedCount>) -> Vec<(&str, f64)> {
         if runs.0.is_empty() {
             return self
-                .plain_suspects()
-                .map(|(metric, [base, head])| (metric, (head - base).signum()))
+                .plain_values()
+                .filter(|&(_, rule, [base, head])| rule.matters(base, head))
+                .map(|(metric, _, [base, head])| (metric, (head - base).signum()))
                 .collect();
         }
         let mut suspects = Vec::new();
@@ -276,36 +300,44 @@ impl CountComparison<'_> {
     fn judge_by_range(&self, seeded: Option<usize>, found: &mut Vec<JudgedCount>) -> Result<(), CountError> {
         let is_gone = |metric: &&String| self.plain.map(|side| side.contains_key(*metric)) == [true, false];
         found.extend(self.rules.keys().filter(is_gone).map(|metric| self.gone(metric)));
+        // Without screening, only a difference that matters is worth the runs.
+        let is_doubted = |rule: &CountRule, [base, head]: [f64; 2]| {
+            if self.effort.screening == 0 { rule.matters(base, head) } else { base != head }
+        };
+        let doubted: Vec<_> =
+            self.plain_values().filter(|&(_, rule, values)| is_doubted(rule, values)).collect();
         let mut runs = Vec::new();
         let mut failure = None;
-        if let Some(side) = seeded.filter(|_| self.plain_suspects().next().is_some()) {
+        if let Some(side) = seeded.filter(|_| !doubted.is_empty()) {
             (runs, failure) = self.run_side(side, &(0..=self.effort.of_one_side).collect::<Vec<_>>());
             // Too few values have no range worth the name.
             if 2 * runs.len() as u64 <= self.effort.of_one_side {
                 return failure.map_or(Ok(()), Err);
             }
         }
-        for (metric, [base, head]) in self.plain_suspects() {
+        for (metric, rule, [base, head]) in doubted {
             let values: Option<Vec<f64>> = runs.iter().map(|run| run.get(metric).copied()).collect();
             let range = values.and_then(|values| {
                 Some(values.iter().copied().reduce(f64::max)? - values.iter().copied().reduce(f64::min)?)
             });
-            let open = self.undecided(metric, "a side has no seeds that could confirm this difference");
-            found.push(match range.is_some_and(|range| (head - base).abs() > TIMES_RANGE * range) {
-                true => {
-                    JudgedCount { verdict: self.rules[metric].direction(base, head), reason: None, ..open }
+            let open = self.undecided(metric, NO_SEEDS);
+            found.push(match range {
+                Some(range) if rule.matters(base, head) && (head - base).abs() > TIMES_RANGE * range => {
+                    JudgedCount { verdict: rule.direction(base, head), reason: None, ..open }
                 }
-                false => open,
+                Some(range) if rule.rules_out_loss(base, head, range) => open.passed(),
+                _ => open,
             });
         }
-        failure.map_or(Ok(()), Err)
+        failure.map_or(Ok(()), Err)?;
+        found.extend(self.unconfirmed(found, &Runs::default()));
+        Ok(())
     }
 
-    /// Returns the counts whose difference under the plain seed would matter, with the values of base and head.
-    fn plain_suspects(&self) -> impl Iterator<Item = (&str, [f64; 2])> {
+    /// Returns the counts that both sides have under the plain seed, with their rules and the values of base and head.
+    fn plain_values(&self) -> impl Iterator<Item = (&str, &CountRule, [f64; 2])> {
         self.rules.iter().filter_map(|(metric, rule)| {
-            let [base, head] = [*self.plain[BASE].get(metric)?, *self.plain[HEAD].get(metric)?];
-            rule.matters(base, head).then_some((metric.as_str(), [base, head]))
+            Some((metric.as_str(), rule, [*self.plain[BASE].get(metric)?, *self.plain[HEAD].get(metric)?]))
         })
     }
 

@@ -44,7 +44,11 @@ fn other_draws(spec: &mut ClusterSpec) {
 #[test]
 fn other_random_draws_pass() {
     for workload in ["election", "failover"] {
-        assert_eq!(findings(workload, [|_| (), other_draws]), []);
+        let found = findings(workload, [|_| (), other_draws]);
+        assert!(
+            found.iter().all(|one| one.verdict == FindingVerdict::Inconclusive && one.shift.is_some()),
+            "{found:?}"
+        );
     }
 }
 
@@ -77,6 +81,22 @@ fn a_failure_under_a_fresh_seed_blocks_unless_the_base_fails_under_another() {
     assert!(new.reason.as_ref().unwrap().starts_with("the head fails under seed 5: "), "{new:?}");
     let known = findings("election", [|spec| assert!(spec.seed >> 20 != 30), head]).remove(0);
     assert_eq!((known.verdict, known.effect), (FindingVerdict::Inconclusive, VerdictEffect::Warn));
+}
+
+#[test]
+fn a_rare_failure_of_the_base_excuses_no_frequent_one_of_the_head() {
+    let base: fn(&mut ClusterSpec) = |spec| assert!(spec.seed >> 20 != 3, "a rare bug");
+    let frequent: fn(&mut ClusterSpec) = |spec| {
+        assert!(spec.seed >> 20 < 20, "a frequent bug");
+        other_draws(spec);
+    };
+    let failure =
+        |head| findings("election", [base, head]).into_iter().find(|one| one.metric.is_empty()).unwrap();
+    let new = failure(frequent);
+    assert_eq!((new.verdict, new.effect), (FindingVerdict::Missing, VerdictEffect::Block));
+    let repaired = failure(other_draws);
+    assert_eq!(repaired.effect, VerdictEffect::Warn);
+    assert!(repaired.reason.unwrap().starts_with("the base fails under seed 3: "));
 }
 
 #[test]

@@ -49,7 +49,7 @@ fn another_history_is_no_change() {
     for effort in [Effort::SIMULATION, Effort::CALLGRIND] {
         let alarms = (0..500)
             .flat_map(|repetition| judged(BOTH, effort, |side, seed| chaotic(repetition, side, seed)).0);
-        assert_eq!(alarms.count(), 0, "{effort:?}");
+        assert_eq!(alarms.filter(|one| one.verdict != Inconclusive).count(), 0, "{effort:?}");
     }
 }
 
@@ -57,7 +57,8 @@ fn another_history_is_no_change() {
 fn a_change_of_twice_the_spread_is_found_and_its_repair_is_better() {
     let found = (0..100).filter(|&repetition| {
         let count = |side: usize, seed| chaotic(repetition, side, seed) * [1.0, 1.1][side];
-        let both_ways = [verdict(BOTH, count), verdict(BOTH, |side, seed| count(1 - side, seed))];
+        let both_ways = [verdict(BOTH, count), verdict(BOTH, |side, seed| count(1 - side, seed))]
+            .map(|found| found.filter(|verdict| *verdict != Inconclusive));
         assert!(
             [[Some(Regressed), Some(Improved)], [None; 2]].contains(&both_ways),
             "{repetition}: {both_ways:?}"
@@ -65,6 +66,21 @@ fn a_change_of_twice_the_spread_is_found_and_its_repair_is_better() {
         both_ways[0].is_some()
     });
     assert!(found.count() >= 93);
+}
+
+#[test]
+fn a_count_passes_only_if_a_loss_is_ruled_out() {
+    let passes = |spread: f64, factor: f64| {
+        let passed = (0..200).filter(|&repetition| {
+            let count = |side: usize, seed| {
+                (1_000.0 + spread * (chaotic(repetition, side, seed) - 1_000.0) / 0.05) * [1.0, factor][side]
+            };
+            verdict(BOTH, count).is_none()
+        });
+        passed.count()
+    };
+    assert!(passes(0.2, 1.15) <= 2, "{}", passes(0.2, 1.15));
+    assert_eq!(passes(0.005, 1.0), 200);
 }
 
 #[test]
@@ -77,7 +93,8 @@ fn a_certain_change_must_exceed_the_tolerance_and_the_slack() {
 
 #[test]
 fn the_seeds_that_raise_a_suspicion_do_not_confirm_it() {
-    assert_eq!(verdict(BOTH, |side, seed| if side == HEAD && seed <= 8 { 2_000.0 } else { 1_000.0 }), None);
+    let count = |side, seed| if side == HEAD && seed <= 8 { 2_000.0 } else { 1_000.0 };
+    assert_eq!(verdict(BOTH, count), Some(Inconclusive));
 }
 
 #[test]
@@ -102,8 +119,8 @@ fn a_failure_names_its_seed_and_leaves_no_mean() {
 fn a_base_without_seeds_is_judged_by_the_range_of_the_head() {
     let of =
         |has_seeds, head: f64| verdict(has_seeds, |side, seed| [1_000.0, head][side] + 10.0 * seed as f64);
-    let found = [1_010.0, 1_300.0, 1_400.0].map(|head| of([false, true], head));
-    assert_eq!(found, [None, Some(Inconclusive), Some(Regressed)]);
+    let found = [800.0, 1_010.0, 1_300.0, 1_400.0].map(|head| of([false, true], head));
+    assert_eq!(found, [None, Some(Inconclusive), Some(Inconclusive), Some(Regressed)]);
     assert_eq!(of([false; 2], 9_000.0), Some(Inconclusive));
 }
 
@@ -118,5 +135,5 @@ fn a_rare_failure_hides_no_large_regression() {
 fn a_large_cost_under_few_seeds_is_worse_unless_the_base_has_it_under_others() {
     let spiky = |seed: u64| if seed.is_multiple_of(11) { 11_000.0 } else { 1_000.0 };
     assert_eq!(verdict(BOTH, |side, seed| [1_000.0, spiky(seed)][side]), Some(Regressed));
-    assert_eq!(verdict(BOTH, |side, seed| [spiky(seed + 1), spiky(seed)][side]), None);
+    assert_eq!(verdict(BOTH, |side, seed| [spiky(seed + 1), spiky(seed)][side]), Some(Inconclusive));
 }

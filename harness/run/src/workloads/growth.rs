@@ -107,10 +107,18 @@ impl Growth {
             let budget = budget_after(runs.last(), units);
             match run_once(path, protocol, true, budget) {
                 (_, Details { exceeded: Some(exceeded), .. }) => {
-                    growth.judge_stopped(&runs, exceeded);
                     let bound = if exceeded == Exceeded::Time { budget.cpu_ns } else { budget.heap_bytes };
-                    growth.values.push((path.size, bound as f64 / units));
-                    return Ok(Some(growth));
+                    if let Some(stopped) =
+                        growth.with_bound(&runs, exceeded, (path.size, bound as f64 / units))
+                    {
+                        return Ok(Some(stopped));
+                    }
+                    let limit =
+                        in_unit(bound as f64, if exceeded == Exceeded::Time { "ns" } else { "bytes" });
+                    growth
+                        .left_out
+                        .push((path.size, format!("it was stopped at {limit}, which shows no growth")));
+                    break;
                 }
                 (WorkloadOutcome::Measured(costs), Details { traffic, .. }) => {
                     runs.push(SizedRun { path, units, costs, traffic })
@@ -141,17 +149,18 @@ impl Growth {
         self.cause = runs.last().filter(|_| self.grows).and_then(|run| run.main_messages(&self.metric));
     }
 
-    fn judge_stopped(&mut self, runs: &[SizedRun], exceeded: Exceeded) {
-        self.metric =
-            if exceeded == Exceeded::Time { metric::TOTAL_CPU_NS } else { metric::HELD_HEAP_BYTES }.clone();
+    /// Returns the growth that the lower bound of a stopped size proves, if it proves any.
+    fn with_bound(&self, runs: &[SizedRun], exceeded: Exceeded, bound: (usize, f64)) -> Option<Growth> {
+        let metric = if exceeded == Exceeded::Time { metric::TOTAL_CPU_NS } else { metric::HELD_HEAP_BYTES };
         let total = |costs: &Costs| match exceeded {
             Exceeded::Time => Some(costs.whole_ns as f64),
-            Exceeded::Heap => costs.counts.get(metric::HELD_HEAP_BYTES.name()).copied(),
+            Exceeded::Heap => costs.counts.get(metric.name()).copied(),
         };
-        self.values =
-            runs.iter().filter_map(|run| Some((run.path.size, total(&run.costs)? / run.units))).collect();
-        self.grows = true;
-        self.is_stopped = true;
+        let values = runs.iter().filter_map(|run| Some((run.path.size, total(&run.costs)? / run.units)));
+        let values = values.chain([bound]).collect();
+        let stopped =
+            Growth { metric: metric.clone(), values, grows: true, is_stopped: true, ..self.clone() };
+        (stopped.factor() > Some(TOLERATED_FACTOR)).then_some(stopped)
     }
 
     /// Returns the name of the workload's row.
@@ -331,18 +340,26 @@ mod tests {
     }
 
     #[test]
-    fn a_size_that_is_stopped_is_growth_with_a_lower_bound() {
+    fn a_lower_bound_is_growth_only_beyond_the_factor() {
+        let costs = Costs { whole_ns: 100, ..Costs::default() };
+        let runs = [SizedRun { path: path().at_each_size()[1], units: 1.0, costs, traffic: BTreeMap::new() }];
+        let of_path = Growth { workload: path().name.into(), ..Growth::default() };
+        let stopped_at = |runs: &[SizedRun], bound| of_path.with_bound(runs, Exceeded::Time, (2_048, bound));
+        assert_eq!([stopped_at(&runs, 199.0), stopped_at(&[], 900.0)], [None, None]);
+        let found = stopped_at(&runs, 201.0).unwrap();
+        assert!(found.describe().ends_with("2048: > 201 ns; that run was stopped)"), "{}", found.describe());
+        assert_eq!(found.largest_complete().unwrap().size, 512);
+    }
+
+    #[test]
+    fn a_size_that_is_stopped_without_growth_is_left_out() {
         let mut protocol = Suite::default().get("reference").unwrap().clone();
         protocol.settings.insert("flushes".into(), 1.0);
         let found = Growth::measure_within(path(), &protocol, |_, units| {
             if units < 4e3 { BUDGET } else { Budget { cpu_ns: 4_096, ..BUDGET } }
         });
         let found = found.unwrap().unwrap();
-        assert!(
-            found.grows && found.describe().ends_with("2048: > 1.00 ns; that run was stopped)"),
-            "{}",
-            found.describe()
-        );
-        assert_eq!(found.largest_complete().unwrap().size, 512);
+        assert!(!found.is_stopped && found.values.len() == 2, "{found:?}");
+        assert_eq!(found.left_out, [(2_048, "it was stopped at 4.10 µs, which shows no growth".into())]);
     }
 }

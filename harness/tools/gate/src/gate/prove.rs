@@ -254,6 +254,7 @@ fn run_checks(
     }
     progress(counts);
     let judged = proof.counts.insert(gate.compare_counts(progress)?).judged;
+    proof.notes.extend(proof.counts.as_ref().and_then(counts::note_on_variation));
     if proof.has_violation() {
         return Ok(());
     }

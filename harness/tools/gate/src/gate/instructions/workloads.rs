@@ -190,6 +190,13 @@ fn judge_workload(row: &SeededRow<'_>, surveyed: &Surveyed, runs: &[Runs<'_>; 2]
         effort: Effort::CALLGRIND,
         run: &run,
     });
+    for finding in report.findings.iter_mut().filter(|_| !surveyed.behaves_alike()) {
+        if finding.verdict == FindingVerdict::Passed && finding.shift.is_none() {
+            finding.verdict = FindingVerdict::Inconclusive;
+            finding.effect = VerdictEffect::Warn;
+            finding.reason = Some("the sides behave differently, so one seed rules out no loss".into());
+        }
+    }
     for finding in report.findings.iter_mut().filter(|finding| finding.verdict == FindingVerdict::Regressed) {
         let [base, head] = runs.each_ref().map(|side| side.of(workload));
         let pairs: Vec<[&Executed; 2]> =

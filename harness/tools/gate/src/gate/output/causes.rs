@@ -54,7 +54,7 @@ struct Cause<'a> {
 /// Returns the lines that summarise the findings, worst first. A timing that is merely undecided gets none.
 pub(super) fn causes(report: &GateReport) -> Vec<String> {
     let is_shown = |finding: &&Finding| match finding.verdict {
-        FindingVerdict::Inconclusive => finding.shift.is_none() || finding.effect == VerdictEffect::Block,
+        FindingVerdict::Inconclusive => !wording::is_unclear(finding),
         verdict => verdict != FindingVerdict::Passed,
     };
     let mut groups = BTreeMap::<_, Vec<&Finding>>::new();

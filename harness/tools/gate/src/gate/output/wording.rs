@@ -27,7 +27,20 @@ pub(super) fn reproduce_command(report: &GateReport) -> String {
 /// Returns the verdict with the number of metrics judged.
 pub(super) fn short_headline(report: &GateReport) -> String {
     let judged: usize = report.tiers.iter().map(|tier| tier.judged).sum();
-    format!("{}: {judged} metrics judged", describe_verdict(report))
+    let unclear = match findings(report).filter(|finding| is_unclear(finding)).count() {
+        0 => String::new(),
+        count => format!(" (a loss is not ruled out in {count})"),
+    };
+    format!("{}: {judged} metrics judged{unclear}", describe_verdict(report))
+}
+
+/// Returns whether a value shows no loss and rules none out. Many do in a change of behaviour, so a summary only counts them.
+pub(super) fn is_unclear(finding: &Finding) -> bool {
+    let is_tolerated =
+        finding.head.is_some() && worsening_of(finding).is_some_and(|by| by <= finding.tolerance);
+    finding.verdict == FindingVerdict::Inconclusive
+        && finding.effect != VerdictEffect::Block
+        && (finding.shift.is_some() || is_tolerated)
 }
 
 /// Returns the short headline with the numbers of findings.
@@ -42,7 +55,7 @@ pub(super) fn headline(report: &GateReport) -> String {
     if warnings > 0 {
         parts.push(quantity::counted(warnings, "warning"));
     }
-    let inconclusive = of(&|finding| finding.verdict == FindingVerdict::Inconclusive);
+    let inconclusive = of(&|finding| finding.verdict == FindingVerdict::Inconclusive && !is_unclear(finding));
     if inconclusive > 0 {
         parts.push(format!("{inconclusive} inconclusive"));
     }
@@ -63,7 +76,9 @@ fn describe_verdict(report: &GateReport) -> String {
             format!("{}, but not blocked", summary_of_costs(report))
         }
         GateVerdict::Pass if has_judged_costs(report) => {
-            let is_open = |one: &Finding| one.verdict == FindingVerdict::Inconclusive && one.shift.is_none();
+            let is_open = |one: &Finding| {
+                one.verdict == FindingVerdict::Inconclusive && one.shift.is_none() && !is_unclear(one)
+            };
             let reservation = if costs(report).any(is_open) { ", but not all could be judged" } else { "" };
             format!("{}{reservation}", summary_of_costs(report))
         }

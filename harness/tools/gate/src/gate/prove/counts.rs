@@ -70,7 +70,10 @@ pub(in crate::gate) fn changed_counts(counts: &TierReport) -> Vec<ChangedCount> 
     // A row that the base lacks was not compared, and only gets a note.
     let is_told = |finding: &&Finding| {
         let is_new_row = finding.verdict == FindingVerdict::New && finding.metric.is_empty();
-        !is_new_row && !is_per_message_type(finding) && finding.verdict != FindingVerdict::Passed
+        !is_new_row
+            && !varies(finding)
+            && !is_per_message_type(finding)
+            && finding.verdict != FindingVerdict::Passed
     };
     let mut told: Vec<&Finding> = counts.findings.iter().filter(is_told).collect();
     told.sort_by(|a, b| size_of_change(b).total_cmp(&size_of_change(a)));
@@ -100,6 +103,17 @@ pub(in crate::gate) fn changed_counts(counts: &TierReport) -> Vec<ChangedCount> 
     }
     changed.sort_by_key(|(order, one)| (one.verdict != FindingVerdict::Unsafe, *order));
     changed.into_iter().map(|(_, one)| one).collect()
+}
+
+/// Returns whether a count varies too much between seeds for a verdict.
+fn varies(finding: &Finding) -> bool {
+    finding.verdict == FindingVerdict::Inconclusive && finding.shift.is_some()
+}
+
+/// Returns a note on the counts that vary too much between seeds, if there are any.
+pub(super) fn note_on_variation(counts: &TierReport) -> Option<String> {
+    let varying = counts.findings.iter().filter(|finding| varies(finding)).count();
+    (varying > 0).then(|| format!("seeds do not rule out a loss in {varying} of {} counts", counts.judged))
 }
 
 /// Returns whether a finding counts a single message type. A change may send one type instead of another, so only their

@@ -14,6 +14,8 @@ use crate::report::{
 
 /// Version of the schema of [`Proof`].
 pub const PROOF_SCHEMA_VERSION: u32 = 1;
+/// The p-value from which an inconclusive count is a possible loss.
+const UNLIKELY_P: f64 = 0.001;
 const CPU_TIME: &str = metric::CPU_NS_PER_COMMIT.name();
 
 /// The results for a change to one protocol. A missing result was not checked, because an earlier check had decided.
@@ -156,8 +158,11 @@ impl Proof {
     /// Returns a cost whose estimate is worse by more than its tolerance, but that has no verdict, or a benchmark
     /// that could not be timed at all.
     pub(in crate::gate) fn possible_loss(&self) -> Option<&Finding> {
-        let mut all = [&self.speed, &self.counts].into_iter().flatten().flat_map(|tier| &tier.findings);
         let mut timings = self.speed.iter().flat_map(|tier| &tier.findings);
+        // Among hundreds of counts that vary between seeds, some are beyond their tolerance by chance.
+        let counts = self.counts.iter().flat_map(|tier| &tier.findings);
+        let counts = counts.filter(|one| one.shift.is_none_or(|shift| shift.p <= UNLIKELY_P));
+        let mut all = timings.clone().chain(counts);
         let is_open = |one: &Finding| one.verdict == FindingVerdict::Inconclusive;
         all.find(|one| is_open(one) && worsening_of(one) > Some(one.tolerance))
             .or_else(|| timings.find(|one| is_open(one) && one.metric.is_empty()))
