@@ -22,7 +22,7 @@ pub use arrivals::ArrivalSchedule;
 pub use blocks::BlockCounts;
 pub use closed_loop::{ClosedLoop, ClosedLoopError, burn, burn_ns};
 pub use open_loop::{IntervalRecord, OpenLoop, PhaseRecord, run_phase};
-pub use open_loop::{Turns, drain, run_phase_in_turns, run_phase_with_others};
+pub use open_loop::{SlowLimit, Turns, drain, run_phase_in_turns, run_phase_with_others, run_phase_within};
 pub use outside_stalls::OutsideStalls;
 pub use share::{GeneratorShare, OtherGenerators, PartOfPhase};
 pub use trace::{RequestEnd, SentRequest, Trace};

@@ -27,8 +27,8 @@ const RECOVERY_INTERVALS: f64 = 40.0;
 const MAX_BURST: usize = 64;
 /// The interval at which the generator checks for timeouts, serves the backlog and reads its own CPU time.
 const TIMEOUT_CHECK_INTERVAL_NS: u64 = 1_000_000;
-/// The interval at which the generator checks whether the cluster still accepts requests.
-const REFUSAL_CHECK_INTERVAL_NS: u64 = 500_000_000;
+/// The interval at which the generator checks whether the cluster still accepts requests, and whether too many were slow.
+const STOP_CHECK_INTERVAL_NS: u64 = 500_000_000;
 /// The longest wait for an interval's last requests before the next load's turn, as a share of the interval.
 const MAX_DRAIN_SHARE: f64 = 0.1;
 /// A steady phase is extended until the time outside machine stalls reaches this share of its planned length.
@@ -124,7 +124,21 @@ pub fn run_phase_in_turns(
     phase: &Phase,
     turns: Option<&mut dyn Turns>,
 ) -> PhaseRecord {
-    run(pacer, load, phase, turns, None)
+    run(pacer, load, phase, turns, None, None)
+}
+
+/// The most requests of an interval that may take longer than a response time.
+#[derive(Clone, Copy, Debug)]
+pub struct SlowLimit {
+    /// The response time in nanoseconds.
+    pub response_ns: u64,
+    /// The number of requests.
+    pub requests: u64,
+}
+
+/// Runs one phase on this thread, and ends it once more requests were slow than `limit` allows.
+pub fn run_phase_within(pacer: &Pacer, load: &OpenLoop<'_>, phase: &Phase, limit: SlowLimit) -> PhaseRecord {
+    run(pacer, load, phase, None, None, Some(limit))
 }
 
 /// Runs one phase as one of several generators. The tracker determines which requests this generator sends.
@@ -134,7 +148,7 @@ pub fn run_phase_with_others(
     phase: &Phase,
     others: &mut dyn OtherGenerators,
 ) -> PhaseRecord {
-    run(pacer, load, phase, None, Some(others))
+    run(pacer, load, phase, None, Some(others), None)
 }
 
 fn run(
@@ -143,6 +157,7 @@ fn run(
     phase: &Phase,
     mut turns: Option<&mut dyn Turns>,
     mut others: Option<&mut dyn OtherGenerators>,
+    slow_limit: Option<SlowLimit>,
 ) -> PhaseRecord {
     let mut intervals = Intervals::for_phase(phase);
     if load.book.is_shared() {
@@ -163,8 +178,9 @@ fn run(
         origin_ns: 0,
         due: 0,
         // Loads that take turns, and generators that share a load, must end together.
-        refusal_check_ns: if turns.is_none() && others.is_none() { Some(0) } else { None },
-        is_refused: false,
+        stop_check_ns: if turns.is_none() && others.is_none() { Some(0) } else { None },
+        slow_limit,
+        is_stopped: false,
         lateness: Recorder::new(load.timeout).queue_delay,
     };
     let mut records: Vec<IntervalRecord> = Vec::with_capacity(intervals.planned);
@@ -353,10 +369,10 @@ struct Sender<'a> {
     origin_ns: u64,
     /// The number of requests due so far, including those of other generators.
     due: u64,
-    /// The next time to check whether the cluster still accepts requests, or `None` if other loads or generators also
-    /// send.
-    refusal_check_ns: Option<u64>,
-    is_refused: bool,
+    /// The next time to check whether the phase must end early, or `None` if other loads or generators also send.
+    stop_check_ns: Option<u64>,
+    slow_limit: Option<SlowLimit>,
+    is_stopped: bool,
     lateness: Histogram<u64>,
 }
 
@@ -372,8 +388,9 @@ impl Sender<'_> {
             schedule,
             origin_ns,
             due,
-            refusal_check_ns,
-            is_refused,
+            stop_check_ns,
+            slow_limit,
+            is_stopped,
             lateness,
         } = self;
         let answers: Arc<dyn Answers> = load.book.clone();
@@ -397,12 +414,17 @@ impl Sender<'_> {
                 load.book.give_up_overdue();
                 timeout_check_ns = now + TIMEOUT_CHECK_INTERVAL_NS;
             }
-            if let Some(refusal_check_ns) = refusal_check_ns.as_mut().filter(|at| now >= **at) {
-                *is_refused = load.cluster.refuses().is_some();
-                *refusal_check_ns = now + REFUSAL_CHECK_INTERVAL_NS;
+            if let Some(stop_check_ns) = stop_check_ns.as_mut().filter(|at| now >= **at) {
+                *stop_check_ns = now + STOP_CHECK_INTERVAL_NS;
+                *is_stopped = load.cluster.refuses().is_some()
+                    || slow_limit
+                        .is_some_and(|limit| load.book.slower_than(limit.response_ns) > limit.requests);
+                if *is_stopped {
+                    return offset.saturating_sub(from_ns);
+                }
             }
             if now < intended {
-                if interrupt::requested() || *is_refused {
+                if interrupt::requested() {
                     return offset.saturating_sub(from_ns);
                 }
                 if intended - now > TIMEOUT_CHECK_INTERVAL_NS {
@@ -448,7 +470,7 @@ impl Sender<'_> {
 
     /// Returns whether sending must stop.
     fn should_stop(&self) -> bool {
-        interrupt::requested() || self.is_refused
+        interrupt::requested() || self.is_stopped
     }
 
     /// Shifts the schedule so that the next interval begins now, if this interval ended far too late. Otherwise a slow
@@ -484,6 +506,24 @@ mod tests {
 
     use super::super::holding::Holding;
     use super::*;
+
+    #[test]
+    fn a_phase_ends_once_too_many_requests_were_slow() {
+        let pacer = Pacer::start();
+        let timeout = Duration::from_millis(5);
+        let cluster: Arc<dyn Cluster> = Arc::new(Holding::default());
+        let book = Arc::new(RequestTracker::new(pacer.epoch(), timeout, usize::MAX));
+        let arrivals = Arrivals::Constant;
+        let progress = &Progress::default();
+        let load =
+            OpenLoop { cluster: &cluster, book: &book, arrivals, payload: b"x", timeout, seed: 1, progress };
+        let ramp = Some(Ramp { increment_per_s: 0.0, interval_s: 60.0 });
+        let phase =
+            Phase { kind: PhaseKind::Stress, duration_s: 60.0, rate_per_s: 1e3, ramp, requests: None };
+        let record =
+            run_phase_within(&pacer, &load, &phase, SlowLimit { response_ns: 1_000_000, requests: 10 });
+        assert!((11..60_000).contains(&record.intervals[0].recorder.sent));
+    }
 
     #[test]
     fn an_overload_waits_in_front_of_the_cluster_even_after_its_phase() {

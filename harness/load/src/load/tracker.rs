@@ -443,6 +443,13 @@ impl RequestTracker {
         self.state().recorder.late
     }
 
+    /// Returns the current recorder's count of response times above `response_ns`.
+    pub(super) fn slower_than(&self, response_ns: u64) -> u64 {
+        let state = self.state();
+        let response = &state.recorder.response;
+        response.len() - response.count_between(0, response_ns)
+    }
+
     /// Returns the request timeout.
     pub fn timeout(&self) -> Duration {
         self.timeout

@@ -29,15 +29,16 @@ const STRESS_SHARE: f64 = 0.6;
 /// The time of a sweep's cell, as a multiple of its measured rounds. Other rounds size them.
 const SWEEP_FACTOR: f64 = 1.4;
 /// The time of a long life, of fixed work with its second loop, and of a loop with a log, as multiples of a plain closed loop.
-const LIFE_FACTOR: f64 = 1.7;
-const FIXED_WORK_FACTOR: f64 = 1.35;
+const LIFE_FACTOR: f64 = 2.0;
+const FIXED_WORK_FACTOR: f64 = 1.6;
 const LOG_FACTOR: f64 = 1.8;
 /// The time by which a cycle outlasts its plan: the fault's offset, the election and the catch-up.
 const RECOVERY_S: f64 = 0.25;
 /// The share of the faults in which gossip loses an update, and so waits for its timeout.
 const LOSING_SHARE: f64 = 0.4;
-/// The rate at which a state is built, stored and copied, apart from its time on a link.
+/// The rate at which a state is built, stored and copied, apart from its time on a link, in virtual and in real time.
 const STATE_BYTES_PER_S: f64 = 70e6;
+const REAL_STATE_BYTES_PER_S: f64 = 25e6;
 /// The time to launch, check and stop one group, in commits of a single client.
 const COMMITS_PER_GROUP: f64 = 50.0;
 /// The longest such time of all groups. More groups would not fit their thread, and are not launched.
@@ -133,22 +134,23 @@ impl Estimator {
 
     fn episode_s(&mut self, job: &Job, episode: &Episode) -> f64 {
         let state_bytes = episode.state_bytes().unwrap_or(0) as f64;
-        let state_s = state_bytes / STATE_BYTES_PER_S;
         let cycle_s = episode.cycle_s() + RECOVERY_S;
         let each_s = match episode.load.clock {
             Clock::Real => {
                 let link_s = job.plan.network.bandwidth_bytes_per_s.map_or(0.0, |rate| state_bytes / rate);
                 let may_lose = job.protocol.descriptor().order == Order::Set;
                 let timeout_s = if may_lose { LOSING_SHARE * job.plan.timeout().as_secs_f64() } else { 0.0 };
-                cluster_s(job) + cycle_s + link_s + timeout_s / events::clusters_at_once(job) as f64
+                let state_s = state_bytes / REAL_STATE_BYTES_PER_S;
+                cluster_s(job) + cycle_s + state_s + link_s + timeout_s / events::clusters_at_once(job) as f64
             }
             Clock::Virtual { .. } => {
                 let speed = self.speed(job);
                 let replicas = episode.replicas();
                 cycle_s * (episode.load.rate_per_s * speed.commit_s(replicas, 1) + speed.idle_s(replicas))
+                    + state_bytes / STATE_BYTES_PER_S
             }
         };
-        episode.repeats as f64 * (each_s + state_s)
+        episode.repeats as f64 * each_s
     }
 }
 

@@ -61,7 +61,11 @@ pub fn with_sweep_size(mut plan: Plan) -> Plan {
 /// Multiplies the rates of all phases by `speed`, and shortens the phases so that they send the same requests.
 pub fn speed_up(plan: &mut Plan, speed: f64) {
     if plan.phases.is_empty() {
-        note!("{}: it has no phases, so --speed changes nothing", plan.name);
+        return note!("{}: it has no phases, so --speed changes nothing", plan.name);
+    }
+    if speed != 1.0 {
+        // The scenario's description usually names its own rate.
+        plan.about = format!("at {speed} times its rates, set by --speed");
     }
     for phase in &mut plan.phases {
         phase.rate_per_s *= speed;

@@ -83,7 +83,7 @@ pub(super) fn search(first: &Row, named: &NamedRows) -> Answer {
     let cases = named.shown.iter().flat_map(|row| search_cases(row));
     let steps = Grid::listed("Each rate that was offered", named, &["offered", "step"], &STEP_HEADS, cases);
     let caveat = "The ramp and the short probes miss pauses that are rarer or come later. A probe also misses the target if its \
-                  queue grows.";
+                  queue grows, and a long one ends once it can't meet the target.";
     grids.push(steps.with_findings([format!("{STEP_LEGEND} {caveat}")]));
     Answer { about: "the highest rate that meets the latency target".into(), grids, notes: Vec::new() }
 }

@@ -70,7 +70,8 @@ pub(super) fn longest_s(limits: &KneeSearch, after_probe_s: f64) -> f64 {
 pub(in crate::run) fn usual_s(limits: &KneeSearch, cluster_s: f64) -> f64 {
     const ESTIMATE_PROBES: f64 = 8.0;
     const CONFIRMING_PROBES_PER_ROUND: f64 = 2.0;
-    const ENDURANCE_RUNS: f64 = 2.5;
+    // A failed one ends early.
+    const ENDURANCE_RUNS: f64 = 2.0;
     let ladder = Ladder::new(*limits, Target::default(), 0);
     let round_s = RUNG_SHARES.len() as f64 * limits.probe_s + cluster_s;
     let confirming_s = CONFIRMING_PROBES_PER_ROUND * (limits.confirm_s + cluster_s);
@@ -126,6 +127,11 @@ impl Ladder {
     /// Returns the next probe, or `None` if all have run.
     pub(super) fn next(&self) -> Option<PlannedProbe> {
         self.steps.front().copied()
+    }
+
+    /// Returns whether the next probe is an endurance run.
+    pub(super) fn is_enduring(&self) -> bool {
+        !self.endurance_runs.is_empty()
     }
 
     /// Records the result of the [next](Ladder::next) probe.

@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::scenario::{Arrivals, Phase, PhaseKind, Ramp};
 use consensus_bench_load::interrupt;
-use consensus_bench_load::load::{ArrivalSchedule, OpenLoop, Pacer, Recorder, Turns, drain};
+use consensus_bench_load::load::{
+    ArrivalSchedule, OpenLoop, Pacer, Recorder, SlowLimit, Turns, drain, run_phase_within,
+};
 use consensus_bench_load::machine::{CoresReading, allowed_cores, fixed_computation_ns};
 use tokio::runtime::Handle;
 
@@ -27,6 +29,8 @@ const MAX_SURPLUS_SHARE: f64 = 0.005;
 /// The request count from which the number of Poisson arrivals varies by less than `MAX_SURPLUS_SHARE`.
 const MANY_REQUESTS: f64 = 200_000.0;
 const MAX_SEEDS: u64 = 1_000;
+/// An endurance run ends once this share of all its planned requests was too slow, because its p99 can't recover from that.
+const FAILING_SHARE: f64 = 0.0105;
 
 /// The context for probing one cluster.
 pub(super) struct ProbeRunner<'a> {
@@ -58,7 +62,7 @@ impl ProbeRunner<'_> {
                 break;
             }
             ladder.computations_ns.extend(self.fixed_computation_ns());
-            let probe = self.probe(&load, step)?;
+            let probe = self.probe(&load, step, ladder.is_enduring())?;
             if interrupt::requested() {
                 break;
             }
@@ -88,6 +92,7 @@ impl ProbeRunner<'_> {
         &mut self,
         load: &OpenLoop<'_>,
         PlannedProbe { rate_per_s, duration_s, .. }: PlannedProbe,
+        is_endurance_run: bool,
     ) -> Result<Probe, RunError> {
         // Use a single interval: parts of a probe are not reported, and each would end slightly late.
         let ramp = Some(Ramp { increment_per_s: 0.0, interval_s: duration_s });
@@ -97,7 +102,15 @@ impl ProbeRunner<'_> {
         let cores = cores.flatten().unwrap_or_default();
         let cores_before = CoresReading::of(&cores);
         let before = CoreUse::of(&**load.cluster);
-        let mut record = self.generators.run_phase(self.pacer, load, &phase, None)?;
+        let limit = SlowLimit {
+            response_ns: (self.scenario.target.response_p99_ms * 1e6) as u64,
+            requests: (FAILING_SHARE * rate_per_s * duration_s).ceil() as u64,
+        };
+        let may_end_early = is_endurance_run && self.generators.own_share().is_none();
+        let mut record = match may_end_early {
+            true => run_phase_within(self.pacer, load, &phase, limit),
+            false => self.generators.run_phase(self.pacer, load, &phase, None)?,
+        };
         let sent_until_ns = record.intervals.last().map_or(0, |last| last.start_ns + last.duration_ns);
         let draining_ns = match &record.tail {
             // Other generators have already waited for their answers, and report only how long those took.
@@ -115,8 +128,10 @@ impl ProbeRunner<'_> {
         let cpu_ns = after.cpu.zip(before.cpu).map(|(after, before)| (after - before).others_ns());
         let cpu_ns = cpu_ns.filter(|&cpu_ns| self.measures_cpu && cpu_ns > 0 && commits > 0);
         let Steadiness { p50_ns, p99_ns, .. } = Steadiness::of(&record);
+        let covered_ns: u64 = record.intervals.iter().map(|interval| interval.covered_ns).sum();
+        let was_too_slow = may_end_early && p99_ns > limit.response_ns;
         Ok(Probe {
-            planned_s: duration_s,
+            planned_s: if was_too_slow { covered_ns as f64 / 1e9 } else { duration_s },
             sending_s: sending_ns as f64 / 1e9,
             draining_s: draining_ns as f64 / 1e9,
             commits,
