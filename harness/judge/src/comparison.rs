@@ -20,6 +20,7 @@ use crate::pairing::{CompareOptions, Host, Pairing, Surveys};
 use crate::policy::time_of;
 use crate::report::{Finding, FindingVerdict, Tier, VerdictEffect};
 use crate::timings::Timing;
+use crate::trades::allow_trades;
 
 /// The share of the time limit that is kept for profiles.
 const PROFILES_SHARE: f64 = 0.1;
@@ -111,6 +112,7 @@ pub fn compare(pairings: &[Pairing], options: &CompareOptions<'_>, observer: Obs
         if !interrupt::requested() {
             found.timings.notes.extend(note_on_library(pairing, &found.timings.findings, observer));
         }
+        allow_trades([&mut found.counts, &mut found.timings], options.policy);
         found.timings.judged = found.timings.findings.iter().filter(|one| !one.metric.is_empty()).count();
     }
     found

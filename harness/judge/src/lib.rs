@@ -16,6 +16,7 @@ pub mod policy;
 pub mod report;
 pub mod seeds;
 mod timings;
+mod trades;
 
 pub use blocks::why_not_judged;
 pub use causes::{Explanation, Regression, main_function};
@@ -23,3 +24,4 @@ pub use comparison::{Observer, compare};
 pub use findings::{Findings, describe_unsupported, row_finding, unfinished_finding};
 pub use pairing::{CompareOptions, Host, OTHER_HARNESS, Pairing, RuleOverrides, Surveys, harnesses_differ};
 pub use timings::Timing;
+pub use trades::allow_trades;

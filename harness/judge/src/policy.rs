@@ -4,6 +4,7 @@
 //! [`Policy`] is released with all its public members, so queries that only the harness needs are functions.
 
 mod counts;
+mod default_rules;
 mod legacy;
 mod names;
 mod paired;
@@ -11,7 +12,9 @@ mod scenarios;
 mod target_names;
 mod workspace;
 
+pub(crate) use counts::has_default_ruling;
 pub use counts::{count_rule, instructions_rule, record_rule};
+pub use default_rules::note_on_dropped_rules;
 pub use legacy::with_former_scenarios;
 pub use names::{metric_names, notes_on_rules, rules_for_other_timings};
 pub use paired::{row, sampling_plan, time_of, with_tolerance_of_row};
@@ -78,9 +81,12 @@ pub struct Policy {
     /// The rules for single metrics. If several match, the last one that sets a key wins.
     #[serde(rename = "rule")]
     pub rules: Vec<PolicyRule>,
-    /// Whether the rules are the file's own. Shipped rules may name scenarios that a workspace does not run.
+    /// Whether the default rules apply before the file's own, which otherwise replace them.
+    #[serde(default)]
+    keep_default_rules: bool,
+    /// The number of shipped rules with which `rules` begins. They may name scenarios that a workspace does not run.
     #[serde(skip)]
-    own_rules: bool,
+    shipped_rules: usize,
     /// The tiers whose section in the file states a tolerance.
     #[serde(skip)]
     own_tolerances: Vec<Tier>,
@@ -314,12 +320,17 @@ impl Policy {
         if states(Tier::Paired, "tolerance") {
             in_force.retain(|rule| rule.tolerance.is_none());
         }
-        let own_rules = policy.rules != shipped && policy.rules != in_force;
         if !own.contains_key("rule") {
-            policy.rules = in_force;
+            policy.rules.clone_from(&in_force);
+        }
+        if policy.rules == shipped || policy.rules == in_force {
+            policy.shipped_rules = policy.rules.len();
+        } else if policy.keep_default_rules {
+            policy.shipped_rules = in_force.len();
+            policy.rules.splice(..0, in_force);
         }
         legacy::restore_scenarios(&mut policy, |key| states(Tier::Exact, key));
-        let policy = Policy { own_rules, scenarios: policy.scenarios.clone().relative_to(path), ..policy };
+        let policy = Policy { scenarios: policy.scenarios.clone().relative_to(path), ..policy };
         policy.check(path)?;
         Ok(policy)
     }
@@ -341,12 +352,8 @@ impl Policy {
         within("paired.confirm_pairs", paired.confirm_pairs as f64, 10.0..=1_000.0, "10 to 1000")?;
         within("paired.block_ms", paired.block_ms, 1.0..=60_000.0, "1 to 60000")?;
         within("paired.run_delay", paired.run_delay, 0.0..=1.0, "0 to 1")?;
-        for (index, rule) in self.rules.iter().enumerate() {
-            rule.check().map_err(|reason| PolicyError::Rule {
-                path: path.into(),
-                number: index + 1,
-                reason,
-            })?;
+        for (number, rule) in self.numbered_own_rules() {
+            rule.check().map_err(|reason| PolicyError::Rule { path: path.into(), number, reason })?;
         }
         Ok(())
     }

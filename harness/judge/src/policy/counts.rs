@@ -45,6 +45,13 @@ impl Policy {
     }
 }
 
+/// Returns whether a policy states neither a tolerance nor an effect for a metric.
+pub(crate) fn has_default_ruling(policy: &Policy, tier: Tier, row: &str, metric: &str) -> bool {
+    !policy.states_tolerance(tier, row, metric)
+        && !policy.rules.iter().any(|rule| rule.effect.is_some() && rule.matches(tier, row, metric))
+        && policy.of_base.as_ref().is_none_or(|base| has_default_ruling(base, tier, row, metric))
+}
+
 /// Returns the rule for a count that is compared with the base's.
 pub fn count_rule(policy: &Policy, tier: Tier, row: &str, metric: &str, better: Better) -> CountRule {
     let slack =

@@ -8,7 +8,7 @@ use consensus_bench_run::suite::LIST_COMMAND;
 use consensus_bench_run::workloads::COUNTS;
 
 use super::scenarios::{all_benchmarks, benchmarks_named};
-use super::{ExactPolicy, Policy, PolicyError, PolicyRule, matches_pattern};
+use super::{ExactPolicy, Policy, PolicyError, PolicyRule, matches_pattern, note_on_dropped_rules};
 use crate::benchmark::{Benchmark, WITH_LOG, split_row, without_read_mode};
 use crate::blocks::TimedScenario;
 use crate::report::{Finding, Tier, VerdictEffect};
@@ -55,8 +55,8 @@ impl Policy {
     }
 
     /// Returns the file's own rules, numbered from 1.
-    fn numbered_own_rules(&self) -> impl Iterator<Item = (usize, &PolicyRule)> {
-        self.rules.iter().enumerate().filter(|_| self.own_rules).map(|(index, rule)| (index + 1, rule))
+    pub(super) fn numbered_own_rules(&self) -> impl Iterator<Item = (usize, &PolicyRule)> {
+        (1..).zip(self.rules.iter().skip(self.shipped_rules))
     }
 }
 
@@ -70,7 +70,8 @@ pub fn notes_on_rules(
     counted: &[Finding],
 ) -> Vec<String> {
     let mut notes = notes_on_lists(policy);
-    if !policy.own_rules {
+    notes.extend(note_on_dropped_rules(policy, &[Tier::Paired]));
+    if policy.numbered_own_rules().next().is_none() {
         return notes;
     }
     let benchmarks = [compared, &all_benchmarks(policy).unwrap_or_default()].concat();
@@ -200,7 +201,11 @@ mod tests {
     #[test]
     fn a_rule_that_no_comparison_obeys_gets_a_note() {
         let notes = |rule: &str| {
-            let policy = Policy::parse("p".as_ref(), &format!("[[rule]]\ntolerance = 0.1\n{rule}")).unwrap();
+            let policy = Policy::parse(
+                "p".as_ref(),
+                &format!("keep_default_rules = true\n[[rule]]\ntolerance = 0.1\n{rule}"),
+            )
+            .unwrap();
             notes_on_rules(&policy, &[], &["raft-rs"], &[]).concat()
         };
         for name in ["snapshot", "snapshot/raft-rs", "paths", "over_tcp", "long_life", "low_load", "cost"] {

@@ -21,6 +21,8 @@ use crate::suite::Registration;
 
 /// The name of the path whose mean response time is the outage after a crash.
 pub const FAILOVER: &str = "failover";
+/// The name of the workload that runs the main path.
+pub const SMALL_WRITES: &str = "small_writes";
 
 const DATA_CENTRE: Site = Site { topology: "lan", flush: Duration::from_micros(100) };
 /// Three continents, with flushes that are slow enough to show beside a round trip.
@@ -69,7 +71,7 @@ const fn path(
 
 /// All paths. docs/reference/workloads.md describes them.
 pub static PATHS: [CodePath; 32] = [
-    path("small_writes", "bursts of small writes", writes_only, |script| steady(script, 32, BURST)),
+    path(SMALL_WRITES, "bursts of small writes", writes_only, |script| steady(script, 32, BURST)),
     path(
         "large_commands",
         "bursts of 64 KiB writes",

@@ -6,6 +6,7 @@ use std::time::Instant;
 use consensus_bench_data::machine;
 use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_explore::{FINDINGS, Hang};
+use consensus_bench_judge::allow_trades;
 use consensus_bench_load::interrupt;
 use consensus_bench_process::exit::EXIT_BASELINE;
 use consensus_bench_process::output::with_own_command;
@@ -26,7 +27,7 @@ use super::sides::{BuiltPrograms, Checkouts, io_error};
 use super::tiers::{Gate, empty_report, is_certain_violation, not_run, unfinished};
 use crate::policy::{
     PolicyError, all_benchmarks, files_of_scenarios, ignored_placement_notes, listed_workloads, metric_names,
-    plans_named, project_folder,
+    note_on_dropped_rules, plans_named, project_folder,
 };
 use crate::report::{
     GATE_SCHEMA_VERSION, GateReport, GateVerdict, SideDescription, Tier, TierReport, TierStatus,
@@ -58,6 +59,7 @@ pub fn run_gate(
     gate.sides.notes.append(&mut gate.accepted.notes);
     gate.restrict_to_reached();
     gate.sides.notes.extend(ignored_placement_notes(&options.policy));
+    gate.sides.notes.extend(note_on_dropped_rules(&options.policy, &options.tiers));
     let mut tiers = Vec::new();
     let is_same_code = gate.is_same_code();
     for &tier in &options.tiers {
@@ -88,6 +90,7 @@ pub fn run_gate(
         };
         let seconds = started.elapsed().saturating_sub(gate.time.building - built_for).as_secs_f64();
         tiers.push(TierReport { seconds, ..declared::excuse(report, &strict.policy, &options.policy) });
+        allow_trades(&mut tiers, &strict.policy);
     }
     if let Some(first) = tiers.first_mut() {
         first.findings.extend(edits);
@@ -188,6 +191,7 @@ pub fn judge_built(
         let report = gate.run_tier(tier, &progress)?;
         tiers.push(TierReport { seconds: started.elapsed().as_secs_f64(), ..report });
     }
+    allow_trades(&mut tiers, &options.policy);
     gate.sides.notes.extend(gate.accepted.advice(&tiers, &names));
     Ok(gate_report(options, tiers, Some(side(&programs.base)), side(&programs.head), gate.sides.notes))
 }

@@ -1,0 +1,114 @@
+//! Lets a good trade pass with a warning: a little more heap for fewer allocations or instructions, as when a buffer is
+//! kept for reuse.
+
+use std::collections::BTreeSet;
+
+use consensus_bench_data::metric::{
+    HELD_HEAP_BYTES, SETTLED_HEAP_BYTES, TOTAL_ALLOCATIONS, TOTAL_INSTRUCTIONS,
+};
+use consensus_bench_run::workloads::SMALL_WRITES;
+
+use crate::benchmark::split_row;
+use crate::policy::{Policy, has_default_ruling};
+use crate::report::{Finding, FindingVerdict, TierReport, VerdictEffect, worsening_of};
+
+/// The growth of the heap below which it can be traded.
+const MAX_GROWTH: f64 = 0.1;
+
+/// Turns the findings on a traded heap into warnings, and adds a note on them. The gains may be in any of the tiers.
+pub fn allow_trades<'a>(tiers: impl IntoIterator<Item = &'a mut TierReport>, policy: &Policy) {
+    let tiers: Vec<&mut TierReport> = tiers.into_iter().collect();
+    let is_gain = |one: &&Finding| {
+        one.verdict == FindingVerdict::Improved
+            && [TOTAL_ALLOCATIONS, TOTAL_INSTRUCTIONS].iter().any(|key| key.name() == one.metric)
+    };
+    let gains = tiers.iter().flat_map(|tier| &tier.findings).filter(is_gain);
+    let with_gains: BTreeSet<String> = gains.map(|one| one.row.clone()).collect();
+    for report in tiers {
+        let mut traded = Vec::new();
+        for finding in &mut report.findings {
+            let is_small_block = finding.verdict == FindingVerdict::Regressed
+                && finding.effect == VerdictEffect::Block
+                && worsening_of(finding).is_some_and(|growth| growth < MAX_GROWTH);
+            if is_small_block
+                && row_of_gain(finding).is_some_and(|row| with_gains.contains(&row))
+                && has_default_ruling(policy, report.tier, &finding.row, &finding.metric)
+            {
+                finding.effect = VerdictEffect::Warn;
+                traded.push(finding.row.as_str());
+            }
+        }
+        if !traded.is_empty() {
+            report.notes.push(format!(
+                "under {} % more heap only warns where it saves allocations or instructions: {}",
+                100.0 * MAX_GROWTH,
+                traded.join(", ")
+            ));
+        }
+    }
+}
+
+/// Returns the row in which a gain pays for a finding, or `None` if the finding is not on the heap.
+fn row_of_gain(finding: &Finding) -> Option<String> {
+    if finding.metric == SETTLED_HEAP_BYTES.name() {
+        // A long life has no counts of its own, and consists of small writes.
+        return Some(format!("{SMALL_WRITES}/{}", split_row(&finding.row).1?));
+    }
+    (finding.metric == HELD_HEAP_BYTES.name()).then(|| finding.row.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench_data::metric::{Key, TOTAL_MESSAGES};
+    use consensus_bench_data::results::Better;
+
+    use super::*;
+    use crate::report::{Tier, empty_report};
+
+    type Change<'a> = (Tier, &'a str, &'a Key, f64);
+
+    fn blocks(policy: &str, loss: Change<'_>, gain: Change<'_>) -> bool {
+        let mut tiers = [loss, gain].map(|(tier, row, key, head)| {
+            let finding = Finding {
+                metric: key.to_string(),
+                better: Better::Lower,
+                verdict: if head > 100.0 { FindingVerdict::Regressed } else { FindingVerdict::Improved },
+                base: Some(100.0),
+                head: Some(head),
+                ..Finding::about(row, VerdictEffect::Block)
+            };
+            TierReport { findings: vec![finding], ..empty_report(tier) }
+        });
+        allow_trades(&mut tiers, &Policy::parse("p".as_ref(), policy).unwrap());
+        let blocks = tiers[0].findings[0].effect == VerdictEffect::Block;
+        assert_eq!(tiers[0].notes.is_empty(), blocks);
+        blocks
+    }
+
+    const HEAP: Change<'_> = (Tier::Exact, "small_writes/a", HELD_HEAP_BYTES, 106.0);
+    const ALLOCATIONS: Change<'_> = (Tier::Exact, "small_writes/a", TOTAL_ALLOCATIONS, 52.0);
+
+    #[test]
+    fn a_little_heap_is_traded_for_allocations_or_instructions_of_its_workload() {
+        assert!(!blocks("", HEAP, ALLOCATIONS));
+        assert!(!blocks("", HEAP, (Tier::Instructions, HEAP.1, TOTAL_INSTRUCTIONS, 80.0)));
+        assert!(!blocks("", (Tier::Paired, "long_life/a", SETTLED_HEAP_BYTES, 106.0), ALLOCATIONS));
+        assert!(blocks("", (Tier::Exact, HEAP.1, HELD_HEAP_BYTES, 110.5), ALLOCATIONS));
+        assert!(blocks("", (Tier::Exact, HEAP.1, TOTAL_MESSAGES, 106.0), ALLOCATIONS));
+        assert!(blocks("", HEAP, (Tier::Exact, HEAP.1, TOTAL_MESSAGES, 52.0)));
+        assert!(blocks("", HEAP, (Tier::Exact, "idle/a", TOTAL_ALLOCATIONS, 52.0)));
+    }
+
+    #[test]
+    fn what_a_policy_states_keeps_its_meaning() {
+        let rule = "[[rule]]\nmetric = 'held_heap_bytes'";
+        for policy in [
+            "exact.tolerance = 0.02",
+            &format!("{rule}\ntolerance = 0.05"),
+            &format!("{rule}\neffect = 'block'"),
+        ] {
+            assert!(blocks(policy, HEAP, ALLOCATIONS), "{policy}");
+        }
+        assert!(!blocks(&format!("{rule}\nowner = 'storage'"), HEAP, ALLOCATIONS));
+    }
+}
