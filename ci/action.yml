@@ -85,6 +85,7 @@ runs:
           ~/.cargo/git
           ${{ inputs.folder }}/target/consensus-bench/gate/base-target
           ${{ inputs.folder }}/target/consensus-bench/gate/head-target
+          ${{ inputs.folder }}/target/consensus-bench/gate/tree-target
           ${{ inputs.folder }}/target/consensus-bench/gate/*-files.json
         key: consensus-bench-${{ steps.compiler.outputs.key }}-${{ hashFiles(format('{0}/Cargo.lock', inputs.folder)) }}-${{ github.sha }}
         restore-keys: |
@@ -129,6 +130,7 @@ runs:
           ~/.cargo/git
           ${{ inputs.folder }}/target/consensus-bench/gate/base-target
           ${{ inputs.folder }}/target/consensus-bench/gate/head-target
+          ${{ inputs.folder }}/target/consensus-bench/gate/tree-target
           ${{ inputs.folder }}/target/consensus-bench/gate/*-files.json
         key: ${{ steps.cache.outputs.cache-primary-key }}
 

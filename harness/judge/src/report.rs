@@ -28,6 +28,9 @@ pub const ENTRY_MARKER: &str = ":\n\n";
 /// The row of the finding that says that no count could be compared with the base's.
 pub const UNJUDGED_ROW: &str = "base/counts";
 
+/// The row of the finding that says that changed sources gave the base's program.
+pub const SAME_PROGRAM_ROW: &str = "sources/head";
+
 /// The gate's report on a change.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct GateReport {
@@ -277,6 +280,12 @@ pub fn size_of_change(finding: &Finding) -> f64 {
     let ratio = finding.base.zip(finding.head).map(|(base, head)| head / base);
     let size = finding.shift.map(|shift| 1.0 + shift.relative).or(ratio).map(|ratio| ratio.ln().abs());
     size.filter(|size| !size.is_nan() && finding.better != Better::Neither).unwrap_or(0.0)
+}
+
+/// Returns the finding that changed sources gave the base's program, so that no comparison can judge them.
+pub fn same_program_finding(reason: String) -> Finding {
+    let about = Finding::about(SAME_PROGRAM_ROW, VerdictEffect::Warn);
+    Finding { verdict: FindingVerdict::Inconclusive, reason: Some(reason), ..about }
 }
 
 /// Returns a violation as one that the change has not caused.

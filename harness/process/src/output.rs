@@ -14,11 +14,17 @@ pub use streams::{check_stdout, has_failed, line, report_error, write_stderr, wr
 
 /// The command that starts this suite, if it differs from the default.
 static COMMAND: OnceLock<&str> = OnceLock::new();
+static BUILD_COMMAND: OnceLock<String> = OnceLock::new();
 const DEFAULT_COMMAND: &str = "cargo consensus-bench ";
 
 /// Sets the command that hints show instead of `cargo consensus-bench`. Call this at the start of `main`.
 pub fn use_command(command: &'static str) {
     COMMAND.set(command).ok();
+}
+
+/// Sets the command that hints show, however this program was called. It is for a build that the usual command does not make.
+pub fn use_build_command(command: String) {
+    BUILD_COMMAND.set(command).ok();
 }
 
 /// Rewrites a hint to use the command that starts this suite.
@@ -31,7 +37,10 @@ pub fn with_own_command(hint: impl Into<String>) -> String {
     let own = COMMAND.get().copied().unwrap_or(DEFAULT_COMMAND.trim_end());
     let here = std::env::current_dir().unwrap_or_default();
     let hint = named_manifests::substitute_paths(&hint, DEFAULT_COMMAND, &named_manifests::all());
-    substitute_command(&called, own, is_known_command(&here, own), hint)
+    match BUILD_COMMAND.get() {
+        Some(command) => hint.replace(DEFAULT_COMMAND, &format!("{command} ")),
+        None => substitute_command(&called, own, is_known_command(&here, own), hint),
+    }
 }
 
 /// Returns ` --file PATH` if this process was given a scenario file, for a hint that names one of its scenarios.

@@ -29,7 +29,7 @@ pub use baselines::{BaselineEntry, BaselineLocation, check_name};
 use consensus_bench_data::exact_values::ExactValues;
 pub use features::{features_of, own_features};
 pub use identical::are_stripped_identical;
-pub use made_by::{git_commit, lock_file_of, note_program};
+pub use made_by::{changed_sources, git_commit, lock_file_of, note_program};
 pub use programs::{ProgramError, write_stripped, write_with_symbols};
 pub use run_folder::RunFolder;
 pub use saving::{NotSaved, SaveError, SaveReport};

@@ -77,6 +77,18 @@ pub fn lock_file_of(commit: &str) -> Option<String> {
     Path::new(&prefix).ancestors().find_map(id_in)
 }
 
+/// Returns the Rust files and manifests that differ between a commit and another, or without one the working tree. Tests and
+/// examples are left out. Returns `None` if this clone lacks a commit.
+pub fn changed_sources(base: &str, head: Option<&str>) -> Option<Vec<PathBuf>> {
+    let commits: Vec<&str> = [base].into_iter().chain(head).collect();
+    let top = git(&["rev-parse", "--show-toplevel"])
+        .filter(|_| commits.iter().all(|commit| commit.bytes().all(|byte| byte.is_ascii_hexdigit())))?;
+    let diff = ["-C", &top, "diff", "--name-only", "-z", "--no-renames", "--no-ext-diff"];
+    let listed = git(&[&diff[..], &commits, &["--", "*.rs", "*Cargo.toml", "*Cargo.lock"]].concat())?;
+    let is_built = |file: &&str| !file.split('/').any(|part| part == "tests" || part == "examples");
+    Some(listed.split_terminator('\0').filter(is_built).map(|file| Path::new(&top).join(file)).collect())
+}
+
 /// Runs git without letting it lock the index, because the lock would remain if git were killed.
 fn git(arguments: &[&str]) -> Option<String> {
     let output =

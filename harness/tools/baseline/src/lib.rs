@@ -10,6 +10,7 @@ mod outcome;
 mod programs;
 mod sides;
 mod subjects;
+mod unbuilt;
 
 use std::collections::BTreeSet;
 
@@ -21,6 +22,7 @@ use consensus_bench_data::scenario::ScenarioError;
 use consensus_bench_data::task::TaskDifference;
 use consensus_bench_judge::benchmark::Benchmark;
 use consensus_bench_judge::policy::{listed_benchmarks, notes_on_rules};
+use consensus_bench_judge::report::same_program_finding;
 use consensus_bench_judge::{CompareOptions, Observer, compare};
 use consensus_bench_profile::{find_causes, library_share};
 
@@ -123,6 +125,18 @@ pub fn compare_recorded(
     outcome.is_incomplete = is_foreign
         || !subjects.lacking.is_empty()
         || subjects.lacks_program && outcome.answer.values().is_empty();
+    let of_wanted = selection.wanted.iter().filter_map(|wanted| {
+        let [of_base, of_head] = sides.map(|side| side.row_for(options.store, &wanted.protocol));
+        Some((of_base?, of_head))
+    });
+    let mut runs = BTreeSet::new();
+    let unbuilt = (of_both.iter().map(|&(_, of_base, of_head)| (of_base, Some(of_head))).chain(of_wanted))
+        .filter(|(of_base, of_head)| runs.insert((&of_base.run.run_id, of_head.map(|one| &one.run.run_id))))
+        .find_map(|(of_base, of_head)| subjects.unbuilt_change(of_base, of_head));
+    if let Some(change) = unbuilt {
+        outcome.answer.findings.counts.findings.push(same_program_finding(change.reason()));
+        outcome.may_miss_change = change.may_be_missed;
+    }
     Ok(outcome)
 }
 
@@ -141,6 +155,7 @@ fn without_findings(sides: [RecordedSide<'_>; 2], comparison: Comparison) -> Out
             ..Answer::default()
         },
         is_incomplete: false,
+        may_miss_change: false,
         has_idle_head: comparison
             .rows
             .iter()

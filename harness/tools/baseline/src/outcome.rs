@@ -20,6 +20,8 @@ pub struct Outcome {
     pub judged: JudgedComparison,
     /// Whether the base lacks something that it should have.
     pub(crate) is_incomplete: bool,
+    /// Whether the head's program may be older than its sources.
+    pub(crate) may_miss_change: bool,
     /// Whether a stored row of the head has served nothing, which is worse however its program performs now.
     pub(crate) has_idle_head: bool,
 }
@@ -39,7 +41,7 @@ impl Outcome {
             _ if findings.failures.iter().any(|(_, error)| matches!(error, ComparisonError::NoRoom(_))) => {
                 EXIT_TOOL
             }
-            _ if is_damaged => EXIT_BASELINE,
+            _ if is_damaged || fail_on_regression && self.may_miss_change => EXIT_BASELINE,
             // The policy only warns of these regressions.
             EXIT_REGRESSION => self.judged.not_compared().map_or(EXIT_OK, |_| EXIT_BASELINE),
             // A timing that is too noisy fails nothing, even if it is the only one.
@@ -181,8 +183,13 @@ mod tests {
     fn codes(metric: &str, verdict: FindingVerdict, effect: VerdictEffect) -> [u8; 2] {
         let none = NamedRuns { name: String::new(), runs: Vec::new() };
         let judged = JudgedComparison { comparison: compare_rows(&none, &none), side_by_side: Vec::new() };
-        let mut outcome =
-            Outcome { answer: Answer::default(), judged, is_incomplete: false, has_idle_head: false };
+        let mut outcome = Outcome {
+            answer: Answer::default(),
+            judged,
+            is_incomplete: false,
+            may_miss_change: false,
+            has_idle_head: false,
+        };
         let mut found = Findings::default();
         for (metric, verdict) in [("p50", Passed), (metric, verdict)] {
             let reason = Some("why".into());

@@ -20,6 +20,7 @@ use crate::options::{RerunOptions, Wanted};
 use crate::outcome::not_run;
 use crate::programs::PreparedPrograms;
 use crate::sides::{RecordedSide, current_program};
+use crate::unbuilt::SourceChange;
 
 /// Both sides would run the current build of a replica program.
 const PIPED_REASON: &str =
@@ -223,6 +224,26 @@ impl<'a> Subjects<'a> {
             }
         }
         self.push(pairing, None);
+    }
+
+    /// Returns the change of sources between the runs of two rows, if both are the same program even so. Without a row, the head
+    /// is this program.
+    pub(crate) fn unbuilt_change(
+        &mut self,
+        of_base: RowOfRun<'_>,
+        of_head: Option<RowOfRun<'_>>,
+    ) -> Option<SourceChange> {
+        let store = self.options.store;
+        let of_head = of_head.filter(|_| self.sides[HEAD].reference.is_some());
+        let change = SourceChange::between(of_base.run, of_head.map(|one| one.run))
+            .filter(|_| !is_piped(of_base.row))?;
+        let base = self.sides[BASE].setup_of(store, of_base).ok()?.program;
+        let head = of_head
+            .map_or_else(current_program, |row| Ok(self.sides[HEAD].setup_of(store, row)?.program))
+            .ok()?;
+        let base = self.programs.prepare(&base).ok()?;
+        let head = self.programs.prepare(&head).ok()?;
+        self.programs.are_identical(&base, &head).then_some(change)
     }
 
     /// Adds a note if the base of a pairing has taken settings from a row that the head does not share.

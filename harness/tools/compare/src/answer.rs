@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use consensus_bench_data::escape::{as_typed, printable};
-use consensus_bench_judge::report::{Finding, FindingVerdict};
+use consensus_bench_judge::report::{Finding, FindingVerdict, SAME_PROGRAM_ROW};
 use consensus_bench_judge::{Findings, main_function};
 use consensus_bench_table::quantity::{NOTHING, counted};
 use consensus_bench_table::{Cell, Table, distinct};
@@ -47,6 +47,11 @@ impl Answer {
                 Value { finding, is_count, causes: causes.map_or(&[], Vec::as_slice) }
             })
             .collect()
+    }
+
+    /// Returns whether changed sources gave the base's program, so that equal values say nothing about them.
+    pub fn has_unbuilt_change(&self) -> bool {
+        self.findings.iter().any(|finding| finding.row == SAME_PROGRAM_ROW)
     }
 
     /// Returns the text of the screen.
@@ -134,7 +139,7 @@ impl Answer {
             lines.push(format!("{NOTHING}: left out, because other programs used the cores"));
         }
         if values.iter().any(|value| !value.is_count && value.is_equal() && value.finding.base.is_none()) {
-            lines.push("Where both sides are the same program, nothing was timed. If you changed sources, they gave the same code.".into());
+            lines.push("Where both sides are the same program, nothing was timed.".into());
         }
         lines
     }
@@ -188,6 +193,9 @@ impl Answer {
             .any(|one| matches!(one.verdict, FindingVerdict::Unsafe | FindingVerdict::Missing));
         match open {
             _ if !lines.is_empty() || has_failed => lines,
+            _ if self.has_unbuilt_change() => {
+                vec!["No verdict: the changed sources gave the base's program.".into()]
+            }
             _ if open == values.len() => vec!["No verdict: nothing could be judged.".into()],
             0 => vec!["No change was found.".into()],
             _ => vec![format!(

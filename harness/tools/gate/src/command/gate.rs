@@ -7,8 +7,8 @@ use std::time::Duration;
 use crate::gate::output::{OutputFormat, render, render_details, write};
 use crate::gate::report::{GateReport, GateVerdict, Tier};
 use crate::gate::{
-    Choice, GateError, GateOptions, Programs, as_typed, compare_programs, compare_protocols, hang_report,
-    report_of, run_gate,
+    Choice, Ended, GateError, GateOptions, Programs, as_typed, compare_programs, compare_protocols,
+    hang_report, report_of, run_gate_as_head,
 };
 use clap::builder::{EnumValueParser, StringValueParser};
 use clap::{Args, ValueEnum};
@@ -199,7 +199,7 @@ impl Gate {
         let commit = git_commit();
         let report_hang =
             |hang| self.judging.show(&hang_report(&hang, &store, &options, commit.clone()), None);
-        let report = self.judging.judge(
+        let ended = self.judging.judge(
             || {
                 Steps::counted(options.tiers.iter().map(|tier| tier.name()))
                     .sparse()
@@ -207,10 +207,16 @@ impl Gate {
                     .begin("")
             },
             |progress| {
-                with_watchdog(stack_of_thread, report_hang, || run_gate(suite, &store, &options, progress))
+                with_watchdog(stack_of_thread, report_hang, || {
+                    run_gate_as_head(suite, &store, &options, progress)
+                })
             },
-            |report| report.verdict == GateVerdict::Unsafe,
+            |ended| matches!(ended, Ended::Judged(report) if report.verdict == GateVerdict::Unsafe),
         )?;
+        let report = match ended {
+            Ended::Judged(report) => *report,
+            Ended::NotHead(head) => return Err(head.take_over(&store).into()),
+        };
         let relies_on_all = self.judging.strict && options.tiers_named;
         Ok(self.judging.show(&if relies_on_all { report.relied_on() } else { report }, None))
     }

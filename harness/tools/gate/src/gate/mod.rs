@@ -22,6 +22,7 @@ mod coverage;
 mod declared;
 mod error;
 mod exact;
+mod hand_over;
 pub mod instructions;
 mod instructions_error;
 mod known;
@@ -66,7 +67,7 @@ pub use prove::{
     ProveError, ProveOptions, SCHEDULES, prove,
 };
 pub use record::judge_counts;
-pub(crate) use run::hang_report;
+pub(crate) use run::{Ended, hang_report, run_gate_as_head};
 pub use run::{Programs, judge_built, run_gate};
 pub use safety::judge_safety;
 pub use targets::judge_targets;

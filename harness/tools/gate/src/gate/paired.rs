@@ -11,13 +11,12 @@ use consensus_bench_judge::{CompareOptions, Findings, Observer, Pairing, compare
 use consensus_bench_paired::{PAIRED_METRICS, PairError};
 use consensus_bench_process::named_manifests;
 use consensus_bench_profile::{find_causes, library_share};
-use consensus_bench_store::{are_stripped_identical, write_stripped};
 
 use self::judging::{ComparisonOutcome, consider_noise, first_failure, report_of_timings};
 use super::error::GateError;
 use super::listings::Listings;
 use super::options::{BASE, HEAD};
-use super::sides::BuiltPrograms;
+use super::sides::{BuiltPrograms, is_same_program};
 use super::tiers::{Gate, empty_report};
 use crate::noise::{NOISE_FILE, Noise};
 use crate::policy::{Policy, row};
@@ -159,18 +158,6 @@ pub(super) fn require_commits(found: &Findings, pairings: &[Pairing]) -> Result<
         Some(PairError::Unsafe { arm, .. }) if arm == HEAD => Ok(()),
         failure => failure.map_or(Ok(()), Err),
     }
-}
-
-/// Returns whether two programs are identical in everything that runs, as after a change to comments.
-pub(super) fn is_same_program(one: &Path, other: &Path) -> bool {
-    let Ok(folder) = tempfile::tempdir() else { return false };
-    let stripped = |program: &Path, name: &str| {
-        let path = folder.path().join(name);
-        write_stripped(program, &path).ok().map(|_| path)
-    };
-    stripped(one, BASE)
-        .zip(stripped(other, HEAD))
-        .is_some_and(|(one, other)| are_stripped_identical(&one, &other))
 }
 
 /// Measures and judges a comparison. `progress` is called with the current step.

@@ -20,6 +20,7 @@ use super::accepted::{self, Acceptances};
 use super::counting::counted_plans;
 use super::declared;
 use super::error::GateError;
+use super::hand_over::HeadBuild;
 use super::options::{BASE, GateOptions, HEAD};
 use super::record::{EXACT_PATH, has_no_counts};
 use super::schedule_files::hang_finding;
@@ -31,22 +32,56 @@ use crate::policy::{
 };
 use crate::report::{
     GATE_SCHEMA_VERSION, GateReport, GateVerdict, SideDescription, Tier, TierReport, TierStatus,
-    VerdictEffect, with_verdict_required,
+    VerdictEffect, same_program_finding, with_verdict_required,
 };
+
+const UNBUILT_REASON: &str = "they have changed, but the head's program is the base's; if the change needs a cargo feature, add \
+    that to `arguments` in [build] of the policy";
 
 /// Runs the tiers on the selected protocols of a suite, and returns the report. If one of several tiers fails, the
 /// findings of the others are kept. An interrupt is an error, unless a violation was found before it. `progress` is
-/// called with the current step.
+/// called with the current step. The suite is taken for the head's, so build the calling program as the policy says.
 pub fn run_gate(
     suite: &Suite,
     store: &Store,
     options: &GateOptions,
     progress: impl Fn(&str) + Sync,
 ) -> Result<GateReport, GateError> {
+    run_tiers(suite, store, options, Checkouts::find(store, options)?, progress)
+}
+
+/// The way in which the running program ends its part of a gate.
+pub(crate) enum Ended {
+    Judged(Box<GateReport>),
+    /// Another program is the head's build, and must judge.
+    NotHead(HeadBuild),
+}
+
+/// Runs the gate like [`run_gate`] if the running program is the head's build, and otherwise builds the head.
+pub(crate) fn run_gate_as_head(
+    suite: &Suite,
+    store: &Store,
+    options: &GateOptions,
+    progress: impl Fn(&str) + Sync,
+) -> Result<Ended, GateError> {
+    let mut sides = Checkouts::find(store, options)?;
+    Ok(match HeadBuild::unless_running(&mut sides, options, &progress)? {
+        Some(head) => Ended::NotHead(head),
+        None => Ended::Judged(run_tiers(suite, store, options, sides, progress)?.into()),
+    })
+}
+
+fn run_tiers(
+    suite: &Suite,
+    store: &Store,
+    options: &GateOptions,
+    sides: Checkouts<'_>,
+    progress: impl Fn(&str) + Sync,
+) -> Result<GateReport, GateError> {
     check_policy(suite, store, options)?;
     let names: Vec<_> = suite.all().iter().map(|registration| registration.name.as_str()).collect();
     let suite = &suite.select(&options.protocols)?;
-    let sides = Checkouts::find(store, options)?.with_running_program();
+    let sides = sides.with_working_build();
     let edits = declared::edits(&sides.commits, options);
     let mut strict = declared::under_both_policies(&sides.commits, options);
     strict.counts_of_base |= sides.commits.base.is_some()
@@ -94,6 +129,11 @@ pub fn run_gate(
     }
     if let Some(first) = tiers.first_mut() {
         first.findings.extend(edits);
+    }
+    if let Some(of_costs) = tiers.iter_mut().find(|one| !matches!(one.tier, Tier::Safety | Tier::Targets))
+        && gate.sides.has_unbuilt_change()
+    {
+        of_costs.findings.push(same_program_finding(UNBUILT_REASON.into()));
     }
     if let seconds @ 1.. = gate.time.building.as_secs() {
         gate.sides.notes.push(format!(

@@ -10,9 +10,11 @@ use std::time::Duration;
 use consensus_bench_data::escape::as_typed;
 use consensus_bench_load::interrupt;
 use consensus_bench_process::caller::folder_of_caller;
-use consensus_bench_process::named_manifests::NamedManifest;
+use consensus_bench_process::child::own_program;
+use consensus_bench_process::exit::EXIT_BASELINE;
+use consensus_bench_process::named_manifests::{self, NamedManifest};
 use consensus_bench_process::output::note;
-use consensus_bench_store::Store;
+use consensus_bench_store::{Store, are_stripped_identical, write_stripped};
 
 use super::commits::Commits;
 use super::error::GateError;
@@ -22,8 +24,9 @@ use super::reach::{self, SourceChange};
 use super::source::lock_file::{self, LockFile};
 use super::source::metadata::Metadata;
 use super::source::neighbours::NeighbourLinks;
-use super::source::{self, SourceError, Worktree, dependencies, running};
-use crate::policy::BuildPolicy;
+use super::source::running::WorkingBuild;
+use super::source::{self, SourceError, Worktree, dependencies};
+use crate::policy::{BuildPolicy, Policy};
 
 const LOCK_RETRY_DELAY: Duration = Duration::from_millis(200);
 
@@ -55,8 +58,12 @@ pub(super) struct Checkouts<'a> {
     surroundings: Option<(NeighbourLinks, File)>,
     built: Option<BuiltPrograms>,
     base: Option<BuiltSide>,
-    /// Whether the running program may serve as the head's.
-    uses_running_program: bool,
+    /// The build of the working tree, if it is a workspace.
+    working: Option<WorkingBuild>,
+    /// The build that replaces the default one, which knows only the package of this repository.
+    own_build: Option<BuildPolicy>,
+    /// Whether the build of the working tree may serve as the head's.
+    uses_working_build: bool,
     /// Notes for the report, one sentence each.
     pub(super) notes: Vec<String>,
 }
@@ -66,7 +73,9 @@ impl<'a> Checkouts<'a> {
     pub(super) fn find(store: &'a Store, options: &'a GateOptions) -> Result<Self, GateError> {
         let mut notes = Vec::new();
         let commits = Commits::resolve(store, options, &mut notes)?;
-        Ok(Checkouts { notes, ..Checkouts::of(store, options, commits) })
+        let working = WorkingBuild::find(&source::workspace(store), &store.home.join(FOLDER)).ok();
+        let own_build = working.as_ref().and_then(build_of_started_program);
+        Ok(Checkouts { notes, working, own_build, ..Checkouts::of(store, options, commits) })
     }
 
     fn of(store: &'a Store, options: &'a GateOptions, commits: Commits) -> Self {
@@ -78,14 +87,16 @@ impl<'a> Checkouts<'a> {
             surroundings: None,
             built: None,
             base: None,
-            uses_running_program: false,
+            working: None,
+            own_build: None,
+            uses_working_build: false,
             notes: Vec::new(),
         }
     }
 
-    /// Saves the build of the head if the running program is what that build would make.
-    pub(super) fn with_running_program(self) -> Self {
-        Checkouts { uses_running_program: true, ..self }
+    /// Saves the build of the head if that of the working tree is shown to be the same.
+    pub(super) fn with_working_build(self) -> Self {
+        Checkouts { uses_working_build: true, ..self }
     }
 
     /// Creates the sides from programs that are already built.
@@ -119,10 +130,81 @@ impl<'a> Checkouts<'a> {
     }
 
     /// Returns how a side is built, which its own policy says.
-    fn build_of(&self, side: &str) -> &BuildPolicy {
+    pub(super) fn build_of(&self, side: &str) -> &BuildPolicy {
         let of_base =
             self.commits.base.as_ref().and_then(|base| base.policy.as_ref()).filter(|_| side == BASE);
-        &of_base.unwrap_or(&self.options.policy).build
+        let stated = &of_base.unwrap_or(&self.options.policy).build;
+        self.own_build.as_ref().filter(|_| is_default(stated)).unwrap_or(stated)
+    }
+
+    /// Returns whether the policy or the workspace says which program is the head's.
+    pub(super) fn knows_build(&self) -> bool {
+        let build = self.build_of(HEAD);
+        self.own_build.is_some()
+            || !is_default(build)
+            || self.working.as_ref().is_some_and(|working| working.package_of(&build.program).is_some())
+    }
+
+    /// Builds the program that runs the tiers. It is that of the head's commit if there is a base, and that of the working
+    /// tree if there is none or the tree has changes.
+    pub(super) fn build_head_to_judge(&mut self, progress: &impl Fn(&str)) -> Result<PathBuf, GateError> {
+        let built_one = |package: &str| progress(&format!("building {HEAD}: {package}"));
+        if self.commits.both_if_clean().is_some() {
+            match self.check_out() {
+                // The tiers that need the base report it.
+                Err(error) if error.exit_code() == EXIT_BASELINE => {}
+                checked_out => _ = checked_out?,
+            }
+        }
+        let build = self.build_of(HEAD);
+        if let Some([_, tree]) = &self.trees {
+            let build_commit = || {
+                tree.build_with_progress(
+                    HEAD,
+                    &build.arguments,
+                    &build.program,
+                    &self.target(HEAD),
+                    &built_one,
+                )
+            };
+            return Ok(self.working_as_head(&built_one).map_or_else(build_commit, Ok)?);
+        }
+        let working = WorkingBuild::find(&source::workspace(self.store), &self.store.home.join(FOLDER))
+            .map_err(|output| SourceError::Build { name: HEAD.into(), output })?;
+        Ok(working.build(HEAD, build, self.commits.base.is_none(), &built_one)?)
+    }
+
+    /// Returns the program of the working tree, if it is shown to be built from the head's commit.
+    fn working_as_head(&self, progress: &dyn Fn(&str)) -> Option<PathBuf> {
+        let [_, tree] = self.trees.as_ref()?;
+        let root = &self.commits.head.as_ref()?.repository.root;
+        self.working.as_ref()?.as_build_of(tree, root, self.build_of(HEAD), progress)
+    }
+
+    /// Adds a note if the working tree is judged, and has another lock file than its commit.
+    pub(super) fn note_edited_lock_file(&mut self) {
+        let head = self.commits.head.as_ref().filter(|_| self.commits.both_if_clean().is_none());
+        let is_edited = head.is_some_and(|head| {
+            let place = head.path_of(lock_file::FILE);
+            let committed = head.repository.file_at(&head.commit, &place);
+            committed.is_some() && committed != std::fs::read(head.repository.root.join(place)).ok()
+        });
+        self.notes.extend(is_edited.then(|| {
+            "the head is built with the working tree's Cargo.lock, which differs from the committed one"
+                .into()
+        }));
+    }
+
+    /// Returns whether the change edits sources, and both sides were built and are the same program even so.
+    pub(super) fn has_unbuilt_change(&self) -> bool {
+        let is_source =
+            |file: &&String| [".rs", "Cargo.toml", lock_file::FILE].iter().any(|end| file.ends_with(end));
+        let head = self.built.as_ref().map(|built| built.head.clone()).or_else(own_program);
+        named_manifests::all().is_empty()
+            && self.base.as_ref().zip(head).is_some_and(|(base, head)| {
+                self.commits.changed_code().is_some_and(|files| files.iter().any(is_source))
+                    && is_same_program(&base.program, &head)
+            })
     }
 
     /// Returns the changes to the code, or `None` if there is no base or there are uncommitted changes.
@@ -163,6 +245,7 @@ impl<'a> Checkouts<'a> {
             let trees = [tree(BASE, &base.commit)?, tree(HEAD, &head.commit)?];
             let toolchains = compare_toolchains(&trees)?;
             let lenders = [&root.join(&head.workspace_path), &trees[1].folder];
+            let committed = trees.each_ref().map(|tree| lock_file::read(&tree.folder));
             for ((tree, side), lender) in trees.iter().zip([BASE, HEAD]).rev().zip(lenders) {
                 lock_file::lend(lender, &tree.folder)?;
                 // This check also completes the lock file.
@@ -172,6 +255,12 @@ impl<'a> Checkouts<'a> {
             }
             self.notes.extend(toolchains.into_iter().chain(links.note()));
             self.notes.extend(compare_lock_files(&trees)?);
+            let used = trees.each_ref().map(|tree| lock_file::read(&tree.folder));
+            self.notes.extend(lock_file::notes_on_origins(
+                &committed,
+                &used,
+                lock_file::read(lenders[0]).as_ref(),
+            ));
             self.trees = Some(trees);
             self.surroundings = Some((links, lock));
         }
@@ -186,10 +275,9 @@ impl<'a> Checkouts<'a> {
             let (tree, other) = if side == BASE { (base, HEAD) } else { (head, BASE) };
             dependencies::reuse(&target_dir(self.store, other), &target, &tree.folder);
             if !target.exists()
-                && source::cargo::has_gate_flags(&tree.folder)
-                && let Ok(usual) = Metadata::read(&source::workspace(self.store), &["--no-deps"])
+                && let Some(folder) = self.working.as_ref().and_then(WorkingBuild::folder_with_gate_flags)
             {
-                dependencies::reuse(usual.build_folder(), &target, &tree.folder);
+                dependencies::reuse(folder, &target, &tree.folder);
             }
         }
         target
@@ -238,13 +326,15 @@ impl<'a> Checkouts<'a> {
         };
         progress(&format!("building {name}"));
         let (build, manifests) = (self.build_of(side), manifests::build(&head.repository, &tree.top, &name)?);
-        let running =
-            || running::if_built_from(tree, &head.repository.root, build, &target_dir(self.store, HEAD));
         let built_one = |package: &str| progress(&format!("building {name}: {package}"));
+        // Timings need the gate's flags.
+        let may_serve = side == HEAD
+            && self.uses_working_build
+            && self.working.as_ref().and_then(WorkingBuild::folder_with_gate_flags).is_some();
         let made = if manifests::cover_all(&self.options.protocols) {
             std::env::current_exe().map_err(|source| io_error("this program", source))?
-        } else if let Some(running) = (side == HEAD && self.uses_running_program).then(running).flatten() {
-            running
+        } else if let Some(working) = may_serve.then(|| self.working_as_head(&built_one)).flatten() {
+            working
         } else {
             tree.build_with_progress(&name, &build.arguments, &build.program, &self.target(side), &built_one)?
         };
@@ -282,7 +372,9 @@ impl<'a> Checkouts<'a> {
         let Some((base, head)) = self.base.clone().zip(self.build_side(HEAD, progress)?) else {
             return Ok(None);
         };
-        if !manifests::cover_all(&self.options.protocols) && is_same_file(&base.made, &head.made) {
+        if !manifests::cover_all(&self.options.protocols)
+            && identity_of(&base.made) == identity_of(&head.made)
+        {
             let output = format!(
                 "its program is the same file as the base's, {}, so the two were built in a shared folder; remove the links \
                  to that folder from {}",
@@ -303,11 +395,34 @@ impl<'a> Checkouts<'a> {
     }
 }
 
-/// Returns whether two paths lead to one file. Cargo links a program to its file in the build folder.
-fn is_same_file(one: &Path, other: &Path) -> bool {
+/// Returns what tells a file from all others, whichever path leads to it. Cargo links a program to its file in the build folder.
+pub(super) fn identity_of(path: &Path) -> Option<(u64, u64)> {
     use std::os::unix::fs::MetadataExt;
-    let identity = |path: &Path| path.metadata().ok().map(|file| (file.dev(), file.ino()));
-    identity(one).is_some() && identity(one) == identity(other)
+    path.metadata().ok().map(|file| (file.dev(), file.ino()))
+}
+
+/// Returns whether two programs are identical in everything that runs, as after a change to comments.
+pub(super) fn is_same_program(one: &Path, other: &Path) -> bool {
+    let Ok(folder) = tempfile::tempdir() else { return false };
+    let stripped = |program: &Path, name: &str| {
+        let path = folder.path().join(name);
+        write_stripped(program, &path).ok().map(|_| path)
+    };
+    stripped(one, BASE)
+        .zip(stripped(other, HEAD))
+        .is_some_and(|(one, other)| are_stripped_identical(&one, &other))
+}
+
+fn is_default(build: &BuildPolicy) -> bool {
+    Policy::shipped().is_ok_and(|shipped| shipped.build == *build)
+}
+
+/// Returns the build of the workspace's program that has the name of the running one.
+fn build_of_started_program(working: &WorkingBuild) -> Option<BuildPolicy> {
+    let started = std::env::current_exe().ok()?;
+    let program = started.file_name()?.to_str()?;
+    let arguments = ["-p", working.package_of(program)?, "--bin", program].map(String::from).into();
+    Some(BuildPolicy { arguments, program: program.into() })
 }
 
 /// Locks the gate's folder, and waits if another gate uses it.

@@ -13,7 +13,7 @@ use consensus_bench_store::Store;
 
 use super::accepted::Acceptances;
 use super::error::GateError;
-use super::options::GateOptions;
+use super::options::{GateOptions, HEAD};
 use super::sides::{BuiltPrograms, Checkouts};
 use super::time::TimeBudget;
 use crate::policy::{Policy, row_may_block, shard_of, time_of, tolerates_known};
@@ -93,7 +93,7 @@ impl<'a> Gate<'a> {
         let change = self.sides.change();
         self.time.excluded += started.elapsed();
         let Some(change) = change else { return };
-        let (reached, note) = change.reached(self.suite, &self.options.policy.build.program);
+        let (reached, note) = change.reached(self.suite, &self.sides.build_of(HEAD).program);
         // A gate that judged nothing does not pass.
         if !reached.is_empty() || !self.options.tiers_named && self.options.policy.runs(Tier::Exact) {
             self.sides.notes.push(note);

@@ -23,6 +23,7 @@ pub(super) fn conclusion(answer: &Answer, exit_code: u8) -> Conclusion {
     let values: Vec<_> = answer.values().into_iter().map(|value| (value, value.cost())).collect();
     let judgements: Vec<_> = values
         .iter()
+        .filter(|(value, _)| value.verdict() != Verdict::Same || !answer.has_unbuilt_change())
         .map(|(value, cost)| Judgement {
             subject: &value.finding.row,
             quantity: cost,

@@ -6,8 +6,8 @@ use consensus_bench_explore::Promise;
 use consensus_bench_table::quantity::{self, NOTHING};
 
 use crate::report::{
-    Control, ENTRY_MARKER, Finding, FindingVerdict, GateReport, GateVerdict, STORY_MARKER, Shift,
-    SideDescription, Tier, TierReport, TierStatus, UNJUDGED_ROW, VerdictEffect, worsening_of,
+    Control, ENTRY_MARKER, Finding, FindingVerdict, GateReport, GateVerdict, SAME_PROGRAM_ROW, STORY_MARKER,
+    Shift, SideDescription, Tier, TierReport, TierStatus, UNJUDGED_ROW, VerdictEffect, worsening_of,
 };
 
 /// The most metrics that are named among those that differ between identical programs.
@@ -74,6 +74,9 @@ fn describe_verdict(report: &GateReport) -> String {
         GateVerdict::Regression if costs(report).any(is_loss) => summary_of_costs(report).into(),
         GateVerdict::Pass if costs(report).any(is_loss) => {
             format!("{}, but not blocked", summary_of_costs(report))
+        }
+        GateVerdict::Pass if costs(report).any(|one| one.row == SAME_PROGRAM_ROW) => {
+            "pass, but the program does not contain the change".into()
         }
         GateVerdict::Pass if has_judged_costs(report) => {
             let is_open = |one: &Finding| {

@@ -10,7 +10,7 @@ use serde::Deserialize;
 
 use super::SourceError;
 
-pub(super) const FILE: &str = "Cargo.lock";
+pub(in crate::gate) const FILE: &str = "Cargo.lock";
 
 /// The parts of a lock file that the sides are compared by.
 #[derive(Default, Deserialize)]
@@ -63,6 +63,39 @@ impl LockFile {
     }
 }
 
+/// The content of a lock file, or `None` if there is none.
+type Content = Option<Vec<u8>>;
+
+/// Returns the content of a workspace's lock file.
+pub(in crate::gate) fn read(workspace: &Path) -> Content {
+    std::fs::read(workspace.join(FILE)).ok()
+}
+
+/// Returns a note on each side that is not built with the lock file of its commit, and on a working tree's that is not used.
+/// `committed` and `used` are those of base and head.
+pub(in crate::gate) fn notes_on_origins(
+    committed: &[Content; 2],
+    used: &[Content; 2],
+    working: Option<&Vec<u8>>,
+) -> Vec<String> {
+    let of_head = if working.is_some() { "the working tree's" } else { "the newest versions" };
+    let mut notes = Vec::new();
+    for (index, (side, lent)) in [("base", "the head's"), ("head", of_head)].into_iter().enumerate() {
+        notes.extend((committed[index] != used[index]).then(|| match committed[index] {
+            Some(_) => format!("the {side}'s {FILE} is out of date, so the {side} is built with the one that cargo has completed"),
+            None => format!("the {side} has no {FILE}, so it is built with {lent}"),
+        }));
+    }
+    let is_ignored = committed[1].is_some()
+        && working.is_some()
+        && ![&committed[1], &used[1]].map(Option::as_ref).contains(&working);
+    notes
+        .extend(is_ignored.then(|| {
+            format!("the head is built with its committed {FILE}, and not with the working tree's")
+        }));
+    notes
+}
+
 /// Copies the lock file of the workspace `from` to the workspace `to`, unless that has its own.
 pub(in crate::gate) fn lend(from: &Path, to: &Path) -> Result<(), SourceError> {
     let own = to.join(FILE);
@@ -94,5 +127,21 @@ mod tests {
                 .starts_with("Cargo.lock differs (rand): ")
         );
         assert!(lock("1", "1").unused_patches().eq(["rand"]));
+    }
+
+    #[test]
+    fn a_lock_file_that_is_not_the_committed_one_is_named() {
+        let notes = |committed: [Option<u8>; 2], used: [u8; 2], working: u8| {
+            let content = |version: Option<u8>| version.map(|version| vec![version]);
+            notes_on_origins(&committed.map(content), &used.map(Some).map(content), Some(&vec![working]))
+                .join(". ")
+        };
+        assert_eq!(notes([Some(1), Some(2)], [1, 2], 2), "");
+        assert!(notes([Some(1), Some(1)], [1, 2], 2).starts_with("the head's Cargo.lock is out of date"));
+        assert!(
+            notes([None, None], [2, 2], 2)
+                .ends_with("the head has no Cargo.lock, so it is built with the working tree's")
+        );
+        assert!(notes([Some(1), Some(1)], [1, 1], 2).ends_with("and not with the working tree's"));
     }
 }

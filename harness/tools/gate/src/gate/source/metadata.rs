@@ -201,7 +201,16 @@ fn graph_flags(arguments: &[String]) -> Vec<&str> {
     flags
 }
 
+/// Returns whether the arguments of a build choose features, a configuration or a platform.
+pub(in crate::gate) fn has_graph_flags(arguments: &[String]) -> bool {
+    !graph_flags(arguments).is_empty()
+}
+
 impl Package {
+    pub(in crate::gate) fn has_program(&self, name: &str) -> bool {
+        self.targets.iter().any(|target| target.name == name && target.kind.iter().any(|kind| kind == "bin"))
+    }
+
     pub(in crate::gate) fn folder(&self) -> &Path {
         self.manifest_path.parent().unwrap_or(&self.manifest_path)
     }

@@ -1,73 +1,192 @@
-//! Finds out whether the running program can serve as the head's, which saves one compilation of the library.
+//! Builds the working tree where the running program was built, and finds out whether that is the build of a commit. If it
+//! is, the head needs no compilation of its own.
 //!
-//! It can if cargo has built it with the gate's flags and finds it up to date, and every file of the repository that the
-//! build has read is as the commit has it.
+//! Cargo tells changed files by their times alone. So it misses a file whose time was set back, and it takes the artifacts of
+//! another checkout in the same target directory for its own.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use consensus_bench_process::caller::variable;
+use consensus_bench_process::child::{TOOL_TIMEOUT, output_of};
 
 use super::cargo::{configured_command, has_gate_flags, optimised_command};
 use super::environment::configuration_files;
 use super::metadata::Metadata;
-use super::{Worktree, run_build, toolchain};
+use super::{SourceError, Worktree, excerpt, lock_file, run_build, toolchain};
 use crate::policy::BuildPolicy;
 
-/// Returns the running program if it is built from the commit of `head`. `root` is the top of the working tree, and
-/// `gate_target` the gate's own target directory for the head.
-pub(in crate::gate) fn if_built_from(
-    head: &Worktree,
-    root: &Path,
-    build: &BuildPolicy,
-    gate_target: &Path,
-) -> Option<PathBuf> {
-    let program = std::env::current_exe().ok()?.canonicalize().ok()?;
-    let root = root.canonicalize().ok()?;
-    let workspace = root.join(head.folder.strip_prefix(&head.top).ok()?);
-    let usual = Metadata::read(&workspace, &["--no-deps"]).ok()?;
-    let is_in =
-        |folder: &Path, file: &Path| folder.canonicalize().is_ok_and(|folder| file.starts_with(folder));
-    let command = match program.parent().filter(|folder| folder.ends_with("release"))? {
-        folder if is_in(gate_target, folder) => optimised_command("build", &workspace, gate_target),
-        folder if is_in(&usual.target_directory, folder) && has_gate_flags(&workspace) => {
-            let mut command = configured_command(&workspace);
-            command
-                .args(["build", "--release", "--locked", "--manifest-path"])
-                .arg(workspace.join("Cargo.toml"));
-            command
+/// The target directories of the script `ci/gate`, within the gate's folder: for the working tree, and for another commit.
+const SCRIPT_TARGETS: [&str; 2] = ["tree-target", "commit-target"];
+const RELEASE: &str = "release";
+/// A file that was written in the usual way has had no change of status for this long after its last modification.
+const MAX_STATUS_DELAY_S: i64 = 1;
+
+/// The working tree of a workspace, with the target directory in which it is built.
+pub(in crate::gate) struct WorkingBuild {
+    workspace: PathBuf,
+    usual: Metadata,
+    /// The target directory of `ci/gate`, if that has built the running program.
+    of_script: Option<PathBuf>,
+    /// The folder of the running program's profile, if this workspace's cargo has built it.
+    started_as: Option<String>,
+}
+
+impl WorkingBuild {
+    /// Finds the build of a workspace. `gate_folder` holds the gate's own target directories. The error is cargo's output.
+    pub(in crate::gate) fn find(workspace: &Path, gate_folder: &Path) -> Result<WorkingBuild, String> {
+        let usual = Metadata::read(workspace, &["--no-deps"])?;
+        let program = std::env::current_exe().and_then(|program| program.canonicalize()).unwrap_or_default();
+        let of_script =
+            SCRIPT_TARGETS.iter().map(|name| gate_folder.join(name)).find(|target| is_in(target, &program));
+        let is_own =
+            of_script.is_some() || is_in(&usual.target_directory, &program) && !is_in(gate_folder, &program);
+        let profile = program.parent().and_then(Path::file_name).filter(|_| is_own);
+        let started_as = profile.map(|name| name.to_string_lossy().into());
+        Ok(WorkingBuild {
+            workspace: workspace.canonicalize().unwrap_or(workspace.into()),
+            usual,
+            of_script,
+            started_as,
+        })
+    }
+
+    /// Returns the package of the workspace that has a program.
+    pub(in crate::gate) fn package_of(&self, program: &str) -> Option<&str> {
+        self.usual.members().find(|package| package.has_program(program)).map(|package| package.name.as_str())
+    }
+
+    /// Returns the folder of the compiled libraries, if they have the flags of the gate's own builds.
+    pub(in crate::gate) fn folder_with_gate_flags(&self) -> Option<&Path> {
+        self.of_script
+            .as_deref()
+            .or_else(|| has_gate_flags(&self.workspace).then(|| self.usual.build_folder()))
+    }
+
+    /// Builds the working tree as a policy says, and returns the program. With `keeps_debug`, it is a debug build if the
+    /// running program is one. `name` identifies the build in errors.
+    pub(in crate::gate) fn build(
+        &self,
+        name: &str,
+        build: &BuildPolicy,
+        keeps_debug: bool,
+        progress: &dyn Fn(&str),
+    ) -> Result<PathBuf, SourceError> {
+        let is_debug = keeps_debug && self.started_as.as_deref() == Some("debug");
+        let build_once =
+            || run_build(self.command("build", is_debug), name, &build.arguments, &build.program, progress);
+        let made = build_once()?;
+        let built_s = made.metadata().map_or(0, |file| file.mtime());
+        let mut missed = sources_of(&made).unwrap_or_default();
+        missed.retain(|file| {
+            !self.is_generated(file) && time_set_back_at(file).is_some_and(|at| at >= built_s)
+        });
+        if missed.is_empty() {
+            return Ok(made);
         }
-        _ => return None,
-    };
-    let made = run_build(command, "", &build.arguments, &build.program, &|_| {}).ok()?;
-    let built = made.metadata().ok().filter(|_| made.canonicalize().is_ok_and(|made| made == program))?;
-    let sources = sources_in(&std::fs::read_to_string(made.with_extension("d")).ok()?)?;
-    let settings = configuration_files(&workspace).into_iter().chain(toolchain::file_of_commit(&workspace));
-    let is_committed = |(file, is_source): (PathBuf, bool)| {
-        let file = file.canonicalize().ok()?;
-        let generated = [gate_target, usual.build_folder(), &usual.target_directory];
-        let Some(place) =
-            file.strip_prefix(&root).ok().filter(|_| !generated.iter().any(|folder| is_in(folder, &file)))
-        else {
-            return Some(true);
+        let failed = |output: String| SourceError::Build { name: name.into(), output: excerpt(&output) };
+        let mut packages = Metadata::of_build(&self.workspace, &build.arguments).map_err(failed)?.packages;
+        packages.retain(|package| {
+            package.source.is_none() && missed.iter().any(|file| file.starts_with(package.folder()))
+        });
+        if packages.is_empty() {
+            return Ok(made);
+        }
+        let mut clean = self.command("clean", is_debug);
+        clean
+            .args(packages.iter().flat_map(|package| ["--package", &package.name]))
+            .args(platform_in(&build.arguments));
+        let cleaned =
+            output_of(&mut clean, TOOL_TIMEOUT).map_err(|error| failed(format!("cargo clean: {error}")))?;
+        if !cleaned.status.success() {
+            return Err(failed(cleaned.stderr.text()));
+        }
+        build_once()
+    }
+
+    /// Builds the working tree if the running program is a release build of it, and returns the program if it is shown to be
+    /// built from the commit of `head`. `root` is the top of the working tree.
+    pub(in crate::gate) fn as_build_of(
+        &self,
+        head: &Worktree,
+        root: &Path,
+        build: &BuildPolicy,
+        progress: &dyn Fn(&str),
+    ) -> Option<PathBuf> {
+        if self.started_as.as_deref() != Some(RELEASE) || self.may_be_shared() {
+            return None;
+        }
+        let root = root.canonicalize().ok()?;
+        let made =
+            run_build(self.command("build", false), "", &build.arguments, &build.program, progress).ok()?;
+        let mut sources = sources_of(&made)?;
+        sources.retain(|file| !self.is_generated(file));
+        let is_committed = |file: &PathBuf| {
+            let file = file.canonicalize().ok()?;
+            let Ok(place) = file.strip_prefix(&root) else { return Some(true) };
+            Some(std::fs::read(&file).ok()? == std::fs::read(head.top.join(place)).ok()?)
         };
-        // Cargo misses a file that was replaced by an older one. The time of its last change of status shows that.
-        let changed = file.metadata().ok()?;
-        let is_older = (changed.ctime(), changed.ctime_nsec()) <= (built.mtime(), built.mtime_nsec());
-        Some(
-            (is_older || !is_source)
-                && std::fs::read(&file).ok()? == std::fs::read(head.top.join(place)).ok()?,
-        )
-    };
-    // Cargo's list has no manifests.
-    let folders: BTreeSet<_> =
-        sources.iter().flat_map(|file| file.ancestors()).chain([&*workspace]).collect();
-    let manifests = folders.into_iter().map(|folder| folder.join("Cargo.toml")).filter(|file| file.is_file());
-    let settings = settings.chain(manifests).collect::<Vec<_>>().into_iter();
-    let mut files = sources
-        .into_iter()
-        .map(|file| (file, true))
-        .chain(settings.chain([workspace.join("Cargo.lock")]).map(|file| (file, false)));
-    files.all(|file| is_committed(file) == Some(true)).then_some(made)
+        // Cargo's list has no manifests.
+        let folders: BTreeSet<_> =
+            sources.iter().flat_map(|file| file.ancestors()).chain([&*self.workspace]).collect();
+        let mut settings = configuration_files(&self.workspace);
+        settings.extend(toolchain::file_of_commit(&self.workspace));
+        settings.extend(
+            folders.into_iter().map(|folder| folder.join("Cargo.toml")).filter(|file| file.is_file()),
+        );
+        settings.push(self.workspace.join(lock_file::FILE));
+        let is_shown = sources.iter().all(|file| time_set_back_at(file).is_none())
+            && sources.iter().chain(&settings).all(|file| is_committed(file) == Some(true));
+        is_shown.then_some(made)
+    }
+
+    /// Returns whether other checkouts may build in the same folders.
+    fn may_be_shared(&self) -> bool {
+        let own = self.usual.workspace_root.join("target");
+        let is_default = variable("CARGO_TARGET_DIR").is_none() && self.usual.build_folder() == own;
+        self.of_script.is_none() && !is_default
+    }
+
+    fn is_generated(&self, file: &Path) -> bool {
+        let mut folders = [self.usual.build_folder(), &self.usual.target_directory]
+            .into_iter()
+            .chain(self.of_script.as_deref());
+        folders.any(|folder| file.starts_with(folder) || is_in(folder, file))
+    }
+
+    fn command(&self, subcommand: &str, is_debug: bool) -> Command {
+        if let Some(target) = &self.of_script {
+            return optimised_command(subcommand, &self.workspace, target);
+        }
+        let mut command = configured_command(&self.workspace);
+        command.args([subcommand, "--profile", if is_debug { "dev" } else { RELEASE }, "--manifest-path"]);
+        command.arg(self.workspace.join("Cargo.toml"));
+        command
+    }
+}
+
+fn is_in(folder: &Path, file: &Path) -> bool {
+    folder.canonicalize().is_ok_and(|folder| file.starts_with(folder))
+}
+
+/// Returns the time at which a file may have been replaced by an older one, in seconds since 1970. Its last change of
+/// status shows that.
+fn time_set_back_at(file: &Path) -> Option<i64> {
+    let status = file.metadata().ok()?;
+    (status.ctime() > status.mtime() + MAX_STATUS_DELAY_S).then(|| status.ctime())
+}
+
+/// Returns the flag with which these arguments choose a platform, if they do.
+fn platform_in(arguments: &[String]) -> Option<String> {
+    let apart =
+        arguments.windows(2).find(|pair| pair[0] == "--target").map(|pair| format!("--target={}", pair[1]));
+    apart.or_else(|| arguments.iter().find(|argument| argument.starts_with("--target=")).cloned())
+}
+
+fn sources_of(program: &Path) -> Option<Vec<PathBuf>> {
+    sources_in(&std::fs::read_to_string(program.with_extension("d")).ok()?)
 }
 
 /// Returns the files in cargo's dependency information for a program, or `None` unless all their paths are absolute.
