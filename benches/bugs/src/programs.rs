@@ -88,7 +88,7 @@ impl Builder {
         }
         // Cargo keeps another link to the file, from which it restores this one.
         fs::rename(target.join("release").join(example), &program)?;
-        remove_replaced(&target, example)?;
+        remove_replaced(&target.join("release"), example)?;
         self.built.insert(program.clone());
         Ok(program)
     }
@@ -229,13 +229,16 @@ fn table_at<'a>(value: &'a mut Value, keys: &[&str]) -> Result<&'a mut Table> {
 }
 
 /// Removes the programs to which only cargo still has a link. Each new dependency of the harness would leave gigabytes.
-fn remove_replaced(target: &Path, example: &str) -> Result<()> {
+fn remove_replaced(folder: &Path, example: &str) -> Result<()> {
     let prefix = format!("{example}-");
-    for entry in fs::read_dir(target.join("release/deps"))? {
+    for entry in fs::read_dir(folder)? {
         let entry = entry?;
+        let status = entry.metadata()?;
         let is_program =
             entry.file_name().to_string_lossy().starts_with(&prefix) && entry.path().extension().is_none();
-        if is_program && entry.metadata()?.nlink() == 1 {
+        if status.is_dir() {
+            remove_replaced(&entry.path(), example)?;
+        } else if is_program && status.nlink() == 1 {
             fs::remove_file(entry.path())?;
         }
     }

@@ -32,6 +32,13 @@ pub fn folder_of_caller() -> PathBuf {
     cargo.and_then(|cargo| cargo.folder).unwrap_or_else(here)
 }
 
+/// Returns whether a program is a bench target or a test as cargo has built it. Its name or its folder then has cargo's hash,
+/// in every layout of the build folder.
+pub fn is_unit_of_cargo(program: &Path) -> bool {
+    let is_hash = |word: &str| word.len() == 16 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
+    program.iter().rev().take(3).filter_map(|name| name.to_str()?.rsplit('-').next()).any(is_hash)
+}
+
 /// The process that started this one.
 struct Parent {
     id: Pid,

@@ -6,6 +6,7 @@ mod streams;
 use std::path::Path;
 use std::sync::OnceLock;
 
+use crate::caller::is_unit_of_cargo;
 use crate::named_manifests;
 
 pub use protocol_core::notices::Stream;
@@ -61,7 +62,7 @@ pub fn own_file_flag() -> String {
 /// `own`.
 fn substitute_command(called: &str, own: &str, cargo_knows_it: bool, hint: String) -> String {
     let is_installed = !called.contains(std::path::is_separator);
-    let is_target = Path::new(called).parent().is_some_and(|folder| folder.ends_with("deps"));
+    let is_target = is_unit_of_cargo(Path::new(called));
     let command = match called {
         "" => own,
         _ if is_installed || !(cargo_knows_it || is_target) => called,
@@ -112,7 +113,10 @@ mod tests {
         assert_eq!(hint("/t/suite", "cargo my-suite", true), "`cargo my-suite run` makes one");
         assert_eq!(hint("consensus-bench", "cargo my-suite", true), "`consensus-bench run` makes one");
         assert_eq!(hint("./consensus-bench", usual, false), "`./consensus-bench run` makes one");
-        assert_eq!(hint("/t/deps/high_load-1f", usual, false), "`cargo consensus-bench run` makes one");
+        for target in ["/t/deps/high_load-0123456789abcdef", "/t/build/suite/0123456789abcdef/out/high_load"]
+        {
+            assert_eq!(hint(target, usual, false), "`cargo consensus-bench run` makes one");
+        }
     }
 
     #[test]

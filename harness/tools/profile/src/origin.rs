@@ -97,10 +97,10 @@ fn origin_from_path(path: &str) -> Origin<'_> {
     if let Some((folder, file)) = unpacked.and_then(|rest| rest.split_once('/')) {
         return Origin { krate: crate_name(without_version(folder)), file, is_local: false };
     }
-    // The output of a build script: build/CRATE-HASH/out/FILE.
+    // The output of a build script: CRATE-HASH/out/FILE or CRATE/HASH/out/FILE, by the version of cargo.
     if let Some((before, file)) = path.split_once("/out/")
         && let Some((_, folder)) = before.rsplit_once("/build/")
-        && let Some((krate, _)) = folder.rsplit_once('-')
+        && let Some((krate, _)) = folder.rsplit_once(['-', '/'])
     {
         return Origin { krate, file, is_local: false };
     }
@@ -211,6 +211,7 @@ mod tests {
             ),
             ("/rustc/0123abc/library/core/src/hash/sip.rs", "core", "src/hash/sip.rs"),
             ("/x/toolchains/t/lib/rustlib/src/rust/library/alloc/src/vec/mod.rs", "alloc", "src/vec/mod.rs"),
+            ("/w/target/release/build/raft-proto/0123456789abcdef/out/a.rs", "raft-proto", "a.rs"),
             ("/rust/deps/hashbrown-0.16.1/src/raw.rs", "std", "hashbrown-0.16.1/src/raw.rs"),
             (
                 "/w/protocols/consensus-bench-protocol/src/storage/wal.rs",

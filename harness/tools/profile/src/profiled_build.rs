@@ -1,20 +1,29 @@
 //! Records the build that a profile is of. A build is identified by its programs, because many working trees share a commit.
 
 use std::collections::BTreeMap;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
 use consensus_bench_data::files::{Document, FileError, digest};
+use consensus_bench_process::caller::is_unit_of_cargo;
 use serde::{Deserialize, Serialize};
 
 use crate::Owners;
 
 const FILE: &str = "build.json";
 const DOCUMENT: Document = Document { what: "build of a profile", version: 1 };
+/// The most folders by which cargo puts a bench target below the programs of its profile.
+const MAX_DEPTH: usize = 4;
 
 static OWN_DIGEST: LazyLock<Option<String>> = LazyLock::new(|| digest_of(&std::env::current_exe().ok()?));
-static DIGESTS_BESIDE: LazyLock<Vec<String>> =
-    LazyLock::new(|| programs_beside().iter().flatten().filter_map(|path| digest_of(path)).collect());
+static DIGESTS_BESIDE: LazyLock<Vec<String>> = LazyLock::new(|| {
+    std::env::current_exe()
+        .iter()
+        .flat_map(|own| programs_above(own))
+        .filter_map(|path| digest_of(&path))
+        .collect()
+});
 
 /// The digests of a program, and of those that cargo has built with it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -82,14 +91,44 @@ fn digest_of(program: &Path) -> Option<String> {
     Some(digest(&std::fs::read(program).ok()?))
 }
 
-/// Returns the programs above the folder of a bench target. Cargo brings those of its package up to date before it runs the
-/// target, so the command line among them has the same protocols.
-fn programs_beside() -> Option<Vec<PathBuf>> {
-    let own = std::env::current_exe().ok()?;
-    let folder = own.parent().filter(|folder| folder.ends_with("deps"))?.parent()?;
-    let paths = folder.read_dir().ok()?.flatten().map(|entry| entry.path());
+/// Returns the nearest programs above the folder of a bench target. Cargo brings those of its package up to date before it runs
+/// the target, so the command line among them has the same protocols.
+fn programs_above(target: &Path) -> Vec<PathBuf> {
     let is_program = |path: &PathBuf| {
-        path.extension().is_none() && path.metadata().is_ok_and(|file| file.is_file() && file.len() > 0)
+        path.extension().is_none()
+            && path
+                .metadata()
+                .is_ok_and(|file| file.is_file() && file.len() > 0 && file.permissions().mode() & 0o111 != 0)
     };
-    Some(paths.filter(is_program).collect())
+    let programs_in = |folder: &Path| -> Vec<PathBuf> {
+        folder
+            .read_dir()
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|entry| entry.path())
+            .filter(is_program)
+            .collect()
+    };
+    let folders = target.ancestors().skip(2).take(MAX_DEPTH).filter(|_| is_unit_of_cargo(target));
+    folders.map(programs_in).find(|programs| !programs.is_empty()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn a_bench_target_finds_the_command_line_in_either_layout_of_cargo() {
+        let folder = tempfile::tempdir().unwrap();
+        let program = folder.path().join("consensus-bench");
+        fs::write(&program, "code").unwrap();
+        fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
+        for target in ["deps/overview-0123456789abcdef", "build/suite/0123456789abcdef/out/overview"] {
+            assert_eq!(programs_above(&folder.path().join(target)), std::slice::from_ref(&program));
+        }
+        assert!(programs_above(&folder.path().join("release/consensus-bench")).is_empty());
+    }
 }

@@ -273,11 +273,11 @@ impl<'a> Checkouts<'a> {
         let target = target_dir(self.store, side);
         if let Some([base, head]) = &self.trees {
             let (tree, other) = if side == BASE { (base, HEAD) } else { (head, BASE) };
-            dependencies::reuse(&target_dir(self.store, other), &target, &tree.folder);
+            dependencies::reuse(&target_dir(self.store, other), &target, tree);
             if !target.exists()
                 && let Some(folder) = self.working.as_ref().and_then(WorkingBuild::folder_with_gate_flags)
             {
-                dependencies::reuse(folder, &target, &tree.folder);
+                dependencies::reuse(folder, &target, tree);
             }
         }
         target

@@ -82,6 +82,11 @@ fn only_changed_files_get_a_new_modification_time() {
     assert_eq!(times(&second), changed);
     // A reverted file must be newer than everything that was built in the meantime.
     assert!(times(&first)[1] > changed[1]);
+    // After another side's artifacts were lent, no file may become older than those again.
+    let tree = repository.worktree(&first, &path).unwrap();
+    times::renew(&tree.top).unwrap();
+    drop(tree);
+    assert!(times(&first)[0] > begin[0]);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -59,6 +60,31 @@ pub(super) fn restore(tree: &Path, listed: &str) {
     if let Ok(bytes) = serde_json::to_vec(&StoredTimes { schema_version: VERSION, files: now, links }) {
         write_atomically(&path, &bytes).ok();
     }
+}
+
+/// Gives all files of a worktree the present time, which later worktrees in its folder keep.
+pub(super) fn renew(tree: &Path) -> io::Result<()> {
+    let now = SystemTime::now();
+    set_all(tree, now)?;
+    let path = record_path(tree);
+    let Some(mut record) = std::fs::read(&path).ok().and_then(|bytes| parse_record(&bytes)) else {
+        return Ok(());
+    };
+    record.files.values_mut().for_each(|stamp| stamp.modified = now);
+    write_atomically(&path, &serde_json::to_vec(&record)?).map_err(io::Error::other)
+}
+
+fn set_all(folder: &Path, time: SystemTime) -> io::Result<()> {
+    for entry in std::fs::read_dir(folder)? {
+        let entry = entry?;
+        let kind = entry.file_type()?;
+        if kind.is_dir() {
+            set_all(&entry.path(), time)?;
+        } else if kind.is_file() {
+            File::open(entry.path())?.set_modified(time)?;
+        }
+    }
+    Ok(())
 }
 
 /// Parses a record. The earliest format had only the map of files.
