@@ -13,7 +13,7 @@ use consensus_bench_run::workloads::{PLAIN_SEED, Workload};
 use crate::benchmark::Benchmark;
 use crate::findings::{Findings, row_finding};
 use crate::pairing::{CompareOptions, Pairing};
-use crate::report::{Finding, FindingVerdict, Tier, VerdictEffect, add_part, as_known};
+use crate::report::{Finding, FindingVerdict, ROW_IS_GONE, Tier, VerdictEffect, add_part, as_known};
 use crate::seeds::{SeededRow, judge_workload_counts};
 
 /// Adds the findings on a pairing's counts.
@@ -107,7 +107,7 @@ fn without_counts(
         [Measured(_), Failed(_) | Unsafe(_)] if row.sides.iter().all(Option::is_some) => failure(HEAD),
         [_, Unsafe(violations)] => finding(FindingVerdict::Unsafe, violations),
         [Measured(_), Failed(reason)] => finding(FindingVerdict::Missing, &format!("it failed: {reason}")),
-        [Measured(_), Unsupported] => finding(FindingVerdict::Missing, "this row no longer exists"),
+        [Measured(_), Unsupported] => finding(FindingVerdict::Missing, ROW_IS_GONE),
         [_, Failed(reason)] => row.excess_of_head(&outcomes[HEAD]).unwrap_or_else(|| {
             let reason = format!("it failed, and has no counts in the base either: {reason}");
             finding(FindingVerdict::Inconclusive, &reason)

@@ -31,6 +31,11 @@ pub const UNJUDGED_ROW: &str = "base/counts";
 /// The row of the finding that says that changed sources gave the base's program.
 pub const SAME_PROGRAM_ROW: &str = "sources/head";
 
+/// The reason of a finding on a protocol that only the base has.
+pub const PROTOCOL_IS_GONE: &str = "this protocol no longer exists";
+/// The reason of a finding on any other row that only the base has.
+pub const ROW_IS_GONE: &str = "this row no longer exists";
+
 /// The gate's report on a change.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct GateReport {
@@ -286,6 +291,12 @@ pub fn size_of_change(finding: &Finding) -> f64 {
 pub fn same_program_finding(reason: String) -> Finding {
     let about = Finding::about(SAME_PROGRAM_ROW, VerdictEffect::Warn);
     Finding { verdict: FindingVerdict::Inconclusive, reason: Some(reason), ..about }
+}
+
+/// Returns whether a finding says that only the base has a row. A row that fails is not gone.
+pub fn is_gone(finding: &Finding) -> bool {
+    finding.verdict == FindingVerdict::Missing
+        && matches!(finding.reason.as_deref(), Some(PROTOCOL_IS_GONE | ROW_IS_GONE))
 }
 
 /// Returns a violation as one that the change has not caused.

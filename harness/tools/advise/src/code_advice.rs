@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::measured::{CPU_SHARE, WORK_SHARE_PREFIX, cpu_share};
+use crate::measured::{CPU_SHARE, IN_PUBLISHED_CRATE, WORK_SHARE_PREFIX, cpu_share};
 use consensus_bench_data::results::{
     Advice, Change, Confidence, Evidence, Recommendation, Severity, Status, Withheld,
 };
@@ -408,6 +408,14 @@ fn advise_on_hotspot(place: &CodePlace, read: &ReadProfile, diagnosis: Diagnosis
         threshold: None,
         unit: "per commit".into(),
         source: source.into(),
+    }));
+    let is_published = ["/registry/src/", "/git/checkouts/"].iter().any(|folder| place.file.contains(folder));
+    evidence.extend(is_published.then(|| Evidence {
+        what: IN_PUBLISHED_CRATE.into(),
+        value: 1.0,
+        threshold: None,
+        unit: "1".into(),
+        source: place.krate.clone(),
     }));
     let worth = match places.sensitivity {
         Some(measured) if measured.throughput.value < MIN_CPU_SENSITIVITY => describe_longest_wait(profile),

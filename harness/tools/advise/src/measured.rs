@@ -15,6 +15,9 @@ pub const CPU_SHARE: &str = "share of the CPU time, with the libraries that it u
 /// The name prefix of the evidence that holds the share of a kind of work in a function's time.
 pub const WORK_SHARE_PREFIX: &str = "share of that spent on ";
 
+/// The name of the evidence whose source is the published crate that a function is in.
+pub(crate) const IN_PUBLISHED_CRATE: &str = "share of that in a crate from a registry or from git";
+
 /// Sources of the evidence from a trial.
 const TRIAL_SOURCE: &str = "trial";
 const BASE_SOURCE: &str = "trial, without the change";

@@ -5,7 +5,7 @@ use std::fmt::Write;
 
 use crate::advice::is_defect;
 use crate::growth_advice::is_growth;
-use crate::measured::{change_in_words, cpu_share, describe_trade_off, is_measured};
+use crate::measured::{IN_PUBLISHED_CRATE, change_in_words, cpu_share, describe_trade_off, is_measured};
 use consensus_bench_data::escape::as_typed;
 use consensus_bench_data::results::{Advice, Confidence, Effect, Evidence, Recommendation, Status};
 use consensus_bench_process::output::with_own_command;
@@ -22,7 +22,7 @@ pub fn text(advice: &Advice) -> String {
             let _ = writeln!(text, "   where:    {cell}");
         }
         let _ = writeln!(text, "   why:      {} ({})", one.reason, one.rule);
-        for seen in &one.evidence {
+        for seen in one.evidence.iter().filter(|seen| seen.what != IN_PUBLISHED_CRATE) {
             let _ = writeln!(text, "   evidence: {}", format_evidence(seen));
         }
         if let Some(expected) = format_prediction(one) {
@@ -38,9 +38,7 @@ pub fn text(advice: &Advice) -> String {
             describe_status(&one.status)
         );
         if cpu_share(one).is_some() || is_growth(one) {
-            let command =
-                format!("`cargo consensus-bench prove --protocol {} --base HEAD^`", as_typed(&one.protocol));
-            let _ = writeln!(text, "   verify:   commit the change, and run {}", with_own_command(command));
+            let _ = writeln!(text, "   verify:   {}", with_own_command(describe_proof(one)));
         }
     }
     if advice.recommendations.is_empty() {
@@ -59,6 +57,22 @@ pub fn text(advice: &Advice) -> String {
         let _ = writeln!(text, "{hint}: {}", rules.join(", "));
     }
     text.trim_end().into()
+}
+
+/// Says how to prove a change of code. A published crate can't be committed, and advice on growth does not know its crate.
+fn describe_proof(one: &Recommendation) -> String {
+    let prove = format!("cargo consensus-bench prove --protocol {}", as_typed(&one.protocol));
+    let published = one.evidence.iter().find(|seen| seen.what == IN_PUBLISHED_CRATE).map(|seen| &seen.source);
+    match published {
+        Some(name) => format!(
+            "change a copy of the crate in ../{name}, and run `{prove} --patch {}`",
+            as_typed(&format!("{name}=../{name}"))
+        ),
+        None if is_growth(one) => format!(
+            "commit the change, and run `{prove} --base HEAD^`; for a published crate, change a copy and pass `--patch CRATE=FOLDER` instead"
+        ),
+        None => format!("commit the change, and run `{prove} --base HEAD^`"),
+    }
 }
 
 /// Formats advice as Markdown.

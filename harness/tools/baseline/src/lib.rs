@@ -4,6 +4,7 @@
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
 mod counts;
+mod dropped;
 mod options;
 mod origins;
 mod outcome;
@@ -101,6 +102,7 @@ pub fn compare_recorded(
         compared.push(Benchmark::of(head.row.plan.clone()));
     }
     outcome.answer.notes.append(&mut subjects.notes);
+    outcome.answer.notes.extend(dropped::note(sides, &outcome.answer.findings, options));
     let protocols: BTreeSet<&str> = selected
         .rows()
         .map(|one| one.row.protocol.as_str())

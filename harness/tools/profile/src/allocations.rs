@@ -7,7 +7,10 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use consensus_bench_data::escape::as_typed;
 use consensus_bench_data::files::{Document, FileError, write_atomically};
+use consensus_bench_process::caller::variable;
+use consensus_bench_run::place::typed_arguments;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -36,10 +39,7 @@ const DOCUMENT: Document = Document { what: "profile of allocations", version: A
 #[derive(Debug, Error)]
 pub enum HeapProfileError {
     /// This build's allocator does not record allocations.
-    #[error(
-        "this build can't profile allocations; use the `dhat` feature: \
-         `cargo run --release -p consensus-bench-suite --features dhat --bin consensus-bench -- profile …`"
-    )]
+    #[error("this build can't profile allocations; use the `dhat` feature: `{}`", command_with_dhat())]
     NotBuilt,
     /// dhat's output cannot be read.
     #[error("{}: not a profile of the heap: {reason}", path.display())]
@@ -49,6 +49,18 @@ pub enum HeapProfileError {
         /// The error and its position, on one line.
         reason: String,
     },
+}
+
+/// Returns the command that repeats this one in a build that records allocations. Cargo names the package that it runs.
+fn command_with_dhat() -> String {
+    let package = variable("CARGO_PKG_NAME").map_or(String::new(), |name| format!(" -p {}", as_typed(&name)));
+    let program = std::env::current_exe().unwrap_or_default();
+    let program = as_typed(&program.file_name().unwrap_or_default().to_string_lossy());
+    let arguments: Vec<String> = typed_arguments().iter().map(|argument| as_typed(argument)).collect();
+    format!(
+        "cargo run --release{package} --features consensus-bench/dhat --bin {program} -- {}",
+        arguments.join(" ")
+    )
 }
 
 /// The allocations of a profiled load, by function: `allocations.json`.

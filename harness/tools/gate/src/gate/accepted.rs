@@ -1,9 +1,10 @@
-//! The slow-downs and known findings that a project accepts in a committed file. Each entry excuses only the findings
+//! The slow-downs, known findings and removals that a project accepts in a committed file. Each entry excuses only the findings
 //! that it names.
 
+mod removed;
 mod slowdown;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
@@ -14,11 +15,12 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use toml::Spanned;
 
+use self::removed::Removed;
 use self::slowdown::{Slowdown, entry_for, is_slowdown};
 use crate::policy::PolicyError;
 use crate::report::{
     ENTRY_MARKER, Finding, FindingVerdict, STORY_MARKER, Tier, TierReport, TierStatus, VerdictEffect,
-    worsening_of,
+    is_gone, worsening_of,
 };
 
 /// The path of the file within a workspace.
@@ -35,6 +37,9 @@ struct Tables {
     #[serde(default)]
     #[schemars(with = "Vec<KnownFinding>")]
     finding: Vec<Spanned<KnownFinding>>,
+    #[serde(default)]
+    #[schemars(with = "Vec<Removed>")]
+    removed: Vec<Spanned<Removed>>,
 }
 
 /// An accepted violation. It applies until it is removed from the file.
@@ -54,6 +59,7 @@ struct KnownFinding {
 pub(super) struct Acceptances {
     slowdowns: Vec<(usize, Slowdown)>,
     findings: Vec<(usize, KnownFinding)>,
+    removals: Vec<(usize, Removed)>,
     /// Notes on the entries that are no longer in force.
     pub(super) notes: Vec<String>,
 }
@@ -84,6 +90,8 @@ impl Acceptances {
         }
         let lines = text::Lines::of(text);
         let line_of = |offset| lines.number_at(offset);
+        let empty_reason =
+            |line| format!("line {line}: the reason is empty; tell the reviewer why this is accepted");
         let check = |line: usize, protocol: &str, reason: &str| match (
             protocols.contains(&protocol),
             reason.trim(),
@@ -92,9 +100,7 @@ impl Acceptances {
                 "line {line}: no protocol is called `{protocol}`; {}",
                 text::offer(protocol, protocols.iter().copied(), LIST_COMMAND)
             )),
-            (_, "") => {
-                Err(format!("line {line}: the reason is empty; tell the reviewer why this is accepted"))
-            }
+            (_, "") => Err(empty_reason(line)),
             _ => Ok(()),
         };
         let mut accepted = Acceptances::default();
@@ -119,7 +125,26 @@ impl Acceptances {
             check(line, &one.protocol, &one.reason)?;
             accepted.findings.push((line, one));
         }
+        for table in tables.removed {
+            let line = line_of(table.span().start);
+            let one = table.into_inner();
+            match (&one.benchmark, protocols.contains(&one.protocol.as_str())) {
+                (None, true) => {
+                    return Err(format!(
+                        "line {line}: `{}` is not removed; name a `benchmark`, or delete the entry",
+                        one.protocol
+                    ));
+                }
+                _ if one.reason.trim().is_empty() => return Err(empty_reason(line)),
+                _ => accepted.removals.push((line, one)),
+            }
+        }
         Ok(accepted)
+    }
+
+    /// Returns the protocols whose removal is accepted.
+    pub(super) fn removed_protocols(&self) -> impl Iterator<Item = &String> {
+        self.removals.iter().filter(|(_, one)| one.benchmark.is_none()).map(|(_, one)| &one.protocol)
     }
 
     /// Returns the line and the reason of the acceptance that excuses a finding.
@@ -133,7 +158,10 @@ impl Acceptances {
                 let found = self.slowdowns.iter().find(|(_, one)| one.covers(tier, finding));
                 found.map(|(line, one)| (*line, one.reason.as_str()))
             }
-            _ => None,
+            _ => {
+                let removal = self.removals.iter().find(|(_, one)| one.covers(finding));
+                removal.map(|(line, one)| (*line, one.reason.as_str()))
+            }
         }
     }
 
@@ -161,6 +189,10 @@ impl Acceptances {
     /// to paste. `protocols` are all protocols of the suite.
     pub(super) fn advice(&self, tiers: &[TierReport], protocols: &[&str]) -> Vec<String> {
         let findings = tiers.iter().flat_map(|tier| tier.findings.iter().map(|found| (tier.tier, found)));
+        let gone =
+            findings.clone().filter(|(_, found)| found.effect == VerdictEffect::Block && is_gone(found));
+        let removals: BTreeSet<String> =
+            gone.map(|(_, found)| removed::entry_for(found, protocols)).collect();
         let blocking = findings.filter(|(_, found)| {
             found.effect == VerdictEffect::Block && protocols.contains(&protocol_of(found))
         });
@@ -168,7 +200,7 @@ impl Acceptances {
             .clone()
             .filter(|(tier, found)| (*tier, found.verdict) == (Tier::Safety, FindingVerdict::Unsafe));
         let mut near = BTreeMap::new();
-        let mut entries = Vec::new();
+        let mut entries: Vec<String> = removals.into_iter().collect();
         let quoted = |text: &str| toml::Value::from(printable(text)).to_string();
         for (_, found) in violations.take(MAX_PRINTED_FINDINGS) {
             let protocol = protocol_of(found);
@@ -278,7 +310,7 @@ mod tests {
 
     use super::super::tiers::empty_report;
     use super::*;
-    use crate::report::GateVerdict;
+    use crate::report::{GateVerdict, PROTOCOL_IS_GONE, ROW_IS_GONE};
 
     const SLOWER: &str = "\n[[slowdown]]\nprotocol = 'a'\nmetrics = ['instructions_per_commit']\nup_to_percent = 10\nreason = 'checksums'\n";
 
@@ -363,6 +395,28 @@ mod tests {
         }
         let error = Acceptances::parse(&pasted.replace("179 %", "inf %"), "", &["a"]).err().unwrap();
         assert!(error.contains("up_to.idle.total_messages"), "{error}");
+    }
+
+    #[test]
+    fn the_printed_entry_accepts_what_is_gone_and_no_failure() {
+        let judged = |text: &str, row: &str, reason: &str| {
+            let about = Finding::about(row, VerdictEffect::Block);
+            let finding = Finding { verdict: FindingVerdict::Missing, reason: Some(reason.into()), ..about };
+            let mut tiers = [TierReport { findings: vec![finding], ..empty_report(Tier::Exact) }];
+            let accepted = Acceptances::parse(text, "", &["a"]).unwrap();
+            accepted.apply(&mut tiers[0], |_| true);
+            (GateVerdict::of(&tiers), accepted.advice(&tiers, &["a"]).concat())
+        };
+        for (row, reason) in [("paths/old", PROTOCOL_IS_GONE), ("snapshot/a", ROW_IS_GONE)] {
+            let entry =
+                judged("", row, reason).1.split_once(ENTRY_MARKER).unwrap().1.replace("\"\"", "'why'");
+            assert_eq!(judged(&entry, row, reason), (GateVerdict::Pass, String::new()));
+            assert_eq!(judged(&entry, row, "it failed").0, GateVerdict::BaselineMissing);
+            assert_eq!(judged(&entry, "idle/a", ROW_IS_GONE).0, GateVerdict::BaselineMissing);
+        }
+        let error =
+            Acceptances::parse("[[removed]]\nprotocol = 'a'\nreason = 'why'", "", &["a"]).err().unwrap();
+        assert!(error.starts_with("line 1: `a` is not removed"), "{error}");
     }
 
     #[test]

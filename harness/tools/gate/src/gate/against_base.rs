@@ -23,7 +23,9 @@ use super::record::{is_row_of, judge_counts};
 use super::sides::BuiltPrograms;
 use super::tiers::{Gate, as_known, empty_report};
 use crate::policy::PATHS_NAME;
-use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect, add_part, without_passed};
+use crate::report::{
+    Finding, FindingVerdict, PROTOCOL_IS_GONE, Tier, TierReport, VerdictEffect, add_part, without_passed,
+};
 
 /// The programs whose counts are compared.
 pub(super) struct CountedPrograms {
@@ -60,9 +62,10 @@ impl Gate<'_> {
             row_finding(Tier::Exact, &format!("{PATHS_NAME}/{protocol}"), verdict, reason, policy)
         };
         let removed = listings.removed().filter(|name| self.is_selected(name));
-        report.findings.extend(
-            removed.map(|name| about_all(name, FindingVerdict::Missing, "this protocol no longer exists")),
-        );
+        report
+            .findings
+            .extend(removed.map(|name| about_all(name, FindingVerdict::Missing, PROTOCOL_IS_GONE)));
+        report.judged += report.findings.len();
         let mut pairings = Vec::new();
         for protocol in suite.all() {
             match listings.pairing(&protocol.name, Some(protocol)) {

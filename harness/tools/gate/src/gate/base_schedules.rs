@@ -11,6 +11,7 @@ use consensus_bench_paired::{BASE, HEAD};
 use consensus_bench_process::child::{ChildError, QUICK, ask, run_for_answer};
 use serde::Deserialize;
 
+use super::accepted;
 use super::batch::{Batch, BatchResult};
 use super::known::{Blame, Failures, Kind};
 use super::panic_places::Places;
@@ -29,7 +30,7 @@ const REPLAY_TIMEOUT: Duration = Duration::from_secs(600);
 pub(super) struct Base<'g, 'a> {
     pub(super) sides: &'g mut Checkouts<'a>,
     pub(super) time: &'g mut TimeBudget,
-    /// The names of all the head's protocols.
+    /// The names of all the head's protocols, and of those whose removal is accepted.
     pub(super) protocols: &'g [String],
 }
 
@@ -56,9 +57,10 @@ impl Base<'_, '_> {
         match before.iter().find(|name| !self.protocols.contains(name)) {
             _ if before.iter().any(|name| name == protocol) => Ok(Some(program)),
             // A new name must not excuse a new bug.
-            Some(gone) => {
-                Err(format!("it has {gone} instead of {protocol}; rename a protocol in a separate change"))
-            }
+            Some(gone) => Err(format!(
+                "it has {gone} instead of {protocol}; rename a protocol in a separate change, with a [[removed]] for its former name in {}",
+                accepted::FILE
+            )),
             None => Ok(None),
         }
     }

@@ -20,7 +20,7 @@ use super::sides::{BuiltPrograms, is_same_program};
 use super::tiers::{Gate, empty_report};
 use crate::noise::{NOISE_FILE, Noise};
 use crate::policy::{Policy, row};
-use crate::report::{FindingVerdict, Tier, TierReport, VerdictEffect};
+use crate::report::{FindingVerdict, PROTOCOL_IS_GONE, Tier, TierReport, VerdictEffect};
 
 /// A paired comparison: two programs, and the protocols to compare.
 #[derive(Clone, Debug)]
@@ -116,7 +116,7 @@ impl Gate<'_> {
             match listings.pairing(name, self.suite.get(name).ok()) {
                 Some(pairing) => pairings.push(choose(pairing)),
                 None if listings.removed().any(|removed| removed == name) => {
-                    of_one_side.push(finding(FindingVerdict::Missing, "this benchmark no longer exists"))
+                    of_one_side.push(finding(FindingVerdict::Missing, PROTOCOL_IS_GONE))
                 }
                 None => of_one_side.push(finding(FindingVerdict::New, "the base has no such protocol")),
             }

@@ -24,6 +24,8 @@ pub(super) struct SourceChange {
     pub(super) files: Vec<PathBuf>,
     /// The files that affect the whole program.
     pub(super) program_wide: Vec<PathBuf>,
+    /// The folders of all packages in the repository, including those that the suite is not built from.
+    pub(super) package_folders: Vec<PathBuf>,
     /// The workspace's folder.
     pub(super) workspace_path: PathBuf,
     /// The workspace's `Cargo.toml` in the base and in the head.
@@ -64,6 +66,7 @@ impl SourceChange {
         Some(SourceChange {
             files: changed.iter().map(PathBuf::from).chain(of_programs(includers)).collect(),
             program_wide: of_programs(program_wide.collect()),
+            package_folders: sides.iter().flat_map(|side| repository.package_folders(side)).collect(),
             workspace_path: head.workspace_path.clone(),
             manifests: sides.map(|side| repository.file_at(side, &head.path_of("Cargo.toml"))),
             graphs: None,
@@ -121,7 +124,7 @@ impl SourceChange {
                 (base.get(key) != Some(now) || is_chosen_anew).then_some(key.as_str())
             })
             .collect();
-        for file in files {
+        for file in files.into_iter().filter(|file| !self.is_outside_suite(file, head, program)) {
             changed.extend(self.package_of(file, head).map_err(|()| file.display().to_string())?);
         }
         let harness = dependency_closure(head, |unit| unit.library.as_deref() == Some(HARNESS_LIBRARY));
@@ -151,6 +154,21 @@ impl SourceChange {
         let libraries: BTreeSet<_> =
             adapters.iter().filter(is_changed).map(|one| one.implementation).collect();
         Ok(adapters.iter().filter(|one| libraries.contains(one.implementation)).map(|one| one.name).collect())
+    }
+
+    /// Returns whether a file belongs to a package that the suite is not built from, or to the examples or tests of a library.
+    fn is_outside_suite(&self, file: &Path, graph: &Graph, program: &str) -> bool {
+        let holders = self.package_folders.iter().filter(|folder| file.starts_with(folder));
+        let Some(holder) = holders.max_by_key(|folder| folder.components().count()) else { return false };
+        let units = || graph.values().filter_map(|unit| Some((unit, unit.folder.as_ref()?)));
+        // A manifest above a package may be that of its workspace.
+        let is_used =
+            self.workspace_path.starts_with(holder) || units().any(|(_, folder)| folder.starts_with(holder));
+        // The suite's program could be an example, unless it is known to be none.
+        let is_of_library = units().any(|(unit, folder)| folder == holder && unit.programs.is_empty())
+            && units().any(|(unit, _)| unit.programs.iter().any(|name| name == program));
+        !is_used
+            || is_of_library && ["examples", "tests"].iter().any(|name| file.starts_with(holder.join(name)))
     }
 
     /// Returns the package that holds a file, or `None` for a file whose effect the graphs show.
@@ -267,6 +285,7 @@ mod tests {
         let change = SourceChange {
             files: files.iter().map(PathBuf::from).collect(),
             program_wide: vec!["w/wrapper/src/clock.rs".into(), "w/raft/tool/main.rs".into()],
+            package_folders: ["", "w", "w/raft", "examples/demo"].map(PathBuf::from).into(),
             workspace_path: "w".into(),
             manifests: ["[workspace.dependencies]\nlib = '1'", manifest].map(|text| Some(text.into())),
             graphs: Some((graph("lib 1"), graph(library))),
@@ -279,7 +298,14 @@ mod tests {
         let of = |file| reached(&[file], "lib 1", "[workspace.dependencies]\nlib = '1'");
         assert_eq!(of("w/paxos/src/lib.rs").unwrap(), "paxos own");
         assert_eq!(of("w/raft/src/lib.rs").unwrap(), "raft slow-raft own");
-        for file in ["w/raft/tool/main.rs", "w/baselines/exact.json", "w/ci/accepted.toml"] {
+        for file in [
+            "w/raft/tool/main.rs",
+            "w/raft/examples/a.rs",
+            "examples/demo/main.rs",
+            "examples/demo/Cargo.toml",
+            "w/baselines/exact.json",
+            "w/ci/accepted.toml",
+        ] {
             assert_eq!(of(file).unwrap(), "", "{file}");
         }
         assert_eq!(of("w/contract/src/lib.rs").unwrap_err(), "the package contract");

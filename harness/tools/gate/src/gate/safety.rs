@@ -56,10 +56,12 @@ impl Gate<'_> {
         let reached: Vec<_> = self.suite.all().iter().filter(|one| self.is_reached(&one.name)).collect();
         let tolerates_known = self.tolerates_known();
         let asked = &self.options.protocols;
+        let accounted_for: Vec<String> =
+            self.all_protocols.iter().chain(self.accepted.removed_protocols()).cloned().collect();
         let mut base = tolerates_known.then_some(Base {
             sides: &mut self.sides,
             time: &mut self.time,
-            protocols: &self.all_protocols,
+            protocols: &accounted_for,
         });
         let is_asked_for = |name: &str| asked.is_empty() || asked.iter().any(|asked| asked == name);
         let is_known = |path: &Path, protocol: &str, violations: &[_]| {

@@ -45,7 +45,7 @@ pub enum SourceError {
     /// Git is missing or failed, or the folder is not in a repository.
     #[error("git: {0}")]
     Git(String),
-    #[error("no commit `{name}` here; run `git fetch`; a shallow clone also lacks older commits")]
+    #[error("no commit `{name}` here; {}", git::describe_fetch(name))]
     NoCommit { name: String },
     /// The working tree has uncommitted changes.
     #[error("the working tree has changes ({file}, …): `--base` compares commits, so commit or stash them")]
@@ -139,6 +139,13 @@ impl Repository {
         entries(&self.root, &[&options[..], &[base, head]].concat())
     }
 
+    /// Returns the folders that hold a `Cargo.toml` in a commit.
+    pub(super) fn package_folders(&self, commit: &str) -> Vec<PathBuf> {
+        let files = entries(&self.root, &["ls-tree", "-r", "-z", "--name-only", commit]).unwrap_or_default();
+        let manifests = files.iter().map(Path::new).filter(|file| file.ends_with("Cargo.toml"));
+        manifests.filter_map(Path::parent).map(PathBuf::from).collect()
+    }
+
     /// Returns the working tree's edits of Rust files and manifests since a commit, as a diff without context.
     pub(super) fn edits_since(&self, commit: &str) -> String {
         let options = "-c core.quotePath=false diff-index --patch --unified=0 --no-prefix --no-renames";
@@ -223,7 +230,8 @@ impl Repository {
         let tree = Worktree { root: self.root.clone(), top: folder.into(), folder: workspace };
         tree.remove();
         let path = folder.to_string_lossy();
-        git::check_out(&self.root, &["worktree", "add", "--detach", "--force", &path, commit])?;
+        // A checkout that was killed is still locked, and needs the flag twice.
+        git::check_out(&self.root, &["worktree", "add", "--detach", "--force", "--force", &path, commit])?;
         submodules::check_out(&self.root, folder)?;
         let list = ["ls-files", "--stage", "-z", "--recurse-submodules"];
         // Before 2.36 git does not look into submodules here.
@@ -249,7 +257,7 @@ impl Worktree {
             return;
         }
         let path = self.top.to_string_lossy();
-        if git(&self.root, &["worktree", "remove", "--force", &path]).is_err() {
+        if git(&self.root, &["worktree", "remove", "--force", "--force", &path]).is_err() {
             // The folder is an incomplete worktree that git does not know. `git worktree prune` would also drop the
             // user's worktrees on disks that are not mounted, and the next checkout replaces a stale entry anyway.
             std::fs::remove_dir_all(&self.top).ok();

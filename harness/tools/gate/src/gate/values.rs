@@ -7,7 +7,7 @@ use consensus_bench_paired::counts::CountRule;
 
 use crate::policy::{Policy, record_rule};
 pub(super) use crate::report::size_of_change;
-use crate::report::{Finding, FindingVerdict, Tier, VerdictEffect};
+use crate::report::{Finding, FindingVerdict, ROW_IS_GONE, Tier, VerdictEffect};
 
 /// The unit and direction of a metric.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,7 +54,10 @@ pub fn judge_values(
         }
     };
     for row in old.rows().filter(|row| new.row(row).is_none()) {
-        let reason = Some("this row no longer exists".to_string());
+        let reason = Some(match reference {
+            ReferenceSource::Committed(command) => format!("{ROW_IS_GONE}; `{command}` removes it"),
+            ReferenceSource::Base => ROW_IS_GONE.into(),
+        });
         findings.push(Finding { verdict: FindingVerdict::Missing, reason, ..blank(row, "") });
     }
     for row in new.rows() {

@@ -202,11 +202,11 @@ fn percent_worse(finding: &Finding) -> f64 {
 }
 
 /// Returns a finding's row without its protocol. A read mode and a seed stay.
-fn benchmark_of(finding: &Finding) -> String {
+pub(super) fn benchmark_of(finding: &Finding) -> String {
     printable(&finding.row.replacen(&format!("/{}", protocol_of(finding)), "", 1))
 }
 
-fn quoted(text: &str) -> String {
+pub(super) fn quoted(text: &str) -> String {
     format!("\"{}\"", printable(text).replace('\\', "\\\\").replace('"', "\\\""))
 }
 

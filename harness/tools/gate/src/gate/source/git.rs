@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use consensus_bench_data::escape::as_typed;
 use consensus_bench_process::child::{ChildExit, TOOL_TIMEOUT, output_of};
 
 use super::{SourceError, environment};
@@ -43,6 +44,30 @@ pub(super) fn git_error_message(printed: &str) -> String {
     match &lines[begin..] {
         [] => "it failed without output".into(),
         lines => lines.join("\n"),
+    }
+}
+
+/// Says how to get a commit. A plain `git fetch` would add nothing to a clone of one branch, or to a shallow one.
+pub(super) fn describe_fetch(name: &str) -> String {
+    let (reference, ancestry) = name.split_at(name.find(['^', '~']).unwrap_or(name.len()));
+    let remote_branch =
+        reference.split_once('/').filter(|(remote, _)| ["origin", "upstream"].contains(remote));
+    let is_hash = reference.len() >= 7 && reference.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let (remote, wanted) = match remote_branch {
+        Some((remote, branch)) => (remote, format!("{branch}:refs/remotes/{reference}")),
+        None if is_hash && reference.len() < 40 => ("origin", "refs/heads/*:refs/remotes/origin/*".into()),
+        None if is_hash => ("origin", reference.into()),
+        None => ("origin", format!("{reference}:{reference}")),
+    };
+    let fetch = format!("`git fetch {remote} {}`", as_typed(&wanted));
+    match (reference, ancestry) {
+        ("HEAD" | "@", _) => "a shallow clone gets older commits with `git fetch --unshallow`".into(),
+        _ if reference.is_empty() || reference.starts_with('-') => "name a branch, a tag or a commit".into(),
+        (_, "") if remote_branch.is_none() && !is_hash => {
+            format!("{fetch} gets a branch, and `git fetch --tags` a tag")
+        }
+        (_, "") if !is_hash => format!("{fetch} gets it"),
+        _ => format!("{fetch} gets it; in a shallow clone, add `--unshallow`"),
     }
 }
 

@@ -47,6 +47,43 @@ fn worktree_has_its_commit_and_is_removed_on_drop() {
 }
 
 #[test]
+fn a_checkout_that_was_killed_stops_no_later_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let repository = repository(folder.path());
+    let first = commit(&repository, "a", "1");
+    let elsewhere = tempfile::tempdir().unwrap();
+    let path = elsewhere.path().join("base");
+    for keeps_folder in [true, false] {
+        git(&repository.root, &["worktree", "add", "--detach", "--lock", &path.to_string_lossy()]).unwrap();
+        if !keeps_folder {
+            std::fs::remove_dir_all(&path).unwrap();
+        }
+        drop(repository.worktree(&first, &path).unwrap());
+        assert_eq!(stdout_text(&git(&repository.root, &["worktree", "list"]).unwrap()).lines().count(), 1);
+    }
+}
+
+#[test]
+fn the_advised_fetch_gets_the_commit_into_a_shallow_clone_of_one_branch() {
+    let folder = tempfile::tempdir().unwrap();
+    let origin = repository(folder.path());
+    commit(&origin, "a", "1");
+    let tip = commit(&origin, "a", "2");
+    git(&origin.root, &["checkout", "--quiet", "-b", "change", "HEAD^"]).unwrap();
+    commit(&origin, "b", "1");
+    for name in ["origin/main", "main", "HEAD^", &tip, &tip[..10]] {
+        let clone = tempfile::tempdir().unwrap();
+        git(clone.path(), &["clone", "--depth", "1", &format!("file://{}", origin.root.display()), "."])
+            .unwrap();
+        let repository = Repository { root: clone.path().into() };
+        let error = repository.commit(name).unwrap_err().to_string();
+        let advised = error.split('`').find_map(|part| part.strip_prefix("git ")).unwrap().replace('\'', "");
+        git(clone.path(), &advised.split(' ').collect::<Vec<_>>()).unwrap();
+        repository.commit(name).unwrap();
+    }
+}
+
+#[test]
 fn a_change_is_compared_with_its_merge_base() {
     let folder = tempfile::tempdir().unwrap();
     let repository = repository(folder.path());
