@@ -366,15 +366,16 @@ fn only_a_violation_that_the_base_lacks_blocks() {
         (output.status.code(), printed.split_whitespace().collect::<Vec<_>>().join(" "))
     };
     let git = |arguments: &str| assert_eq!(run(Path::new("git"), arguments).0, Some(0), "{arguments}");
-    // The base's program passes its arguments on to this one.
+    // Both programs pass their arguments on to this one, and the base's sets a variable.
     let gate = |protocol: &str, variable: &str, known: &str| {
         let policy = "[safety]\nschedules = 24\n[build]\narguments = []\nprogram = 'own'\n";
         write("ci/policy.toml", &format!("{policy}[known]\neffect = '{known}'\n"));
-        let call =
-            format!("Command::new({this:?}).env({variable:?}, \"\").args(std::env::args().skip(1)).exec()");
-        for rest in ["", "fn changed() {}"] {
+        for variable in [variable, "OF_HEAD"] {
+            let call = format!(
+                "Command::new({this:?}).env({variable:?}, \"\").args(std::env::args().skip(1)).exec()"
+            );
             let imports = "use std::{os::unix::process::CommandExt, process::Command};";
-            write("main.rs", &format!("{imports} fn main() {{ drop({call}) }} {rest}"));
+            write("main.rs", &format!("{imports} fn main() {{ drop({call}) }}"));
             git("add --all");
             git("-c user.name=a -c user.email=a@example.org commit --quiet --message x");
         }

@@ -1,5 +1,6 @@
 //! End-to-end tests of the gate: verdicts, exit codes, one-line errors and leftover files.
 
+mod head_build;
 mod pull_requests;
 mod seeds;
 mod sides;
@@ -87,6 +88,20 @@ impl Repository {
     fn gate(&self, arguments: &str) -> (Option<i32>, String) {
         reported(&self.run(&format!("gate --protocol raft-rs {arguments}")))
     }
+}
+
+/// Returns a program that runs `first`, and then passes its arguments or its request on to the command line.
+fn forwarding(first: &str) -> String {
+    let program = env!("CARGO_BIN_EXE_consensus-bench");
+    format!(
+        "use std::os::unix::process::CommandExt;
+        fn main() {{
+            let arguments: Vec<String> = std::env::args().skip(1).collect();
+            let is_asked = std::env::var_os(\"CONSENSUS_BENCH_PART\").is_some();
+            {first}
+            panic!(\"{{}} {{is_asked}}\", std::process::Command::new({program:?}).args(arguments).exec());
+        }}"
+    )
 }
 
 fn reported(output: &Output) -> (Option<i32>, String) {
@@ -466,18 +481,10 @@ fn workloads_are_judged_once_their_counts_are_committed() {
 fn a_base_that_lacks_a_scenario_is_compared_without_it() {
     let repository = Repository::new();
     // The base's program has no built-in scenarios.
-    let program = format!(
-        r#"
-        fn main() {{
-            let arguments: Vec<String> = std::env::args().skip(1).collect();
-            if arguments[0] == "list" && !arguments.contains(&"--file".to_string()) {{
-                return println!("{{{{\"scenarios\": []}}}}");
-            }}
-            let status = std::process::Command::new({:?}).args(arguments).status().unwrap();
-            std::process::exit(status.code().unwrap());
-        }}
-        "#,
-        env!("CARGO_BIN_EXE_consensus-bench")
+    let program = forwarding(
+        r#"if !is_asked && arguments[0] == "list" && !arguments.contains(&"--file".to_string()) {
+            return println!("{{\"scenarios\": []}}");
+        }"#,
     );
     repository.write("Cargo.toml", "[package]\nname = \"own\"\nedition = \"2024\"\n[workspace]\n");
     repository.write("Cargo.lock", "version = 4\n[[package]]\nname = \"own\"\nversion = \"0.0.0\"\n");
@@ -497,12 +504,12 @@ fn a_base_that_lacks_a_scenario_is_compared_without_it() {
 
 #[test]
 #[cfg(unix)]
-fn the_script_builds_the_judge_where_the_gate_builds_the_head() {
+fn the_script_builds_the_judge_with_the_flags_of_the_gate_and_completes_the_lock_file() {
     let repository = Repository::new();
     let manifest = "[package]\nname = \"own\"\nedition = \"2024\"\n\
                     [[bin]]\nname = \"consensus-bench\"\npath = \"main.rs\"\n[workspace]\n";
     repository.write("Cargo.toml", manifest);
-    repository.write("Cargo.lock", "version = 4\n[[package]]\nname = \"own\"\nversion = \"0.0.0\"\n");
+    repository.write("Cargo.lock", "version = 4\n[[package]]\nname = \"own\"\nversion = \"0.0.1\"\n");
     let program = "fn main() { println!(\"{:?}\", std::env::args().skip(1).collect::<Vec<_>>()); std::process::exit(3) }";
     repository.write("main.rs", program);
     repository.commit();
@@ -521,7 +528,7 @@ fn the_script_builds_the_judge_where_the_gate_builds_the_head() {
     assert_eq!(text(&output.stdout).trim_end(), r#"["gate", "--base", "HEAD", "--tier", "exact"]"#);
     // The gate's next build reuses the dependencies in this target directory.
     let target = repository.path().join("target");
-    assert!(target.join("consensus-bench/gate/head-target/release/consensus-bench").is_file());
+    assert!(target.join("consensus-bench/gate/tree-target/release/consensus-bench").is_file());
     assert!(!target.join("release").exists());
 
     // A package that has the gate's flag gets the same flags, so nothing is compiled again.

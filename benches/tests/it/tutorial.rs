@@ -32,7 +32,9 @@ fn the_patches_of_the_tutorial_apply_and_its_gate_passes_without_them() {
     std::fs::create_dir(place.path().join("target")).unwrap();
     for line in lines(&page, true) {
         if let Some(arguments) = line.strip_prefix("cargo consensus-bench gate ") {
-            place.says(&format!("gate {arguments} --shard 1/50"));
+            // With cargo's variable, the gate would build this workspace.
+            let mut gate = place.command(&format!("gate {arguments} --shard 1/50"));
+            assert!(gate.env_remove("CARGO_MANIFEST_DIR").output().unwrap().status.success());
             gates += 1;
         } else if let Some(patch) = line.strip_prefix("git apply ").filter(|rest| !rest.starts_with('-')) {
             let applies = Command::new("git").current_dir(root()).args(["apply", "--check", patch]).status();

@@ -1,6 +1,6 @@
 //! Tests the gate on the contents of a pull request: schedules, accepted findings, changed packages and a new suite.
 
-use super::{BRIEF_POLICY, Repository, reported};
+use super::{BRIEF_POLICY, Repository, forwarding, reported};
 use crate::place::text;
 
 #[test]
@@ -92,6 +92,9 @@ fn only_the_protocols_that_a_change_reaches_get_seeds() {
     let optional = "[dependencies]\nextra = { path = '../extra', optional = true }";
     repository
         .write("protocol-raft-rs/Cargo.toml", &(repository.read("protocol-raft-rs/Cargo.toml") + optional));
+    std::fs::create_dir_all(repository.path().join("protocol-suite/src")).unwrap();
+    repository.write("protocol-suite/Cargo.toml", "[package]\nname = 'consensus-bench'\nedition = '2024'\n");
+    repository.write("protocol-suite/src/main.rs", &forwarding(""));
     repository.write(
         "ci/policy.toml",
         &format!("{BRIEF_POLICY}[build]\narguments = ['--features', 'protocol-raft-rs/extra']"),

@@ -3,19 +3,29 @@
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
-use super::{BRIEF_POLICY, Repository, reported};
+use super::{BRIEF_POLICY, Repository, forwarding, reported};
 use crate::place::text;
 
 const MANIFEST: &str =
     "[package]\nname = 'own'\nedition = '2024'\n[[bin]]\nname = 'own'\npath = 'main.rs'\n[workspace]\n";
-const GATE: &str = "gate --protocol raft-rs --tier paired --base HEAD^";
+const GATE: &str = "gate --protocol raft-rs --tier exact,paired --counts-of-base --base HEAD^";
+/// A policy under which the gate builds both sides, and measures next to nothing.
+const POLICY: &str = "exact.scenarios = ['cost']\n[[rule]]\ntier = 'paired'\neffect = 'ignore'\n";
 
 impl Repository {
-    /// Commits a program that prints `expression`, with more lines in its manifest, and these arguments for its build.
-    fn commit_program(&self, expression: &str, manifest: &str, arguments: &str) {
+    /// Commits a program that prints `expression` if it is asked nothing, with more lines in its manifest, and these arguments for its build.
+    pub(super) fn commit_program(&self, expression: &str, manifest: &str, arguments: &str) {
         self.write("Cargo.toml", &format!("{MANIFEST}{manifest}"));
-        self.write("main.rs", &format!("fn main() {{ print!(\"{{:?}}\", {expression}) }}"));
-        self.write("ci/policy.toml", &format!("[build]\narguments = [{arguments}]\nprogram = 'own'\n"));
+        self.write(
+            "main.rs",
+            &forwarding(&format!(
+                "if arguments.is_empty() && !is_asked {{ return print!(\"{{:?}}\", {expression}); }}"
+            )),
+        );
+        self.write(
+            "ci/policy.toml",
+            &format!("{POLICY}[build]\narguments = [{arguments}]\nprogram = 'own'\n"),
+        );
         let locked =
             Command::new("cargo").args(["generate-lockfile", "--offline"]).current_dir(self.path()).output();
         assert!(locked.unwrap().status.success());

@@ -13,7 +13,7 @@ use consensus_bench_table::{distinct, quantity};
 
 use super::wording;
 use crate::gate::values::size_of_change;
-use crate::report::{Finding, FindingVerdict, GateReport, Tier, VerdictEffect};
+use crate::report::{Finding, FindingVerdict, GateReport, Tier};
 
 /// The words before the command of a path.
 pub(super) const ALONE: &str = "To measure that workload alone:";
@@ -267,7 +267,7 @@ mod tests {
     use super::*;
     use crate::gate::output::samples;
     use crate::gate::tiers::empty_report;
-    use crate::report::{GateVerdict, TierReport};
+    use crate::report::{GateVerdict, TierReport, VerdictEffect};
 
     /// Returns the headline and the lines for counts that were 100.
     fn lines(changes: &[(&str, &Key, f64)]) -> String {

@@ -215,11 +215,6 @@ pub(super) fn format_signed_percent(relative: f64) -> String {
     format!("{:+.1} %", 100.0 * relative)
 }
 
-/// Formats a relative change without its sign.
-pub(super) fn format_percent(relative: f64) -> String {
-    format!("{:.1} %", 100.0 * relative.abs())
-}
-
 /// Formats a number with commas between thousands.
 pub(super) fn format_thousands(number: u64) -> String {
     let digits = number.to_string();

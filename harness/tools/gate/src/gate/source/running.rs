@@ -210,4 +210,37 @@ mod tests {
         );
         assert_eq!(sources_in("t/a: /s/a.rs s/c.rs\n"), None);
     }
+
+    #[test]
+    fn a_file_that_was_replaced_by_an_older_one_is_built_and_shows_no_build() {
+        let folder = tempfile::tempdir().unwrap();
+        let root = folder.path().canonicalize().unwrap();
+        let write = |file: &str, text: &str| std::fs::write(root.join(file), text).unwrap();
+        write(
+            "Cargo.toml",
+            "package = { name = 'own', edition = '2024' }\nbin = [{ name = 'own', path = 'main.rs' }]\n[workspace]",
+        );
+        write("main.rs", "fn main() { print!(\"old\") }");
+        let found = WorkingBuild::find(&root, &root.join("gate")).unwrap();
+        let working = WorkingBuild {
+            of_script: Some(root.join("gate/tree-target")),
+            started_as: Some(RELEASE.into()),
+            ..found
+        };
+        write(lock_file::FILE, "version = 4\n[[package]]\nname = \"own\"\nversion = \"0.0.0\"\n");
+        // The working tree stands for its own commit.
+        let head = std::mem::ManuallyDrop::new(Worktree {
+            root: root.clone(),
+            top: root.clone(),
+            folder: root.clone(),
+        });
+        let build = BuildPolicy { arguments: Vec::new(), program: "own".into() };
+        assert!(working.as_build_of(&head, &root, &build, &|_| {}).is_some());
+
+        write("main.rs", "fn main() { print!(\"new\") }");
+        std::fs::File::open(root.join("main.rs")).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+        assert_eq!(working.as_build_of(&head, &root, &build, &|_| {}), None);
+        let program = working.build("head", &build, false, &|_| {}).unwrap();
+        assert_eq!(Command::new(program).output().unwrap().stdout, b"new");
+    }
 }

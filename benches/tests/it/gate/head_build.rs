@@ -1,0 +1,109 @@
+//! Tests that every tier runs in the head's build, and that nothing which a change removes goes unsaid.
+
+use super::{BRIEF_POLICY, Repository, forwarding, reported};
+
+/// The exit code of a gate that runs in a build with the feature `marked`.
+const MARKED: i32 = 42;
+
+/// Returns a repository whose head has this statement in its program, and whose policy builds it with the feature `marked`.
+fn with_change(statement: &str) -> Repository {
+    let repository = Repository::new();
+    let arguments = "'--features', 'marked'";
+    repository.commit_program("0", "[features]\nmarked = []", arguments);
+    repository.write(
+        "ci/policy.toml",
+        &format!("{BRIEF_POLICY}[build]\narguments = [{arguments}]\nprogram = 'own'"),
+    );
+    repository.write("main.rs", &forwarding(""));
+    repository.commit();
+    repository.write("main.rs", &forwarding(statement));
+    repository.commit();
+    repository
+}
+
+#[test]
+fn the_build_of_the_policy_judges_with_and_without_a_base() {
+    let statement = format!("if cfg!(feature = \"marked\") && !is_asked {{ std::process::exit({MARKED}) }}");
+    let repository = with_change(&statement);
+    for arguments in
+        ["--tier safety --base HEAD^", "--tier exact --base HEAD^", "--tier safety", "--tier targets"]
+    {
+        let (code, said) = repository.gate(arguments);
+        assert_eq!(code, Some(MARKED), "{arguments}: {said}");
+    }
+    repository.write("main.rs", &forwarding(""));
+    assert_eq!(
+        repository.gate("--tier safety --base HEAD^").0,
+        Some(0),
+        "a working tree with changes is the head"
+    );
+}
+
+#[test]
+fn a_head_that_the_policy_cannot_build_is_no_pass() {
+    let repository = with_change("#[cfg(feature = \"marked\")] broken();");
+    for arguments in ["--tier safety --base HEAD^", "--tier safety"] {
+        let (code, said) = repository.gate(arguments);
+        assert!(code == Some(1) && said.contains("head does not build"), "{arguments}: {said}");
+    }
+    repository.write("main.rs", "fn main() {}");
+    let (code, said) = repository.gate("--tier safety");
+    assert!(code == Some(1) && said.contains("`own` must run `consensus_bench::cli::main`"), "{said}");
+}
+
+#[test]
+fn commands_in_the_report_have_the_features_of_the_policy() {
+    let repository = with_change("let _changed = 1;");
+    repository.write("baselines/exact.json", &repository.read("baselines/exact.json").replace(": 4", ": 3"));
+    let said = repository.gate("--tier exact").1.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(said.contains("`cargo run --release --features marked --bin own -- baseline exact`"), "{said}");
+}
+
+#[test]
+fn a_change_that_the_program_does_not_contain_is_not_called_no_change() {
+    let repository = with_change("#[cfg(any())] slower();");
+    let (code, said) = repository.gate("--tier exact,paired --base HEAD^");
+    assert!(code == Some(0) && said.contains("pass, but the program does not contain the change"), "{said}");
+}
+
+#[test]
+fn a_program_that_is_older_than_its_sources_gets_no_verdict_against_its_own_baseline() {
+    let repository = Repository::new();
+    repository.write("a.rs", "fn f() {}");
+    repository.commit();
+    let run =
+        |flags: &str| reported(&repository.run(&format!("run -q --scenario cost --protocol abd {flags}")));
+    let expect = |code, words: &str| {
+        let (found, said) = run("--baseline before --fail-on-regression");
+        assert!(found == Some(code) && said.contains(words), "{said}");
+    };
+    assert_eq!(run("--save-baseline before").0, Some(0));
+    repository.write("README.md", "a document");
+    repository.commit();
+    expect(0, "No change was found");
+
+    repository.write("a.rs", "fn g() {}");
+    let source = std::fs::File::open(repository.path().join("a.rs")).unwrap();
+    source.set_modified(std::time::SystemTime::now() + std::time::Duration::from_secs(60)).unwrap();
+    expect(0, "No verdict: the changed sources gave the base's program");
+    source.set_modified(std::time::UNIX_EPOCH).unwrap();
+    expect(5, "a.rs has changed, but the head's program is the base's: cargo may have reused an older build");
+}
+
+#[test]
+fn a_scenario_that_has_left_its_file_is_named() {
+    let repository = Repository::new();
+    let scenario = |name: &str| {
+        format!(
+            "[[scenario]]\nname = '{name}'\nmeasure = {{ kind = 'exact', replicas = [3], clients = [1], commits = 20 }}\n"
+        )
+    };
+    let run =
+        |flag: &str| reported(&repository.run(&format!("run -q --file s.toml --protocol abd {flag} a")));
+    repository.write("s.toml", &(scenario("kept") + &scenario("dropped")));
+    assert_eq!(run("--save-baseline").0, Some(0));
+    assert!(!run("--baseline").1.contains("only the base"));
+    repository.write("s.toml", &scenario("kept"));
+    let said = run("--baseline").1;
+    assert!(said.contains("only the base has them: the scenario dropped. To accept that"), "{said}");
+}
