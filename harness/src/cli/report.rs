@@ -13,6 +13,7 @@ use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::page::{compare_page, page_at};
 use consensus_bench_report::report::{DEFAULT_FILE, data, terminal};
 use consensus_bench_store::{NamedRuns, Store};
+use consensus_bench_table::quantity::counted;
 
 use super::failure::Failure;
 use super::store;
@@ -78,8 +79,14 @@ impl ReportCommand {
             },
             [one] => self.show_single(&store, load(&store, one)?),
             several => {
-                let parts = several.iter().map(|run| load(&store, run)).collect::<Result<_, _>>()?;
-                self.show_single(&store, Material::together(parts))
+                let parts: Vec<Material> =
+                    several.iter().map(|run| load(&store, run)).collect::<Result<_, _>>()?;
+                let given = parts.iter().flat_map(Material::results).count();
+                let together = Material::together(parts);
+                if let replaced @ 1.. = given - together.results().count() {
+                    note!("{} replaced by the same row of a later run", counted(replaced, "row"));
+                }
+                self.show_single(&store, together)
             }
         }
     }

@@ -301,7 +301,7 @@ impl Row {
                 return number.into_bound(NumberKind::BelowResolution, ns as f64, NO_PAUSE);
             }
             Some(_) if key == metric::LONGEST_PAUSE_AFTER_COMMANDS => {
-                return number.into_absent("a bound has no place");
+                return number.into_absent("the longest pause is only a bound");
             }
             None if key == metric::LONGEST_PAUSE_NS && self.record.lived_once => {
                 let ns = number.metric.value;
