@@ -61,7 +61,7 @@ fn a_build_without_the_heap_profiler_says_how_to_get_one() {
     } else {
         assert_eq!(output.status.code(), Some(2), "{reported}");
         assert!(
-            reported.contains("--features dhat") && reported.trim_end().lines().count() == 1,
+            reported.contains("--features consensus-bench/dhat") && reported.trim_end().lines().count() == 1,
             "{reported}"
         );
         assert_eq!(runs(&place), 0);
