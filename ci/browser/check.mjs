@@ -74,12 +74,12 @@ const smallCharts = () => [...document.querySelectorAll(".card svg.chart")].filt
 const unclearVerdicts = () => {
   if (!document.querySelector("#differences")) return [];
   const found = [];
-  const kinds = { worse: /(worse|mixed)$/, better: /better$/, undecided: /(\?|^-|^not judged)$/, ok: /^(ok|equal)$/ };
+  const kinds = { worse: /worse$/, better: /better$/, undecided: /(\?|^-|^not judged)$/, ok: /^(ok|equal)$/ };
   const cells = [...document.querySelectorAll("#differences td, #exact td:last-child, #measured td:last-child")];
   const looks = Object.entries(kinds).flatMap(([kind, words]) => {
     const cell = cells.find((one) => words.test(one.textContent));
     if (!cell) return [];
-    const mark = cell.firstElementChild ?? cell;
+    const mark = cell.querySelector(".mark") ?? cell;
     const style = getComputedStyle(mark);
     const shape = [style.fontWeight, style.outlineStyle, getComputedStyle(mark, "::before").content].join();
     return [{ kind, shape, colour: [style.color, style.backgroundColor].join() }];
@@ -90,9 +90,9 @@ const unclearVerdicts = () => {
     }
   }));
   const has = (kind) => looks.some((one) => one.kind === kind);
-  const expected = has("worse") ? /^(Unsafe|Failed|Worse|Mixed):/
-    : has("undecided") ? /^(Unsafe|Failed|Incomplete|Better|Undecided|No verdict):/
-      : /^(Unsafe|Failed|Incomplete|Better|Different):|^No change/;
+  const expected = has("worse") ? /^(Blocked|Passed with a warning|Unsafe|Failed|Worse|Mixed):/
+    : has("undecided") ? /^(Blocked|Passed|Unsafe|Failed|Incomplete|Better|Undecided|No verdict)/
+      : /^(Blocked|Passed|No verdict|Unsafe|Failed|Incomplete|Better|Different|No change)/;
   if (!expected.test(document.title)) found.push(`the title is not the verdict: ${document.title}`);
   if (document.querySelector("h1").textContent !== document.title) found.push("the heading is not the title");
   return found;

@@ -184,9 +184,9 @@ fn try_flag(flag: &str, at: &Workspace) {
             at.bench("brief --save-baseline a", 0);
             // Equal programs are timed only if their settings differ.
             at.edit("a", "brief", |stored| stored["results"][0]["settings"]["payload_sizes_flag"] = 0.into());
-            let printed = at.call("--bench brief --baseline a --noise-threshold 7", None);
+            let printed = at.call("--bench brief --baseline a --noise-threshold 7 --verbose", None);
             assert!(
-                printed.lines().any(|line| line.starts_with(" tolerance") && line.contains("700 %")),
+                printed.lines().any(|line| line.starts_with(" brief/") && line.contains(" 700 % ")),
                 "{printed}"
             );
         }

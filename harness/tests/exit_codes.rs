@@ -246,7 +246,7 @@ fn a_violation_outlasts_unwritable_streams() {
     for (arguments, story) in [
         ("explore --protocol forks --seeds 1", STORY),
         ("explore --replay one.schedule", STORY),
-        ("gate --tier safety --protocol forks", "safety violation"),
+        ("gate --tier safety --protocol forks", "violates a guarantee"),
         ("run --file s.toml --scenario cost --protocol forks", "SAFETY VIOLATION"),
         ("baseline exact --protocol forks", "SAFETY VIOLATION"),
         ("import stale.edn", "SAFETY VIOLATION"),
@@ -266,11 +266,11 @@ fn a_violation_outlasts_unwritable_files() {
         ("explore --protocol forks --seeds 1", findings, &[STORY, unwritten, "--first-seed 0"][..]),
         ("explore --protocol forks --seeds 1 --format json", findings, &["\"schedule\": null", unwritten]),
         ("explore --replay one.schedule", findings, &[STORY, unwritten]),
-        ("gate --tier safety --protocol forks", findings, &["safety violation", unwritten]),
+        ("gate --tier safety --protocol forks", findings, &["violates a guarantee", unwritten]),
         (
             "gate --tier safety --protocol forks --write json=/dev/full",
             Trouble::Nothing,
-            &["safety violation", unwritten],
+            &["violates a guarantee", unwritten],
         ),
         ("import stale.edn", findings, &["SAFETY VIOLATION", unwritten]),
         (
@@ -285,7 +285,7 @@ fn a_violation_outlasts_unwritable_files() {
         "gate --tier safety --protocol primary-backup --write json=/dev/full",
         Trouble::Nothing,
         1,
-        &["pass", unwritten],
+        &["Passed", unwritten],
     );
 }
 
@@ -296,8 +296,8 @@ fn a_violation_outlasts_later_failures_and_interrupts() {
         ("explore --protocol forks,interrupts --seeds 1", &[STORY]),
         ("explore --protocol forks,fails --replay one.schedule", &[STORY, "it never starts"]),
         ("explore --protocol forks,interrupts --replay one.schedule", &[STORY]),
-        ("gate --tier safety --protocol forks,fails", &["safety violation", "it never starts"]),
-        ("gate --tier safety --protocol forks,interrupts", &["safety violation", "interrupted"]),
+        ("gate --tier safety --protocol forks,fails", &["violates a guarantee", "it never starts"]),
+        ("gate --tier safety --protocol forks,interrupts", &["violates a guarantee", "interrupted"]),
         // Without `--quiet`, the estimate of the time would send the first request.
         (
             "run --quiet --file s.toml --scenario hooked --protocol forks,interrupts",

@@ -8,15 +8,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
-use std::process::{Command, ExitCode};
+use std::process::{self, ExitCode};
 use std::sync::Arc;
 
 use consensus_bench::suite::Suite;
 use consensus_bench::{bench, cli};
 use consensus_bench_judge::benchmark::LOOPS;
 use consensus_bench_load::reference::Reference;
-use protocol_core::{ClusterSpec, Descriptor, LaunchError, Protocol, Replicas};
 use serde_json::Value;
+
+include!("../../protocols/consensus-bench-protocol/example.rs");
 
 /// The variable that makes this program a side, and the variable of a side's child processes.
 const SIDE: &str = "SIDE";
@@ -60,8 +61,41 @@ impl Protocol for Known {
     }
 
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
-        Reference.replicas(spec)
+        match spec.replicas {
+            5 if is_side("broken") => Err(LaunchError::Library("it never starts".into())),
+            13 if is_side("broken") => {
+                Ok(Replicas::new(DriverOptions::of(&PrimaryBackup.descriptor()), |boot: Boot<Command>| {
+                    Ok(Forking(Backup {
+                        id: boot.id,
+                        replicas: boot.replicas,
+                        open: Vec::new(),
+                        delivered: 0,
+                    }))
+                }))
+            }
+            _ => Reference.replicas(spec),
+        }
     }
+}
+
+/// The example's replica, whose backups apply other commands than the primary.
+struct Forking(Backup);
+
+impl Replica for Forking {
+    type Message = Packet;
+    type Record = Command;
+    const FIFO: bool = true;
+
+    fn step(&mut self, now: Time, mut input: Input<Packet>, effects: &mut Effects<Self>) {
+        if let Input::Message { message: Packet::Accept(slot, command), .. } = &mut input {
+            *command = Command::new(CommandId(u64::MAX / 2 + *slot), &[]);
+        }
+        self.0.step(now, input, effects);
+    }
+}
+
+fn is_side(name: &str) -> bool {
+    std::env::var(SIDE).is_ok_and(|side| side == name)
 }
 
 /// The tolerance and the verdict of each timing and each changed count, by row and metric.
@@ -98,7 +132,12 @@ impl Workspace {
     fn tool(&self, line: &str) {
         let words: Vec<&str> = line.split(' ').collect();
         assert!(
-            Command::new(words[0]).args(&words[1..]).current_dir(&self.0).status().unwrap().success(),
+            process::Command::new(words[0])
+                .args(&words[1..])
+                .current_dir(&self.0)
+                .status()
+                .unwrap()
+                .success(),
             "{line}"
         );
     }
@@ -123,7 +162,7 @@ impl Workspace {
 
     /// Runs a side, checks its exit code, and returns its output and its errors.
     fn call(&self, side: &str, arguments: &str, code: i32) -> [String; 2] {
-        let mut program = Command::new(self.path("target").join(side));
+        let mut program = process::Command::new(self.path("target").join(side));
         program
             .args(arguments.split(' '))
             .current_dir(&self.0)
@@ -197,7 +236,7 @@ fn all_four_commands_agree(at: &Workspace) {
     // `cargo bench` writes no JSON, so its page is compared with that of `compare`.
     let of_compare = at.lines_of_page();
     assert!(of_compare.len() > of_gate.len());
-    at.says("--bench --baseline before", 3, "better: with_log/known flushes in sequence");
+    at.says("--bench --baseline before", 3, "known is better:");
     assert_eq!(at.lines_of_page(), of_compare);
 }
 
@@ -234,10 +273,10 @@ fn every_name_can_be_typed(at: &Workspace) {
         "not judged: paths/no-op",
     );
     at.says("list idle/knwon", 2, "did you mean `known`?");
-    at.says("--bench --baseline before --exact mine/known", 3, "worse: mine/known");
+    at.says("--bench --baseline before --exact mine/known", 3, "  mine/known (");
     let [printed, _] = at.call("head", "run --quiet --scenario idle", 0);
     let run = printed.rsplit('/').nth(1).unwrap();
-    at.says(&format!("compare after target/home/{run}"), 0, "No change was found");
+    at.says(&format!("compare after target/home/{run}"), 0, "Passed: no change was found");
     at.says("compare before after --scenario small_writes", 0, "the settings of its row idle/known");
     at.says("run --scenario idle --replicas 7", 2, "only `--seed` and `--set` apply");
 }
@@ -250,10 +289,46 @@ fn criterion_targets_follow_the_rules_of_baselines(at: &Workspace) {
         assert!(missing.contains("no baseline `missing`") && missing.lines().count() == 1, "{missing}");
         at.says(&format!("{bench} --baseline before"), code, "base = before, head = this run");
         at.says(&format!("{bench} --save-baseline own"), 0, "1 row saved");
-        at.says(&format!("{bench} --baseline own"), 0, "No change was found");
+        at.says(&format!("{bench} --baseline own"), 0, "Passed: no change was found");
         // Criterion's samples remain, as earlier releases have left them.
         at.call("head", "baseline rm own", 0);
         at.says(&format!("{bench} --baseline-lenient own"), 0, "only Criterion has a baseline `own`");
+    }
+}
+
+fn a_gain_a_loss_a_violation_and_a_failure_get_one_decision(at: &Workspace) {
+    at.write("ci/policy.toml", &POLICY.replace("\"mine\"]", "\"idle\", \"many_replicas\"]"));
+    at.commit("broken");
+    let files = "--write markdown=target/found.md --write junit=target/found.xml";
+    let mut views = Vec::new();
+    let mut read = |file: &str| views.push(fs::read_to_string(at.path(file)).unwrap());
+    let mut printed = Vec::new();
+    for command in ["gate --base main --tier exact", "compare target/base target/broken"] {
+        printed.push(at.call("broken", &format!("{command} {files}"), 6).concat());
+        read("target/found.md");
+        read("target/found.xml");
+    }
+    read("target/home/compared.html");
+    printed.push(at.call("broken", "--bench --baseline before", 6).concat());
+    read("target/home/compared.html");
+    let proof =
+        at.call("broken", "prove --protocol known --base main --seeds 1 --write markdown=target/found.md", 6);
+    read("target/found.md");
+    let decision = proof[0].lines().next().unwrap();
+    assert!(
+        decision.starts_with("Blocked: known violates a guarantee, and known is worse in held heap"),
+        "{decision}"
+    );
+    for view in views.iter().chain(&printed) {
+        assert!(view.contains(decision), "no `{decision}` in:\n{view}");
+    }
+    for part in ["violation: many_replicas/known", "known is worse", "missing: idle/known", "known is better"]
+    {
+        assert!(
+            printed.iter().all(|screen| screen.contains(&format!("\n{part}"))),
+            "no `{part}` in:\n{}",
+            printed.concat()
+        );
     }
 }
 
@@ -267,8 +342,7 @@ fn a_broken_policy_is_refused_before_any_measurement(at: &Workspace) {
 
 fn main() -> ExitCode {
     if [SIDE, CHILD].iter().any(|name| std::env::var_os(name).is_some()) {
-        let values =
-            if std::env::var(SIDE).is_ok_and(|side| side == "head") { [1.0, 256.0] } else { [2.0, 1.0] };
+        let values = if is_side("head") || is_side("broken") { [1.0, 256.0] } else { [2.0, 1.0] };
         let mut suite = Suite::default();
         suite
             .register(
@@ -288,6 +362,7 @@ fn main() -> ExitCode {
     all_four_commands_agree(&at);
     every_name_can_be_typed(&at);
     criterion_targets_follow_the_rules_of_baselines(&at);
+    a_gain_a_loss_a_violation_and_a_failure_get_one_decision(&at);
     a_broken_policy_is_refused_before_any_measurement(&at);
     ExitCode::SUCCESS
 }

@@ -11,7 +11,7 @@ use consensus_bench::suite::Suite;
 use consensus_bench_gate::gate::output::{self, OutputFormat};
 use consensus_bench_gate::gate::{GateOptions, Programs, judge_built};
 use consensus_bench_gate::policy::Policy;
-use consensus_bench_gate::report::Tier;
+use consensus_bench_gate::report::{Finding, FindingVerdict, Tier};
 
 /// Without it, the gate would say that the measured programs count no allocations.
 #[global_allocator]
@@ -42,7 +42,14 @@ fn main() -> Result<()> {
     for (format, extension) in FORMATS {
         output::write(&report, format, Path::new(&format!("{stem}.{extension}")))?;
     }
-    println!("{}", output::summary_of_costs(&report));
+    let has_gain = report.findings().any(|finding| finding.verdict == FindingVerdict::Improved);
+    let summary = match (report.findings().any(Finding::is_loss), has_gain) {
+        (true, true) => "mixed",
+        (true, false) => "worse",
+        (false, true) => "better",
+        (false, false) => "no relevant change",
+    };
+    println!("{summary}");
     Ok(())
 }
 

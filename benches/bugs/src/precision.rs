@@ -121,7 +121,7 @@ impl Pair {
 }
 
 struct Judgement {
-    /// The gate's word for the costs: better, worse, mixed or no relevant change.
+    /// The word for the costs: better, worse, mixed or no relevant change.
     summary: String,
     report: Report,
     seconds: f64,

@@ -119,7 +119,7 @@ fn gate_passes_only_if_counts_match_the_committed_ones() {
     let repository = Repository::new();
     let (code, reported) = repository.gate("--tier safety,exact");
     assert_eq!(code, Some(0), "{reported}");
-    assert!(reported.starts_with("pass"), "{reported}");
+    assert!(reported.starts_with("Passed"), "{reported}");
 
     // The committed count is one message lower than the actual one.
     let committed = repository.read("baselines/exact.json");
@@ -129,7 +129,10 @@ fn gate_passes_only_if_counts_match_the_committed_ones() {
     let (code, reported) =
         repository.gate("--tier exact --write junit=target/gate.xml --write markdown=target/gate.md");
     assert_eq!(code, Some(5), "{reported}");
-    assert!(reported.contains("raft-rs changed: 1 count ") && !reported.contains("regress"), "{reported}");
+    assert!(
+        reported.contains("changed: 1 count of cost/raft-rs") && !reported.contains("regress"),
+        "{reported}"
+    );
     assert!(
         repository.gate("--tier exact --details").1.contains("lan_replicas_3_clients_1_messages_per_commit")
     );
@@ -217,7 +220,8 @@ fn failing_tier_keeps_the_findings_of_other_tiers() {
     );
     assert_eq!(code, Some(5), "{reported}");
     assert!(
-        reported.contains("raft-rs changed: 1 count ") && reported.contains("base HEAD does not build"),
+        reported.contains("changed: 1 count of cost/raft-rs")
+            && reported.contains("base HEAD does not build"),
         "{reported}"
     );
     assert!(repository.read("target/gate.md").contains("does not build"));
@@ -322,26 +326,26 @@ fn a_gate_that_judged_nothing_does_not_pass_and_says_why() {
             found == Some(code) && reported.contains(words),
             "{policy} {arguments}: {found:?}: {reported}"
         );
-        assert_eq!(reported.starts_with("pass"), code == 0, "{reported}");
+        assert_eq!(reported.starts_with("Passed"), code == 0, "{reported}");
     };
     let without_schedules = &BRIEF_POLICY.replace("schedules = 2", "schedules = 0");
     repository.write("none.toml", without_schedules);
     let (code, reported) = repository.gate("--tier safety --policy none.toml");
-    assert!(code == Some(5) && reported.starts_with("no verdict on safety: 0 metrics judged"), "{reported}");
+    assert!(code == Some(5) && reported.contains("verdict: the tier safety had nothing"), "{reported}");
     assert!(reported.contains("`schedules = 0`"), "{reported}");
     // If another tier judged something, the empty tier only gets a note, except with `--strict`.
     let (code, reported) = repository.gate("--tier safety,exact --policy none.toml");
     assert!(
-        code == Some(0) && reported.starts_with("pass") && reported.contains("safety: not run: "),
+        code == Some(0) && reported.starts_with("Passed") && reported.contains("safety: not run: "),
         "{reported}"
     );
     let (code, reported) = repository.gate("--strict --tier safety,exact --policy none.toml");
-    assert!(code == Some(5) && reported.starts_with("no verdict on safety: "), "{reported}");
+    assert!(code == Some(5) && reported.contains("verdict: the tier safety had nothing"), "{reported}");
 
     expect("", "--tier instructions", 5, "the policy ignores this whole tier");
     let rule = "[[rule]]\ntier = \"exact\"\nmetric = \"*\"\neffect = \"ignore\"\n";
-    expect(rule, "--tier exact", 5, "no verdict on exact: 0 metrics judged");
-    expect(&rule.replace("ignore", "block"), "--tier exact", 0, "pass");
+    expect(rule, "--tier exact", 5, "verdict: the tier exact had nothing");
+    expect(&rule.replace("ignore", "block"), "--tier exact", 0, "Passed");
     repository.write("other.toml", "[exact]\nscenarios = []\nseeded_scenarios = []\n");
     let (code, reported) = repository.gate("--tier exact --policy other.toml");
     assert!(code == Some(5) && reported.contains("the policy names no scenario"), "{reported}");
@@ -365,11 +369,12 @@ fn missing_valgrind_is_a_note_unless_the_tier_is_required() {
         let arguments = format!("gate --protocol raft-rs --policy other.toml {arguments}");
         reported(&repository.command(&arguments).env("PATH", &programs).output().unwrap())
     };
+    let without_verdict = "Blocked for lack of a verdict: the tier instructions had nothing to judge by";
     for (arguments, code, begins) in [
-        ("--strict --tier instructions", 5, "no verdict on instructions: 0 metrics judged"),
-        ("--tier instructions", 5, "no verdict on instructions: 0 metrics judged"),
-        ("--strict --tier exact,instructions", 5, "no verdict on instructions: "),
-        ("--tier exact,instructions", 0, "pass: "),
+        ("--strict --tier instructions", 5, without_verdict),
+        ("--tier instructions", 5, without_verdict),
+        ("--strict --tier exact,instructions", 5, without_verdict),
+        ("--tier exact,instructions", 0, "Passed: "),
     ] {
         let (found, reported) = gate(arguments);
         assert!(found == Some(code) && reported.starts_with(begins), "{arguments}: {found:?}: {reported}");
@@ -467,7 +472,8 @@ fn workloads_are_judged_once_their_counts_are_committed() {
     scale("snapshot/raft-rs", "total_sent_bytes", 0.5);
     repository.write("baselines/exact.json", &counts.to_string());
     let (code, reported) = gate();
-    assert!(code == Some(5) && reported.contains("raft-rs changed: 2 counts "), "{reported}");
+    assert!(code == Some(5) && reported.contains("changed: 2 counts of "), "{reported}");
+    let (_, reported) = repository.gate("--tier exact --verbose");
     assert!(reported.contains("raft-rs has no attack, rejoin"), "{reported}");
 
     // The default policy has no scenario, and reads a file that has one.
@@ -496,7 +502,7 @@ fn a_base_that_lacks_a_scenario_is_compared_without_it() {
     repository.write("ci/policy.toml", policy);
     repository.commit();
     let (code, reported) = repository.gate("--tier exact --base HEAD --counts-of-base");
-    assert!(code == Some(0) && reported.starts_with("no relevant change: "), "{reported}");
+    assert!(code == Some(0) && reported.starts_with("Passed: no change was found"), "{reported}");
     let reported = reported.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(reported.contains("the base's program can't run the scenario `cost`"), "{reported}");
     assert!(!reported.contains("scenario `mine`"), "{reported}");

@@ -29,7 +29,7 @@ fn missing_or_changed_program_is_reported_and_numbers_remain() {
         assert_eq!(compared.status.code(), Some(code), "{said}");
         let lines = said.lines().filter(|line| line.contains(reason)).count();
         assert_eq!(lines, 1, "{reason}: {said}");
-        assert!(said.contains("No verdict: nothing could be judged"), "{said}");
+        assert!(said.contains("lack of a verdict: `before` is incomplete or unusable"), "{said}");
         assert!(text(&place.run("compare before latest --all").stdout).contains("throughput_per_s"));
     };
     std::fs::write(program, &whole[..whole.len() - 1]).unwrap();

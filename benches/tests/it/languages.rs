@@ -126,7 +126,7 @@ fn the_gate_blocks_a_doubled_message_and_its_hint_names_the_manifest() {
         let output = run(&arguments);
         let said = text(&output.stdout);
         assert_eq!(output.status.code(), Some(3), "{said}{}", text(&output.stderr));
-        assert!(said.contains("Accepted: 2 → 4 per commit"), "{said}");
+        assert!(said.contains("Accepted/commit 2 → 4"), "{said}");
         assert!(!said.contains("--protocol example"), "{said}");
     }
     // The paired tier starts each side's own program, although both sides are copies of one harness.

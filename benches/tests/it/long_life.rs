@@ -95,7 +95,7 @@ fn a_baseline_finds_a_new_pause_and_says_where_it_is() {
     let said = text(&compared.stdout);
     assert_eq!(compared.status.code(), Some(3), "{said}{}", text(&compared.stderr));
     assert!(
-        said.contains("worse: life/reference longest pause ") && said.contains("after 100k commands"),
+        said.contains("  life/reference longest pause ") && said.contains("after 100k commands"),
         "{said}"
     );
     let page = said.lines().find_map(|line| line.strip_prefix("comparison: ")).unwrap();

@@ -112,7 +112,10 @@ fn a_baseline_keeps_each_value_and_a_comparison_names_other_settings() {
     let idle = "run -q --protocol raft-rs --scenario idle";
     place.says(&format!("{idle} --save-baseline usual"));
     let other = place.says(&format!("{idle} --set heartbeat_ms=20 --baseline usual"));
-    assert!(other.contains("heartbeat_ms default → 20"), "{other}");
+    assert!(
+        other.split_whitespace().collect::<Vec<_>>().join(" ").contains("heartbeat_ms default → 20"),
+        "{other}"
+    );
 }
 
 #[test]

@@ -8,6 +8,8 @@ use consensus_bench_data::scenario::{StorageConfig, TransportKind};
 use consensus_bench_paired::{BLOCK_SCENARIO, BlockQuantity};
 use consensus_bench_run::workloads::{CodePath, PATHS, Workload};
 
+pub use crate::report::{split_row, without_read_mode};
+
 /// The name of the closed loop in memory, which every kind of protocol has.
 pub const COMMIT: &str = BLOCK_SCENARIO;
 /// The name of the closed loop with a log.
@@ -111,17 +113,6 @@ pub fn standard_plans() -> impl Iterator<Item = Plan> {
 /// Returns whether a plan is one of [`standard_plans`]. Every program can run those, whatever it has measured before.
 pub fn is_standard(plan: &Plan) -> bool {
     plan.work == Work::Path || ClosedLoop::of(plan).is_some()
-}
-
-/// Returns the benchmark and the protocol of a name such as `snapshot/raft-rs`.
-pub fn split_row(row: &str) -> (&str, Option<&str>) {
-    let mut parts = row.split('/');
-    (parts.next().unwrap_or_default(), parts.next())
-}
-
-/// Returns a protocol's name without its mode of reads, such as `raft-rs` for `raft-rs:quorum`.
-pub fn without_read_mode(protocol: &str) -> &str {
-    protocol.split_once(':').map_or(protocol, |(name, _)| name)
 }
 
 /// Work whose costs a comparison judges.

@@ -3,14 +3,16 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use consensus_bench_data::metric::Key;
+use consensus_bench_data::metric::{
+    CPU_NS_PER_COMMIT, Key, RESPONSE_NS_P50, RESPONSE_NS_P99, THROUGHPUT_PER_S,
+};
 use consensus_bench_paired::workloads::Surveyed;
 use consensus_bench_paired::{BlockQuantity, PairedComparison, PairedResult, SideSetup};
 use consensus_bench_run::workloads::{COUNTS, Workload};
 
 use crate::findings::Findings;
 use crate::pairing::{Host, Pairing};
-use crate::report::{FindingVerdict, Tier, size_of_change};
+use crate::report::{Explanation, Finding, FindingVerdict, RowName, Tier, size_of_change};
 
 /// The most timings that are profiled.
 const MAX_TIMINGS: usize = 12;
@@ -28,21 +30,6 @@ pub enum Regression<'a> {
     },
     /// A count of a workload, with the values of base and head under the plain seed.
     Count { sides: [&'a SideSetup; 2], workload: &'a Workload, key: &'a Key, values: [f64; 2] },
-}
-
-/// The result of profiling a regression.
-#[derive(Clone, Debug, Default)]
-pub struct Explanation {
-    /// The functions behind the regression, one per line.
-    pub causes: Vec<String>,
-    /// The differential flame graph as SVG, if both sides have reported their stacks.
-    pub graph: Option<String>,
-}
-
-/// Returns the first function in the causes of a regression, such as `step` for `+2 ms in step (raft); +1 ms in send`.
-pub fn main_function(causes: &str) -> Option<&str> {
-    let (_, function) = causes.strip_prefix('+')?.split("; ").next()?.split_once(" in ")?;
-    function.split(" (").next()
 }
 
 /// A regression that can be profiled, with the place of its finding.
@@ -67,9 +54,9 @@ pub(crate) fn of_counts<'a>(
     let regressed =
         found.counts.findings.iter().enumerate().filter(|(_, one)| one.verdict == FindingVerdict::Regressed);
     let candidates = regressed.filter_map(|(place, finding)| {
-        let one = surveyed.iter().find(|one| pairing.row(one.workload.name()) == finding.row)?;
-        let key = COUNTS.into_iter().find(|key| key.name() == finding.metric)?;
-        let values = one.values_that_show(&finding.metric, finding.head? - finding.base?)?;
+        let one = surveyed.iter().find(|one| finding.row == pairing.row(one.workload.name()))?;
+        let key = COUNTS.into_iter().find(|key| finding.is_on(key))?;
+        let values = one.values_that_show(key.name(), finding.head? - finding.base?)?;
         let regression =
             Regression::Count { sides: pairing.sides.each_ref(), workload: &one.workload, key, values };
         Some(Candidate { pairing: index, tier: Tier::Exact, finding: place, regression })
@@ -101,12 +88,21 @@ pub(crate) fn add_causes(
     let counts = ranked.iter().filter(|(rank, one)| one.tier == Tier::Exact && *rank == 1);
     let timings = ranked.iter().filter(|(_, one)| one.tier == Tier::Paired);
     for (_, one) in counts.chain(timings.take(MAX_TIMINGS)) {
-        let found = &mut found[one.pairing];
-        let finding = &mut found.of_tier(one.tier).findings[one.finding];
-        let Explanation { causes, graph } = profile(&finding.row, one.regression);
-        finding.reason = (!causes.is_empty()).then(|| causes.join("; "));
-        let key = (finding.row.clone(), finding.metric.clone());
-        found.graphs.extend(graph.map(|graph| (key.clone(), graph)));
-        found.causes.insert(key, causes);
+        let finding = &mut found[one.pairing].of_tier(one.tier).findings[one.finding];
+        finding.explanation = profile(&finding.row, one.regression);
+    }
+    found.iter_mut().for_each(|found| blame_followers(&mut found.timings.findings));
+}
+
+/// Gives a loss of throughput or response time the function behind the CPU time of its own row, from which it follows.
+fn blame_followers(timings: &mut [Finding]) {
+    let of_cpu = timings.iter().filter(|finding| finding.is_on(CPU_NS_PER_COMMIT));
+    let functions: BTreeMap<RowName, String> = of_cpu
+        .filter_map(|finding| Some((finding.row.clone(), finding.explanation.function.clone()?)))
+        .collect();
+    for finding in timings.iter_mut().filter(|finding| finding.verdict == FindingVerdict::Regressed) {
+        if [THROUGHPUT_PER_S, RESPONSE_NS_P50, RESPONSE_NS_P99].iter().any(|key| finding.is_on(key)) {
+            finding.explanation.function = functions.get(&finding.row).cloned();
+        }
     }
 }

@@ -13,12 +13,12 @@ use consensus_bench_paired::{
 use consensus_bench_run::workloads::{Workload, WorkloadOutcome};
 
 use crate::benchmark::{Benchmark, PATHS_NAME};
-use crate::causes::{self, Candidate, Explanation, Regression, add_causes};
+use crate::causes::{self, Candidate, Regression, add_causes};
 use crate::counts;
 use crate::findings::Findings;
 use crate::pairing::{CompareOptions, Host, Pairing, Surveys};
 use crate::policy::time_of;
-use crate::report::{Finding, FindingVerdict, Tier, VerdictEffect};
+use crate::report::{Explanation, Finding, FindingVerdict, Tier, VerdictEffect};
 use crate::timings::Timing;
 use crate::trades::allow_trades;
 
@@ -110,10 +110,10 @@ pub fn compare(pairings: &[Pairing], options: &CompareOptions<'_>, observer: Obs
     });
     for (pairing, found) in pairings.iter().zip(&mut found) {
         if !interrupt::requested() {
-            found.timings.notes.extend(note_on_library(pairing, &found.timings.findings, observer));
+            found.timings.fine_print.extend(note_on_library(pairing, &found.timings.findings, observer));
         }
         allow_trades([&mut found.counts, &mut found.timings], options.policy);
-        found.timings.judged = found.timings.findings.iter().filter(|one| !one.metric.is_empty()).count();
+        found.timings.judged = found.timings.findings.iter().filter(|one| one.metric.is_some()).count();
     }
     found
 }

@@ -11,7 +11,7 @@ use consensus_bench_run::workloads::WorkloadOutcome::{self, Failed, Measured, Un
 use consensus_bench_run::workloads::{PLAIN_SEED, Workload};
 
 use crate::benchmark::Benchmark;
-use crate::findings::{Findings, row_finding};
+use crate::findings::{Findings, removal_finding, row_finding};
 use crate::pairing::{CompareOptions, Pairing};
 use crate::report::{Finding, FindingVerdict, ROW_IS_GONE, Tier, VerdictEffect, add_part, as_known};
 use crate::seeds::{SeededRow, judge_workload_counts};
@@ -27,7 +27,7 @@ pub(crate) fn judge(
     add_part(&mut found.counts, judge_workload_counts(&pairing.name, sides, surveyed, options.policy));
     if pairing.has_two_protocols() {
         // Two protocols need not have the same counts.
-        found.counts.findings.retain(|one| one.verdict != FindingVerdict::Missing || one.metric.is_empty());
+        found.counts.findings.retain(|one| one.verdict != FindingVerdict::Missing || one.metric.is_none());
     }
     // The failure of a scenario is reported with its row.
     for one in surveyed.iter().filter(|one| matches!(one.workload, Workload::Path(_))) {
@@ -107,7 +107,7 @@ fn without_counts(
         [Measured(_), Failed(_) | Unsafe(_)] if row.sides.iter().all(Option::is_some) => failure(HEAD),
         [_, Unsafe(violations)] => finding(FindingVerdict::Unsafe, violations),
         [Measured(_), Failed(reason)] => finding(FindingVerdict::Missing, &format!("it failed: {reason}")),
-        [Measured(_), Unsupported] => finding(FindingVerdict::Missing, ROW_IS_GONE),
+        [Measured(_), Unsupported] => removal_finding(Tier::Exact, &row.name, ROW_IS_GONE, row.policy),
         [_, Failed(reason)] => row.excess_of_head(&outcomes[HEAD]).unwrap_or_else(|| {
             let reason = format!("it failed, and has no counts in the base either: {reason}");
             finding(FindingVerdict::Inconclusive, &reason)

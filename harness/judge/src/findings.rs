@@ -1,12 +1,15 @@
-//! The result of a comparison. The grid, the comment, the page and the JSON are views of it.
+//! The result of a comparison, and the report that it becomes.
 
 use std::collections::BTreeMap;
 
 use consensus_bench_paired::{ComparisonError, SideFailure};
 
 use crate::benchmark::split_row;
-use crate::policy::Policy;
-use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect, add_part, empty_report};
+use crate::policy::{Policy, row_may_block};
+use crate::report::{
+    Finding, FindingVerdict, Objection, Report, Scope, SideDescription, Tier, TierReport, TierStatus, Topic,
+    VerdictEffect, add_part, empty_report,
+};
 
 /// The findings of a comparison.
 #[derive(Clone, Debug, PartialEq)]
@@ -17,10 +20,6 @@ pub struct Findings {
     pub timings: TierReport,
     /// The timings that have no verdict, because other programs used the cores.
     pub busy: Vec<Finding>,
-    /// The functions behind regressions, by row and metric. The reasons of the findings have them too, on one line.
-    pub causes: BTreeMap<(String, String), Vec<String>>,
-    /// The differential flame graphs of regressions as SVG, by row and metric.
-    pub graphs: BTreeMap<(String, String), String>,
     /// The rows that did not finish, with their errors.
     pub failures: Vec<(String, ComparisonError)>,
     /// The rows that the head's protocol does not have.
@@ -35,8 +34,6 @@ impl Default for Findings {
             counts: empty_report(Tier::Exact),
             timings: empty_report(Tier::Paired),
             busy: Vec::new(),
-            causes: BTreeMap::new(),
-            graphs: BTreeMap::new(),
             failures: Vec::new(),
             unsupported: Vec::new(),
             lacks_workloads: false,
@@ -55,11 +52,59 @@ impl Findings {
         add_part(&mut self.counts, other.counts);
         add_part(&mut self.timings, other.timings);
         self.busy.extend(other.busy);
-        self.causes.extend(other.causes);
-        self.graphs.extend(other.graphs);
         self.failures.extend(other.failures);
         self.unsupported.extend(other.unsupported);
         self.lacks_workloads |= other.lacks_workloads;
+    }
+
+    /// Returns the tier of the timings, with its status.
+    pub fn tier_of_timings(&self, policy: &Policy) -> TierReport {
+        let late = self.failures.iter().filter(|(_, error)| *error == ComparisonError::OutOfTime);
+        let late: Vec<String> = late.map(|(row, _)| row.clone()).collect();
+        let status = match self.lack_of_room() {
+            Some(reason) => TierStatus::Failed { reason, of_baseline: false },
+            None => status_after_skipping(Tier::Paired, &late, policy),
+        };
+        let mut tier = TierReport { status, ..self.timings.clone() };
+        let busy: Vec<String> =
+            self.busy.iter().map(|one| format!("{} {}", one.row, one.metric_name())).collect();
+        tier.fine_print.extend((!busy.is_empty()).then(|| {
+            let percent = 100.0 * policy.paired.run_delay;
+            format!(
+                "not judged, because threads waited for a core for {percent:.1} % of the time or more: {}",
+                busy.join(", ")
+            )
+        }));
+        tier
+    }
+
+    /// Returns the report on two sides with these names. `not_judged` are the rows that could not be given to the
+    /// comparison, each with the reason.
+    pub fn report(
+        &self,
+        scope: Scope,
+        sides: [String; 2],
+        not_judged: &[(String, String)],
+        policy: &Policy,
+    ) -> Report {
+        let mut timings = self.tier_of_timings(policy);
+        timings.fine_print.extend(describe_unsupported(&self.unsupported));
+        let left_out = |(row, reason): &(String, String)| {
+            row_finding(Tier::Paired, row, FindingVerdict::Inconclusive, reason, policy)
+        };
+        timings.findings.extend(not_judged.iter().map(left_out));
+        let [base, head] = sides.map(|name| SideDescription { name, commit: None });
+        Report {
+            scope,
+            busy: self.busy.clone(),
+            obstacles: self.lack_of_room().map(|reason| (Objection::NoRoom, reason)).into_iter().collect(),
+            ..Report::new(Some(base), head, vec![self.counts.clone(), timings])
+        }
+    }
+
+    fn lack_of_room(&self) -> Option<String> {
+        let mut errors = self.failures.iter().map(|(_, error)| error);
+        errors.find(|error| matches!(error, ComparisonError::NoRoom(_))).map(ToString::to_string)
     }
 
     pub(crate) fn of_tier(&mut self, tier: Tier) -> &mut TierReport {
@@ -104,6 +149,25 @@ pub fn row_finding(tier: Tier, row: &str, verdict: FindingVerdict, reason: &str,
         _ => policy.ruling(tier, row, "").effect,
     };
     Finding { verdict, reason: Some(reason.into()), ..Finding::about(row, effect) }
+}
+
+/// Returns the finding on a row or a protocol that only the base has.
+pub fn removal_finding(tier: Tier, row: &str, reason: &str, policy: &Policy) -> Finding {
+    Finding { topic: Topic::Removal, ..row_finding(tier, row, FindingVerdict::Missing, reason, policy) }
+}
+
+/// Returns the status of a tier that had no time for these rows. The tier fails if any of them could block.
+pub fn status_after_skipping(tier: Tier, rows: &[String], policy: &Policy) -> TierStatus {
+    let rows: Vec<_> =
+        rows.iter().filter(|row| row_may_block(policy, tier, row)).map(String::as_str).collect();
+    if rows.is_empty() {
+        return TierStatus::Ran;
+    }
+    let reason = format!(
+        "incomplete: there was no time for {}; raise `minutes` in [budget] of the policy",
+        rows.join(", ")
+    );
+    TierStatus::Failed { reason, of_baseline: false }
 }
 
 /// Returns the finding for a comparison that did not finish. It blocks if the head caused the failure.

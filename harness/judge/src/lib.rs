@@ -8,20 +8,26 @@ pub mod benchmark;
 mod blocks;
 mod causes;
 mod comparison;
+mod counted_rows;
 mod counts;
 mod failures;
 mod findings;
 mod pairing;
 pub mod policy;
+pub mod released;
 pub mod report;
 pub mod seeds;
 mod timings;
 mod trades;
 
 pub use blocks::why_not_judged;
-pub use causes::{Explanation, Regression, main_function};
+pub use causes::Regression;
 pub use comparison::{Observer, compare};
-pub use findings::{Findings, describe_unsupported, row_finding, unfinished_finding};
+pub use counted_rows::compare_rows;
+pub use findings::{
+    Findings, describe_unsupported, removal_finding, row_finding, status_after_skipping, unfinished_finding,
+};
 pub use pairing::{CompareOptions, Host, OTHER_HARNESS, Pairing, RuleOverrides, Surveys, harnesses_differ};
+pub use report::Explanation;
 pub use timings::Timing;
 pub use trades::allow_trades;

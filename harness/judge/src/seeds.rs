@@ -3,15 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use consensus_bench_data::exact_values::{exact_metrics, row_of};
-use consensus_bench_data::metric::{self, Key};
+use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::Better;
-use consensus_bench_data::row::Row;
 use consensus_bench_paired::counted_side::{Counted, CountedSide};
 use consensus_bench_paired::counts::{CountComparison, CountRule, Effort, JudgedCount, Values};
 use consensus_bench_paired::workloads::Surveyed;
 use consensus_bench_paired::{BASE, ComparisonError, HEAD, on_all_cores};
-use consensus_bench_run::workloads::{PLAIN_SEED, WorkloadOutcome};
+use consensus_bench_run::workloads::WorkloadOutcome;
 
 use crate::policy::{Policy, count_rule};
 use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect, add_part, empty_report};
@@ -62,59 +60,6 @@ pub fn judge_workload_counts(
 /// The note on a program whose heap is not counted.
 pub const NO_ALLOCATOR: &str = "allocations and the held heap are not judged, because a program has no counting allocator: \
     declare `consensus_bench::resources::CountingAllocator` as its `#[global_allocator]`, or wrap yours in `resources::Counting`";
-
-/// Returns a report on rows that different harnesses have counted. Their allocated bytes include the simulator's buffers, so
-/// a change of those is inconclusive.
-pub fn across_harnesses(mut report: TierReport) -> TierReport {
-    for finding in &mut report.findings {
-        let is_of_bytes = Key::parse(&finding.metric).has_quantity_of(metric::ALLOCATED_BYTES_PER_COMMIT);
-        if is_of_bytes && matches!(finding.verdict, FindingVerdict::Regressed | FindingVerdict::Improved) {
-            finding.verdict = FindingVerdict::Inconclusive;
-            finding.effect = VerdictEffect::Warn;
-            finding.reason = Some("it includes the buffers of two different simulators".into());
-        }
-    }
-    report
-}
-
-/// Judges the exact metrics of two rows of a scenario. A side is `None` if its program is not at hand.
-pub fn judge_row_counts(rows: [&Row; 2], sides: [Option<CountedSide<'_>>; 2], policy: &Policy) -> TierReport {
-    let counted = Counted::Row(&rows[HEAD].plan);
-    let mut row = SeededRow { tier: Tier::Exact, name: row_of(rows[HEAD]), sides, counted, policy };
-    let plain = rows.map(exact_metrics);
-    let directions: BTreeMap<&Key, Better> =
-        rows[HEAD].metrics.iter().map(|one| (&one.key, one.better)).collect();
-    // A change may send one type of message instead of another, so a type that is gone is no loss.
-    let is_kept = |key: &Key| !key.is(metric::SENT_PER_COMMIT) || directions.contains_key(key);
-    let metrics =
-        rows[BASE].metrics.iter().filter(|one| plain[BASE].contains_key(one.key.name()) && is_kept(&one.key));
-    let rules =
-        row.rules(metrics.map(|one| (one.key.name(), *directions.get(&one.key).unwrap_or(&one.better))));
-    if rules.keys().all(|metric| plain[BASE].get(metric) == plain[HEAD].get(metric)) {
-        return TierReport { notes: Vec::new(), ..row.equal(&plain[BASE], &rules) };
-    }
-    let again =
-        sides.map(|side| Some(side?.count(counted, &[PLAIN_SEED]).ok()?.first()?.costs()?.counts.clone()));
-    // A kept program no longer stands for its row if a file that it reads has changed, such as a replica program.
-    let reproduces = |side: usize| {
-        let is_nearer = |now: &Values, metric: &String| {
-            let distances =
-                plain.each_ref().map(|stored| Some((stored.get(metric)? - now.get(metric)?).abs()));
-            distances[side].zip(distances[HEAD - side]).is_none_or(|(own, other)| own <= other)
-        };
-        let values = |metric| plain[BASE].get(metric).zip(plain[HEAD].get(metric));
-        let mut suspects = rules
-            .iter()
-            .filter(|(metric, rule)| values(*metric).is_some_and(|(base, head)| rule.matters(*base, *head)));
-        again[side].as_ref().is_some_and(|now| suspects.all(|(metric, _)| is_nearer(now, metric)))
-    };
-    row.sides = match [BASE, HEAD].map(reproduces) {
-        // Any version of the protocol shows how far seeds move its counts.
-        [false, false] => [None, sides[HEAD].filter(|_| again[HEAD].is_some())],
-        usable => [BASE, HEAD].map(|side| sides[side].filter(|_| usable[side])),
-    };
-    row.simulate(plain.each_ref(), rules)
-}
 
 impl<'a> SeededRow<'a> {
     /// Creates the row of a surveyed workload.
@@ -207,36 +152,19 @@ impl<'a> SeededRow<'a> {
         let ruling = self.policy.ruling(self.tier, &self.name, &count.metric);
         let effect =
             if count.verdict == FindingVerdict::Inconclusive { VerdictEffect::Warn } else { ruling.effect };
+        let key = Key::parse(&count.metric);
         Finding {
-            row: self.name.clone(),
-            unit: Key::parse(&count.metric).quantity().unit.into(),
-            metric: count.metric,
+            unit: key.quantity().unit.into(),
+            metric: Some(key),
             better: rule.better,
             verdict: count.verdict,
-            effect,
             base: count.base,
             head: count.head,
             shift: count.shift,
             tolerance: rule.tolerance,
             owner: ruling.owner,
             reason: count.reason.map(String::from),
+            ..Finding::about(&self.name, effect)
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn across_harnesses_only_allocated_bytes_are_inconclusive() {
-        let findings = ["allocated_bytes_per_commit", "allocations_per_commit"].map(|name| Finding {
-            metric: format!("lan_replicas_13_clients_64_{name}"),
-            verdict: FindingVerdict::Regressed,
-            ..Finding::about("wan/a", VerdictEffect::Block)
-        });
-        let report = across_harnesses(TierReport { findings: findings.into(), ..empty_report(Tier::Exact) });
-        let effects: Vec<_> = report.findings.iter().map(|finding| finding.effect).collect();
-        assert_eq!(effects, [VerdictEffect::Warn, VerdictEffect::Block]);
     }
 }

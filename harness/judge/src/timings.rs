@@ -1,6 +1,6 @@
 //! Chooses the timings of a pairing under the policy, and converts the engine's results to findings.
 
-use consensus_bench_data::metric::FLUSHES_IN_SEQUENCE;
+use consensus_bench_data::metric::{FLUSHES_IN_SEQUENCE, Key};
 use consensus_bench_data::results::Better;
 use consensus_bench_paired::counts::CountRule;
 use consensus_bench_paired::request::ChildRequest;
@@ -136,7 +136,7 @@ fn ruled(
     let tolerance =
         options.overrides.tolerance.map_or(ruling.tolerance, |given| given.max(quantity.tolerance));
     let blank = Finding {
-        metric: metric.into(),
+        metric: Some(Key::parse(metric)),
         unit: quantity.unit.into(),
         better: quantity.better,
         tolerance,
@@ -172,10 +172,10 @@ impl Timing {
                 None if result.was_busy && quantity.needs_quiet => {
                     found.busy.push(Finding { verdict: FindingVerdict::Inconclusive, ..blank.clone() })
                 }
-                None => found
-                    .timings
-                    .notes
-                    .push(format!("{} is not compared where a program does not report it", blank.metric)),
+                None => found.timings.notes.push(format!(
+                    "{} is not compared where a program does not report it",
+                    blank.metric_name()
+                )),
             }
             if quantity.tolerance > blank.tolerance {
                 let percent = 100.0 * quantity.tolerance;

@@ -8,9 +8,8 @@ use consensus_bench_data::metric::{
 };
 use consensus_bench_run::workloads::SMALL_WRITES;
 
-use crate::benchmark::split_row;
 use crate::policy::{Policy, has_default_ruling};
-use crate::report::{Finding, FindingVerdict, TierReport, VerdictEffect, worsening_of};
+use crate::report::{Finding, FindingVerdict, RowName, TierReport, VerdictEffect, worsening_of};
 
 /// The growth of the heap below which it can be traded.
 const MAX_GROWTH: f64 = 0.1;
@@ -20,10 +19,10 @@ pub fn allow_trades<'a>(tiers: impl IntoIterator<Item = &'a mut TierReport>, pol
     let tiers: Vec<&mut TierReport> = tiers.into_iter().collect();
     let is_gain = |one: &&Finding| {
         one.verdict == FindingVerdict::Improved
-            && [TOTAL_ALLOCATIONS, TOTAL_INSTRUCTIONS].iter().any(|key| key.name() == one.metric)
+            && [TOTAL_ALLOCATIONS, TOTAL_INSTRUCTIONS].iter().any(|key| one.is_on(key))
     };
     let gains = tiers.iter().flat_map(|tier| &tier.findings).filter(is_gain);
-    let with_gains: BTreeSet<String> = gains.map(|one| one.row.clone()).collect();
+    let with_gains: BTreeSet<RowName> = gains.map(|one| one.row.clone()).collect();
     for report in tiers {
         let mut traded = Vec::new();
         for finding in &mut report.findings {
@@ -32,10 +31,10 @@ pub fn allow_trades<'a>(tiers: impl IntoIterator<Item = &'a mut TierReport>, pol
                 && worsening_of(finding).is_some_and(|growth| growth < MAX_GROWTH);
             if is_small_block
                 && row_of_gain(finding).is_some_and(|row| with_gains.contains(&row))
-                && has_default_ruling(policy, report.tier, &finding.row, &finding.metric)
+                && has_default_ruling(policy, report.tier, &finding.row, finding.metric_name())
             {
                 finding.effect = VerdictEffect::Warn;
-                traded.push(finding.row.as_str());
+                traded.push(&*finding.row);
             }
         }
         if !traded.is_empty() {
@@ -49,12 +48,12 @@ pub fn allow_trades<'a>(tiers: impl IntoIterator<Item = &'a mut TierReport>, pol
 }
 
 /// Returns the row in which a gain pays for a finding, or `None` if the finding is not on the heap.
-fn row_of_gain(finding: &Finding) -> Option<String> {
-    if finding.metric == SETTLED_HEAP_BYTES.name() {
+fn row_of_gain(finding: &Finding) -> Option<RowName> {
+    if finding.is_on(SETTLED_HEAP_BYTES) {
         // A long life has no counts of its own, and consists of small writes.
-        return Some(format!("{SMALL_WRITES}/{}", split_row(&finding.row).1?));
+        return Some(format!("{SMALL_WRITES}/{}", finding.row.protocol()).into());
     }
-    (finding.metric == HELD_HEAP_BYTES.name()).then(|| finding.row.clone())
+    finding.is_on(HELD_HEAP_BYTES).then(|| finding.row.clone())
 }
 
 #[cfg(test)]
@@ -70,7 +69,7 @@ mod tests {
     fn blocks(policy: &str, loss: Change<'_>, gain: Change<'_>) -> bool {
         let mut tiers = [loss, gain].map(|(tier, row, key, head)| {
             let finding = Finding {
-                metric: key.to_string(),
+                metric: Some(key.clone()),
                 better: Better::Lower,
                 verdict: if head > 100.0 { FindingVerdict::Regressed } else { FindingVerdict::Improved },
                 base: Some(100.0),

@@ -51,7 +51,7 @@ pub enum FindingVerdict {
     Regressed,
     /// Better than before by more than the tolerance.
     Improved,
-    /// Different from the committed value and not worse, so the committed value is out of date.
+    /// Different from the committed value in either direction, so the committed value is out of date.
     Changed,
     /// The change declares the difference, for example by updating the committed counts, so the reviewer decides.
     Declared,

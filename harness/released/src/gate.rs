@@ -8,11 +8,13 @@ use consensus_bench_compare::JudgedComparison;
 use consensus_bench_data::exact_values::ExactValues;
 use consensus_bench_data::scenario::ScenarioError;
 use consensus_bench_gate::gate::policy::{
-    ExactPolicy, PairedPolicy, Policy, PolicyError, with_former_scenarios, workspace_policy,
+    ExactPolicy, PairedPolicy, Policy, PolicyError, SafetyPolicy, with_former_scenarios, workspace_policy,
 };
-use consensus_bench_gate::gate::report::{Finding, GateReport};
+use consensus_bench_gate::gate::released::{Finding, GateReport};
+use consensus_bench_gate::gate::report::{self, Tier};
 use consensus_bench_gate::gate::{
-    self, Counts, GateError, GateOptions, Programs, Proof, ProveError, ProveOptions,
+    self, Counts, ExploreError, GateError, GateOptions, Programs, ProveError, ProveOptions, ReferenceSource,
+    ReleasedProof as Proof, UnitAndDirection,
 };
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
 use protocol_core::Descriptor;
@@ -88,13 +90,49 @@ pub fn judge_counts(
     base_committed: Option<&ExactValues>,
     policy: &Policy,
 ) -> (usize, Vec<Finding>) {
-    gate::judge_counts(&counted.into(), reference, committed, base_committed, policy)
+    released(gate::judge_counts(&counted.into(), reference, committed, base_committed, policy))
+}
+
+fn released((judged, findings): (usize, Vec<report::Finding>)) -> (usize, Vec<Finding>) {
+    (judged, findings.iter().map(Into::into).collect())
+}
+
+/// Judges every metric of every row. Returns the number of values judged, and the findings.
+pub fn judge_values(
+    tier: Tier,
+    old: &ExactValues,
+    new: &ExactValues,
+    reference: ReferenceSource<'_>,
+    known: impl Fn(&str, &str) -> Option<UnitAndDirection>,
+    policy: &Policy,
+) -> (usize, Vec<Finding>) {
+    released(gate::judge_values(tier, old, new, reference, known, policy))
+}
+
+/// Judges the instructions of `new` against `old`. Returns the number of counts judged, and the findings.
+pub fn judge_instructions(
+    old: &ExactValues,
+    new: &ExactValues,
+    reference: ReferenceSource<'_>,
+    policy: &Policy,
+) -> (usize, Vec<Finding>) {
+    released(gate::instructions::judge(old, new, reference, policy))
+}
+
+/// Runs the schedules. Returns the number that were run, the findings, and notes on protocols that could not be run.
+pub fn judge_safety(
+    suite: &Suite,
+    policy: &SafetyPolicy,
+    progress: impl Fn(&str),
+) -> Result<(usize, Vec<Finding>, Vec<String>), ExploreError> {
+    let (judged, findings, notes) = gate::judge_safety(suite, policy, progress)?;
+    Ok((judged, released((judged, findings)).1, notes))
 }
 
 /// Judges the results of real runs. Returns the number of metrics with a threshold, and their findings. Such a metric
 /// is reported as missing if a row lacks it while other rows have it, and so is a run that failed.
 pub fn judge_targets(results: &[ScenarioResult], policy: &Policy) -> (usize, Vec<Finding>) {
-    gate::judge_targets(&convert(results), policy)
+    released(gate::judge_targets(&convert(results), policy))
 }
 
 /// Runs both protocols interleaved on the scenario's cluster, and judges the difference.
@@ -105,7 +143,7 @@ pub fn run_named_pair(
     options: &GateOptions,
     progress: impl Fn(&str),
 ) -> Result<GateReport, GateError> {
-    gate::run_named_pair(base, head, &scenario.into(), options, progress)
+    Ok((&gate::run_named_pair(base, head, &scenario.into(), options, progress)?).into())
 }
 
 /// Compares a server with itself, in this many `comparisons`, resampled from `rounds` rounds on this machine. Returns
@@ -142,7 +180,7 @@ pub fn prove(
     options: &ProveOptions,
     progress: impl Fn(&str) + Sync,
 ) -> Result<Proof, ProveError> {
-    gate::prove(suite, &store.into(), options, progress)
+    Ok((&gate::prove(suite, &store.into(), options, progress)?).into())
 }
 
 /// Runs the tiers on the selected protocols of a suite, and returns the report. If one of several tiers fails, the
@@ -154,7 +192,7 @@ pub fn run_gate(
     options: &GateOptions,
     progress: impl Fn(&str) + Sync,
 ) -> Result<GateReport, GateError> {
-    gate::run_gate(suite, &store.into(), options, progress)
+    Ok((&gate::run_gate(suite, &store.into(), options, progress)?).into())
 }
 
 /// Runs only the paired tier, on programs that are already built.
@@ -165,7 +203,7 @@ pub fn run_pair(
     programs: &Programs,
     progress: impl Fn(&str),
 ) -> Result<GateReport, GateError> {
-    gate::run_pair(suite, &store.into(), options, programs, progress)
+    Ok((&gate::run_pair(suite, &store.into(), options, programs, progress)?).into())
 }
 
 /// One side of a comparison: its results, and the location of the programs that produced them.

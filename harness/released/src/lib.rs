@@ -9,6 +9,7 @@ pub mod advice;
 pub mod compare;
 pub mod exchange;
 pub mod gate;
+pub mod gate_output;
 pub mod history;
 pub mod measure;
 pub mod metrics;

@@ -9,15 +9,15 @@ use clap::Args;
 use consensus_bench_baseline::{
     RecordedSide, RerunOptions, Selection, USUAL_BUDGET, Wanted, compare_recorded, note_on_changes,
 };
-use consensus_bench_compare::answer::Answer;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::results::NO_OP;
-use consensus_bench_gate::gate::Programs;
 use consensus_bench_gate::gate::output::OutputFormat;
+use consensus_bench_gate::gate::{GateOptions, Programs};
 use consensus_bench_judge::benchmark::{split_row, without_read_mode};
 use consensus_bench_judge::policy::{Policy, benchmarks_named};
+use consensus_bench_judge::report::Report;
 use consensus_bench_load::interrupt;
-use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_INCONCLUSIVE, EXIT_OK, unless_interrupted};
+use consensus_bench_process::exit::unless_interrupted;
 use consensus_bench_process::output::{note, say};
 use consensus_bench_report::report::page::answer_page;
 use consensus_bench_run::suite::Suite;
@@ -99,38 +99,33 @@ impl Compare {
     pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let store = store();
         let judging = &self.judging;
-        let answer = match self.kind(&store, |name| suite.get(name).is_ok())? {
+        let report = match self.kind(&store, |name| suite.get(name).is_ok())? {
             OperandKind::Run => return self.compare_runs(suite, store),
             OperandKind::Program => {
                 let programs = Programs { base: self.a.clone().into(), head: self.b.clone().into() };
-                let mut answer = judging.of_programs(suite, &programs, &self.chosen)?;
+                let mut report = judging.of_programs(suite, &programs, &self.chosen)?;
                 let builds = features_of(&programs.base).zip(features_of(&programs.head));
-                answer.notes.extend(builds.and_then(|(base, head)| note_on_changes(&base.changes_in(&head))));
-                answer
+                report.notes.extend(builds.and_then(|(base, head)| note_on_changes(&base.changes_in(&head))));
+                report
             }
             OperandKind::Protocol => {
                 judging.of_named(suite, [suite.get(&self.a)?, suite.get(&self.b)?], &self.chosen)?
             }
         };
-        let is_brief = judging.format == OutputFormat::Text && !judging.verbose;
-        let code = judging.show_answer(&answer, is_brief.then(|| answer.screen()))?;
-        let code = if code == EXIT_OK && self.fail_on_regression && !answer.not_judged.is_empty() {
-            EXIT_BASELINE
-        } else {
-            code
-        };
-        self.write_page(&store, &answer, if code == EXIT_INCONCLUSIVE { EXIT_OK } else { code });
+        let report = Report { demands: judging.demands(self.fail_on_regression), ..report };
+        let code = judging.show(&report, None);
+        self.write_page(&store, &report);
         Ok(code)
     }
 
     /// Writes the page that has what the screen leaves out.
-    fn write_page(&self, store: &Store, answer: &Answer, exit_code: u8) {
+    fn write_page(&self, store: &Store, report: &Report) {
         if self.judging.format != OutputFormat::Text {
             return;
         }
         let path = store.home.join(COMPARISON_PAGE);
         std::fs::create_dir_all(&store.home).ok();
-        match write_atomically(&path, answer_page(answer, exit_code).as_bytes()) {
+        match write_atomically(&path, answer_page(report).as_bytes()) {
             Ok(()) => say!("report: {}", path.display()),
             // A store that is only read can still be compared.
             Err(error) => note!("no page was written: {error}"),
@@ -205,7 +200,8 @@ impl Compare {
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will lose what was measured: {error}");
         }
-        let policy = &self.judging.paired_options()?.policy;
+        let GateOptions { policy, reproduce, .. } = self.judging.paired_options()?;
+        let policy = &policy;
         let protocols: Vec<&str> = suite.all().iter().map(|one| one.name.as_str()).collect();
         let options = RerunOptions {
             store: &store,
@@ -232,25 +228,25 @@ impl Compare {
         )?;
         drop(line);
         outcome.require_rows(&self.chosen.scenario);
+        let fails = self.fail_on_regression || self.judging.strict;
+        let report = Report { demands: self.judging.demands(fails), reproduce, ..outcome.report(policy) };
         let printed = match self.judging.format {
-            OutputFormat::Text if self.judging.verbose => Some(outcome.screen(true)),
-            OutputFormat::Text => Some(outcome.screen(false) + "\n`--verbose` adds the stored numbers."),
+            OutputFormat::Text if self.judging.verbose => Some(outcome.text(&report, true)),
+            OutputFormat::Text => {
+                Some(outcome.text(&report, false) + "\n`--verbose` adds the stored numbers.")
+            }
             OutputFormat::Json => {
-                outcome.answer.notes.iter().for_each(|note| note!("{note}"));
+                report.notes.iter().for_each(|note| note!("{note}"));
                 Some(serde_json::to_string_pretty(&outcome.judged)?)
             }
             OutputFormat::Markdown | OutputFormat::Junit => None,
         };
-        let of_report = self.judging.show_answer(&outcome.answer, printed)?;
-        self.write_page(&store, &outcome.answer, outcome.exit_code(true));
-        let fails = self.fail_on_regression || self.judging.strict;
+        let code = self.judging.show(&report, printed);
+        self.write_page(&store, &report);
         if let Some(line) = outcome.judged.not_compared().filter(|_| fails && !interrupt::requested()) {
             note!("{line}");
         }
-        Ok(unless_interrupted(match outcome.exit_code(fails) {
-            EXIT_OK if of_report == EXIT_INCONCLUSIVE => EXIT_INCONCLUSIVE,
-            code => code,
-        }))
+        Ok(unless_interrupted(code))
     }
 
     /// Returns whether the flags select a benchmark of a protocol. `--protocol` applies to names without a protocol.

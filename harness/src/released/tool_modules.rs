@@ -76,27 +76,30 @@ pub mod export {
 pub mod gate {
     pub use consensus_bench_gate::gate::{
         CLIENTS, Conformance, FailedTest, GateError, GateOptions, Library, PAIRED_METRICS,
-        PROOF_SCHEMA_VERSION, Patch, PatchError, ProgramComparison as Contest, Programs, Proof, ProofVerdict,
-        ProveError, ProveOptions, ReferenceSource as Reference, SCHEDULES, UnitAndDirection as Known,
-        as_typed, judge_programs as judge_contest, judge_safety, judge_values, row,
+        PROOF_SCHEMA_VERSION, Patch, PatchError, ProgramComparison as Contest, Programs, ProofVerdict,
+        ProveError, ProveOptions, ReferenceSource as Reference, ReleasedProof as Proof, SCHEDULES,
+        UnitAndDirection as Known, as_typed, judge_programs as judge_contest, row,
     };
     pub use consensus_bench_gate::noise::blocked_unmeasured;
     pub use consensus_bench_released::gate::{
-        Counted, count, false_verdicts, head_target, judge_counts, judge_targets, prove, run_gate,
-        run_named_pair, run_pair, scenarios_of,
+        Counted, count, false_verdicts, head_target, judge_counts, judge_safety, judge_targets, judge_values,
+        prove, run_gate, run_named_pair, run_pair, scenarios_of,
     };
 
     pub mod instructions {
         pub use consensus_bench_gate::gate::instructions::{
-            InstructionsError, NO_VALGRIND, Per, WorkloadCounts as Counted, has_valgrind, judge, measure,
+            InstructionsError, NO_VALGRIND, Per, WorkloadCounts as Counted, has_valgrind, measure,
             measure_suite, not_run,
         };
+        pub use consensus_bench_released::gate::judge_instructions as judge;
     }
 
     pub mod output {
         pub use consensus_bench_gate::gate::output::{
-            LONGEST_COMMENT, MARKER, OutputError, OutputFormat, ProofFormat, ReportError, render,
-            render_details, render_proof, write, write_proof,
+            LONGEST_COMMENT, MARKER, OutputError, OutputFormat, ProofFormat, ReportError,
+        };
+        pub use consensus_bench_released::gate_output::{
+            render, render_details, render_proof, write, write_proof,
         };
     }
 
@@ -108,9 +111,12 @@ pub mod gate {
     }
 
     pub mod report {
+        pub use consensus_bench_gate::gate::released::{
+            Control, Finding, GATE_SCHEMA_VERSION, GateReport, TierReport,
+        };
         pub use consensus_bench_gate::gate::report::{
-            Control, Finding, FindingVerdict, GATE_SCHEMA_VERSION, GateReport, GateVerdict, Shift,
-            SideDescription as Side, Tier, TierReport, TierStatus, VerdictEffect as Effect,
+            FindingVerdict, GateVerdict, Shift, SideDescription as Side, Tier, TierStatus,
+            VerdictEffect as Effect,
         };
     }
 

@@ -6,16 +6,15 @@ use consensus_bench_baseline::{
     reason_unusable,
 };
 use consensus_bench_command::failure::Failure;
-use consensus_bench_compare::{Verdict, common_rows};
+use consensus_bench_compare::common_rows;
 use consensus_bench_data::escape::as_typed;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::row::Row;
 use consensus_bench_judge::policy::{listed_benchmarks, workspace_policy};
+use consensus_bench_judge::report::{FindingVerdict, Objection, Report as Judged};
 use consensus_bench_judge::why_not_judged;
 use consensus_bench_load::progress::Steps;
-use consensus_bench_process::exit::{
-    EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION, EXIT_UNSAFE, EXIT_USAGE, record_violation,
-};
+use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_UNSAFE, EXIT_USAGE, record_violation};
 use consensus_bench_process::output::{has_failed, note, say};
 use consensus_bench_report::report::page::answer_page;
 use consensus_bench_run::job::Job;
@@ -112,8 +111,8 @@ impl Session {
         if self.is_over() {
             return note!("baseline `{}`: not compared, because the run was stopped", baseline.name);
         }
-        let outcome = match self.run_both(baseline, &now) {
-            Ok(outcome) => outcome,
+        let (outcome, report) = match self.run_both(baseline, &now) {
+            Ok(both) => both,
             Err(failure) => return self.failed("baseline", &failure.message),
         };
         // The overview reports rows that the baseline lacks in its answer instead.
@@ -123,10 +122,10 @@ impl Session {
             note!("baseline `{}`: it has no row that {} can be compared with", baseline.name, now.name);
             self.set_exit_code(EXIT_BASELINE);
         }
-        self.print_answer(outcome);
+        self.print_answer(&outcome, report);
     }
 
-    fn run_both(&self, baseline: &NamedRuns, now: &NamedRuns) -> Result<Outcome, Failure> {
+    fn run_both(&self, baseline: &NamedRuns, now: &NamedRuns) -> Result<(Outcome, Judged), Failure> {
         let protocols: Vec<&str> = self.descriptors.keys().map(String::as_str).collect();
         let options = RerunOptions {
             store: &self.store,
@@ -157,40 +156,47 @@ impl Session {
             |step| line.set_message(step),
         );
         drop(line);
-        Ok(outcome?)
+        let outcome = outcome?;
+        let report = outcome.report(options.policy);
+        Ok((outcome, report))
     }
 
-    fn print_answer(&mut self, mut outcome: Outcome) {
-        if let Some(row) = outcome.answer.worst_row().filter(|_| self.is_overview()) {
-            let baseline = as_typed(&outcome.answer.sides[0]);
-            outcome.answer.notes.push(format!(
-                "To compare one benchmark alone: `cargo bench -- --baseline {baseline} --exact {row}`"
-            ));
+    fn print_answer(&mut self, outcome: &Outcome, mut report: Judged) {
+        if let Some(base) = report.base.as_ref().filter(|_| self.is_overview()) {
+            report.command_for_row =
+                Some(format!("cargo bench -- --baseline {} --exact", as_typed(&base.name)));
         }
+        self.has_regressed = report.has(Objection::Loss);
+        // An incomplete comparison fails the overview, even if regressions do not.
+        let has_none = self.needs_a_verdict
+            && report
+                .findings()
+                .all(|finding| finding.base.is_none() && finding.verdict != FindingVerdict::Passed);
+        report.demands.fails_on_regression = true;
+        let is_incomplete = (self.is_overview() || has_none) && report.exit_code() == EXIT_BASELINE;
+        report.demands.fails_on_regression = self.fails_on_regression || is_incomplete;
+        let code = report.exit_code();
+        // The outcome does not know of rows that failed before the comparison began.
+        report.obstacles.extend(match self.exit_code {
+            EXIT_OK | EXIT_BASELINE => None,
+            EXIT_UNSAFE => Some((Objection::Violation, "this run violates a guarantee".into())),
+            _ => Some((Objection::Failure, "a row of this run fails".into())),
+        });
+        if !(code == EXIT_BASELINE && self.options.baselines.lenient) {
+            self.set_exit_code(code);
+        }
+        let text = outcome.text(&report, self.details);
         match self.options.report {
-            Report::Tables => say!("\n{}", outcome.screen(self.details)),
-            Report::Json => note!("{}", outcome.screen(self.details)),
+            Report::Tables => say!("\n{text}"),
+            Report::Json => note!("{text}"),
         }
         if let Some(line) = outcome.judged.not_compared().filter(|_| self.fails_on_regression) {
             note!("{line}");
         }
-        self.has_regressed = outcome.has_regressed();
-        // An incomplete comparison fails the overview, even if regressions do not.
-        let has_none = self.needs_a_verdict
-            && outcome
-                .answer
-                .values()
-                .iter()
-                .all(|value| value.finding.base.is_none() && value.verdict() == Verdict::Unknown);
-        let is_incomplete = (self.is_overview() || has_none) && outcome.exit_code(true) == EXIT_BASELINE;
-        let code = outcome.exit_code(self.fails_on_regression || is_incomplete);
-        if !(code == EXIT_BASELINE && self.options.baselines.lenient) {
-            self.set_exit_code(code);
-        }
-        self.write_answer_page(&outcome);
+        self.write_answer_page(&report);
     }
 
-    fn write_answer_page(&mut self, outcome: &Outcome) {
+    fn write_answer_page(&mut self, report: &Judged) {
         let (label, folder) = match &self.folder {
             _ if self.preferences.has_no_pages => return,
             _ if self.is_overview() => ("report", &self.store.home),
@@ -199,11 +205,7 @@ impl Session {
             _ => return,
         };
         let path = folder.join(COMPARISON_PAGE);
-        // The outcome does not know of rows that failed before the comparison began.
-        let code = match (self.exit_code, outcome.exit_code(true)) {
-            (EXIT_OK, code) | (EXIT_BASELINE, code @ EXIT_REGRESSION) | (code, _) => code,
-        };
-        match write_atomically(&path, answer_page(&outcome.answer, code).as_bytes()) {
+        match write_atomically(&path, answer_page(report).as_bytes()) {
             Ok(()) if self.options.report == Report::Json => {}
             Ok(()) => say!("{label}: {}", path.display()),
             Err(error) => self.failed(label, &error.to_string()),

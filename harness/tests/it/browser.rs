@@ -10,9 +10,10 @@ use consensus_bench::profile::{Frame, PROFILE_FOLDER, ProfileFiles, Profiled, Sa
 use consensus_bench::report::material::Material;
 use consensus_bench::report::page::{compare_page, page};
 use consensus_bench::store::{Recorded, Store};
-use consensus_bench_compare::answer::Answer;
-use consensus_bench_judge::report::{Finding, FindingVerdict, Shift, VerdictEffect};
-use consensus_bench_process::exit::{EXIT_REGRESSION, EXIT_UNSAFE};
+use consensus_bench_data::metric::CPU_NS_PER_COMMIT;
+use consensus_bench_judge::Findings;
+use consensus_bench_judge::policy::Policy;
+use consensus_bench_judge::report::{Finding, FindingVerdict, Report, Scope, Shift, VerdictEffect};
 use consensus_bench_report::report::page::answer_page;
 
 /// The names of Chromium's executable on different systems.
@@ -111,18 +112,17 @@ fn page_passes_browser_check_and_broken_page_fails() {
     }
 }
 
-/// Returns an answer with a value of each kind, in which raft-rs takes 10 % more CPU time.
-fn answer_with_regression() -> Answer {
-    const CPU: &str = "cpu_ns_per_commit";
+/// Returns a report with a value of each kind, in which raft-rs takes 10 % more CPU time.
+fn report_with_regression() -> Report {
     let changes = [
         ("over_tcp/raft-rs", FindingVerdict::Passed, 0.007),
         ("commit/raft-rs", FindingVerdict::Regressed, 0.1),
         ("commit/pbft", FindingVerdict::Inconclusive, 0.02),
         ("over_tcp/pbft", FindingVerdict::Improved, -0.2),
     ];
-    let mut answer = Answer { sides: ["before".into(), "this run".into()], ..Answer::default() };
-    answer.findings.timings.findings.extend(changes.map(|(row, verdict, relative)| Finding {
-        metric: CPU.into(),
+    let mut found = Findings::default();
+    found.timings.findings.extend(changes.map(|(row, verdict, relative)| Finding {
+        metric: Some(CPU_NS_PER_COMMIT.clone()),
         unit: "ns".into(),
         verdict,
         base: Some(2_600.0),
@@ -137,24 +137,19 @@ fn answer_with_regression() -> Answer {
         tolerance: 0.03,
         ..Finding::about(row, VerdictEffect::Block)
     }));
-    answer
-        .findings
-        .causes
-        .insert(("commit/raft-rs".into(), CPU.into()), vec!["+262 ns per commit in checksum".into()]);
-    answer
+    found.timings.findings[1].explanation.causes.push("+262 ns per commit in checksum".into());
+    found.report(Scope::Stored, ["before".into(), "this run".into()], &[], &Policy::shipped().unwrap())
 }
 
 #[test]
 fn baseline_page_is_titled_with_its_verdict_and_marks_what_is_worse() {
-    let answer = answer_with_regression();
-    let title = "<title>Mixed: worse for commit/raft-rs in CPU/commit, better for over_tcp/pbft in CPU/commit</title>";
-    let good = answer_page(&answer, EXIT_REGRESSION);
+    let title = "<title>Blocked: raft-rs is worse in CPU/commit (+10 %)</title>";
+    let good = answer_page(&report_with_regression());
     assert!(
         good.contains("2.62 µs") && good.contains("[-1.3 %, +2.7 %]"),
         "a value that is ok has its numbers"
     );
     assert!(good.contains(title) && good.contains("+262 ns per commit in checksum"), "{good}");
-    assert!(answer_page(&answer, EXIT_UNSAFE).contains("<title>Unsafe: "));
 
     let Some((chromium, folder)) = found_or_told() else { return };
     assert_eq!(faults_of(&good), "");

@@ -63,7 +63,7 @@ fn commands_in_the_report_have_the_features_of_the_policy() {
 fn a_change_that_the_program_does_not_contain_is_not_called_no_change() {
     let repository = with_change("#[cfg(any())] slower();");
     let (code, said) = repository.gate("--tier exact,paired --base HEAD^");
-    assert!(code == Some(0) && said.contains("pass, but the program does not contain the change"), "{said}");
+    assert!(code == Some(0) && said.starts_with("Passed without a verdict: the changed sources"), "{said}");
 }
 
 #[test]
@@ -75,12 +75,13 @@ fn a_program_that_is_older_than_its_sources_gets_no_verdict_against_its_own_base
         |flags: &str| reported(&repository.run(&format!("run -q --scenario cost --protocol abd {flags}")));
     let expect = |code, words: &str| {
         let (found, said) = run("--baseline before --fail-on-regression");
+        let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
         assert!(found == Some(code) && said.contains(words), "{said}");
     };
     assert_eq!(run("--save-baseline before").0, Some(0));
     repository.write("README.md", "a document");
     repository.commit();
-    expect(0, "No change was found");
+    expect(0, "no change was found");
 
     repository.write("a.rs", "fn g() {}");
     let source = std::fs::File::open(repository.path().join("a.rs")).unwrap();

@@ -16,7 +16,10 @@ fn committed_schedule_is_replayed_and_reported_in_the_comment() {
         text(&output.stdout)
     };
     let said = gate(panics, 6);
-    assert!(said.starts_with("safety violation") && said.contains("then health"), "{said}");
+    assert!(
+        said.starts_with("Blocked: raft-rs violates a guarantee") && said.contains("then health"),
+        "{said}"
+    );
     let comment = repository.read("target/comment.md");
     assert!(
         comment.contains("\nviolation: integrity: leader 4 counts") && comment.contains("MsgAppend of term"),
@@ -83,7 +86,7 @@ fn only_the_protocols_that_a_change_reaches_get_seeds() {
     assert!(code == Some(0) && said.contains("reaches: raft-rs; unaffected"), "{said}");
     assert!(said.contains("nor timed: openraft, omnipaxos,") && said.contains("shard 1 of 2"), "{said}");
     // Half of 2 plain, 20 varied and 20 wide schedules.
-    assert!(said.starts_with("pass: 21 metrics judged"), "{said}");
+    assert!(said.starts_with("Passed: no violation was found in 21 schedules"), "{said}");
     assert!(!said.contains("inner invariants"), "{said}");
 
     // A package that only the features of the build bring in reaches its adapter too.

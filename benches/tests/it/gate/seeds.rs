@@ -59,8 +59,9 @@ fn a_longer_outage_is_worse_and_its_repair_is_better() {
         spec.timing.election_min += spec.timing.heartbeat;
         spec.timing.election_max += spec.timing.heartbeat;
     };
-    let outage =
-        |edits| findings("failover", edits).into_iter().find(|one| one.metric == "wait_ns_mean").unwrap();
+    let outage = |edits| {
+        findings("failover", edits).into_iter().find(|one| one.metric_name() == "wait_ns_mean").unwrap()
+    };
     let worse = outage([|_| (), later]);
     assert!((35e6..65e6).contains(&(worse.head.unwrap() - worse.base.unwrap())), "{worse:?}");
     assert_eq!(
@@ -91,7 +92,7 @@ fn a_rare_failure_of_the_base_excuses_no_frequent_one_of_the_head() {
         other_draws(spec);
     };
     let failure =
-        |head| findings("election", [base, head]).into_iter().find(|one| one.metric.is_empty()).unwrap();
+        |head| findings("election", [base, head]).into_iter().find(|one| one.metric.is_none()).unwrap();
     let new = failure(frequent);
     assert_eq!((new.verdict, new.effect), (FindingVerdict::Missing, VerdictEffect::Block));
     let repaired = failure(other_draws);

@@ -172,8 +172,12 @@ fn a_count_that_passes_only_under_the_edited_policy_is_declared_with_both_number
         repository.commit();
         let (code, said) = repository.gate("--tier safety,exact --base HEAD^ --format markdown");
         assert_eq!(code, Some(0), "{said}");
-        for words in ["raft-rs declared", "| 3.08 | 4.08 |", "passes only because", "safety.schedules 2 → 1"]
-        {
+        for words in [
+            "declared: 1 count of cost/raft-rs",
+            "| 3.08 | 4.08 |",
+            "passes only because",
+            "safety.schedules 2 → 1",
+        ] {
             assert!(said.contains(words), "{words}: {said}");
         }
         repository.git(&["reset", "--quiet", "--hard", "HEAD^"]);

@@ -80,12 +80,12 @@ pub fn notes_on_rules(
     for (number, rule) in policy.numbered_own_rules() {
         // Only a run shows the metrics of a scenario in virtual time, but their quantities are known.
         let mut counts =
-            counted.iter().filter(|one| !one.metric.is_empty() && rule.matches_row(&one.row)).peekable();
+            counted.iter().filter(|one| one.metric.is_some() && rule.matches_row(&one.row)).peekable();
         let has_quantity = match has_wildcard(&rule.metric) {
             true => {
                 rule.effect == Some(VerdictEffect::Ignore)
                     || counts.peek().is_none()
-                    || counts.any(|one| matches_pattern(&rule.metric, &one.metric))
+                    || counts.any(|one| matches_pattern(&rule.metric, one.metric_name()))
             }
             false => Quantity::named(Key::parse(&rule.metric).quantity().name).is_some(),
         };

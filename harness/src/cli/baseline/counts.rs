@@ -8,6 +8,7 @@ use consensus_bench_data::files::FileError;
 use consensus_bench_data::results::Outcome;
 use consensus_bench_gate::gate::{Counts, counted_plans, reason_not_countable};
 use consensus_bench_gate::report::FindingVerdict;
+use consensus_bench_judge::report::split_row;
 use consensus_bench_load::interrupt;
 use consensus_bench_process::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, print_violations, unless_interrupted};
 use consensus_bench_process::output::{note, say};
@@ -51,7 +52,7 @@ pub(super) fn write_counts(suite: &Suite, store: &Store, protocols: &[String]) -
     let code = report_uncounted(counted, &refused);
     // Counting all protocols drops the rows of removed protocols. A protocol that failed keeps its old row.
     let is_of_another = |row: &str| {
-        let protocol = row.split('/').nth(1).unwrap_or_default();
+        let protocol = split_row(row).1.unwrap_or_default();
         let is_it = |name: &String| name == protocol || protocol.split(':').next() == Some(name);
         !protocols.is_empty() && !protocols.iter().any(is_it)
     };
@@ -149,7 +150,7 @@ fn report_uncounted(counted: &Counts, refused: &Refusals) -> u8 {
 
 /// Returns whether a row could not be counted in this run. `row` is `scenario/protocol`, optionally with a seed.
 fn has_failed(row: &str, counted: &Counts, refused: &Refusals) -> bool {
-    let protocol = row.split('/').nth(1);
+    let protocol = split_row(row).1;
     refused.iter().any(|(name, _)| Some(name.as_str()) == protocol)
         || counted.had_no_time_for(row)
         || counted.workloads.iter().any(|one| one.failure().is_some() && one.row() == row)

@@ -1,19 +1,23 @@
-//! `compare exact RUN`: lists the differences between a run and the committed counts.
+//! `compare exact RUN`: lists the differences between a run and the committed counts, and judges them by the policy.
 
-use consensus_bench_compare::{ExactChange, compare_rows_exact, other_settings, row_of};
+use consensus_bench_compare::view::decision;
+use consensus_bench_compare::{ExactChange, ExactComparison, compare_rows_exact, other_settings, row_of};
 use consensus_bench_data::exact_values::ExactValues;
 use consensus_bench_data::metric::Key;
 use consensus_bench_data::plan::{Plans, Work};
 use consensus_bench_data::results::Better;
 use consensus_bench_data::row::{Row, RowOfRun};
-use consensus_bench_gate::gate::count_named;
 use consensus_bench_gate::gate::output::OutputFormat;
-use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK};
+use consensus_bench_gate::gate::{ReferenceSource, UnitAndDirection, count_named, judge_values};
+use consensus_bench_judge::policy::{Policy, workspace_policy};
+use consensus_bench_judge::report::{
+    Objection, Report, Scope, SideDescription, Tier, TierReport, VerdictEffect, empty_report, worsening_of,
+};
 use consensus_bench_process::output::{note, say};
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::settle::job_of;
 use consensus_bench_run::suite::Suite;
-use consensus_bench_store::Store;
+use consensus_bench_store::{NamedRuns, Store};
 use protocol_core::Operation;
 
 use super::{Compare, Failure};
@@ -34,35 +38,65 @@ impl Compare {
         let of_runs = of_runs
             .filter_map(|(row, metric)| Some((row.into(), metric.into(), committed.get(row, metric)?)));
         let comparison = compare_rows_exact(&of_runs.collect(), rows);
+        let policy = workspace_policy(store, None)?.0;
+        let report = Report {
+            demands: self.judging.demands(self.fail_on_regression),
+            ..report_of(&comparison, &recorded, &policy)
+        };
         match self.judging.format {
             OutputFormat::Json => say!("{}", serde_json::to_string_pretty(&comparison)?),
-            _ => say!("{comparison}"),
+            _ => say!("{}\n\n{comparison}", decision(&report).line),
         }
         if comparison.compared == 0 && !comparison.rows_new.is_empty() {
             note!(
                 "to commit a scenario's counts, add it to `scenarios` in [exact] of ci/policy.toml, and run `baseline exact`"
             );
         }
-        let is_suspect = |change: &ExactChange| {
-            let of_row = recorded.rows().filter(|one| row_of(one.row) == change.row);
-            let key = Key::parse(&change.metric);
-            let better = of_row.filter_map(|one| one.row.metric(&key)).map(|metric| metric.better);
-            better.into_iter().any(|better| match better {
-                Better::Higher => change.new < change.old,
-                Better::Lower => change.new > change.old,
-                Better::Neither => false,
-            })
-        };
-        let is_whole =
-            comparison.refused.is_empty() && comparison.rows_new.is_empty() && comparison.gone.is_empty();
-        Ok(match comparison.compared {
-            0 => EXIT_BASELINE,
-            // One seed can neither show a regression nor rule it out.
-            _ if self.fail_on_regression && (!is_whole || comparison.changed.iter().any(is_suspect)) => {
-                EXIT_BASELINE
-            }
-            _ => EXIT_OK,
-        })
+        Ok(report.exit_code())
+    }
+}
+
+/// Judges the differences as the gate does, except that a count which is not worse only warns.
+fn report_of(comparison: &ExactComparison, recorded: &NamedRuns, policy: &Policy) -> Report {
+    let side = |value: fn(&ExactChange) -> f64| -> ExactValues {
+        comparison
+            .changed
+            .iter()
+            .map(|change| (change.row.clone(), change.metric.clone(), value(change)))
+            .collect()
+    };
+    let known = |row: &str, metric: &str| {
+        let mut of_row = recorded.rows().filter(|one| row_of(one.row) == row);
+        let found = of_row.find_map(|one| one.row.metric(&Key::parse(metric)))?;
+        Some(UnitAndDirection { unit: found.unit.clone(), better: found.better })
+    };
+    let source = ReferenceSource::Committed("cargo consensus-bench baseline exact");
+    let (_, mut findings) = judge_values(
+        Tier::Exact,
+        &side(|change| change.old),
+        &side(|change| change.new),
+        source,
+        known,
+        policy,
+    );
+    for finding in findings
+        .iter_mut()
+        .filter(|finding| finding.better == Better::Neither || worsening_of(finding) < Some(0.0))
+    {
+        finding.effect = VerdictEffect::Warn;
+    }
+    let is_whole =
+        comparison.refused.is_empty() && comparison.rows_new.is_empty() && comparison.gone.is_empty();
+    let obstacle = match comparison.compared {
+        0 => Some((Objection::NoBaseline, "no count could be compared".into())),
+        _ => (!is_whole).then(|| (Objection::Gap, "not all counts could be compared".into())),
+    };
+    let tier = TierReport { judged: comparison.compared, findings, ..empty_report(Tier::Exact) };
+    let head = SideDescription { name: recorded.name.clone(), commit: None };
+    Report {
+        scope: Scope::Stored,
+        obstacles: obstacle.into_iter().collect(),
+        ..Report::new(None, head, vec![tier])
     }
 }
 

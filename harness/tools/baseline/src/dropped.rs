@@ -8,7 +8,7 @@ use consensus_bench_data::results::NO_OP;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::usual_profile;
 use consensus_bench_judge::Findings;
-use consensus_bench_judge::benchmark::{is_standard, split_row};
+use consensus_bench_judge::benchmark::is_standard;
 use consensus_bench_process::output::with_own_command;
 
 use crate::options::RerunOptions;
@@ -24,7 +24,7 @@ pub(crate) fn note(
     let built_in = Plans::of_profile(usual_profile()).map(|plans| plans.all).unwrap_or_default();
     let has_scenario = |row: &Row| {
         head.recorded.rows().any(|one| one.row.plan.name == row.plan.name)
-            || found.iter().any(|one| split_row(&one.row).0 == row.plan.name)
+            || found.iter().any(|one| one.row.benchmark() == row.plan.name)
             || is_running
                 && (is_standard(&row.plan) || built_in.iter().any(|plan| plan.name == row.plan.name))
     };

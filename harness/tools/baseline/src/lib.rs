@@ -15,15 +15,16 @@ mod unbuilt;
 
 use std::collections::BTreeSet;
 
-use consensus_bench_compare::answer::Answer;
-use consensus_bench_compare::{Comparison, JudgedComparison, Verdict, common_rows, compare_rows_to_rerun};
+use consensus_bench_compare::{
+    Comparison, JudgedComparison, common_rows, compare_rows_to_rerun, name_of, row_of,
+};
 use consensus_bench_data::results;
 use consensus_bench_data::row::{Row, RowOfRun};
 use consensus_bench_data::scenario::ScenarioError;
 use consensus_bench_data::task::TaskDifference;
 use consensus_bench_judge::benchmark::Benchmark;
 use consensus_bench_judge::policy::{listed_benchmarks, notes_on_rules};
-use consensus_bench_judge::report::same_program_finding;
+use consensus_bench_judge::report::{FindingVerdict, same_program_finding};
 use consensus_bench_judge::{CompareOptions, Observer, compare};
 use consensus_bench_profile::{find_causes, library_share};
 
@@ -101,18 +102,18 @@ pub fn compare_recorded(
         outcome.add_counts(name, counts::judge_stored(sides, [*base, *head], options));
         compared.push(Benchmark::of(head.row.plan.clone()));
     }
-    outcome.answer.notes.append(&mut subjects.notes);
-    outcome.answer.notes.extend(dropped::note(sides, &outcome.answer.findings, options));
+    outcome.notes.append(&mut subjects.notes);
+    outcome.notes.extend(dropped::note(sides, &outcome.findings, options));
     let protocols: BTreeSet<&str> = selected
         .rows()
         .map(|one| one.row.protocol.as_str())
         .chain(options.protocols.iter().copied())
         .collect();
-    outcome.answer.notes.extend(notes_on_rules(
+    outcome.notes.extend(notes_on_rules(
         options.policy,
         &compared,
         &protocols.into_iter().collect::<Vec<_>>(),
-        &outcome.answer.findings.counts.findings,
+        &outcome.findings.counts.findings,
     ));
 
     // Two stored runs may come from different machines. But a baseline that cannot judge the current run must not let
@@ -126,7 +127,11 @@ pub fn compare_recorded(
     });
     outcome.is_incomplete = is_foreign
         || !subjects.lacking.is_empty()
-        || subjects.lacks_program && outcome.answer.values().is_empty();
+        || subjects.lacks_program
+            && outcome
+                .findings
+                .iter()
+                .all(|finding| finding.metric.is_none() && finding.verdict != FindingVerdict::Passed);
     let of_wanted = selection.wanted.iter().filter_map(|wanted| {
         let [of_base, of_head] = sides.map(|side| side.row_for(options.store, &wanted.protocol));
         Some((of_base?, of_head))
@@ -136,7 +141,7 @@ pub fn compare_recorded(
         .filter(|(of_base, of_head)| runs.insert((&of_base.run.run_id, of_head.map(|one| &one.run.run_id))))
         .find_map(|(of_base, of_head)| subjects.unbuilt_change(of_base, of_head));
     if let Some(change) = unbuilt {
-        outcome.answer.findings.counts.findings.push(same_program_finding(change.reason()));
+        outcome.findings.counts.findings.push(same_program_finding(change.reason()));
         outcome.may_miss_change = change.may_be_missed;
     }
     Ok(outcome)
@@ -149,21 +154,12 @@ fn without_findings(sides: [RecordedSide<'_>; 2], comparison: Comparison) -> Out
     let mut notes = origins::notes(sides.map(|side| side.recorded));
     let [base, head] = sides.map(|side| side.recorded.rows().any(|one| one.row.has_unrecorded_timeline()));
     notes.extend((base != head).then(|| format!("Timelines may differ because {}.", TaskDifference::Rules)));
+    let rows = sides.into_iter().flat_map(|side| side.recorded.rows());
     Outcome {
-        answer: Answer {
-            sides: sides.map(|side| side.recorded.name.clone()),
-            not_judged: refused.chain(new).collect(),
-            notes,
-            ..Answer::default()
-        },
-        is_incomplete: false,
-        may_miss_change: false,
-        has_idle_head: comparison
-            .rows
-            .iter()
-            .flat_map(|row| &row.metrics)
-            .any(|one| one.verdict == Verdict::Worse),
-        judged: JudgedComparison { comparison, side_by_side: Vec::new() },
+        not_judged: refused.chain(new).collect(),
+        row_names: rows.map(|one| (name_of(one.row), row_of(one.row))).collect(),
+        notes,
+        ..Outcome::new(JudgedComparison { comparison, side_by_side: Vec::new() })
     }
 }
 

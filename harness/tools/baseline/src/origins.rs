@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use consensus_bench_compare::{common_rows, describe_changes};
 use consensus_bench_data::row::{Row, Run};
-use consensus_bench_judge::OTHER_HARNESS;
 use consensus_bench_store::NamedRuns;
 
 /// The number of characters with which a commit is shown.
@@ -82,10 +81,6 @@ pub(super) fn notes(sides: [&NamedRuns; 2]) -> Vec<String> {
     notes.extend(
         (!differences.is_empty()).then(|| format!("The sides differ in: {}.", differences.join("; "))),
     );
-    let is_of_other_harness = |base: &Run| {
-        sides[1].runs.iter().any(|head| head.manifest.harness_version != base.manifest.harness_version)
-    };
-    notes.extend(sides[0].runs.iter().any(is_of_other_harness).then(|| OTHER_HARNESS.into()));
     notes
 }
 
@@ -110,9 +105,6 @@ mod tests {
             ])
         };
         assert_eq!(of(vec![run("a", None)], run("a", Some("-g"))), [""; 0]);
-        let mut earlier = run("a", None);
-        earlier.manifest.harness_version = "0.0.1".into();
-        assert_eq!(of(vec![earlier], run("a", None)), [OTHER_HARNESS]);
         assert_eq!(
             of(vec![run("a", Some(""))], run("0123456789abcdef+", Some("-g"))),
             ["The sides differ in: commit a → 0123456789+; flags none → -g."]

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::row::{Row, RowOfRun};
 use consensus_bench_judge::benchmark::is_standard;
+use consensus_bench_judge::harnesses_differ;
 use consensus_bench_paired::SideSetup;
 use consensus_bench_paired::counted_side::{Counted, CountedSide};
 use consensus_bench_run::workloads::{PATHS, Workload};
@@ -56,6 +57,18 @@ impl<'a> RecordedSide<'a> {
             .find(|one| one.row.protocol == protocol && one.row.plan.name == benchmark)?;
         (program_of(own) != self.row_for(store, protocol).and_then(program_of)).then_some(own)
     }
+}
+
+/// Returns whether two rows were measured by different harnesses. Within one release they were not. Across releases the programs
+/// tell, and without them it is assumed.
+pub(crate) fn have_other_harnesses(
+    sides: [RecordedSide<'_>; 2],
+    rows: [RowOfRun<'_>; 2],
+    store: &Store,
+) -> bool {
+    let [base, head] = rows.map(|one| &one.run.manifest.harness_version);
+    let program = |side: usize| sides[side].setup_of(store, rows[side]).ok().map(|setup| setup.program);
+    base != head && program(0).zip(program(1)).is_none_or(|(base, head)| harnesses_differ([&base, &head]))
 }
 
 pub(crate) fn current_program() -> Result<PathBuf, ProgramError> {

@@ -7,6 +7,7 @@ use std::fmt;
 use consensus_bench_data::exact_values::{ExactValues, row_of};
 use consensus_bench_data::results::reason_not_to_compare;
 use consensus_bench_data::row::Row;
+use consensus_bench_judge::report::split_row;
 use consensus_bench_stats as stats;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -121,7 +122,7 @@ impl fmt::Display for ExactComparison {
         let mut rows: Vec<&str> = self.changed.iter().map(|change| change.row.as_str()).collect();
         rows.dedup();
         for row in rows {
-            let mut table = Table::new(&["metric", "old", "new", "new / old"]);
+            let mut table = Table::new(&["metric", "base", "head", "head / base"]);
             table.add_rows(self.changed.iter().filter(|change| change.row == row).map(change_cells));
             write!(f, "{row}\n{}\n\n", table.terminal())?;
         }
@@ -147,7 +148,7 @@ impl fmt::Display for ExactComparison {
 
 /// Returns the distinct scenarios of the rows.
 fn distinct_scenarios(rows: &[String]) -> Vec<&str> {
-    let mut scenarios: Vec<&str> = rows.iter().filter_map(|row| row.split('/').next()).collect();
+    let mut scenarios: Vec<&str> = rows.iter().map(|row| split_row(row).0).collect();
     scenarios.dedup();
     scenarios
 }

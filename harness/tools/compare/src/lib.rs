@@ -15,20 +15,16 @@ use consensus_bench_store::NamedRuns;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The end of the note for a metric that the head lacks.
-const ONLY_IN_BASE_NOTE: &str = "only the base has it";
-
-pub mod answer;
 mod exact;
-mod judged;
 mod pairs;
 mod refusal;
+mod released;
 mod text;
-pub mod value;
+pub mod view;
 
 pub use exact::{ExactChange, ExactComparison, compare_exact, compare_rows_exact, other_settings};
-pub use judged::{JudgedComparison, RanMetric, RanRow};
 pub use refusal::same_scenario;
+pub use released::{JudgedComparison, RanMetric, RanRow, rows_not_compared};
 
 pub use consensus_bench_data::exact_values::{ExactValues, row_of};
 
@@ -250,8 +246,8 @@ fn compare_row(
     let served = ServingSides::from_results(a.row, b.row);
     match served {
         ServingSides::Alike => {}
-        ServingSides::OnlyBase => notes.push("B served no requests".into()),
-        ServingSides::OnlyHead => notes.push("A served no requests".into()),
+        ServingSides::OnlyBase => notes.push("the head served no requests".into()),
+        ServingSides::OnlyHead => notes.push("the base served no requests".into()),
     }
     let mut metrics = Vec::new();
     let in_base = sound_metrics_by_key(a.row);
@@ -277,7 +273,7 @@ fn compare_row(
                 metrics.push(compare_metrics(&ours, &theirs, served));
             }
             Some(_) => notes.push(format!("{}: left out: its unit, class or direction differs", metric.key)),
-            None => notes.push(format!("{}: {ONLY_IN_BASE_NOTE}", metric.key)),
+            None => notes.push(format!("{}: only the base has it", metric.key)),
         }
     }
     for metric in b.row.sound_metrics().filter(comparable) {

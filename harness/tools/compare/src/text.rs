@@ -7,10 +7,10 @@ use consensus_bench_data::metric;
 use consensus_bench_data::results::{Better, Class};
 use consensus_bench_data::stored::shown_as;
 
-use super::judged::{RanMetric, RanRow};
+use super::released::{RanMetric, RanRow, only_side_in};
 use super::{
-    ComparedMetric, ComparedRow, Comparison, JudgedComparison, Measurement, ONLY_IN_BASE_NOTE,
-    RelativeChange, SettingDifference, Verdict,
+    ComparedMetric, ComparedRow, Comparison, JudgedComparison, Measurement, RelativeChange,
+    SettingDifference, Verdict,
 };
 use consensus_bench_table::Table;
 use consensus_bench_table::quantity::{self, NOTHING};
@@ -154,9 +154,8 @@ impl ComparisonDisplay<'_> {
         lines.extend(row.settings.iter().map(format_setting));
         // Results of earlier versions lack many metrics, which is not worth a note. A count that has disappeared is.
         let is_counted = row.metrics.iter().all(|metric| metric.class == Class::Exact);
-        let is_shown = |note: &&String| {
-            self.all || !note.ends_with(" has it") || (is_counted && note.ends_with(ONLY_IN_BASE_NOTE))
-        };
+        let is_shown =
+            |note: &&String| self.all || only_side_in(note).is_none_or(|side| is_counted && side == "base");
         lines.extend(row.notes.iter().filter(is_shown).map(|note| format!("  {note}")));
         let changed = |metric: &ComparedMetric| !matches!(metric.verdict, Verdict::Same | Verdict::Unknown);
         let has_headlines = row.metrics.iter().any(|metric| self.is_headline(row, metric));
@@ -211,7 +210,7 @@ impl ComparisonDisplay<'_> {
             (Verdict::Worse, _) => "worse",
             (Verdict::Differs, _) => "differs",
             (Verdict::Same, Class::Exact) => "equal",
-            (Verdict::Same, _) => "no change",
+            (Verdict::Same, _) => "ok",
             (Verdict::Unknown, _) if ran.is_some() => "inconclusive",
             (Verdict::Unknown, _) => "not judged",
         };

@@ -60,6 +60,7 @@ pub(super) fn explain(
 ) -> Explanation {
     let grown = grown_functions(sides, totals);
     Explanation {
+        function: grown.first().map(|(function, _)| without_package(function).into()),
         causes: grown
             .into_iter()
             .map(|(function, added)| format!("+{} in {function}", amount(added)))
@@ -181,7 +182,7 @@ fn are_namesakes(one: &str, other: &str) -> bool {
 }
 
 /// Returns `step` for `step (raft)` and for `raft/src/raft.rs: step`.
-fn without_package(function: &str) -> &str {
+pub(super) fn without_package(function: &str) -> &str {
     match function.split_once(".rs: ") {
         Some((_, name)) => name,
         None => function

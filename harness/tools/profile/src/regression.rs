@@ -20,7 +20,7 @@ use consensus_bench_run::run::RunError;
 use consensus_bench_run::suite::Suite;
 
 use crate::culprits::inclusive_samples;
-use crate::grown::{FunctionSamples, explain, outline_of};
+use crate::grown::{FunctionSamples, explain, outline_of, without_package};
 use crate::sampling::ThreadSampling;
 use crate::take::{stacks_of, take_profile};
 use crate::workloads::causes_in_workload;
@@ -76,10 +76,7 @@ fn causes_of_timing(
         (ComparisonLoad::Life(span), Some((life, Some(pause))))
             if quantity.metric == BlockQuantity::PAUSE.metric =>
         {
-            Some(Explanation {
-                causes: vec![describe_pause(pause, spec, span, life, debug_program)],
-                graph: None,
-            })
+            Some(explain_pause(pause, spec, span, life, debug_program))
         }
         (ComparisonLoad::Life(span), Some((life, _)))
             if quantity.metric == BlockQuantity::AGED_CPU.metric =>
@@ -100,25 +97,30 @@ fn span_ending_after(commands: u64, span: Lifespan) -> Lifespan {
     Lifespan { commands: Some(commands), limit_s: 4.0 * span.limit_s }
 }
 
-fn describe_pause(
+fn explain_pause(
     pause: &Pause,
     spec: &PairedComparison,
     span: Lifespan,
     life: &Life,
     debug_program: &Path,
-) -> String {
+) -> Explanation {
     let asked = spec.life_request(
         &spec.head,
         span_ending_after(pause.after_commands.min(life.commands()), span),
         Some(pause.slice..pause.slice + 1),
     );
     let function = request_life(debug_program, asked).ok().and_then(|lived| lived.life.profiled_function);
-    let function = function.map_or_else(String::new, |function| format!(" in {function}"));
-    format!(
-        "a pause of {}{function}, after {} commands",
+    let place = function.as_ref().map_or_else(String::new, |function| format!(" in {function}"));
+    let cause = format!(
+        "a pause of {}{place}, after {} commands",
         in_unit(pause.ns, "ns"),
         count(pause.after_commands as f64)
-    )
+    );
+    Explanation {
+        function: function.map(|function| without_package(&function).into()),
+        causes: vec![cause],
+        graph: None,
+    }
 }
 
 fn grown_with_age(spec: &PairedComparison, span: Lifespan, life: &Life) -> Option<Explanation> {

@@ -4,15 +4,15 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::gate::output::{OutputFormat, render, render_details, write};
-use crate::gate::report::{GateReport, GateVerdict, Tier};
+use crate::gate::output::{OutputFormat, render, write};
+use crate::gate::report::{Demands, Objection, Report, Tier};
 use crate::gate::{
     Choice, Ended, GateError, GateOptions, Programs, as_typed, compare_programs, compare_protocols,
-    hang_report, report_of, run_gate_as_head,
+    hang_report, run_gate_as_head,
 };
 use clap::builder::{EnumValueParser, StringValueParser};
 use clap::{Args, ValueEnum};
-use consensus_bench_compare::answer::Answer;
+use consensus_bench_compare::view;
 use consensus_bench_data::machine;
 use consensus_bench_data::plan::{Plan, Plans};
 use consensus_bench_data::scenario::{self, ScenarioError, StorageConfig, TransportKind};
@@ -178,9 +178,9 @@ impl Gate {
         // Do this before reading the policy, which can fail too.
         prepare_outputs(&self.judging.write)?;
         if let (Some(base), Some(head)) = (&self.base, &self.head) {
-            let answer =
+            let report =
                 self.judging.of_named(suite, [suite.get(base)?, suite.get(head)?], &Chosen::default())?;
-            return self.judging.show_answer(&answer, None);
+            return Ok(self.judging.show_whole(report));
         }
         let store = Store::from_environment(&machine::describe().fingerprint);
         let (policy, policy_path) = workspace_policy(&store, self.judging.policy.as_deref())?;
@@ -211,14 +211,18 @@ impl Gate {
                     run_gate_as_head(suite, &store, &options, progress)
                 })
             },
-            |ended| matches!(ended, Ended::Judged(report) if report.verdict == GateVerdict::Unsafe),
+            |ended| matches!(ended, Ended::Judged(report) if report.has(Objection::Violation)),
         )?;
         let report = match ended {
             Ended::Judged(report) => *report,
             Ended::NotHead(head) => return Err(head.take_over(&store).into()),
         };
         let relies_on_all = self.judging.strict && options.tiers_named;
-        Ok(self.judging.show(&if relies_on_all { report.relied_on() } else { report }, None))
+        let report = if relies_on_all { report.relied_on() } else { report };
+        if options.tiers == [Tier::Paired] {
+            return Ok(self.judging.show_whole(report));
+        }
+        Ok(self.judging.show(&Report { demands: self.judging.demands(false), ..report }, None))
     }
 }
 
@@ -232,11 +236,11 @@ impl PairPrograms {
     /// Runs the command and returns its exit code.
     pub fn run(&self, all: &Suite) -> Result<u8, Failure> {
         let programs = Programs { base: self.base.clone(), head: self.head.clone() };
-        let answer = match self.named_protocols(all) {
+        let report = match self.named_protocols(all) {
             Some(named) => self.judging.of_named(all, named, &Chosen::default())?,
             None => self.judging.of_programs(all, &programs, &Chosen::default())?,
         };
-        self.judging.show_answer(&answer, None)
+        Ok(self.judging.show_whole(report))
     }
 }
 
@@ -280,10 +284,10 @@ impl Judging {
         suite: &Suite,
         programs: &Programs,
         chosen: &Chosen,
-    ) -> Result<Answer, Failure> {
+    ) -> Result<Report, Failure> {
         let selected = suite.select(&self.protocol)?;
         let choice = chosen.choice(suite)?;
-        self.answer(suite, |options, progress| {
+        self.report(suite, |options, progress| {
             compare_programs(&selected, &store(), options, programs, &choice, progress)
         })
     }
@@ -294,7 +298,7 @@ impl Judging {
         suite: &Suite,
         [base, head]: [&Registration; 2],
         chosen: &Chosen,
-    ) -> Result<Answer, Failure> {
+    ) -> Result<Report, Failure> {
         if is_program(&*base.protocol) != is_program(&*head.protocol) {
             return Err(Failure::usage(
                 "only one of these protocols runs through a pipe, so their times are not comparable; `run --scenario \
@@ -302,30 +306,25 @@ impl Judging {
             ));
         }
         let choice = chosen.choice(suite)?;
-        self.answer(suite, |options, progress| {
-            compare_protocols([base, head], &options.policy, &choice, progress)
-        })
+        self.report(suite, |options, progress| compare_protocols([base, head], options, &choice, progress))
     }
 
     /// Runs a comparison, and adds the notes on the rules that it can't obey.
-    fn answer(
+    fn report(
         &self,
         suite: &Suite,
-        compare: impl FnOnce(&GateOptions, &dyn Fn(&str)) -> Result<Answer, GateError>,
-    ) -> Result<Answer, Failure> {
+        compare: impl FnOnce(&GateOptions, &dyn Fn(&str)) -> Result<Report, GateError>,
+    ) -> Result<Report, Failure> {
         let options = self.paired_options()?;
-        let is_unsafe =
-            |answer: &Answer| answer.findings.iter().any(|one| GateVerdict::from(one) == GateVerdict::Unsafe);
-        let mut answer = self.judge(step_line, |progress| compare(&options, progress), is_unsafe)?;
-        let compared = answer.findings.iter().filter_map(|one| split_row(&one.row).1);
+        let is_unsafe = |report: &Report| report.findings().any(|finding| finding.harm().is_some());
+        let mut report = self.judge(step_line, |progress| compare(&options, progress), is_unsafe)?;
+        let compared = report.findings().filter_map(|one| split_row(&one.row).1);
         let protocols = distinct(suite.all().iter().map(|one| one.name.as_str()).chain(compared));
-        answer.notes = notes_on_rules(
-            &options.policy,
-            &listed_benchmarks(&options.policy)?,
-            &protocols,
-            &answer.findings.counts.findings,
-        );
-        Ok(answer)
+        let counts =
+            report.tiers.iter().find(|tier| tier.tier == Tier::Exact).map_or(&[][..], |tier| &tier.findings);
+        report.notes =
+            notes_on_rules(&options.policy, &listed_benchmarks(&options.policy)?, &protocols, counts);
+        Ok(report)
     }
 
     fn judge<T>(
@@ -348,31 +347,36 @@ impl Judging {
         }
     }
 
-    /// Writes and prints an answer as a report, and returns that report's exit code. `printed` is printed in its place.
-    pub fn show_answer(&self, answer: &Answer, printed: Option<String>) -> Result<u8, Failure> {
-        Ok(self.show(&report_of(answer, &self.paired_options()?), printed))
+    /// Returns what the flags demand of a report.
+    pub fn demands(&self, fails_on_regression: bool) -> Demands {
+        Demands { fails_on_regression, is_strict: self.strict }
     }
 
-    /// Writes and prints a report, and returns its exit code. A report that can't be written does not prevent the others.
-    fn show(&self, report: &GateReport, printed: Option<String>) -> u8 {
-        if report.verdict == GateVerdict::Unsafe {
+    /// Shows a report of timings, whose text always has every value, and returns its exit code.
+    fn show_whole(&self, report: Report) -> u8 {
+        let report = Report { demands: self.demands(false), ..report };
+        self.show(&report, (self.format == OutputFormat::Text).then(|| view::full_text(&report)))
+    }
+
+    /// Writes and prints a report, and returns its exit code. `printed` is printed in its place. A report that can't be
+    /// written does not prevent the others.
+    pub fn show(&self, report: &Report, printed: Option<String>) -> u8 {
+        if report.has(Objection::Violation) {
             record_violation();
         }
         for output in &self.write {
             write(report, output.format, &output.path).unwrap_or_else(report_error);
         }
-        // A report of the paired tier alone always shows its values.
-        let is_whole = self.verbose || matches!(&report.tiers[..], [only] if only.tier == Tier::Paired);
-        let is_detailed = is_whole && self.format == OutputFormat::Text;
-        let printed = printed.or_else(|| is_detailed.then(|| render_details(report)));
+        let is_detailed = self.verbose && self.format == OutputFormat::Text;
+        let printed = printed.or_else(|| is_detailed.then(|| view::full_text(report)));
         match printed.map_or_else(|| render(report, self.format), Ok) {
             Ok(text) => say!("{}", text.trim_end()),
             Err(error) => {
                 report_error(error);
-                note!("{}", render_details(report).trim_end());
+                note!("{}", view::full_text(report));
             }
         }
-        report.verdict.exit_code(self.strict)
+        report.exit_code()
     }
 }
 

@@ -19,8 +19,7 @@ use self::removed::Removed;
 use self::slowdown::{Slowdown, entry_for, is_slowdown};
 use crate::policy::PolicyError;
 use crate::report::{
-    ENTRY_MARKER, Finding, FindingVerdict, STORY_MARKER, Tier, TierReport, TierStatus, VerdictEffect,
-    is_gone, worsening_of,
+    Entry, Excuse, Finding, FindingVerdict, Tier, TierReport, TierStatus, Topic, VerdictEffect, worsening_of,
 };
 
 /// The path of the file within a workspace.
@@ -172,11 +171,7 @@ impl Acceptances {
             self.first_unmatched_line(report, is_judged).filter(|_| report.status == TierStatus::Ran);
         for finding in &mut report.findings {
             let Some((line, reason)) = self.excuse_for(report.tier, finding) else { continue };
-            let found = finding.reason.as_deref().and_then(|said| said.split(STORY_MARKER).next());
-            let found = found.map(|found| format!("; {found}")).unwrap_or_default();
-            finding.reason = Some(format!("accepted in {FILE}, line {line}: {reason}{found}"));
-            finding.verdict = FindingVerdict::Declared;
-            finding.effect = VerdictEffect::Warn;
+            finding.excuse_with(Excuse::Accepted { file: FILE, line, reason: reason.into() });
         }
         if let Some(line) = unmatched {
             let reason =
@@ -185,16 +180,17 @@ impl Acceptances {
         }
     }
 
-    /// Returns notes on the findings that block and could be accepted: the entries that nearly match them, and the entries
-    /// to paste. `protocols` are all protocols of the suite.
-    pub(super) fn advice(&self, tiers: &[TierReport], protocols: &[&str]) -> Vec<String> {
+    /// Returns notes on the entries that nearly match a finding that blocks, and the entries that would accept such
+    /// findings. `protocols` are all protocols of the suite.
+    pub(super) fn advice(&self, tiers: &[TierReport], protocols: &[&str]) -> (Vec<String>, Option<Entry>) {
         let findings = tiers.iter().flat_map(|tier| tier.findings.iter().map(|found| (tier.tier, found)));
-        let gone =
-            findings.clone().filter(|(_, found)| found.effect == VerdictEffect::Block && is_gone(found));
+        let gone = findings
+            .clone()
+            .filter(|(_, found)| found.effect == VerdictEffect::Block && found.topic == Topic::Removal);
         let removals: BTreeSet<String> =
             gone.map(|(_, found)| removed::entry_for(found, protocols)).collect();
         let blocking = findings.filter(|(_, found)| {
-            found.effect == VerdictEffect::Block && protocols.contains(&protocol_of(found))
+            found.effect == VerdictEffect::Block && protocols.contains(&found.row.protocol())
         });
         let violations = blocking
             .clone()
@@ -203,14 +199,12 @@ impl Acceptances {
         let mut entries: Vec<String> = removals.into_iter().collect();
         let quoted = |text: &str| toml::Value::from(printable(text)).to_string();
         for (_, found) in violations.take(MAX_PRINTED_FINDINGS) {
-            let protocol = protocol_of(found);
-            let schedule = found.row.splitn(3, '/').nth(2).unwrap_or_default();
+            let protocol = found.row.protocol();
+            let schedule = found.row.detail().unwrap_or_default();
             let is_unused = |line: &usize| {
-                let used = format!("{FILE}, line {line}:");
-                tiers
-                    .iter()
-                    .flat_map(|tier| &tier.findings)
-                    .all(|other| !other.reason.as_ref().is_some_and(|said| said.contains(&used)))
+                let mut excuses =
+                    tiers.iter().flat_map(|tier| &tier.findings).flat_map(|other| &other.excuse);
+                !excuses.any(|excuse| matches!(excuse, Excuse::Accepted { line: used, .. } if used == line))
             };
             for (line, known) in
                 self.findings.iter().filter(|(line, known)| known.protocol == protocol && is_unused(line))
@@ -227,10 +221,10 @@ impl Acceptances {
         }
         let mut slower = BTreeMap::<&str, Vec<(Tier, &Finding)>>::new();
         for (tier, found) in blocking.filter(|(tier, found)| is_slowdown(*tier, found)) {
-            for (line, one) in self.slowdowns.iter().filter(|(_, one)| one.protocol == protocol_of(found)) {
+            for (line, one) in self.slowdowns.iter().filter(|(_, one)| one.protocol == found.row.protocol()) {
                 near.insert(*line, one.describe_miss(tier, found));
             }
-            slower.entry(protocol_of(found)).or_default().push((tier, found));
+            slower.entry(found.row.protocol()).or_default().push((tier, found));
         }
         for (protocol, mut found) in slower {
             // A timing that is worse by about its tolerance may block in the next run.
@@ -239,21 +233,17 @@ impl Acceptances {
             let undecided = timings.filter(|one| {
                 let is_worse = worsening_of(one) > Some(0.0)
                     && one.shift.is_some_and(|shift| shift.lower * shift.upper > 0.0);
-                one.verdict == FindingVerdict::Inconclusive && protocol_of(one) == protocol && is_worse
+                one.verdict == FindingVerdict::Inconclusive && one.row.protocol() == protocol && is_worse
             });
             found.extend(undecided.map(|one| (Tier::Paired, one)));
             entries.push(entry_for(protocol, &found));
         }
-        let to_paste = (!entries.is_empty()).then(|| {
-            format!(
-                "to accept this, add to {FILE}, and give the reason{ENTRY_MARKER}{}",
-                entries.join("\n\n")
-            )
+        let to_paste = (!entries.is_empty()).then(|| Entry {
+            purpose: format!("to accept this, add to {FILE}, and give the reason"),
+            text: entries.join("\n\n"),
         });
-        near.into_iter()
-            .map(|(line, why)| format!("{FILE}, line {line} nearly matches: {why}"))
-            .chain(to_paste)
-            .collect()
+        let near = near.into_iter().map(|(line, why)| format!("{FILE}, line {line} nearly matches: {why}"));
+        (near.collect(), to_paste)
     }
 
     fn first_unmatched_line(&self, report: &TierReport, is_judged: impl Fn(&str) -> bool) -> Option<usize> {
@@ -262,7 +252,7 @@ impl Acceptances {
             // A protocol's seeds stop at its first violation that is not accepted.
             let is_new = |found: &&Finding| self.excuse_for(Tier::Safety, found).is_none();
             let has_ended =
-                |protocol: &str| findings().filter(is_new).any(|found| protocol_of(found) == protocol);
+                |protocol: &str| findings().filter(is_new).any(|found| found.row.protocol() == protocol);
             let is_missed = |known: &KnownFinding| {
                 !findings().any(|found| known.matches(found)) && !has_ended(&known.protocol)
             };
@@ -295,22 +285,17 @@ impl KnownFinding {
 
 /// Returns the violation of a finding as an acceptance quotes it.
 pub(super) fn violation_of(finding: &Finding) -> &str {
-    let reason = finding.reason.as_deref().unwrap_or_default();
-    reason.split(STORY_MARKER).next().and_then(|said| said.split("; ").next()).unwrap_or_default()
-}
-
-fn protocol_of(finding: &Finding) -> &str {
-    // With reads, the name is followed by the read mode.
-    finding.row.split('/').nth(1).and_then(|name| name.split(':').next()).unwrap_or_default()
+    finding.reason.as_deref().unwrap_or_default()
 }
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::metric::Key;
     use consensus_bench_data::results::Better;
 
     use super::super::tiers::empty_report;
     use super::*;
-    use crate::report::{GateVerdict, PROTOCOL_IS_GONE, ROW_IS_GONE};
+    use crate::report::{GateVerdict, gate_verdict};
 
     const SLOWER: &str = "\n[[slowdown]]\nprotocol = 'a'\nmetrics = ['instructions_per_commit']\nup_to_percent = 10\nreason = 'checksums'\n";
 
@@ -319,9 +304,13 @@ mod tests {
     }
 
     /// Returns the verdict and the advice.
-    fn judged(text: &str, of_base: &str, changes: &[(&str, &str, f64)]) -> (GateVerdict, Vec<String>) {
+    fn judged(
+        text: &str,
+        of_base: &str,
+        changes: &[(&str, &str, f64)],
+    ) -> (GateVerdict, (Vec<String>, Option<Entry>)) {
         let finding = |&(protocol, metric, head): &(&str, &str, f64)| Finding {
-            metric: format!("{metric}_per_commit"),
+            metric: Some(Key::parse(&format!("{metric}_per_commit"))),
             better: Better::Lower,
             verdict: FindingVerdict::Regressed,
             base: Some(100.0),
@@ -335,7 +324,7 @@ mod tests {
         let accepted = Acceptances::parse(text, of_base, &["a", "b"]).unwrap();
         accepted.apply(&mut report, |_| true);
         let tiers = [report];
-        (GateVerdict::of(&tiers), accepted.advice(&tiers, &["a", "b"]))
+        (gate_verdict(&tiers), accepted.advice(&tiers, &["a", "b"]))
     }
 
     #[test]
@@ -343,19 +332,19 @@ mod tests {
         let changes =
             [("a", "instructions", 121.0), ("a", "allocations", 105.0), ("b", "instructions", 102.0)];
         let advice = judged(SLOWER, "", &changes[..1]).1;
-        assert!(advice[0].contains(
+        assert!(advice.0[0].contains(
             "line 2 nearly matches: it accepts 10 %, but instructions_per_commit got worse by 21.0 %"
         ));
         let advice = judged("", "", &changes).1;
-        let pasted = advice[0].split_once(ENTRY_MARKER).unwrap().1.replace("\"\"", "'checksums'");
-        assert_eq!(judged(&pasted, "", &changes), (GateVerdict::Pass, Vec::new()));
+        let pasted = advice.1.unwrap().text.replace("\"\"", "'checksums'");
+        assert_eq!(judged(&pasted, "", &changes), (GateVerdict::Pass, (Vec::new(), None)));
     }
 
     #[test]
     fn the_printed_entry_covers_each_finding_up_to_its_own_size_and_nothing_else() {
         let report = |changes: &[(&str, &str, f64, Option<f64>)]| {
             let finding = |&(row, metric, base, head): &(&str, &str, f64, Option<f64>)| Finding {
-                metric: metric.into(),
+                metric: Some(Key::parse(metric)),
                 better: Better::Lower,
                 verdict: head.map_or(FindingVerdict::Missing, |_| FindingVerdict::Regressed),
                 base: Some(base),
@@ -371,8 +360,7 @@ mod tests {
             ("my \"own\"/a:lease/seed=2", "held_heap_bytes", 100.0, None),
         ];
         let advice = Acceptances::default().advice(&[report(&found)], &["a"]);
-        let pasted =
-            advice[0].split_once(ENTRY_MARKER).unwrap().1.replace("reason = \"\"", "reason = 'a fix'");
+        let pasted = advice.1.unwrap().text.replace("reason = \"\"", "reason = 'a fix'");
         assert!(
             pasted.contains("up_to.idle = { total_flushes = \"50\", total_messages = \"179 %\" }"),
             "{pasted}"
@@ -381,7 +369,7 @@ mod tests {
         let verdict = |changes| {
             let mut report = report(changes);
             accepted.apply(&mut report, |_| true);
-            GateVerdict::of(&[report])
+            gate_verdict(&[report])
         };
         assert_eq!(verdict(&found), GateVerdict::Pass);
         let others = [
@@ -399,20 +387,19 @@ mod tests {
 
     #[test]
     fn the_printed_entry_accepts_what_is_gone_and_no_failure() {
-        let judged = |text: &str, row: &str, reason: &str| {
+        let judged = |text: &str, row: &str, topic| {
             let about = Finding::about(row, VerdictEffect::Block);
-            let finding = Finding { verdict: FindingVerdict::Missing, reason: Some(reason.into()), ..about };
+            let finding = Finding { verdict: FindingVerdict::Missing, topic, ..about };
             let mut tiers = [TierReport { findings: vec![finding], ..empty_report(Tier::Exact) }];
             let accepted = Acceptances::parse(text, "", &["a"]).unwrap();
             accepted.apply(&mut tiers[0], |_| true);
-            (GateVerdict::of(&tiers), accepted.advice(&tiers, &["a"]).concat())
+            (gate_verdict(&tiers), accepted.advice(&tiers, &["a"]).1)
         };
-        for (row, reason) in [("paths/old", PROTOCOL_IS_GONE), ("snapshot/a", ROW_IS_GONE)] {
-            let entry =
-                judged("", row, reason).1.split_once(ENTRY_MARKER).unwrap().1.replace("\"\"", "'why'");
-            assert_eq!(judged(&entry, row, reason), (GateVerdict::Pass, String::new()));
-            assert_eq!(judged(&entry, row, "it failed").0, GateVerdict::BaselineMissing);
-            assert_eq!(judged(&entry, "idle/a", ROW_IS_GONE).0, GateVerdict::BaselineMissing);
+        for row in ["paths/old", "snapshot/a"] {
+            let entry = judged("", row, Topic::Removal).1.unwrap().text.replace("\"\"", "'why'");
+            assert_eq!(judged(&entry, row, Topic::Removal), (GateVerdict::Pass, None));
+            assert_eq!(judged(&entry, row, Topic::Benchmark).0, GateVerdict::BaselineMissing);
+            assert_eq!(judged(&entry, "idle/a", Topic::Removal).0, GateVerdict::BaselineMissing);
         }
         let error =
             Acceptances::parse("[[removed]]\nprotocol = 'a'\nreason = 'why'", "", &["a"]).err().unwrap();

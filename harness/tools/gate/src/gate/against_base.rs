@@ -8,10 +8,10 @@ use consensus_bench_compare::row_of;
 use consensus_bench_data::results::{Outcome, reason_not_to_compare};
 use consensus_bench_data::row::Row;
 use consensus_bench_judge::benchmark::Benchmark;
-use consensus_bench_judge::seeds::{across_harnesses, judge_row_counts};
-use consensus_bench_judge::{Pairing, describe_unsupported, harnesses_differ, row_finding};
-use consensus_bench_paired::counted_side::CountedSide;
-use consensus_bench_paired::{ComparisonError, SideSetup};
+use consensus_bench_judge::{
+    Pairing, compare_rows, describe_unsupported, harnesses_differ, removal_finding, row_finding,
+};
+use consensus_bench_paired::ComparisonError;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_run::workloads::{COUNTS, Workload};
 
@@ -24,7 +24,8 @@ use super::sides::BuiltPrograms;
 use super::tiers::{Gate, as_known, empty_report};
 use crate::policy::PATHS_NAME;
 use crate::report::{
-    Finding, FindingVerdict, PROTOCOL_IS_GONE, Tier, TierReport, VerdictEffect, add_part, without_passed,
+    Finding, FindingVerdict, PROTOCOL_IS_GONE, Tier, TierReport, VerdictEffect, add_part, split_row,
+    without_passed,
 };
 
 /// The programs whose counts are compared.
@@ -58,13 +59,11 @@ impl Gate<'_> {
         let head = programs.head.as_ref().unwrap_or(&programs.base).clone();
         let built = BuiltPrograms { base: programs.base.clone(), head };
         let Ok(listings) = Listings::of(&built) else { return Ok(None) };
-        let about_all = |protocol: &str, verdict, reason| {
-            row_finding(Tier::Exact, &format!("{PATHS_NAME}/{protocol}"), verdict, reason, policy)
-        };
+        let row_of_all = |protocol: &str| format!("{PATHS_NAME}/{protocol}");
         let removed = listings.removed().filter(|name| self.is_selected(name));
-        report
-            .findings
-            .extend(removed.map(|name| about_all(name, FindingVerdict::Missing, PROTOCOL_IS_GONE)));
+        report.findings.extend(
+            removed.map(|name| removal_finding(Tier::Exact, &row_of_all(name), PROTOCOL_IS_GONE, policy)),
+        );
         report.judged += report.findings.len();
         let mut pairings = Vec::new();
         for protocol in suite.all() {
@@ -74,10 +73,12 @@ impl Gate<'_> {
                     benchmarks: workloads.iter().cloned().map(Benchmark::Workload).collect(),
                     ..pairing
                 }),
-                None => report.findings.push(about_all(
-                    &protocol.name,
+                None => report.findings.push(row_finding(
+                    Tier::Exact,
+                    &row_of_all(&protocol.name),
                     FindingVerdict::New,
                     "the base has no such protocol",
+                    policy,
                 )),
             }
         }
@@ -97,7 +98,7 @@ impl Gate<'_> {
             found.unsupported.retain(|row| !is_row_of(row, &protocol.name));
             report.notes.push(reason);
         }
-        report.notes.extend(describe_unsupported(&found.unsupported));
+        report.fine_print.extend(describe_unsupported(&found.unsupported));
         Ok(Some(report))
     }
 
@@ -128,16 +129,18 @@ impl Gate<'_> {
         self.record_names(Tier::Exact, base.values().metrics().chain(head.values().metrics()));
         let is_counted =
             |name: &str| self.is_reached(name) || head.rows.iter().any(|row| row.protocol == name);
-        let reference = base.values().only(|row| row.split('/').nth(1).is_some_and(is_counted));
+        let reference = base.values().only(|row| split_row(row).1.is_some_and(is_counted));
         let is_known =
-            |found: &Finding| found.verdict == FindingVerdict::Unsafe && violations.contains(&found.row);
+            |found: &Finding| found.verdict == FindingVerdict::Unsafe && violations.contains(&*found.row);
         let (_, differences) = judge_counts(&head, &reference, false, None, policy);
         let findings = differences
             .into_iter()
-            .filter(|found| found.metric.is_empty())
+            .filter(|found| found.metric.is_none())
             .map(|found| if is_known(&found) { as_known(found) } else { found })
             .collect();
         let mut report = TierReport { findings, notes: head.not_simulated(), ..empty_report(Tier::Exact) };
+        let has_other_harness =
+            programs.head.as_ref().is_some_and(|head| harnesses_differ([&programs.base, head]));
         let is_complete = |row: &&Row| reason_not_to_compare(row).is_none();
         for of_head in head.rows.iter().filter(is_complete) {
             let Some(of_base) =
@@ -145,19 +148,12 @@ impl Gate<'_> {
             else {
                 continue;
             };
-            let setups =
-                [(Some(&programs.base), of_base), (programs.head.as_ref(), of_head)].map(|(program, row)| {
-                    Some(SideSetup {
-                        program: program?.clone(),
-                        protocol: row.protocol.clone(),
-                        settings: row.settings.clone(),
-                    })
-                });
-            let sides = setups.each_ref().map(|setup| setup.as_ref().map(CountedSide::Program));
-            add_part(&mut report, without_passed(judge_row_counts([of_base, of_head], sides, policy)));
+            let programs = [Some(&*programs.base), programs.head.as_deref()];
+            add_part(
+                &mut report,
+                without_passed(compare_rows([of_base, of_head], programs, has_other_harness, policy)),
+            );
         }
-        let has_other_harness =
-            programs.head.as_ref().is_some_and(|head| harnesses_differ([&programs.base, head]));
-        Ok(if has_other_harness { across_harnesses(report) } else { report })
+        Ok(report)
     }
 }

@@ -13,7 +13,8 @@ use super::options::GateOptions;
 use super::tiers::not_run;
 use crate::policy::{Policy, record_rule, scenario_files, stricter_of, with_tolerance_of_row};
 use crate::report::{
-    Finding, FindingVerdict, GateVerdict, Tier, TierReport, TierStatus, VerdictEffect, worsening_of,
+    Excuse, Finding, FindingVerdict, Objection, Tier, TierReport, TierStatus, Topic, VerdictEffect,
+    worsening_of,
 };
 
 /// The most edits of one file that are listed.
@@ -31,15 +32,9 @@ pub(super) fn under_both_policies(commits: &Commits, options: &GateOptions) -> G
 pub(super) fn excuse(mut report: TierReport, strict: &Policy, own: &Policy) -> TierReport {
     let tier = report.tier;
     for finding in report.findings.iter_mut().filter(|_| strict != own) {
-        let blocks =
-            finding.effect == VerdictEffect::Block && GateVerdict::from(&*finding) != GateVerdict::Pass;
+        let blocks = finding.effect == VerdictEffect::Block && Objection::of_finding(finding).is_some();
         if let Some(edit) = blocks.then(|| excusing_edit(tier, finding, own)).flatten() {
-            let found = finding.reason.as_ref().map(|found| format!("; {found}")).unwrap_or_default();
-            finding.reason = Some(format!(
-                "it passes only because the change's policy {edit}: the reviewer decides{found}"
-            ));
-            finding.verdict = FindingVerdict::Declared;
-            finding.effect = VerdictEffect::Warn;
+            finding.excuse_with(Excuse::Policy(edit));
         }
     }
     match &report.status {
@@ -57,7 +52,7 @@ pub(super) fn excuse(mut report: TierReport, strict: &Policy, own: &Policy) -> T
 
 /// Describes how a policy lets a finding pass, or returns `None` if it does not.
 fn excusing_edit(tier: Tier, finding: &Finding, own: &Policy) -> Option<String> {
-    let ruling = own.ruling(tier, &finding.row, &finding.metric);
+    let ruling = own.ruling(tier, &finding.row, finding.metric_name());
     let is_of_safety = tier == Tier::Safety || finding.verdict == FindingVerdict::Unsafe;
     if (if is_of_safety { own.safety.effect } else { ruling.effect }) != VerdictEffect::Block {
         return Some("does not block it".into());
@@ -71,10 +66,10 @@ fn excusing_edit(tier: Tier, finding: &Finding, own: &Policy) -> Option<String> 
     }
     let timed = BlockQuantity::LIFE_QUANTITIES
         .into_iter()
-        .find(|one| one.metric.name() == finding.metric && tier == Tier::Paired);
+        .find(|one| finding.is_on(one.metric) && tier == Tier::Paired);
     let tolerance = match finding.verdict {
         FindingVerdict::Changed => {
-            record_rule(own, tier, &finding.row, &finding.metric, finding.better).tolerance
+            record_rule(own, tier, &finding.row, finding.metric_name(), finding.better).tolerance
         }
         _ => timed.map_or(ruling.tolerance, |one| with_tolerance_of_row(one, own, &finding.row).tolerance),
     };
@@ -92,6 +87,7 @@ pub(super) fn edits(commits: &Commits, options: &GateOptions) -> Vec<Finding> {
         let more = edits.len().checked_sub(MAX_LISTED_EDITS + 1).map(|more| format!("and {} more", more + 1));
         let listed = edits.into_iter().take(MAX_LISTED_EDITS).chain(more).collect::<Vec<_>>().join(", ");
         findings.extend((!listed.is_empty()).then(|| Finding {
+            topic: Topic::Sources,
             verdict: FindingVerdict::Declared,
             reason: Some(format!("{listed}: the reviewer decides")),
             ..Finding::about(&format!("edited/{kind}"), VerdictEffect::Warn)
@@ -156,6 +152,7 @@ fn differences(key: &str, before: Option<&Value>, now: Option<&Value>) -> Vec<St
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::metric::Key;
     use consensus_bench_data::results::Better;
 
     use super::super::tiers::empty_report;
@@ -174,7 +171,7 @@ mod tests {
             assert!(strict.runs(tier));
             let ruling = strict.ruling(tier, row, metric);
             let finding = Finding {
-                metric: metric.into(),
+                metric: Some(Key::parse(metric)),
                 better: Better::Lower,
                 verdict: FindingVerdict::Regressed,
                 base: Some(100.0),
@@ -185,7 +182,7 @@ mod tests {
             excuse(TierReport { findings: vec![finding], ..empty_report(tier) }, &strict, &own)
                 .findings
                 .remove(0)
-                .reason
+                .details()
         };
         let of = |head, own| judged(Tier::Instructions, "instructions_per_commit", head, own);
         let raised = of(121.0, "instructions.tolerance = 0.5").unwrap();

@@ -23,7 +23,7 @@ use super::record::{BASELINE_COMMAND, has_no_counts, is_row_of};
 use super::tiers::{Gate, empty_report, not_run};
 use crate::policy::{COST_SCENARIO, listed_workloads, plans_named};
 use crate::report::{
-    Finding, FindingVerdict, Tier, TierReport, TierStatus, UNJUDGED_ROW, VerdictEffect, add_part,
+    Finding, FindingVerdict, Tier, TierReport, TierStatus, Topic, UNJUDGED_ROW, VerdictEffect, add_part,
 };
 
 impl Gate<'_> {
@@ -81,6 +81,7 @@ impl Gate<'_> {
                 let error = error.to_string();
                 let cause = error.lines().next().unwrap_or_default().trim_end_matches(':');
                 report.findings.push(Finding {
+                    topic: Topic::Sources,
                     verdict: FindingVerdict::Inconclusive,
                     reason: Some(format!("{cause}, so no count is judged as better or worse")),
                     ..Finding::about(UNJUDGED_ROW, VerdictEffect::Warn)
@@ -92,10 +93,10 @@ impl Gate<'_> {
         // The record says which rows and metrics have come and gone, and the base which violations are known.
         let is_unreported = |row: &str| {
             self.suite.all().iter().any(|one| is_row_of(row, &one.name))
-                && report.findings.iter().all(|found| found.row != row || !found.metric.is_empty())
+                && report.findings.iter().all(|found| found.row != row || found.metric.is_some())
         };
         of_base.findings.retain(|found| match found.verdict {
-            FindingVerdict::Missing => found.metric.is_empty() && is_unreported(&found.row),
+            FindingVerdict::Missing => found.metric.is_none() && is_unreported(&found.row),
             verdict => verdict != FindingVerdict::New,
         });
         let is_violation = |found: &Finding| found.verdict == FindingVerdict::Unsafe;

@@ -3,13 +3,12 @@
 
 use std::time::{Duration, Instant};
 
-use consensus_bench_compare::answer::Answer;
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::scenario::{ScenarioError, USUAL_SEED};
 use consensus_bench_judge::benchmark::{
     Benchmark, COMMIT, PATHS_NAME, commit_on, split_row, without_read_mode,
 };
-use consensus_bench_judge::{CompareOptions, Findings, Pairing, describe_unsupported, row_finding};
+use consensus_bench_judge::{CompareOptions, Findings, Pairing};
 use consensus_bench_paired::{Readings, is_change, record_rounds, replay};
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::suite::{Registration, Suite};
@@ -22,13 +21,12 @@ use rand_chacha::ChaCha8Rng;
 use super::error::GateError;
 use super::listings::Listings;
 use super::options::GateOptions;
-use super::paired::judging::report_of_timings;
 use super::paired::{compare_all, require_commits};
-use super::run::{Programs, gate_report};
+use super::run::Programs;
 use super::sides::io_error;
-use super::tiers::{Gate, mark_not_run_if_empty};
+use super::tiers::Gate;
 use crate::policy::{PairedPolicy, Policy, benchmarks_named, listed_benchmarks, sampling_plan, time_of};
-use crate::report::{Finding, FindingVerdict, GateReport, SideDescription, Tier, add_part, without_passed};
+use crate::report::{Finding, FindingVerdict, Objection, Report, Scope};
 
 /// The benchmarks, the cluster and the budget that the user has chosen for a comparison.
 #[derive(Clone, Debug, Default)]
@@ -74,17 +72,17 @@ impl Choice {
     fn not_judged(&self, findings: &Findings) -> Vec<(String, String)> {
         let with_reason = |name: &String| {
             let (benchmark, protocol) = split_row(name);
-            let is_named = |row: &String| {
+            let is_named = |row: &str| {
                 let (of_row, owner) = split_row(row);
                 (of_row == benchmark || benchmark == PATHS_NAME && CodePath::named(of_row).is_some())
                     && (protocol.is_none() || [owner, owner.map(without_read_mode)].contains(&protocol))
             };
             let is_judged =
-                |one: &&Finding| !one.metric.is_empty() || one.verdict != FindingVerdict::Inconclusive;
+                |one: &&Finding| one.metric.is_some() || one.verdict != FindingVerdict::Inconclusive;
             if findings.iter().chain(&findings.busy).filter(is_judged).any(|one| is_named(&one.row)) {
                 return None;
             }
-            let reason = match findings.unsupported.iter().any(is_named) {
+            let reason = match findings.unsupported.iter().any(|row| is_named(row)) {
                 true => "the protocol has no such benchmark",
                 false => "the policy or `--protocol` leaves it out, or a side can't measure it",
             };
@@ -106,7 +104,7 @@ pub(crate) fn compare_programs(
     programs: &Programs,
     choice: &Choice,
     progress: impl Fn(&str),
-) -> Result<Answer, GateError> {
+) -> Result<Report, GateError> {
     let started = Instant::now();
     let choose = choice.chooser(&options.policy)?;
     let (_folder, built) = programs.copied()?;
@@ -114,21 +112,18 @@ pub(crate) fn compare_programs(
     let mut findings =
         gate.compare_reached(&Listings::of(&built)?, choose, &choice.options(&options.policy), &progress)?;
     findings.timings.seconds = started.elapsed().as_secs_f64();
-    Ok(Answer {
-        sides: [&programs.base, &programs.head].map(|path| path.display().to_string()),
-        not_judged: choice.not_judged(&findings),
-        findings,
-        ..Answer::default()
-    })
+    let sides = [&programs.base, &programs.head].map(|path| path.display().to_string());
+    Ok(report_of(&findings, sides, choice, options))
 }
 
 /// Judges the second of two protocols of this program against the first.
 pub(crate) fn compare_protocols(
     protocols: [&Registration; 2],
-    policy: &Policy,
+    options: &GateOptions,
     choice: &Choice,
     progress: impl Fn(&str),
-) -> Result<Answer, GateError> {
+) -> Result<Report, GateError> {
+    let policy = &options.policy;
     let started = Instant::now();
     let itself = std::env::current_exe().map_err(|source| io_error("this program", source))?;
     let pairings = [choice.chooser(policy)?(Pairing::within(&itself, protocols))];
@@ -138,32 +133,31 @@ pub(crate) fn compare_protocols(
     let sides = protocols.map(|one| format!("{} ({})", one.name, one.protocol.descriptor().implementation));
     // The rows bear the head's name, whichever of the two protocols was typed.
     let names = choice.names.iter().map(|name| split_row(name).0.into()).collect();
-    let not_judged = Choice { names, ..Choice::default() }.not_judged(&findings);
-    Ok(Answer { sides, findings, not_judged, ..Answer::default() })
+    Ok(report_of(&findings, sides, &Choice { names, ..Choice::default() }, options))
 }
 
-/// Returns an answer as a report. Programs that read it expect all findings in the one tier `paired`.
-pub(crate) fn report_of(answer: &Answer, options: &GateOptions) -> GateReport {
-    let policy = &options.policy;
-    let mut tier = report_of_timings(&answer.findings, policy);
-    add_part(&mut tier, without_passed(answer.findings.counts.clone()));
-    tier.notes.extend(describe_unsupported(&answer.findings.unsupported));
-    for (row, reason) in &answer.not_judged {
-        tier.findings.push(row_finding(Tier::Paired, row, FindingVerdict::Inconclusive, reason, policy));
+/// Returns the report on two programs or protocols. `names` are the benchmarks that the user has named.
+fn report_of(findings: &Findings, sides: [String; 2], names: &Choice, options: &GateOptions) -> Report {
+    let not_judged = names.not_judged(findings);
+    let mut report = findings.report(Scope::Programs, sides, &not_judged, &options.policy);
+    if report.tiers.iter().all(|tier| tier.judged == 0) && report.objections().next().is_none() {
+        report.obstacles.push((Objection::NoBaseline, "nothing could be judged".into()));
     }
-    let [base, head] = answer.sides.clone().map(|name| SideDescription { name, commit: None });
-    gate_report(options, vec![mark_not_run_if_empty(tier)], Some(base), head, answer.notes.clone())
+    report.obstacles.extend(
+        not_judged.first().map(|(name, _)| (Objection::Gap, format!("{name} could not be compared"))),
+    );
+    Report { reproduce: options.reproduce.clone(), ..report }.with_own_commands()
 }
 
-/// Compares programs that are already built, and reports the findings as the paired tier.
+/// Compares programs that are already built, on the policy's benchmarks.
 pub fn run_pair(
     suite: &Suite,
     store: &Store,
     options: &GateOptions,
     programs: &Programs,
     progress: impl Fn(&str),
-) -> Result<GateReport, GateError> {
-    Ok(report_of(&compare_programs(suite, store, options, programs, &Choice::default(), progress)?, options))
+) -> Result<Report, GateError> {
+    compare_programs(suite, store, options, programs, &Choice::default(), progress)
 }
 
 /// Runs both protocols interleaved on the scenario's cluster, and judges the difference.
@@ -173,9 +167,9 @@ pub fn run_named_pair(
     scenario: &Plan,
     options: &GateOptions,
     progress: impl Fn(&str),
-) -> Result<GateReport, GateError> {
+) -> Result<Report, GateError> {
     let choice = Choice { names: vec![COMMIT.into()], cluster: Some(scenario.clone()), budget: None };
-    Ok(report_of(&compare_protocols([base, head], &options.policy, &choice, progress)?, options))
+    compare_protocols([base, head], options, &choice, progress)
 }
 
 /// Compares a server with itself, in this many `comparisons`, resampled from `rounds` rounds on this machine. Returns

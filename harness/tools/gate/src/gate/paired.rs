@@ -7,12 +7,14 @@ use std::time::Instant;
 
 use consensus_bench_judge::benchmark::{Benchmark, COMMIT, commit};
 use consensus_bench_judge::policy::{listed_benchmarks, metric_names, rules_for_other_timings};
-use consensus_bench_judge::{CompareOptions, Findings, Observer, Pairing, compare, row_finding};
+use consensus_bench_judge::{
+    CompareOptions, Findings, Observer, Pairing, compare, removal_finding, row_finding,
+};
 use consensus_bench_paired::{PAIRED_METRICS, PairError};
 use consensus_bench_process::named_manifests;
 use consensus_bench_profile::{find_causes, library_share};
 
-use self::judging::{ComparisonOutcome, consider_noise, first_failure, report_of_timings};
+use self::judging::{ComparisonOutcome, consider_noise, first_failure};
 use super::error::GateError;
 use super::listings::Listings;
 use super::options::{BASE, HEAD};
@@ -53,9 +55,7 @@ impl Gate<'_> {
                     vec!["base and head are the same program, byte for byte: nothing was measured".into()];
                 Ok(TierReport { judged, notes, ..empty_report(Tier::Paired) })
             }
-            Some(built) => {
-                Ok(report_of_timings(&self.compare_timings(&built, progress)?, &self.options.policy))
-            }
+            Some(built) => Ok(self.compare_timings(&built, progress)?.tier_of_timings(&self.options.policy)),
             None => {
                 let reason = "there is no base: give one with `--base`".into();
                 self.nothing_to_compare(Tier::Paired, reason, false)
@@ -115,9 +115,8 @@ impl Gate<'_> {
                 |verdict, reason| row_finding(Tier::Paired, &row(name), verdict, reason, options.policy);
             match listings.pairing(name, self.suite.get(name).ok()) {
                 Some(pairing) => pairings.push(choose(pairing)),
-                None if listings.removed().any(|removed| removed == name) => {
-                    of_one_side.push(finding(FindingVerdict::Missing, PROTOCOL_IS_GONE))
-                }
+                None if listings.removed().any(|removed| removed == name) => of_one_side
+                    .push(removal_finding(Tier::Paired, &row(name), PROTOCOL_IS_GONE, options.policy)),
                 None => of_one_side.push(finding(FindingVerdict::New, "the base has no such protocol")),
             }
         }

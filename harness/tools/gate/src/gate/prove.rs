@@ -7,6 +7,7 @@ mod conformance;
 mod counts;
 mod library;
 mod patches;
+mod released;
 mod schedules;
 mod speed;
 mod verdict;
@@ -38,6 +39,7 @@ use crate::report::{SideDescription, Tier, VerdictEffect};
 pub use conformance::{Conformance, FailedTest};
 pub(super) use counts::{ChangedCount, Role};
 pub use library::{Library, Patch, PatchError};
+pub use released::ReleasedProof;
 pub use verdict::{PROOF_SCHEMA_VERSION, Proof, ProofVerdict};
 
 /// The default number of fault schedules of each kind: plain, varied, wide, and Byzantine if the protocol tolerates
@@ -205,7 +207,6 @@ fn empty_proof(
         return Err(ProveError::Itself(base.name));
     }
     Ok(Proof {
-        schema_version: PROOF_SCHEMA_VERSION,
         verdict: ProofVerdict::Undecided,
         protocol: registration.name.clone(),
         implementation: registration.protocol.descriptor().implementation.into(),

@@ -22,7 +22,9 @@ use super::tiers::{Gate, empty_report};
 use super::values::{ReferenceSource, UnitAndDirection, has_task_changed, judge_values};
 use super::workloads::{CountedWorkload, unit_of_count};
 use crate::policy::Policy;
-use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect};
+use crate::report::{
+    Finding, FindingVerdict, RowName, Tier, TierReport, Topic, VerdictEffect, split_row, without_read_mode,
+};
 
 /// The command that writes the committed counts.
 pub(super) const BASELINE_COMMAND: &str = "cargo consensus-bench baseline exact";
@@ -67,12 +69,13 @@ impl Gate<'_> {
         let is_listed = |row: &str| {
             let mut names =
                 plans.iter().map(|plan| plan.name.as_str()).chain(workloads.iter().map(Workload::name));
-            names.any(|name| name == scenario_of(row))
-                && (row.split('/').count() < 3
+            names.any(|name| name == split_row(row).0)
+                && (RowName::from(row).detail().is_none()
                     || !policy.exact.seeded_scenarios.is_empty()
                     || counts.rows.iter().any(|one| row_of(one) == row))
         };
-        let unlisted = distinct(record.rows().filter(|row| !is_listed(row)).map(scenario_of)).join(", ");
+        let unlisted =
+            distinct(record.rows().filter(|row| !is_listed(row)).map(|row| split_row(row).0)).join(", ");
         for (what, names) in
             [("lacks the workloads", lacking), ("has rows that the policy does not count, of", unlisted)]
         {
@@ -88,7 +91,7 @@ impl Gate<'_> {
         // The file leaves zeros out, so a metric that only one side has is a count that changed like any other.
         for found in findings
             .iter_mut()
-            .filter(|found| found.verdict == FindingVerdict::Missing && !found.metric.is_empty())
+            .filter(|found| found.verdict == FindingVerdict::Missing && found.metric.is_some())
         {
             found.verdict = FindingVerdict::Changed;
             found.reason = Some(format!("not committed; `{BASELINE_COMMAND}` commits it"));
@@ -105,16 +108,17 @@ impl Gate<'_> {
             .collect();
         let simulated = counts.workloads.iter().filter(|one| simulated.contains(&&one.protocol));
         let lacking = simulated.filter(|one| one.outcome == WorkloadOutcome::Unsupported);
-        notes.extend(describe_unsupported(&lacking.map(CountedWorkload::row).collect::<Vec<_>>()));
-        Ok(TierReport { judged, findings, notes, ..empty_report(Tier::Exact) })
+        let fine_print = describe_unsupported(&lacking.map(CountedWorkload::row).collect::<Vec<_>>())
+            .into_iter()
+            .collect();
+        Ok(TierReport { judged, findings, notes, fine_print, ..empty_report(Tier::Exact) })
     }
 
     /// Withdraws a protocol's differences if all are on the heap, and this program does not repeat one of them. A hash
     /// table with a random seed has that effect.
     fn withdraw_unrepeated(&self, findings: &mut [Finding], counts: &Counts) {
-        let is_of_heap = |found: &&mut Finding| {
-            [TOTAL_ALLOCATIONS, HELD_HEAP_BYTES].iter().any(|key| key.name() == found.metric)
-        };
+        let is_of_heap =
+            |found: &&mut Finding| [TOTAL_ALLOCATIONS, HELD_HEAP_BYTES].iter().any(|key| found.is_on(key));
         for protocol in self.suite.all() {
             let changed: Vec<&mut Finding> = findings
                 .iter_mut()
@@ -190,7 +194,7 @@ fn drop_unrecorded(counts: &mut Counts, records: &[Option<&ExactValues>]) -> Str
     let metrics = records.iter().flatten().flat_map(|record| record.metrics());
     let recorded: BTreeSet<&str> = metrics
         .filter(|(_, metric)| unit_of_count(metric).is_some())
-        .map(|(row, _)| scenario_of(row))
+        .map(|(row, _)| split_row(row).0)
         .collect();
     let is_lacking =
         |one: &mut CountedWorkload| one.outcome.costs().is_some() && !recorded.contains(one.workload.name());
@@ -198,16 +202,9 @@ fn drop_unrecorded(counts: &mut Counts, records: &[Option<&ExactValues>]) -> Str
     distinct(dropped.iter().map(|one| one.workload.name())).join(", ")
 }
 
-fn scenario_of(row: &str) -> &str {
-    row.split('/').next().unwrap_or_default()
-}
-
 /// Returns whether a row belongs to a protocol, in any read mode.
 pub(super) fn is_row_of(row: &str, protocol: &str) -> bool {
-    row.split('/')
-        .nth(1)
-        .and_then(|name| name.strip_prefix(protocol))
-        .is_some_and(|way| way.is_empty() || way.starts_with(':'))
+    split_row(row).1.is_some_and(|name| name == protocol || without_read_mode(name) == protocol)
 }
 
 /// Returns the findings for rows that violated a guarantee or did not complete. Runs in virtual time do not fail by
@@ -273,7 +270,7 @@ pub fn judge_counts(
             finding.effect = VerdictEffect::Warn;
         }
     }
-    let broken: Vec<String> = findings.iter().map(|finding| finding.row.clone()).collect();
+    let broken: Vec<RowName> = findings.iter().map(|finding| finding.row.clone()).collect();
     // The committed file leaves zeros out.
     let now = if committed { now.without_zeros() } else { now };
     let (judged, found) = judge_values(Tier::Exact, reference, &now, source, known, policy);
@@ -296,7 +293,13 @@ pub fn judge_counts(
                 false => "the committed count changes too",
             };
             let reason = Some(format!("{what}: the reviewer decides"));
-            Finding { verdict: FindingVerdict::Declared, effect: VerdictEffect::Warn, reason, ..finding }
+            Finding {
+                topic: Topic::Record,
+                verdict: FindingVerdict::Declared,
+                effect: VerdictEffect::Warn,
+                reason,
+                ..finding
+            }
         }));
     }
     (judged, findings)
@@ -305,7 +308,7 @@ pub fn judge_counts(
 /// Returns whether the reference has other rows of the protocol but not this one, which means that the scenario failed
 /// before the change too.
 fn was_never_counted(row: &str, reference: &ExactValues) -> bool {
-    let protocol = |row: &str| row.split('/').nth(1).map(String::from);
+    let protocol = |row: &str| split_row(row).1.map(String::from);
     let mut of_protocol = reference.rows().filter(|other| protocol(other) == protocol(row)).peekable();
     of_protocol.peek().is_some() && of_protocol.all(|other| other != row)
 }

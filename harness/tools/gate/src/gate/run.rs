@@ -3,13 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use consensus_bench_data::machine;
 use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_explore::{FINDINGS, Hang};
 use consensus_bench_judge::allow_trades;
 use consensus_bench_load::interrupt;
 use consensus_bench_process::exit::EXIT_BASELINE;
-use consensus_bench_process::output::with_own_command;
 use consensus_bench_run::admission::jobs_of;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
@@ -31,11 +29,11 @@ use crate::policy::{
     note_on_dropped_rules, plans_named, project_folder,
 };
 use crate::report::{
-    GATE_SCHEMA_VERSION, GateReport, GateVerdict, SideDescription, Tier, TierReport, TierStatus,
-    VerdictEffect, same_program_finding, with_verdict_required,
+    GateVerdict, Report, SideDescription, Tier, TierReport, TierStatus, VerdictEffect, gate_verdict,
+    same_program_finding, split_row, with_verdict_required,
 };
 
-const UNBUILT_REASON: &str = "they have changed, but the head's program is the base's; if the change needs a cargo feature, add \
+const UNBUILT_REASON: &str = "the sources have changed, but the head's program is the base's; if the change needs a cargo feature, add \
     that to `arguments` in [build] of the policy";
 
 /// Runs the tiers on the selected protocols of a suite, and returns the report. If one of several tiers fails, the
@@ -46,13 +44,13 @@ pub fn run_gate(
     store: &Store,
     options: &GateOptions,
     progress: impl Fn(&str) + Sync,
-) -> Result<GateReport, GateError> {
+) -> Result<Report, GateError> {
     run_tiers(suite, store, options, Checkouts::find(store, options)?, progress)
 }
 
 /// The way in which the running program ends its part of a gate.
 pub(crate) enum Ended {
-    Judged(Box<GateReport>),
+    Judged(Box<Report>),
     /// Another program is the head's build, and must judge.
     NotHead(HeadBuild),
 }
@@ -77,7 +75,7 @@ fn run_tiers(
     options: &GateOptions,
     sides: Checkouts<'_>,
     progress: impl Fn(&str) + Sync,
-) -> Result<GateReport, GateError> {
+) -> Result<Report, GateError> {
     check_policy(suite, store, options)?;
     let names: Vec<_> = suite.all().iter().map(|registration| registration.name.as_str()).collect();
     let suite = &suite.select(&options.protocols)?;
@@ -112,7 +110,7 @@ fn run_tiers(
             findings.retain(is_certain_violation);
             let report = TierReport { judged: findings.len(), findings, ..empty_report(tier) };
             tiers.push(unfinished(report, "interrupted"));
-            match GateVerdict::of(&tiers) {
+            match gate_verdict(&tiers) {
                 GateVerdict::Unsafe => break,
                 _ => return Err(GateError::Interrupted),
             }
@@ -140,16 +138,18 @@ fn run_tiers(
             "the builds took {seconds} s, which count neither in the tiers' times nor in their limit"
         ));
     }
-    if is_same_code && GateVerdict::of(&tiers) == GateVerdict::Unsafe {
+    if is_same_code && gate_verdict(&tiers) == GateVerdict::Unsafe {
         gate.sides
             .notes
             .push("only comments and documents have changed, so the base has this violation too".into());
     }
     gate.note_rules_without_effect(&tiers);
-    gate.sides.note_folder();
-    gate.sides.notes.extend(gate.accepted.advice(&tiers, &names));
+    let (mut advice, entry) = gate.accepted.advice(&tiers, &names);
+    advice.extend(gate.sides.note_on_folder());
     let commits = &gate.sides.commits;
-    Ok(gate_report(options, tiers, commits.describe_base(), commits.describe_head(), gate.sides.notes))
+    let report =
+        gate_report(options, tiers, commits.describe_base(), commits.describe_head(), gate.sides.notes);
+    Ok(Report { advice, entry, ..report })
 }
 
 /// Returns the report of a gate that ends because a replica hangs. It blocks regardless of the policy, because nothing
@@ -159,7 +159,7 @@ pub(crate) fn hang_report(
     store: &Store,
     options: &GateOptions,
     commit: Option<String>,
-) -> GateReport {
+) -> Report {
     let findings = Vec::from_iter(hang_finding(hang, &store.home.join(FINDINGS), VerdictEffect::Block));
     let base = options.base.clone().map(|name| SideDescription { name, commit: None });
     let head = SideDescription { name: HEAD.into(), commit };
@@ -177,7 +177,7 @@ pub(crate) fn hang_report(
 /// Returns the reason why a tier need not run, or `None` if it must. A cost that blocks does not stop the tiers
 /// that judge other costs, because they may show what the change gains in return.
 fn reason_to_skip(tier: Tier, earlier: &[TierReport], is_same_code: bool) -> Option<String> {
-    let verdict = GateVerdict::of(earlier);
+    let verdict = gate_verdict(earlier);
     if verdict == GateVerdict::Unsafe || verdict == GateVerdict::Regression && tier == Tier::Targets {
         return Some("an earlier tier blocks the change; `--tier` runs the named tiers in any case".into());
     }
@@ -218,7 +218,7 @@ pub fn judge_built(
     options: &GateOptions,
     programs: &Programs,
     progress: impl Fn(&str) + Sync,
-) -> Result<GateReport, GateError> {
+) -> Result<Report, GateError> {
     let (_folder, built) = programs.copied()?;
     let suite = &suite.select(&options.protocols)?;
     let options = &GateOptions { counts_of_base: true, ..options.clone() };
@@ -232,43 +232,26 @@ pub fn judge_built(
         tiers.push(TierReport { seconds: started.elapsed().as_secs_f64(), ..report });
     }
     allow_trades(&mut tiers, &options.policy);
-    gate.sides.notes.extend(gate.accepted.advice(&tiers, &names));
-    Ok(gate_report(options, tiers, Some(side(&programs.base)), side(&programs.head), gate.sides.notes))
+    let (advice, entry) = gate.accepted.advice(&tiers, &names);
+    let report =
+        gate_report(options, tiers, Some(side(&programs.base)), side(&programs.head), gate.sides.notes);
+    Ok(Report { advice, entry, ..report })
 }
 
-pub(super) fn gate_report(
+fn gate_report(
     options: &GateOptions,
     tiers: Vec<TierReport>,
     base: Option<SideDescription>,
     head: SideDescription,
     notes: Vec<String>,
-) -> GateReport {
+) -> Report {
     // A gate that judged nothing must not pass.
     let tiers = match tiers.iter().any(|tier| tier.judged > 0) {
         true => tiers,
         false => tiers.into_iter().map(with_verdict_required).collect(),
     };
-    // Adapt every command in the report, so that it can be pasted as it is in this project.
-    let mut tiers = tiers;
-    let mut notes = notes;
-    let texts = tiers.iter_mut().flat_map(|tier| {
-        let status = match &mut tier.status {
-            TierStatus::Ran => None,
-            TierStatus::NotRun { reason, .. } | TierStatus::Failed { reason, .. } => Some(reason),
-        };
-        tier.findings.iter_mut().flat_map(|finding| &mut finding.reason).chain(&mut tier.notes).chain(status)
-    });
-    texts.chain(&mut notes).for_each(|text| *text = with_own_command(std::mem::take(text)));
-    GateReport {
-        schema_version: GATE_SCHEMA_VERSION,
-        verdict: GateVerdict::of(&tiers),
-        base,
-        head,
-        machine: machine::describe(),
-        tiers,
-        notes,
-        reproduce: options.reproduce.clone(),
-    }
+    Report { notes, reproduce: options.reproduce.clone(), ..Report::new(base, head, tiers) }
+        .with_own_commands()
 }
 
 /// Refuses a policy with unknown names. This runs before minutes of judging, and before unselected protocols are
@@ -304,7 +287,7 @@ pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
         if let (false, Ok(committed)) = (options.counts_of_base, store.exact_baseline()) {
             let own = files_of_scenarios(policy)?;
             let is_new = |scenario: &Plan| {
-                !committed.rows().any(|row| row.split('/').next() == Some(&scenario.name))
+                !committed.rows().any(|row| split_row(row).0 == scenario.name)
                     && own.contains_key(&scenario.name)
             };
             if !plans.iter().any(is_new) {

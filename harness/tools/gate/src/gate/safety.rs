@@ -21,7 +21,7 @@ use super::known::{Kind, KnownFailures};
 use super::schedule_files::{SafetyResults, keep_last_stories, replay_committed};
 use super::tiers::{Gate, UNREACHED_REASON, empty_report, is_certain_violation, not_run, unfinished};
 use crate::policy::{SafetyPolicy, Shard, shard_of};
-use crate::report::{Finding, FindingVerdict, STORY_MARKER, Tier, TierReport, TierStatus, VerdictEffect};
+use crate::report::{Finding, FindingVerdict, Tier, TierReport, TierStatus, VerdictEffect};
 
 impl Gate<'_> {
     pub(super) fn safety(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, GateError> {
@@ -312,18 +312,16 @@ fn is_not_simulated(violation: &&Violation) -> bool {
     violation.what.contains(LaunchError::NOT_SIMULATED)
 }
 
-/// Adds a remark to a finding's reason, before its story.
+/// Adds a remark on the base to a finding's schedule.
 fn with_remark(mut finding: Finding, remark: Option<String>) -> Finding {
-    if let Some((reason, remark)) = finding.reason.as_mut().zip(remark) {
-        reason.insert_str(reason.find(STORY_MARKER).unwrap_or(reason.len()), &format!("; {remark}"));
-    }
+    finding.schedule.get_or_insert_default().remark = remark;
     finding
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::GateVerdict;
+    use crate::report::{GateVerdict, gate_verdict};
 
     #[test]
     fn a_schedule_that_was_cut_off_is_neither_a_pass_nor_a_violation() {
@@ -332,7 +330,7 @@ mod tests {
                 verdict: FindingVerdict::Inconclusive,
                 ..Finding::about("safety/a/seed=1", effect)
             };
-            GateVerdict::of(&[safety_report(99, vec![open], Vec::new())])
+            gate_verdict(&[safety_report(99, vec![open], Vec::new())])
         };
         assert_eq!(verdict(VerdictEffect::Block), GateVerdict::ToolFailure);
         assert_eq!(verdict(VerdictEffect::Warn), GateVerdict::Pass);

@@ -5,7 +5,9 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use consensus_bench_data::escape::{as_typed, printable};
-use consensus_bench_explore::{Case, EXTENSION, Explained, Hang, Search, ShrinkLimits, Survey, Violation};
+use consensus_bench_explore::{
+    Case, EXTENSION, Explained, Hang, Promise, Search, ShrinkLimits, Survey, Violation,
+};
 use consensus_bench_load::interrupt;
 use consensus_bench_process::caller::folder_of_caller;
 use consensus_bench_process::output::report_error;
@@ -16,7 +18,7 @@ use consensus_bench_store::Store;
 use super::accepted::violation_of;
 use super::tiers::{as_known, is_certain_violation};
 use crate::policy::project_folder;
-use crate::report::{Finding, FindingVerdict, STORY_MARKER, VerdictEffect};
+use crate::report::{FailingSchedule, Finding, FindingVerdict, Harm, VerdictEffect};
 
 /// The folder of a project's committed schedules.
 const FOLDER: &str = "ci/schedules";
@@ -94,12 +96,11 @@ pub(super) fn replay_committed(
 pub(super) fn keep_last_stories(findings: &mut [Finding], is_new: impl Fn(&Finding) -> bool) {
     let mut told = BTreeSet::new();
     for finding in findings.iter_mut().rev().filter(|one| is_new(one)) {
-        let protocol = finding.row.split('/').nth(1);
-        if let Some(reason) = &mut finding.reason
-            && let Some(start) = reason.find(STORY_MARKER)
-            && !told.insert(protocol)
+        if let Some(schedule) = &mut finding.schedule
+            && !schedule.story.is_empty()
+            && !told.insert(finding.row.protocol())
         {
-            reason.truncate(start);
+            schedule.story.clear();
         }
     }
 }
@@ -122,8 +123,7 @@ fn schedules_in(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// Returns the finding for a schedule's violations, with the command that repeats it, or `None` without violations. If
-/// the first violation is not about safety, the name of its guarantee is the finding's metric.
+/// Returns the finding for a schedule's violations, with the command that repeats it, or `None` without violations.
 pub(super) fn violation_finding(
     row: &str,
     violations: &[Violation],
@@ -137,10 +137,19 @@ pub(super) fn violation_finding(
     // violation.
     let later: String = later.iter().map(|later| format!(", then {}", later.promise.name())).collect();
     let promise = violation.promise.name();
+    let harm = match violation.promise {
+        Promise::Health => Harm::Crash,
+        Promise::Liveness => Harm::Stall,
+        _ => Harm::Violation,
+    };
     Some(Finding {
         verdict: FindingVerdict::Unsafe,
-        metric: if violation.promise.is_safety() { String::new() } else { promise.into() },
-        reason: Some(format!("{promise}: {what}{later}; `cargo consensus-bench {command}`")),
+        reason: Some(format!("{promise}: {what}{later}")),
+        schedule: Some(FailingSchedule {
+            harm,
+            repeat: Some(format!("`cargo consensus-bench {command}`")),
+            ..FailingSchedule::default()
+        }),
         ..Finding::about(row, effect)
     })
 }
@@ -223,6 +232,6 @@ fn with_story(finding: Finding, protocol: &str, explained: &Explained, files: Ve
 }
 
 fn with_lines(mut finding: Finding, lines: Vec<String>) -> Finding {
-    finding.reason.get_or_insert_default().extend([STORY_MARKER, &lines.join("\n")]);
+    finding.schedule.get_or_insert_default().story = lines;
     finding
 }

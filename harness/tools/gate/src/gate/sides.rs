@@ -116,8 +116,8 @@ impl<'a> Checkouts<'a> {
         self.store.home.join(FOLDER).join(BASE)
     }
 
-    /// Adds a note on the folder in which to run the report's commands, unless that is the top of the repository.
-    pub(super) fn note_folder(&mut self) {
+    /// Returns a note on the folder in which to run the report's commands, unless that is the top of the repository.
+    pub(super) fn note_on_folder(&self) -> Option<String> {
         let folder = self.commits.both().map(|(_, head)| head.repository.place_of(&folder_of_caller()));
         let folder = folder.filter(|folder| !folder.as_os_str().is_empty());
         let note = |folder: PathBuf| {
@@ -126,7 +126,7 @@ impl<'a> Checkouts<'a> {
                 as_typed(&format!("./{}", folder.display()))
             )
         };
-        self.notes.extend(folder.map(note));
+        folder.map(note)
     }
 
     /// Returns how a side is built, which its own policy says.

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use consensus_bench_compare::row_of;
+use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::{Better, Metric, Outcome, reason_not_to_compare};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::threshold::{ThresholdOutcome, kept};
@@ -102,7 +103,7 @@ pub fn judge_targets(rows: &[Row], policy: &Policy) -> (usize, Vec<Finding>) {
         }
         findings.extend(keys.iter().filter_map(|key| match result.metric(key) {
             Some(metric) => judge(&row, metric, result, policy),
-            None => missing_metric_finding(&row, key.name(), policy),
+            None => missing_metric_finding(&row, key, policy),
         }));
     }
     (findings.len(), findings)
@@ -118,15 +119,15 @@ fn unmeasured_row_finding(row: &str, result: &Row, reason: String, policy: &Poli
     Finding { verdict, reason: Some(reason), ..Finding::about(row, effect) }
 }
 
-fn missing_metric_finding(row: &str, metric: &str, policy: &Policy) -> Option<Finding> {
-    let ruling = policy.ruling(Tier::Targets, row, metric);
+fn missing_metric_finding(row: &str, key: &Key, policy: &Policy) -> Option<Finding> {
+    let ruling = policy.ruling(Tier::Targets, row, key.name());
     if ruling.effect == VerdictEffect::Ignore || !ruling.is_target() {
         return None;
     }
     let reason = Some("this metric was not measured".to_string());
     let about = Finding::about(row, ruling.effect);
     Some(Finding {
-        metric: metric.into(),
+        metric: Some(key.clone()),
         owner: ruling.owner,
         verdict: FindingVerdict::Missing,
         reason,
@@ -156,19 +157,15 @@ fn judge(row: &str, metric: &Metric, result: &Row, policy: &Policy) -> Option<Fi
     let disturbed = result.disturbed.join("; ");
     let disturbed = if disturbed.is_empty() { disturbed } else { format!("; disturbed: {disturbed}") };
     Some(Finding {
-        row: row.into(),
-        metric: metric.key.to_string(),
+        metric: Some(metric.key.clone()),
         unit: metric.unit.clone(),
         better: if ruling.at_most.is_some() { Better::Lower } else { Better::Higher },
         verdict,
-        effect: ruling.effect,
         // There is no base value. The threshold is stated in the reason.
-        base: None,
         head: Some(metric.value),
-        shift: None,
-        tolerance: 0.0,
         owner: ruling.owner,
         reason: Some(format!("{target}{disturbed}")),
+        ..Finding::about(row, ruling.effect)
     })
 }
 
@@ -177,7 +174,6 @@ mod tests {
     use std::path::Path;
 
     use consensus_bench_data::files;
-    use consensus_bench_data::metric::Key;
     use consensus_bench_data::results::Class;
 
     use super::*;
@@ -206,7 +202,7 @@ mod tests {
     fn verdicts(rows: &[Row], policy: &str) -> Vec<(String, FindingVerdict, VerdictEffect)> {
         let policy = Policy::parse(Path::new("p"), policy).unwrap();
         let reported = |finding: &Finding| {
-            (format!("{} {}", finding.row, finding.metric), finding.verdict, finding.effect)
+            (format!("{} {}", finding.row, finding.metric_name()), finding.verdict, finding.effect)
         };
         judge_targets(rows, &policy).1.iter().map(reported).collect()
     }

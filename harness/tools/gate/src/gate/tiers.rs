@@ -6,8 +6,8 @@ use std::fmt::Display;
 use std::time::Instant;
 
 use consensus_bench_compare::ExactValues;
-use consensus_bench_explore::Promise;
 use consensus_bench_judge::Surveys;
+pub(super) use consensus_bench_judge::status_after_skipping;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_store::Store;
 
@@ -16,8 +16,11 @@ use super::error::GateError;
 use super::options::{GateOptions, HEAD};
 use super::sides::{BuiltPrograms, Checkouts};
 use super::time::TimeBudget;
-use crate::policy::{Policy, row_may_block, shard_of, time_of, tolerates_known};
-use crate::report::{Finding, FindingVerdict, Tier, TierReport, TierStatus, VerdictEffect};
+use crate::policy::{Policy, shard_of, time_of, tolerates_known};
+use crate::report::{
+    Finding, FindingVerdict, Harm, RowName, Tier, TierReport, TierStatus, VerdictEffect,
+    mark_not_run_if_empty, split_row,
+};
 pub(super) use crate::report::{as_known, empty_report};
 
 /// The reason why a tier has no protocol to judge.
@@ -36,7 +39,7 @@ pub(super) struct Gate<'a> {
     pub(super) all_protocols: Vec<String>,
     pub(super) surveys: Surveys,
     /// The rows whose failures the exact tier has not blamed on the change.
-    failing_before: BTreeSet<String>,
+    failing_before: BTreeSet<RowName>,
     /// The rows and metrics that each tier has seen.
     known: BTreeMap<Tier, BTreeSet<(String, String)>>,
 }
@@ -147,7 +150,7 @@ impl<'a> Gate<'a> {
             report =
                 unfinished(report, "the working tree changed while this tier read it; run the gate again");
         }
-        for found in report.findings.iter_mut().filter(|found| found.metric.is_empty()) {
+        for found in report.findings.iter_mut().filter(|found| found.metric.is_none()) {
             match (tier, found.verdict) {
                 (Tier::Exact, FindingVerdict::Inconclusive) => {
                     _ = self.failing_before.insert(found.row.clone())
@@ -228,8 +231,7 @@ impl<'a> Gate<'a> {
 
     /// Returns the values without the rows of unselected protocols.
     pub(super) fn only_selected(&self, values: ExactValues) -> ExactValues {
-        let protocol = |row: &str| row.split('/').nth(1).map(str::to_string);
-        values.only(|row| protocol(row).is_none_or(|name| self.is_selected(&name)))
+        values.only(|row| split_row(row).1.is_none_or(|name| self.is_selected(name)))
     }
 
     /// Handles a tier that has nothing to compare with. That is an error if the tier was named, and otherwise the tier
@@ -247,46 +249,10 @@ impl<'a> Gate<'a> {
     }
 }
 
-/// Marks a tier that finished without judging anything as not run, so that the report gives the reason.
-pub(super) fn mark_not_run_if_empty(report: TierReport) -> TierReport {
-    if report.status != TierStatus::Ran || report.judged > 0 || !report.findings.is_empty() {
-        return report;
-    }
-    let reason = reason_nothing_judged(report.tier).to_string();
-    TierReport { status: TierStatus::NotRun { reason, forbidden: false }, ..report }
-}
-
-/// Returns the reason why a finished tier has no finding and judged no metric.
-fn reason_nothing_judged(tier: Tier) -> &'static str {
-    match tier {
-        Tier::Safety => "none of these protocols runs in virtual time, which fault schedules need",
-        Tier::Exact => "these protocols have no virtual-time counts, or the policy ignores all of them",
-        Tier::Instructions => "no workload of these protocols is counted, or the policy ignores all of them",
-        Tier::Paired => "base and head have no benchmark in common that the policy covers",
-        Tier::Targets => "no measured metric has a target",
-    }
-}
-
-/// Returns the status of a tier that had no time for these rows. The tier fails if any of them could block.
-pub(super) fn status_after_skipping(tier: Tier, rows: &[String], policy: &Policy) -> TierStatus {
-    let rows: Vec<_> =
-        rows.iter().filter(|row| row_may_block(policy, tier, row)).map(String::as_str).collect();
-    match rows.is_empty() {
-        true => TierStatus::Ran,
-        false => TierStatus::Failed {
-            reason: format!(
-                "incomplete: there was no time for {}; raise `minutes` in [budget] of the policy",
-                rows.join(", ")
-            ),
-            of_baseline: false,
-        },
-    }
-}
-
 /// Returns whether a finding is a violation that an interrupt can't have caused. Ctrl-C may end the program of a
 /// replica, which then seems to have crashed.
 pub(super) fn is_certain_violation(finding: &Finding) -> bool {
-    finding.verdict == FindingVerdict::Unsafe && finding.metric != Promise::Health.name()
+    finding.harm().is_some_and(|harm| harm != Harm::Crash)
 }
 
 /// Returns the report of a tier that ended early, with the findings that it had by then.
@@ -312,13 +278,13 @@ pub(super) fn violation_report(tier: Tier, row: &str, reason: String, policy: &P
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::GateVerdict;
+    use crate::report::{GateVerdict, gate_verdict};
 
     #[test]
     fn tier_fails_without_time_for_a_blocking_row() {
         let verdict = |policy: &str, rows: &[String]| {
             let policy = Policy::parse("p".as_ref(), policy).unwrap();
-            GateVerdict::of(&[TierReport {
+            gate_verdict(&[TierReport {
                 status: status_after_skipping(Tier::Paired, rows, &policy),
                 judged: 1,
                 ..empty_report(Tier::Paired)

@@ -2,12 +2,12 @@
 //! that depend on a seed are judged in [`seeds`](consensus_bench_judge::seeds).
 
 use consensus_bench_compare::ExactValues;
+use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::Better;
 use consensus_bench_paired::counts::CountRule;
 
 use crate::policy::{Policy, record_rule};
-pub(super) use crate::report::size_of_change;
-use crate::report::{Finding, FindingVerdict, ROW_IS_GONE, Tier, VerdictEffect};
+use crate::report::{Finding, FindingVerdict, ROW_IS_GONE, Tier, Topic, VerdictEffect};
 
 /// The unit and direction of a metric.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,7 +43,8 @@ pub fn judge_values(
         let known =
             known(row, metric).unwrap_or(UnitAndDirection { unit: String::new(), better: Better::Neither });
         Finding {
-            metric: metric.into(),
+            metric: (!metric.is_empty()).then(|| Key::parse(metric)),
+            topic: if reference == ReferenceSource::Base { Topic::Benchmark } else { Topic::Record },
             unit: known.unit,
             better: known.better,
             base: old.get(row, metric),
@@ -54,11 +55,18 @@ pub fn judge_values(
         }
     };
     for row in old.rows().filter(|row| new.row(row).is_none()) {
-        let reason = Some(match reference {
-            ReferenceSource::Committed(command) => format!("{ROW_IS_GONE}; `{command}` removes it"),
-            ReferenceSource::Base => ROW_IS_GONE.into(),
+        let (topic, reason) = match reference {
+            ReferenceSource::Committed(command) => {
+                (Topic::Record, format!("{ROW_IS_GONE}; `{command}` removes it"))
+            }
+            ReferenceSource::Base => (Topic::Removal, ROW_IS_GONE.into()),
+        };
+        findings.push(Finding {
+            topic,
+            verdict: FindingVerdict::Missing,
+            reason: Some(reason),
+            ..blank(row, "")
         });
-        findings.push(Finding { verdict: FindingVerdict::Missing, reason, ..blank(row, "") });
     }
     for row in new.rows() {
         let Some(values) = old.row(row) else {
@@ -71,7 +79,7 @@ pub fn judge_values(
         }
         for finding in values.keys().map(|metric| blank(row, metric)) {
             judged += usize::from(finding.effect != VerdictEffect::Ignore);
-            let rule = record_rule(policy, tier, row, &finding.metric, finding.better);
+            let rule = record_rule(policy, tier, row, finding.metric_name(), finding.better);
             findings.extend(judge_value(finding, rule, reference));
         }
         let others = new.row(row).into_iter().flatten().filter(|(metric, _)| !values.contains_key(*metric));
@@ -162,7 +170,8 @@ mod tests {
         // Ignored metrics are not counted as judged.
         let ignored = policy.rules.iter().filter(|rule| rule.effect == Some(VerdictEffect::Ignore)).count();
         assert_eq!(judged + ignored, 5);
-        let name = |finding: &Finding| format!("{} {}", finding.row, finding.metric).trim().to_string();
+        let name =
+            |finding: &Finding| format!("{} {}", finding.row, finding.metric_name()).trim().to_string();
         found.iter().map(|finding| (name(finding), finding.verdict)).collect()
     }
 
@@ -234,8 +243,7 @@ mod tests {
             known,
             &policy,
         );
-        let verdicts: Vec<_> =
-            found.iter().map(|finding| (finding.metric.as_str(), finding.verdict)).collect();
+        let verdicts: Vec<_> = found.iter().map(|finding| (finding.metric_name(), finding.verdict)).collect();
         assert_eq!(verdicts, [("lost", FindingVerdict::Regressed), ("regained", FindingVerdict::Improved)]);
     }
 

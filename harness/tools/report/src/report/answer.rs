@@ -1,16 +1,18 @@
 //! The sections of the page that shows whether the head is worse than the base.
 
 use consensus_bench_compare::Verdict;
-use consensus_bench_compare::answer::Answer;
-use consensus_bench_compare::value::Value;
+use consensus_bench_compare::view::words::{self, not_run_reason};
+use consensus_bench_compare::view::{
+    Cause, Value, causes, decision, grid, legend, next_steps, values, verdict_of,
+};
 use consensus_bench_data::results::Better;
-use consensus_bench_judge::describe_unsupported;
+use consensus_bench_judge::report::Report;
 use consensus_bench_table::quantity::counted;
-use consensus_bench_table::{Cell, Table};
+use consensus_bench_table::{Cell, Table, distinct};
 use maud::{Markup, html};
 
 use super::profiles::sandboxed_frame;
-use super::verdict::{Conclusion, Judgement, class_of, marked_cell};
+use super::verdict::{Conclusion, class_of, marked, marked_cell};
 
 /// The width of a bar's picture, and the distance of the tolerance from its middle, in pixels.
 const BAR_WIDTH: f64 = 240.0;
@@ -18,26 +20,19 @@ const TOLERANCE_WIDTH: f64 = 24.0;
 /// The change that has that distance if the tolerance is zero.
 const SMALLEST_SCALE: f64 = 0.001;
 
-/// Returns the verdict on the answer.
-pub(super) fn conclusion(answer: &Answer, exit_code: u8) -> Conclusion {
-    let values: Vec<_> = answer.values().into_iter().map(|value| (value, value.cost())).collect();
-    let judgements: Vec<_> = values
-        .iter()
-        .filter(|(value, _)| value.verdict() != Verdict::Same || !answer.has_unbuilt_change())
-        .map(|(value, cost)| Judgement {
-            subject: &value.finding.row,
-            quantity: cost,
-            verdict: value.verdict(),
-        })
-        .collect();
-    Conclusion::new(&judgements, "value", exit_code)
+/// Returns the decision, with the number of each verdict.
+pub(super) fn conclusion(report: &Report) -> Conclusion {
+    let decision = decision(report);
+    let verdicts: Vec<Verdict> =
+        values(report).filter(Value::is_cost).map(|value| verdict_of(value.finding)).collect();
+    Conclusion::titled(decision.line, decision.mark, &verdicts)
 }
 
 /// Renders the names of the base and the head.
-pub(super) fn sides(answer: &Answer) -> Markup {
+pub(super) fn sides(report: &Report) -> Markup {
     html! {
         p.facts {
-            @for (name, side) in ["base", "head"].iter().zip(&answer.sides) {
+            @for (name, side) in ["base", "head"].iter().zip(words::sides(report)) {
                 span { strong { (name) } " = " code { (side) } }
             }
             span { "changes are from base to head" }
@@ -45,39 +40,57 @@ pub(super) fn sides(answer: &Answer) -> Markup {
     }
 }
 
-/// Renders the grid of verdicts, the losses whose causes are known, and the items without a verdict.
-pub(super) fn verdicts(answer: &Answer) -> Markup {
-    let grid = answer.grid("protocol", marked_cell);
-    let graph_of = |value: &Value<'_>| {
-        answer.findings.graphs.get(&(value.finding.row.clone(), value.finding.metric.clone()))
-    };
+/// Renders the causes, the next steps, the grid and the notes.
+pub(super) fn verdicts(report: &Report) -> Markup {
+    let grid = grid(report, "protocol", |lines| {
+        let text = lines.iter().map(|(_, text)| text.as_str()).collect::<Vec<_>>().join(", ");
+        Cell::from(text).on_page(html! { @for (verdict, text) in lines { div { (marked(*verdict, text)) } } })
+    });
+    let of_tiers = report.tiers.iter().flat_map(|tier| {
+        not_run_reason(tier).into_iter().chain(tier.notes.clone()).chain(tier.fine_print.clone())
+    });
+    let notes: Vec<String> =
+        [legend(report)].into_iter().chain(report.notes.clone()).chain(of_tiers).collect();
     html! {
-        @if !grid.is_empty() { (grid.of_class("numbers verdicts").scrolling("Verdicts by protocol and quantity").html()) }
-        @for line in answer.legend() { p.about { (line) } }
-        @for value in answer.changed(Verdict::Worse).iter().filter(|value| !value.causes.is_empty() || graph_of(value).is_some()) {
-            div.change.worse data-protocol=(value.protocol()) {
-                p { (value.describe()) }
-                ul { @for cause in value.causes { li { code { (cause) } } } }
-                @if let Some(graph) = graph_of(value) {
-                    details {
-                        summary { "Differential flame graph" }
-                        (sandboxed_frame(&value.describe(), graph))
-                    }
+        @for cause in causes(report, false) { (card(&cause)) }
+        @for step in next_steps(report) {
+            p.next { (with_code(&step.text)) @if let Some(paste) = step.paste { " " code { (paste.text) } } }
+        }
+        @if !grid.is_empty() { (grid.of_class("numbers verdicts").scrolling("Verdicts by protocol and kind of cost").html()) }
+        @for note in distinct(notes.iter().map(String::as_str).filter(|note| !note.is_empty())) { p.about { (with_code(note)) } }
+    }
+}
+
+/// Renders a cause with its largest effects, and the flame graph of the first that has one.
+fn card(cause: &Cause<'_>) -> Markup {
+    let first = cause.values[0];
+    let verdict = if first.objection().is_some() { Verdict::Worse } else { verdict_of(first.finding) };
+    let graph = cause
+        .values
+        .iter()
+        .find_map(|value| Some((value.describe(), value.finding.explanation.graph.as_ref()?)));
+    html! {
+        div class={ "change " (class_of(verdict)) } {
+            p { (with_code(&cause.heading)) }
+            @if !cause.effects.is_empty() { ul { @for effect in &cause.effects { li { (effect) } } } }
+            @if let Some((title, graph)) = graph {
+                details {
+                    summary { "Differential flame graph" }
+                    (sandboxed_frame(&title, graph))
                 }
             }
         }
-        @for line in answer.left_out().iter().chain(&answer.notes) { p.about { (with_code(line)) } }
     }
 }
 
 /// Renders every measured value, the largest change first, or returns `None` if there is none.
-pub(super) fn benchmarks(answer: &Answer) -> Option<Markup> {
-    let mut values = answer.values();
-    values.retain(|value| value.finding.base.is_some());
-    values.sort_by(|a, b| a.by_importance(b));
+pub(super) fn benchmarks(report: &Report) -> Option<Markup> {
+    let mut values: Vec<Value<'_>> =
+        values(report).filter(|value| value.is_cost() && value.finding.base.is_some()).collect();
+    values.sort_by(Value::by_size);
     values.first()?;
     let (counts, shown): (Vec<_>, Vec<_>) =
-        values.into_iter().partition(|value| value.is_count && value.verdict() == Verdict::Same);
+        values.into_iter().partition(|value| value.is_count() && verdict_of(value.finding) == Verdict::Same);
     Some(html! {
         p.about {
             "The dot is the change, the line is its 95 % interval, and the grey band is the tolerance. "
@@ -90,13 +103,12 @@ pub(super) fn benchmarks(answer: &Answer) -> Option<Markup> {
                 (table(&counts, "Counts without a relevant change"))
             }
         }
-        @if let Some(line) = describe_unsupported(&answer.findings.unsupported) { p.about { (line) } }
     })
 }
 
 fn table(values: &[Value<'_>], label: &'static str) -> Markup {
     let heads = [
-        "benchmark",
+        "row",
         "cost",
         "base",
         "head",
@@ -110,18 +122,16 @@ fn table(values: &[Value<'_>], label: &'static str) -> Markup {
     for value in values {
         let [base, head] = value.sides_text();
         let interval = value.interval_text().unwrap_or_default();
-        let texts = [
-            value.finding.row.clone(),
-            value.cost(),
-            base,
-            head,
-            value.change_text(),
-            interval,
-            value.tolerance_text(),
+        let texts =
+            [value.place(), value.cost(), base, head, value.change_text(), interval, value.tolerance_text()];
+        let pictures = [
+            Cell::default().on_page(bar(value)),
+            marked_cell(verdict_of(value.finding), &value.verdict_text()),
         ];
-        let pictures =
-            [Cell::default().on_page(bar(value)), marked_cell(value.verdict(), value.verdict_text())];
-        table.add_row_of(Some(value.protocol()), texts.map(Cell::from).into_iter().chain(pictures));
+        table.add_row_of(
+            Some(value.finding.row.protocol()),
+            texts.map(Cell::from).into_iter().chain(pictures),
+        );
     }
     table.of_class("numbers benchmarks").scrolling(label).html()
 }
@@ -132,7 +142,7 @@ fn bar(value: &Value<'_>) -> Markup {
     let x = |change: f64| format!("{:.1}", position(change, finding.better, finding.tolerance));
     let middle = BAR_WIDTH / 2.0;
     html! {
-        svg class={ "bar " (class_of(value.verdict())) } width=(BAR_WIDTH) height="16" aria-hidden="true" {
+        svg class={ "bar " (class_of(verdict_of(finding))) } width=(BAR_WIDTH) height="16" aria-hidden="true" {
             @if finding.tolerance > 0.0 { rect x=(middle - TOLERANCE_WIDTH) width=(2.0 * TOLERANCE_WIDTH) height="16" {} }
             line.zero x1=(middle) x2=(middle) y2="16" {}
             @if let Some(shift) = finding.shift { line x1=(x(shift.lower)) x2=(x(shift.upper)) y1="8" y2="8" {} }

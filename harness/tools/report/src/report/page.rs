@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use consensus_bench_compare::Comparison;
-use consensus_bench_compare::answer::Answer;
+use consensus_bench_judge::report::Report;
 use consensus_bench_profile::growing;
 use consensus_bench_run::workloads::growth::Growth;
 use consensus_bench_table::Table;
@@ -136,15 +136,16 @@ pub fn compare_page(a: &Material, b: &Material, comparison: &Comparison) -> Stri
     })
 }
 
-/// Renders the page of a comparison whose verdicts come from running both programs. `exit_code` is the code of a run
-/// that fails on regressions.
-pub fn answer_page(found: &Answer, exit_code: u8) -> String {
-    let looks = Appearances::of(found.values().iter().map(|value| value.protocol()));
+/// Renders the page of a comparison whose verdicts come from running both programs.
+pub fn answer_page(report: &Report) -> String {
+    let looks = Appearances::of(
+        report.findings().filter(|finding| finding.metric.is_some()).map(|finding| finding.row.protocol()),
+    );
     let sections = [
-        section("differences", "What changed", answer::verdicts(found)),
-        section("benchmarks", "Every benchmark", answer::benchmarks(found)),
+        section("differences", "What changed", answer::verdicts(report)),
+        section("benchmarks", "Every benchmark", answer::benchmarks(report)),
     ];
-    verdict_document(&answer::conclusion(found, exit_code), answer::sides(found), &sections, &looks)
+    verdict_document(&answer::conclusion(report), answer::sides(report), &sections, &looks)
 }
 
 /// Renders a page whose title and heading are a verdict.

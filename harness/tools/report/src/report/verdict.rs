@@ -13,7 +13,7 @@ pub(super) const VERDICTS: [(Verdict, &str); 5] = [
     (Verdict::Worse, "worse"),
     (Verdict::Better, "better"),
     (Verdict::Differs, "different"),
-    (Verdict::Unknown, "undecided"),
+    (Verdict::Unknown, "inconclusive"),
     (Verdict::Same, "ok"),
 ];
 
@@ -66,7 +66,16 @@ impl Conclusion {
             _ if has(Verdict::Differs) => changed("Different", Verdict::Differs),
             _ => (Verdict::Same, format!("No change was found in {total}")),
         };
-        Conclusion { title, mark, counts: VERDICTS.map(|(verdict, _)| with(verdict).len()) }
+        Conclusion::titled(title, mark, &all.iter().map(|one| one.verdict).collect::<Vec<_>>())
+    }
+
+    /// Creates a conclusion with this title and its mark, which counts the verdicts.
+    pub(super) fn titled(title: String, mark: Verdict, all: &[Verdict]) -> Conclusion {
+        Conclusion {
+            title,
+            mark,
+            counts: VERDICTS.map(|(verdict, _)| all.iter().filter(|other| **other == verdict).count()),
+        }
     }
 
     /// Renders the title, and the number of each verdict. The numbers are also the key to the marks.

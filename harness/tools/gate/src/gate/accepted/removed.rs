@@ -3,9 +3,8 @@
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::protocol_of;
 use super::slowdown::{benchmark_of, quoted};
-use crate::report::{Finding, is_gone};
+use crate::report::{Finding, Topic};
 
 /// An accepted removal. A protocol that is renamed is removed under its former name.
 #[derive(Deserialize, JsonSchema)]
@@ -20,15 +19,15 @@ pub(super) struct Removed {
 
 impl Removed {
     pub(super) fn covers(&self, finding: &Finding) -> bool {
-        is_gone(finding)
-            && protocol_of(finding) == self.protocol
+        finding.topic == Topic::Removal
+            && finding.row.protocol() == self.protocol
             && self.benchmark.as_ref().is_none_or(|benchmark| *benchmark == benchmark_of(finding))
     }
 }
 
 /// Returns the entry that accepts a finding on something that is gone. `protocols` are those of the head.
 pub(super) fn entry_for(finding: &Finding, protocols: &[&str]) -> String {
-    let protocol = protocol_of(finding);
+    let protocol = finding.row.protocol();
     let is_whole = !protocols.contains(&protocol);
     let benchmark =
         if is_whole { String::new() } else { format!("\nbenchmark = {}", quoted(&benchmark_of(finding))) };

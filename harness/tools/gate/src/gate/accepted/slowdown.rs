@@ -7,7 +7,6 @@ use consensus_bench_data::metric;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::protocol_of;
 use crate::report::{Finding, FindingVerdict, Tier, worsening_of};
 
 /// The name that stands for all counts of the exact tier.
@@ -139,7 +138,8 @@ impl Slowdown {
 
     /// Describes why the entry does not cover a finding of its protocol.
     pub(super) fn describe_miss(&self, tier: Tier, finding: &Finding) -> String {
-        let Finding { row, metric, .. } = finding;
+        let row = &finding.row;
+        let metric = finding.metric_name();
         match self.limit_of(tier, finding) {
             Some(Limit::Percent(most)) if percent_worse(finding).is_finite() => {
                 format!(
@@ -156,11 +156,11 @@ impl Slowdown {
         let single = self
             .up_to
             .get(&benchmark_of(finding))
-            .and_then(|limits| Limit::parse(limits.get(&finding.metric)?));
-        let name = if tier == Tier::Exact { COUNTS } else { &finding.metric };
+            .and_then(|limits| Limit::parse(limits.get(finding.metric_name())?));
+        let name = if tier == Tier::Exact { COUNTS } else { finding.metric_name() };
         let general =
             self.metrics.iter().any(|metric| metric == name).then_some(Limit::Percent(self.up_to_percent));
-        single.or(general).filter(|_| protocol_of(finding) == self.protocol)
+        single.or(general).filter(|_| finding.row.protocol() == self.protocol)
     }
 }
 
@@ -185,7 +185,7 @@ pub(super) fn entry_for(protocol: &str, findings: &[(Tier, &Finding)]) -> String
             Some(_) if by.is_finite() => format!("{} %", (by + 100.0 * (width + ROOM)).ceil()),
             Some(head) => (head * WIDE_ROOM).ceil().to_string(),
         };
-        limits.entry(benchmark_of(finding)).or_default().insert(finding.metric.clone(), limit);
+        limits.entry(benchmark_of(finding)).or_default().insert(finding.metric_name().into(), limit);
     }
     let mut entry = format!("[[slowdown]]\nprotocol = {}\nreason = \"\"", quoted(protocol));
     for (benchmark, limits) in limits {
@@ -203,7 +203,7 @@ fn percent_worse(finding: &Finding) -> f64 {
 
 /// Returns a finding's row without its protocol. A read mode and a seed stay.
 pub(super) fn benchmark_of(finding: &Finding) -> String {
-    printable(&finding.row.replacen(&format!("/{}", protocol_of(finding)), "", 1))
+    printable(&finding.row.without_protocol())
 }
 
 pub(super) fn quoted(text: &str) -> String {

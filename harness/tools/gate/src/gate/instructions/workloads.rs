@@ -21,7 +21,9 @@ use crate::gate::error::GateError;
 use crate::gate::listings::Listings;
 use crate::gate::tiers::{Gate, status_after_skipping};
 use crate::policy::{Policy, instructions_rule, listed_benchmarks, listed_workloads};
-use crate::report::{FindingVerdict, Tier, TierReport, TierStatus, VerdictEffect, add_part, without_passed};
+use crate::report::{
+    Explanation, FindingVerdict, Tier, TierReport, TierStatus, VerdictEffect, add_part, without_passed,
+};
 
 /// A workload that takes longer is left out, because callgrind slows it down about fifty times.
 const LONGEST_COUNTED_NS: u64 = 1_000_000_000;
@@ -202,7 +204,7 @@ fn judge_workload(row: &SeededRow<'_>, surveyed: &Surveyed, runs: &[Runs<'_>; 2]
         let pairs: Vec<[&Executed; 2]> =
             base.values().zip(head.values()).map(|(base, head)| [&**base, &**head]).collect();
         // The verdict rests on the fresh seeds, if both sides have any.
-        finding.reason = grown_functions(&pairs[usize::from(pairs.len() > 1)..]);
+        finding.explanation = grown_functions(&pairs[usize::from(pairs.len() > 1)..]).unwrap_or_default();
     }
     report
 }
@@ -212,7 +214,7 @@ fn values_of(executed: &Executed) -> Values {
 }
 
 /// Names the functions whose mean instructions grew most, or returns `None` if they do not explain the whole growth.
-fn grown_functions(pairs: &[[&Executed; 2]]) -> Option<String> {
+fn grown_functions(pairs: &[[&Executed; 2]]) -> Option<Explanation> {
     let mut added = BTreeMap::<String, f64>::new();
     for (side, sign) in [(BASE, -1.0), (HEAD, 1.0)] {
         for (name, own) in pairs.iter().flat_map(|pair| &pair[side].functions) {
@@ -225,9 +227,9 @@ fn grown_functions(pairs: &[[&Executed; 2]]) -> Option<String> {
     grown.sort_by(|a, b| b.1.total_cmp(&a.1));
     grown.truncate(MAX_NAMED_FUNCTIONS);
     let explained: f64 = grown.iter().map(|(_, added)| added).sum();
-    let lines: Vec<String> =
-        grown.iter().map(|(name, added)| format!("+{} in {name}", count(*added))).collect();
-    EXPLAINED_SHARE.contains(&(explained / growth)).then(|| lines.join("; "))
+    let causes = grown.iter().map(|(name, added)| format!("+{} in {name}", count(*added))).collect();
+    let function = grown.into_iter().next().map(|(name, _)| name);
+    EXPLAINED_SHARE.contains(&(explained / growth)).then_some(Explanation { function, causes, graph: None })
 }
 
 #[cfg(test)]
@@ -242,7 +244,7 @@ mod tests {
             ..Executed::default()
         };
         let named = |step, scan| grown_functions(&[[&executed(900, 100), &executed(step, scan)]]);
-        assert_eq!(named(905, 195).unwrap(), "+95.0 in scan");
+        assert_eq!(named(905, 195).unwrap().causes, ["+95.0 in scan"]);
         assert_eq!(named(1_020, 0), None, "`scan` was inlined");
     }
 }

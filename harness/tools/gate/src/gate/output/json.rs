@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-use crate::report::GateReport;
+use crate::released::GateReport;
 
 /// The reason why a report can't be written as JSON.
 #[derive(Debug, Error)]
@@ -13,7 +13,7 @@ pub struct ReportError {
 
 /// Serializes a report, and checks that it parses back unchanged. JSON has no infinity, and such an error should appear
 /// now rather than when the file is read.
-pub(super) fn json(report: &GateReport) -> Result<String, ReportError> {
+pub fn json(report: &GateReport) -> Result<String, ReportError> {
     let text = serde_json::to_string_pretty(report)
         .map_err(|error| ReportError { reason: error.to_string() })?
         + "\n";
@@ -37,7 +37,7 @@ mod tests {
     fn a_report_is_whole_in_its_file() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("gate.json");
-        let report = samples::everything();
+        let report = samples::stored();
         std::fs::write(&path, json(&report).unwrap()).unwrap();
         assert_eq!(GateReport::read(&path).unwrap(), report);
         insta::assert_snapshot!(json(&report).unwrap());
@@ -45,7 +45,7 @@ mod tests {
 
     #[test]
     fn invalid_reports_give_one_line_file_errors() {
-        let text = json(&samples::everything()).unwrap();
+        let text = json(&samples::stored()).unwrap();
         let error =
             |text: &str| GateReport::parse(Path::new("g.json"), text.as_bytes()).unwrap_err().to_string();
         for (broken, expected) in [
@@ -72,7 +72,7 @@ mod tests {
 
     #[test]
     fn infinity_and_nan_are_refused() {
-        let mut report = samples::everything();
+        let mut report = samples::stored();
         report.tiers[0].seconds = f64::INFINITY;
         let error = json(&report).unwrap_err().to_string();
         assert!(
@@ -80,7 +80,7 @@ mod tests {
             "{error}"
         );
         // `None` and NaN look the same in JSON, but are different values.
-        let mut report = samples::everything();
+        let mut report = samples::stored();
         report.tiers[1].findings[0].head = Some(f64::NAN);
         assert!(json(&report).is_err());
     }

@@ -3,20 +3,20 @@
 
 use std::time::Duration;
 
-use quick_junit::{NonSuccessKind, Report, SerializeError, TestCase, TestCaseStatus, TestSuite};
+use consensus_bench_compare::view::words::{not_run_reason, sanitize};
+use consensus_bench_compare::view::{Value, decision};
+use consensus_bench_data::escape::printable;
+use quick_junit::{NonSuccessKind, SerializeError, TestCase, TestCaseStatus, TestSuite};
 
-use super::wording;
-use crate::report::{Finding, FindingVerdict, GateReport, TierReport, TierStatus};
+use crate::report::{FindingVerdict, Report, TierReport, TierStatus};
 
 /// The name of the report, and the class name of the tiers' own cases.
 const REPORT_NAME: &str = "consensus-bench gate";
 /// The case name for a finding about a whole row.
 const WHOLE_ROW_CASE: &str = "the row as a whole";
-/// The case name for the comparison of the base with itself.
-const CONTROL_CASE: &str = "base against itself";
 
-pub(super) fn junit(report: &GateReport) -> Result<String, SerializeError> {
-    let mut junit = Report::new(REPORT_NAME);
+pub(super) fn junit(report: &Report) -> Result<String, SerializeError> {
+    let mut junit = quick_junit::Report::new(REPORT_NAME);
     junit.set_time(report.tiers.iter().map(duration).fold(Duration::ZERO, Duration::saturating_add));
     for tier in &report.tiers {
         junit.add_test_suite(suite(report, tier));
@@ -24,21 +24,24 @@ pub(super) fn junit(report: &GateReport) -> Result<String, SerializeError> {
     junit.to_string()
 }
 
-fn suite(report: &GateReport, tier: &TierReport) -> TestSuite {
-    let mut suite = TestSuite::new(format!("tier {}", wording::tier_name(tier.tier)));
+fn suite(report: &Report, tier: &TierReport) -> TestSuite {
+    let mut suite = TestSuite::new(format!("tier {} {}", tier.tier.number(), tier.tier));
     suite.set_time(duration(tier));
     suite.add_test_case(case_of_tier(tier));
-    if let Some(control) = wording::control_of(tier) {
-        let status = match control.alarms.len() {
-            0 => TestCaseStatus::success(),
-            _ => with_message(TestCaseStatus::skipped(), &wording::describe_control(control)),
-        };
-        suite.add_test_case(case(REPORT_NAME, CONTROL_CASE, status, &wording::describe_control(control)));
-    }
-    suite.add_test_cases(tier.findings.iter().map(|finding| case_of_finding(tier, finding)));
-    let notes = report.notes.iter().chain(&tier.notes).map(|note| wording::sanitize(note));
-    let again = format!("To reproduce: {}", wording::reproduce_command(report));
-    suite.set_system_out(notes.chain([again]).collect::<Vec<_>>().join("\n"));
+    suite.add_test_cases(
+        tier.findings.iter().map(|finding| case_of_finding(Value { tier: tier.tier, finding })),
+    );
+    let notes = report
+        .notes
+        .iter()
+        .chain(&report.advice)
+        .chain(&tier.notes)
+        .chain(&tier.fine_print)
+        .map(|note| sanitize(note));
+    let again = format!("To reproduce: {}", printable(report.reproduce.trim()));
+    suite.set_system_out(
+        [decision(report).line].into_iter().chain(notes).chain([again]).collect::<Vec<_>>().join("\n"),
+    );
     suite
 }
 
@@ -55,16 +58,23 @@ fn case_of_tier(tier: &TierReport) -> TestCase {
             TestCaseStatus::non_success(NonSuccessKind::Error)
         }
     };
-    let status = match wording::not_run_reason(tier) {
+    let status = match not_run_reason(tier) {
         Some(why) => with_message(status, &why),
         None => status,
     };
-    case(REPORT_NAME, tier.tier.name(), status, &format!("{} metrics judged", tier.judged))
+    case(REPORT_NAME, tier.tier.name(), status, &format!("{} values judged", tier.judged))
 }
 
-fn case_of_finding(tier: &TierReport, finding: &Finding) -> TestCase {
-    let sentence = wording::sentence(tier.tier, finding);
-    let status = if wording::is_blocking(finding) {
+fn case_of_finding(value: Value<'_>) -> TestCase {
+    let finding = value.finding;
+    let remark = Some(value.remark()).filter(|remark| !remark.is_empty());
+    let sentence = [value.verdict_text()]
+        .into_iter()
+        .chain(value.numbers())
+        .chain(remark)
+        .collect::<Vec<_>>()
+        .join("; ");
+    let status = if value.is_blocking() {
         let mut failure = TestCaseStatus::non_success(NonSuccessKind::Failure);
         failure.set_type(finding.verdict.name()).set_description(&sentence);
         with_message(failure, &sentence)
@@ -73,9 +83,9 @@ fn case_of_finding(tier: &TierReport, finding: &Finding) -> TestCase {
     } else {
         TestCaseStatus::success()
     };
-    let metric = wording::sanitize(&finding.metric);
+    let metric = sanitize(&crate::released::Finding::from(finding).metric);
     let name = if metric.is_empty() { WHOLE_ROW_CASE } else { &metric };
-    case(&wording::sanitize(&finding.row), name, status, &sentence)
+    case(&sanitize(&finding.row), name, status, &sentence)
 }
 
 fn with_message(mut status: TestCaseStatus, message: &str) -> TestCaseStatus {
@@ -103,7 +113,7 @@ mod tests {
 
     /// Returns each suite's name with its numbers of passed, failed, skipped and error cases.
     fn counts(xml: &str) -> Vec<(String, [usize; 4])> {
-        let report = Report::deserialize_from_str(xml).unwrap();
+        let report = quick_junit::Report::deserialize_from_str(xml).unwrap();
         let of = |suite: &TestSuite| {
             let mut counts = [0; 4];
             for case in &suite.test_cases {
@@ -126,7 +136,7 @@ mod tests {
             ("tier 0 safety", [1, 1, 0, 0]),
             ("tier 1 exact", [3, 3, 0, 0]),
             ("tier 1 instructions", [0, 0, 1, 0]),
-            ("tier 2 paired", [4, 1, 2, 0]),
+            ("tier 2 paired", [3, 1, 2, 0]),
             // Warnings fail nothing.
             ("tier 3 targets", [2, 0, 0, 0]),
         ];
@@ -136,7 +146,7 @@ mod tests {
 
     #[test]
     fn a_note_on_the_whole_report_is_kept() {
-        let report = GateReport { notes: vec!["the sides differ".into()], ..samples::pass() };
+        let report = Report { notes: vec!["the sides differ".into()], ..samples::pass() };
         assert!(junit(&report).unwrap().contains("the sides differ"));
     }
 
@@ -162,15 +172,15 @@ mod tests {
     proptest! {
         #[test]
         fn no_text_breaks_the_xml(report in samples::any_report()) {
+            let report = Report::from(&report);
             let xml = junit(&report).unwrap();
-            let read = Report::deserialize_from_str(&xml).unwrap();
+            let read = quick_junit::Report::deserialize_from_str(&xml).unwrap();
             prop_assert_eq!(read.test_suites.len(), report.tiers.len());
             for (suite, tier) in read.test_suites.iter().zip(&report.tiers) {
-                let others = 1 + usize::from(wording::control_of(tier).is_some());
-                prop_assert_eq!(suite.test_cases.len(), tier.findings.len() + others);
-                for (case, finding) in suite.test_cases[others..].iter().zip(&tier.findings) {
+                prop_assert_eq!(suite.test_cases.len(), tier.findings.len() + 1);
+                for (case, finding) in suite.test_cases[1..].iter().zip(&tier.findings) {
                     let fails = matches!(case.status, TestCaseStatus::NonSuccess { .. });
-                    prop_assert_eq!(fails, wording::is_blocking(finding));
+                    prop_assert_eq!(fails, Value { tier: tier.tier, finding }.is_blocking());
                 }
             }
             // The characters that XML 1.0 allows.

@@ -1,12 +1,15 @@
 //! Renders a report as a pull request comment in GitHub's Markdown, within the length limit for comments. A marker lets
 //! a later run find the comment to replace.
 
+use consensus_bench_compare::view::words::{
+    TIER_HEADS, describe_machine, describe_sides, not_run_reason, sanitize, tier_cells,
+};
+use consensus_bench_compare::view::{Listing, causes, decision, listings, next_steps};
+use consensus_bench_data::escape::printable;
 use consensus_bench_judge::OTHER_HARNESS;
 use consensus_bench_table::{Cell, Table, markdown_text};
 
-use super::causes::{ALONE, causes, command_of_worst_path};
-use super::wording;
-use crate::report::{Finding, GateReport, TierReport};
+use crate::report::{Objection, Report, Scope, Tier, TierReport};
 
 /// The first line of every comment, which readers don't see.
 pub const MARKER: &str = "<!-- consensus-bench gate -->";
@@ -27,60 +30,68 @@ const MAX_COMMAND_BYTES: usize = 4_000;
 const OMISSION_NOTE_BYTES: usize = 160;
 
 /// The opening and closing tags of the collapsed section with all values.
-const DETAILS_OPEN: &str = "<details><summary>Every value</summary>\n";
+const DETAILS_OPEN: &str = "<details><summary>Notes and every value</summary>\n";
 const DETAILS_CLOSE: &str = "\n</details>\n\n";
 
-const COUNT_COLUMNS: [&str; 7] = ["row", "metric", "base", "head", "change", "verdict", "note"];
-const TARGET_COLUMNS: [&str; 5] = ["row", "metric", "measured", "verdict", "note"];
-const PAIRED_COLUMNS: [&str; 11] = [
-    "row",
-    "metric",
-    "base",
-    "head",
-    "change",
-    "95 % interval",
-    "tolerance",
-    "pairs",
-    "detectable",
-    "verdict",
-    "note",
-];
-
-pub(super) fn markdown(report: &GateReport) -> String {
+pub(super) fn markdown(report: &Report) -> String {
     render_within(report, LONGEST_COMMENT, MAX_ROWS)
 }
 
-fn render_within(report: &GateReport, longest: usize, max_rows: usize) -> String {
+fn render_within(report: &Report, longest: usize, max_rows: usize) -> String {
     let reproduce = reproduce_section(report);
     let max_bytes = longest.saturating_sub(reproduce.len() + DETAILS_CLOSE.len() + OMISSION_NOTE_BYTES);
     let mut page = Page { text: String::new(), max_bytes, max_rows, left_out: 0 };
     page.line(MARKER);
-    page.line(&format!("## {}\n", text(&wording::short_headline(report))));
-    // The prefix is needed because a name may begin with Markdown syntax.
-    page.list("", causes(report).iter().map(|cause| format!("Finding: {}", text(cause))));
-    for (name, lines) in wording::stories(report) {
-        page.line(&format!("What happened in {}:\n\n{}", text(&name), fenced("text", &lines.join("\n"))));
+    page.line(&format!("## {}\n", text(&decision(report).line)));
+    add_summary(&mut page, report);
+    let is_folded = page.line(DETAILS_OPEN);
+    page.line(&format!("{}, on {}\n", text(&describe_sides(report)), text(&describe_machine(report))));
+    if report.scope == Scope::Gate {
+        page.table("", &TIER_HEADS, report.tiers.iter().map(|tier| tier_cells(tier).map(Cell::from).into()));
     }
-    page.line(&format!("{}\n", text(&wording::describe_sides(report))));
-    add_tiers(&mut page, report);
-    page.list("", wording::notes(report).map(|(note, _)| format!("Note: {}", text(&note))));
-    // This note qualifies every finding, so it is not folded away with the others of its tier.
-    let has_other_harness = |notes: &[String]| notes.iter().any(|note| note == OTHER_HARNESS);
-    if report.tiers.iter().any(|tier| has_other_harness(&tier.notes)) && !has_other_harness(&report.notes) {
-        page.line(&format!("- Note: {}\n", text(OTHER_HARNESS)));
+    page.list("", as_notes(&report.notes));
+    for listing in listings(report) {
+        add_listing(&mut page, &listing, report.scope);
     }
-    for entry in wording::notes(report).filter_map(|(_, entry)| entry) {
-        page.line(&fenced("toml", &entry));
-    }
-    let is_folded = report.tiers.iter().any(|tier| !tier.findings.is_empty()) && page.line(DETAILS_OPEN);
-    for tier in &report.tiers {
-        add_changes(&mut page, tier);
-    }
-    add_inconclusive(&mut page, report);
     if is_folded {
         page.text += DETAILS_CLOSE;
     }
     page.finish(&reproduce)
+}
+
+/// Adds what is not folded: the causes, what limits the decision, and the next steps.
+fn add_summary(page: &mut Page, report: &Report) {
+    let causes = causes(report, false);
+    let items = causes.iter().map(|cause| {
+        let effects = cause.effects.iter().map(|effect| format!("\n  - {}", item(effect)));
+        [item(&cause.heading)].into_iter().chain(effects).collect::<String>()
+    });
+    let of_tier =
+        |tier: &TierReport| Some(format!("The tier {}: {}", tier.tier, text(&not_run_reason(tier)?)));
+    // After a violation, the tiers that did not run change nothing.
+    let left_out = report.tiers.iter().filter(|_| !report.has(Objection::Violation)).filter_map(of_tier);
+    let mut notes = report.notes.iter().chain(report.tiers.iter().flat_map(|tier| &tier.notes));
+    let of_harness =
+        notes.any(|note| note == OTHER_HARNESS).then(|| format!("Note: {}", text(OTHER_HARNESS)));
+    page.list("", items.chain(left_out).chain(of_harness));
+    for (row, steps) in causes.iter().flat_map(|cause| cause.stories()) {
+        page.line(&format!("What happened in {}:\n\n{}", text(&row), fenced("text", &steps.join("\n"))));
+    }
+    for step in next_steps(report) {
+        let paste = step.paste.map(|paste| format!("\n{}", fenced(paste.language, &paste.text)));
+        page.line(&format!("{}\n{}", item(&step.text), paste.unwrap_or_default()));
+    }
+}
+
+/// Returns the items of notes. The one on another harness qualifies every finding, so the summary has it.
+fn as_notes(notes: &[String]) -> impl Iterator<Item = String> {
+    notes.iter().filter(|note| *note != OTHER_HARNESS).map(|note| format!("Note: {}", text(note)))
+}
+
+/// Escapes text that begins a line, where Markdown would take a sign or a number for a list or a heading.
+fn item(line: &str) -> String {
+    let line = text(line);
+    if line.starts_with(|first: char| first.is_ascii_alphabetic()) { line } else { format!("&#8203;{line}") }
 }
 
 /// The comment so far, with its limits.
@@ -157,89 +168,32 @@ impl Page {
     }
 }
 
-fn add_tiers(page: &mut Page, report: &GateReport) {
-    let row = |tier: &TierReport| {
-        vec![
-            wording::tier_name(tier.tier).into(),
-            cell(&wording::not_run_reason(tier).unwrap_or_else(|| wording::status(tier).into())),
-            tier.judged.to_string().into(),
-            wording::format_seconds(tier).into(),
-        ]
+fn add_listing(page: &mut Page, Listing { tier, heads, lines }: &Listing<'_>, scope: Scope) {
+    let heading = match (scope, tier.tier) {
+        (Scope::Gate, tier) => format!("Tier {} {tier}", tier.number()),
+        (_, Tier::Paired) => "Timings".into(),
+        _ => "Counts".into(),
     };
-    page.table("", &["tier", "outcome", "judged", "seconds"], report.tiers.iter().map(row));
-}
-
-fn add_changes(page: &mut Page, tier: &TierReport) {
-    let (measured, counted): (Vec<&Finding>, Vec<&Finding>) =
-        wording::table_findings(tier).into_iter().partition(|finding| finding.shift.is_some());
-    // The first table or list that is not empty gets the heading.
-    let heading = format!("Tier {}", wording::tier_name(tier.tier));
-    let rows = counted.iter().map(|finding| counted_row(tier, finding));
-    let without_base =
-        |[row, metric, _, head, _, verdict, note]: [Cell; 7]| vec![row, metric, head, verdict, note];
-    let mut is_headed = match wording::has_base(tier.tier) {
-        true => page.table(&heading, &COUNT_COLUMNS, rows.map(Vec::from)),
-        false => page.table(&heading, &TARGET_COLUMNS, rows.map(without_base)),
-    };
-    let next = if is_headed { "" } else { &heading };
-    is_headed |=
-        page.table(next, &PAIRED_COLUMNS, measured.iter().map(|finding| measured_row(tier, finding)));
-    let control = wording::control_of(tier).map(|control| text(&wording::describe_control(control)));
-    let notes =
-        tier.notes.iter().filter(|note| *note != OTHER_HARNESS).map(|note| format!("Note: {}", text(note)));
-    page.list(if is_headed { "" } else { &heading }, control.into_iter().chain(notes));
-}
-
-fn counted_row(tier: &TierReport, finding: &Finding) -> [Cell; 7] {
-    let verdict = match wording::is_blocking(finding) {
-        true => Cell::strong(wording::verdict(finding)),
-        false => wording::verdict(finding).into(),
-    };
-    [
-        identifier(&finding.row),
-        identifier(&finding.metric),
-        cell(&wording::format_value(tier.tier, finding, finding.base)),
-        cell(&wording::format_head(tier.tier, finding)),
-        cell(&wording::format_change(finding)),
-        verdict,
-        cell(&wording::remark(finding)),
-    ]
-}
-
-fn measured_row(tier: &TierReport, finding: &Finding) -> Vec<Cell> {
-    let mut row = counted_row(tier, finding).to_vec();
-    let of_shift = finding.shift.iter().flat_map(|shift| {
-        [
-            cell(&wording::format_interval(shift)),
-            cell(&wording::format_fraction(finding.tolerance)),
-            shift.pairs.to_string().into(),
-            cell(&wording::format_fraction(shift.detectable)),
-        ]
+    let rows = lines.iter().map(|(value, cells)| {
+        let of_column = |(head, text): (&&str, &String)| match *head {
+            "row" | "metric" => Cell::code(shortened(text)),
+            "verdict" if value.is_blocking() => Cell::strong(text),
+            _ => shortened(text).into(),
+        };
+        heads.iter().zip(cells).map(of_column).chain([shortened(&value.remark()).into()]).collect()
     });
-    row.splice(5..5, of_shift);
-    row
-}
-
-fn add_inconclusive(page: &mut Page, report: &GateReport) {
-    let items = report.tiers.iter().flat_map(|tier| {
-        wording::inconclusive(tier).map(move |finding| {
-            let [row, metric] =
-                [&finding.row, &finding.metric].map(|name| identifier(name).inline_markdown());
-            format!("{}: {row} {metric}: {}", tier.tier, text(&wording::sentence(tier.tier, finding)))
-        })
-    });
-    page.list("Inconclusive", items);
+    // The table gets the heading, unless it is empty.
+    let is_headed = page.table(&heading, &[&heads[..], &["note"]].concat(), rows);
+    page.list(if is_headed { "" } else { &heading }, as_notes(&tier.notes).chain(as_notes(&tier.fine_print)));
 }
 
 /// Returns the section with the command that reproduces the report.
-fn reproduce_section(report: &GateReport) -> String {
-    let command = wording::reproduce_command(report);
+fn reproduce_section(report: &Report) -> String {
+    let command = printable(report.reproduce.trim());
     if command.len() > MAX_COMMAND_BYTES {
         return "The command to reproduce this is too long for a comment; the JSON report has it.\n".into();
     }
-    let alone = command_of_worst_path(report).filter(|command| command.len() <= MAX_COMMAND_BYTES);
-    let alone = alone.map(|command| format!("\n{ALONE}\n\n{}", fenced("sh", &command)));
-    format!("To reproduce:\n\n{}{}", fenced("sh", &command), alone.unwrap_or_default())
+    format!("To reproduce:\n\n{}", fenced("sh", &command))
 }
 
 /// Wraps text in a code fence that is longer than any run of backticks in the text.
@@ -247,14 +201,6 @@ fn fenced(language: &str, text: &str) -> String {
     let longest = text.split(|c| c != '`').map(str::len).max().unwrap_or(0);
     let fence = "`".repeat(longest.max(2) + 1);
     format!("{fence}{language}\n{text}\n{fence}\n")
-}
-
-fn identifier(name: &str) -> Cell {
-    Cell::code(shortened(name))
-}
-
-fn cell(text: &str) -> Cell {
-    shortened(text).into()
 }
 
 /// Escapes text so that Markdown shows it literally, on one line. Commands between backticks become code.
@@ -272,7 +218,7 @@ pub(super) fn text(text: &str) -> String {
 }
 
 fn shortened(text: &str) -> String {
-    let text = wording::sanitize(text);
+    let text = sanitize(text);
     match text.char_indices().nth(MAX_TEXT_CHARS) {
         Some((at, _)) => format!("{}…", &text[..at]),
         None => text,
@@ -349,8 +295,8 @@ mod tests {
         cells.iter().map(|cell| cell.replace('`', "")).collect()
     }
 
-    /// Checks that rows and metrics appear unchanged in the tables, in the right columns.
-    fn check(report: &GateReport) -> Result<(), TestCaseError> {
+    /// Checks that rows and remarks appear unchanged in the tables, in the right columns.
+    fn check(report: &Report) -> Result<(), TestCaseError> {
         let source = markdown(report);
         prop_assert!(source.len() <= LONGEST_COMMENT, "{}", source.len());
         prop_assert!(source.starts_with(&format!("{MARKER}\n## ")), "{source}");
@@ -361,22 +307,18 @@ mod tests {
         for table in &read.tables {
             let heads = &table[0];
             prop_assert!(table.iter().all(|row| row.len() == heads.len()), "{table:?}");
-            let note = heads.iter().position(|head| head == "note");
-            found.extend(
-                table[1..].iter().filter_map(|row| Some([&row[0], &row[1], &row[note?]].map(String::clone))),
-            );
+            if heads[0] == "row" {
+                found.extend(table[1..].iter().map(|row| [&row[0], &row[row.len() - 1]].map(String::clone)));
+            }
         }
-        let mut expected = Vec::new();
-        for tier in &report.tiers {
-            let (measured, counted): (Vec<&Finding>, Vec<&Finding>) =
-                wording::table_findings(tier).into_iter().partition(|finding| finding.shift.is_some());
-            expected.extend(counted.iter().chain(&measured).map(|finding| {
-                [shortened(&finding.row), shortened(&finding.metric), shortened(&wording::remark(finding))]
-            }));
-        }
+        let lines = listings(report).flat_map(|listing| listing.lines);
+        let expected: Vec<_> =
+            lines.map(|(value, _)| [shortened(&value.finding.row), shortened(&value.remark())]).collect();
         prop_assert_eq!(without_code(&found.concat()), without_code(&expected.concat()), "{}", source);
-        let command = wording::reproduce_command(report);
-        prop_assert_eq!(read.code.trim_end(), command.trim_end(), "{}", source);
+        prop_assert!(
+            read.code.trim_end().ends_with(printable(report.reproduce.trim()).trim_end()),
+            "{source}"
+        );
         Ok(())
     }
 
@@ -432,7 +374,7 @@ mod tests {
     proptest! {
         #[test]
         fn no_text_breaks_a_table(report in samples::any_report()) {
-            check(&report)?;
+            check(&(&report).into())?;
         }
 
         #[test]

@@ -1,14 +1,11 @@
-//! Renders a gate report for a terminal, a pull request comment, a program or a CI system. All formats use the same
-//! words, from the module `wording`.
+//! Renders a report for a terminal, a pull request comment, a program or a CI system. All formats have the words of
+//! [`consensus_bench_compare::view`].
 
-mod causes;
 mod json;
 mod junit;
 mod markdown;
 mod proof;
 mod proof_words;
-mod text;
-mod wording;
 
 #[cfg(test)]
 pub(super) mod samples;
@@ -16,15 +13,15 @@ pub(super) mod samples;
 use std::path::Path;
 
 use clap::ValueEnum;
+use consensus_bench_compare::view;
 use consensus_bench_data::files::{FileError, write_atomically};
 use thiserror::Error;
 
-use crate::report::GateReport;
+use crate::report::Report;
 
-pub use json::ReportError;
+pub use json::{ReportError, json};
 pub use markdown::{LONGEST_COMMENT, MARKER};
 pub use proof::{ProofFormat, render_proof, write_proof};
-pub use wording::summary_of_costs;
 
 /// The output format of a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -54,11 +51,11 @@ pub enum OutputError {
 }
 
 /// Renders a report in the given format, with a trailing line break.
-pub fn render(report: &GateReport, format: OutputFormat) -> Result<String, OutputError> {
+pub fn render(report: &Report, format: OutputFormat) -> Result<String, OutputError> {
     let mut text = match format {
-        OutputFormat::Text => text::summary(report),
+        OutputFormat::Text => view::screen(report),
         OutputFormat::Markdown => markdown::markdown(report),
-        OutputFormat::Json => json::json(report)?,
+        OutputFormat::Json => json(&report.into())?,
         OutputFormat::Junit => junit::junit(report)?,
     };
     if !text.ends_with('\n') {
@@ -67,12 +64,40 @@ pub fn render(report: &GateReport, format: OutputFormat) -> Result<String, Outpu
     Ok(text)
 }
 
-/// Renders a report for a terminal with every changed value, whereas [`render`] prints one line per cause.
-pub fn render_details(report: &GateReport) -> String {
-    text::text(report) + "\n"
+/// Writes a report to a file atomically.
+pub fn write(report: &Report, format: OutputFormat, path: &Path) -> Result<(), OutputError> {
+    Ok(write_atomically(path, render(report, format)?.as_bytes())?)
 }
 
-/// Writes a report to a file atomically.
-pub fn write(report: &GateReport, format: OutputFormat, path: &Path) -> Result<(), OutputError> {
-    Ok(write_atomically(path, render(report, format)?.as_bytes())?)
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn a_summary_gives_each_cause_once() {
+        insta::assert_snapshot!(view::screen(&samples::everything()));
+    }
+
+    #[test]
+    fn a_change_is_told_with_all_that_led_to_the_verdict() {
+        let shown = view::full_text(&samples::everything());
+        assert!(shown.lines().all(|line| line.chars().count() <= 100), "{shown}");
+        insta::assert_snapshot!(shown);
+    }
+
+    #[test]
+    fn a_pass_is_short() {
+        insta::assert_snapshot!(view::full_text(&samples::pass()));
+    }
+
+    proptest! {
+        #[test]
+        fn no_text_moves_the_cursor(report in samples::any_report()) {
+            let report = Report::from(&report);
+            let shown = view::full_text(&report) + &view::screen(&report);
+            prop_assert!(!shown.chars().any(|c| c.is_control() && c != '\n'), "{shown:?}");
+        }
+    }
 }

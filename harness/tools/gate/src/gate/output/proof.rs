@@ -3,16 +3,16 @@
 use std::path::Path;
 
 use clap::ValueEnum;
+use consensus_bench_compare::view::Value;
+use consensus_bench_compare::view::words::sanitize;
 use consensus_bench_data::files::{FileError, write_atomically};
 use consensus_bench_table::Table;
 
 use super::markdown::text;
 use super::proof_words::{
-    format_signed_percent, format_thousands, format_values, headline, may_weaken_guarantee, measured_name,
-    sentences,
+    format_signed_percent, format_thousands, headline, may_weaken_guarantee, measured_name, sentences,
 };
-use super::wording::sanitize;
-use crate::gate::prove::{Proof, ProofVerdict};
+use crate::gate::prove::{Proof, ProofVerdict, ReleasedProof};
 use crate::report::{SideDescription, Tier};
 
 /// The output format of a proof.
@@ -31,7 +31,7 @@ pub fn render_proof(proof: &Proof, format: ProofFormat) -> Result<String, serde_
     Ok(match format {
         ProofFormat::Text => paragraph(proof),
         ProofFormat::Markdown => markdown(proof),
-        ProofFormat::Json => serde_json::to_string_pretty(proof)? + "\n",
+        ProofFormat::Json => serde_json::to_string_pretty(&ReleasedProof::from(proof))? + "\n",
     })
 }
 
@@ -45,17 +45,11 @@ pub fn write_proof(proof: &Proof, format: ProofFormat, path: &Path) -> Result<()
 fn paragraph(proof: &Proof) -> String {
     let notes = proof.notes.iter().map(|note| format!("Note: {}.", sanitize(note)));
     let all: Vec<String> = sentences(proof).into_iter().chain(notes).collect();
-    format!(
-        "{}: {}. {}\n\nTo repeat:\n  {}\n",
-        sanitize(&proof.protocol),
-        headline(proof),
-        all.join(" "),
-        proof.reproduce.join("\n  ")
-    )
+    format!("{}\n{}\n\nTo repeat:\n  {}\n", headline(proof), all.join(" "), proof.reproduce.join("\n  "))
 }
 
 fn markdown(proof: &Proof) -> String {
-    let mut page = format!("### `{}`: {}\n\n", sanitize(&proof.protocol), headline(proof));
+    let mut page = format!("### {}\n\n", text(&headline(proof)));
     for sentence in sentences(proof) {
         page += &format!("- {}\n", text(&sentence));
     }
@@ -75,23 +69,13 @@ fn measurements_table(proof: &Proof) -> String {
     let findings = proof.speed.iter().flat_map(|speed| &speed.findings);
     let rows = findings.filter_map(|finding| {
         let shift = finding.shift?;
-        let values = [
-            super::wording::format_value(Tier::Paired, finding, finding.base),
-            super::wording::format_head(Tier::Paired, finding),
-        ];
-        let [before, after] = values;
+        let [before, after] = Value { tier: Tier::Paired, finding }.sides_text();
         // One pair of long lives gives no interval.
         let [lower, upper] = [shift.lower, shift.upper].map(format_signed_percent);
         let interval = if shift.lower < shift.upper { format!("{lower} to {upper}") } else { String::new() };
-        Some([
-            measured_name(finding).replace('`', ""),
-            before,
-            after,
-            format_signed_percent(shift.relative),
-            interval,
-        ])
+        Some([measured_name(finding), before, after, format_signed_percent(shift.relative), interval])
     });
-    table(Table::new(&["measured", "before", "after", "change", "95 % interval"]).with_rows(rows))
+    table(Table::new(&["measured", "base", "head", "change", "95 % interval"]).with_rows(rows))
 }
 
 fn counts_table(proof: &Proof) -> String {
@@ -101,11 +85,11 @@ fn counts_table(proof: &Proof) -> String {
         let mark = if may_weaken_guarantee(count) { " (guarantees depend on it)" } else { "" };
         [
             format!("{}{mark}", sanitize(&count.name)),
-            format_values(count),
+            count.values.clone().unwrap_or_default(),
             format!("{}{others}", sanitize(&count.location)),
         ]
     });
-    table(Table::new(&["counted", "before → after", "scenario, cluster and load"]).with_rows(rows))
+    table(Table::new(&["counted", "base → head", "scenario, cluster and load"]).with_rows(rows))
 }
 
 fn table(table: Table) -> String {
@@ -197,7 +181,8 @@ mod tests {
             Proof { schedules: 30_000, ..samples::proven() },
             Proof { same_program: true, speed: None, ..samples::proven() },
         ];
-        let told = ends.map(|proof| paragraph(&proof.judged()).lines().next().unwrap().to_string());
+        let told =
+            ends.map(|proof| paragraph(&proof.judged()).lines().take(2).collect::<Vec<_>>().join("\n"));
         insta::assert_snapshot!(told.join("\n\n"));
     }
 }

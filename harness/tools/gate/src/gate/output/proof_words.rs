@@ -1,12 +1,9 @@
 //! The sentences of a proof, written for readers who have never seen one.
 
-use consensus_bench_compare::value::Value;
-use consensus_bench_data::metric;
-use consensus_bench_judge::benchmark::split_row;
+use consensus_bench_compare::view::words::sanitize;
+use consensus_bench_compare::view::{Value, decision};
 use consensus_bench_table::quantity;
 
-use super::causes::describe_finding;
-use super::wording::sanitize;
 use crate::gate::prove::{ChangedCount, Proof, ProofVerdict, Role};
 use crate::report::{Finding, FindingVerdict, Tier, size_of_change};
 
@@ -18,27 +15,36 @@ const MAX_FILES: usize = 5;
 const MAX_COUNTS: usize = 6;
 const MAX_TIMINGS: usize = 3;
 
-/// Returns the verdict in a few words.
+/// Returns the decision. A change that the policy blocks has the words of every other command.
 pub(super) fn headline(proof: &Proof) -> String {
+    let of_report = decision(&proof.report());
     let describe = |gain: &Finding| {
-        let change = Value { finding: gain, is_count: false, causes: &[] }.change().unwrap_or_default();
-        format!("{} {}", measured_name(gain), format_signed_percent(change))
+        let change = Value { tier: Tier::Paired, finding: gain }.change().unwrap_or_default();
+        format!("{} ({})", measured_name(gain), format_signed_percent(change))
     };
     let gain = proof.gain().map(describe).unwrap_or_default();
-    match proof.verdict {
+    let protocol = sanitize(&proof.protocol);
+    let reason = match proof.verdict {
         ProofVerdict::Proven => {
-            format!("{gain}, no loss, and no violation in {} schedules", format_thousands(proof.schedules))
+            let schedules = format_thousands(proof.schedules);
+            return format!(
+                "Proven: {protocol} is better in {gain}, with no loss, and no violation in {schedules} schedules"
+            );
         }
-        ProofVerdict::Unsafe => "it violates a guarantee".into(),
-        ProofVerdict::Undecided if proof.same_program => "no executable code has changed".into(),
-        ProofVerdict::Undecided if proof.is_faster() && proof.possible_loss().is_some() => {
-            "faster, but a loss can't be ruled out".into()
+        ProofVerdict::Unsafe if proof.conformance.as_ref().is_some_and(|tests| !tests.failed.is_empty()) => {
+            return format!("Blocked: {protocol} fails its conformance tests");
         }
-        ProofVerdict::Undecided if proof.is_faster() => "faster, but not all checks were run".into(),
-        ProofVerdict::Undecided => "not shown to be faster".into(),
-        ProofVerdict::Worse if proof.is_faster() => "faster, but something else got worse".into(),
-        ProofVerdict::Worse => "it costs more".into(),
-    }
+        ProofVerdict::Unsafe | ProofVerdict::Worse if of_report.is_against_change => return of_report.line,
+        ProofVerdict::Unsafe => return format!("Blocked: {protocol} violates a guarantee"),
+        ProofVerdict::Worse => return format!("Blocked: {protocol} is worse"),
+        ProofVerdict::Undecided if proof.same_program => "has the same executable code as before",
+        ProofVerdict::Undecided if !proof.is_faster() => "is not shown to be better",
+        ProofVerdict::Undecided if proof.possible_loss().is_some() => {
+            "is better, but a loss is not ruled out"
+        }
+        ProofVerdict::Undecided => "is better, but not all checks were run",
+    };
+    format!("Not proven: {protocol} {reason}")
 }
 
 /// Returns a sentence for each result.
@@ -61,12 +67,15 @@ pub(super) fn sentences(proof: &Proof) -> Vec<String> {
 
 /// Describes the count or measured value that refuses the change, if any. Tests and schedules have their own sentences.
 fn describe_cause(proof: &Proof) -> Option<String> {
-    let counted = proof.worse_count().map(|worse| match worse.base.or(worse.head) {
-        Some(_) => format!("{} ({})", describe_count(&worse), sanitize(&worse.location)),
+    let counted = proof.worse_count().map(|worse| match worse.values {
+        Some(_) => format!("in {}, {}", worse.location, describe_count(&worse)),
         None => describe_count(&worse),
     });
     let cause = counted.or_else(|| {
-        Some(sanitize(&describe_finding(Tier::Paired, proof.worse_measurement().or(proof.possible_loss())?)))
+        let value =
+            Value { tier: Tier::Paired, finding: proof.worse_measurement().or(proof.possible_loss())? };
+        let remark = Some(value.remark()).filter(|remark| !remark.is_empty());
+        Some([value.describe()].into_iter().chain(remark).collect::<Vec<_>>().join("; "))
     })?;
     Some(format!("Reason: {cause}."))
 }
@@ -95,18 +104,10 @@ fn describe_speed(proof: &Proof) -> Option<String> {
     })
 }
 
-/// Returns the plain name of a cost, with its benchmark.
+/// Returns the word for a cost, with its row.
 pub(super) fn measured_name(finding: &Finding) -> String {
-    let labels = [
-        (metric::CPU_NS_PER_COMMIT, "CPU time per commit"),
-        (metric::THROUGHPUT_PER_S, "throughput"),
-        (metric::RESPONSE_NS_P50, "median latency"),
-        (metric::RESPONSE_NS_P99, "p99 latency"),
-    ];
-    let found = labels.into_iter().find(|(key, _)| key.name() == finding.metric);
-    let cost = found
-        .map_or_else(|| Value { finding, is_count: false, causes: &[] }.cost(), |(_, label)| label.into());
-    sanitize(&format!("{cost} in `{}`", split_row(&finding.row).0))
+    let value = Value { tier: Tier::Paired, finding };
+    format!("{} of {}", value.cost(), value.place())
 }
 
 fn describe_counts(proof: &Proof) -> Option<String> {
@@ -135,24 +136,13 @@ fn describe_counts(proof: &Proof) -> Option<String> {
 
 fn describe_count(count: &ChangedCount) -> String {
     let reason = count.reason.as_ref().map(|reason| sanitize(reason));
-    match (count.base.or(count.head), reason) {
-        (Some(_), None) => format!("{} {}", count.name, format_values(count)),
-        (Some(_), Some(reason)) => format!("{} {}, and {reason}", count.name, format_values(count)),
+    match (&count.values, reason) {
+        (Some(values), None) => format!("{} {values}", count.name),
+        (Some(values), Some(reason)) => format!("{} {values}, and {reason}", count.name),
         (None, reason) => {
             format!("{} ({}): {}", count.name, sanitize(&count.location), reason.unwrap_or_default())
         }
     }
-}
-
-/// Formats the values before and after the change.
-pub(super) fn format_values(count: &ChangedCount) -> String {
-    let value = |value: Option<f64>| {
-        value.map_or_else(
-            || quantity::NOTHING.into(),
-            |value| quantity::distinctly(value, count.base, count.head),
-        )
-    };
-    format!("{} → {}", value(count.base), value(count.head))
 }
 
 /// Returns whether a count that the protocol's guarantee depends on has fallen.
@@ -165,7 +155,7 @@ fn describe_schedules(proof: &Proof) -> Option<String> {
     let run = format_thousands(safety.judged as u64);
     let asked = format_thousands(proof.schedules);
     if let Some(first) = safety.findings.iter().find(|found| found.verdict == FindingVerdict::Unsafe) {
-        let reason = sanitize(first.reason.as_deref().unwrap_or_default());
+        let reason = sanitize(&first.details().unwrap_or_default());
         return Some(format!("Under random faults it violates a guarantee: {reason}."));
     }
     Some(match (safety.judged as u64) < proof.schedules {

@@ -6,7 +6,10 @@ use proptest::option;
 use proptest::prelude::*;
 
 use crate::gate::prove::samples::machine;
-use crate::report::*;
+use crate::released::*;
+use crate::report::{
+    FindingVerdict, GateVerdict, Report, Shift, SideDescription, Tier, TierStatus, VerdictEffect,
+};
 
 fn finding(row: &str, metric: &str, unit: &str, verdict: FindingVerdict) -> Finding {
     Finding {
@@ -59,7 +62,12 @@ fn report(tiers: Vec<TierReport>) -> GateReport {
 }
 
 /// Returns a report with nearly every kind of finding.
-pub(super) fn everything() -> GateReport {
+pub(super) fn everything() -> Report {
+    (&stored()).into()
+}
+
+/// Returns that report as an earlier release has stored it.
+pub(super) fn stored() -> GateReport {
     use FindingVerdict as Found;
     let unsafe_row = Finding {
         reason: Some("seed 17: replicas 0 and 2 differ at slot 7".into()),
@@ -133,9 +141,9 @@ pub(super) fn everything() -> GateReport {
 }
 
 /// Returns a passing report without findings.
-pub(super) fn pass() -> GateReport {
+pub(super) fn pass() -> Report {
     let tiers = vec![tier(Tier::Safety, 40.9, 13, Vec::new()), tier(Tier::Exact, 9.3, 1173, Vec::new())];
-    GateReport { base: None, ..report(tiers) }
+    (&GateReport { base: None, ..report(tiers) }).into()
 }
 
 /// Generates arbitrary text, and text with the special characters of the formats.

@@ -1,20 +1,20 @@
-//! Converts the findings on timings to the report and the errors of the tier. These are pure functions.
+//! Converts the findings on timings to the released outcome and the errors of the tier. These are pure functions.
 
 use consensus_bench_judge::Findings;
 use consensus_bench_judge::benchmark::split_row;
 use consensus_bench_paired::{ComparisonError, PairError, SideFailure};
 
 use crate::gate::options::{BASE, HEAD};
-use crate::gate::tiers::status_after_skipping;
 use crate::noise::Noise;
 use crate::policy::Policy;
-use crate::report::{Control, Finding, FindingVerdict, Tier, TierReport, TierStatus, VerdictEffect};
+use crate::released::{self, Control, empty_control};
+use crate::report::{FindingVerdict, TierReport, VerdictEffect};
 
 /// The result of a comparison.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ComparisonOutcome {
     /// A finding per protocol and metric.
-    pub findings: Vec<Finding>,
+    pub findings: Vec<released::Finding>,
     /// Empty, because the base is not compared with a copy of itself.
     pub control: Control,
     /// Additional notes for the report.
@@ -23,30 +23,9 @@ pub struct ComparisonOutcome {
 
 impl ComparisonOutcome {
     pub(super) fn of(found: &Findings, policy: &Policy) -> ComparisonOutcome {
-        let control = Control { judged: 0, alarms: Vec::new(), largest_shift: 0.0 };
-        let busy: Vec<String> = found.busy.iter().map(|one| format!("{} {}", one.row, one.metric)).collect();
-        let mut notes = found.timings.notes.clone();
-        notes.extend((!busy.is_empty()).then(|| {
-            let percent = 100.0 * policy.paired.run_delay;
-            format!(
-                "not judged, because threads waited for a core for {percent:.1} % of the time or more: {}",
-                busy.join(", ")
-            )
-        }));
-        ComparisonOutcome { findings: found.timings.findings.clone(), control, notes }
+        let released::TierReport { findings, notes, .. } = (&found.tier_of_timings(policy)).into();
+        ComparisonOutcome { findings, control: empty_control(), notes }
     }
-}
-
-/// Returns the tier's report.
-pub(in crate::gate) fn report_of_timings(found: &Findings, policy: &Policy) -> TierReport {
-    let ComparisonOutcome { findings, control, notes } = ComparisonOutcome::of(found, policy);
-    let late = found.failures.iter().filter(|(_, error)| *error == ComparisonError::OutOfTime);
-    let late: Vec<String> = late.map(|(row, _)| row.clone()).collect();
-    let status = match found.failures.iter().find(|(_, error)| matches!(error, ComparisonError::NoRoom(_))) {
-        Some((_, error)) => TierStatus::Failed { reason: error.to_string(), of_baseline: false },
-        None => status_after_skipping(Tier::Paired, &late, policy),
-    };
-    TierReport { status, findings, control: Some(control), notes, ..found.timings.clone() }
 }
 
 /// Applies what `calibrate noise` has measured, which never changes whether a regression blocks. An inconclusive
@@ -62,7 +41,7 @@ pub(in crate::gate) fn consider_noise(timings: &mut TierReport, noise: Option<&N
     for finding in &mut timings.findings {
         let known = noise
             .filter(|noise| noise.is_of(&policy.paired))
-            .and_then(|noise| noise.of(&finding.row, &finding.metric));
+            .and_then(|noise| noise.of(&finding.row, finding.metric_name()));
         match (finding.verdict, known) {
             (FindingVerdict::Inconclusive, Some(known))
                 if known.reason_not_to_block(finding.tolerance).is_none() => {}
@@ -72,7 +51,10 @@ pub(in crate::gate) fn consider_noise(timings: &mut TierReport, noise: Option<&N
             {
                 timings.notes.push(format!(
                     "{} {}: `calibrate noise` counted {} false alarms in {} comparisons on this machine",
-                    finding.row, finding.metric, known.false_alarms, known.windows
+                    finding.row,
+                    finding.metric_name(),
+                    known.false_alarms,
+                    known.windows
                 ));
             }
             _ => {}
@@ -114,6 +96,7 @@ pub(crate) fn pair_error(protocol: &str, failure: &ComparisonError) -> Option<Pa
 mod tests {
     use super::*;
     use crate::noise::{BenchNoise, NOISE_SCHEMA_VERSION};
+    use crate::report::Finding;
 
     /// Returns the effect of a blocking finding and the number of notes, on a machine with this many false alarms.
     fn considered(verdict: FindingVerdict, false_alarms: Option<usize>) -> (VerdictEffect, usize) {

@@ -51,7 +51,9 @@ pub(super) fn run(
         let mut findings = batch.findings(name, &explored, VerdictEffect::Block);
         // The run without assertions has already reported the schedules that were cut off.
         findings.retain(|one| one.verdict == FindingVerdict::Unsafe);
-        findings.iter_mut().flat_map(|one| &mut one.reason).for_each(|reason| *reason += REPRODUCE_SUFFIX);
+        let commands =
+            findings.iter_mut().flat_map(|one| &mut one.schedule).flat_map(|schedule| &mut schedule.repeat);
+        commands.for_each(|command| *command += REPRODUCE_SUFFIX);
         proof.safety.iter_mut().for_each(|report| report.findings.append(&mut findings));
         if !explored.findings.is_empty() {
             break;

@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use consensus_bench_compare::row_of;
-use consensus_bench_data::metric::{self, Key, Part, Variant};
+use consensus_bench_compare::view::Value;
+use consensus_bench_data::metric::{self, Key, Variant};
 use consensus_bench_data::results::{Better, Metric, Outcome};
 use consensus_bench_data::row::Row;
 use consensus_bench_process::child::ChildError;
@@ -19,22 +20,19 @@ use crate::report::{Finding, FindingVerdict, Tier, TierReport, VerdictEffect, ad
 /// The allowance for rounding errors in a ratio.
 const ROUNDING_TOLERANCE: f64 = 1e-9;
 
-/// The known counts, with their plain names and their roles.
-const KNOWN_COUNTS: [(&str, &str, Role); 14] = [
-    (metric::TOTAL_MESSAGES.name(), "messages", Role::Guarantee),
-    (metric::TOTAL_FLUSHES.name(), "flushes", Role::Guarantee),
-    (metric::TOTAL_LOG_WRITES.name(), "writes to the log", Role::Guarantee),
-    (metric::TOTAL_SIGNATURES.name(), "signatures", Role::Guarantee),
-    (metric::TOTAL_SIGNATURE_CHECKS.name(), "checks of signatures", Role::Guarantee),
-    (metric::MESSAGES_PER_COMMIT.name(), "messages between replicas", Role::Guarantee),
-    (metric::ROUNDS_PER_COMMIT.name(), "one-way delays", Role::Guarantee),
-    (metric::SYNCS_PER_COMMIT.name(), "flushes to disk", Role::Guarantee),
-    (metric::SIGNATURES_PER_COMMIT.name(), "signatures made", Role::Guarantee),
-    (metric::VERIFICATIONS_PER_COMMIT.name(), "signatures checked", Role::Guarantee),
-    (metric::MACS_PER_COMMIT.name(), "MACs created and verified", Role::Guarantee),
-    (metric::BYTES_PER_COMMIT.name(), "bytes between replicas", Role::Cost),
-    (metric::ALLOCATIONS_PER_COMMIT.name(), "allocations", Role::Cost),
-    (metric::ALLOCATED_BYTES_PER_COMMIT.name(), "bytes allocated", Role::Cost),
+/// The counts that guarantees depend on.
+const OF_GUARANTEES: [&Key; 11] = [
+    metric::TOTAL_MESSAGES,
+    metric::TOTAL_FLUSHES,
+    metric::TOTAL_LOG_WRITES,
+    metric::TOTAL_SIGNATURES,
+    metric::TOTAL_SIGNATURE_CHECKS,
+    metric::MESSAGES_PER_COMMIT,
+    metric::ROUNDS_PER_COMMIT,
+    metric::SYNCS_PER_COMMIT,
+    metric::SIGNATURES_PER_COMMIT,
+    metric::VERIFICATIONS_PER_COMMIT,
+    metric::MACS_PER_COMMIT,
 ];
 
 /// The significance of a count in a proof.
@@ -55,8 +53,8 @@ pub(in crate::gate) struct ChangedCount {
     pub(in crate::gate) role: Role,
     /// Scenario, cluster and load.
     pub(in crate::gate) location: String,
-    pub(in crate::gate) base: Option<f64>,
-    pub(in crate::gate) head: Option<f64>,
+    /// The values of base and head, if there are any.
+    pub(in crate::gate) values: Option<String>,
     pub(in crate::gate) verdict: FindingVerdict,
     pub(in crate::gate) reason: Option<String>,
     /// The number of other scenarios, clusters and loads in which the count changed.
@@ -69,7 +67,7 @@ pub(in crate::gate) fn changed_counts(counts: &TierReport) -> Vec<ChangedCount> 
     let mut changed: Vec<(usize, ChangedCount)> = Vec::new();
     // A row that the base lacks was not compared, and only gets a note.
     let is_told = |finding: &&Finding| {
-        let is_new_row = finding.verdict == FindingVerdict::New && finding.metric.is_empty();
+        let is_new_row = finding.verdict == FindingVerdict::New && finding.metric.is_none();
         !is_new_row
             && !varies(finding)
             && !is_per_message_type(finding)
@@ -78,19 +76,16 @@ pub(in crate::gate) fn changed_counts(counts: &TierReport) -> Vec<ChangedCount> 
     let mut told: Vec<&Finding> = counts.findings.iter().filter(is_told).collect();
     told.sort_by(|a, b| size_of_change(b).total_cmp(&size_of_change(a)));
     for finding in told {
-        let (location, metric) = split_metric(&finding.metric);
-        let known = KNOWN_COUNTS.iter().position(|(name, ..)| *name == metric);
-        let (name, role) = known.map_or((plain_name(&metric), Role::Cost), |index| {
-            (KNOWN_COUNTS[index].1.to_string(), KNOWN_COUNTS[index].2)
-        });
+        let value = Value { tier: Tier::Exact, finding };
+        let known =
+            finding.metric.as_ref().and_then(|key| OF_GUARANTEES.iter().position(|known| key.is(known)));
         let one = ChangedCount {
-            name,
-            role,
-            location: format!("{}{}{}", finding.row, if location.is_empty() { "" } else { ", " }, location),
-            base: finding.base,
-            head: finding.head,
+            name: if finding.metric.is_some() { value.cost() } else { "all counts of a scenario".into() },
+            role: if known.is_some() { Role::Guarantee } else { Role::Cost },
+            location: value.place(),
+            values: finding.base.or(finding.head).map(|_| value.sides_text().join(" → ")),
             verdict: finding.verdict,
-            reason: finding.reason.clone(),
+            reason: finding.details(),
             others: 0,
         };
         match changed.iter_mut().find(|(_, known)| known.name == one.name) {
@@ -98,7 +93,7 @@ pub(in crate::gate) fn changed_counts(counts: &TierReport) -> Vec<ChangedCount> 
                 *known = ChangedCount { others: known.others + 1, ..one };
             }
             Some((_, known)) => known.others += 1,
-            None => changed.push((known.unwrap_or(KNOWN_COUNTS.len()), one)),
+            None => changed.push((known.unwrap_or(OF_GUARANTEES.len()), one)),
         }
     }
     changed.sort_by_key(|(order, one)| (one.verdict != FindingVerdict::Unsafe, *order));
@@ -119,12 +114,7 @@ pub(super) fn note_on_variation(counts: &TierReport) -> Option<String> {
 /// Returns whether a finding counts a single message type. A change may send one type instead of another, so only their
 /// sum is judged.
 fn is_per_message_type(finding: &Finding) -> bool {
-    Key::parse(&finding.metric).is(metric::SENT_PER_COMMIT)
-}
-
-/// Returns a name for a metric that is not in `KNOWN_COUNTS`. An empty metric means the whole row.
-fn plain_name(metric: &str) -> String {
-    if metric.is_empty() { "all counts of a scenario".into() } else { metric.replace('_', " ") }
+    finding.metric.as_ref().is_some_and(|key| key.is(metric::SENT_PER_COMMIT))
 }
 
 fn badness(verdict: FindingVerdict) -> (bool, bool) {
@@ -134,15 +124,6 @@ fn badness(verdict: FindingVerdict) -> (bool, bool) {
 /// Returns whether a verdict on a count is against the change.
 pub(in crate::gate) fn is_worse(verdict: FindingVerdict) -> bool {
     matches!(verdict, FindingVerdict::Regressed | FindingVerdict::Missing | FindingVerdict::Unsafe)
-}
-
-/// Splits a metric's name into a description of its cluster and load, and the name of the count.
-fn split_metric(metric: &str) -> (String, String) {
-    let key = Key::parse(metric);
-    match key.part() {
-        Part::Cell { .. } | Part::Growth { .. } => (key.part().in_words(), key.at(Part::Whole).to_string()),
-        _ => (String::new(), metric.into()),
-    }
 }
 
 impl Gate<'_> {
@@ -229,7 +210,7 @@ fn below_floors(row: &str, base: &[Metric], head: &[Metric]) -> Vec<Finding> {
         let usual = value(base, key).unwrap_or(1.0).min(1.0);
         let now = value(head, plain).filter(|_| ratio.value < usual - ROUNDING_TOLERANCE)?;
         Some(Finding {
-            metric: plain.to_string(),
+            metric: Some(plain.clone()),
             better: Better::Lower,
             verdict: FindingVerdict::Unsafe,
             base: value(base, plain),
@@ -250,7 +231,7 @@ mod tests {
 
     fn finding(metric: &str, base: f64, head: f64, verdict: FindingVerdict) -> Finding {
         let about = Finding::about("cost/a", VerdictEffect::Block);
-        Finding { metric: metric.into(), verdict, base: Some(base), head: Some(head), ..about }
+        Finding { metric: Some(Key::parse(metric)), verdict, base: Some(base), head: Some(head), ..about }
     }
 
     #[test]
@@ -260,7 +241,7 @@ mod tests {
             ..finding("total_messages", 10.0, head, FindingVerdict::Improved)
         });
         let changed = changed_counts(&TierReport { findings: findings.into(), ..empty_report(Tier::Exact) });
-        assert_eq!((changed[0].head, changed[0].others), (Some(5.0), 2));
+        assert_eq!((changed[0].values.as_deref(), changed[0].others), (Some("10 → 5"), 2));
     }
 
     #[test]
@@ -275,13 +256,19 @@ mod tests {
         let told: Vec<String> = changed
             .iter()
             .map(|one| {
-                format!("{}, {}: {:?} {:?}, {} more", one.name, one.location, one.base, one.head, one.others)
+                format!(
+                    "{}, {}: {}, {} more",
+                    one.name,
+                    one.location,
+                    one.values.as_ref().unwrap(),
+                    one.others
+                )
             })
             .collect();
         insta::assert_snapshot!(told.join("\n"), @r"
-        messages between replicas, cost/a, lan replicas 5 clients 1: Some(16.0) Some(17.0), 1 more
-        allocations, cost/a, lan replicas 3 clients 1: Some(9.0) Some(8.0), 0 more
-        crash recovery ns, cost/a: Some(3.0) Some(2.0), 0 more
+        messages/commit, cost/a (lan replicas 5 clients 1): 16 → 17, 1 more
+        allocations/commit, cost/a (lan replicas 3 clients 1): 9 → 8, 0 more
+        recovery, cost/a (crash): 3 → 2, 0 more
         ");
     }
 

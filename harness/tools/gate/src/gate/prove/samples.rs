@@ -1,10 +1,11 @@
 //! Sample proofs for the tests of verdicts and formats.
 
+use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::{Better, Machine};
 
-use super::{Conformance, FailedTest, PROOF_SCHEMA_VERSION, Proof, ProofVerdict};
+use super::{Conformance, FailedTest, Proof, ProofVerdict};
 use crate::report::{
-    Finding, FindingVerdict, Shift, SideDescription, Tier, TierReport, TierStatus, VerdictEffect,
+    Finding, FindingVerdict, Shift, SideDescription, Tier, TierReport, VerdictEffect, empty_report,
 };
 
 pub(in crate::gate) fn machine() -> Machine {
@@ -20,20 +21,12 @@ pub(in crate::gate) fn machine() -> Machine {
 }
 
 fn tier(tier: Tier, judged: usize, findings: Vec<Finding>) -> TierReport {
-    TierReport {
-        tier,
-        status: TierStatus::Ran,
-        seconds: 1.0,
-        judged,
-        findings,
-        control: None,
-        notes: Vec::new(),
-    }
+    TierReport { seconds: 1.0, judged, findings, ..empty_report(tier) }
 }
 
 fn measured(metric: &str, unit: &str, base: f64, relative: f64, verdict: FindingVerdict) -> Finding {
     Finding {
-        metric: metric.into(),
+        metric: Some(Key::parse(metric)),
         unit: unit.into(),
         better: if metric == "throughput_per_s" { Better::Higher } else { Better::Lower },
         verdict,
@@ -65,7 +58,6 @@ fn speed(verdict: FindingVerdict, relative: f64) -> TierReport {
 pub(in crate::gate) fn proven() -> Proof {
     let side = |name: &str, commit: &str| SideDescription { name: name.into(), commit: Some(commit.into()) };
     Proof {
-        schema_version: PROOF_SCHEMA_VERSION,
         verdict: ProofVerdict::Undecided,
         protocol: "raft-rs".into(),
         implementation: "raft 0.7.0 (TiKV)".into(),
@@ -99,7 +91,7 @@ pub(in crate::gate) fn with_cpu_time(verdict: FindingVerdict, relative: f64) -> 
 
 pub(in crate::gate) fn with_count(metric: &str, base: f64, head: f64, verdict: FindingVerdict) -> Proof {
     let finding = Finding {
-        metric: format!("lan_replicas_3_clients_1_{metric}"),
+        metric: Some(Key::parse(&format!("lan_replicas_3_clients_1_{metric}"))),
         better: Better::Lower,
         verdict,
         base: Some(base),

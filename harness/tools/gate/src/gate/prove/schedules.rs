@@ -42,7 +42,7 @@ pub(super) fn run(
             Ok(of_base) => {
                 let found = again.findings(name, &of_base, VerdictEffect::Block);
                 if let Some(first) = found.iter().find(|found| found.verdict == FindingVerdict::Unsafe) {
-                    return Err(unsafe_base_error(first.reason.as_deref().unwrap_or_default()));
+                    return Err(unsafe_base_error(&first.details().unwrap_or_default()));
                 }
                 let run = of_base.schedules;
                 proof

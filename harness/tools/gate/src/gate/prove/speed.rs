@@ -7,7 +7,6 @@ use consensus_bench_judge::{CompareOptions, Pairing, RuleOverrides};
 use super::verdict::Proof;
 use crate::gate::error::GateError;
 use crate::gate::listings::Listings;
-use crate::gate::paired::judging::report_of_timings;
 use crate::gate::sides::BuiltPrograms;
 use crate::gate::tiers::Gate;
 use crate::policy::row;
@@ -31,8 +30,7 @@ impl Gate<'_> {
         let mut found = self.compare_timings(built, progress)?;
         let is_change =
             |one: &Finding| matches!(one.verdict, FindingVerdict::Improved | FindingVerdict::Regressed);
-        let is_cpu =
-            |one: &Finding| one.row == row(&proof.protocol) && one.metric == CPU_NS_PER_COMMIT.name();
+        let is_cpu = |one: &Finding| one.row == row(&proof.protocol) && one.is_on(CPU_NS_PER_COMMIT);
         let has_changed =
             proof.counts.iter().flat_map(|counts| &counts.findings).chain(found.iter()).any(is_change);
         if let Some(cpu) = found.timings.findings.iter_mut().find(|one| is_cpu(one) && !has_changed) {
@@ -50,6 +48,6 @@ impl Gate<'_> {
                 .findings
                 .extend(closer.iter().filter(|one| one.verdict == FindingVerdict::Unsafe).cloned());
         }
-        Ok(report_of_timings(&found, &self.options.policy))
+        Ok(found.tier_of_timings(&self.options.policy))
     }
 }

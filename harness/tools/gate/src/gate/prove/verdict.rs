@@ -9,20 +9,18 @@ use super::conformance::Conformance;
 use super::counts::{ChangedCount, changed_counts, is_worse};
 use super::library::Library;
 use crate::report::{
-    Finding, FindingVerdict, SideDescription, TierReport, VerdictEffect, size_of_change, worsening_of,
+    Finding, FindingVerdict, Report, Scope, SideDescription, TierReport, VerdictEffect, size_of_change,
+    worsening_of,
 };
 
-/// Version of the schema of [`Proof`].
+/// Version of the schema of a proof's JSON.
 pub const PROOF_SCHEMA_VERSION: u32 = 1;
 /// The p-value from which an inconclusive count is a possible loss.
 const UNLIKELY_P: f64 = 0.001;
-const CPU_TIME: &str = metric::CPU_NS_PER_COMMIT.name();
 
 /// The results for a change to one protocol. A missing result was not checked, because an earlier check had decided.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Proof {
-    /// [`PROOF_SCHEMA_VERSION`] of the writer.
-    pub schema_version: u32,
     /// The verdict.
     pub verdict: ProofVerdict,
     /// The protocol, by its name in the suite.
@@ -102,6 +100,12 @@ impl Proof {
         Proof { verdict, ..self }
     }
 
+    /// Returns the tiers that ran as a report.
+    pub(in crate::gate) fn report(&self) -> Report {
+        let tiers = [&self.safety, &self.counts, &self.speed].into_iter().flatten().cloned().collect();
+        Report { scope: Scope::Programs, ..Report::new(Some(self.base.clone()), self.head.clone(), tiers) }
+    }
+
     /// Returns the findings of violated guarantees.
     pub(super) fn violations(&self) -> impl Iterator<Item = &Finding> {
         let tiers = [&self.counts, &self.safety, &self.speed].into_iter().flatten();
@@ -135,7 +139,7 @@ impl Proof {
 
     /// Returns the finding on the CPU time of `commit`, which is the first benchmark.
     pub(in crate::gate) fn cpu_time(&self) -> Option<&Finding> {
-        self.speed.as_ref()?.findings.iter().find(|finding| finding.metric == CPU_TIME)
+        self.speed.as_ref()?.findings.iter().find(|finding| finding.is_on(metric::CPU_NS_PER_COMMIT))
     }
 
     /// Returns the largest gain of a timing, or else of a count. A gain in the CPU time of `commit` comes first.
@@ -165,7 +169,7 @@ impl Proof {
         let mut all = timings.clone().chain(counts);
         let is_open = |one: &Finding| one.verdict == FindingVerdict::Inconclusive;
         all.find(|one| is_open(one) && worsening_of(one) > Some(one.tolerance))
-            .or_else(|| timings.find(|one| is_open(one) && one.metric.is_empty()))
+            .or_else(|| timings.find(|one| is_open(one) && one.metric.is_none()))
     }
 
     /// Returns whether all schedules and tests were run without a violation.
@@ -213,7 +217,11 @@ mod tests {
         let verdict = |of_commit, change| {
             let mut proof = samples::with_cpu_time(of_commit, change);
             let gain = samples::proven().cpu_time().unwrap().clone();
-            let gain = Finding { row: "snapshot/raft-rs".into(), metric: "total_cpu_ns".into(), ..gain };
+            let gain = Finding {
+                row: "snapshot/raft-rs".into(),
+                metric: Some(metric::Key::parse("total_cpu_ns")),
+                ..gain
+            };
             proof.speed.as_mut().unwrap().findings.push(gain);
             proof.judged().verdict
         };

@@ -1,11 +1,11 @@
-//! A comparison with the results of running both programs interleaved. Only these results decide the verdicts on
-//! timings; the stored numbers are shown for reference.
+//! The released form of a comparison of stored results, which is also its JSON. Only the results of running both programs
+//! interleaved decide its verdicts on timings; the stored numbers are there for reference.
 
 use consensus_bench_data::results::Class;
-use consensus_bench_process::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION};
+use consensus_bench_judge::report::{Demands, Objection, Scope, exit_code};
 use serde::{Deserialize, Serialize};
 
-use super::{ComparedRow, Comparison, ONLY_IN_BASE_NOTE, RelativeChange, Verdict};
+use super::{ComparedRow, Comparison, RelativeChange, Verdict};
 
 /// The maximum number of rows that one line names.
 const MAX_ROWS_NAMED: usize = 3;
@@ -49,6 +49,22 @@ pub struct RanMetric {
     pub verdict: Verdict,
 }
 
+/// Returns the only side that has a metric, if a row's note says so. The released row has no field for that.
+pub(crate) fn only_side_in(note: &str) -> Option<&str> {
+    note.strip_suffix(" has it")?.rsplit_once(": only the ").map(|(_, side)| side)
+}
+
+/// Returns the names of the head's rows in which a regression could have been missed.
+pub fn rows_not_compared(judged: &JudgedComparison) -> Vec<&str> {
+    let Comparison { rows, refused, only_in_b, .. } = &judged.comparison;
+    let open = rows.iter().filter(|row| !judged.is_compared(row)).map(|row| &row.name);
+    // These rows were only run side by side.
+    let is_deferred = |name: &String| rows.iter().all(|row| row.name != *name);
+    let not_run = judged.side_by_side.iter().filter(|ran| !ran.is_fully_judged() && is_deferred(&ran.name));
+    let others = not_run.map(|ran| &ran.name).chain(refused.iter().map(|row| &row.name)).chain(only_in_b);
+    open.chain(others).map(String::as_str).collect()
+}
+
 impl RanRow {
     fn is_fully_judged(&self) -> bool {
         !self.metrics.is_empty() && self.why_not.is_none()
@@ -89,23 +105,14 @@ impl JudgedComparison {
         let is_counted = row.metrics.iter().all(|metric| metric.class == Class::Exact);
         is_counted
             && !row.metrics.is_empty()
-            && !row.notes.iter().any(|note| note.ends_with(ONLY_IN_BASE_NOTE))
+            && !row.notes.iter().any(|note| only_side_in(note) == Some("base"))
     }
 
     /// Returns one line that names the head's rows in which a regression could have been missed, or `None` if there are
     /// none. Rows that only the base has are ignored, because they were not requested.
     pub fn not_compared(&self) -> Option<String> {
-        let Comparison { rows, refused, only_in_b, .. } = &self.comparison;
-        let open = rows.iter().filter(|row| !self.is_compared(row)).map(|row| &row.name);
-        // These rows were only run side by side.
-        let is_deferred = |name: &String| rows.iter().all(|row| row.name != *name);
-        let not_run = self.side_by_side.iter().filter(|ran| !ran.is_fully_judged() && is_deferred(&ran.name));
-        let names: Vec<&str> = open
-            .chain(not_run.map(|ran| &ran.name))
-            .chain(refused.iter().map(|row| &row.name))
-            .chain(only_in_b)
-            .map(String::as_str)
-            .collect();
+        let Comparison { refused, only_in_b, .. } = &self.comparison;
+        let names = rows_not_compared(self);
         let more = match names.len() {
             0 => return None,
             1..=MAX_ROWS_NAMED => String::new(),
@@ -127,12 +134,16 @@ impl JudgedComparison {
     pub fn exit_code(&self, fail_on_regression: bool) -> u8 {
         let judged = self.verdicts().any(|verdict| verdict != Verdict::Unknown);
         let lost = self.side_by_side.iter().any(|row| row.lost_program);
-        match () {
-            () if self.comparison.rows.is_empty() && !judged => EXIT_BASELINE,
-            () if fail_on_regression && self.has_regressed() => EXIT_REGRESSION,
-            () if !judged && (lost || fail_on_regression) => EXIT_BASELINE,
-            () if fail_on_regression && self.not_compared().is_some() => EXIT_BASELINE,
-            () => EXIT_OK,
-        }
+        let objections = [
+            (self.has_regressed(), Objection::Loss),
+            (!judged && (lost || self.comparison.rows.is_empty()), Objection::NoBaseline),
+            (!judged || self.not_compared().is_some(), Objection::Gap),
+        ];
+        let demands = Demands { fails_on_regression: fail_on_regression, is_strict: false };
+        exit_code(
+            objections.into_iter().filter_map(|(applies, objection)| applies.then_some(objection)),
+            Scope::Stored,
+            demands,
+        )
     }
 }

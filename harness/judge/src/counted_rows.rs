@@ -1,0 +1,117 @@
+//! Compares rows of a scenario in virtual time that both sides have already counted. Stored results have such rows, and so has the gate,
+//! because the programs of earlier releases can only run a whole scenario.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use consensus_bench_data::exact_values::{exact_metrics, row_of};
+use consensus_bench_data::metric::{self, Key};
+use consensus_bench_data::results::Better;
+use consensus_bench_data::row::Row;
+use consensus_bench_paired::counted_side::{Counted, CountedSide};
+use consensus_bench_paired::counts::Values;
+use consensus_bench_paired::{BASE, HEAD, SideSetup};
+use consensus_bench_run::workloads::PLAIN_SEED;
+
+use crate::pairing::OTHER_HARNESS;
+use crate::policy::Policy;
+use crate::report::{FindingVerdict, Tier, TierReport, VerdictEffect};
+use crate::seeds::SeededRow;
+
+/// Judges the counts of a row of each side. A side's program confirms a difference under fresh seeds, if it is at hand.
+pub fn compare_rows(
+    rows: [&Row; 2],
+    programs: [Option<&Path>; 2],
+    has_other_harness: bool,
+    policy: &Policy,
+) -> TierReport {
+    let setups = [BASE, HEAD].map(|side| {
+        let Row { protocol, settings, .. } = rows[side];
+        Some(SideSetup {
+            program: programs[side]?.into(),
+            protocol: protocol.clone(),
+            settings: settings.clone(),
+        })
+    });
+    let report = judge_row_counts(
+        rows,
+        setups.each_ref().map(|setup| setup.as_ref().map(CountedSide::Program)),
+        policy,
+    );
+    if has_other_harness { across_harnesses(report) } else { report }
+}
+
+/// Returns a report on rows that different harnesses have counted. Their allocated bytes include the simulator's buffers, so
+/// a change of those is inconclusive.
+fn across_harnesses(mut report: TierReport) -> TierReport {
+    for finding in &mut report.findings {
+        let is_of_bytes = finding
+            .metric
+            .as_ref()
+            .is_some_and(|key| key.has_quantity_of(metric::ALLOCATED_BYTES_PER_COMMIT));
+        if is_of_bytes && matches!(finding.verdict, FindingVerdict::Regressed | FindingVerdict::Improved) {
+            finding.verdict = FindingVerdict::Inconclusive;
+            finding.effect = VerdictEffect::Warn;
+            finding.reason = Some("it includes the buffers of two different simulators".into());
+        }
+    }
+    report.notes.push(OTHER_HARNESS.into());
+    report
+}
+
+/// Judges the exact metrics of two rows of a scenario. A side is `None` if its program is not at hand.
+fn judge_row_counts(rows: [&Row; 2], sides: [Option<CountedSide<'_>>; 2], policy: &Policy) -> TierReport {
+    let counted = Counted::Row(&rows[HEAD].plan);
+    let mut row = SeededRow { tier: Tier::Exact, name: row_of(rows[HEAD]), sides, counted, policy };
+    let plain = rows.map(exact_metrics);
+    let directions: BTreeMap<&Key, Better> =
+        rows[HEAD].metrics.iter().map(|one| (&one.key, one.better)).collect();
+    // A change may send one type of message instead of another, so a type that is gone is no loss.
+    let is_kept = |key: &Key| !key.is(metric::SENT_PER_COMMIT) || directions.contains_key(key);
+    let metrics =
+        rows[BASE].metrics.iter().filter(|one| plain[BASE].contains_key(one.key.name()) && is_kept(&one.key));
+    let rules =
+        row.rules(metrics.map(|one| (one.key.name(), *directions.get(&one.key).unwrap_or(&one.better))));
+    if rules.keys().all(|metric| plain[BASE].get(metric) == plain[HEAD].get(metric)) {
+        return TierReport { notes: Vec::new(), ..row.equal(&plain[BASE], &rules) };
+    }
+    let again =
+        sides.map(|side| Some(side?.count(counted, &[PLAIN_SEED]).ok()?.first()?.costs()?.counts.clone()));
+    // A kept program no longer stands for its row if a file that it reads has changed, such as a replica program.
+    let reproduces = |side: usize| {
+        let is_nearer = |now: &Values, metric: &String| {
+            let distances =
+                plain.each_ref().map(|stored| Some((stored.get(metric)? - now.get(metric)?).abs()));
+            distances[side].zip(distances[HEAD - side]).is_none_or(|(own, other)| own <= other)
+        };
+        let values = |metric| plain[BASE].get(metric).zip(plain[HEAD].get(metric));
+        let mut suspects = rules
+            .iter()
+            .filter(|(metric, rule)| values(*metric).is_some_and(|(base, head)| rule.matters(*base, *head)));
+        again[side].as_ref().is_some_and(|now| suspects.all(|(metric, _)| is_nearer(now, metric)))
+    };
+    row.sides = match [BASE, HEAD].map(reproduces) {
+        // Any version of the protocol shows how far seeds move its counts.
+        [false, false] => [None, sides[HEAD].filter(|_| again[HEAD].is_some())],
+        usable => [BASE, HEAD].map(|side| sides[side].filter(|_| usable[side])),
+    };
+    row.simulate(plain.each_ref(), rules)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::report::{Finding, empty_report};
+
+    #[test]
+    fn across_harnesses_only_allocated_bytes_are_inconclusive() {
+        let findings = ["allocated_bytes_per_commit", "allocations_per_commit"].map(|name| Finding {
+            metric: Some(Key::parse(&format!("lan_replicas_13_clients_64_{name}"))),
+            verdict: FindingVerdict::Regressed,
+            ..Finding::about("wan/a", VerdictEffect::Block)
+        });
+        let report = across_harnesses(TierReport { findings: findings.into(), ..empty_report(Tier::Exact) });
+        let effects: Vec<_> = report.findings.iter().map(|finding| finding.effect).collect();
+        assert_eq!(effects, [VerdictEffect::Warn, VerdictEffect::Block]);
+    }
+}

@@ -1,0 +1,22 @@
+//! What every view of a [report](consensus_bench_judge::report::Report) says: the decision, then each cause once, and then
+//! the next step. The terminal's view is here too.
+
+mod causes;
+mod decision;
+mod details;
+mod grid;
+mod next_step;
+mod terminal;
+mod value;
+pub mod words;
+
+#[cfg(test)]
+mod tests;
+
+pub use causes::{Cause, causes};
+pub use decision::{Decision, decision};
+pub use details::{Listing, listings};
+pub use grid::{grid, legend};
+pub use next_step::{Paste, Step, next_steps};
+pub use terminal::{full_text, screen};
+pub use value::{Value, values, verdict_of};

@@ -1,0 +1,82 @@
+//! The grid, which has a line for each protocol and a column for each kind of cost.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use consensus_bench_judge::report::{FindingVerdict, Report, Tier};
+use consensus_bench_table::quantity::NOTHING;
+use consensus_bench_table::{Cell, Table, distinct};
+
+use super::value::{Value, values, verdict_of};
+use super::words::{Column, INCONCLUSIVE_MARK, sanitize, verdict_name};
+use crate::Verdict;
+
+/// The verdict and the text of each line of a cell.
+type Lines = Vec<(Verdict, String)>;
+
+fn cells(report: &Report) -> BTreeMap<(&str, Column), Lines> {
+    let busy = report.busy.iter().map(|finding| Value { tier: Tier::Paired, finding });
+    let mut cells = BTreeMap::<_, Vec<Value<'_>>>::new();
+    for value in values(report).filter(Value::is_cost).chain(busy) {
+        let Some(key) = value.cost_key() else { continue };
+        cells.entry((value.finding.row.without_benchmark(), Column::of(key))).or_default().push(value);
+    }
+    cells.into_iter().map(|(place, values)| (place, lines_of(&values))).collect()
+}
+
+/// Returns the largest loss and the largest gain. Without either, it returns what the values have in common.
+fn lines_of(values: &[Value<'_>]) -> Lines {
+    let measured = values.iter().filter(|value| value.finding.base.is_some());
+    let largest = |verdict| {
+        measured.clone().filter(move |value| value.finding.verdict == verdict).min_by(|a, b| a.by_size(b))
+    };
+    let changed = |value: &Value<'_>, word: &str| {
+        (verdict_of(value.finding), format!("{} {word}", value.change_text()))
+    };
+    let changes = [FindingVerdict::Regressed, FindingVerdict::Improved].into_iter().filter_map(largest);
+    let lines: Lines = changes.map(|value| changed(value, verdict_name(value.finding))).collect();
+    let mut passed = values.iter().filter(|value| value.finding.verdict == FindingVerdict::Passed).peekable();
+    match largest(FindingVerdict::Inconclusive) {
+        _ if !lines.is_empty() => lines,
+        Some(open) => vec![changed(open, INCONCLUSIVE_MARK)],
+        None if passed.peek().is_none() => vec![(Verdict::Unknown, NOTHING.into())],
+        None => vec![(Verdict::Same, if passed.all(Value::is_equal) { "equal" } else { "ok" }.into())],
+    }
+}
+
+/// Returns the grid. `corner` is the heading of the lines' names, and `render` makes a cell of its lines.
+pub fn grid(report: &Report, corner: &str, render: impl Fn(&[(Verdict, String)]) -> Cell) -> Table {
+    let cells = cells(report);
+    let columns: BTreeSet<Column> = cells.keys().map(|(_, column)| *column).collect();
+    let heads: Vec<&str> = [corner].into_iter().chain(columns.iter().map(|column| column.name())).collect();
+    let in_order = report.findings().chain(&report.busy).map(|finding| finding.row.without_benchmark());
+    let lines = distinct(in_order)
+        .into_iter()
+        .filter(|line| columns.iter().any(|&column| cells.contains_key(&(*line, column))));
+    Table::new(&heads).with_rows(lines.map(|line| {
+        let of_line = columns
+            .iter()
+            .map(|&column| cells.get(&(line, column)).map(|lines| render(lines)).unwrap_or_default());
+        [Cell::from(sanitize(line))].into_iter().chain(of_line).collect::<Vec<_>>()
+    }))
+}
+
+/// Returns the sentences that explain the grid, or an empty text if there is no grid.
+pub fn legend(report: &Report) -> String {
+    let cells = cells(report);
+    let has = |is_meant: &dyn Fn(Verdict, &str) -> bool| {
+        cells.values().flatten().any(|(verdict, text)| is_meant(*verdict, text))
+    };
+    let is_untimed = |value: Value<'_>| !value.is_count() && value.is_equal() && value.finding.base.is_none();
+    let sentences = [
+        (has(&|verdict, _| verdict != Verdict::Same), "A cell has the largest change of any benchmark."),
+        (has(&|_, text| text == "ok"), "ok: no loss beyond the tolerance."),
+        (has(&|verdict, text| verdict == Verdict::Unknown && text != NOTHING), "?: inconclusive."),
+        (!report.busy.is_empty(), "Some timings are left out, because other programs used the cores."),
+        (values(report).any(is_untimed), "Where both sides are the same program, nothing was timed."),
+    ];
+    sentences
+        .into_iter()
+        .filter_map(|(applies, sentence)| applies.then_some(sentence))
+        .collect::<Vec<_>>()
+        .join(" ")
+}

@@ -1,0 +1,97 @@
+//! What to do next about a report.
+
+use consensus_bench_data::escape::{as_typed, printable};
+use consensus_bench_judge::report::{FindingVerdict, Objection, Report, Scope, Tier};
+use consensus_bench_process::exit::EXIT_OK;
+use consensus_bench_process::output::with_own_command;
+use consensus_bench_run::workloads::CodePath;
+
+use super::value::{Value, values};
+use super::words::sanitize;
+
+/// The command that measures one workload alone if its row is appended.
+const COMMAND_FOR_WORKLOAD: &str = "cargo bench --bench paths -- --exact";
+
+/// A sentence, with the text that it asks the reader to paste.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Step {
+    /// The sentence.
+    pub text: String,
+    /// The text to paste, which is never wrapped.
+    pub paste: Option<Paste>,
+}
+
+/// A text to paste.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Paste {
+    /// The language, as Markdown names it.
+    pub language: &'static str,
+    /// The text.
+    pub text: String,
+}
+
+impl Step {
+    fn plain(text: &str) -> Step {
+        Step { text: sanitize(text), paste: None }
+    }
+
+    fn with(text: &str, language: &'static str, paste: &str) -> Step {
+        let lines: Vec<String> = paste.lines().map(printable).collect();
+        Step { paste: Some(Paste { language, text: lines.join("\n") }), ..Step::plain(text) }
+    }
+}
+
+/// Returns the next steps, which are none if nothing is left to do.
+pub fn next_steps(report: &Report) -> Vec<Step> {
+    let blocking = || values(report).filter(Value::is_blocking);
+    let mut steps = Vec::new();
+    if report.has(Objection::Violation) {
+        steps.push(Step::plain("Fix the bug."));
+    }
+    if report.has(Objection::Failure) {
+        steps.push(Step::plain("Repair the benchmark that fails."));
+    }
+    if blocking().any(|value| value.objection() == Some(Objection::Loss)) {
+        steps.push(step_for_loss(report));
+    }
+    if report.has(Objection::Absence) {
+        steps.push(Step::plain("Restore what is missing."));
+    }
+    for tier in [Tier::Exact, Tier::Instructions] {
+        if blocking().any(|value| value.tier == tier && value.objection() == Some(Objection::Outdated)) {
+            let command = with_own_command(format!("cargo consensus-bench baseline {tier}"));
+            steps.push(Step::with("Renew the committed counts, and commit the file:", "sh", &command));
+        }
+    }
+    if steps.is_empty() && report.exit_code() != EXIT_OK {
+        steps.push(Step::plain("Resolve what prevents a verdict, and run the command again."));
+    }
+    if steps.is_empty() && report.findings().any(|finding| finding.verdict == FindingVerdict::Declared) {
+        steps.push(Step::plain("Review what the change declares or accepts, before you merge it."));
+    }
+    steps.extend(
+        report.entry.iter().map(|entry| Step::with(&format!("Or, {}:", entry.purpose), "toml", &entry.text)),
+    );
+    steps.extend(report.advice.iter().map(|advice| Step::plain(advice)));
+    if let Some(first) = steps.first_mut() {
+        first.text.insert_str(0, "Next step: ");
+    }
+    steps
+}
+
+/// Returns the step for losses, with the command that measures the largest one alone.
+fn step_for_loss(report: &Report) -> Step {
+    let is_workload = |value: &Value<'_>| CodePath::named(value.finding.row.benchmark()).is_some();
+    let is_gate = report.scope == Scope::Gate;
+    let command = if is_gate { Some(COMMAND_FOR_WORKLOAD) } else { report.command_for_row.as_deref() };
+    let losses = values(report).filter(|value| value.is_cost() && value.objection() == Some(Objection::Loss));
+    let largest = losses.filter(|value| !is_gate || is_workload(value)).min_by(Value::by_size);
+    match command.zip(largest) {
+        Some((command, largest)) => Step::with(
+            "Remove the loss. This command measures its benchmark alone:",
+            "sh",
+            &format!("{command} {}", as_typed(&sanitize(&largest.finding.row))),
+        ),
+        None => Step::plain("Remove the loss."),
+    }
+}
