@@ -105,7 +105,11 @@ fn forwarding(first: &str) -> String {
 }
 
 fn reported(output: &Output) -> (Option<i32>, String) {
-    (output.status.code(), text(&output.stdout) + &text(&output.stderr))
+    // Only a slow machine gets the lines on the progress.
+    let is_progress = |line: &str| line.contains("estimates its time") || line.starts_with("after ");
+    let errors: String =
+        text(&output.stderr).split_inclusive('\n').filter(|line| !is_progress(line)).collect();
+    (output.status.code(), text(&output.stdout) + &errors)
 }
 
 fn counts_of_one_row(counts: &str, row: &str) -> String {
@@ -502,7 +506,10 @@ fn a_base_that_lacks_a_scenario_is_compared_without_it() {
     repository.write("ci/policy.toml", policy);
     repository.commit();
     let (code, reported) = repository.gate("--tier exact --base HEAD --counts-of-base");
-    assert!(code == Some(0) && reported.starts_with("Passed: no change was found"), "{reported}");
+    assert!(
+        code == Some(0) && reported.starts_with("Passed: the base has nothing to compare cost/raft-rs with"),
+        "{reported}"
+    );
     let reported = reported.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(reported.contains("the base's program can't run the scenario `cost`"), "{reported}");
     assert!(!reported.contains("scenario `mine`"), "{reported}");
