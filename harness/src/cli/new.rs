@@ -130,8 +130,9 @@ fn make_package(asked: &Path, source: Option<&str>, template: Template) -> Resul
     let workflows = WORKFLOWS.map(|(file, text)| (top.join(file), fill_workflow_folder(text, &place)));
     let mut files: Vec<(PathBuf, String)> = texts.into_iter().chain(workflows).collect();
     for (file, text) in &mut files {
-        // `--protocol NAME` in the README is a placeholder for the reader, so it is kept.
-        *text = text.replace("--protocol NAME", "--protocol \0").replace("NAME", &name).replace('\0', "NAME");
+        // `--protocol NAME` in the README is a placeholder for the reader, and `_NAME` ends a variable, so both are kept.
+        let kept = text.replace("--protocol NAME", "--protocol \0").replace("_NAME", "_\0");
+        *text = kept.replace("NAME", &name).replace('\0', "NAME");
         *text = text.replace("CRATE", &name.replace('-', "_"));
         if file.ends_with(MANIFEST) {
             *text = template.add_dependencies(text).unwrap_or_else(|| text.clone());
@@ -399,6 +400,7 @@ mod tests {
         let within = read(folder.path().join("library").join(workflow));
         assert!(!folder.path().join("library/of mine/bench/.github").exists());
         assert!(alone.contains("hashFiles('Cargo.lock')") && !alone.contains("working-directory"), "{alone}");
+        assert!(alone.contains("$GITHUB_EVENT_NAME"), "{alone}");
         assert!(within.contains("hashFiles('of mine/bench/Cargo.lock')"), "{within}");
         assert!(within.contains("working-directory: \"of mine/bench\"\n"), "{within}");
         // A second suite in the same repository leaves the workflows unchanged.
