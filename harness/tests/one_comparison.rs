@@ -14,7 +14,7 @@ use std::sync::Arc;
 use consensus_bench::suite::Suite;
 use consensus_bench::{bench, cli};
 use consensus_bench_judge::benchmark::LOOPS;
-use consensus_bench_load::reference::Reference;
+use consensus_bench_load::reference::{KEPT, Reference};
 use serde_json::Value;
 
 include!("../../protocols/consensus-bench-protocol/example.rs");
@@ -22,6 +22,8 @@ include!("../../protocols/consensus-bench-protocol/example.rs");
 /// The variable that makes this program a side, and the variable of a side's child processes.
 const SIDE: &str = "SIDE";
 const CHILD: &str = consensus_bench_process::child::VARIABLE;
+/// The setting of the side that fails with five replicas, and violates a guarantee with thirteen.
+const KEPT_IF_BROKEN: f64 = 257.0;
 /// No timing decides anything here: CPU times have a wide tolerance, and the others are ignored.
 const POLICY: &str = r#"
 build = { arguments = [], program = "starter" }
@@ -61,9 +63,10 @@ impl Protocol for Known {
     }
 
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
+        let is_broken = spec.settings.get(&KEPT) == KEPT_IF_BROKEN;
         match spec.replicas {
-            5 if is_side("broken") => Err(LaunchError::Library("it never starts".into())),
-            13 if is_side("broken") => {
+            5 if is_broken => Err(LaunchError::Library("it never starts".into())),
+            13 if is_broken => {
                 Ok(Replicas::new(DriverOptions::of(&PrimaryBackup.descriptor()), |boot: Boot<Command>| {
                     Ok(Forking(Backup {
                         id: boot.id,
@@ -92,10 +95,6 @@ impl Replica for Forking {
         }
         self.0.step(now, input, effects);
     }
-}
-
-fn is_side(name: &str) -> bool {
-    std::env::var(SIDE).is_ok_and(|side| side == name)
 }
 
 /// The tolerance and the verdict of each timing and each changed count, by row and metric.
@@ -322,7 +321,7 @@ fn a_gain_a_loss_a_violation_and_a_failure_get_one_decision(at: &Workspace) {
     for view in views.iter().chain(&printed) {
         assert!(view.contains(decision), "no `{decision}` in:\n{view}");
     }
-    for part in ["violation: many_replicas/known", "known is worse", "missing: idle/known", "known is better"]
+    for part in ["violation: many_replicas/known", "known is worse", "failure: idle/known", "known is better"]
     {
         assert!(
             printed.iter().all(|screen| screen.contains(&format!("\n{part}"))),
@@ -342,7 +341,11 @@ fn a_broken_policy_is_refused_before_any_measurement(at: &Workspace) {
 
 fn main() -> ExitCode {
     if [SIDE, CHILD].iter().any(|name| std::env::var_os(name).is_some()) {
-        let values = if is_side("head") || is_side("broken") { [1.0, 256.0] } else { [2.0, 1.0] };
+        let values = match std::env::var(SIDE).as_deref() {
+            Ok("head") => [1.0, 256.0],
+            Ok("broken") => [1.0, KEPT_IF_BROKEN],
+            _ => [2.0, 1.0],
+        };
         let mut suite = Suite::default();
         suite
             .register(

@@ -14,7 +14,7 @@ use crate::report::{Finding, FindingVerdict, RowName, TierReport, VerdictEffect,
 /// The growth of the heap below which it can be traded.
 const MAX_GROWTH: f64 = 0.1;
 
-/// Turns the findings on a traded heap into warnings, and adds a note on them. The gains may be in any of the tiers.
+/// Turns the findings on a traded heap into warnings, and says why. The gains may be in any of the tiers.
 pub fn allow_trades<'a>(tiers: impl IntoIterator<Item = &'a mut TierReport>, policy: &Policy) {
     let tiers: Vec<&mut TierReport> = tiers.into_iter().collect();
     let is_gain = |one: &&Finding| {
@@ -24,7 +24,6 @@ pub fn allow_trades<'a>(tiers: impl IntoIterator<Item = &'a mut TierReport>, pol
     let gains = tiers.iter().flat_map(|tier| &tier.findings).filter(is_gain);
     let with_gains: BTreeSet<RowName> = gains.map(|one| one.row.clone()).collect();
     for report in tiers {
-        let mut traded = Vec::new();
         for finding in &mut report.findings {
             let is_small_block = finding.verdict == FindingVerdict::Regressed
                 && finding.effect == VerdictEffect::Block
@@ -34,15 +33,11 @@ pub fn allow_trades<'a>(tiers: impl IntoIterator<Item = &'a mut TierReport>, pol
                 && has_default_ruling(policy, report.tier, &finding.row, finding.metric_name())
             {
                 finding.effect = VerdictEffect::Warn;
-                traded.push(&*finding.row);
+                finding.reason = Some(format!(
+                    "under {} % more heap is a trade for fewer allocations or instructions",
+                    100.0 * MAX_GROWTH
+                ));
             }
-        }
-        if !traded.is_empty() {
-            report.notes.push(format!(
-                "under {} % more heap only warns where it saves allocations or instructions: {}",
-                100.0 * MAX_GROWTH,
-                traded.join(", ")
-            ));
         }
     }
 }
@@ -80,7 +75,7 @@ mod tests {
         });
         allow_trades(&mut tiers, &Policy::parse("p".as_ref(), policy).unwrap());
         let blocks = tiers[0].findings[0].effect == VerdictEffect::Block;
-        assert_eq!(tiers[0].notes.is_empty(), blocks);
+        assert_eq!(tiers[0].findings[0].reason.is_none(), blocks);
         blocks
     }
 

@@ -9,6 +9,7 @@ use clap::Args;
 use consensus_bench_baseline::{
     RecordedSide, RerunOptions, Selection, USUAL_BUDGET, Wanted, compare_recorded, note_on_changes,
 };
+use consensus_bench_data::escape::as_typed;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::results::NO_OP;
 use consensus_bench_gate::gate::output::OutputFormat;
@@ -112,10 +113,18 @@ impl Compare {
                 judging.of_named(suite, [suite.get(&self.a)?, suite.get(&self.b)?], &self.chosen)?
             }
         };
-        let report = Report { demands: judging.demands(self.fail_on_regression), ..report };
+        let report = Report {
+            demands: judging.demands(self.fail_on_regression),
+            command_for_row: Some(self.command_for_row()),
+            ..report
+        };
         let code = judging.show(&report, None);
         self.write_page(&store, &report);
         Ok(code)
+    }
+
+    fn command_for_row(&self) -> String {
+        format!("cargo consensus-bench compare {} {} --scenario", as_typed(&self.a), as_typed(&self.b))
     }
 
     /// Writes the page that has what the screen leaves out.
@@ -229,7 +238,12 @@ impl Compare {
         drop(line);
         outcome.require_rows(&self.chosen.scenario);
         let fails = self.fail_on_regression || self.judging.strict;
-        let report = Report { demands: self.judging.demands(fails), reproduce, ..outcome.report(policy) };
+        let report = Report {
+            demands: self.judging.demands(fails),
+            command_for_row: Some(self.command_for_row()),
+            reproduce,
+            ..outcome.report(policy)
+        };
         let printed = match self.judging.format {
             OutputFormat::Text if self.judging.verbose => Some(outcome.text(&report, true)),
             OutputFormat::Text => {

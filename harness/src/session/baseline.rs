@@ -6,9 +6,10 @@ use consensus_bench_baseline::{
     reason_unusable,
 };
 use consensus_bench_command::failure::Failure;
-use consensus_bench_compare::common_rows;
+use consensus_bench_compare::{common_rows, row_of};
 use consensus_bench_data::escape::as_typed;
 use consensus_bench_data::files::write_atomically;
+use consensus_bench_data::results::Outcome as RowOutcome;
 use consensus_bench_data::row::Row;
 use consensus_bench_judge::policy::{listed_benchmarks, workspace_policy};
 use consensus_bench_judge::report::{FindingVerdict, Objection, Report as Judged};
@@ -177,11 +178,16 @@ impl Session {
         report.demands.fails_on_regression = self.fails_on_regression || is_incomplete;
         let code = report.exit_code();
         // The outcome does not know of rows that failed before the comparison began.
-        report.obstacles.extend(match self.exit_code {
-            EXIT_OK | EXIT_BASELINE => None,
-            EXIT_UNSAFE => Some((Objection::Violation, "this run violates a guarantee".into())),
-            _ => Some((Objection::Failure, "a row of this run fails".into())),
-        });
+        report.obstacles.extend(self.results.rows.iter().filter_map(|row| match row.outcome {
+            RowOutcome::Unsafe => {
+                Some((Objection::Violation, format!("{} violates a guarantee", row.protocol)))
+            }
+            RowOutcome::Failed { .. } => Some((Objection::Failure, format!("{} fails", row_of(row)))),
+            RowOutcome::Completed | RowOutcome::Interrupted => None,
+        }));
+        if ![EXIT_OK, EXIT_BASELINE].contains(&self.exit_code) {
+            report.obstacles.push((Objection::Unfinished, "this run did not finish".into()));
+        }
         if !(code == EXIT_BASELINE && self.options.baselines.lenient) {
             self.set_exit_code(code);
         }

@@ -120,7 +120,10 @@ fn only_the_protocols_that_a_change_reaches_get_seeds() {
     commit_wrong_count_of("cost/abd");
     commit_wrong_count_of("cost/dynamo");
     let (code, said) = reported(&repository.run("gate --tier safety,exact --base HEAD^ --shard 1/2"));
-    assert!(code == Some(5) && said.contains("dynamo changed") && !said.contains("abd changed"), "{said}");
+    assert!(
+        code == Some(5) && said.contains("changed: 1 count of cost/dynamo") && !said.contains("cost/abd"),
+        "{said}"
+    );
 }
 
 #[test]

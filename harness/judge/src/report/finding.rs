@@ -25,7 +25,7 @@ pub struct Finding {
     pub row: RowName,
     /// The metric, or none if the finding is about the whole row.
     pub metric: Option<Key>,
-    /// What the finding compares.
+    /// The kind of thing that is compared.
     pub topic: Topic,
     /// The unit, which may be empty.
     pub unit: String,
@@ -47,17 +47,17 @@ pub struct Finding {
     pub owner: Option<String>,
     /// The reason for the verdict, in words.
     pub reason: Option<String>,
-    /// What a profile has shown about a loss.
+    /// The result of profiling a loss.
     pub explanation: Explanation,
     /// The schedule of faults behind a violation.
     pub schedule: Option<FailingSchedule>,
     /// Whether the base has this violation too.
     pub is_known: bool,
-    /// Why the finding is left to the reviewer, although it would block.
+    /// The reason for leaving the finding to the reviewer, although it would block.
     pub excuse: Option<Excuse>,
 }
 
-/// What a finding compares.
+/// The kind of thing that a finding compares.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Topic {
     /// A benchmark, as it ran.
@@ -76,7 +76,7 @@ pub enum Topic {
 pub struct Explanation {
     /// The bare name of the function that is to blame, if one was found.
     pub function: Option<String>,
-    /// What has grown and by how much, with that function first.
+    /// A line for each function that has grown, with that function first.
     pub causes: Vec<String>,
     /// The differential flame graph as SVG, if both sides have reported their stacks.
     pub graph: Option<String>,
@@ -89,7 +89,7 @@ pub struct FailingSchedule {
     pub harm: Harm,
     /// The sentence or the command that repeats the schedule.
     pub repeat: Option<String>,
-    /// How the base compares.
+    /// A remark on the base under the same schedules.
     pub remark: Option<String>,
     /// The steps that led to the failure. The first line says what went wrong.
     pub story: Vec<String>,
@@ -233,9 +233,10 @@ pub fn size_of_change(finding: &Finding) -> f64 {
     size.filter(|size| !size.is_nan() && finding.better != Better::Neither).unwrap_or(0.0)
 }
 
-/// Returns the finding that changed sources gave the base's program, so that no comparison can judge them.
+/// Returns the finding that changed sources gave the base's program, so that no comparison can judge them. It
+/// fails `--strict`.
 pub fn same_program_finding(reason: String) -> Finding {
-    let about = Finding::about(SAME_PROGRAM_ROW, VerdictEffect::Warn);
+    let about = Finding::about(SAME_PROGRAM_ROW, VerdictEffect::Block);
     Finding { topic: Topic::Sources, verdict: FindingVerdict::Inconclusive, reason: Some(reason), ..about }
 }
 

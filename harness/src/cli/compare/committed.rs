@@ -1,6 +1,6 @@
 //! `compare exact RUN`: lists the differences between a run and the committed counts, and judges them by the policy.
 
-use consensus_bench_compare::view::decision;
+use consensus_bench_compare::view::screen;
 use consensus_bench_compare::{ExactChange, ExactComparison, compare_rows_exact, other_settings, row_of};
 use consensus_bench_data::exact_values::ExactValues;
 use consensus_bench_data::metric::Key;
@@ -45,7 +45,7 @@ impl Compare {
         };
         match self.judging.format {
             OutputFormat::Json => say!("{}", serde_json::to_string_pretty(&comparison)?),
-            _ => say!("{}\n\n{comparison}", decision(&report).line),
+            _ => say!("{}\n\n{comparison}", screen(&report)),
         }
         if comparison.compared == 0 && !comparison.rows_new.is_empty() {
             note!(

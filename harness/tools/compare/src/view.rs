@@ -1,4 +1,4 @@
-//! What every view of a [report](consensus_bench_judge::report::Report) says: the decision, then each cause once, and then
+//! The content of every view of a [report](consensus_bench_judge::report::Report): the decision, then each cause once, and then
 //! the next step. The terminal's view is here too.
 
 mod causes;

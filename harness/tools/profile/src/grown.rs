@@ -23,6 +23,9 @@ const EXPLAINING_RATIO: RangeInclusive<f64> = 0.2..=2.0;
 /// A function's growth counts as moved or renamed code if another function has lost such a multiple of it.
 const MOVED_RATIO: RangeInclusive<f64> = 0.7..=1.4;
 
+/// The most that the named functions explain together, as a multiple of the growth.
+const MAX_EXPLAINED: f64 = 1.25;
+
 /// The samples of a profile.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct FunctionSamples {
@@ -58,7 +61,14 @@ pub(super) fn explain(
     totals: [f64; 2],
     amount: impl Fn(f64) -> String,
 ) -> Explanation {
-    let grown = grown_functions(sides, totals);
+    let mut grown = grown_functions(sides, totals);
+    // A function whose growth exceeds what the earlier ones leave unexplained is their caller.
+    let mut left = MAX_EXPLAINED * (totals[1] - totals[0]);
+    grown.retain(|(_, added)| {
+        let is_own_cause = *added <= left;
+        left -= if is_own_cause { *added } else { 0.0 };
+        is_own_cause
+    });
     Explanation {
         function: grown.first().map(|(function, _)| without_package(function).into()),
         causes: grown
@@ -235,6 +245,7 @@ mod tests {
         let head = FunctionSamples { within, ..samples(&[("raft/src/reads.rs: check", 980)]) };
         let grown = grown_functions([&base, &head], [1_000.0, 50_000.0]);
         assert_eq!(grown.iter().map(|(name, _)| name).collect::<Vec<_>>(), ["check", "ask", "read"]);
+        assert_eq!(explain([&base, &head], [1_000.0, 50_000.0], |_| "all".into()).causes, ["+all in check"]);
     }
 
     #[test]

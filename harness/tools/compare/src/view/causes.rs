@@ -23,7 +23,7 @@ const ALARM: &str = "SAFETY VIOLATION: ";
 /// A cause with its effects.
 #[derive(Clone, Debug)]
 pub struct Cause<'a> {
-    /// What has happened, and why.
+    /// The verdict with its reason.
     pub heading: String,
     /// The largest effects, one line each. The last one counts the others.
     pub effects: Vec<String>,
@@ -31,7 +31,7 @@ pub struct Cause<'a> {
     pub values: Vec<Value<'a>>,
 }
 
-/// What the findings of one cause have in common.
+/// The property that the findings of one cause share.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Common<'a> {
     /// The protocol and the function that a profile blames.
@@ -117,7 +117,7 @@ fn first_of<'a>(causes: &[Cause<'a>], limit: usize) -> Vec<Cause<'a>> {
     causes[..limit].iter().cloned().chain([Cause { heading, effects: Vec::new(), values }]).collect()
 }
 
-/// Returns what follows a verdict that does not block.
+/// Returns the words after a verdict that does not block.
 fn reservation(value: &Value<'_>) -> String {
     match &value.finding.excuse {
         Some(excuse) => format!(" ({})", excuse.sentence()),
@@ -131,7 +131,10 @@ fn heading_of_change(values: &[Value<'_>], is_rest: bool) -> String {
     let first = values[0].finding;
     let protocol = Some(first.row.protocol()).filter(|name| !name.is_empty()).unwrap_or(&first.row);
     let verdict = if first.is_loss() { "worse" } else { "better" };
-    let cause = values.iter().find_map(|value| value.finding.explanation.causes.first());
+    let cause = values
+        .iter()
+        .map(|value| value.finding.explanation.causes.join(", and "))
+        .find(|cause| !cause.is_empty());
     let reservation = reservation(&values[0]);
     match cause {
         Some(cause) => format!("{protocol} is {verdict}{reservation}: {cause}"),

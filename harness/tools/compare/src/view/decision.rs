@@ -163,6 +163,13 @@ fn describe_pass(all: &[Value<'_>], report: &Report) -> (Verdict, String) {
     if reasons.is_empty() {
         reasons.push(describe_no_change(all, report));
     }
+    let new = report
+        .findings()
+        .filter(|finding| finding.verdict == FindingVerdict::New && finding.metric.is_none());
+    let new = distinct(new.map(|finding| &*finding.row));
+    if !new.is_empty() {
+        reasons.insert(0, format!("the base has nothing to compare {} with", listed(&new)));
+    }
     (mark, format!("{opening}: {}", joined(reasons)))
 }
 

@@ -34,12 +34,12 @@ fn lines_of(values: &[Value<'_>]) -> Lines {
     };
     let changes = [FindingVerdict::Regressed, FindingVerdict::Improved].into_iter().filter_map(largest);
     let lines: Lines = changes.map(|value| changed(value, verdict_name(value.finding))).collect();
-    let mut passed = values.iter().filter(|value| value.finding.verdict == FindingVerdict::Passed).peekable();
+    let has_passed = |value: &Value<'_>| value.finding.verdict == FindingVerdict::Passed;
     match largest(FindingVerdict::Inconclusive) {
         _ if !lines.is_empty() => lines,
         Some(open) => vec![changed(open, INCONCLUSIVE_MARK)],
-        None if passed.peek().is_none() => vec![(Verdict::Unknown, NOTHING.into())],
-        None => vec![(Verdict::Same, if passed.all(Value::is_equal) { "equal" } else { "ok" }.into())],
+        None if !values.iter().all(has_passed) => vec![(Verdict::Unknown, NOTHING.into())],
+        None => vec![(Verdict::Same, if values.iter().all(Value::is_equal) { "equal" } else { "ok" }.into())],
     }
 }
 
@@ -71,7 +71,7 @@ pub fn legend(report: &Report) -> String {
         (has(&|verdict, _| verdict != Verdict::Same), "A cell has the largest change of any benchmark."),
         (has(&|_, text| text == "ok"), "ok: no loss beyond the tolerance."),
         (has(&|verdict, text| verdict == Verdict::Unknown && text != NOTHING), "?: inconclusive."),
-        (!report.busy.is_empty(), "Some timings are left out, because other programs used the cores."),
+        (!report.busy.is_empty(), "-: left out, because other programs used the cores."),
         (values(report).any(is_untimed), "Where both sides are the same program, nothing was timed."),
     ];
     sentences

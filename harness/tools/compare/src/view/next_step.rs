@@ -1,7 +1,7 @@
-//! What to do next about a report.
+//! The next steps that a report suggests.
 
 use consensus_bench_data::escape::{as_typed, printable};
-use consensus_bench_judge::report::{FindingVerdict, Objection, Report, Scope, Tier};
+use consensus_bench_judge::report::{FindingVerdict, Objection, Report, RowName, Scope, Tier};
 use consensus_bench_process::exit::EXIT_OK;
 use consensus_bench_process::output::with_own_command;
 use consensus_bench_run::workloads::CodePath;
@@ -10,7 +10,7 @@ use super::value::{Value, values};
 use super::words::sanitize;
 
 /// The command that measures one workload alone if its row is appended.
-const COMMAND_FOR_WORKLOAD: &str = "cargo bench --bench paths -- --exact";
+const COMMAND_FOR_WORKLOAD: &str = "cargo consensus-bench run --scenario";
 
 /// A sentence, with the text that it asks the reader to paste.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,11 +45,8 @@ impl Step {
 pub fn next_steps(report: &Report) -> Vec<Step> {
     let blocking = || values(report).filter(Value::is_blocking);
     let mut steps = Vec::new();
-    if report.has(Objection::Violation) {
+    if report.has(Objection::Violation) || report.has(Objection::Failure) {
         steps.push(Step::plain("Fix the bug."));
-    }
-    if report.has(Objection::Failure) {
-        steps.push(Step::plain("Repair the benchmark that fails."));
     }
     if blocking().any(|value| value.objection() == Some(Objection::Loss)) {
         steps.push(step_for_loss(report));
@@ -57,21 +54,35 @@ pub fn next_steps(report: &Report) -> Vec<Step> {
     if report.has(Objection::Absence) {
         steps.push(Step::plain("Restore what is missing."));
     }
+    steps.extend(
+        report.entry.iter().map(|entry| Step::with(&format!("Or, {}:", entry.purpose), "toml", &entry.text)),
+    );
+    let renew = if steps.is_empty() { "Renew" } else { "If the counts then still differ, renew" };
     for tier in [Tier::Exact, Tier::Instructions] {
         if blocking().any(|value| value.tier == tier && value.objection() == Some(Objection::Outdated)) {
             let command = with_own_command(format!("cargo consensus-bench baseline {tier}"));
-            steps.push(Step::with("Renew the committed counts, and commit the file:", "sh", &command));
+            steps.push(Step::with(
+                &format!("{renew} the committed counts, and commit the file:"),
+                "sh",
+                &command,
+            ));
         }
     }
     if steps.is_empty() && report.exit_code() != EXIT_OK {
-        steps.push(Step::plain("Resolve what prevents a verdict, and run the command again."));
+        let has_bad_base =
+            report.scope == Scope::Gate && report.base.is_some() && report.has(Objection::NoBaseline);
+        let of_base = if has_bad_base {
+            " If the change repairs a broken base, judge it with `--tier safety`."
+        } else {
+            ""
+        };
+        steps.push(Step::plain(&format!(
+            "Resolve what prevents a verdict, and run the command again.{of_base}"
+        )));
     }
     if steps.is_empty() && report.findings().any(|finding| finding.verdict == FindingVerdict::Declared) {
         steps.push(Step::plain("Review what the change declares or accepts, before you merge it."));
     }
-    steps.extend(
-        report.entry.iter().map(|entry| Step::with(&format!("Or, {}:", entry.purpose), "toml", &entry.text)),
-    );
     steps.extend(report.advice.iter().map(|advice| Step::plain(advice)));
     if let Some(first) = steps.first_mut() {
         first.text.insert_str(0, "Next step: ");
@@ -81,16 +92,17 @@ pub fn next_steps(report: &Report) -> Vec<Step> {
 
 /// Returns the step for losses, with the command that measures the largest one alone.
 fn step_for_loss(report: &Report) -> Step {
-    let is_workload = |value: &Value<'_>| CodePath::named(value.finding.row.benchmark()).is_some();
     let is_gate = report.scope == Scope::Gate;
     let command = if is_gate { Some(COMMAND_FOR_WORKLOAD) } else { report.command_for_row.as_deref() };
+    let can_be_typed =
+        |row: &RowName| row.detail().is_none() && (!is_gate || CodePath::named(row.benchmark()).is_some());
     let losses = values(report).filter(|value| value.is_cost() && value.objection() == Some(Objection::Loss));
-    let largest = losses.filter(|value| !is_gate || is_workload(value)).min_by(Value::by_size);
+    let largest = losses.filter(|value| can_be_typed(&value.finding.row)).min_by(Value::by_size);
     match command.zip(largest) {
         Some((command, largest)) => Step::with(
             "Remove the loss. This command measures its benchmark alone:",
             "sh",
-            &format!("{command} {}", as_typed(&sanitize(&largest.finding.row))),
+            &with_own_command(format!("{command} {}", as_typed(&sanitize(&largest.finding.row)))),
         ),
         None => Step::plain("Remove the loss."),
     }

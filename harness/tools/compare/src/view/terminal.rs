@@ -1,7 +1,7 @@
 //! Renders a report for a terminal.
 
 use consensus_bench_data::escape::printable;
-use consensus_bench_judge::report::{Report, Scope, TierReport};
+use consensus_bench_judge::report::{Objection, Report, Scope, TierReport};
 use consensus_bench_table::{NO_BREAK, Table, distinct, wrapped};
 
 use super::causes::causes;
@@ -9,7 +9,9 @@ use super::decision::decision;
 use super::details::{Listing, listings};
 use super::grid::{grid, legend};
 use super::next_step::{Step, next_steps};
-use super::words::{TIER_HEADS, describe_machine, describe_sides, not_run_reason, sanitize, tier_cells};
+use super::words::{
+    TIER_HEADS, describe_machine, describe_sides, not_run_reason, sanitize, tier_cells, tiers_left_out,
+};
 
 /// The assumed width of the terminal, in columns.
 const WIDTH: u16 = 100;
@@ -39,6 +41,7 @@ fn render(report: &Report, is_whole: bool) -> String {
             })
             .collect(),
     ];
+    parts[1].extend(tiers_left_out(report, true).map(|line| paragraph(&line, "")));
     let stories = causes.iter().flat_map(|cause| cause.stories());
     parts.extend(stories.map(|(row, steps)| [vec![format!("What happened in {row}:")], steps].concat()));
     let of_step = |step: Step| {
@@ -68,7 +71,11 @@ fn render(report: &Report, is_whole: bool) -> String {
 
 fn notes_of(tier: &TierReport, is_whole: bool) -> impl Iterator<Item = String> {
     let notes = tier.notes.iter().chain(tier.fine_print.iter().filter(move |_| is_whole));
-    not_run_reason(tier).into_iter().chain(notes.cloned())
+    // The causes have the reason of a tier that objects.
+    not_run_reason(tier)
+        .filter(|_| Objection::of_status(&tier.status).is_none())
+        .into_iter()
+        .chain(notes.cloned())
 }
 
 /// Renders a line for each tier, and their notes.

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use consensus_bench_data::metric::{self, Key};
 use consensus_bench_judge::report::{
-    Finding, FindingVerdict, Objection, Report, Tier, VerdictEffect, size_of_change, worsening_of,
+    Finding, FindingVerdict, Objection, Report, Tier, Topic, VerdictEffect, size_of_change, worsening_of,
 };
 use consensus_bench_run::workloads::FAILOVER;
 use consensus_bench_table::quantity::{self, NOTHING};
@@ -71,10 +71,11 @@ impl<'a> Value<'a> {
         matches!(self.tier, Tier::Exact | Tier::Instructions)
     }
 
-    /// Returns whether the value compares a cost of two sides, and is no failure, absence or threshold.
+    /// Returns whether the value compares a cost of two sides, and is no failure, absence, threshold or difference from a record.
     pub fn is_cost(&self) -> bool {
-        let Finding { metric, verdict, .. } = self.finding;
-        !matches!(self.tier, Tier::Safety | Tier::Targets)
+        let Finding { metric, verdict, topic, .. } = self.finding;
+        *topic == Topic::Benchmark
+            && !matches!(self.tier, Tier::Safety | Tier::Targets)
             && !matches!(verdict, FindingVerdict::Missing | FindingVerdict::Unsafe)
             && (metric.is_some() || *verdict == FindingVerdict::Passed)
     }

@@ -4,7 +4,7 @@ use consensus_bench_data::escape::printable;
 use consensus_bench_data::metric::{self, Key, Kind, Part, Variant};
 use consensus_bench_judge::benchmark::LOOPS;
 use consensus_bench_judge::report::{
-    Finding, FindingVerdict, Harm, Report, SideDescription, Tier, TierReport, TierStatus,
+    Finding, FindingVerdict, Harm, Objection, Report, SideDescription, Tier, TierReport, TierStatus,
 };
 use consensus_bench_table::quantity::NOTHING;
 
@@ -139,6 +139,7 @@ pub fn verdict_name(finding: &Finding) -> &'static str {
         (_, Some(Harm::Crash)) => "crash",
         (_, Some(Harm::Stall)) => "stall",
         (FindingVerdict::Unsafe, _) => "violation",
+        _ if Objection::of_finding(finding) == Some(Objection::Failure) => "failure",
         (FindingVerdict::Regressed, _) => "worse",
         (FindingVerdict::Improved, _) => "better",
         (FindingVerdict::Passed, _) => "ok",
@@ -214,6 +215,19 @@ pub fn not_run_reason(tier: &TierReport) -> Option<String> {
         TierStatus::NotRun { reason, .. } => format!("not run: {reason}"),
         TierStatus::Failed { reason, .. } => format!("failed: {reason}"),
     }))
+}
+
+/// Returns a sentence for each tier that did not run or finish, unless a finding gives that reason. With `only_objections`, it
+/// leaves out the tiers that the policy lets skip.
+pub fn tiers_left_out(report: &Report, only_objections: bool) -> impl Iterator<Item = String> {
+    let is_told = move |tier: &TierReport| match &tier.status {
+        TierStatus::Failed { reason, .. } => {
+            tier.findings.iter().any(|finding| finding.reason.as_ref() == Some(reason))
+        }
+        status => only_objections && Objection::of_status(status).is_none(),
+    };
+    let tiers = report.tiers.iter().filter(move |tier| !is_told(tier));
+    tiers.filter_map(|tier| Some(format!("{}: {}", tier.tier, not_run_reason(tier)?)))
 }
 
 /// Joins the first two names, and counts the others.

@@ -198,7 +198,9 @@ impl Acceptances {
         let mut near = BTreeMap::new();
         let mut entries: Vec<String> = removals.into_iter().collect();
         let quoted = |text: &str| toml::Value::from(printable(text)).to_string();
-        for (_, found) in violations.take(MAX_PRINTED_FINDINGS) {
+        // Entries for some of many failing schedules would not let the change pass.
+        let are_few = violations.clone().count() <= MAX_PRINTED_FINDINGS;
+        for (_, found) in violations.filter(|_| are_few) {
             let protocol = found.row.protocol();
             let schedule = found.row.detail().unwrap_or_default();
             let is_unused = |line: &usize| {

@@ -90,15 +90,11 @@ impl Gate<'_> {
             }
             judged => judged?,
         };
-        // The record says which rows and metrics have come and gone, and the base which violations are known.
         let is_unreported = |row: &str| {
             self.suite.all().iter().any(|one| is_row_of(row, &one.name))
                 && report.findings.iter().all(|found| found.row != row || found.metric.is_some())
         };
-        of_base.findings.retain(|found| match found.verdict {
-            FindingVerdict::Missing => found.metric.is_none() && is_unreported(&found.row),
-            verdict => verdict != FindingVerdict::New,
-        });
+        of_base.findings.retain(|found| adds_to_record(found, is_unreported));
         let is_violation = |found: &Finding| found.verdict == FindingVerdict::Unsafe;
         let is_repeated =
             |row: &str| of_base.findings.iter().any(|found| is_violation(found) && found.row == row);
@@ -163,6 +159,17 @@ impl Gate<'_> {
     }
 }
 
+/// Returns whether a finding against the base says more than the record. The record says which metrics have come and gone, but renewing
+/// it excuses no row that only one side has. `is_unreported` says whether the record has no finding on a whole row.
+fn adds_to_record(found: &Finding, is_unreported: impl Fn(&str) -> bool) -> bool {
+    match found.verdict {
+        FindingVerdict::Missing => {
+            found.topic == Topic::Removal || found.metric.is_none() && is_unreported(&found.row)
+        }
+        verdict => verdict != FindingVerdict::New || found.metric.is_none(),
+    }
+}
+
 /// Fails the tier if a protocol's counts differ and are meaningless, and drops these differences. Counts that equal the
 /// reference need no such check.
 fn fail_if_uncountable(mut report: TierReport, suite: &Suite) -> TierReport {
@@ -179,4 +186,24 @@ fn fail_if_uncountable(mut report: TierReport, suite: &Suite) -> TierReport {
         report.status = TierStatus::Failed { reason: reasons.join(". "), of_baseline: false };
     }
     report
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_renewed_record_does_not_hide_a_renamed_protocol() {
+        let is_kept = |verdict, topic| {
+            adds_to_record(
+                &Finding { verdict, topic, ..Finding::about("paths/a", VerdictEffect::Block) },
+                |_| false,
+            )
+        };
+        assert!(
+            is_kept(FindingVerdict::Missing, Topic::Removal)
+                && is_kept(FindingVerdict::New, Topic::Benchmark)
+        );
+        assert!(!is_kept(FindingVerdict::Missing, Topic::Benchmark), "the record reports that failure");
+    }
 }

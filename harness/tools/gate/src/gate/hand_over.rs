@@ -22,7 +22,7 @@ use crate::policy::BuildPolicy;
 
 /// The variable that tells a program that it is the build of this commit.
 const VARIABLE: &str = "CONSENSUS_BENCH_BUILT_FROM";
-/// What stands for the commit outside git.
+/// The name that stands for the commit outside git.
 const NO_COMMIT: &str = "the working tree";
 /// The arguments of a build that choose more than one program.
 const SELECTIONS: [&str; 5] = ["--bins", "--lib", "--workspace", "--all", "--all-targets"];
@@ -85,8 +85,9 @@ impl HeadBuild {
 
     /// Replaces this process by the head's program, with the same arguments. Returns only on failure.
     pub(crate) fn take_over(self, store: &Store) -> GateError {
-        let build: Vec<String> = self.arguments.iter().map(|argument| as_typed(argument)).collect();
-        note!("the gate goes on in the head's build, `cargo build --release {}`", build.join(" ").trim_end());
+        let build: String =
+            self.arguments.iter().map(|argument| format!(" {}", as_typed(argument))).collect();
+        note!("the gate goes on in the head's build, `cargo build --release{build}`");
         printed::restore();
         let mut arguments = std::env::args_os();
         let mut command = Command::new(&self.program);

@@ -94,7 +94,8 @@ impl Gate<'_> {
             .filter(|found| found.verdict == FindingVerdict::Missing && found.metric.is_some())
         {
             found.verdict = FindingVerdict::Changed;
-            found.reason = Some(format!("not committed; `{BASELINE_COMMAND}` commits it"));
+            found.reason =
+                Some(format!("the committed count is out of date; `{BASELINE_COMMAND}` renews it"));
         }
         // One seed does not show in which direction a count has moved.
         findings.iter_mut().for_each(|found| found.better = Better::Neither);

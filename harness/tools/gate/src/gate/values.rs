@@ -128,9 +128,10 @@ fn judge_value(finding: Finding, rule: CountRule, reference: ReferenceSource<'_>
         return Some(Finding { verdict: FindingVerdict::Missing, reason, ..finding });
     };
     let (verdict, reason) = match reference {
-        ReferenceSource::Committed(command) => {
-            (FindingVerdict::Changed, Some(format!("not committed; `{command}` commits it")))
-        }
+        ReferenceSource::Committed(command) => (
+            FindingVerdict::Changed,
+            Some(format!("the committed count is out of date; `{command}` renews it")),
+        ),
         ReferenceSource::Base => (rule.direction(old, new), None),
     };
     // A reference is fixed, so the tolerance refers to it in both directions.

@@ -6,12 +6,15 @@ use std::time::Duration;
 use consensus_bench_compare::view::words::{not_run_reason, sanitize};
 use consensus_bench_compare::view::{Value, decision};
 use consensus_bench_data::escape::printable;
+use consensus_bench_process::exit::EXIT_OK;
 use quick_junit::{NonSuccessKind, SerializeError, TestCase, TestCaseStatus, TestSuite};
 
 use crate::report::{FindingVerdict, Report, TierReport, TierStatus};
 
 /// The name of the report, and the class name of the tiers' own cases.
 const REPORT_NAME: &str = "consensus-bench gate";
+/// The name of the suite and the case that fail for an objection to the whole comparison.
+const DECISION: &str = "decision";
 /// The case name for a finding about a whole row.
 const WHOLE_ROW_CASE: &str = "the row as a whole";
 
@@ -20,6 +23,13 @@ pub(super) fn junit(report: &Report) -> Result<String, SerializeError> {
     junit.set_time(report.tiers.iter().map(duration).fold(Duration::ZERO, Duration::saturating_add));
     for tier in &report.tiers {
         junit.add_test_suite(suite(report, tier));
+    }
+    // Not every objection belongs to a finding or a tier.
+    if report.exit_code() != EXIT_OK && junit.failures + junit.errors == 0 {
+        let status = with_message(TestCaseStatus::non_success(NonSuccessKind::Error), &decision(report).line);
+        let mut suite = TestSuite::new(DECISION);
+        suite.add_test_case(case(REPORT_NAME, DECISION, status, ""));
+        junit.add_test_suite(suite);
     }
     junit.to_string()
 }
@@ -142,6 +152,13 @@ mod tests {
         ];
         assert_eq!(counts(&xml), expected.map(|(name, counts)| (name.to_string(), counts)));
         insta::assert_snapshot!(xml);
+    }
+
+    #[test]
+    fn a_command_that_fails_has_a_case_that_fails() {
+        let obstacles = vec![(crate::report::Objection::NoBaseline, "nothing could be compared".into())];
+        let xml = junit(&Report { obstacles, ..samples::pass() }).unwrap();
+        assert_eq!(counts(&xml)[2], (DECISION.into(), [0, 0, 0, 1]));
     }
 
     #[test]

@@ -2,14 +2,14 @@
 //! a later run find the comment to replace.
 
 use consensus_bench_compare::view::words::{
-    TIER_HEADS, describe_machine, describe_sides, not_run_reason, sanitize, tier_cells,
+    TIER_HEADS, describe_machine, describe_sides, sanitize, tier_cells, tiers_left_out,
 };
 use consensus_bench_compare::view::{Listing, causes, decision, listings, next_steps};
 use consensus_bench_data::escape::printable;
 use consensus_bench_judge::OTHER_HARNESS;
 use consensus_bench_table::{Cell, Table, markdown_text};
 
-use crate::report::{Objection, Report, Scope, Tier, TierReport};
+use crate::report::{Objection, Report, Scope, Tier};
 
 /// The first line of every comment, which readers don't see.
 pub const MARKER: &str = "<!-- consensus-bench gate -->";
@@ -48,8 +48,8 @@ fn render_within(report: &Report, longest: usize, max_rows: usize) -> String {
     page.line(&format!("{}, on {}\n", text(&describe_sides(report)), text(&describe_machine(report))));
     if report.scope == Scope::Gate {
         page.table("", &TIER_HEADS, report.tiers.iter().map(|tier| tier_cells(tier).map(Cell::from).into()));
+        page.list("", as_notes(&report.notes));
     }
-    page.list("", as_notes(&report.notes));
     for listing in listings(report) {
         add_listing(&mut page, &listing, report.scope);
     }
@@ -66,14 +66,15 @@ fn add_summary(page: &mut Page, report: &Report) {
         let effects = cause.effects.iter().map(|effect| format!("\n  - {}", item(effect)));
         [item(&cause.heading)].into_iter().chain(effects).collect::<String>()
     });
-    let of_tier =
-        |tier: &TierReport| Some(format!("The tier {}: {}", tier.tier, text(&not_run_reason(tier)?)));
-    // After a violation, the tiers that did not run change nothing.
-    let left_out = report.tiers.iter().filter(|_| !report.has(Objection::Violation)).filter_map(of_tier);
+    // After a violation, the tiers that were skipped change nothing.
+    let left_out = tiers_left_out(report, report.has(Objection::Violation))
+        .map(|line| format!("The tier {}", text(&line)));
     let mut notes = report.notes.iter().chain(report.tiers.iter().flat_map(|tier| &tier.notes));
     let of_harness =
         notes.any(|note| note == OTHER_HARNESS).then(|| format!("Note: {}", text(OTHER_HARNESS)));
-    page.list("", items.chain(left_out).chain(of_harness));
+    // Outside the gate, the few notes say how the sides differ and what only the base has.
+    let on_sides = as_notes(&report.notes).filter(|_| report.scope != Scope::Gate);
+    page.list("", items.chain(left_out).chain(of_harness).chain(on_sides));
     for (row, steps) in causes.iter().flat_map(|cause| cause.stories()) {
         page.line(&format!("What happened in {}:\n\n{}", text(&row), fenced("text", &steps.join("\n"))));
     }
