@@ -6,6 +6,9 @@ use std::path::{Path, PathBuf};
 use super::Worktree;
 use super::metadata::{Metadata, Package};
 
+/// The package of the harness, whose folder is at the top of its repository.
+const HARNESS_PACKAGE: &str = "consensus-bench";
+
 /// Links beside the checkouts. They are removed on drop.
 #[derive(Default)]
 pub(in crate::gate) struct NeighbourLinks {
@@ -21,8 +24,14 @@ impl NeighbourLinks {
     pub(in crate::gate) fn create(working: &Metadata, root: &Path, folder: &Path) -> NeighbourLinks {
         let mut made = NeighbourLinks::default();
         let is_outside = |package: &&Package| package.source.is_none() && !package.folder().starts_with(root);
+        // Users know that they have a clone of consensus-bench, so its packages are not named.
+        let harness =
+            working.packages.iter().filter(is_outside).find(|package| package.name == HARNESS_PACKAGE);
+        let harness = harness.and_then(|package| package.folder().parent());
         for package in working.packages.iter().filter(is_outside) {
-            made.packages.push(package.name.clone());
+            if harness.is_none_or(|harness| !package.folder().starts_with(harness)) {
+                made.packages.push(package.name.clone());
+            }
             let mut levels = root.ancestors().skip(1).zip(folder.ancestors().take(2));
             let place = levels.find_map(|(real, own)| {
                 let name = package.folder().strip_prefix(real).ok()?.components().next()?;
