@@ -323,9 +323,13 @@ fn thresholds_apply_only_to_selected_protocols_of_the_policy() {
 #[test]
 fn a_gate_that_judged_nothing_does_not_pass_and_says_why() {
     let repository = Repository::new();
+    let gate = |arguments: &str| {
+        let (code, reported) = repository.gate(arguments);
+        (code, reported.split_whitespace().collect::<Vec<_>>().join(" "))
+    };
     let expect = |policy: &str, arguments: &str, code: i32, words: &str| {
         repository.write("other.toml", &format!("{BRIEF_POLICY}{policy}"));
-        let (found, reported) = repository.gate(&format!("{arguments} --policy other.toml"));
+        let (found, reported) = gate(&format!("{arguments} --policy other.toml"));
         assert!(
             found == Some(code) && reported.contains(words),
             "{policy} {arguments}: {found:?}: {reported}"
@@ -334,16 +338,16 @@ fn a_gate_that_judged_nothing_does_not_pass_and_says_why() {
     };
     let without_schedules = &BRIEF_POLICY.replace("schedules = 2", "schedules = 0");
     repository.write("none.toml", without_schedules);
-    let (code, reported) = repository.gate("--tier safety --policy none.toml");
+    let (code, reported) = gate("--tier safety --policy none.toml");
     assert!(code == Some(5) && reported.contains("verdict: the tier safety had nothing"), "{reported}");
     assert!(reported.contains("`schedules = 0`"), "{reported}");
     // If another tier judged something, the empty tier only gets a note, except with `--strict`.
-    let (code, reported) = repository.gate("--tier safety,exact --policy none.toml");
+    let (code, reported) = gate("--tier safety,exact --policy none.toml");
     assert!(
         code == Some(0) && reported.starts_with("Passed") && reported.contains("safety: not run: "),
         "{reported}"
     );
-    let (code, reported) = repository.gate("--strict --tier safety,exact --policy none.toml");
+    let (code, reported) = gate("--strict --tier safety,exact --policy none.toml");
     assert!(code == Some(5) && reported.contains("verdict: the tier safety had nothing"), "{reported}");
 
     expect("", "--tier instructions", 5, "the policy ignores this whole tier");
@@ -351,11 +355,11 @@ fn a_gate_that_judged_nothing_does_not_pass_and_says_why() {
     expect(rule, "--tier exact", 5, "verdict: the tier exact had nothing");
     expect(&rule.replace("ignore", "block"), "--tier exact", 0, "Passed");
     repository.write("other.toml", "[exact]\nscenarios = []\nseeded_scenarios = []\n");
-    let (code, reported) = repository.gate("--tier exact --policy other.toml");
+    let (code, reported) = gate("--tier exact --policy other.toml");
     assert!(code == Some(5) && reported.contains("the policy names no scenario"), "{reported}");
     // Without a threshold, the tier `targets` runs nothing either.
     repository.write("other.toml", &rule.replace("ignore", "warn"));
-    let (code, reported) = repository.gate("--tier targets --policy other.toml");
+    let (code, reported) = gate("--tier targets --policy other.toml");
     assert!(code == Some(5) && reported.contains("no rule of the policy sets a target"), "{reported}");
 }
 
