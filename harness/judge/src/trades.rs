@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use consensus_bench_data::metric::{
     HELD_HEAP_BYTES, SETTLED_HEAP_BYTES, TOTAL_ALLOCATIONS, TOTAL_INSTRUCTIONS,
 };
-use consensus_bench_run::workloads::SMALL_WRITES;
+use consensus_bench_run::workloads::{IDLE, SMALL_WRITES};
 
 use crate::policy::{Policy, has_default_ruling};
 use crate::report::{Finding, FindingVerdict, RowName, TierReport, VerdictEffect, worsening_of};
@@ -29,7 +29,7 @@ pub fn allow_trades<'a>(tiers: impl IntoIterator<Item = &'a mut TierReport>, pol
                 && finding.effect == VerdictEffect::Block
                 && worsening_of(finding).is_some_and(|growth| growth < MAX_GROWTH);
             if is_small_block
-                && row_of_gain(finding).is_some_and(|row| with_gains.contains(&row))
+                && rows_of_gains(finding).iter().any(|row| with_gains.contains(row))
                 && has_default_ruling(policy, report.tier, &finding.row, finding.metric_name())
             {
                 finding.effect = VerdictEffect::Warn;
@@ -42,13 +42,13 @@ pub fn allow_trades<'a>(tiers: impl IntoIterator<Item = &'a mut TierReport>, pol
     }
 }
 
-/// Returns the row in which a gain pays for a finding, or `None` if the finding is not on the heap.
-fn row_of_gain(finding: &Finding) -> Option<RowName> {
-    if finding.is_on(SETTLED_HEAP_BYTES) {
-        // A long life has no counts of its own, and consists of small writes.
-        return Some(format!("{SMALL_WRITES}/{}", finding.row.protocol()).into());
-    }
-    finding.is_on(HELD_HEAP_BYTES).then(|| finding.row.clone())
+/// Returns the rows in which a gain pays for a finding. There are none unless the finding is on the heap.
+fn rows_of_gains(finding: &Finding) -> Vec<RowName> {
+    let own = finding.is_on(HELD_HEAP_BYTES).then(|| finding.row.clone());
+    // A long life has no counts of its own, and an idle cluster may have no work that could be saved.
+    let has_no_gain = finding.is_on(SETTLED_HEAP_BYTES) || own.is_some() && finding.row.benchmark() == IDLE;
+    let of_writes = has_no_gain.then(|| format!("{SMALL_WRITES}/{}", finding.row.protocol()).into());
+    own.into_iter().chain(of_writes).collect()
 }
 
 #[cfg(test)]
@@ -87,6 +87,8 @@ mod tests {
         assert!(!blocks("", HEAP, ALLOCATIONS));
         assert!(!blocks("", HEAP, (Tier::Instructions, HEAP.1, TOTAL_INSTRUCTIONS, 80.0)));
         assert!(!blocks("", (Tier::Paired, "long_life/a", SETTLED_HEAP_BYTES, 106.0), ALLOCATIONS));
+        assert!(!blocks("", (Tier::Exact, "idle/a", HELD_HEAP_BYTES, 106.0), ALLOCATIONS));
+        assert!(blocks("", (Tier::Exact, "loss/a", HELD_HEAP_BYTES, 106.0), ALLOCATIONS));
         assert!(blocks("", (Tier::Exact, HEAP.1, HELD_HEAP_BYTES, 110.5), ALLOCATIONS));
         assert!(blocks("", (Tier::Exact, HEAP.1, TOTAL_MESSAGES, 106.0), ALLOCATIONS));
         assert!(blocks("", HEAP, (Tier::Exact, HEAP.1, TOTAL_MESSAGES, 52.0)));

@@ -23,6 +23,8 @@ use crate::suite::Registration;
 pub const FAILOVER: &str = "failover";
 /// The name of the workload that runs the main path.
 pub const SMALL_WRITES: &str = "small_writes";
+/// The name of the path without load.
+pub const IDLE: &str = "idle";
 
 const DATA_CENTRE: Site = Site { topology: "lan", flush: Duration::from_micros(100) };
 /// Three continents, with flushes that are slow enough to show beside a round trip.
@@ -98,7 +100,7 @@ pub static PATHS: [CodePath; 32] = [
         |script| steady(script, 64, 16),
     ),
     path("follower_reads", "reads at a follower", reads_at_followers, follower_reads),
-    CodePath { replicas: 5, ..path("idle", "five replicas without load", |_| true, idle) },
+    CodePath { replicas: 5, ..path(IDLE, "five replicas without load", |_| true, idle) },
     CodePath {
         replicas: 13,
         ..path(
