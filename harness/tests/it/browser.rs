@@ -115,9 +115,9 @@ fn page_passes_browser_check_and_broken_page_fails() {
 /// Returns a report with a value of each kind, in which raft-rs takes 10 % more CPU time.
 fn report_with_regression() -> Report {
     let changes = [
-        ("over_tcp/raft-rs", FindingVerdict::Passed, 0.007),
+        ("over_tcp/abd", FindingVerdict::Passed, 0.007),
         ("commit/raft-rs", FindingVerdict::Regressed, 0.1),
-        ("commit/pbft", FindingVerdict::Inconclusive, 0.02),
+        ("commit/plumtree", FindingVerdict::Inconclusive, 0.02),
         ("over_tcp/pbft", FindingVerdict::Improved, -0.2),
     ];
     let mut found = Findings::default();
