@@ -101,7 +101,7 @@ fn a_baseline_finds_a_new_pause_and_says_where_it_is() {
     let page = said.lines().find_map(|line| line.strip_prefix("comparison: ")).unwrap();
     let page = std::fs::read_to_string(place.path().join(page)).unwrap();
     let (head, _) = page.split_once("</title>").unwrap();
-    assert!(head.contains("<title>Worse: "), "{head}");
+    assert!(head.contains("<title>Blocked: reference is worse in "), "{head}");
 }
 
 #[test]
