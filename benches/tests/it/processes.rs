@@ -217,19 +217,36 @@ rate_per_s = 100
 ramp = { increment_per_s = 10, interval_s = 0.2 }
 "#;
 
+/// Returns the length of the longest log of a replica below a folder.
+fn longest_log_bytes(folder: &std::path::Path) -> u64 {
+    let length = |entry: std::fs::DirEntry| match entry.path().extension() {
+        Some(extension) if extension == "wal" => entry.metadata().map_or(0, |file| file.len()),
+        _ => longest_log_bytes(&entry.path()),
+    };
+    std::fs::read_dir(folder).into_iter().flatten().flatten().map(length).max().unwrap_or(0)
+}
+
 #[test]
 fn an_interrupt_keeps_what_several_generators_measured() {
     let place = Place::with("scenario.toml", RAMP);
-    let arguments = "run --no-history --quiet --format json --file scenario.toml --protocol raft-rs";
-    let child = place.command(arguments).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    std::thread::sleep(std::time::Duration::from_secs(6));
+    let arguments =
+        "run --no-history --quiet --format json --file scenario.toml --protocol raft-rs --storage wal";
+    let mut child = place.command(arguments).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    // Such a log has about 200 commands, which are those of several steps of the ramp.
+    while longest_log_bytes(&place.home()) < 60_000 {
+        assert_eq!(child.try_wait().unwrap(), None, "it ended by itself");
+        std::thread::sleep(std::time::Duration::from_millis(20));
+    }
     // SIGINT would work too, except in a process that a script started in the background.
     let interrupted =
         Command::new("sh").args(["-c", &format!("kill -TERM {}", child.id())]).status().unwrap();
     assert!(interrupted.success());
     let output = child.wait_with_output().unwrap();
     let results: RunResults = serde_json::from_slice(&output.stdout).unwrap();
-    assert_eq!(results.results[0].outcome, Outcome::Interrupted, "{}", text(&output.stderr));
+    let row = &results.results[0];
+    assert_eq!(row.outcome, Outcome::Interrupted, "{}", text(&output.stderr));
+    let kept = row.phases.iter().flat_map(|phase| &phase.intervals);
+    assert!(kept.map(|interval| interval.succeeded).sum::<u64>() > 0, "{:?}", row.phases);
 }
 
 /// A stub that answers like kubectl 1.30, and runs a pod's command on this machine.
