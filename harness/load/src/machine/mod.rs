@@ -12,6 +12,7 @@ mod thread_clocks;
 mod threads;
 
 use std::ops::Sub;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use protocol_core::ProcessUse;
 
@@ -25,6 +26,14 @@ pub const COMPILER: &str = env!("CONSENSUS_BENCH_RUSTC");
 pub const PROFILE: &str = env!("CONSENSUS_BENCH_BUILT_AS");
 /// The flags that cargo passed to the compiler.
 pub const COMPILER_FLAGS: &str = env!("CONSENSUS_BENCH_RUSTFLAGS");
+
+/// The CPU time of control threads and of the sampler's readings. It belongs to the measurement, and is no cost of a run.
+static OVERHEAD_NS: AtomicU64 = AtomicU64::new(0);
+
+/// Leaves CPU time that a thread of the measurement has used out of [`CpuTimes::process_ns`].
+pub fn count_as_overhead(cpu_ns: u64) {
+    OVERHEAD_NS.fetch_add(cpu_ns, Relaxed);
+}
 
 /// CPU time spent, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default)]
@@ -53,8 +62,7 @@ impl CpuTimes {
             time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64
         };
         Some(CpuTimes {
-            // Control threads belong to the measurement, so their time is not a cost of the run.
-            process_ns: nanos(ClockId::ProcessCPUTime).saturating_sub(stall_watch::watch_cpu_ns()),
+            process_ns: nanos(ClockId::ProcessCPUTime).saturating_sub(OVERHEAD_NS.load(Relaxed)),
             thread_ns: nanos(ClockId::ThreadCPUTime),
         })
     }
@@ -98,8 +106,7 @@ impl Sub for CpuTimes {
 pub fn thread_cpu_ns() -> Option<u64> {
     #[cfg(target_os = "linux")]
     {
-        let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
-        Some(time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64)
+        clock_ns(nix::time::ClockId::CLOCK_THREAD_CPUTIME_ID)
     }
     #[cfg(not(target_os = "linux"))]
     None
@@ -110,12 +117,16 @@ pub fn thread_cpu_ns() -> Option<u64> {
 pub fn process_cpu_ns() -> Option<u64> {
     #[cfg(target_os = "linux")]
     {
-        // rustix would look for the kernel's vDSO, which crashes under valgrind.
-        let time = nix::time::ClockId::CLOCK_PROCESS_CPUTIME_ID.now().ok()?;
-        Some(std::time::Duration::from(time).as_nanos() as u64)
+        clock_ns(nix::time::ClockId::CLOCK_PROCESS_CPUTIME_ID)
     }
     #[cfg(not(target_os = "linux"))]
     None
+}
+
+/// Reads a clock through the C library. rustix would look for the kernel's vDSO, which crashes under valgrind.
+#[cfg(target_os = "linux")]
+fn clock_ns(clock: nix::time::ClockId) -> Option<u64> {
+    Some(std::time::Duration::from(clock.now().ok()?).as_nanos() as u64)
 }
 
 /// Returns how many of the cores that this thread may use are idle during the next 200 ms, or 0 if the system does not

@@ -1,7 +1,7 @@
 //! Control threads that detect machine stalls. Each repeatedly sleeps for a millisecond on a core that the run uses,
 //! and wakes up late if it does not get that core back (Gil Tene's jHiccup does the same for a virtual machine).
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 
@@ -9,7 +9,7 @@ use protocol_core::locked;
 
 use super::quota::{CpuQuota, Periods};
 use super::stalls::{Stalls, WakeUp};
-use super::{CpuTimes, ThreadOwner, keep_to_cores_of, thread_id};
+use super::{CpuTimes, ThreadOwner, count_as_overhead, keep_to_cores_of, thread_id};
 #[cfg(target_os = "linux")]
 use super::{pin_to_core, proc_file::ProcFile, threads::parse_schedstat};
 use crate::pacer::Pacer;
@@ -21,15 +21,6 @@ const WAKE_UP_INTERVAL_NS: u64 = 1_000_000;
 
 /// The longest wait for a control thread.
 const CATCH_UP_TIMEOUT_NS: u64 = 100_000_000;
-
-/// The CPU time of all control threads of this process, which is overhead of the harness.
-static WATCH_CPU_NS: AtomicU64 = AtomicU64::new(0);
-
-/// Returns the CPU time that the control threads of this process have used.
-#[cfg(target_os = "linux")]
-pub(super) fn watch_cpu_ns() -> u64 {
-    WATCH_CPU_NS.load(Relaxed)
-}
 
 /// The control threads of a run. They end when this value is dropped.
 #[derive(Debug)]
@@ -141,7 +132,7 @@ fn run_control_thread(
         let own_cpu_ns = ours.saturating_sub(own_cpu_before);
         let waited_ns = watched.as_mut().map_or(0, |watched| watched.follow(own_cpu_ns));
         stalls.record_wake_up(index, WakeUp { before_ns, due_ns, now_ns, own_cpu_ns, waited_ns });
-        WATCH_CPU_NS.fetch_add(now.thread_ns - cpu.thread_ns, Relaxed);
+        count_as_overhead(now.thread_ns - cpu.thread_ns);
         cpu = now;
         before_ns = now_ns;
         own_cpu_before = ours;
@@ -231,7 +222,7 @@ mod tests {
             wake_ups += watch.stalls().take_delays().len();
         }
         drop(watch);
-        assert!(WATCH_CPU_NS.load(Relaxed) > 0);
+        assert!(super::super::OVERHEAD_NS.load(Relaxed) > 0);
     }
 
     #[test]

@@ -24,10 +24,12 @@ use protocol_core::{Caused, caused};
 const OWN_LANES: usize = 2048;
 /// The number of lanes that all later threads share.
 const SHARED_LANES: usize = 64;
+/// The index of the lane that no reader sums.
+const UNCOUNTED_LANE: usize = OWN_LANES + SHARED_LANES;
 /// The lane index of a thread that has not counted anything yet.
 const NO_LANE: usize = usize::MAX;
 
-static LANES: [Lane; OWN_LANES + SHARED_LANES] = [const { Lane::new() }; OWN_LANES + SHARED_LANES];
+static LANES: [Lane; UNCOUNTED_LANE + 1] = [const { Lane::new() }; UNCOUNTED_LANE + 1];
 /// The number of threads that were ever assigned a new lane.
 static THREADS: AtomicUsize = AtomicUsize::new(0);
 /// The indices of released lanes.
@@ -98,6 +100,32 @@ pub fn release_lane() {
             VACANT_LANES.iter().any(|slot| slot.compare_exchange(NO_LANE, index, Release, Relaxed).is_ok());
         }
     });
+}
+
+/// Does work of the measurement without counting its use of the heap. Blocks that it keeps must be freed in this way too.
+///
+/// ```
+/// use consensus_bench_load::resources::{CountingAllocator, HeapCounts, without_counting};
+///
+/// #[global_allocator]
+/// static ALLOCATOR: CountingAllocator = CountingAllocator;
+///
+/// let before = HeapCounts::now();
+/// let kept = without_counting(|| std::hint::black_box(vec![0_u8; 1000]));
+/// assert_eq!(HeapCounts::now(), before);
+/// without_counting(|| drop(kept));
+/// assert_eq!(HeapCounts::now(), before);
+/// ```
+pub fn without_counting<T>(work: impl FnOnce() -> T) -> T {
+    THREAD_COUNTERS.with(|counters| {
+        let counts = [&counters.allocations, &counters.bytes, &counters.freed_bytes_offset];
+        let before = counts.map(Cell::get);
+        let lane = counters.lane.replace(UNCOUNTED_LANE);
+        let result = work();
+        counters.lane.set(lane);
+        counts.into_iter().zip(before).for_each(|(count, before)| count.set(before));
+        result
+    })
 }
 
 /// Returns the lane of the `nth` thread that starts counting.
@@ -271,7 +299,7 @@ impl HeapCounts {
         let (used, of_ending_threads) = match THREADS.load(Relaxed) {
             0 => return None,
             threads => {
-                (&LANES[..threads.min(LANES.len())], (threads <= OWN_LANES).then(|| &LANES[OWN_LANES]))
+                (&LANES[..threads.min(UNCOUNTED_LANE)], (threads <= OWN_LANES).then(|| &LANES[OWN_LANES]))
             }
         };
         let sum = |count: fn(&Lane) -> &AtomicU64| {

@@ -4,5 +4,5 @@ mod allocator;
 
 pub use allocator::{
     Counting, CountingAllocator, HeapCounts, HeapSpent, ThreadHeapCounts, release_lane, thread_live_bytes,
-    watch_frees,
+    watch_frees, without_counting,
 };

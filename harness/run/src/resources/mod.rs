@@ -1,14 +1,13 @@
 //! Samples a run's use of the machine's cores, memory, network and storage.
 
 #[cfg(target_os = "linux")]
-mod linux;
-#[cfg(any(test, not(target_os = "linux")))]
-mod portable;
+mod kernel;
 mod reading;
 mod resident;
 mod sampler;
 mod servers;
 mod summary;
+mod system;
 
 pub use consensus_bench_load::resources::{
     Counting, CountingAllocator, HeapCounts, HeapSpent, ThreadHeapCounts,

@@ -1,7 +1,4 @@
 //! Readings of all resource counters, and the samples computed from consecutive readings.
-//!
-//! The readings come directly from `/proc` files that stay open. A library would allocate over two hundred times per
-//! sample, inside the process whose allocations are counted.
 
 use std::collections::BTreeMap;
 

@@ -1,16 +1,13 @@
 //! The resident memory of this process, as the kernel counts it. The allocator instead counts all reserved memory,
 //! touched or not.
 
-#[cfg(target_os = "linux")]
-use super::linux::SystemReader;
-#[cfg(not(target_os = "linux"))]
-use super::portable::SystemReader;
+use super::system::resident_bytes;
 
 /// Returns the resident bytes after making the allocator release its free pages. Later allocations would otherwise
 /// reuse those pages and appear to cost nothing.
 pub(crate) fn resident_bytes_in_use() -> Option<u64> {
     release_free_pages();
-    SystemReader::new().read().rss_bytes
+    resident_bytes()
 }
 
 /// Makes the allocator return its free pages to the kernel.

@@ -45,8 +45,10 @@ use crate::safety::Claims;
 use consensus_bench_load::machine::CpuTimes;
 use consensus_bench_load::machine::stall_watch::StallWatch;
 
-/// The interval at which resource usage is sampled.
-const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
+/// Resource usage is sampled this often in the longest phase, within the bounds of [`SAMPLE_INTERVAL_S`].
+const SAMPLES_OF_PHASE: f64 = 30.0;
+/// The shortest and the longest interval between samples. At the longest, sampling takes less than 1 % of a core.
+const SAMPLE_INTERVAL_S: (f64, f64) = (0.05, 0.1);
 
 /// The context of a running job of phases.
 pub(crate) struct PhaseRunner<'a> {
@@ -259,7 +261,9 @@ fn run_load(cluster: &Arc<dyn Cluster>, inputs: LoadInputs) -> Result<LoadRecord
     let scenario = &inputs.scenario;
     let pacer = Pacer::start();
     // Start the other threads before this thread is pinned, because they would inherit its affinity.
-    let sample = || Sampler::of_cluster(pacer.epoch(), SAMPLE_INTERVAL, cluster.clone());
+    let longest_s = scenario.phases.iter().map(|phase| phase.duration_s).fold(0.0, f64::max);
+    let interval_s = (longest_s / SAMPLES_OF_PHASE).clamp(SAMPLE_INTERVAL_S.0, SAMPLE_INTERVAL_S.1);
+    let sample = || Sampler::of_cluster(pacer.epoch(), Duration::from_secs_f64(interval_s), cluster.clone());
     let sampler = inputs.is_sampled.then(sample).transpose().map_err(HostError::Thread)?;
     // The control threads would take a few per cent of a saturated core from the probes.
     let watch = ladder.is_none().then(|| StallWatch::start(&pacer, cluster_thread)).flatten();
