@@ -309,14 +309,14 @@ fn in_real_time_a_value_follows_its_target_and_the_run_is_safe() {
         trial.load = LoadKind::Open { rate_per_s: 300.0 };
         let options = LiveOptions {
             tunable: Some(tunable.into()),
-            // No value meets this latency target, so the value has to go down.
+            // No value meets this latency target, so the search goes down first.
             target: "p99<1ns".parse().unwrap(),
             intervals: 6,
             interval_s: 0.05,
         };
         let run = live(&trial, &options).unwrap();
         assert_eq!((run.intervals.len(), run.held), (6, 0.0), "{run}");
-        assert!(run.intervals[5].value <= run.intervals[0].value, "{run}");
+        assert!(run.intervals[1].value < run.intervals[0].value, "{run}");
     }
 }
 
@@ -330,7 +330,7 @@ fn adapted_value_takes_effect_in_real_time() {
         trial.load = LoadKind::Open { rate_per_s: 100.0 };
         let options = LiveOptions {
             tunable: Some("linger_us".into()),
-            // No value meets this latency target, so the value goes down to a sixth.
+            // No value meets this latency target, so the value goes down.
             target: "p99<1ns".parse().unwrap(),
             intervals: 6,
             interval_s: 0.4,
@@ -359,7 +359,10 @@ fn what_does_not_change_live_is_refused_in_one_line() {
     let found = error("raft-rs", Some("batch_append_flag"));
     assert!(found.starts_with("raft-rs: `batch_append_flag` can't change while a cluster runs"), "{found}");
     assert!(found.contains("linger_us") && found.lines().count() == 1, "{found}");
-    assert!(error("openraft", None).ends_with("tunables that can: nothing"), "{}", error("openraft", None));
+    let found = error("raft-rs", Some("linger"));
+    assert!(found.starts_with("raft-rs has no tunable `linger`") && found.contains("linger_us"), "{found}");
+    let found = error("openraft", None);
+    assert!(found.starts_with("openraft has no tunable that can change while a cluster runs; "), "{found}");
 }
 
 #[test]

@@ -93,16 +93,85 @@ fn scenario_with_several_clusters_requires_choosing_one() {
     assert!(error.contains("`--delay` sets the link delay for other loads"), "{error}");
 }
 
+/// Returns a folder with the scenario that the guide adapts to.
+fn place_of_the_guide() -> Place {
+    Place::with("s.toml", include_str!("../../../docs/examples/light-then-heavy.toml"))
+}
+
 #[test]
-fn adapt_prints_a_table_over_time() {
-    let place = place();
-    let text = place.says(
-        "tune raft-rs --file s.toml --scenario narrow --adapt --target p99<400ms --tunable linger_us \
-         --rate 500 --intervals 12 --interval-duration 200ms",
+fn adapting_to_a_light_and_a_heavy_load_beats_every_fixed_value() {
+    for protocol in ["raft-rs", "omnipaxos"] {
+        let found = place_of_the_guide().json(&format!(
+            "tune {protocol} --file s.toml --scenario simulated --adapt --target p99<20ms --format json"
+        ));
+        let number = |path: &str| found.pointer(path).unwrap().as_f64().unwrap();
+        assert_eq!(found["tunable"], "linger_us", "{found}");
+        for run in ["adapted", "best_fixed"] {
+            assert!(
+                number(&format!("/{run}/phases/0/held")).min(number(&format!("/{run}/phases/1/held"))) >= 0.9,
+                "{found}"
+            );
+        }
+        assert!(number("/adapted/phases/0/value") != number("/adapted/phases/1/value"), "{found}");
+        assert!(number("/adapted/cost") < number("/best_fixed/cost"), "{found}");
+        assert!(number("/best_fixed/cost") < number("/defaults/cost"), "{found}");
+    }
+}
+
+#[test]
+fn adapt_says_if_a_tunable_gains_nothing_or_the_target_is_unreachable() {
+    let place = place_of_the_guide();
+    let tune = "tune raft-rs --file s.toml --scenario simulated --adapt --rate 500 --intervals 12 --tunable";
+    let text = place.says(&format!("{tune} max_size_per_msg_bytes --target p99<20ms"));
+    assert!(text.contains("Keep the defaults") && text.contains("p99, defaults"), "{text}");
+    assert!(text.lines().count() < 16 && !text.contains("best fixed"), "{text}");
+    let output = place.run(&format!("{tune} linger_us --target p99<100us"));
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(text.contains("p99<0.1ms is unreachable at 500 requests/s: the best p99 was "), "{text}");
+    assert_eq!(output.status.code(), Some(2));
+}
+
+#[test]
+fn adapt_lowers_a_tunable_whose_smaller_values_cost_less() {
+    let found = place_of_the_guide().json("tune pbft --file s.toml --scenario simulated --adapt --target p99<40ms --rate 500 --intervals 16 --tunable window_batches --format json");
+    let number = |path: &str| found.pointer(path).unwrap().as_f64().unwrap();
+    assert!(number("/adapted/phases/0/value") < number("/defaults/phases/0/value"), "{found}");
+    assert!(number("/adapted/cost") < 0.9 * number("/defaults/cost"), "{found}");
+}
+
+#[test]
+fn adapt_credits_only_a_tunable_that_comes_closer_to_an_unreachable_target() {
+    let place = place_of_the_guide();
+    let says = |flags: &str| {
+        let tune = "tune raft-rs --file s.toml --scenario simulated --adapt --target p99<1ms --rate 500 --intervals 16";
+        String::from_utf8_lossy(&place.run(&format!("{tune} {flags}")).stdout).replace('\n', " ")
+    };
+    let text = says("--tunable max_size_per_msg_bytes");
+    assert!(text.contains("no tunable is adapted") && text.contains("with the defaults."), "{text}");
+    let text = says("--set linger_us=30000");
+    assert!(
+        text.contains("linger_us is adapted")
+            && text.contains("comes closer to the target than the defaults"),
+        "{text}"
     );
-    assert!(text.starts_with("narrow/raft-rs: linger_us is adapted to meet p99<400ms"), "{text}");
-    assert_eq!(text.lines().count(), 15, "{text}");
-    assert!(text.contains("(last third of the intervals)"), "{text}");
+}
+
+#[test]
+fn the_cost_of_adapting_counts_commits_that_end_after_their_interval() {
+    let found = place_of_the_guide().json("tune raft-rs --file s.toml --scenario simulated --adapt --target p99<20ms --rate 500 --tunable linger_us --interval-duration 10ms --format json");
+    // Each of the three replicas flushes a command at most once.
+    assert!(found["defaults"]["cost"].as_f64().unwrap() <= 3.0, "{}", found["defaults"]);
+}
+
+#[test]
+fn adapt_says_if_it_had_too_few_intervals_or_requests() {
+    let place = place_of_the_guide();
+    let tune =
+        "tune raft-rs --file s.toml --scenario simulated --adapt --target p99<20ms --tunable linger_us";
+    let text = place.says(&format!("{tune} --intervals 9")).replace("\n ", "");
+    assert!(text.contains("more `--intervals`") && !text.contains("Keep the defaults"), "{text}");
+    let text = place.says(&format!("{tune} --rate 0.01"));
+    assert!(text.contains("fewer than 20 requests") && !text.contains("NaN"), "{text}");
 }
 
 #[test]
@@ -114,6 +183,15 @@ fn flags_without_an_effect_are_accepted_with_a_note() {
     for flag in ["cycles", "size", "block-duration", "rate"] {
         assert!(notes.contains(&format!("`--{flag}` has no effect, because ")), "{notes}");
     }
+}
+
+#[test]
+fn hooks_that_do_not_run_are_named() {
+    let place = Place::with("s.toml", format!("{SCENARIO}[scenario.hooks]\npre = ['touch ran']\n"));
+    let output = place.run(&format!("{TUNE} --no-history"));
+    let notes = String::from_utf8_lossy(&output.stderr);
+    assert!(notes.contains("narrow: this command does not run the scenario's hooks"), "{notes}");
+    assert!(output.status.success() && !place.path().join("ran").exists());
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use consensus_bench_data::plan::Plan;
 use consensus_bench_load::quantity::in_unit;
+use consensus_bench_process::output::note;
 use consensus_bench_run::admission::{Admission, jobs_of};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::run::Limits;
@@ -43,6 +44,9 @@ pub fn single_job(suite: &Suite, plan: Plan) -> Result<Job, Failure> {
         return Err(Failure::usage(
             "this command uses a single load generator: remove `generators` from the file",
         ));
+    }
+    if !plan.hooks.is_empty() {
+        note!("{}: this command does not run the scenario's hooks; `run` does", plan.name);
     }
     let mut admitted = admit(jobs_of(suite, &[plan], Limits::default())?)?.admitted;
     if let [(_, first), _, ..] = &admitted[..] {

@@ -15,7 +15,7 @@ use consensus_bench_run::hooks::{self, HookError};
 use consensus_bench_run::job::{Job, Limits};
 use consensus_bench_run::measure;
 use consensus_bench_run::released::Pairable;
-use consensus_bench_run::run::{self, Adapt, LiveInterval, LiveLoad, RunError};
+use consensus_bench_run::run::{self, LiveInterval, LivePlan, LiveRecord, RunError};
 use consensus_bench_run::safety::Registers;
 use protocol_core::{Floors, LaunchError, LaunchSpec, Protocol, Settings, SimulationSpec, Timing};
 
@@ -146,14 +146,41 @@ pub fn complete(result: ScenarioResult) -> Result<ScenarioResult, RunError> {
     run::complete((&result).into()).map(|_| result)
 }
 
+/// A load, and the tunable that is changed during it.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct LiveLoad {
+    /// The name of the tunable.
+    pub tunable: &'static str,
+    /// The tunable's value in the first interval.
+    pub start: f64,
+    /// The rate in requests per second.
+    pub rate_per_s: f64,
+    /// The number of intervals.
+    pub intervals: usize,
+    /// The length of an interval in seconds.
+    pub interval_s: f64,
+}
+
+/// A callback that chooses the tunable's next value after an interval.
+pub type Adapt = dyn FnMut(&LiveInterval) -> f64 + Send;
+
+fn live_plan(&LiveLoad { tunable, start, rate_per_s, intervals, interval_s }: &LiveLoad) -> LivePlan {
+    LivePlan { tunable, start, rates_per_s: vec![rate_per_s; intervals], interval_s }
+}
+
+fn live_intervals(record: LiveRecord) -> Vec<LiveInterval> {
+    record.steps.into_iter().map(|step| step.interval).collect()
+}
+
 /// Runs the load in real time.
 pub fn live_real(
     pair: &Pair,
     load: &LiveLoad,
     folder: &Path,
-    adapt: Box<Adapt>,
+    mut adapt: Box<Adapt>,
 ) -> Result<Vec<LiveInterval>, RunError> {
-    run::live_real(&pair.into(), load, folder, adapt)
+    run::live_real(&pair.into(), &live_plan(load), folder, move |step| adapt(&step.interval))
+        .map(live_intervals)
 }
 
 /// Runs the load in virtual time, where each interval's requests end before the next interval begins.
@@ -163,7 +190,7 @@ pub fn live_virtual(
     load: &LiveLoad,
     adapt: &mut dyn FnMut(&LiveInterval) -> f64,
 ) -> Result<Vec<LiveInterval>, RunError> {
-    run::live_virtual(&pair.into(), spec, load, adapt)
+    run::live_virtual(&pair.into(), spec, &live_plan(load), |step| adapt(&step.interval)).map(live_intervals)
 }
 
 /// Runs the commands before a pair, in order, until one fails.

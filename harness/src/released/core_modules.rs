@@ -134,12 +134,14 @@ pub mod quantity {
 
 #[doc(hidden)]
 pub mod run {
-    pub use consensus_bench_released::pair::{Pair, complete, live_real, live_virtual, simulation_spec};
+    pub use consensus_bench_released::pair::{
+        Adapt, LiveLoad, Pair, complete, live_real, live_virtual, simulation_spec,
+    };
     pub use consensus_bench_run::run::{
-        Adapt, COUNTED_FUNCTION, ClosedStage, CountedCommits, CountedHeap, GeneratorPart, Limits,
-        LiveInterval, LiveLoad, MOST_GENERATORS, RunError, RunningLoad as Load, Stage, StopReason as Stopped,
-        VirtualCluster, VirtualOpenLoop, VirtualRecord, await_first_commit, bears_faults, count_commits,
-        generators, simulate, stoppable, time_limit, use_generators,
+        COUNTED_FUNCTION, ClosedStage, CountedCommits, CountedHeap, GeneratorPart, Limits, LiveInterval,
+        MOST_GENERATORS, RunError, RunningLoad as Load, Stage, StopReason as Stopped, VirtualCluster,
+        VirtualOpenLoop, VirtualRecord, await_first_commit, bears_faults, count_commits, generators,
+        simulate, stoppable, time_limit, use_generators,
     };
 }
 

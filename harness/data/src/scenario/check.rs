@@ -224,7 +224,7 @@ impl Checker<'_> {
 
     fn check_no_network(&self, plan: &Plan) -> Result<(), ScenarioError> {
         let untouched = plan.network == NetworkConfig::default();
-        let allowed = "no network: in virtual time the topology defines the links";
+        let allowed = "no network, and no flag for one such as `--delay`: in virtual time the topology defines the links";
         self.require(untouched, "network", "given", allowed)
     }
 

@@ -5,16 +5,17 @@ use std::time::Duration;
 
 use crate::trial::{Goal, LoadKind, Trial};
 use crate::tune::{
-    LiveOptions, SearchClock, TuneError, TuneOptions, Tuning, conditions, live, simulated, this_program, tune,
+    LiveOptions, SearchClock, TuneError, TuneOptions, Tuning, adapt, conditions, rates_of_phases, simulated,
+    this_program, tune,
 };
 use clap::Args;
 use consensus_bench_data::machine;
 use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_history::{History, HistoryError};
-use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
+use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::{Step, Steps, Verbosity};
 use consensus_bench_model::calibration::{self, CalibrationError, check_costs};
-use consensus_bench_process::exit::EXIT_OK;
+use consensus_bench_process::exit::{EXIT_OK, EXIT_USAGE, unless_interrupted};
 use consensus_bench_process::output::{note, report_error, say};
 use consensus_bench_run::settle::resize::speed_up;
 use consensus_bench_run::suite::Suite;
@@ -23,6 +24,12 @@ use consensus_bench_command::admit::single_job;
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::overrides::{ClusterOverrides, Overrides, parse_speed};
 use consensus_bench_command::{Format, Source, help, settings, store, values};
+
+/// The runs with which `--adapt` compares: the defaults and two fixed values.
+const USUAL_FIXED_RUNS: usize = 3;
+
+/// The usual number of intervals in a phase. A constant load counts as two phases.
+const INTERVALS_OF_PHASE: usize = 30;
 
 /// The arguments of `tune`.
 #[derive(Args)]
@@ -81,12 +88,12 @@ pub struct Tune {
     /// Writes the best settings to a file for `run --settings`; other protocols' settings in it are kept
     #[arg(long, value_name = "TOML", help_heading = help::OUTPUT)]
     output: Option<PathBuf>,
-    /// Adapts one tunable to `--target` while the cluster runs (additive increase, multiplicative decrease)
+    /// Adapts one tunable to `--target` while the cluster goes through the scenario's rates, and compares it with fixed values
     #[arg(long, requires = "target", conflicts_with_all = ["goal", "budget", "blocks", "search", "output"], help_heading = help::ADAPTATION)]
     adapt: bool,
-    /// With --adapt: number of intervals; the value may change after each
-    #[arg(long, default_value_t = 60, requires = "adapt", value_parser = clap::value_parser!(u32).range(6..=10_000), help_heading = help::ADAPTATION)]
-    intervals: u32,
+    /// With --adapt: number of intervals, after each of which the value may change; by default 60, or 30 for each phase
+    #[arg(long, requires = "adapt", value_parser = clap::value_parser!(u32).range(6..=10_000), help_heading = help::ADAPTATION)]
+    intervals: Option<u32>,
     /// With --adapt: length of an interval
     #[arg(long, value_name = "TIME", default_value = "250ms", requires = "adapt", value_parser = values::time_within("10ms", "10m"), help_heading = help::ADAPTATION)]
     interval_duration: Duration,
@@ -226,25 +233,31 @@ impl Tune {
         if self.tunable.len() > 1 {
             return Err(Failure::usage("`--adapt` adapts one tunable; name one with `--tunable`"));
         }
+        let rates = if self.rate.is_some() { Vec::new() } else { rates_of_phases(&trial.job.plan) };
         let options = LiveOptions {
             tunable: self.tunable.first().cloned(),
             target,
-            intervals: self.intervals as usize,
+            intervals: self
+                .intervals
+                .map_or(INTERVALS_OF_PHASE * rates.len().max(2), |intervals| intervals as usize),
             interval_s: self.interval_duration.as_secs_f64(),
         };
         if let Err(error) = interrupt::listen() {
             note!("Ctrl-C will lose the run: {error}");
         }
-        let step = Step::new(trial.job.id(), options.intervals as f64 * options.interval_s);
+        let run_s = if trial.is_virtual() { 0.0 } else { options.intervals as f64 * options.interval_s };
+        let live = trial.job.protocol.descriptor().tunables.iter().filter(|tunable| tunable.live).count();
+        let runs = USUAL_FIXED_RUNS + if options.tunable.is_some() { 1 } else { live };
+        let step = Step::new(trial.job.id(), runs as f64 * run_s);
         let line =
             Steps::estimated(vec![step], Verbosity::Normal).announced_if_long("tune").begin(&trial.job.id());
-        let run = live(trial, &options)?;
+        let adaptation = adapt(trial, &options, &rates, &|run| line.set_message(run))?;
         drop(line);
         match self.format {
-            Format::Json => say!("{}", serde_json::to_string_pretty(&run)?),
-            Format::Text => say!("{}", run.to_string().trim_end()),
+            Format::Json => say!("{}", serde_json::to_string_pretty(&adaptation)?),
+            Format::Text => say!("{}", adaptation.to_string().trim_end()),
         }
-        Ok(if interrupt::requested() { EXIT_INTERRUPTED } else { EXIT_OK })
+        Ok(unless_interrupted(if adaptation.is_unreachable() { EXIT_USAGE } else { EXIT_OK }))
     }
 
     fn options(&self) -> TuneOptions {

@@ -8,10 +8,10 @@
 //! A change is kept only if its confidence interval shows an effect. Each change is tested by itself, and all of them
 //! together on fresh blocks that had no part in choosing them.
 
-mod aimd;
+mod adapt;
 mod conditions;
 mod confirm;
-mod live;
+mod live_run;
 mod search;
 mod space;
 mod text;
@@ -31,8 +31,10 @@ use thiserror::Error;
 use crate::trial::{Goal, P99Target, Sample, SettingValues, Trial, TrialError, TrialVerdict, twin};
 use consensus_bench_model::calibration::Calibration;
 
+pub use adapt::live;
+pub(crate) use adapt::{adapt, rates_of_phases};
 pub use conditions::{conditions, this_program};
-pub use live::{LiveOptions, LiveRun, live};
+pub use live_run::{LiveOptions, LiveRun};
 pub use search::{Proposal, SearchResults};
 pub use space::{Dimension, Space, SpaceError};
 

@@ -49,11 +49,11 @@ pub enum SpaceError {
     #[error("{protocol} has no tunable `{name}`; {}", offer_tunables(protocol, name, known))]
     Unknown { protocol: String, name: String, known: String },
     /// The tunable cannot change while a cluster runs.
-    #[error("{protocol}: `{name}` can't change while a cluster runs; tunables that can: {known}")]
+    #[error("{}", not_live(protocol, name, known))]
     NotLive {
         protocol: String,
         name: String,
-        /// The names of the tunables that can.
+        /// The names of the tunables that can, or `nothing`.
         known: String,
     },
     /// The protocol has no tunable without a hidden trade-off.
@@ -61,6 +61,19 @@ pub enum SpaceError {
         "{protocol} has only tunables with hidden trade-offs; name some with `--tunable`; available: {known}"
     )]
     Nothing { protocol: String, known: String },
+}
+
+/// The list of [`SpaceError::NotLive`] if no tunable can change.
+pub(super) const NO_TUNABLE: &str = "nothing";
+
+fn not_live(protocol: &str, name: &str, known: &str) -> String {
+    if known == NO_TUNABLE {
+        format!(
+            "{protocol} has no tunable that can change while a cluster runs; `--goal` in place of `--adapt` searches for fixed values"
+        )
+    } else {
+        format!("{protocol}: `{name}` can't change while a cluster runs; tunables that can: {known}")
+    }
 }
 
 fn offer_tunables(protocol: &str, name: &str, known: &str) -> String {
